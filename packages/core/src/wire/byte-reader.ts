@@ -1,4 +1,4 @@
-import { fromUtf8, hexOf, joined } from './bytes.ts';
+import { textIn, hexIn, joined } from './bytes.ts';
 
 const nothing = new Uint8Array(0);
 /** Messages inside each other. Other readers of Protocol Buffers have the same limit. */
@@ -137,12 +137,13 @@ export class ByteReader {
 
   /** Text of `length` bytes. */
   utf8(length: number): string {
-    return fromUtf8(this.raw(length)) ?? this.fail('');
+    if (!this.#advance(length)) return '';
+    return textIn(this.#bytes, this.#offset - length, this.#offset) ?? this.fail('');
   }
 
   /** Hexadecimal digits for the next `length` bytes. */
   hex(length: number): string {
-    return hexOf(this.raw(length));
+    return this.#advance(length) ? hexIn(this.#bytes, this.#offset - length, this.#offset) : '';
   }
 
   /** Reads a message after its length with `read`, which cannot read beyond its end. */

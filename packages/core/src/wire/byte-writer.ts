@@ -1,6 +1,5 @@
 import { utf8 } from './bytes.ts';
 
-const encoder = new TextEncoder();
 /** Seven parts of a varint, which a number can hold. */
 const partsOfNumber = 1n << 49n;
 
@@ -104,12 +103,18 @@ export class ByteWriter {
 
   /** The length as a varint, then UTF-8. */
   text(value: string): this {
-    const bytesMax = value.length * 3;
-    if (bytesMax >= 0x80) return this.bytes(utf8(value));
-    this.#reserve(1 + bytesMax);
-    const { written } = encoder.encodeInto(value, this.#bytes.subarray(this.#length + 1));
-    this.#bytes[this.#length] = written;
-    this.#length += 1 + written;
+    const { length } = value;
+    if (length >= 0x80) return this.bytes(utf8(value));
+    // Most texts are short and ASCII. To copy them is faster than a call of the encoder.
+    this.#reserve(1 + length);
+    const [bytes, from] = [this.#bytes, this.#length + 1];
+    for (let index = 0; index < length; index++) {
+      const code = value.charCodeAt(index);
+      if (code > 0x7f) return this.bytes(utf8(value));
+      bytes[from + index] = code;
+    }
+    bytes[from - 1] = length;
+    this.#length = from + length;
     return this;
   }
 

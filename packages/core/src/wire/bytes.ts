@@ -98,7 +98,7 @@ export function fnv1a(data: string | Uint8Array, seed = basis): number {
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-const hexDigits = '0123456789abcdef';
+const hexCodes = Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0));
 /** Short texts are mostly ASCII names. Building them directly is faster than a call of the decoder. */
 const shortBytesMax = 32;
 /** Characters that one call puts together. */
@@ -111,10 +111,15 @@ export function utf8(text: string): Uint8Array<ArrayBuffer> {
 
 /** Undefined if the bytes are not UTF-8. */
 export function fromUtf8(bytes: Uint8Array): string | undefined {
-  const short = bytes.length < shortBytesMax ? ascii(bytes) : undefined;
+  return textIn(bytes, 0, bytes.length);
+}
+
+/** `fromUtf8` of `bytes[from … to)`. For a few bytes, a view of them would take longer than the text. */
+export function textIn(bytes: Uint8Array, from: number, to: number): string | undefined {
+  const short = to - from < shortBytesMax ? ascii(bytes, from, to) : undefined;
   if (short !== undefined) return short;
   try {
-    return decoder.decode(bytes);
+    return decoder.decode(bytes.subarray(from, to));
   } catch {
     return undefined;
   }
@@ -122,11 +127,18 @@ export function fromUtf8(bytes: Uint8Array): string | undefined {
 
 /** Two lower-case hexadecimal digits for each byte. */
 export function hexOf(bytes: Uint8Array): string {
+  return hexIn(bytes, 0, bytes.length);
+}
+
+/** `hexOf` of `bytes[from … to)`. */
+export function hexIn(bytes: Uint8Array, from: number, to: number): string {
   let text = '';
-  for (let from = 0; from < bytes.length; from += codesMax / 2) {
-    const codes: number[] = [];
-    for (const byte of bytes.subarray(from, from + codesMax / 2))
-      codes.push(hexDigits.charCodeAt(byte >> 4), hexDigits.charCodeAt(byte & 15));
+  for (let at = from; at < to;) {
+    const codes = codesFor(Math.min(codesMax, 2 * (to - at)));
+    for (let index = 0; index < codes.length; at++) {
+      codes[index++] = hexCodes[byte(bytes, at) >> 4] as number;
+      codes[index++] = hexCodes[byte(bytes, at) & 15] as number;
+    }
     text += flat(codes);
   }
   return text;
@@ -150,13 +162,20 @@ export function fromBase64(text: string): Uint8Array<ArrayBuffer> | undefined {
   }
 }
 
-function ascii(bytes: Uint8Array): string | undefined {
-  const codes: number[] = [];
-  for (const byte of bytes) {
-    if (byte > 0x7f) return undefined;
-    codes.push(byte);
+function ascii(bytes: Uint8Array, from: number, to: number): string | undefined {
+  const codes = codesFor(to - from);
+  for (let at = from; at < to; at++) {
+    if (byte(bytes, at) > 0x7f) return undefined;
+    codes[at - from] = byte(bytes, at);
   }
   return flat(codes);
+}
+
+/** A list for each length. To fill one again takes half the time of making a new one. */
+const codeLists = Array.from({ length: codesMax + 1 }, (_, length) => Array.from({ length }, () => 0));
+
+function codesFor(length: number): number[] {
+  return codeLists[length] as number[];
 }
 
 // One call makes one flat string. A string built character by character is a tree that takes thirty times the memory.
