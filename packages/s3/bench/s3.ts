@@ -1,28 +1,26 @@
 // Puts and gets of S3 objects with three replicas, durable, over loopback:
-// npm run bench -- s3 [--ceph] [--turns 3] [--small 2000] [--middle 100] [--large 3] [--json]
-// It starts three nodes. --ceph measures the S3 gateway of Debian's Ceph with the same client on the same disk in the same run.
+// npm run bench -- s3 [--peers all] [--turns 3] [--small 5000] [--middle 300] [--large 2] [--json]
+// It starts three nodes. --peers measures other servers with the same client on the same disk in the same run: all that are
+// installed, or some of ceph,garage,minio,seaweedfs. --ceph is the same as --peers ceph.
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { Agent, request, type IncomingMessage } from 'node:http';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
-// @boundaries-ignore the same Ceph as in the benchmark of the file store
-import { startCeph, whyNoCeph } from '../../dfs/bench/ceph.ts';
-import { sha256 } from '../src/signature.ts';
-import { signedHeaders } from '../test/client.ts';
+import { Connection, sentOf } from '../test/connection.ts';
+import { peers, type Server } from './peers.ts';
 
 const { values } = parseArgs({
   options: {
     ceph: { type: 'boolean', default: false },
+    peers: { type: 'string', default: '' },
     turns: { type: 'string', default: '3' },
-    small: { type: 'string', default: '2000' },
-    middle: { type: 'string', default: '100' },
-    large: { type: 'string', default: '3' },
+    small: { type: 'string', default: '5000' },
+    middle: { type: 'string', default: '300' },
+    large: { type: 'string', default: '2' },
     json: { type: 'boolean', default: false },
   },
 });
@@ -32,17 +30,10 @@ const cells = [
   { size: '1 MiB', bytes: mebibyte, count: Number(values.middle), atOnce: 4 },
   { size: '256 MiB', bytes: 256 * mebibyte, count: Number(values.large), atOnce: 1 },
 ].filter(({ count }) => count > 0);
-
-interface Server {
-  readonly of: 'grp' | 'ceph';
-  readonly port: number;
-  readonly key: { readonly id: string; readonly secret: string };
-  /** Of all its processes. */
-  readonly pids: readonly number[];
-}
+type Cell = (typeof cells)[number];
 
 interface Row {
-  readonly of: Server['of'];
+  readonly of: string;
   readonly what: string;
   readonly perSecond: number;
   readonly megabytesPerSecond: number;
@@ -59,56 +50,56 @@ function cpuMsOf(pids: readonly number[]): number {
   return 10 * ticks.reduce((sum, one) => sum + one, 0);
 }
 
-const agent = new Agent({ keepAlive: true });
-const nothing = { content: Buffer.alloc(0), digest: sha256('') };
-
-/** Sends one request, and reads the answer to its end. */
-async function send({ port, key }: Server, method: string, path: string, { content, digest } = nothing): Promise<void> {
-  const headers = { host: `127.0.0.1:${port}`, 'content-length': String(content.length) };
-  const signed = signedHeaders(key, { method, url: path, headers, payload: digest });
-  const asked = request({ agent, host: '127.0.0.1', port, method, path, headers: signed });
-  asked.end(content);
-  const [answer] = (await once(asked, 'response')) as [IncomingMessage];
-  let bytes = 0;
-  for await (const piece of answer) bytes += (piece as Buffer).length;
-  if (answer.statusCode !== 200 || bytes < Number(answer.headers['content-length'] ?? 0))
-    throw new Error(`${method} ${path}: ${answer.statusCode}`);
+/** A connection to each node of a server. */
+function connectTo({ host, ports, key }: Server): readonly Connection[] {
+  return ports.map((port) => new Connection({ host, port, key, keptBytesMax: 0 }));
 }
 
-async function measure(server: Server, { size, bytes, count, atOnce }: (typeof cells)[number], turn: number) {
-  const content = randomBytes(bytes);
-  const body = { content, digest: sha256(content) };
-  // Servers close connections that were idle for a minute, while the other server was measured.
-  agent.destroy();
-  const run = async (method: string, total: number, sent?: typeof body): Promise<Row> => {
+async function measure(of: string, server: Server, { size, bytes, count, atOnce }: Cell, turn: number) {
+  // Each object has its own content, because some servers store equal content only once.
+  const random = randomBytes(bytes + count);
+  const bodies = Array.from({ length: count }, (_, index) => sentOf(random.subarray(index, index + bytes)));
+  const clients = Array.from({ length: atOnce }, () => connectTo(server));
+  const run = async (method: string, total: number): Promise<Row> => {
     let next = 0;
     const [from, cpuMs] = [performance.now(), cpuMsOf(server.pids)];
-    const worker = async (): Promise<void> => {
-      while (next < total) await send(server, method, `/bench/${bytes}-${turn}-${next++ % count}`, sent);
+    const worker = async (nodes: readonly Connection[]): Promise<void> => {
+      for (let number = next++; number < total; number = next++) {
+        const path = `/bench/${bytes}-${turn}-${number % count}`;
+        const node = nodes[(number + turn) % nodes.length] as Connection;
+        const answer = await node.send(method, path, method === 'PUT' ? bodies[number] : undefined);
+        if (answer.status !== 200 || (method === 'GET' && answer.bytes !== bytes))
+          throw new Error(`${of}: ${method} ${path}: status ${answer.status}, ${answer.bytes} bytes`);
+      }
     };
-    await Promise.all(Array.from({ length: atOnce }, worker));
+    await Promise.all(clients.map(worker));
     const perSecond = (total / (performance.now() - from)) * 1_000;
     const what = `${method.toLowerCase()} ${size}`;
     const perRequest = (cpuMsOf(server.pids) - cpuMs) / total;
-    return { of: server.of, what, perSecond, megabytesPerSecond: (perSecond * bytes) / 1e6, cpuMs: perRequest };
+    return { of, what, perSecond, megabytesPerSecond: (perSecond * bytes) / 1e6, cpuMs: perRequest };
   };
-  const put = await run('PUT', count, body);
-  await run('GET', count); // both read from warm caches
-  return [put, await run('GET', 2 * count)];
+  try {
+    const put = await run('PUT', count);
+    await run('GET', 3 * count); // all read from warm caches
+    return [put, await run('GET', 3 * count)];
+  } finally {
+    for (const connection of clients.flat()) connection.close();
+  }
 }
 
-/** The middle one of the turns, and how it compares with Ceph. */
+/** The middle one of the turns. `grpTimes`: how many times as fast grp is. */
 function sideBySide(all: readonly Row[]) {
   const middles = [...Map.groupBy(all, ({ of, what }) => `${of} ${what}`).values()].map(
     (rows) => rows.toSorted((a, b) => a.perSecond - b.perSecond)[rows.length >> 1] as Row,
   );
-  return middles.map((row) => {
-    const ceph = middles.find(({ of, what }) => of === 'ceph' && what === row.what);
-    const timesCeph = row.of === 'grp' && ceph !== undefined ? row.perSecond / ceph.perSecond : undefined;
-    const fields = Object.entries({ ...row, timesCeph });
-    return Object.fromEntries(
-      fields.map(([name, value]) => [name, typeof value === 'number' ? Number(value.toPrecision(3)) : value]),
-    );
+  return [...Map.groupBy(middles, ({ what }) => what).values()].flatMap((rows) => {
+    const own = rows.find(({ of }) => of === 'grp') as Row;
+    return rows.map((row) => {
+      const fields = Object.entries({ ...row, ...(row !== own && { grpTimes: own.perSecond / row.perSecond }) });
+      return Object.fromEntries(
+        fields.map(([name, value]) => [name, typeof value === 'number' ? Number(value.toPrecision(3)) : value]),
+      );
+    });
   });
 }
 
@@ -119,46 +110,60 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal
 const command = fileURLToPath(new URL('../../cli/bin/dev.ts', import.meta.url));
 const grp = async (...args: readonly string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, [...process.execArgv, command, ...args, '--dir', folder])).stdout;
-const cephPort = 17_880;
-const whyNot = values.ceph ? whyNoCeph(folder) : '--ceph was not given';
-if (values.ceph && whyNot !== undefined) process.stderr.write(`Ceph is not measured: ${whyNot}\n`);
-try {
-  const ceph = whyNot === undefined ? await startCeph(folder, 10, over.signal) : undefined;
+
+async function startGrp(): Promise<Server> {
   await grp('cluster', 'up', '-n', '3', '--role', 'dfs', '--base-port', '0', '--detach');
   const { nodes } = JSON.parse(readFileSync(join(folder, 'state.json'), 'utf8')) as {
     readonly nodes: readonly { readonly pid: number; readonly ports: { readonly s3: number } }[];
   };
   const key = JSON.parse(await grp('dfs', 'key', 'bench', '--json')) as Server['key'];
-  const servers: Server[] = [{ of: 'grp', port: nodes[0]?.ports.s3 ?? 0, key, pids: nodes.map(({ pid }) => pid) }];
-  if (ceph !== undefined)
-    servers.push({ of: 'ceph', port: cephPort, key: await ceph.openS3(cephPort), pids: ceph.pids });
-  for (const server of servers) {
-    // The gateway of Ceph creates its pools first.
-    while (
-      !(await send(server, 'PUT', '/bench').then(
-        () => true,
-        () => false,
-      ))
-    ) {
-      over.signal.throwIfAborted();
-      await pause(200);
-    }
-    await measure(server, { size: 'warm', bytes: 4_096, count: 2_000, atOnce: 32 }, -1);
+  const [ports, pids] = [nodes.map((node) => node.ports.s3), nodes.map(({ pid }) => pid)];
+  return { version: `Node.js ${process.versions.node}`, ports, key, pids };
+}
+
+/** Creates the bucket, and waits until every node stores objects. Some servers accept connections before they are ready. */
+async function untilReady(name: string, server: Server): Promise<void> {
+  for (const deadline = performance.now() + 120_000; performance.now() < deadline; await pause(200)) {
+    over.signal.throwIfAborted();
+    const nodes = connectTo(server);
+    await nodes[0]?.send('PUT', '/bench').catch(() => {});
+    const answers = await Promise.all(nodes.map((node) => node.send('PUT', '/bench/ready').catch(() => undefined)));
+    for (const node of nodes) node.close();
+    if (answers.every((answer) => answer?.status === 200)) return;
   }
+  throw new Error(`${name} stores no objects after two minutes`);
+}
+
+const wanted = values.peers === 'all' ? Object.keys(peers) : values.peers.split(',').filter((name) => name !== '');
+try {
+  const servers = new Map([['grp', await startGrp()]]);
+  for (const name of new Set(values.ceph ? ['ceph', ...wanted] : wanted)) {
+    const peer = peers[name];
+    const whyNot = peer === undefined ? `choose from ${Object.keys(peers).join(', ')}` : peer.whyNot(folder);
+    if (peer === undefined || whyNot !== undefined) {
+      process.stderr.write(`${name} is not measured: ${whyNot}\n`);
+      continue;
+    }
+    mkdirSync(join(folder, name));
+    servers.set(name, await peer.start(join(folder, name), over.signal));
+  }
+  for (const [name, server] of servers) await untilReady(name, server);
   const rows: Row[] = [];
-  // All servers in each cell, one right after the other: the speed of a machine drifts.
+  // All servers in each cell, one right after the other: the speed of a machine drifts. Turn 0 does not count,
+  // because compilers and caches are warm in servers that have run for a minute.
   for (const cell of cells)
-    for (let turn = 0; turn < Number(values.turns); turn++)
-      for (const server of turn % 2 === 0 ? servers : servers.toReversed()) {
+    for (let turn = 0; turn <= Number(values.turns); turn++)
+      for (const [name, server] of turn % 2 === 0 ? servers : [...servers].toReversed()) {
         over.signal.throwIfAborted();
-        rows.push(...(await measure(server, cell, turn)));
+        const measured = await measure(name, server, cell, turn);
+        if (turn > 0) rows.push(...measured);
       }
-  const report = { node: process.versions.node, ceph: ceph?.version, rows: sideBySide(rows) };
-  if (values.json) console.log(JSON.stringify({ schema: 'grp.bench.s3/1', ...report }, undefined, 2));
-  else console.table(report.rows);
+  const versions = Object.fromEntries([...servers].map(([name, { version }]) => [name, version]));
+  const report = { schema: 'grp.bench.s3/2', versions, rows: sideBySide(rows) };
+  if (values.json) console.log(JSON.stringify(report, undefined, 2));
+  else for (const table of [report.rows, versions]) console.table(table);
 } finally {
   over.abort();
-  agent.destroy();
   await grp('cluster', 'down').catch(() => {}); // it may not have started
   rmSync(folder, { recursive: true, force: true, maxRetries: 10 });
 }

@@ -6,7 +6,7 @@ interface Options {
   readonly body?: string | Uint8Array;
 }
 
-interface Key {
+export interface Key {
   readonly id: string;
   readonly secret: string;
 }

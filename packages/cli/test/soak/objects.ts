@@ -6,17 +6,14 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { lstatSync, mkdirSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { RaftStatusDocument, RepairDocument } from '@grp/node/api';
-// @boundaries-ignore the same signatures as in the server's own tests
-import { signedHeaders } from '../../../s3/test/client.ts';
-// @boundaries-ignore the same hash
-import { sha256 } from '../../../s3/src/signature.ts';
+// @boundaries-ignore the same client as in the server's benchmark
+import { Connection, sentOf, type Sent } from '../../../s3/test/connection.ts';
 import { NodeClient } from '../../src/client/http-client.ts';
 import { freeBasePorts, portsPerNode } from '../../src/cluster/up.ts';
 import { nodeEntry } from '../../src/entry.ts';
@@ -35,8 +32,7 @@ const { values } = parseArgs({
 const [total, step, connections] = [Number(values.objects), Number(values.step), Number(values.connections)];
 const pageMax = 1_000;
 const megabyte = 1_048_576;
-const content = Buffer.alloc(Number(values.bytes), 'small object ');
-const digest = sha256(content);
+const content = sentOf(Buffer.alloc(Number(values.bytes), 'small object '));
 
 interface Running {
   readonly id: string;
@@ -45,53 +41,6 @@ interface Running {
   child: ChildProcess | undefined;
   /** The longest step since the last look. */
   pauseMs: number;
-}
-
-interface Answer {
-  readonly status: number;
-  readonly body: string;
-}
-
-/** A connection that sends one request after the other. `node:http` would need more time than the nodes for some of them. */
-class Connection {
-  readonly #socket: Socket;
-  readonly #host: string;
-  #held: Buffer = Buffer.alloc(0);
-  #waiting: PromiseWithResolvers<Answer> | undefined;
-
-  constructor({ ports }: Running) {
-    this.#host = `127.0.0.1:${ports.s3}`;
-    this.#socket = connect({ host: '127.0.0.1', port: ports.s3, noDelay: true });
-    this.#socket.on('data', (piece) => this.#take(piece));
-    this.#socket.on('error', () => {});
-    this.#socket.on('close', () => this.#waiting?.reject(new Error('the connection was closed')));
-  }
-
-  async send(method: string, url: string, sent?: Buffer, payload = sha256(sent ?? '')): Promise<Answer> {
-    if (this.#socket.closed) throw new Error('the connection was closed');
-    const headers = { host: this.#host, 'content-length': String(sent?.length ?? 0) };
-    const lines = Object.entries(signedHeaders(key, { method, url, headers, payload }));
-    const head = `${method} ${url} HTTP/1.1\r\n${lines.map(([name, value]) => `${name}: ${value}\r\n`).join('')}\r\n`;
-    this.#waiting = Promise.withResolvers();
-    this.#socket.write(sent === undefined ? head : Buffer.concat([Buffer.from(head), sent]));
-    return this.#waiting.promise;
-  }
-
-  close(): void {
-    this.#socket.destroy();
-  }
-
-  #take(piece: Buffer): void {
-    this.#held = this.#held.length === 0 ? piece : Buffer.concat([this.#held, piece]);
-    const end = this.#held.indexOf('\r\n\r\n') + 4;
-    if (end < 4) return;
-    const head = this.#held.toString('latin1', 0, end);
-    const length = Number(/\r\ncontent-length: (\d+)/i.exec(head)?.[1] ?? 0);
-    if (this.#held.length < end + length) return;
-    const body = this.#held.toString('utf8', end, end + length);
-    this.#held = this.#held.subarray(end + length);
-    this.#waiting?.resolve({ status: Number(head.slice(9, 12)), body });
-  }
 }
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-objects-'));
@@ -204,11 +153,15 @@ function keyOf(number: number): string {
   return `${2_000 + year}/${String(day).padStart(3, '0')}/${String(number).padStart(9, '0')}`;
 }
 
+function connectTo({ ports }: Running): Connection {
+  return new Connection({ port: ports.s3, key });
+}
+
 /** One request on a connection of its own. @throws Error it is refused */
-async function request(node: Running, method: string, url: string, sent?: Buffer): Promise<string> {
-  const connection = new Connection(node);
+async function request(node: Running, method: string, url: string): Promise<string> {
+  const connection = connectTo(node);
   try {
-    const { status, body } = await connection.send(method, url, sent);
+    const { status, body } = await connection.send(method, url);
     if (status >= 300) throw new Error(`${method} ${url}: ${status} ${body}`);
     return body;
   } finally {
@@ -217,18 +170,18 @@ async function request(node: Running, method: string, url: string, sent?: Buffer
 }
 
 /** Sends the requests of all clients at once. After an error, a client repeats its request at the next node, as SDKs do. */
-async function useAll(next: () => readonly [method: string, url: string, sent?: Buffer, hash?: string] | undefined) {
+async function useAll(next: () => readonly [method: string, url: string, sent?: Sent] | undefined) {
   let [errors, longestMs] = [0, 0];
   const client = async (index: number): Promise<void> => {
     let at = index;
-    let connection = new Connection(nodes[at % nodes.length] as Running);
+    let connection = connectTo(nodes[at % nodes.length] as Running);
     for (let asked = next(); asked !== undefined; asked = next()) {
       const from = performance.now();
       while ((await connection.send(...asked).catch(() => undefined))?.status !== 200) {
         errors++;
         connection.close();
         await sleep(20);
-        connection = new Connection(nodes[++at % nodes.length] as Running);
+        connection = connectTo(nodes[++at % nodes.length] as Running);
       }
       longestMs = Math.max(longestMs, performance.now() - from);
     }
@@ -244,7 +197,7 @@ async function fill(from: number, to: number) {
   const { errors, longestMs } = await useAll(() => {
     if (next >= to) return undefined;
     isStored[next] = 1;
-    return ['PUT', `/many/${keyOf(next++)}`, content, digest];
+    return ['PUT', `/many/${keyOf(next++)}`, content];
   });
   const putsPerSecond = Math.round(((to - from) * 1_000) / (performance.now() - begun));
   return { putsPerSecond, cpuMsPerPut: round((cpuMsOfAll() - cpuMs) / (to - from)), errors, longestPutMs: longestMs };
@@ -292,7 +245,7 @@ async function look() {
 /** The middle time of some requests to a follower. */
 async function timed(urlOf: () => string, times: number): Promise<number> {
   const { follower } = await places();
-  const connection = new Connection(follower);
+  const connection = connectTo(follower);
   const all: number[] = [];
   for (let time = 0; time < times; time++) {
     const [url, from] = [urlOf(), performance.now()];
@@ -372,7 +325,7 @@ async function deleteHalf(): Promise<void> {
     if (some.length === 0) return undefined;
     for (const number of some) isStored[number] = 0;
     const keys = some.map((number) => `<Object><Key>${keyOf(number)}</Key></Object>`);
-    return ['POST', '/many?delete=', Buffer.from(`<Delete><Quiet>true</Quiet>${keys.join('')}</Delete>`)];
+    return ['POST', '/many?delete=', sentOf(Buffer.from(`<Delete><Quiet>true</Quiet>${keys.join('')}</Delete>`))];
   });
   const deletesPerSecond = Math.round((numbers.length * 1_000) / (performance.now() - from));
   const wholeMs = await untilWhole();
@@ -387,7 +340,7 @@ async function deleteHalf(): Promise<void> {
 
 /** Reads the whole list in pages. It must have exactly the objects that exist. */
 async function checkList() {
-  const connection = new Connection((await places()).follower);
+  const connection = connectTo((await places()).follower);
   const from = performance.now();
   let [listed, token] = [0, ''];
   const left = isStored.slice();
