@@ -142,6 +142,22 @@ describe('a put', () => {
     ]);
   });
 
+  test.each([
+    ['keeps a replica that is more than half as fast as the quorum', 10, 8, false],
+    ['closes a replica that is less than half as fast as the quorum', 10, 30, true],
+  ])('%s', (_, workMs, waitMs, isClosed) => {
+    const put = new Put();
+    const effects = [];
+    for (let behind = 0; behind < 100 * 1_048_576; behind += 1_048_576) {
+      const bytes = behind + config.lagBytesMax;
+      effects.push(...put.give({ type: 'moved', stream: 3, bytes: behind }, { type: 'source', bytes }));
+      effects.push(...put.wait(workMs));
+      effects.push(...put.give({ type: 'moved', stream: 1, bytes }, { type: 'moved', stream: 2, bytes }));
+      effects.push(...put.wait(waitMs));
+    }
+    expect(typesOf(effects).includes('close-stream')).toBe(isClosed);
+  });
+
   test('replaces servers that refuse, and one that stands still when the quorum needs it', () => {
     const put = new Put();
     put.end();

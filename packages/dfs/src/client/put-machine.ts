@@ -407,7 +407,7 @@ class PutStreams {
 
   open(to: FileServer, now: Millis): number {
     const stream = ++this.#number;
-    const still = { moved: 0, movedAt: now, blockedMs: 0, blockedSince: undefined, ack: undefined };
+    const still = { moved: 0, movedAt: now, blockedMs: 0, isBlocking: false, countedAt: now, ack: undefined };
     this.#streams.set(stream, { stream, to, ...still });
     return stream;
   }
@@ -493,7 +493,7 @@ class PutStreams {
     let limit = pace + windowBytes;
     for (const stream of sorted.slice(this.#quorum)) {
       const own = stream.moved + lagBytesMax;
-      const isBlocking = stream.ack === undefined && !source.ended && own < limit && source.bytes >= own;
+      const isBlocking = stream.ack === undefined && !source.ended && source.bytes >= own && pace >= source.bytes;
       this.#account(stream, isBlocking, now);
       if (stream.blockedMs >= stallMs) {
         this.#streams.delete(stream.stream);
@@ -511,10 +511,10 @@ class PutStreams {
 
   nextDeadline(now: Millis): Millis | undefined {
     let at: Millis | undefined;
-    for (const { ack, movedAt, blockedSince, blockedMs } of this.#streams.values()) {
+    for (const { ack, movedAt, isBlocking, countedAt, blockedMs } of this.#streams.values()) {
       if (ack !== undefined) continue;
       const stalls = Math.max(movedAt, this.#replacedAt) + replaceStalls * this.#config.stallMs;
-      const blocks = blockedSince === undefined ? Infinity : blockedSince + this.#config.stallMs - blockedMs;
+      const blocks = isBlocking ? countedAt + this.#config.stallMs - blockedMs : Infinity;
       for (const time of [stalls, blocks]) if (time > now && time < (at ?? Infinity)) at = time;
     }
     return at;
@@ -525,9 +525,14 @@ class PutStreams {
     return hasWork && now - movedAt >= ms;
   }
 
+  /**
+   * Adds the time in which the quorum had nothing to do because of this server, and subtracts the time in which it worked. So
+   * a server that is at least half as fast keeps its copy. Otherwise, the repair would send it the whole file again.
+   */
   #account(stream: PutStream, isBlocking: boolean, now: Millis): void {
-    if (stream.blockedSince !== undefined) stream.blockedMs += now - stream.blockedSince;
-    stream.blockedSince = isBlocking ? now : undefined;
+    stream.blockedMs = Math.max(0, stream.blockedMs + (stream.isBlocking ? 1 : -1) * (now - stream.countedAt));
+    stream.isBlocking = isBlocking;
+    stream.countedAt = now;
   }
 }
 
@@ -617,8 +622,9 @@ interface PutStream {
   readonly to: FileServer;
   moved: number;
   movedAt: number;
-  /** How long the source has waited for this stream alone, in ms. */
-  blockedMs: number;
-  blockedSince: number | undefined;
+  /** How much longer the quorum has waited for it than it has worked, until `countedAt`. */
+  blockedMs: Millis;
+  isBlocking: boolean;
+  countedAt: Millis;
   ack: Ack | undefined;
 }
