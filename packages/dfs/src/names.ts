@@ -14,8 +14,7 @@ const encoder = new TextEncoder();
 export function nameProblem(name: string): string | undefined {
   if (name === '') return 'it is empty';
   if (!name.isWellFormed()) return 'it is not valid UTF-8';
-  if (name.length > nameBytesMax || encoder.encode(name).length > nameBytesMax)
-    return `it is longer than ${nameBytesMax} bytes`;
+  if (isLonger(name, nameBytesMax)) return `it is longer than ${nameBytesMax} bytes`;
   if (name.includes('\0')) return 'it contains a NUL';
   if (/^[/\\]/.test(name) || /^[A-Za-z]:[/\\]/.test(name)) return 'it is absolute';
   if (/(?:^|[/\\])\.{1,2}(?:$|[/\\])/.test(name)) return 'it has a part . or ..';
@@ -36,8 +35,13 @@ export function storedNameProblem(name: string): string | undefined {
   const [, key] = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]\/([^]+)$/.exec(name) ?? [];
   const isOwn = name.startsWith(ownPrefix);
   if ((key === undefined && !isOwn) || !name.isWellFormed()) return nameProblem(name);
-  const [bytes, max] = [encoder.encode(key ?? name).length, isOwn ? ownNameBytesMax : nameBytesMax];
-  return bytes > max ? `it is longer than ${max} bytes` : undefined;
+  const max = isOwn ? ownNameBytesMax : nameBytesMax;
+  return isLonger(key ?? name, max) ? `it is longer than ${max} bytes` : undefined;
+}
+
+/** A character has one to three bytes, so most names need not be encoded. */
+function isLonger(text: string, bytesMax: number): boolean {
+  return text.length > bytesMax || (3 * text.length > bytesMax && encoder.encode(text).length > bytesMax);
 }
 
 /** @throws GrpError DFS_NAME_INVALID */

@@ -233,6 +233,21 @@ describe('reports', () => {
     expect(master.of('delete')).toMatchObject([{ order: { at: { id: 'n4' }, items: [{ blob: blobId(2) }] } }]);
   });
 
+  test.each([
+    ['until its last page', true],
+    ['until it stops sending pages', false],
+  ])('of a server that has just joined keep the repair from copying to it %s', (_, isComplete) => {
+    const master = new Master(3);
+    master.put(1, 1, 2);
+    const report = { kind: 'hold-report', node: 'n3', incarnation: 3, asOf: 3, blobs: [] } as const;
+    master.ask({ ...report, through: blobId(0) });
+    master.wait(4_000);
+    expect(master.of('copy')).toEqual([]);
+    if (isComplete) master.ask({ ...report, after: blobId(0) });
+    master.wait(isComplete ? 1_500 : 2_500);
+    expect(master.of('copy')).toMatchObject([{ order: { blob: blobId(1), to: { id: 'n3' } } }]);
+  });
+
   test('after a power failure have no copy deleted before the others have shown theirs', () => {
     const master = new Master(4);
     master.put(1, 1, 2, 3);

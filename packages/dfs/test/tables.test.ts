@@ -81,7 +81,8 @@ describe('the table of blobs', () => {
     const many = [...map.values()].filter((one) => one.holders.length > one.replicas);
     const grouped = table.groups().flatMap((group) => [...table.blobsOf(group)]);
     expect([table.deficientCount, table.excessCount]).toEqual([few.length, many.length]);
-    expect(new Map(grouped.map((one) => [one.blob, one]))).toEqual(map);
+    expect(grouped.map(({ blob }) => blob).toSorted()).toEqual([...map.keys()].toSorted());
+    for (const copies of grouped) expect(map.get(copies.blob)).toMatchObject(copies);
     const [after, through] = ['4'.repeat(32), 'a'.repeat(32)];
     const wanted = [...map.values()].filter(
       (one) => one.holders.includes('n1') && one.blob > after && one.blob <= through,

@@ -5,7 +5,7 @@ import { silentLogger, systemClock, systemRandom } from '@grp/core';
 import type { MetaReply, MetaRequest } from '@grp/dfs';
 import { openBlobStore, type BlobStore } from '@grp/dfs/node';
 import { expect, test } from 'vitest';
-import { ServerLife } from '../src/dfs/dfs-part.ts';
+import { ServerLife } from '../src/dfs/server-life.ts';
 
 const [needed, unneeded] = ['1'.repeat(32), '2'.repeat(32)];
 /** The digest of no bytes. */
@@ -20,6 +20,7 @@ test('a server that starts again deletes only what the master tells it to, and r
   const life = new ServerLife({
     ...{ node: 'n1', address: '127.0.0.1:1', zone: '', store },
     ...{ clock: systemClock(), random: systemRandom(), logger: silentLogger, onJoined: () => {} },
+    sha256Of: () => undefined,
     async ask(request) {
       if (request.kind === 'join') return { kind: 'joined', incarnation: 9 };
       if (request.kind === 'heartbeat') return { kind: 'alive', epoch: 9 };
@@ -41,6 +42,37 @@ test('a server that starts again deletes only what the master tells it to, and r
   }
 });
 
+test('a server that joins reads only the blobs that are large or unknown, and all of them for later reports', async () => {
+  const [large, opened] = ['3'.repeat(32), [] as string[]];
+  const blobs = [needed, unneeded, large].map((blob) => ({ blob, epoch: 1, bytes: blob === large ? 5_000_000 : 100 }));
+  const store = {
+    list: () => blobs,
+    status: () => ({ blobs: 3, freeBytes: 0 }),
+    async open(blob: string) {
+      opened.push(blob);
+      return { ...blobs.find((one) => one.blob === blob), sha256, close() {} };
+    },
+  };
+  const reports: MetaRequest[] = [];
+  const life = new ServerLife({
+    ...{ node: 'n1', address: '127.0.0.1:1', zone: '', store: store as unknown as BlobStore },
+    ...{ clock: systemClock(), random: systemRandom(), logger: silentLogger, onJoined: () => {} },
+    sha256Of: (blob) => (blob === unneeded ? undefined : sha256),
+    async ask(request) {
+      if (request.kind === 'join') return { kind: 'joined', incarnation: 9 };
+      if (request.kind === 'heartbeat') return { kind: 'alive', epoch: 12 };
+      reports.push(request);
+      return { kind: 'unwanted', epoch: 12, blobs: [] };
+    },
+  });
+  life.start();
+  await expect.poll(() => reports).toMatchObject([{ blobs: blobs.map((one) => ({ ...one, sha256 })) }]);
+  expect(opened.splice(0)).toEqual([unneeded, large]);
+  await life.report();
+  expect(opened).toEqual([needed, unneeded, large]);
+  await life.stop();
+});
+
 // An error that nobody handled ended the process.
 test('a server goes on if its disk is too full to delete what the master tells it to', async () => {
   const store = {
@@ -51,6 +83,7 @@ test('a server goes on if its disk is too full to delete what the master tells i
   const life = new ServerLife({
     ...{ node: 'n1', address: '127.0.0.1:1', zone: '', store: store as unknown as BlobStore },
     ...{ clock: systemClock(), random: systemRandom(), logger: silentLogger, onJoined: () => {} },
+    sha256Of: () => undefined,
     async ask({ kind }) {
       if (kind === 'join') return { kind: 'joined', incarnation: 9 };
       return kind === 'heartbeat' ? { kind: 'alive', epoch: 9 } : { kind: 'unwanted', epoch: 9, blobs: [unneeded] };

@@ -84,6 +84,8 @@ export class MasterContext {
   readonly verify: (copy: { readonly blob: BlobId; readonly node: ServerId; readonly incarnation: number }) => void;
   /** Free space of the servers, as last reported. */
   readonly free = new Map<ServerId, number>();
+  /** Servers that have joined and are reporting their copies, and until when their next page is expected. */
+  readonly reporting = new Map<ServerId, Millis>();
   /** The servers that run according to the failure detector. */
   up: ReadonlySet<ServerId> | undefined;
   now: Millis = 0;
@@ -120,6 +122,7 @@ export class MasterContext {
     this.now = now;
     this.deadline = undefined;
     while (this.#rests.takeDue(now) !== undefined);
+    for (const [id, until] of this.reporting) if (until <= now) this.reporting.delete(id);
   }
 
   /** Forgets all proposals, because another master has begun. */

@@ -7,6 +7,7 @@ import type { MasterRequest } from '../service/requests.ts';
 import { MasterContext, type MasterOptions } from './context.ts';
 import type { MasterEffect, MasterInput, DeletionOrder, CopyFinding, VerifyOrder } from './context.ts';
 import { Repair, dropCopy, isSurplus } from './repair.ts';
+import type { BlobCopies } from '../meta/blob-table.ts';
 import type { BlobRecord, ServerRecord } from '../meta/records.ts';
 
 /**
@@ -189,6 +190,8 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
 
 const orphansMax = 100_000;
 const copiesPerCommand = 1_000;
+/** The repair waits this long for the next page of a server that has joined. */
+const nextPageMs = 5_000;
 type FoundCopies = CommandOf<'add-holders'>['items'][number][];
 
 /** Compares the blobs that servers report with those in the log. */
@@ -208,7 +211,11 @@ class Reports {
     const unwanted: BlobId[] = [];
     const found: FoundCopies = [];
     for (const held of blobs) if (this.#isUnwanted(context, report, held, found)) unwanted.push(held.blob);
-    this.#findMissing(context, report);
+    // Nothing counted for the server when it joined, so nothing can be missing in its first report.
+    const isFirst = asOf === incarnation;
+    if (!isFirst) this.#findMissing(context, report);
+    if (isFirst && report.through !== undefined) context.reporting.set(node, context.now + nextPageMs);
+    else context.reporting.delete(node);
     const reply: MetaReply = { kind: 'unwanted', epoch: state.position, blobs: unwanted };
     if (found.length === 0) return answer(reply);
     this.#waiting.set(ticket, Math.ceil(found.length / copiesPerCommand));
@@ -244,14 +251,14 @@ class Reports {
   ): boolean {
     const { state } = context;
     const { blob, epoch } = held;
-    const record = state.blobs.get(blob);
+    const record = state.blobs.copiesOf(blob);
     if (record === undefined) {
       // A put opened before the floor can no longer commit.
       if (state.tombstones.has(blob) || epoch <= state.tombstoneFloor) return true;
       this.#onOrphan(context, blob, node);
       return false;
     }
-    const isGood = record.bytes === held.bytes && record.sha256 === held.sha256;
+    const isGood = record.bytes === held.bytes && state.blobs.sha256Of(blob) === held.sha256;
     if (record.holders.includes(node)) {
       if (!isGood) dropCopy(context, { blob, node, incarnation });
       return false;
@@ -368,7 +375,7 @@ function dropExcess(context: MasterContext): void {
     }
 }
 
-function fullestHolder({ state }: MasterContext, { holders }: BlobRecord): ServerRecord | undefined {
+function fullestHolder({ state }: MasterContext, { holders }: BlobCopies): ServerRecord | undefined {
   const servers = holders.flatMap((id) => state.servers.get(id) ?? []);
   const isDoubled = ({ zone }: ServerRecord): boolean => servers.filter((other) => other.zone === zone).length > 1;
   return servers.toSorted(
@@ -393,7 +400,7 @@ function purgeRemoved(context: MasterContext, wallMs: number): void {
 /** Moves blobs from the fullest server to the emptiest one, as long as they differ by much. */
 function rebalance(context: MasterContext, repair: Repair): void {
   const { state, config, reserveBytes } = context;
-  if (repair.copying > 0 || state.blobs.excessCount > 0) return;
+  if (repair.copying > 0 || state.blobs.excessCount > 0 || context.reporting.size > 0) return;
   const live = context.liveServers().filter(({ freeBytes }) => freeBytes > reserveBytes);
   const held = (server: FileServer): number => state.servers.get(server.id)?.heldBytes ?? 0;
   const sorted = live.toSorted((a, b) => held(a) - held(b));

@@ -1,6 +1,7 @@
 import type { Millis } from '@grp/core';
 import type { Ack, BlobId, FileServer, ServerId } from '../model.ts';
 import type { Result } from '../meta/commands.ts';
+import type { BlobCopies } from '../meta/blob-table.ts';
 import type { BlobRecord } from '../meta/records.ts';
 import { placeReplicas } from '../placement.ts';
 import type { MasterContext, CopyOrder, CopyProblem } from './context.ts';
@@ -18,7 +19,7 @@ interface ActiveCopy {
 const passesMax = 256;
 const rebuildMs = 50;
 /** Blobs that one search finds. When they are copied, the next search finds others. */
-const queueMax = 10_000;
+const queueMax = 4_000;
 /**
  * The time limit of a copy doubles at most this often. If all servers are slow, more time helps, and more copies do
  * not.
@@ -47,7 +48,8 @@ export class Repair {
   #seenAt = new Map<BlobId, Millis>();
   #queue: BlobId[] = [];
   #rebuiltAt: Millis = -Infinity;
-  #serversSeenAt = 0;
+  /** The servers for which the queue was made. */
+  #serversSeen = '';
   #tokens: number;
   #tokensAt: Millis = 0;
   copiesDone = 0;
@@ -180,16 +182,17 @@ export class Repair {
       this.#attempts.clear();
       return;
     }
-    const isDue = this.#queue.length === 0 || state.serversChangedAt !== this.#serversSeenAt;
-    if (!isDue) return;
-    if (now - this.#rebuiltAt < rebuildMs && state.serversChangedAt === this.#serversSeenAt) {
+    for (const until of context.reporting.values()) context.wakeAt(until);
+    const servers = [state.serversChangedAt, ...context.reporting.keys()].join(' ');
+    if (this.#queue.length > 0 && servers === this.#serversSeen) return;
+    if (now - this.#rebuiltAt < rebuildMs && servers === this.#serversSeen) {
       context.wakeAt(this.#rebuiltAt + rebuildMs);
       return;
     }
     this.#rebuiltAt = now;
-    this.#serversSeenAt = state.serversChangedAt;
+    this.#serversSeen = servers;
     const seenAt = new Map<BlobId, Millis>();
-    const due: BlobRecord[] = [];
+    const due: BlobCopies[] = [];
     for (const record of this.#deficient(context)) {
       const { blob, changedAt, version } = record;
       const isNewborn = changedAt === version;
@@ -210,10 +213,13 @@ export class Repair {
       .map(({ blob }) => blob);
   }
 
-  /** Blobs that miss copies and that another server could store, those with the fewest holders first. */
-  *#deficient(context: MasterContext): Generator<BlobRecord> {
+  /**
+   * Blobs that miss copies and that another server could store, those with the fewest holders first. A server that is
+   * reporting its copies probably has them.
+   */
+  *#deficient(context: MasterContext): Generator<BlobCopies> {
     const { blobs } = context.state;
-    const live = context.liveServers();
+    const live = context.liveServers().filter(({ id }) => !context.reporting.has(id));
     const groups = blobs
       .groups()
       .filter(({ holders, replicas }) => holders.length < replicas && live.some(({ id }) => !holders.includes(id)));
@@ -278,7 +284,8 @@ export class Repair {
     const taken = new Set([...holders, ...(this.#targets.get(blob) ?? [])]);
     const servers = context.liveServers().map((server) => {
       const isDeleting = state.servers.get(server.id)?.deletions.has(blob) === true;
-      const isOut = isDeleting || this.#isShunned(context, server.id) || this.#isLoaded(context, server.id);
+      const isBusy = context.reporting.has(server.id) || this.#isLoaded(context, server.id);
+      const isOut = isDeleting || this.#isShunned(context, server.id) || isBusy;
       return isOut && !taken.has(server.id) ? { ...server, up: false } : server;
     });
     const avoid = [...this.#late.values()].flatMap(({ order }) => (order.blob === blob ? order.to.id : []));
@@ -345,7 +352,7 @@ export class Repair {
 }
 
 /** Whether enough other servers are known to have the blob, so that this one can delete its copy. */
-export function isSurplus(context: MasterContext, { holders, replicas }: BlobRecord, node: ServerId): boolean {
+export function isSurplus(context: MasterContext, { holders, replicas }: BlobCopies, node: ServerId): boolean {
   return holders.filter((id) => id !== node && context.isHeard(id)).length >= replicas;
 }
 

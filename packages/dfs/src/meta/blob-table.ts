@@ -19,13 +19,12 @@ const sha256Words = 8;
 /** Of one record: id, SHA-256, and four numbers of two words each. */
 const recordWords = idWords + sha256Words + 8;
 const numbersAt = (idWords + sha256Words) / 2;
-const numberNames = ['version', 'bytes', 'at', 'changedAt'] as const;
-const bytesNumber = numberNames.indexOf('bytes');
-const changedAtNumber = numberNames.indexOf('changedAt');
+const field = { version: 0, bytes: 1, at: 2, changedAt: 3 } as const;
 /** If there are more groups, equal ones may exist several times, which only costs memory. */
 const groupKeysMax = 4_096;
 
-export type BlobCopies = Pick<BlobRecord, 'blob' | 'bytes' | 'holders' | 'replicas'>;
+/** Who has a blob. It is made in a fifth of the time of the whole record. */
+export type BlobCopies = Pick<BlobRecord, 'blob' | 'bytes' | 'holders' | 'replicas' | 'version' | 'changedAt'>;
 
 /** The records of some blobs. */
 interface Chunk {
@@ -109,7 +108,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   slotOf(blob: BlobId): Slot | undefined {
     if (blob === this.#last) return this.#lastSlot;
     const id = wordsOf(blob);
-    const slot = this.#index.find(id[0] as number, (one) => this.#isAt(one, id));
+    const slot = this.#index.find(id[0], (one) => this.#isAt(one, id));
     [this.#last, this.#lastSlot] = [blob, slot];
     return slot;
   }
@@ -118,13 +117,15 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     return recordAt(this.#chunks.of(slot), slot, { groups: this.#groups, name: (name) => this.#names.at(name) });
   }
 
-  /** Who has a blob: faster than its record. */
   copiesOf(blob: BlobId): BlobCopies | undefined {
     const slot = this.slotOf(blob);
+    return slot === undefined ? undefined : this.#copiesAt(slot, blob);
+  }
+
+  sha256Of(blob: BlobId): string | undefined {
+    const slot = this.slotOf(blob);
     if (slot === undefined) return undefined;
-    const { holders, replicas } = this.#groups[this.#groupAt(slot)] as BlobGroup;
-    const number = ((slot % chunkSlots) * recordWords) / 2 + numbersAt + bytesNumber;
-    return { blob, bytes: this.#chunks.of(slot).numbers[number] as number, holders, replicas };
+    return hexAt(this.#chunks.of(slot).words, (slot % chunkSlots) * recordWords + idWords, sha256Words);
   }
 
   /** All groups with blobs. */
@@ -133,10 +134,10 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   }
 
   /** The blobs of a group, those first that have been in it longest. */
-  *blobsOf({ first, count }: BlobGroup): Generator<BlobRecord> {
+  *blobsOf({ first, count }: BlobGroup): Generator<BlobCopies> {
     let slot = first as Slot;
     for (let left = count; left > 0; left--) {
-      yield this.at(slot);
+      yield this.#copiesAt(slot);
       slot = this.#rings.next(slot);
     }
   }
@@ -150,8 +151,11 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     const index = slot % chunkSlots;
     writeHex(record.blob, chunk.words, { from: index * recordWords, words: idWords });
     writeHex(record.sha256, chunk.words, { from: index * recordWords + idWords, words: sha256Words });
-    for (const [number, name] of numberNames.entries())
-      chunk.numbers[(index * recordWords) / 2 + numbersAt + number] = record[name];
+    const from = numbersOf(slot);
+    chunk.numbers[from + field.version] = record.version;
+    chunk.numbers[from + field.bytes] = record.bytes;
+    chunk.numbers[from + field.at] = record.at;
+    chunk.numbers[from + field.changedAt] = record.changedAt;
     chunk.names[index] = 1 + this.#names.add(record.name);
     const { author, attributes, parts } = record;
     // A chunk without attributes or details needs no memory for them.
@@ -169,8 +173,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     const slot = this.slotOf(blob);
     if (slot === undefined) return;
     const { replicas } = this.#leaveGroup(slot);
-    const index = slot % chunkSlots;
-    this.#chunks.changeable(slot).numbers[(index * recordWords) / 2 + numbersAt + changedAtNumber] = changedAt;
+    this.#chunks.changeable(slot).numbers[numbersOf(slot) + field.changedAt] = changedAt;
     this.#enterGroup(slot, { holders, replicas, changedAt });
   }
 
@@ -207,15 +210,11 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   ): Generator<BlobRecord> {
     const [first, last] = [firstWord(after, 0), firstWord(through, 0xffff_ffff)];
     const areWanted = this.#groups.map(({ holders }) => isWanted(holders));
-    for (let slot = 0; slot < this.#slotCount; slot++) {
-      const { words, names, groups } = this.#chunks.of(slot);
-      const index = slot % chunkSlots;
-      const word = words[index * recordWords] as number;
-      if (names[index] === 0 || word < first || word > last) continue;
-      if (areWanted[groups[index] as number] !== true) continue;
-      const record = this.at(slot);
-      if (record.blob > after && record.blob <= through) yield record;
-    }
+    for (let from = 0; from < this.#slotCount; from += chunkSlots)
+      for (const index of indicesIn(this.#chunks.of(from), areWanted, first, last)) {
+        const record = this.at(from + index);
+        if (record.blob > after && record.blob <= through) yield record;
+      }
   }
 
   values(): Generator<BlobRecord> {
@@ -290,6 +289,20 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     if (this.#groupKeys.get(key) === number) this.#groupKeys.delete(key);
   }
 
+  #copiesAt(slot: Slot, known?: BlobId): BlobCopies {
+    const { words, numbers, groups } = this.#chunks.of(slot);
+    const { holders, replicas, changedAt } = this.#groups[groups[slot % chunkSlots] as number] as BlobGroup;
+    const from = numbersOf(slot);
+    return {
+      blob: known ?? hexAt(words, (slot % chunkSlots) * recordWords, idWords),
+      version: numbers[from + field.version] as number,
+      bytes: numbers[from + field.bytes] as number,
+      holders,
+      replicas,
+      changedAt: Math.max(numbers[from + field.changedAt] as number, changedAt),
+    };
+  }
+
   #isAt(slot: Slot, id: readonly number[]): boolean {
     const { words } = this.#chunks.of(slot);
     const from = (slot % chunkSlots) * recordWords;
@@ -308,7 +321,31 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
 }
 
 function keyOf({ holders, replicas }: Pick<BlobGroup, 'holders' | 'replicas'>): string {
-  return JSON.stringify([replicas, ...holders]);
+  // With their lengths, ids can contain any character.
+  let key = String(replicas);
+  for (const holder of holders) key += ` ${holder.length} ${holder}`;
+  return key;
+}
+
+/** Where the numbers of a record begin in its chunk. */
+function numbersOf(slot: Slot): number {
+  return ((slot % chunkSlots) * recordWords) / 2 + numbersAt;
+}
+
+/** The records of a chunk that are in a wanted group, and whose id begins with a word from `first` to `last`. */
+function indicesIn(
+  { words, names, groups }: Chunk,
+  areWanted: readonly boolean[],
+  first: number,
+  last: number,
+): number[] {
+  const found: number[] = [];
+  for (let index = 0; index < chunkSlots; index++) {
+    if (names[index] === 0 || areWanted[groups[index] as number] !== true) continue;
+    const word = words[index * recordWords] as number;
+    if (word >= first && word <= last) found.push(index);
+  }
+  return found;
 }
 
 function recordAt(
@@ -320,19 +357,19 @@ function recordAt(
   const name = names[index] as number;
   invariant(name > 0, 'a slot in use has a blob');
   const from = index * recordWords;
-  const number = from / 2 + numbersAt;
+  const number = numbersOf(slot);
   const { holders, replicas, changedAt } = all.groups[groups[index] as number] as BlobGroup;
   const text = attributes?.get(slot);
   return {
     blob: hexAt(words, from, idWords),
     name: all.name(name - 1),
-    version: numbers[number] as number,
-    bytes: numbers[number + 1] as number,
+    version: numbers[number + field.version] as number,
+    bytes: numbers[number + field.bytes] as number,
     sha256: hexAt(words, from + idWords, sha256Words),
     replicas,
-    at: numbers[number + 2] as number,
+    at: numbers[number + field.at] as number,
     holders,
-    changedAt: Math.max(numbers[number + changedAtNumber] as number, changedAt),
+    changedAt: Math.max(numbers[number + field.changedAt] as number, changedAt),
     ...(text !== undefined && { attributes: text }),
     ...details[index],
   };

@@ -30,7 +30,13 @@ export function lookup(
   const manifest = state.manifest(name, found);
   // A reader that has the content asks no file server.
   if (content !== undefined) return { kind: 'found', manifest, holders: [], content };
-  return { kind: 'found', manifest, holders: holdersOf(state, found) };
+  const holders = holdersOf(state, found);
+  // After a restart of all servers, copies count only when they are reported, which takes a while for millions of them.
+  return {
+    kind: 'found',
+    manifest,
+    holders: holders.length > 0 ? holders : viewOf(state).servers.filter(({ up }) => up),
+  };
 }
 
 /** Content from a log entry that a file server has to store. */

@@ -574,7 +574,7 @@ export class RequestTable {
       return this.#index.find(fnv1a(requestId), (slot) => this.#texts.get(slot) === requestId);
     const id = wordsOf(requestId);
     return this.#index.find(
-      id[0] as number,
+      id[0],
       (slot) => id.every((word, index) => this.#wordAt(slot, index) === word) && !this.#texts.has(slot),
     );
   }

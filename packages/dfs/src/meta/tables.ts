@@ -1,4 +1,4 @@
-import { fnv1a, fromUtf8, utf8 } from '@grp/core/wire';
+import { fnv1a, textIn, hexIn, utf8 } from '@grp/core/wire';
 
 // Tables for millions of entries. Their content is in arrays of numbers and bytes, because the garbage collector would look at
 // each object, and they grow in small steps, because the node does nothing else meanwhile.
@@ -42,6 +42,8 @@ export class Chunks<Chunk> {
   }
 }
 
+const encoder = new TextEncoder();
+
 /** The texts of one chunk, as UTF-8 in one array. */
 export class Texts {
   #bytes: Uint8Array;
@@ -69,7 +71,7 @@ export class Texts {
 
   get(slot: Slot): string | undefined {
     const start = this.#starts[slot % chunkSlots] as number;
-    return start === 0 ? undefined : fromUtf8(this.#bytes.subarray(start, this.#ends[slot % chunkSlots]));
+    return start === 0 ? undefined : textIn(this.#bytes, start, this.#ends[slot % chunkSlots] as number);
   }
 
   set(slot: Slot, text: string | undefined): void {
@@ -77,11 +79,16 @@ export class Texts {
     this.#unusedBytes += (this.#ends[index] as number) - (this.#starts[index] as number);
     this.#starts[index] = this.#ends[index] = 0;
     if (text === undefined) return;
-    const bytes = utf8(text);
-    if (this.#end + bytes.length > this.#bytes.length) this.#makeRoom(bytes.length);
-    this.#bytes.set(bytes, this.#end);
+    // A character has at most three bytes. To write them in place is much faster than to make an array for them.
+    if (this.#end + 3 * text.length > this.#bytes.length) this.#makeRoom(3 * text.length);
+    const { written } = encoder.encodeInto(text, this.#bytes.subarray(this.#end));
     this.#starts[index] = this.#end;
-    this.#ends[index] = this.#end += bytes.length;
+    this.#ends[index] = this.#end += written;
+  }
+
+  /** The bytes of a text, until the next change. */
+  view(slot: Slot): Uint8Array {
+    return this.#bytes.subarray(this.#starts[slot % chunkSlots], this.#ends[slot % chunkSlots]);
   }
 
   /** Below 0: the text comes before this one, in the order of the bytes. */
@@ -152,7 +159,7 @@ export class NameTable {
     chunk.texts.set(slot, name);
     chunk.hashes[slot % chunkSlots] = fnv1a(name);
     this.#index.add(slot);
-    const bytes = utf8(name);
+    const bytes = chunk.texts.view(slot);
     const at = this.#partOf(bytes);
     const part = this.#sorted[at] as Slot[];
     part.splice(this.#placeIn(part, bytes), 0, slot);
@@ -231,25 +238,32 @@ export class NameTable {
 }
 
 // Hexadecimal digits in arrays of 32-bit words, which need an eighth of the memory of strings.
-const hexCodes = Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0));
+const digitBytes = new Uint8Array(32);
+const digitWords = new DataView(digitBytes.buffer);
+
+/** The number that the eight digits from `at` on stand for. */
+function wordAt(digits: string, at: number): number {
+  let word = 0;
+  for (let index = at; index < at + 8; index++) {
+    const code = digits.charCodeAt(index);
+    word = (word << 4) | (code <= 0x39 ? code & 15 : (code + 9) & 15);
+  }
+  return word >>> 0;
+}
 
 /** The words of an id of 32 digits. */
-export function wordsOf(id: string): readonly number[] {
-  return [0, 8, 16, 24].map((at) => Number.parseInt(id.slice(at, at + 8), 16) >>> 0);
+export function wordsOf(id: string): readonly [number, number, number, number] {
+  return [wordAt(id, 0), wordAt(id, 8), wordAt(id, 16), wordAt(id, 24)];
 }
 
 export function writeHex(text: string, into: Uint32Array, { from, words }: { from: number; words: number }): void {
-  for (let word = 0; word < words; word++)
-    into[from + word] = Number.parseInt(text.slice(8 * word, 8 * word + 8), 16) >>> 0;
+  for (let word = 0; word < words; word++) into[from + word] = wordAt(text, 8 * word);
 }
 
+/** The digits of at most eight words. */
 export function hexAt(words: Uint32Array, from: number, count: number): string {
-  const codes: number[] = [];
-  for (let at = from; at < from + count; at++) {
-    const word = words[at] as number;
-    for (let shift = 28; shift >= 0; shift -= 4) codes.push(hexCodes[(word >>> shift) & 15] as number);
-  }
-  return String.fromCharCode(...codes);
+  for (let word = 0; word < count; word++) digitWords.setUint32(4 * word, words[from + word] as number);
+  return hexIn(digitBytes, 0, 4 * count);
 }
 
 const partCount = 256;

@@ -1,4 +1,5 @@
 import { invariant } from '@grp/core';
+import { hexAt, wordsOf } from '../../meta/tables.ts';
 
 /** Where a record is. */
 export interface Place {
@@ -64,10 +65,7 @@ class Bucket {
   }
 
   blob(at: number): string {
-    let blob = '';
-    for (let word = 0; word < idWords; word++)
-      blob += (this.#words[at * recordWords + word] as number).toString(16).padStart(8, '0');
-    return blob;
+    return hexAt(this.#words, at * recordWords, idWords);
   }
 
   insert(at: number, id: Words, located: Located): void {
@@ -81,8 +79,10 @@ class Bucket {
     const numberAt = (at * recordWords) / 2;
     const wordAt = at * recordWords;
     this.#words.set(id, wordAt);
-    for (const name of ['sequence', 'epoch', 'bytes', 'offset'] as const)
-      this.#numbers[numberAt + field[name]] = located[name];
+    this.#numbers[numberAt + field.sequence] = located.sequence;
+    this.#numbers[numberAt + field.epoch] = located.epoch;
+    this.#numbers[numberAt + field.bytes] = located.bytes;
+    this.#numbers[numberAt + field.offset] = located.offset;
     this.#words[wordAt + wordField.segment] = located.segment;
     this.#words[wordAt + wordField.recordBytes] = located.recordBytes;
     this.#words[wordAt + wordField.file] = located.file ?? noFile;
@@ -121,7 +121,7 @@ export class BlobIndex {
   bytes = 0;
 
   get(blob: string): Located | undefined {
-    const id = wordsOf(blob);
+    const id = idOf(blob);
     const bucket = this.#buckets[numberOf(id)];
     if (bucket === undefined) return undefined;
     const { at, isThere } = bucket.find(id);
@@ -129,13 +129,13 @@ export class BlobIndex {
   }
 
   has(blob: string): boolean {
-    const id = wordsOf(blob);
+    const id = idOf(blob);
     return this.#buckets[numberOf(id)]?.find(id).isThere === true;
   }
 
   /** Returns the previous entry with this id. */
   set(blob: string, located: Located): Located | undefined {
-    const id = wordsOf(blob);
+    const id = idOf(blob);
     const bucket = (this.#buckets[numberOf(id)] ??= new Bucket());
     const { at, isThere } = bucket.find(id);
     const before = isThere ? bucket.located(at) : undefined;
@@ -147,7 +147,7 @@ export class BlobIndex {
   }
 
   delete(blob: string): Located | undefined {
-    const id = wordsOf(blob);
+    const id = idOf(blob);
     const bucket = this.#buckets[numberOf(id)];
     const place = bucket?.find(id);
     if (bucket === undefined || place?.isThere !== true) return undefined;
@@ -190,7 +190,7 @@ export class BlobIndex {
   /** Ids after `after` in order, at most `limit`. Empty: from the first one. */
   page(after: string, limit: number): readonly string[] {
     const found: string[] = [];
-    const id = after === '' ? undefined : wordsOf(after);
+    const id = after === '' ? undefined : idOf(after);
     const first = id === undefined ? 0 : numberOf(id);
     for (let number = first; number < bucketCount && found.length < limit; number++) {
       const bucket = this.#buckets[number];
@@ -203,14 +203,9 @@ export class BlobIndex {
   }
 }
 
-function wordsOf(blob: string): Words {
-  const word = (at: number): number => Number.parseInt(blob.slice(at, at + 8), 16);
-  const words: Words = [word(0), word(8), word(16), word(24)];
-  invariant(
-    words.every((value) => value >= 0),
-    'a blob id is hex',
-  );
-  return words;
+function idOf(blob: string): Words {
+  invariant(/^[\da-f]{32}$/i.test(blob), 'a blob id is hex');
+  return wordsOf(blob);
 }
 
 function numberOf([first]: Words): number {

@@ -180,7 +180,8 @@ export class SealTable {
 export function decodeSeal(bytes: Buffer): readonly SealEntry[] {
   const entries: SealEntry[] = [];
   for (let at = 0; at + sealEntryBytes <= bytes.length; at += sealEntryBytes) {
-    const number = (field: number): number => Number(bytes.readBigUInt64LE(at + 20 + 8 * field));
+    const number = (field: number): number =>
+      bytes.readUInt32LE(at + 20 + 8 * field) + 2 ** 32 * bytes.readUInt32LE(at + 24 + 8 * field);
     const kind = bytes.readUInt32LE(at) as RecordKind;
     entries.push({
       kind,

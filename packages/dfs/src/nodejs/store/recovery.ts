@@ -32,16 +32,10 @@ export interface Recovery {
   readonly damagedCount: number;
 }
 
-interface Found {
-  readonly entry: SealEntry;
-  readonly segment: number;
-}
-
 /** Builds the index from the segments, and removes files of large blobs that were never finished. */
 export async function recover(state: StoreState): Promise<Recovery> {
   const { folder, index, segments } = state;
-  const newest = new Map<string, Found>();
-  const outdated: Found[] = [];
+  const found: Found = { removed: new Map(), outdated: [], largeFiles: new Map() };
   /** The blobs and segments that removal records name. */
   const ended = new Set<string>();
   let damagedCount = 0;
@@ -54,39 +48,60 @@ export async function recover(state: StoreState): Promise<Recovery> {
     // Each start creates segments, and some of them stay empty.
     if (scanned.entries.length === 0 && scanned.damagedCount === 0) await segments.remove(name.number);
     for (const entry of scanned.entries) {
-      const found = { entry, segment: name.number };
       state.sequence = Math.max(state.sequence, entry.sequence);
       if (entry.kind === recordKinds.removed) {
         ended.add(`${entry.blob} ${entry.of}`);
         segments.account(name.number, { removal: entry.recordBytes });
       }
-      const before = newest.get(entry.blob);
-      // A copy from a compaction has the same number, and either of them can be used.
-      const isNewer = before === undefined || entry.sequence >= before.entry.sequence;
-      const loser = isNewer ? before : found;
-      if (isNewer) newest.set(entry.blob, found);
-      if (loser !== undefined && loser.entry.kind !== recordKinds.removed) outdated.push(loser);
+      take(state, found, entry, name.number);
     }
   }
-  const largeFiles = new Set<number>();
-  for (const { entry, segment } of newest.values()) {
-    const { kind, blob, sequence, epoch, offset, bytes, of, recordBytes } = entry;
-    if (kind === recordKinds.removed) continue;
-    const file = kind === recordKinds.large ? of : undefined;
-    if (file !== undefined) largeFiles.add(file);
-    index.set(blob, { segment, offset, sequence, epoch, bytes, file, recordBytes });
-    segments.account(segment, { live: recordBytes });
-  }
-  const removals = outdated.flatMap(({ entry: { blob }, segment }) => {
-    const last = newest.get(blob);
+  const removals = found.outdated.flatMap(({ blob, segment }) => {
     if (ended.has(`${blob} ${segment}`)) return [];
-    if (last?.entry.kind === recordKinds.removed) return { blob, epoch: last.entry.epoch, segment };
-    if (last?.segment !== segment) index.shadow(blob, segment);
+    const removal = found.removed.get(blob);
+    if (removal !== undefined) return { blob, epoch: removal.epoch, segment };
+    if (index.get(blob)?.segment !== segment) index.shadow(blob, segment);
     return [];
   });
   for (const name of files) if (parseDoubt(name) !== undefined) await folder.remove(name);
-  await removeUnfinished(state, largeFiles);
+  await removeUnfinished(state, new Set(found.largeFiles.values()));
   return { removals, damagedCount };
+}
+
+/** What the records that were read so far say, besides the index. That has the blobs, in a tenth of the memory of a map. */
+interface Found {
+  /** Blobs whose newest record removes them. */
+  readonly removed: Map<string, SealEntry>;
+  /** Records of blobs that have a newer one. */
+  readonly outdated: { readonly blob: string; readonly segment: number }[];
+  /** The numbers of the files of the blobs in the index. */
+  readonly largeFiles: Map<string, number>;
+}
+
+/** Of all records of a blob, the one with the highest number counts. */
+function take({ index, segments }: StoreState, found: Found, entry: SealEntry, segment: number): void {
+  const { kind, blob, sequence, epoch, offset, bytes, of, recordBytes } = entry;
+  const before = index.get(blob);
+  // A copy from a compaction has the same number, and either of them can be used.
+  if (sequence < ((before ?? found.removed.get(blob))?.sequence ?? 0)) {
+    if (kind !== recordKinds.removed) found.outdated.push({ blob, segment });
+    return;
+  }
+  if (before !== undefined) {
+    found.outdated.push({ blob, segment: before.segment });
+    found.largeFiles.delete(blob);
+    segments.account(before.segment, { live: -before.recordBytes });
+  }
+  if (kind === recordKinds.removed) {
+    index.delete(blob);
+    found.removed.set(blob, entry);
+    return;
+  }
+  found.removed.delete(blob);
+  const file = kind === recordKinds.large ? of : undefined;
+  if (file !== undefined) found.largeFiles.set(blob, file);
+  index.set(blob, { segment, offset, sequence, epoch, bytes, file, recordBytes });
+  segments.account(segment, { live: recordBytes });
 }
 
 async function readSegment(state: StoreState, name: SegmentName, isDoubtful: boolean) {
