@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { defineErrors, defined, GrpError, isGranted, type Clock, type Right } from '@grp/core';
-import type { CorsRule } from './cors.ts';
-import { notesOf } from './notes.ts';
+import { notesOf, type CannedAcl } from './notes.ts';
 import { filesWith, versionsWith, type ObjectStore, type StoredVersion } from './ports.ts';
 
 export const bucketNameRule =
@@ -27,9 +26,15 @@ export const s3Error = defineErrors({
   },
 });
 
-/** Who else may use a bucket or an object, in the words of S3. Only the anonymous reading of objects is supported beside them. */
-export const cannedAcls = ['private', 'public-read', 'public-read-write', 'authenticated-read'] as const;
-export type CannedAcl = (typeof cannedAcls)[number];
+/** Lets pages of these origins send requests from a browser. In origins and headers, one `*` stands for any text. */
+export interface CorsRule {
+  readonly origins: readonly string[];
+  readonly methods: readonly string[];
+  readonly headers?: readonly string[] | undefined;
+  /** Headers of the answer that the page may read. */
+  readonly exposed?: readonly string[] | undefined;
+  readonly seconds?: number | undefined;
+}
 
 /** A bucket, its owner, and who else may use it. `createdAt`: Unix ms. */
 export interface Bucket {

@@ -1,20 +1,10 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { defined } from '@grp/core';
-import type { Bucket } from './access.ts';
+import type { Bucket, CorsRule } from './access.ts';
 import { bucketFor, type Answer, type Call, type S3 } from './calls.ts';
 import { S3Error } from './errors.ts';
 import { documentOf } from './objects.ts';
 import { xmlDocument, type XmlElement } from './xml.ts';
-
-/** Lets pages of these origins send requests from a browser. In origins and headers, one `*` stands for any text. */
-export interface CorsRule {
-  readonly origins: readonly string[];
-  readonly methods: readonly string[];
-  readonly headers?: readonly string[] | undefined;
-  /** Headers of the answer that the page may read. */
-  readonly exposed?: readonly string[] | undefined;
-  readonly seconds?: number | undefined;
-}
 
 const rulesMax = 100;
 const methodsKnown = ['GET', 'PUT', 'POST', 'DELETE', 'HEAD'];

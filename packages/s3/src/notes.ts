@@ -1,12 +1,15 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { defined } from '@grp/core';
-import type { CannedAcl } from './access.ts';
 import type { ChecksumAlgorithm } from './checksums.ts';
 import { S3Error } from './errors.ts';
 import type { StoredVersion } from './ports.ts';
 import { decoded, queryOf } from './signature.ts';
 
 type Tags = readonly (readonly [key: string, value: string])[];
+
+/** Who else may use a bucket or an object, in the words of S3. Only the anonymous reading of objects is supported beside them. */
+export const cannedAcls = ['private', 'public-read', 'public-read-write', 'authenticated-read'] as const;
+export type CannedAcl = (typeof cannedAcls)[number];
 
 /** What S3 keeps with a version. The names are short because every node has them in memory. */
 export interface Notes {

@@ -1,12 +1,12 @@
 import { Readable } from 'node:stream';
 import { defined, GrpError } from '@grp/core';
-import type { Bucket, CannedAcl } from './access.ts';
+import type { Bucket } from './access.ts';
 import { aclIn, bucketFor, bucketOf, changeIf, checkListable, checkReadable, checkRead } from './calls.ts';
 import { checkRemoval, header, nameOf, numberIn, onlyCanned } from './calls.ts';
 import type { Answer, Call, S3 } from './calls.ts';
 import { S3Error } from './errors.ts';
 import { checkedTags, checksumHeaders, copySource, etagOf, headersOf, notesIn, notesOf, versionIdOf } from './notes.ts';
-import type { Notes } from './notes.ts';
+import type { CannedAcl, Notes } from './notes.ts';
 import { copied, type Digests, type Payload } from './payload.ts';
 import {
   filesWith,
@@ -57,7 +57,7 @@ export async function store(
     const { version } = await store.put(name, bytes, { ...options, attributes: attributes() });
     return { version, digests: payload.digests };
   }
-  const content = Readable.from(payload.content(), { objectMode: false, highWaterMark: 2 * gatheredBytesMax });
+  const content = Readable.from(payload.blocks(), { objectMode: false, highWaterMark: 2 * gatheredBytesMax });
   const { version } = await store.put(name, content, { ...options, attributes }).catch((cause: unknown) => {
     // The store only knows that the content has ended too early.
     throw content.errored instanceof S3Error || content.errored instanceof GrpError ? content.errored : cause;

@@ -1,7 +1,7 @@
 import { createHash, type Hash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { Readable } from 'node:stream';
-import { defined } from '@grp/core';
+import { defined, freeMemory } from '@grp/core';
 import { checksumAlgorithms, createChecksum, type Checksum, type ChecksumAlgorithm } from './checksums.ts';
 import { S3Error } from './errors.ts';
 import type { Notes } from './notes.ts';
@@ -11,6 +11,7 @@ import { sha256, unsignedPayload, type Signed, type Signer } from './signature.t
 export type Digests = Pick<Notes, 'e' | 'c'>;
 
 export interface PayloadOptions {
+  /** The memory of each piece is freed after its use. */
   readonly body: AsyncIterable<Buffer>;
   readonly headers: IncomingHttpHeaders;
   /** Undefined: the request is not signed. */
@@ -21,6 +22,8 @@ export interface PayloadOptions {
 }
 
 const streaming = 'STREAMING-';
+/** Large content is passed on in pieces of this size. */
+const blockBytes = 1_048_576;
 const lineMax = 4_096;
 const chunkBytesMax = 1_073_741_824;
 const trailerBytesMax = 8_192;
@@ -48,13 +51,13 @@ export class Payload {
     this.length = length === undefined || !/^\d{1,15}$/.test(String(length)) ? undefined : Number(length);
   }
 
-  /** The result of reading everything. Call it after the last piece of `content`. */
+  /** The result of reading everything. Call it after the last of the `blocks`. */
   get digests(): Digests {
     if (this.#digests === undefined) throw new S3Error('IncompleteBody', 'The content ended too early.');
     return this.#digests;
   }
 
-  /** The SHA-256 of the content, if it is signed. From now on, the caller compares it, and `content` does not. */
+  /** The SHA-256 of the content, if it is signed. From now on, only the caller compares it. */
   takeSha256(): string | undefined {
     this.#isSha256Taken = true;
     return /^[\da-f]{64}$/.test(this.#described) ? this.#described : undefined;
@@ -68,25 +71,30 @@ export class Payload {
   /**
    * Reads all of it into memory. Later calls return the same.
    * @param hasChecksum false: the checksum in the headers is not that of this content
-   * @throws S3Error EntityTooLarge, and as `content`
+   * @throws S3Error EntityTooLarge, and as `blocks`
    */
   async read(bytesMax: number, hasChecksum = true): Promise<Buffer> {
     if (this.#all !== undefined) return this.#all;
     const tooLarge = (): S3Error =>
       new S3Error('EntityTooLarge', `The content of this request has at most ${bytesMax} bytes.`);
     if ((this.length ?? 0) > bytesMax) throw tooLarge();
-    const pieces: Uint8Array[] = [];
+    const pieces: Buffer[] = [];
     let length = 0;
-    for await (const piece of this.content(hasChecksum)) {
+    for await (const piece of this.blocks(hasChecksum)) {
       length += piece.length;
       if (length > bytesMax) throw tooLarge();
       pieces.push(piece);
     }
-    return (this.#all = pieces.length === 1 && pieces[0] instanceof Buffer ? pieces[0] : Buffer.concat(pieces));
+    return (this.#all = pieces.length === 1 ? (pieces[0] as Buffer) : Buffer.concat(pieces));
+  }
+
+  /** Frees the result of `read`. Much memory that waits for the garbage collector would make it run again and again. */
+  free(): void {
+    if (this.#all !== undefined) freeMemory(this.#all);
   }
 
   /** The content, without the marks of its chunks. @throws S3Error if it is not what the client says */
-  async *content(hasChecksum = true): AsyncGenerator<Uint8Array> {
+  async *blocks(hasChecksum = true): AsyncGenerator<Buffer> {
     const { body, onRead } = this.#options;
     const payload = this.#described;
     const md5 = createHash('md5');
@@ -94,16 +102,30 @@ export class Payload {
     const wanted = hasChecksum ? this.#checksumWanted() : undefined;
     const checksum = wanted && createChecksum(wanted);
     let bytes = 0;
+    let block: Buffer | undefined;
+    let filled = 0;
     onRead();
     for await (const piece of payload.startsWith(streaming) ? this.#unchunked(body, payload) : body) {
-      bytes += piece.length;
+      if (bytes + piece.length > (this.length ?? Infinity))
+        throw new S3Error('IncompleteBody', `The content has more than ${this.length} bytes.`);
       md5.update(piece);
       signed?.update(piece);
       checksum?.update(piece);
-      yield piece;
+      for (let at = 0; at < piece.length;) {
+        block ??= Buffer.allocUnsafe(Math.min(blockBytes, (this.length ?? Infinity) - bytes));
+        const count = piece.copy(block, filled, at);
+        at += count;
+        bytes += count;
+        filled += count;
+        if (filled < block.length) continue;
+        yield block;
+        [block, filled] = [undefined, 0];
+      }
+      freeMemory(piece);
     }
     if (this.length !== undefined && bytes !== this.length)
       throw new S3Error('IncompleteBody', `The content has ${bytes} bytes, and not ${this.length}.`);
+    if (block !== undefined) yield block.subarray(0, filled);
     if (signed !== undefined && signed.digest('hex') !== payload)
       throw new S3Error('XAmzContentSHA256Mismatch', 'The content does not match x-amz-content-sha256.');
     this.#digests = defined({ e: this.#checkedMd5(md5), c: this.#checked(wanted, checksum) });
@@ -201,10 +223,14 @@ function malformedChunk(): S3Error {
   return new S3Error('IncompleteBody', 'The chunks of the content are not valid.');
 }
 
+const nothing = Buffer.alloc(0);
+
 /** Reads lines and bytes in turn. */
 class LineReader {
   readonly #pieces: AsyncIterator<Buffer>;
-  #held: Buffer = Buffer.alloc(0);
+  /** The last piece, and the rest of it that was not read yet. */
+  #last: Buffer = nothing;
+  #held: Buffer = nothing;
 
   constructor(body: AsyncIterable<Buffer>) {
     this.#pieces = body[Symbol.asyncIterator]();
@@ -220,24 +246,30 @@ class LineReader {
         return line.endsWith('\r') ? line.slice(0, -1) : line;
       }
       if (this.#held.length > lineMax) throw malformedChunk();
-      const { value, done } = await this.#pieces.next();
-      if (done === true && mayEnd && this.#held.length === 0) return '';
-      if (done === true) throw malformedChunk();
-      this.#held = this.#held.length === 0 ? value : Buffer.concat([this.#held, value]);
+      if (await this.#more()) continue;
+      if (mayEnd && this.#held.length === 0) return '';
+      throw malformedChunk();
     }
   }
 
+  /** Each piece is valid until the next one is read. */
   async *bytes(length: number): AsyncGenerator<Buffer> {
     for (let left = length; left > 0;) {
-      if (this.#held.length === 0) {
-        const { value, done } = await this.#pieces.next();
-        if (done === true) throw malformedChunk();
-        this.#held = value;
-      }
+      if (this.#held.length === 0 && !(await this.#more())) throw malformedChunk();
       const piece = this.#held.subarray(0, left);
-      this.#held = this.#held.subarray(piece.length);
+      this.#held = piece.length === this.#held.length ? nothing : this.#held.subarray(piece.length);
       left -= piece.length;
       yield piece;
     }
+  }
+
+  /** Adds the next piece to what is held, and frees the one before. False: there is none. */
+  async #more(): Promise<boolean> {
+    const { value, done } = await this.#pieces.next();
+    if (done === true) return false;
+    const before = this.#last;
+    this.#last = this.#held = this.#held.length === 0 ? value : Buffer.concat([this.#held, value]);
+    freeMemory(before);
+    return true;
   }
 }

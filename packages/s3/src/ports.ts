@@ -101,6 +101,7 @@ export interface ObjectStore {
   browse(request: Browse): Promise<Browsed>;
   /** Resolves when the first bytes are there. The reader may free the memory of each piece of a stream. */
   read(version: StoredVersion, range: ByteRange | undefined, signal?: AbortSignal): Promise<Readable | Uint8Array>;
+  /** May free the memory of each piece of a stream. When it has ended, it no longer uses the content. */
   put(name: string, content: Uint8Array | Readable, put: StorePut): Promise<{ readonly version: number }>;
   /** Replaces the attributes of a version, without its content. */
   annotate(version: StoredVersion, attributes: string): Promise<void>;

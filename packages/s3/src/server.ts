@@ -1,7 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
-import { Writable } from 'node:stream';
-import { finished, pipeline } from 'node:stream/promises';
+import { finished } from 'node:stream/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { defineConfig, freeMemory, setting, type Clock, type ConfigOf, type Logger } from '@grp/core';
 import { Access } from './access.ts';
@@ -228,7 +227,7 @@ export class S3Server {
     try {
       if (this.#running > this.#config.requestsMax) throw new S3Error('SlowDown', 'The server has too many requests.');
       const answer = await this.#call(request, response, onRead, gone.signal);
-      await this.#send(response, answer, gone.signal);
+      await this.#send(response, answer);
     } catch (cause) {
       // A write can fail before the connection is closed.
       if (!gone.signal.aborted && !request.socket.errored) await this.#refuse(request, response, cause, id);
@@ -270,10 +269,12 @@ export class S3Server {
     const body = request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
     const payload = new Payload({ body, headers, authorization, signer, onRead });
     const call: Call = { method, ...place, query: new Map(queryOf(url)), headers, payload, user, signal };
-    return operationOf(call)(this.#s3, call);
+    const answer = await operationOf(call)(this.#s3, call);
+    payload.free();
+    return answer;
   }
 
-  async #send(response: ServerResponse, { status, headers = {}, body }: Answer, signal?: AbortSignal): Promise<void> {
+  async #send(response: ServerResponse, { status, headers = {}, body }: Answer): Promise<void> {
     const isText = typeof body === 'string';
     response.statusCode = status ?? 200;
     // The client then sends its next request to another server.
@@ -281,20 +282,12 @@ export class S3Server {
     for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
     if (isText) response.setHeader('content-type', 'application/xml');
     if (isText || body === undefined || body instanceof Uint8Array) return void response.end(body);
-    // Content that waits for the garbage collector would make it run after every few objects.
-    const sink = new Writable({
-      write: (piece: Buffer, _encoding, done) =>
-        void response.write(piece, (cause) => {
-          if (!cause) freeMemory(piece);
-          done(cause);
-        }),
-      final: (done) => void response.end(done),
-      destroy(cause, done) {
-        if (cause !== null) response.destroy();
-        done(cause);
-      },
-    });
-    await pipeline(body, sink, { signal });
+    for await (const piece of body as AsyncIterable<Buffer>) {
+      await written(response, piece);
+      // Content that waits for the garbage collector would make it run after every few objects.
+      freeMemory(piece);
+    }
+    response.end();
   }
 
   /** After the first byte of an answer, an error can only end the connection. */
@@ -316,6 +309,19 @@ export class S3Server {
     await Promise.race([finished(request.resume()).catch(() => {}), pause(drainMs, undefined, { ref: false })]);
     response.end();
   }
+}
+
+/** Resolves when the system has the piece. Rejects if the connection ends before. */
+function written(response: ServerResponse, piece: Buffer): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const onClose = (): void => reject(new Error('the connection was closed'));
+    response.once('close', onClose);
+    response.write(piece, (cause) => {
+      response.off('close', onClose);
+      if (cause) reject(cause);
+      else resolve();
+    });
+  });
 }
 
 function errorText(fields: Readonly<Record<string, string | undefined>>): string {

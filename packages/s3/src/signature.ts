@@ -1,4 +1,4 @@
-import { createHash, createHmac, createSecretKey, timingSafeEqual, type KeyObject } from 'node:crypto';
+import { createHmac, createSecretKey, hash, timingSafeEqual, type KeyObject } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { S3Error } from './errors.ts';
 
@@ -105,7 +105,7 @@ function authorization(
 ): Omit<Authorization, 'isPresigned' | 'payload'> | undefined {
   // The id of a key may contain slashes.
   const [, keyId = '', date, region = '', service = ''] =
-    /^(.+)\/(\d{8})\/([^/]+)\/([^/]+)\/aws4_request$/.exec(credential) ?? [];
+    /^(.+?)\/(\d{8})\/([^/]+)\/([^/]+)\/aws4_request$/.exec(credential) ?? [];
   if (keyId === '' || signedHeaders === '' || !/^[\da-f]{64}$/.test(signature)) return undefined;
   if (!/^\d{8}T\d{6}Z$/.test(time) || !time.startsWith(date ?? '?') || Number.isNaN(msOf(time))) return undefined;
   return { keyId, time, region, service, signedHeaders: signedHeaders.split(';'), signature };
@@ -117,7 +117,8 @@ function basicTime(date: string | undefined): string | undefined {
 }
 
 function msOf(time: string): number {
-  return Date.parse(time.replace(/(....)(..)(..)T(..)(..)(..)Z/, '$1-$2-$3T$4:$5:$6Z'));
+  const part = (from: number, length = 2): string => time.slice(from, from + length);
+  return Date.parse(`${part(0, 4)}-${part(4)}-${part(6)}T${part(9)}:${part(11)}:${part(13)}Z`);
 }
 
 /** Checks the signature of a request. Returns the signer of its chunks. @throws S3Error SignatureDoesNotMatch */
@@ -225,7 +226,7 @@ function hmac(key: Buffer | KeyObject, text: string): Buffer {
 }
 
 export function sha256(content: string | Uint8Array): string {
-  return createHash('sha256').update(content).digest('hex');
+  return hash('sha256', content, 'hex');
 }
 
 /** The text that a client hashes and signs. */
@@ -255,9 +256,12 @@ function headersOf({ rawHeaders }: Pick<SentRequest, 'rawHeaders'>): ReadonlyMap
   const headers = new Map<string, string>();
   for (let at = 0; at < rawHeaders.length; at += 2) {
     const name = (rawHeaders[at] as string).toLowerCase();
-    const value = headerText(rawHeaders[at + 1] as string)
-      .trim()
-      .replaceAll(/\s+/g, ' ');
+    const sent = rawHeaders[at + 1] as string;
+    const value = /^[!-~]*$/.test(sent)
+      ? sent
+      : headerText(sent)
+          .trim()
+          .replaceAll(/\s{2,}|[^\S ]/g, ' ');
     headers.set(name, headers.has(name) ? `${headers.get(name)},${value}` : value);
   }
   return headers;

@@ -5,7 +5,7 @@ import { PassThrough, Readable } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { MetaReply } from '../../src/index.ts';
 import { scrub } from '../../src/nodejs/index.ts';
-import { startCluster, type Cluster } from './cluster.ts';
+import { startCluster, type Cluster, type Node } from './cluster.ts';
 import { until } from './net-support.ts';
 import { sha256Of, tempFolder } from './store-support.ts';
 
@@ -51,6 +51,61 @@ test.each([4_096, 2_500_000])('%i bytes are read into memory of the caller', asy
     code: 'DFS_REQUEST_INVALID',
   });
   expect(content.equals(await client.read('x'))).toBe(true);
+});
+
+test('a file is read after a restart of all servers, before they have reported their copies', async () => {
+  const client = cluster.client();
+  const content = randomBytes(100_000);
+  await client.put('x', content);
+  for (const { id: node, server } of cluster.nodes)
+    await client.request({ kind: 'join', node, life: 'second', address: server.address, zone: '', freeBytes: 1e12 });
+  expect((await client.stat('x')).manifest.holders).toEqual([]);
+  expect(content.equals(await client.read('x'))).toBe(true);
+});
+
+describe('a client inside a file server', () => {
+  function inside() {
+    const [own] = cluster.nodes as [Node];
+    return { own, client: cluster.client({ near: own.id, store: own.store, incarnation: () => own.incarnation }) };
+  }
+
+  test.each([20_000, 1_048_576, 2_200_000, 9_000_000])(
+    'stores its own copy of %i bytes without a connection',
+    async (bytes) => {
+      const { own, client } = inside();
+      const content = randomBytes(bytes);
+      const given = Buffer.from(content);
+      await client.put('x', given);
+      given.fill(0); // the third server may still need the content
+      await until(() => cluster.meta.state.newest('x')?.holders?.length === 3);
+      expect(own.server.status().counters).toEqual({});
+      for (const { store } of cluster.nodes)
+        expect(await scrub(store, { onDamaged: () => {} })).toEqual({ blobs: 1, bytes, damaged: 0 });
+      expect(content.equals(await client.read('x'))).toBe(true);
+    },
+  );
+
+  test('stores more large files at once than it has buffers for, and frees the pieces of their streams', async () => {
+    const { client } = inside();
+    const contents = Array.from({ length: 80 }, () => randomBytes(300_000));
+    const pieces = contents.map((content) => new Uint8Array(content));
+    await Promise.all(
+      pieces.map((piece, index) => client.put(`${index}`, Readable.from([piece]), { freesPieces: true })),
+    );
+    expect(pieces.filter(({ length }) => length > 0)).toEqual([]);
+    for (const [index, content] of contents.entries()) expect(content.equals(await client.read(`${index}`))).toBe(true);
+  });
+
+  test('uses the other servers if its own store fails, and leaves nothing of a put that is aborted', async () => {
+    const { own, client } = inside();
+    const source = new PassThrough();
+    source.write(randomBytes(6_000_000));
+    const onProgress = (bytes: number): void => void (bytes >= 5_000_000 && source.destroy());
+    await expect(client.put('x', source, { onProgress })).rejects.toMatchObject({ code: 'DFS_SOURCE_CHANGED' });
+    await until(() => own.store.status().writing === 0 && readdirSync(join(own.store.folder, 'large')).length === 0);
+    await own.store.close();
+    expect((await client.put('x', randomBytes(2_000_000))).replicas.toSorted()).toEqual(['n2', 'n3']);
+  });
 });
 
 test('a stream is put with flat memory, and its progress is told', async () => {

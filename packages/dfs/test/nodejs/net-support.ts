@@ -5,7 +5,7 @@ import type { Ack } from '../../src/index.ts';
 import { createFileServer, type FileServer } from '../../src/nodejs/net/file-server.ts';
 import { IncomingGet } from '../../src/nodejs/net/incoming-get.ts';
 import { transferConfig, type TransferConfig } from '../../src/nodejs/net/config.ts';
-import { OutgoingPut } from '../../src/nodejs/client/put-run.ts';
+import { OutgoingPut } from '../../src/nodejs/net/outgoing-put.ts';
 import { Peers, type Peer } from '../../src/nodejs/net/peer.ts';
 import { openBlobStore, type BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import { framesOf, newBlobId, sha256Of, contentOf } from './store-support.ts';

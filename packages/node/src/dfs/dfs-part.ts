@@ -3,8 +3,8 @@ import { addressOfRole, livingMembers } from '../swim/swim-requests.ts';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { plural, sleep, formatAddress, causeText } from '@grp/core';
-import type { Clock, Millis, Logger, Random, Streams, Address, Cancel } from '@grp/core';
+import { sleep, formatAddress } from '@grp/core';
+import type { Streams, Address, Cancel } from '@grp/core';
 import {
   type MetaReply,
   type MetaRequest,
@@ -14,17 +14,9 @@ import {
   type FileServer as KnownServer,
   type Membership,
 } from '@grp/dfs';
-import { blobIdFrom, decodeReply, describeEntry, encodeRequest, answerLocally } from '@grp/dfs/protocol';
-import {
-  scrub,
-  createFileServer,
-  DfsClient,
-  fileServerOrders,
-  InlineWriter,
-  Peers,
-  transferConfig,
-} from '@grp/dfs/node';
-import type { BlobStore, StoredBlob, FileServer } from '@grp/dfs/node';
+import { decodeReply, describeEntry, encodeRequest, answerLocally } from '@grp/dfs/protocol';
+import { createFileServer, DfsClient, fileServerOrders, InlineWriter, Peers, transferConfig } from '@grp/dfs/node';
+import type { BlobStore, FileServer } from '@grp/dfs/node';
 import { Access, S3Server } from '@grp/s3';
 import type { StateMachine } from '@grp/raft';
 import type { Swim, Member } from '@grp/swim';
@@ -33,278 +25,13 @@ import type { HostedGroup } from '../raft/hosted-group.ts';
 import { replicatedLog } from '../raft/replicated-log.ts';
 import { newcomer, type Beginning } from '../raft/identity.ts';
 import { tapOrders } from '../record.ts';
-import { type Impaired, type Unready, type RoleStop, type RoleName, nodeOfServer } from '../ports.ts';
+import { type Unready, type RoleStop, type RoleName, nodeOfServer } from '../ports.ts';
 import type { RoleContext, RunningRole } from '../role.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { RunningServer } from '../raft/group-care.ts';
 import type { DfsSource } from './asked.ts';
 import { objectStore } from './object-store.ts';
-
-interface ServerLifeOptions {
-  /** The node's name: that of the file server in the metadata. */
-  readonly node: string;
-  /** The address for clients and other file servers. */
-  readonly address: string;
-  readonly zone: string;
-  readonly store: BlobStore;
-  /** Sends a request to the leader of the metadata. Never rejects. */
-  readonly ask: (request: MetaRequest) => Promise<MetaReply>;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
-  readonly onJoined: () => void;
-}
-
-/** What servers of older releases cannot do. */
-const abilities = { storesInline: true, keepsDetails: true };
-const heartbeatMs = 1_000;
-const retryMs = 100;
-const retryMaxMs = 1_000;
-/** A report of more blobs would keep the leader busy for too long. */
-const pageBlobs = 2_000;
-const removalsAtOnce = 64;
-const rotReportsMax = 1_000;
-const dayMs = 86_400_000;
-
-/**
- * Registers a file server in the metadata. When it joins, the log gives it an incarnation, which it uses in
- * acknowledgements. It sends heartbeats. If the log declares it failed, it joins again. Then it reports the content that
- * it has, so that these copies count again. It deletes only what the master tells it to: the server itself cannot know
- * whether the others still have their copies, for example after a power failure.
- */
-export class ServerLife {
-  readonly #options: ServerLifeOptions;
-  readonly #stop = new AbortController();
-  readonly #rotten = new Set<string>();
-  /** All damaged copies since the start. The same one can be found several times until it is replaced. */
-  readonly #damaged = new Set<string>();
-  #damagedAt: Millis = -Infinity;
-  #incarnation = 0;
-  #epoch = 0;
-  /** How often the server has joined since the process started. */
-  livesBegun = 0;
-  #living: Promise<void> | undefined;
-
-  constructor(options: ServerLifeOptions) {
-    this.#options = options;
-  }
-
-  /** The current incarnation; 0: there is none, so acknowledgements do not count. */
-  get incarnation(): number {
-    return this.#incarnation;
-  }
-
-  start(): void {
-    this.#living ??= this.#live();
-  }
-
-  async stop(): Promise<void> {
-    this.#stop.abort();
-    await this.#living;
-    this.#incarnation = 0;
-  }
-
-  /** Reports a damaged copy on this server to the metadata, which then creates a new copy. */
-  damaged(blob: string): void {
-    if (this.#rotten.has(blob) || this.#rotten.size >= rotReportsMax) return;
-    this.#rotten.add(blob);
-    if (this.#damaged.size < rotReportsMax) this.#damaged.add(blob);
-    this.#damagedAt = this.#options.clock.now();
-    void this.#reportRot(blob).finally(() => this.#rotten.delete(blob));
-  }
-
-  /** Damage of the last day, because the disk may be about to fail. */
-  warning(): Impaired | undefined {
-    if (this.#options.clock.now() - this.#damagedAt > dayMs) return undefined;
-    const { size } = this.#damaged;
-    const found = `${plural(size, 'copy', 'copies')} ${size === 1 ? 'was' : 'were'}`;
-    return { code: 'damage', reason: `${found} damaged on its disk; other servers replace them` };
-  }
-
-  /**
-   * Reports all stored content now. Content that is not needed is deleted, and missing copies are created again. Resolves
-   * when the log knows all copies, or when the server has to join again.
-   */
-  async report(): Promise<void> {
-    const { store, logger } = this.#options;
-    const [incarnation, asOf] = [this.#incarnation, this.#epoch];
-    if (incarnation === 0) return;
-    let reported = 0;
-    for (let after = ''; ;) {
-      const page = store.list(pageBlobs, after);
-      const last = page.at(-1)?.blob;
-      const isLast = page.length < pageBlobs;
-      const blobs = await this.#described(page);
-      const range = { ...(after !== '' && { after }), ...(!isLast && last !== undefined && { through: last }) };
-      if (!(await this.#reportPage({ incarnation, asOf, ...range, blobs }))) return;
-      reported += blobs.length;
-      if (isLast || last === undefined) break;
-      after = last;
-    }
-    logger.log('debug', 'dfs.reported', { blobs: reported });
-  }
-
-  /** Repeated until the master has answered: copies that it does not know do not count. False: the life is over. */
-  async #reportPage(page: Omit<Extract<MetaRequest, { kind: 'hold-report' }>, 'kind' | 'node'>): Promise<boolean> {
-    const { node, ask, clock } = this.#options;
-    const { signal } = this.#stop;
-    for (let pauseMs = retryMs; !signal.aborted && page.incarnation === this.#incarnation;) {
-      const reply = await ask({ kind: 'hold-report', node, ...page });
-      if (reply.kind === 'expelled') return false;
-      if (reply.kind === 'unwanted') {
-        await this.#remove(reply.blobs, reply.epoch);
-        return true;
-      }
-      await sleep(clock, pauseMs, signal);
-      pauseMs = Math.min(2 * pauseMs, retryMaxMs);
-    }
-    return false;
-  }
-
-  async #live(): Promise<void> {
-    const { signal } = this.#stop;
-    while (!signal.aborted) {
-      const incarnation = await this.#join();
-      if (incarnation === undefined) return;
-      this.#epoch = incarnation;
-      this.#incarnation = incarnation;
-      this.livesBegun++;
-      const { store, logger, onJoined } = this.#options;
-      logger.log('info', 'dfs.joined', { incarnation, kept: store.status().blobs });
-      onJoined();
-      const reporting = this.report();
-      await this.#beat(incarnation);
-      this.#incarnation = 0;
-      await reporting;
-    }
-  }
-
-  async #join(): Promise<number | undefined> {
-    const { node, address, zone, store, ask, random, clock } = this.#options;
-    const { signal } = this.#stop;
-    const life = blobIdFrom(random);
-    for (let pauseMs = retryMs; !signal.aborted; pauseMs = Math.min(2 * pauseMs, retryMaxMs)) {
-      const { freeBytes } = store.status();
-      const reply = await ask({ kind: 'join', node, life, address, zone, freeBytes });
-      if (reply.kind === 'joined') return reply.incarnation;
-      await sleep(clock, pauseMs, signal);
-    }
-    return undefined;
-  }
-
-  /** Sends heartbeats until the log declares this server failed. */
-  async #beat(incarnation: number): Promise<void> {
-    const { node, store, ask, clock, logger } = this.#options;
-    const { signal } = this.#stop;
-    while (!signal.aborted) {
-      const { freeBytes } = store.status();
-      const reply = await ask({ kind: 'heartbeat', node, incarnation, freeBytes, ...abilities });
-      if (reply.kind === 'alive') this.#epoch = Math.max(this.#epoch, reply.epoch);
-      if (reply.kind === 'expelled') return logger.log('warn', 'dfs.expelled', { incarnation });
-      await sleep(clock, heartbeatMs, signal);
-    }
-  }
-
-  async #reportRot(blob: string): Promise<void> {
-    const { node, ask, clock, logger } = this.#options;
-    const { signal } = this.#stop;
-    const incarnation = this.#incarnation;
-    if (incarnation === 0) return;
-    logger.log('warn', 'dfs.rot', { blob });
-    for (let pauseMs = retryMs; !signal.aborted && incarnation === this.#incarnation;) {
-      const { kind } = await ask({ kind: 'rot-report', node, incarnation, blob });
-      if (kind === 'done') return;
-      await sleep(clock, pauseMs, signal);
-      pauseMs = Math.min(2 * pauseMs, retryMaxMs);
-    }
-  }
-
-  async #described(page: readonly StoredBlob[]) {
-    const { store } = this.#options;
-    const held: { blob: string; epoch: number; bytes: number; sha256: string }[] = [];
-    for (const { blob } of page) {
-      try {
-        const reader = await store.open(blob);
-        const { epoch, bytes, sha256 } = reader;
-        reader.close();
-        held.push({ blob, epoch, bytes, sha256 });
-      } catch {
-        // The blob was deleted meanwhile or cannot be read. It is not in the report, so it counts as missing.
-      }
-    }
-    return held;
-  }
-
-  /** A blob that cannot be deleted, because the disk is full, is in the next report again. */
-  async #remove(blobs: readonly string[], upToEpoch: number): Promise<void> {
-    const { store } = this.#options;
-    const remove = (blob: string): Promise<boolean> => store.remove(blob, upToEpoch).catch(() => false);
-    for (let from = 0; from < blobs.length; from += removalsAtOnce)
-      await Promise.all(blobs.slice(from, from + removalsAtOnce).map(remove));
-  }
-}
-
-interface ScrubberOptions {
-  readonly store: BlobStore;
-  readonly life: ServerLife;
-  readonly intervalMs: number;
-  readonly bytesPerSecond: number;
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
-
-/** The speed of a check that a user has requested. */
-const askedBytesPerSecond = 1_073_741_824;
-
-/**
- * Regularly and slowly reads all content of a node, and reports it to the metadata, which then knows what is missing.
- */
-function createScrubber({ store, life, intervalMs, bytesPerSecond, clock, logger }: ScrubberOptions) {
-  const counts = { passes: 0, errors: 0, bytes: 0 };
-  const stopping = new AbortController();
-  let next = new AbortController();
-  let scrubbing: Promise<void> | undefined;
-
-  async function run(): Promise<void> {
-    while (!stopping.signal.aborted) {
-      await sleep(clock, intervalMs, next.signal);
-      const isAsked = next.signal.aborted;
-      if (isAsked) next = new AbortController();
-      if (stopping.signal.aborted) return;
-      try {
-        await pass(isAsked ? askedBytesPerSecond : bytesPerSecond);
-      } catch (cause) {
-        logger.log('warn', 'dfs.scrub-failed', { problem: causeText(cause) });
-      }
-    }
-  }
-
-  async function pass(speed: number): Promise<void> {
-    const onDamaged = (blob: string): void => {
-      counts.errors++;
-      life.damaged(blob);
-    };
-    const { signal } = stopping;
-    const { blobs, bytes, damaged } = await scrub(store, { bytesPerSecond: speed, onDamaged, signal });
-    counts.bytes += bytes;
-    if (signal.aborted) return;
-    await life.report();
-    counts.passes++;
-    logger.log(damaged > 0 ? 'warn' : 'debug', 'dfs.scrubbed', { blobs, bytes, damaged });
-  }
-
-  return {
-    counts,
-    start: () => void (scrubbing ??= run()),
-    /** Starts the next check now and at full speed. */
-    hurry: () => next.abort(),
-    async stop(): Promise<void> {
-      stopping.abort();
-      next.abort();
-      await scrubbing;
-    },
-  };
-}
+import { createScrubber, ServerLife } from './server-life.ts';
 
 /** The name of the metadata's raft group. Several groups share one port. */
 const metaGroup = 'dfs-meta';
@@ -525,6 +252,7 @@ export class DfsPart {
       local: (request: MetaRequest) => this.server.answer(request),
       near: name,
       store: this.store,
+      incarnation: () => this.life.incarnation,
       clock,
       onFatal: this.#context.fail,
       ...options,
@@ -539,6 +267,7 @@ export class DfsPart {
       address: network.self,
       zone: given.tags?.['zone'] ?? '',
       store: this.store,
+      sha256Of: (blob) => this.meta.state.blobs.sha256Of(blob),
       ask: async (request) => (await this.client.request(request, this.#stopping.signal)) ?? noAnswer,
       clock,
       random: random.fork('dfs-life'),

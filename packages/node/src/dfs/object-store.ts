@@ -68,13 +68,20 @@ export function objectStore(options: StoreOptions): ObjectStore {
         const { offset, length } = range ?? { offset: 0, length: content.length };
         return content.subarray(offset, offset + length);
       }
-      const { stream, found: begun } = client.get(name, { version, known, range, signal, verify: 'frames' });
+      // With a range, the client checks neither the SHA-256 of the whole file nor the copy of a second server.
+      const { stream, found: begun } = client.get(name, {
+        version,
+        known,
+        range: range ?? { offset: 0 },
+        signal,
+        verify: 'frames',
+      });
       stream.on('error', () => {}); // `begun` or the reader of the stream reports it
       await begun;
       return stream;
     },
     put: (name, content, { keepsAll: isAll, length, ...put }) =>
-      client.put(name, content, { ...put, keep: isAll === true ? keepsAll : 1, bytesHint: length }),
+      client.put(name, content, { ...put, keep: isAll === true ? keepsAll : 1, bytesHint: length, freesPieces: true }),
     async annotate({ name, version }, attributes) {
       const request = { kind: 'annotate', name, version, attributes } as const;
       await asked(options, { request, kind: 'committed', clock });

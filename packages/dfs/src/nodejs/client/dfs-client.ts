@@ -24,7 +24,7 @@ import { Peers } from '../net/peer.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import { FrameBuffers } from '../store/frame-buffers.ts';
 import { failureOf, MetaClient, type ClientGround } from './meta-client.ts';
-import { GetRun, PartTables, type GetFound } from './get-run.ts';
+import { GetRun, PartTables, type GetFound, type GetRunOptions } from './get-run.ts';
 import { finalFailure } from '../../client/failure.ts';
 import type { PutOptions } from '../../client/put-machine.ts';
 import { sourceOf } from './put-source.ts';
@@ -42,6 +42,8 @@ export interface DfsClientOptions {
   readonly near?: ServerId;
   /** The content of `near`, if that is in this process. It is then read without a connection. */
   readonly store?: BlobStore;
+  /** As `FileServerOptions.incarnation` of `near`. With it, `store` is also written without a connection. */
+  readonly incarnation?: () => number;
   /**
    * Accepts all names that objects of buckets can have, such as `photos/../x`. Never use such a name as a path (default
    * false).
@@ -68,6 +70,11 @@ export interface PutFileOptions
   readonly requestId?: string | undefined;
   /** The length, if it is known. Small files then need fewer round trips. Not needed for bytes in memory. */
   readonly bytesHint?: number | undefined;
+  /**
+   * Frees the memory of each piece of a stream after its use, which saves a third of the processor time. Nobody else may use
+   * the pieces (default false).
+   */
+  readonly freesPieces?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
   /** Called with the number of bytes that a majority of the servers has received. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
@@ -166,8 +173,10 @@ export class DfsClient {
     const transfer = transferConfig.resolve(options.transfer);
     const streams = options.streams ?? dialStreams();
     const peers = new Peers({ streams, config: transfer, clock });
-    const reusingPeers = new Peers({ streams, config: transfer, clock, buffers: new FrameBuffers() });
-    this.#ground = { peers, reusingPeers, servers, local, near, store, clock, random, config, transfer, onFatal };
+    const buffers = new FrameBuffers();
+    const reusingPeers = new Peers({ streams, config: transfer, clock, buffers });
+    const here = { local, near, store, incarnation: options.incarnation };
+    this.#ground = { peers, reusingPeers, buffers, servers, ...here, clock, random, config, transfer, onFatal };
     this.#closeStreams = options.streams === undefined ? () => streams.close() : async () => {};
     this.#meta = new MetaClient(this.#ground);
     this.#parts = new PartTables(this.#meta);
@@ -181,7 +190,7 @@ export class DfsClient {
   /**
    * Stores bytes, or the content of a Node.js stream, a web stream or an async iterable, as the newest version of a file.
    * A stream that was already read is refused. Resolves when the version is committed,
-   * with a majority of its replicas on disk. Before that, readers do not see it.
+   * with a majority of its replicas on disk. Before that, readers do not see it. Afterwards, the bytes may change.
    * @throws GrpError DFS_NAME_INVALID, DFS_CONFLICT, DFS_NO_SERVERS, DFS_NO_QUORUM, DFS_META_UNREACHABLE, DFS_FULL,
    * DFS_SOURCE_CHANGED, DFS_REQUEST_INVALID, DFS_ABORTED
    */
@@ -191,14 +200,14 @@ export class DfsClient {
     options: PutFileOptions = {},
   ): Promise<PutFileResult> {
     this.#assertName(name);
-    const { signal, onProgress, ...asked } = options;
+    const { signal, onProgress, freesPieces, ...asked } = options;
     const isBytes = from instanceof Uint8Array;
     const { replicas = this.#replicas, requestId = blobIdFrom(this.#ground.random) } = options;
     const { bytesHint = isBytes ? from.length : undefined } = options;
     const { clock, config, random } = this.#ground;
-    const source = sourceOf(from, name);
+    const source = sourceOf(from, name, freesPieces);
     const isInline = isBytes && from.length <= inlineBytesMax && clock.now() >= this.#refusedUntil;
-    const inline = isInline ? { content: from, sha256: hash('sha256', from, 'hex') } : undefined;
+    const inline = isInline ? { content: Buffer.from(from), sha256: hash('sha256', from, 'hex') } : undefined;
     const view = await this.#views.current();
     const put = {
       ...{ ...asked, name, requestId, replicas, bytesHint, view, inline, config, random },
@@ -239,14 +248,16 @@ export class DfsClient {
       if (hash('sha256', reply.content, 'hex') === reply.manifest.sha256) return reply.content;
     // A file with content in the answer is found again, because this content is damaged or must be copied.
     const known = reply?.kind === 'found' && reply.holders.length > 0 ? reply : undefined;
-    const run = this.#get(name, { known, version, verify, signal }, into);
-    const parts: Uint8Array[] = [];
+    let memory = into;
+    // The length is sure only with the first bytes. Until then, a newer version can replace the one that was found.
+    const run = this.#get(
+      name,
+      { known, version, verify, signal },
+      (length) => (memory ??= Buffer.allocUnsafe(length)),
+    );
     let bytes = 0;
-    for await (const part of run.stream) {
-      bytes += (part as Uint8Array).length;
-      if (into === undefined) parts.push(part as Uint8Array);
-    }
-    return into?.subarray(0, bytes) ?? Buffer.concat(parts);
+    for await (const part of run.stream) bytes += (part as Uint8Array).length;
+    return (memory ?? Buffer.alloc(0)).subarray(0, bytes);
   }
 
   /** Files whose names start with `prefix`, in order, after the name `after`; at most `limit` (default 1,000). */
@@ -311,7 +322,7 @@ export class DfsClient {
     return this.close();
   }
 
-  #get(name: string, { known, version, range, verify, signal }: GetFileOptions, into?: Uint8Array): GetRun {
+  #get(name: string, { known, version, range, verify, signal }: GetFileOptions, into?: GetRunOptions['into']): GetRun {
     this.#assertName(name);
     const isWhole = range === undefined && verify !== 'frames';
     const { config } = this.#ground;

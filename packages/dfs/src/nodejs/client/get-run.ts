@@ -26,8 +26,8 @@ export interface GetRunOptions {
   readonly meta: MetaClient;
   readonly parts: PartTables;
   readonly signal: AbortSignal;
-  /** Gets the content. The stream then has views of this memory. */
-  readonly into?: Uint8Array | undefined;
+  /** Returns the memory for content of this length. The stream then has views of it. */
+  readonly into?: ((length: number) => Uint8Array) | undefined;
   readonly onFailed: (server: ServerId) => void;
   readonly onStalled: (server: ServerId) => void;
 }
@@ -258,7 +258,13 @@ export class GetRun {
   }
 
   #push(part: Uint8Array): boolean {
-    const { into } = this.#options;
+    let into: Uint8Array | undefined;
+    try {
+      into = this.#options.into?.(this.#found?.length ?? 0);
+    } catch (cause) {
+      this.#fail(cause); // the file is larger than the memory
+      return false;
+    }
     const at = this.#pushedBytes;
     this.#pushedBytes += part.length;
     if (into === undefined) return this.stream.push(part);

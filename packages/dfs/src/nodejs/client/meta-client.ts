@@ -16,6 +16,7 @@ import type { TransferConfig } from '../net/config.ts';
 import type { ServerId } from '../../model.ts';
 import type { Peers } from '../net/peer.ts';
 import type { BlobStore } from '../store/blob-store.ts';
+import type { FrameBuffers } from '../store/frame-buffers.ts';
 import { finalFailure, type Failure } from '../../client/failure.ts';
 import { dfsError } from '../../errors.ts';
 
@@ -24,6 +25,8 @@ export interface ClientGround {
   readonly peers: Peers;
   /** Receives content in memory that is used again when the listener returns. */
   readonly reusingPeers: Peers;
+  /** This memory, and that for the frames of puts. */
+  readonly buffers: FrameBuffers;
   /** The first nodes to ask. */
   readonly servers: readonly string[];
   /** The metadata service in this process, asked before all others. */
@@ -31,6 +34,7 @@ export interface ClientGround {
   /** The nearest file server, and its content if it is in this process. */
   readonly near: ServerId | undefined;
   readonly store: BlobStore | undefined;
+  readonly incarnation: (() => number) | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly config: ClientConfig;

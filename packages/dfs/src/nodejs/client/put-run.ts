@@ -1,4 +1,4 @@
-import { drive, type Driver, type GrpError } from '@grp/core';
+import { drive, type Driver } from '@grp/core';
 import {
   PutMachine,
   type PutEffect,
@@ -8,11 +8,10 @@ import {
 } from '../../client/put-machine.ts';
 import { failureOf, type ClientGround, type MetaClient } from './meta-client.ts';
 import type { Ack, BlobId, ServerId } from '../../model.ts';
-import { errorOf, type Connection, type Peer } from '../net/peer.ts';
-import { frameCrc, type Frame } from '../store/frame-buffers.ts';
+import { bufferedBytesMin } from '../net/frames.ts';
+import { OutgoingPut, putHere, type ActivePut, type OutgoingPutEvents } from '../net/outgoing-put.ts';
+import { frameCrc, type Frame, type FrameBuffers } from '../store/frame-buffers.ts';
 import type { PutSource, SourceFrame } from './put-source.ts';
-import { frameBytes } from '../store/config.ts';
-import { bodies, encodeDataHead, type PutOrder, joined, kinds, type WireFrame } from '../net/frames.ts';
 
 export interface PutDone {
   readonly version: number;
@@ -38,7 +37,7 @@ export interface PutRunOptions {
 }
 
 interface Stream {
-  readonly put: OutgoingPut;
+  readonly put: ActivePut;
   readonly blob: BlobId;
   readonly to: ServerId;
 }
@@ -57,8 +56,6 @@ export class PutRun {
   #sourceBytes = 0;
   #isFailed = false;
   #whole: { readonly bytes: number; readonly sha256: string } | undefined;
-  /** The CRC of the newest frame, which is the same for all replicas of a blob. */
-  #crc = { blob: '', index: -1, crc: 0 };
 
   constructor(ground: ClientGround, options: PutRunOptions) {
     this.#ground = ground;
@@ -116,7 +113,7 @@ export class PutRun {
   }
 
   #open({ stream, to, blob, epoch }: Extract<PutEffect, { type: 'open-stream' }>): void {
-    const { peers, transfer } = this.#ground;
+    const { peers, transfer, near, store, incarnation } = this.#ground;
     const { source, put, onFailed } = this.#options;
     const frames = source.frames ?? (this.#frameCount === 0 ? [] : undefined);
     if (frames === undefined) {
@@ -124,7 +121,8 @@ export class PutRun {
       return;
     }
     const bytesHint = this.#whole?.bytes ?? put.bytesHint ?? 0;
-    const outgoing = new OutgoingPut(peers.at(to.address), { blob, epoch, bytesHint }, transfer.windowBytes, {
+    const order = { blob, epoch, bytesHint };
+    const events: OutgoingPutEvents = {
       onTaken: (bytes) => {
         this.#progress(stream, bytes);
         this.#driver.push({ type: 'moved', stream, bytes });
@@ -137,9 +135,14 @@ export class PutRun {
         onFailed(to.id);
         this.#driver.push({ type: 'stream-failed', stream, problem: problemOf(error?.code) });
       },
-    });
-    this.#streams.set(stream, { put: outgoing, blob, to: to.id });
-    for (const [index, frame] of frames.entries()) this.#send(outgoing, blob, index, frame);
+    };
+    const outgoing =
+      to.id === near && store !== undefined && incarnation !== undefined
+        ? putHere(store, order, { node: near, incarnation: incarnation(), epoch }, events)
+        : new OutgoingPut(peers.at(to.address), order, transfer.windowBytes, events);
+    const opened = { put: outgoing, blob, to: to.id };
+    this.#streams.set(stream, opened);
+    for (const [index, frame] of frames.entries()) this.#send([opened], index, frame);
     if (this.#whole !== undefined) outgoing.finish(this.#whole.bytes, this.#whole.sha256);
   }
 
@@ -155,7 +158,7 @@ export class PutRun {
   #onFrame(frame: SourceFrame): void {
     const index = this.#frameCount++;
     this.#sourceBytes += frame.bytes;
-    for (const { put, blob } of this.#streams.values()) this.#send(put, blob, index, frame);
+    this.#send([...this.#streams.values()], index, frame);
     this.#driver.push({ type: 'source', bytes: this.#sourceBytes });
   }
 
@@ -165,10 +168,15 @@ export class PutRun {
     this.#driver.push({ type: 'source-ended', bytes, sha256 });
   }
 
-  #send(put: OutgoingPut, blob: BlobId, index: number, { parts, bytes }: SourceFrame): void {
-    if (this.#crc.blob !== blob || this.#crc.index !== index)
-      this.#crc = { blob, index, crc: frameCrc(blob, index, parts) };
-    put.write({ crc: this.#crc.crc, parts, bytes });
+  #send(streams: readonly Stream[], index: number, frame: SourceFrame): void {
+    if (streams.length === 0) return;
+    const copy = copyFor(streams.length, frame, index, this.#ground.buffers);
+    // Only streams that are left from before a restart of the put have another blob.
+    let last = { blob: '', crc: 0 };
+    for (const { put, blob } of streams) {
+      if (last.blob !== blob) last = { blob, crc: frameCrc(blob, index, copy.parts) };
+      put.write({ ...copy, crc: last.crc });
+    }
   }
 
   #progress(stream: number, bytes: number): void {
@@ -189,6 +197,29 @@ export class PutRun {
   }
 }
 
+/** A client takes at most so many buffers for its puts. Further frames get new memory, which is slower. */
+const buffersMax = 64;
+
+/**
+ * A copy of a frame, because the last server may still need it after the put has ended. In one piece, it needs one call of
+ * the system for each server. Each user calls `onFree` once.
+ */
+function copyFor(
+  users: number,
+  { parts, bytes }: SourceFrame,
+  index: number,
+  buffers: FrameBuffers,
+): Omit<Frame, 'crc'> {
+  const isShort = index === 0 && bytes < bufferedBytesMin;
+  if (isShort || buffers.takenCount >= buffersMax) return { parts: [Buffer.concat(parts)], bytes };
+  const buffer = buffers.copyOf(parts);
+  let left = users;
+  const onFree = (): void => {
+    if (--left === 0) buffers.giveBack(buffer);
+  };
+  return { parts: [buffer.content.subarray(0, bytes)], bytes, buffer, onFree };
+}
+
 /** The length and hash of a small file that was sent inside the commit, because its source was never read. */
 function inlineOf({ inline }: PutOptions): { readonly bytes: number; readonly sha256: string } {
   return { bytes: inline?.content.length ?? 0, sha256: inline?.sha256 ?? '' };
@@ -197,109 +228,4 @@ function inlineOf({ inline }: PutOptions): { readonly bytes: number; readonly sh
 function problemOf(code: string | undefined): StreamProblem {
   if (code === undefined) return 'unreachable';
   return code === 'DFS_DISK_FULL' ? 'full' : 'refused';
-}
-
-export interface OutgoingPutEvents {
-  /** The server has received this many bytes so far. */
-  onTaken(bytes: number): void;
-  /** The blob is on the server's disk. */
-  onStored(ack: Ack): void;
-  /** The transfer has failed. `error` comes from the server. Undefined: the server cannot be reached. */
-  onFailed(problem: string, error: GrpError | undefined): void;
-}
-
-/** Sends a blob to one server. Frames wait here until the server has room for them. */
-export class OutgoingPut {
-  readonly #connection: Connection;
-  readonly #request: number;
-  readonly #events: OutgoingPutEvents;
-  readonly #windowBytes: number;
-  #waiting: { readonly frame: Frame; readonly index: number }[] = [];
-  #count = 0;
-  #sentBytes = 0;
-  #takenBytes = 0;
-  #finish: Uint8Array | undefined;
-  #isOver = false;
-  readonly #isOwn: boolean;
-
-  constructor(peer: Peer, order: PutOrder, windowBytes: number, events: OutgoingPutEvents) {
-    const isSmall = order.bytesHint > 0 && order.bytesHint <= frameBytes / 4;
-    this.#isOwn = !isSmall;
-    this.#connection = isSmall ? peer.shared() : peer.own();
-    this.#events = events;
-    this.#windowBytes = windowBytes;
-    this.#request = this.#connection.begin({
-      onFrame: (frame) => this.#heard(frame),
-      onGone: (problem) => this.#fail(problem, undefined),
-    });
-    this.#connection.session.send(kinds.put, this.#request, [bodies.put.encode(order)]);
-  }
-
-  /** Adds the next frame. Its parts must not change any more. */
-  write(frame: Frame): void {
-    this.#waiting.push({ frame, index: this.#count++ });
-    this.#pump();
-  }
-
-  /** All frames are written. */
-  finish(bytes: number, sha256: string): void {
-    this.#finish = bodies.finish.encode({ bytes, sha256 });
-    this.#pump();
-  }
-
-  /** Ends the transfer. The server deletes what it has received. */
-  cancel(): void {
-    if (this.#isOver) return;
-    if (this.#isOwn && this.#sentBytes > this.#takenBytes) this.#connection.discard();
-    else this.#connection.session.send(kinds.cancel, this.#request);
-    this.#over();
-    this.#waiting = [];
-  }
-
-  #pump(): void {
-    const { session } = this.#connection;
-    // Before the hello of the server, one frame may be sent.
-    const windowBytes = Math.min(this.#windowBytes, session.peer?.windowBytes ?? frameBytes);
-    while (!this.#isOver) {
-      const [next] = this.#waiting;
-      if (next === undefined) break;
-      const { frame, index } = next;
-      if (this.#sentBytes > 0 && this.#sentBytes - this.#takenBytes + frame.bytes > windowBytes) return;
-      this.#waiting.shift();
-      this.#sentBytes += frame.bytes;
-      session.send(kinds.data, this.#request, [encodeDataHead(frame.crc, index), ...frame.parts]);
-    }
-    if (this.#isOver || this.#finish === undefined) return;
-    session.send(kinds.finish, this.#request, [this.#finish]);
-    this.#finish = undefined;
-  }
-
-  #heard(frame: WireFrame): void {
-    if (frame.kind === kinds.credit) {
-      const bytes = bodies.credit.decode(joined(frame)) ?? 0;
-      this.#takenBytes = Math.min(this.#sentBytes, this.#takenBytes + bytes);
-      this.#pump();
-      this.#events.onTaken(this.#takenBytes);
-    } else if (frame.kind === kinds.stored) {
-      const ack = bodies.ack.decode(joined(frame));
-      if (ack === undefined) return this.#fail('a senseless answer', undefined);
-      this.#over();
-      this.#events.onStored(ack);
-    } else {
-      const error = errorOf(frame);
-      this.#fail(error?.message ?? 'a senseless answer', error);
-    }
-  }
-
-  #fail(problem: string, error: GrpError | undefined): void {
-    if (this.#isOver) return;
-    this.#over();
-    this.#waiting = [];
-    this.#events.onFailed(problem, error);
-  }
-
-  #over(): void {
-    this.#isOver = true;
-    this.#connection.end(this.#request);
-  }
 }

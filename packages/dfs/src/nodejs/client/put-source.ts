@@ -1,5 +1,6 @@
 import { createHash, hash, type Hash } from 'node:crypto';
 import { Readable } from 'node:stream';
+import { freeMemory } from '@grp/core';
 import { dfsError } from '../../errors.ts';
 import { frameBytes } from '../store/config.ts';
 
@@ -10,7 +11,7 @@ export interface SourceFrame {
 }
 
 export interface SourceEvents {
-  /** The next frame, in order. */
+  /** The next frame, in order. Its parts are valid until the call returns. */
   onFrame(frame: SourceFrame): void;
   onEnd(bytes: number, sha256: string): void;
   onFailed(problem: string): void;
@@ -33,16 +34,17 @@ const readHint =
 
 /**
  * The source for the content of a put: bytes, a Node.js or web stream, or an async iterable.
+ * @param frees the memory of each piece of a stream is freed after its use
  * @throws GrpError DFS_REQUEST_INVALID if it is something else; DFS_SOURCE_CHANGED if the stream can no longer be read
  */
-export function sourceOf(from: unknown, name: string): PutSource {
+export function sourceOf(from: unknown, name: string, frees = false): PutSource {
   if (from instanceof Uint8Array) return bytesSource(from);
   const changed = (problem: string): Error =>
     dfsError('DFS_SOURCE_CHANGED', { context: { name, problem }, hint: readHint });
   if (isStream(from)) {
     const problem = problemOf(from);
     if (problem !== undefined) throw changed(problem);
-    return streamSource(from);
+    return streamSource(from, frees);
   }
   if (typeof from !== 'object' || from === null || !(Symbol.asyncIterator in from)) {
     const problem = 'the content is not a Uint8Array, a stream or an async iterable';
@@ -51,7 +53,7 @@ export function sourceOf(from: unknown, name: string): PutSource {
   const wasRead = from instanceof ReadableStream && Readable.isDisturbed(from as never);
   try {
     // Fails if somebody else is reading a web stream.
-    return streamSource(Readable.from(from as AsyncIterable<Uint8Array>, { highWaterMark: 1 }), wasRead);
+    return streamSource(Readable.from(from as AsyncIterable<Uint8Array>, { highWaterMark: 1 }), frees, wasRead);
   } catch (cause) {
     throw changed((cause as Error).message);
   }
@@ -102,7 +104,7 @@ function bytesSource(content: Uint8Array): PutSource {
  * A stream, read once.
  * @param wasRead somebody has read from the web stream before. If nothing is left, this was not an empty file
  */
-function streamSource(stream: Readable, wasRead = false): PutSource {
+function streamSource(stream: Readable, frees: boolean, wasRead = false): PutSource {
   const digest = createHash('sha256');
   let events: SourceEvents | undefined;
   let parts: Uint8Array[] = [];
@@ -125,6 +127,7 @@ function streamSource(stream: Readable, wasRead = false): PutSource {
     parts = [];
     partBytes = 0;
     events?.onFrame(frame);
+    if (frees) for (const part of frame.parts) freeMemory(part);
   };
   const onChunk = (chunk: unknown): void => {
     if (isOver) return;

@@ -1,4 +1,5 @@
 import { GrpError } from '@grp/core';
+import type { StoredFrame } from '../store/blob-reader.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import { frameBytes } from '../store/config.ts';
 import { frameLength, frameSeed } from '../store/frame-buffers.ts';
@@ -32,19 +33,25 @@ export interface IncomingGetEvents {
 /** A transfer in progress. */
 export type ActiveGet = Pick<IncomingGet, 'credit' | 'cancel'>;
 
-/** Reads a blob of this process, without a connection and its copies. Each frame waits for the credit of the last one. */
+/**
+ * Reads a blob of this process, without a connection and its copies. Each frame waits for the credit of the last one,
+ * and is read meanwhile.
+ */
 export function getHere(store: BlobStore, order: GetOrder, events: IncomingGetEvents): ActiveGet {
   let isOver = false;
   let onCredit = (): void => {};
   const run = async (): Promise<void> => {
     const reader = await store.open(order.blob);
+    let ahead: Promise<StoredFrame> | undefined;
     try {
       events.onContent(reader);
       const end = Math.min(reader.bytes, order.offset + order.length);
       for (let at = order.offset; at < end;) {
         const start = at - (at % frameBytes);
-        const { bytes, crc } = await reader.verified(start / frameBytes);
+        const { bytes, crc } = await (ahead ?? reader.verified(start / frameBytes));
         if (isOver) return;
+        ahead = start + frameBytes < end ? reader.verified(start / frameBytes + 1) : undefined;
+        ahead?.catch(() => {}); // handled when the frame is awaited
         const part = bytes.subarray(at - start, end - start);
         const credited = new Promise<void>((resolve) => (onCredit = resolve));
         events.onFrame({ parts: [part], bytes: part.length, crc, offset: at, keep: undefined });
@@ -52,6 +59,7 @@ export function getHere(store: BlobStore, order: GetOrder, events: IncomingGetEv
         if (at < end) await credited;
       }
     } finally {
+      await ahead?.catch(() => {});
       reader.close();
     }
   };

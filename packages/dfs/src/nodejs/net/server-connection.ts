@@ -4,7 +4,7 @@ import type { BlobReader } from '../store/blob-reader.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import type { BlobWriter } from '../store/blob-writer.ts';
 import { frameBytes } from '../store/config.ts';
-import { frameCrc, frameSeed, type Frame, type FrameBuffer, type FrameBuffers } from '../store/frame-buffers.ts';
+import { frameCrc, frameSeed, type Frame, type FrameBuffers } from '../store/frame-buffers.ts';
 import { deepDigest } from '../store/scrub.ts';
 import type { TransferConfig } from './config.ts';
 import { bodies, bufferedBytesMin, dataHeadBytes, encodeDataHead, itemsMax, joined, kinds, split } from './frames.ts';
@@ -77,7 +77,7 @@ export function storable(
   index: number,
   buffers: FrameBuffers,
 ): Frame {
-  const buffer = keep?.() ?? (index > 0 ? copied(parts, buffers) : undefined);
+  const buffer = keep?.() ?? (index > 0 ? buffers.copyOf(parts) : undefined);
   if (buffer === undefined) return { crc, parts, bytes };
   return { crc, parts: [buffer.content.subarray(0, bytes)], bytes, buffer, onFree: () => buffers.giveBack(buffer) };
 }
@@ -85,16 +85,6 @@ export function storable(
 /** The memory of a frame. A short frame in a buffer needs the whole buffer. */
 export function memoryOf({ bytes, buffer }: Frame): number {
   return buffer?.all.length ?? bytes;
-}
-
-function copied(parts: readonly Uint8Array[], buffers: FrameBuffers): FrameBuffer {
-  const buffer = buffers.take();
-  let at = 0;
-  for (const part of parts) {
-    buffer.content.set(part, at);
-    at += part.length;
-  }
-  return buffer;
 }
 
 /** Handles the requests of a client or another server on one connection. */

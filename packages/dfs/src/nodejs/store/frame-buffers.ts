@@ -36,6 +36,22 @@ export class FrameBuffers {
   readonly #arenaOf = new WeakMap<FrameBuffer, { readonly free: FrameBuffer[] }>();
   #freeCount = 0;
 
+  /** Buffers that were taken and not returned. */
+  get takenCount(): number {
+    return this.#arenas.size * buffersPerArena - this.#freeCount;
+  }
+
+  /** A buffer with a copy of these parts. */
+  copyOf(parts: readonly Uint8Array[]): FrameBuffer {
+    const buffer = this.take();
+    let at = 0;
+    for (const part of parts) {
+      buffer.content.set(part, at);
+      at += part.length;
+    }
+    return buffer;
+  }
+
   take(): FrameBuffer {
     for (const arena of this.#arenas) {
       const buffer = arena.free.pop();

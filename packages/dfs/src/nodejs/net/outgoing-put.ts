@@ -1,0 +1,158 @@
+import { GrpError } from '@grp/core';
+import type { Ack } from '../../model.ts';
+import type { BlobStore } from '../store/blob-store.ts';
+import type { BlobWriter } from '../store/blob-writer.ts';
+import { frameBytes } from '../store/config.ts';
+import type { Frame } from '../store/frame-buffers.ts';
+import { bodies, encodeDataHead, joined, kinds, type PutOrder, type WireFrame } from './frames.ts';
+import { errorOf, type Connection, type Peer } from './peer.ts';
+
+export interface OutgoingPutEvents {
+  /** The server has received this many bytes so far. */
+  onTaken(bytes: number): void;
+  /** The blob is on the server's disk. */
+  onStored(ack: Ack): void;
+  /** The transfer has failed. `error` comes from the server. Undefined: the server cannot be reached. */
+  onFailed(problem: string, error: GrpError | undefined): void;
+}
+
+/** A transfer in progress. */
+export type ActivePut = Pick<OutgoingPut, 'write' | 'finish' | 'cancel'>;
+
+/** Writes a blob to the store of this process, without a connection and its copies. Reports `ack` when it is on disk. */
+export function putHere(store: BlobStore, order: PutOrder, ack: Ack, events: OutgoingPutEvents): ActivePut {
+  let isOver = false;
+  let writer: BlobWriter | undefined;
+  let writes: Promise<unknown> = Promise.resolve();
+  let takenBytes = 0;
+  const cancel = (): void => {
+    isOver = true;
+    void writer?.abort();
+  };
+  const fail = (cause: unknown): void => {
+    if (isOver) return;
+    if (!(cause instanceof GrpError)) throw cause;
+    cancel();
+    events.onFailed(cause.message, cause);
+  };
+  /** Reports in the order of the writes. */
+  const after = (written: Promise<void> | undefined, next: () => unknown): void => {
+    writes = Promise.all([writes, written])
+      .then(() => isOver || next())
+      .catch(fail);
+  };
+  try {
+    writer = store.create(order.blob, order.epoch, order.bytesHint);
+  } catch (cause) {
+    writes = Promise.resolve(cause).then(fail);
+  }
+  return {
+    write(frame) {
+      if (isOver || writer === undefined) return frame.onFree?.();
+      after(writer.write(frame), () => events.onTaken((takenBytes += frame.bytes)));
+    },
+    finish(_bytes, sha256) {
+      after(undefined, async () => {
+        await writer?.finish(sha256);
+        if (!isOver) events.onStored(ack);
+      });
+    },
+    cancel,
+  };
+}
+
+/** Sends a blob to one server. Frames wait here until the server has room for them. */
+export class OutgoingPut {
+  readonly #connection: Connection;
+  readonly #request: number;
+  readonly #events: OutgoingPutEvents;
+  readonly #windowBytes: number;
+  readonly #waiting: { readonly frame: Frame; readonly index: number }[] = [];
+  #count = 0;
+  #sentBytes = 0;
+  #takenBytes = 0;
+  #finish: Uint8Array | undefined;
+  #isOver = false;
+  readonly #isOwn: boolean;
+
+  constructor(peer: Peer, order: PutOrder, windowBytes: number, events: OutgoingPutEvents) {
+    const isSmall = order.bytesHint > 0 && order.bytesHint <= frameBytes / 4;
+    this.#isOwn = !isSmall;
+    this.#connection = isSmall ? peer.shared() : peer.own();
+    this.#events = events;
+    this.#windowBytes = windowBytes;
+    this.#request = this.#connection.begin({
+      onFrame: (frame) => this.#heard(frame),
+      onGone: (problem) => this.#fail(problem, undefined),
+    });
+    this.#connection.session.send(kinds.put, this.#request, [bodies.put.encode(order)]);
+  }
+
+  /** Adds the next frame. Its parts must not change before its `onFree`. */
+  write(frame: Frame): void {
+    if (this.#isOver) return frame.onFree?.();
+    this.#waiting.push({ frame, index: this.#count++ });
+    this.#pump();
+  }
+
+  /** All frames are written. */
+  finish(bytes: number, sha256: string): void {
+    this.#finish = bodies.finish.encode({ bytes, sha256 });
+    this.#pump();
+  }
+
+  /** Ends the transfer. The server deletes what it has received. */
+  cancel(): void {
+    if (this.#isOver) return;
+    if (this.#isOwn && this.#sentBytes > this.#takenBytes) this.#connection.discard();
+    else this.#connection.session.send(kinds.cancel, this.#request);
+    this.#over();
+  }
+
+  #pump(): void {
+    const { session } = this.#connection;
+    // Before the hello of the server, one frame may be sent.
+    const windowBytes = Math.min(this.#windowBytes, session.peer?.windowBytes ?? frameBytes);
+    while (!this.#isOver) {
+      const [next] = this.#waiting;
+      if (next === undefined) break;
+      const { frame, index } = next;
+      if (this.#sentBytes > 0 && this.#sentBytes - this.#takenBytes + frame.bytes > windowBytes) return;
+      this.#waiting.shift();
+      this.#sentBytes += frame.bytes;
+      session.send(kinds.data, this.#request, [encodeDataHead(frame.crc, index), ...frame.parts], frame.onFree);
+    }
+    if (this.#isOver || this.#finish === undefined) return;
+    session.send(kinds.finish, this.#request, [this.#finish]);
+    this.#finish = undefined;
+  }
+
+  #heard(frame: WireFrame): void {
+    if (frame.kind === kinds.credit) {
+      const bytes = bodies.credit.decode(joined(frame)) ?? 0;
+      this.#takenBytes = Math.min(this.#sentBytes, this.#takenBytes + bytes);
+      this.#pump();
+      this.#events.onTaken(this.#takenBytes);
+    } else if (frame.kind === kinds.stored) {
+      const ack = bodies.ack.decode(joined(frame));
+      if (ack === undefined) return this.#fail('a senseless answer', undefined);
+      this.#over();
+      this.#events.onStored(ack);
+    } else {
+      const error = errorOf(frame);
+      this.#fail(error?.message ?? 'a senseless answer', error);
+    }
+  }
+
+  #fail(problem: string, error: GrpError | undefined): void {
+    if (this.#isOver) return;
+    this.#over();
+    this.#events.onFailed(problem, error);
+  }
+
+  #over(): void {
+    this.#isOver = true;
+    for (const { frame } of this.#waiting.splice(0)) frame.onFree?.();
+    this.#connection.end(this.#request);
+  }
+}
