@@ -1,8 +1,8 @@
 // Unmodified S3 clients use one DNS name for three hosts while each node is killed in turn, also the one that they talk to.
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { delimiter, dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -24,15 +24,72 @@ function setUpOf(client: string, key: { readonly id: string; readonly secret: st
   return lines.replaceAll('127.0.0.1:7949', endpoint).replace('GRP…', key.id).replace('= …', `= ${key.secret}`);
 }
 
-/** Stores a folder in the bucket `$b`, and reads it again. */
-const rounds = {
-  rclone: 'rclone copy source grp:$b && rclone copy grp:$b $b',
-  s3cmd: 's3cmd -q mb s3://$b && s3cmd -q sync source/ s3://$b/ && s3cmd -q sync s3://$b/ $b/',
-  aws: ['mb s3://$b', 'sync source s3://$b', 'sync s3://$b $b']
-    .map((args) => `aws --endpoint-url http://${endpoint} s3 ${args} > /dev/null`)
-    .join(' && '),
-  sdk: `"${process.execPath}" ${process.execArgv.join(' ')} "${sdkClient}" http://${endpoint} $b source $b`,
-};
+function versionOf(program: string, flag = '--version'): string | undefined {
+  const { status, stdout } = spawnSync(program, [flag], { encoding: 'utf8' });
+  return status === 0 ? stdout : undefined;
+}
+
+/** A round of each version of `aws` that is in the PATH. */
+function awsRounds(): Record<string, readonly string[]> {
+  const programs = [...new Set(process.env['PATH']?.split(delimiter))].map((folder) => join(folder, 'aws'));
+  const rounds = programs.filter((program) => existsSync(program)).flatMap((program) => {
+    const major = /^aws-cli\/(\d+)/.exec(versionOf(program) ?? '')?.[1];
+    const commands = [
+      's3api create-bucket --bucket $b',
+      's3 sync source s3://$b --exclude 1',
+      's3api put-object --bucket $b --key 1 --body source/1',
+      's3 sync s3://$b $b',
+    ];
+    const round = commands.map((args) => `"${program}" --endpoint-url http://${endpoint} ${args} > /dev/null`);
+    return major === undefined ? [] : [[`aws${major}`, round] as const];
+  });
+  return Object.fromEntries(rounds);
+}
+
+const restic = `RESTIC_PASSWORD=x restic -q --no-cache -r s3:http://${endpoint}/$b`;
+
+/** For each client that is installed: commands that store the folder `source` in the bucket `$b`, and read it into the folder `$b`. */
+function roundsOfClients(): Record<string, readonly string[]> {
+  const hasRclone = versionOf('rclone') !== undefined;
+  return {
+    sdk: [`"${process.execPath}" ${process.execArgv.join(' ')} "${sdkClient}" http://${endpoint} $b source $b`],
+    ...awsRounds(),
+    ...(versionOf('s3cmd') && {
+      s3cmd: ['s3cmd -q mb s3://$b', 's3cmd -q sync source/ s3://$b/', 's3cmd -q sync s3://$b/ $b/'],
+    }),
+    ...(hasRclone && {
+      rclone: [
+        'rclone copyto env grp:$b/surplus',
+        'rclone sync source grp:$b',
+        'rclone -q check source grp:$b',
+        'rclone copy grp:$b $b',
+      ],
+    }),
+    // It reads from a second mount, because the first one may have the content in its cache.
+    ...(hasRclone && existsSync('/dev/fuse') && versionOf('fusermount', '-V') && {
+      mount: ['rclone mkdir grp:$b', 'mounted cp -r source/. mount', 'mounted cp -r mount/. $b'],
+    }),
+    ...(versionOf('restic', 'version') && {
+      restic: [
+        `${restic} init`,
+        `${restic} backup source env`,
+        `${restic} backup source`,
+        `${restic} forget --group-by host --keep-last 1 --prune --max-unused 0`,
+        `${restic} check --read-data`,
+        `${restic} restore latest --target $b.all`,
+        'mv $b.all/source/* $b',
+      ],
+    }),
+  };
+}
+
+/** A shell function that runs a command while the bucket `$b` is mounted. */
+const mounted = `mounted() {
+  mkdir -p mount; rclone mount grp:$b mount & rclone=$!
+  until mountpoint -q mount; do kill -0 $rclone || return 1; sleep 0.1; done
+  "$@"; result=$?
+  fusermount -u mount; wait $rclone; return $result
+}`;
 
 describe.skipIf(!hasHosts)('one name for three hosts (needs root, ip, nft and unshare)', () => {
   const servers = new Servers(new Machines('grp-s3', 3));
@@ -59,7 +116,7 @@ describe.skipIf(!hasHosts)('one name for three hosts (needs root, ip, nft and un
     writeFileSync(join(home, '.s3cfg'), setUpOf('s3cmd', key));
     writeFileSync(
       join(home, 'env'),
-      `unset AWS_CA_BUNDLE; export AWS_ACCESS_KEY_ID=${key.id} AWS_SECRET_ACCESS_KEY=${key.secret} AWS_DEFAULT_REGION=us-east-1`,
+      `unset AWS_CA_BUNDLE; export AWS_ACCESS_KEY_ID=${key.id} AWS_SECRET_ACCESS_KEY=${key.secret} AWS_DEFAULT_REGION=us-east-1 AWS_EC2_METADATA_DISABLED=true\n${mounted}`,
     );
   }, 240_000);
 
@@ -69,15 +126,13 @@ describe.skipIf(!hasHosts)('one name for three hosts (needs root, ip, nft and un
   });
 
   test('clients store and read everything while each node is killed', async () => {
-    const clients = Object.entries(rounds).filter(
-      ([name]) => name === 'sdk' || spawnSync(name, ['--version']).error === undefined,
-    );
+    const clients = Object.entries(roundsOfClients());
     const done = Promise.all(
       clients.map(async ([name, round]) => {
         // Clients rest for less time than a node is away, so each of them works without each node.
-        const loop = `n=0; while [ ! -e over ]; do n=$((n+1)); b=${name}-$n; mkdir $b; { ${round}; } && diff -r source $b && rm -r $b || exit 1; sleep 2; done; echo rounds: $n`;
+        const loop = `n=0; while [ ! -e over ]; do n=$((n+1)); b=${name}-$n; mkdir $b; { ${round.join(' && ')}; } && diff -r source $b && rm -r $b || exit 1; sleep 2; done; echo rounds: $n`;
         const said = await servers.command(1, `. ./env; ${loop}`).catch(String);
-        return said.trim().split('\n').at(-1);
+        return [name, /^rounds: [1-9]/m.test(said) ? 'works' : said];
       }),
     );
     const killed = (async () => {
@@ -90,6 +145,6 @@ describe.skipIf(!hasHosts)('one name for three hosts (needs root, ip, nft and un
       }
       writeFileSync(join(home, 'over'), '');
     })();
-    expect((await Promise.all([done, killed]))[0]).toEqual(clients.map(() => expect.stringMatching(/^rounds: [1-9]/)));
+    expect((await Promise.all([done, killed]))[0]).toEqual(clients.map(([name]) => [name, 'works']));
   }, 600_000);
 });

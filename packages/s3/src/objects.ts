@@ -121,7 +121,7 @@ export async function versionFor(
 ): Promise<StoredVersion> {
   const found = await lookUp(s3, nameOf({ bucket, key }), versionId, isRead);
   if (found === undefined && versionId !== undefined) throw new S3Error('NoSuchVersion', `${key} has no such version.`);
-  if (found === undefined) throw new S3Error('NoSuchKey', `There is no object ${key}.`);
+  if (found === undefined) throw new S3Error('NoSuchKey', `There is no object ${key}.`, { 'x-amz-delete-marker': 'false' });
   if (!found.isDeleted) return found;
   const headers = { 'x-amz-delete-marker': 'true', 'x-amz-version-id': versionIdOf(found) };
   if (versionId === undefined) throw new S3Error('NoSuchKey', `The object ${key} was removed.`, headers);
@@ -238,7 +238,10 @@ async function remove(s3: S3, call: Call, bucket: Bucket, versionId: string | un
   }
   const { v } = keeping(bucket);
   const removal = versioning === undefined ? { erase: 0 } : { attributes: JSON.stringify(defined({ v })) };
-  const removed = await changeIf(s3, call, true, (condition) => s3.store.remove(name, { ...condition, ...removal }));
+  // With a condition, an object that has never existed gets no deletion marker.
+  const removed = await changeIf(s3, call, true, async (condition) =>
+    condition.ifVersion === 0 ? undefined : s3.store.remove(name, { ...condition, ...removal }),
+  );
   if (versioning === undefined || removed === undefined) return { isMarker: false };
   await afterChange(s3, bucket, name, removed.version);
   return { version: v === 1 ? String(removed.version) : 'null', isMarker: true };

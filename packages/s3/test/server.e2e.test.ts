@@ -185,6 +185,14 @@ describe('a list', () => {
     expect(deleted.all('Key')).toHaveLength(3);
     expect((await ann.send('DELETE', bucket)).status).toBe(204);
   });
+
+  test('of versions has no deletion marker after a conditional deletion of an object that has never existed', async () => {
+    const bucket = await newBucket(true);
+    for (const tag of ['*', '"other"'])
+      expect((await ann.send('DELETE', `${bucket}/a`, { headers: { 'if-match': tag } })).status).toBe(204);
+    expect((await ann.send('GET', bucket, { query: { versions: '' } })).all('Key')).toEqual([]);
+    expect((await ann.send('HEAD', `${bucket}/a`)).headers.get('x-amz-delete-marker')).toBe('false');
+  });
 });
 
 describe('a multipart upload', () => {
