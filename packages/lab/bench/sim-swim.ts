@@ -38,13 +38,13 @@ function measured(phase: string, run: () => void): void {
 let joins = 0;
 const onEvent = ({ event }: Observation): void => void (event.type === 'join' && joins++);
 const world = createSwimCluster({ seed: 1, nodeCount: members, onEvent });
-const isWhole = (): boolean => joins >= members * (members - 1) && isConverged(world);
 measured('form', () => {
-  while (!isWhole()) {
+  while (joins < members * (members - 1)) {
     world.runFor(100);
     if (world.now % 1_000 === 0) process.stderr.write(`after ${world.now / 1_000} s: ${joins} entries in all lists\n`);
   }
 });
+if (!isConverged(world)) throw new Error('all members have joined, but some lists are not complete');
 process.stderr.write(
   `All lists were complete after ${figures['formVirtualSeconds']} virtual seconds, which took ${figures['formCpuSeconds']} s of processor time.\n`,
 );

@@ -1,5 +1,4 @@
 import type { Address } from '@grp/core';
-import { crc32 } from '@grp/core/wire';
 import { formatWireAddress, parseWireAddress, type WireAddress } from './address.ts';
 import { isMalformed, malformed, type Malformed } from './malformed.ts';
 import { messageTypes, type Endpoint, type Message, type NodeState } from './messages.ts';
@@ -225,7 +224,7 @@ const wrappings: ReadonlySet<number> = new Set([messageTypes.compound, messageTy
  */
 class Recent<Value extends object> {
   readonly #decode: (bytes: Uint8Array) => Value | Malformed;
-  readonly #known = new Map<number, { readonly bytes: Uint8Array; readonly value: Value }>();
+  readonly #known = new Map<number, { readonly words: DataView; readonly value: Value }>();
 
   constructor(decode: (bytes: Uint8Array) => Value | Malformed) {
     this.#decode = decode;
@@ -233,26 +232,41 @@ class Recent<Value extends object> {
 
   /** The value of `bytes[start … end)`. */
   read(bytes: Uint8Array, start: number, end: number): Value | Malformed {
-    const hash = crc32(bytes, start, end) >>> 2; // V8 has faster maps for numbers of up to 31 bits
-    const known = this.#known.get(hash);
-    if (known !== undefined && isSame(known.bytes, bytes, start, end)) return known.value;
+    if (end - start < 4 || end - start > recentBytesMax) return this.#decode(new Uint8Array(bytes.subarray(start, end)));
+    // Four bytes at a time, because a list has many entries, and most of them are known.
+    const words = wordsOf(bytes);
+    let hash = words.getInt32(end - 4, true);
+    for (let at = start; at < end - 4; at += 4) hash = Math.imul(hash ^ (hash >>> 15) ^ words.getInt32(at, true), 0x2c1b_3c6d);
+    const key = hash >>> 2; // V8 has faster maps for numbers of up to 31 bits
+    const known = this.#known.get(key);
+    if (known !== undefined && isSame(known.words, words, start, end)) return known.value;
     const own = new Uint8Array(bytes.subarray(start, end));
     const value = this.#decode(own);
-    if (own.length > recentBytesMax || isMalformed(value)) return value;
+    if (isMalformed(value)) return value;
     if (this.#known.size >= recentMax) this.#known.clear();
-    this.#known.set(hash, { bytes: own, value });
+    this.#known.set(key, { words: new DataView(own.buffer), value });
     return value;
   }
+}
+
+/** All entries of a list or datagram share one view, because it takes longer to make than to read an entry. */
+const views = new WeakMap<Uint8Array, DataView>();
+
+function wordsOf(bytes: Uint8Array): DataView {
+  let view = views.get(bytes);
+  if (view === undefined) views.set(bytes, (view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)));
+  return view;
 }
 
 /** With 16 MiB in the worst case, these are enough for the usual tags of 10,000 members. */
 const recentMax = 16_384;
 const recentBytesMax = 512;
 
-function isSame(known: Uint8Array, bytes: Uint8Array, start: number, end: number): boolean {
-  if (known.length !== end - start) return false;
-  for (let index = 0; index < known.length; index++) if (known[index] !== bytes[start + index]) return false;
-  return true;
+function isSame(known: DataView, words: DataView, start: number, end: number): boolean {
+  const last = end - start - 4;
+  if (known.byteLength !== end - start) return false;
+  for (let at = 0; at < last; at += 4) if (known.getInt32(at, true) !== words.getInt32(start + at, true)) return false;
+  return known.getInt32(last, true) === words.getInt32(start + last, true);
 }
 
 const recentNodes = new Recent<NodeState>((bytes) => {
