@@ -1,9 +1,9 @@
 import { hash } from 'node:crypto';
 import { defined, type Clock } from '@grp/core';
 import type { DfsMeta, Manifest, MetaRequest } from '@grp/dfs';
-import type { DfsClient } from '@grp/dfs/node';
+import type { DfsClient, GetFileOptions } from '@grp/dfs/node';
 import { answerLocally, inlineBytesMax, keepsAll, type FoundReply } from '@grp/dfs/protocol';
-import type { ObjectStore, StoredVersion } from '@grp/s3';
+import type { ByteRange, ObjectStore, StoredVersion } from '@grp/s3';
 import { asked, orUndefined, type DfsSource } from './asked.ts';
 
 /** Versions in one request. */
@@ -60,26 +60,7 @@ export function objectStore(options: StoreOptions): ObjectStore {
       const reply = own?.kind === 'browsed' ? own : await asked(options, { request: browse, kind: 'browsed', clock });
       return { ...reply, versions: reply.versions.map(storedVersion) };
     },
-    async read(found, range, signal) {
-      const { name, version } = found;
-      const known = answers.get(found);
-      const { content } = known ?? {};
-      if (content !== undefined && found.parts === undefined && hash('sha256', content, 'hex') === found.sha256) {
-        const { offset, length } = range ?? { offset: 0, length: content.length };
-        return content.subarray(offset, offset + length);
-      }
-      // With a range, the client checks neither the SHA-256 of the whole file nor the copy of a second server.
-      const { stream, found: begun } = client.get(name, {
-        version,
-        known,
-        range: range ?? { offset: 0 },
-        signal,
-        verify: 'frames',
-      });
-      stream.on('error', () => {}); // `begun` or the reader of the stream reports it
-      await begun;
-      return stream;
-    },
+    read: (found, range, signal) => read(client, found, { known: answers.get(found), range, signal }),
     put: (name, content, { keepsAll: isAll, length, ...put }) =>
       client.put(name, content, { ...put, keep: isAll === true ? keepsAll : 1, bytesHint: length, freesPieces: true }),
     async annotate({ name, version }, attributes) {
@@ -91,6 +72,23 @@ export function objectStore(options: StoreOptions): ObjectStore {
       return orUndefined(client.remove(name, defined({ erase, attributes, keep, ifVersion })));
     },
   };
+}
+
+async function read(
+  client: DfsClient,
+  { name, version, parts, sha256 }: StoredVersion,
+  { known, range, signal }: Pick<GetFileOptions, 'known' | 'signal'> & { readonly range: ByteRange | undefined },
+): ReturnType<ObjectStore['read']> {
+  const content = parts === undefined ? known?.content : undefined;
+  if (content !== undefined && hash('sha256', content, 'hex') === sha256) {
+    const { offset, length } = range ?? { offset: 0, length: content.length };
+    return content.subarray(offset, offset + length);
+  }
+  // With a range, the client checks neither the SHA-256 of the whole file nor the copy of a second server.
+  const { stream, found } = client.get(name, { version, known, range: range ?? { offset: 0 }, signal });
+  stream.on('error', () => {}); // `found` or the reader of the stream reports it
+  await found;
+  return stream;
 }
 
 function storedVersion({ blob, name, version, bytes, sha256, at, attributes, parts }: Manifest): StoredVersion {
