@@ -38,8 +38,9 @@ function measured(phase: string, run: () => void): void {
 let joins = 0;
 const onEvent = ({ event }: Observation): void => void (event.type === 'join' && joins++);
 const world = createSwimCluster({ seed: 1, nodeCount: members, onEvent });
+const haveAllJoined = (): boolean => joins >= members * (members - 1);
 measured('form', () => {
-  while (joins < members * (members - 1)) {
+  while (!haveAllJoined()) {
     world.runFor(100);
     if (world.now % 1_000 === 0) process.stderr.write(`after ${world.now / 1_000} s: ${joins} entries in all lists\n`);
   }
