@@ -11,9 +11,10 @@ import { isBusy } from './entry.ts';
 
 /**
  * Garbage is collected when the heap has grown by this share of the used memory. By default, V8 lets the heap grow to a
- * multiple if the machine has room. But a node shares the machine with other programs.
+ * multiple if the machine has room. But a node shares the machine with other programs. With the usual share, a node
+ * with files would spend a third of its time on it.
  */
-const garbagePercent = 20;
+const garbagePercent = { usual: 20, dfs: 60 };
 
 /** The options of a node process as JSON. It has no secrets, only the names of their files. */
 export interface NodeSpec {
@@ -62,7 +63,9 @@ export interface RunHooks {
  * @throws GrpError the error that has ended the node; CLI_JOIN_TIMEOUT if no seed has answered in time
  */
 export async function runNode(spec: NodeSpec, { onReady, readLogLevel }: RunHooks): Promise<void> {
-  if (!isBusy(spec.options.roles)) setFlagsFromString(`--heap-growing-percent=${garbagePercent}`);
+  const { roles } = spec.options;
+  if (!isBusy(roles))
+    setFlagsFromString(`--heap-growing-percent=${garbagePercent[roles.includes('dfs') ? 'dfs' : 'usual']}`);
   const interruption = armSignals();
   let reload = async (): Promise<void> => {};
   const onHangup = (): void => void reload();
