@@ -32,17 +32,19 @@ function versionOf(program: string, flag = '--version'): string | undefined {
 /** A round of each version of `aws` that is in the PATH. */
 function awsRounds(): Record<string, readonly string[]> {
   const programs = [...new Set(process.env['PATH']?.split(delimiter))].map((folder) => join(folder, 'aws'));
-  const rounds = programs.filter((program) => existsSync(program)).flatMap((program) => {
-    const major = /^aws-cli\/(\d+)/.exec(versionOf(program) ?? '')?.[1];
-    const commands = [
-      's3api create-bucket --bucket $b',
-      's3 sync source s3://$b --exclude 1',
-      's3api put-object --bucket $b --key 1 --body source/1',
-      's3 sync s3://$b $b',
-    ];
-    const round = commands.map((args) => `"${program}" --endpoint-url http://${endpoint} ${args} > /dev/null`);
-    return major === undefined ? [] : [[`aws${major}`, round] as const];
-  });
+  const rounds = programs
+    .filter((program) => existsSync(program))
+    .flatMap((program) => {
+      const major = /^aws-cli\/(\d+)/.exec(versionOf(program) ?? '')?.[1];
+      const commands = [
+        's3api create-bucket --bucket $b',
+        's3 sync source s3://$b --exclude 1',
+        's3api put-object --bucket $b --key 1 --body source/1',
+        's3 sync s3://$b $b',
+      ];
+      const round = commands.map((args) => `"${program}" --endpoint-url http://${endpoint} ${args} > /dev/null`);
+      return major === undefined ? [] : [[`aws${major}`, round] as const];
+    });
   return Object.fromEntries(rounds);
 }
 
@@ -66,9 +68,11 @@ function roundsOfClients(): Record<string, readonly string[]> {
       ],
     }),
     // It reads from a second mount, because the first one may have the content in its cache.
-    ...(hasRclone && existsSync('/dev/fuse') && versionOf('fusermount', '-V') && {
-      mount: ['rclone mkdir grp:$b', 'mounted cp -r source/. mount', 'mounted cp -r mount/. $b'],
-    }),
+    ...(hasRclone &&
+      existsSync('/dev/fuse') &&
+      versionOf('fusermount', '-V') && {
+        mount: ['rclone mkdir grp:$b', 'mounted cp -r source/. mount', 'mounted cp -r mount/. $b'],
+      }),
     ...(versionOf('restic', 'version') && {
       restic: [
         `${restic} init`,

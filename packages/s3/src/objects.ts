@@ -121,7 +121,8 @@ export async function versionFor(
 ): Promise<StoredVersion> {
   const found = await lookUp(s3, nameOf({ bucket, key }), versionId, isRead);
   if (found === undefined && versionId !== undefined) throw new S3Error('NoSuchVersion', `${key} has no such version.`);
-  if (found === undefined) throw new S3Error('NoSuchKey', `There is no object ${key}.`, { 'x-amz-delete-marker': 'false' });
+  if (found === undefined)
+    throw new S3Error('NoSuchKey', `There is no object ${key}.`, { 'x-amz-delete-marker': 'false' });
   if (!found.isDeleted) return found;
   const headers = { 'x-amz-delete-marker': 'true', 'x-amz-version-id': versionIdOf(found) };
   if (versionId === undefined) throw new S3Error('NoSuchKey', `The object ${key} was removed.`, headers);

@@ -1,9 +1,10 @@
-import { createHash, type Hash } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { Readable } from 'node:stream';
 import { defined, freeMemory } from '@grp/core';
 import { checksumAlgorithms, createChecksum, type Checksum, type ChecksumAlgorithm } from './checksums.ts';
 import { S3Error } from './errors.ts';
+import { md5Here, type Md5Thread } from './md5.ts';
 import type { Notes } from './notes.ts';
 import { sha256, unsignedPayload, type Signed, type Signer } from './signature.ts';
 
@@ -19,11 +20,15 @@ export interface PayloadOptions {
   readonly signer: Signer | undefined;
   /** Called before the content is read: some clients wait for it. */
   readonly onRead: () => void;
+  /** For large content. */
+  readonly md5Thread?: Md5Thread;
 }
 
 const streaming = 'STREAMING-';
 /** Large content is passed on in pieces of this size. */
 const blockBytes = 1_048_576;
+/** Blocks that are with the thread for MD5 while the next one is read. Content that is not longer needs no thread. */
+const blocksAhead = 2;
 const lineMax = 4_096;
 const chunkBytesMax = 1_073_741_824;
 const trailerBytesMax = 8_192;
@@ -95,44 +100,36 @@ export class Payload {
 
   /** The content, without the marks of its chunks. @throws S3Error if it is not what the client says */
   async *blocks(hasChecksum = true): AsyncGenerator<Buffer> {
-    const { body, onRead } = this.#options;
+    const { body, onRead, md5Thread } = this.#options;
     const payload = this.#described;
-    const md5 = createHash('md5');
     const signed = !this.#isSha256Taken && /^[\da-f]{64}$/.test(payload) ? createHash('sha256') : undefined;
     const wanted = hasChecksum ? this.#checksumWanted() : undefined;
     const checksum = wanted && createChecksum(wanted);
-    let bytes = 0;
-    let block: Buffer | undefined;
-    let filled = 0;
-    onRead();
-    for await (const piece of payload.startsWith(streaming) ? this.#unchunked(body, payload) : body) {
-      if (bytes + piece.length > (this.length ?? Infinity))
-        throw new S3Error('IncompleteBody', `The content has more than ${this.length} bytes.`);
-      md5.update(piece);
-      signed?.update(piece);
-      checksum?.update(piece);
-      for (let at = 0; at < piece.length;) {
-        block ??= Buffer.allocUnsafe(Math.min(blockBytes, (this.length ?? Infinity) - bytes));
-        const count = piece.copy(block, filled, at);
-        at += count;
-        bytes += count;
-        filled += count;
-        if (filled < block.length) continue;
-        yield block;
-        [block, filled] = [undefined, 0];
+    const isLarge = md5Thread !== undefined && (this.length ?? 0) > blocksAhead * blockBytes;
+    const md5 = isLarge ? md5Thread.begin() : md5Here();
+    const counting: Promise<Buffer>[] = [];
+    let digest: Promise<Buffer>;
+    try {
+      onRead();
+      for await (const block of inBlocks(
+        payload.startsWith(streaming) ? this.#unchunked(body, payload) : body,
+        this.length,
+      )) {
+        signed?.update(block);
+        checksum?.update(block);
+        counting.push(md5.update(block));
+        if (counting.length > (isLarge ? blocksAhead : 0)) yield await (counting.shift() as Promise<Buffer>);
       }
-      freeMemory(piece);
+      for (const block of counting) yield await block;
+    } finally {
+      digest = md5.digest();
     }
-    if (this.length !== undefined && bytes !== this.length)
-      throw new S3Error('IncompleteBody', `The content has ${bytes} bytes, and not ${this.length}.`);
-    if (block !== undefined) yield block.subarray(0, filled);
     if (signed !== undefined && signed.digest('hex') !== payload)
       throw new S3Error('XAmzContentSHA256Mismatch', 'The content does not match x-amz-content-sha256.');
-    this.#digests = defined({ e: this.#checkedMd5(md5), c: this.#checked(wanted, checksum) });
+    this.#digests = defined({ e: this.#checkedMd5(await digest), c: this.#checked(wanted, checksum) });
   }
 
-  #checkedMd5(hash: Hash): string {
-    const md5 = hash.digest();
+  #checkedMd5(md5: Buffer): string {
     const expected = this.#headers['content-md5'];
     if (expected === undefined) return md5.toString('hex');
     if (Buffer.from(String(expected), 'base64').length !== md5.length)
@@ -206,6 +203,37 @@ export class Payload {
     if (signature !== signer.sign('AWS4-HMAC-SHA256-TRAILER', before, sha256(text)))
       throw new S3Error('SignatureDoesNotMatch', 'The signature of the trailing headers is wrong.');
   }
+}
+
+/**
+ * Copies the pieces into blocks, and frees them.
+ * @param length of all pieces together, if it is known
+ * @throws S3Error IncompleteBody
+ */
+async function* inBlocks(pieces: AsyncIterable<Buffer>, length: number | undefined): AsyncGenerator<Buffer> {
+  // Short content may share its memory with other buffers, which is faster.
+  const allocate = (size: number): Buffer =>
+    (length ?? 0) > blockBytes ? Buffer.allocUnsafeSlow(size) : Buffer.allocUnsafe(size);
+  let block: Buffer | undefined;
+  let [bytes, filled] = [0, 0];
+  for await (const piece of pieces) {
+    if (bytes + piece.length > (length ?? Infinity))
+      throw new S3Error('IncompleteBody', `The content has more than ${length} bytes.`);
+    for (let at = 0; at < piece.length;) {
+      block ??= allocate(Math.min(blockBytes, (length ?? Infinity) - bytes));
+      const count = piece.copy(block, filled, at);
+      at += count;
+      bytes += count;
+      filled += count;
+      if (filled < block.length) continue;
+      yield block;
+      [block, filled] = [undefined, 0];
+    }
+    freeMemory(piece);
+  }
+  if (length !== undefined && bytes !== length)
+    throw new S3Error('IncompleteBody', `The content has ${bytes} bytes, and not ${length}.`);
+  if (block !== undefined) yield block.subarray(0, filled);
 }
 
 /** Content of the store that is stored again, perhaps with a checksum. */

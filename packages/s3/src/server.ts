@@ -8,6 +8,7 @@ import * as buckets from './buckets.ts';
 import type { Answer, Call, S3 } from './calls.ts';
 import { bucketCors, corsHeaders } from './cors.ts';
 import { S3Error, s3ErrorOf } from './errors.ts';
+import { Md5Thread } from './md5.ts';
 import * as multipart from './multipart.ts';
 import * as objects from './objects.ts';
 import { Payload } from './payload.ts';
@@ -18,7 +19,7 @@ import { xmlDocument } from './xml.ts';
 
 /** Limits of the S3 server. */
 export const s3Config = defineConfig({
-  /** Requests at the same time. More get SlowDown. An upload needs up to 8 MiB of memory. */
+  /** Requests at the same time. More get SlowDown. An upload needs up to 12 MiB of memory. */
   requestsMax: setting(256, 'count', [1, 100_000]),
   /** Connections of clients. Further ones are closed. */
   connectionsMax: setting(2_048, 'count', [1, 1_000_000]),
@@ -150,6 +151,7 @@ export class S3Server {
   readonly #requests = new Map<string, number>();
   readonly #closed = new AbortController();
   readonly #signingKeys: SigningKeys = new Map();
+  readonly #md5Thread = new Md5Thread();
   #running = 0;
 
   /** @throws GrpError CONFIG_INVALID */
@@ -198,6 +200,7 @@ export class S3Server {
     if (graceMs > 0) await Promise.race([closed, pause(graceMs, undefined, { ref: false })]);
     this.#server.closeAllConnections();
     await closed;
+    await this.#md5Thread.close();
   }
 
   /** Deletes abandoned uploads now and every hour. All servers do it, which does no harm. */
@@ -267,7 +270,7 @@ export class S3Server {
     if (Buffer.byteLength(place.key) > keyBytesMax)
       throw new S3Error('KeyTooLongError', `The key of an object has at most ${keyBytesMax} bytes.`);
     const body = request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
-    const payload = new Payload({ body, headers, authorization, signer, onRead });
+    const payload = new Payload({ body, headers, authorization, signer, onRead, md5Thread: this.#md5Thread });
     const call: Call = { method, ...place, query: new Map(queryOf(url)), headers, payload, user, signal };
     const answer = await operationOf(call)(this.#s3, call);
     payload.free();
