@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { keepAlive, type Watched } from '../../src/nodejs/net/session.ts';
+import { awaitHello, keepAlive, type Watched } from '../../src/nodejs/net/session.ts';
 
 /** A connection that says nothing by itself, and time that passes in ticks of half a second. */
 function connection() {
@@ -52,4 +52,25 @@ test('what is on its way on a slow line puts the end off, for thirty seconds at 
   expect(dead.session.why).toBeUndefined();
   dead.pass(1);
   expect(dead.session.why).toBe('silent');
+});
+
+test.each([
+  ['says nothing', 0, 2_000],
+  ['answers on other connections for five seconds', 5_000, 7_000],
+  ['answers on other connections for ever', Infinity, 30_000],
+])('a new connection waits for the hello of a server that %s', (_, busyMs, expectedMs) => {
+  let now = 0;
+  let next: { at: number; tick: () => void } | undefined;
+  let cutAt: number | undefined;
+  const after = (milliseconds: number, tick: () => void) => {
+    next = { at: now + milliseconds, tick };
+    return () => {};
+  };
+  const session = { cut: () => void (cutAt = now) };
+  awaitHello(session, { dialMs: 2_000, stallMs: 30_000 }, () => Math.min(now, busyMs), after);
+  for (let due = next; due !== undefined; due = next) {
+    [now, next] = [due.at, undefined];
+    due.tick();
+  }
+  expect(cutAt).toBe(expectedMs);
 });

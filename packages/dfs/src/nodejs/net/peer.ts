@@ -7,7 +7,7 @@ import type { FrameBuffers } from '../store/frame-buffers.ts';
 import { bodies, itemsMax, joined, kinds } from './frames.ts';
 import type { Content, ListedBlob, RemoveOrder, WireCopy, Kind, WireFrame } from './frames.ts';
 import type { TransferConfig } from './config.ts';
-import { keepAlive, Session } from './session.ts';
+import { awaitHello, keepAlive, Session } from './session.ts';
 
 /** Receives the frames of a request, and the end of the connection. */
 export interface Heard {
@@ -129,6 +129,8 @@ export class Peer {
   #gathering: Promise<void> | undefined;
   /** The last checks in the background, by blob, oldest first. */
   readonly #checks = new Map<string, { readonly at: Millis; readonly found: Promise<Content> }>();
+  /** The number of frames from the server, on all connections. */
+  #heardCount = 0;
   #isClosed = false;
 
   constructor(address: string, options: PeersOptions) {
@@ -264,16 +266,21 @@ export class Peer {
 
   #connect(onFree: () => void): Connection {
     const { streams, node = '', config, buffers } = this.#options;
+    const after = (ms: Millis, callback: () => void): Cancel => this.#after(ms, callback);
     const connection: Connection = new Connection((onFrame, onGone) => {
       const session: Session = new Session({
         node,
         windowBytes: config.windowBytes,
         buffers,
         seedOf: (request, index) => connection.seedOf(request, index),
-        onFrame,
+        onFrame: (frame) => {
+          this.#heardCount++;
+          onFrame(frame);
+        },
         onHello: () => {
+          this.#heardCount++;
           cancel();
-          cancel = keepAlive(session, (ms, callback) => this.#after(ms, callback));
+          cancel = keepAlive(session, after);
         },
         onClose: (end, why) => {
           cancel();
@@ -281,13 +288,13 @@ export class Peer {
           onGone(why ?? end);
         },
       });
-      // A stopped process still accepts connections, but never sends its hello.
-      let cancel = this.#after(config.dialMs, () => session.cut('no greeting'));
+      let cancel = awaitHello(session, config, () => this.#heardCount, after);
       return session;
     }, onFree);
     this.#all.add(connection);
     const { session } = connection;
-    session.attach(streams.dial(this.address as Address, session.handlers, { timeoutMs: config.dialMs }));
+    const timeoutMs = Math.max(config.dialMs, config.stallMs); // `awaitHello` usually gives up earlier
+    session.attach(streams.dial(this.address as Address, session.handlers, { timeoutMs }));
     return connection;
   }
 

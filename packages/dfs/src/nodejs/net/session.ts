@@ -10,6 +10,7 @@ import {
   protocolVersion,
 } from './frames.ts';
 import type { Hello, FrameReaderOptions, Kind, WireFrame } from './frames.ts';
+import type { TransferConfig } from './config.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
 
 /** Smaller parts are joined before they are written, because a copy costs less than a system call. */
@@ -221,6 +222,35 @@ export class Session {
 /** The parts of a session that are needed here. */
 export type Watched = Pick<Session, 'receivedBytes' | 'sentBytes' | 'cut' | 'send'>;
 type After = (milliseconds: number, callback: () => void) => () => void;
+
+/** `dialMs` is counted in so many ticks, so that a pause of this process does not count as silence. */
+const dialTicks = 4;
+
+/**
+ * Closes a new connection whose hello does not come: the system accepts connections for a stopped process too. A busy server
+ * takes only one connection in each turn of its event loop. So the wait lasts up to `stallMs` while `heardCount` grows, the
+ * number of frames on the other connections to this server. The returned function ends the wait.
+ */
+export function awaitHello(
+  session: Pick<Session, 'cut'>,
+  { dialMs, stallMs }: Pick<TransferConfig, 'dialMs' | 'stallMs'>,
+  heardCount: () => number,
+  after: After,
+): () => void {
+  const stepMs = dialMs / dialTicks;
+  let heard = heardCount();
+  let silentTicks = 0;
+  let waitedMs = 0;
+  const tick = (): void => {
+    silentTicks = heardCount() > heard ? 0 : silentTicks + 1;
+    heard = heardCount();
+    waitedMs += stepMs;
+    if (silentTicks >= dialTicks || waitedMs >= Math.max(dialMs, stallMs)) session.cut('no greeting');
+    else cancel = after(stepMs, tick);
+  };
+  let cancel = after(stepMs, tick);
+  return () => cancel();
+}
 
 const tickMs = 500;
 /** A connection is closed after this many ticks without a byte from the server: 3 s. */
