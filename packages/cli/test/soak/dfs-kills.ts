@@ -132,7 +132,8 @@ async function flipBits(count: number): Promise<void> {
   for (const client of all) await client.post('/v1/dfs/repair', {});
   let unfit = await unfitFiles();
   for (; unfit > 0 && performance.now() - askedAt < 180_000; unfit = await unfitFiles()) await sleep(100);
-  const copies = (await repairOf(all)).copiesDone - before;
+  const { copiesDone } = await repairOf(all);
+  const copies = copiesDone < before ? copiesDone : copiesDone - before; // a new leader counts from zero
   if (unfit > 0) problems.push(`${unfit} files have less than three good copies`);
   if (count > 0 && copies === 0) problems.push('no damaged copy was replaced');
   Object.assign(figures, { flips: count, copies, mendedMs: Math.round(performance.now() - askedAt) });
