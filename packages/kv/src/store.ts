@@ -49,6 +49,12 @@ export class StoredVersion implements Version {
   }
 }
 
+/** Takes the place of a removed change, so that its value leaves the memory at once. */
+const forgotten = new StoredVersion(
+  { key: '', revision: 0, createdRevision: 0, version: 0, content: '', lease: 0n },
+  undefined,
+);
+
 /** A put with only a key and a value. */
 export interface PlainPut {
   /** In the form of `keyOf`. */
@@ -179,7 +185,7 @@ export class Store {
     while (this.#start < this.#changes.length) {
       const change = this.#changes[this.#start] as StoredVersion;
       if (change.revision >= this.compactedRevision) break;
-      this.#start++;
+      this.#changes[this.#start++] = forgotten;
       this.#forget(change);
     }
     if (this.#start > 1_024 && this.#start * 2 > this.#changes.length) {
