@@ -8,7 +8,7 @@ import { openJobs } from '@grp/jobs';
 import type { Kv } from '@grp/kv';
 import { createSwim } from '@grp/swim';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assembleNode } from '../src/assemble.ts';
 import { Answers } from '../src/console/cluster-state.ts';
 import { findingText, summarize } from '../src/console/health.ts';
@@ -204,6 +204,7 @@ test('a node with another key', async () => {
 
 test('a server that waits to be added', async () => {
   const dir = await temporaryFolder();
+  onTestFinished(async () => void (await stopAll())); // before their folder is removed
   const [port = 0] = await freePorts(1);
   const clusterConfig = join(dir, 'cluster.json');
   await writeFile(clusterConfig, JSON.stringify({ servers: { a: `127.0.0.1:${port}` } }));
