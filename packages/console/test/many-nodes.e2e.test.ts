@@ -58,7 +58,7 @@ describe.skipIf(noBrowser !== undefined)(`the console of 50 nodes${why}`, () => 
       most.crash('n23');
     });
 
-    test('they are on top, and one line tells of all that followed', async () => {
+    test('they are on top, and each of them is in exactly one incident', async () => {
       const rows = page.locator('tr[data-node]');
       const top = async () => (await rows.evaluateAll((all) => all.map((row) => row.dataset))).slice(0, 4);
       await expect
@@ -77,7 +77,6 @@ describe.skipIf(noBrowser !== undefined)(`the console of 50 nodes${why}`, () => 
       // Whether nodes fail together depends on when others notice it, which the tests of incidents check in virtual time.
       const told = () => page.locator('[data-incident]').evaluateAll((all) => all.map((one) => one.dataset.incident));
       await expect.poll(async () => (await told()).join(' ').split(' ').toSorted()).toEqual(['n23', 'n49', 'n7']);
-      expect((await told()).length).toBeLessThan(3);
     });
 
     test.each([390, 1_024, 1_440])('nothing is cut at a width of %i, and axe finds nothing', async (width) => {
