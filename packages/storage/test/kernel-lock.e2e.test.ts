@@ -1,10 +1,10 @@
+import { spawn } from 'node:child_process';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { createInterface } from 'node:readline';
+import { expect, onTestFinished, test } from 'vitest';
 import { lockByKernel, type KernelLock } from '../src/nodejs/folder-lock.ts';
-
-afterEach(() => vi.restoreAllMocks());
 
 async function lockedFile(): Promise<{ folder: string; file: string }> {
   const folder = await mkdtemp(join(tmpdir(), 'grp-lock-'));
@@ -17,23 +17,44 @@ async function release(lock: KernelLock): Promise<void> {
   if (lock.state === 'held') await lock.release();
 }
 
-/** As in Node 22.12, where the module of SQLite needs a flag. */
-function withoutModule(): void {
-  vi.spyOn(process, 'getBuiltinModule').mockReturnValue(undefined);
+const program = `
+import { createInterface } from 'node:readline';
+import { lockByKernel } from '${new URL('../src/nodejs/folder-lock.ts', import.meta.url).href}';
+const locks = [];
+for await (const line of createInterface(process.stdin)) {
+  if (line === 'lock') locks.push(await lockByKernel(process.argv[1]));
+  else for (const lock of locks.splice(0)) await lock.release?.();
+  console.log(locks.at(-1)?.state ?? 'released');
+}`;
+
+/** Starts a process that locks and releases the file when it is told to, and answers with the result. */
+function otherProcess(file: string, flag: string): (command: 'lock' | 'release') => Promise<unknown> {
+  const sources = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
+  const child = spawn(process.execPath, [...sources, flag, '--input-type=module', '-e', program, file], {
+    stdio: ['pipe', 'pipe', 'inherit'],
+  });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const answers = createInterface(child.stdout)[Symbol.asyncIterator]();
+  return async (command) => {
+    child.stdin.write(`${command}\n`);
+    return (await answers.next()).value;
+  };
 }
 
 test.each([
-  ['with the module of SQLite', () => {}],
-  ['where that module needs a flag', withoutModule],
-])('a file has one holder at a time, %s', async (_, prepare) => {
+  ['with the module of SQLite', '--experimental-sqlite'],
+  ['where that module needs a flag, as in Node 22.12', '--no-experimental-sqlite'],
+])('a file has one holder at a time, %s', async (_, flag) => {
   const { folder, file } = await lockedFile();
-  prepare();
-  const first = await lockByKernel(file);
+  const other = otherProcess(file, flag);
+  expect(await other('lock')).toBe('held');
+  expect(await other('lock')).toBe('busy');
   expect((await lockByKernel(file)).state).toBe('busy');
-  vi.restoreAllMocks();
-  expect((await lockByKernel(file)).state).toBe('busy'); // both ways exclude each other
-  await release(first);
-  await release(await lockByKernel(file));
+  await other('release');
+  const own = await lockByKernel(file);
+  expect(await other('lock')).toBe('busy');
+  await release(own);
+  expect(await other('lock')).toBe('held');
   expect(await readdir(folder)).toEqual(['lock']);
 });
 
