@@ -30,7 +30,7 @@ test('nodes that are all started with the same list of addresses form one group'
   await expect.poll(() => nodes.map(founding)).toEqual(nodes.map(() => 'ann,bob,cid'));
 });
 
-test('a first node that comes back with nothing joins the group that lives', { timeout: 150_000 }, async () => {
+test('a first node that comes back with nothing joins the group that lives', async () => {
   const [base = '', ...bases] = await basePorts();
   const ann = await open('ann', base);
   await ann.start();
@@ -45,7 +45,6 @@ test('a first node that comes back with nothing joins the group that lives', { t
   const again = await open('ann', base);
   await again.start();
   const all = [again, ...others];
-  // It knows nobody, and waits until another member asks it. That can take more than half a minute.
   await expect.poll(() => all.map(founding)).toEqual(all.map(() => 'ann,bob,cid'));
   expect(again.gms?.delivered).toEqual(others[1]?.gms?.delivered);
   expect(again.gms?.delivered.sequence).toBe(1);

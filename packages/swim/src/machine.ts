@@ -6,7 +6,7 @@ import { CoordinateClient } from './coordinates.ts';
 import { decodeAckPayload, encodeAckPayload, pickDown, Sync } from './sync.ts';
 import type { Effect, Input } from './effects.ts';
 import { isLive, memberId, type MemberRecord } from './members.ts';
-import { NameGuard } from './name-guard.ts';
+import { NameGuard, readAge } from './name-guard.ts';
 import { Prober } from './probe.ts';
 import { Runtime, type MachineOptions } from './runtime.ts';
 import { SerfLayer } from './serf/layer.ts';
@@ -288,12 +288,17 @@ export class SwimMachine implements Machine<Input, Effect> {
   #onAnswer(target: MemberRecord, payload: Uint8Array, roundTripMs: Millis | undefined): void {
     this.#claims.answered(target);
     // A member that was down answers again, so both exchange their lists. It may also know why nobody probes this node.
-    if (this.#reachability.answered(target) || target.status === 'down') this.#sync.exchange(target.address);
+    const exchanges = this.#reachability.answered(target) || target.status === 'down';
+    if (exchanges) this.#sync.exchange(target.address);
     if (target.startedAt === undefined) {
       const coordinate = decodeCoordinatePayload(payload);
       if (coordinate !== undefined && roundTripMs !== undefined) this.#observe(target, coordinate, roundTripMs);
       return;
     }
+    // A member that has restarted without seeds knows nobody. Its direct acks are empty, and those over TCP have its age.
+    const isStranger = payload.length === 0 && roundTripMs !== undefined;
+    const hasRestarted = (readAge(payload) ?? Infinity) < this.#runtime.now - target.changedAt;
+    if ((isStranger || hasRestarted) && !exchanges) this.#sync.onDifference(target);
     const said = decodeAckPayload(payload);
     if (said === undefined) return;
     if (said.coordinate !== undefined && roundTripMs !== undefined) this.#observe(target, said.coordinate, roundTripMs);

@@ -130,7 +130,7 @@ export class NameGuard {
 }
 
 /** Undefined for the answer of a Serf agent or an earlier version, which does not contain the age. */
-function readAge(payload: Uint8Array): Millis | undefined {
+export function readAge(payload: Uint8Array): Millis | undefined {
   if (payload[0] !== ageMark || payload.length !== 9) return undefined;
   const ageMs = new DataView(payload.buffer, payload.byteOffset, payload.length).getFloat64(1);
   return Number.isFinite(ageMs) && ageMs >= 0 ? ageMs : undefined;

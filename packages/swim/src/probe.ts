@@ -212,7 +212,7 @@ export class Prober {
     if (probe === undefined) return false;
     if (typeof outcome === 'object') {
       if (outcome.type === 'ack' && outcome.sequence === probe.sequence) {
-        this.#succeed(probe, new Uint8Array(0), undefined);
+        this.#succeed(probe, outcome.payload, undefined);
         return true;
       }
       probe.stream = 'silent';

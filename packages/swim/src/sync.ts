@@ -1,4 +1,4 @@
-import { fraction, pick, type Address } from '@grp/core';
+import { fraction, pick, type Address, type Millis } from '@grp/core';
 import type { NodeState, StreamMessage, Coordinate } from '@grp/memberlist-wire';
 import type { Claims } from './claims.ts';
 import { readMeta, type MemberRecord } from './members.ts';
@@ -135,24 +135,28 @@ export class Sync {
     this.#start({ to: peer.address, join: false, compares: true }, { ...differences([self]), known: list.hashes() });
   }
 
-  /**
-   * A grp member has sent an ack with the digest of its list. Shortly after a change of this list, a difference means
-   * nothing, unless very many members have joined. Later, it means that one of the two lists is incomplete. Exchanges of
-   * longer lists cost more, so they are rarer.
-   */
+  /** A grp member has sent an ack with the digest of its list. */
   onDigest(peer: MemberRecord, digest: number): void {
-    const { list, now, changedAt, rushAt, config } = this.#runtime;
-    if (digest === list.digest >>> 0) {
-      this.#agreedAt = now;
-      return;
-    }
-    const spreadMs = scaledByMembers(config.digestSyncMinMs, list.liveCount); // messages need log n rounds to reach all members
-    if (now - changedAt < spreadMs || now < this.#digestSyncAt) {
-      if (now - rushAt < 4 * spreadMs) this.compare(peer);
-      return;
-    }
+    const { list, now, rushAt } = this.#runtime;
+    if (digest === list.digest >>> 0) this.#agreedAt = now;
+    else if (!this.onDifference(peer) && now - rushAt < 4 * this.#spreadMs()) this.compare(peer);
+  }
+
+  /**
+   * The list of a member differs from this one. Shortly after a change of this list, that means nothing. Later, one of the
+   * two lists is incomplete. Exchanges of longer lists cost more, so they are rarer. True: an exchange has started.
+   */
+  onDifference(peer: MemberRecord): boolean {
+    const { list, now, changedAt, config } = this.#runtime;
+    if (now - changedAt < this.#spreadMs() || now < this.#digestSyncAt) return false;
     this.#digestSyncAt = now + Math.max(config.digestSyncMinMs, 50 * list.size);
     this.exchange(peer.address);
+    return true;
+  }
+
+  /** Messages need log n rounds to reach all members. */
+  #spreadMs(): Millis {
+    return scaledByMembers(this.#runtime.config.digestSyncMinMs, this.#runtime.list.liveCount);
   }
 
   /** Exchanges lists with all seeds at the same time. */

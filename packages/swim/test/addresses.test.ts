@@ -189,3 +189,22 @@ describe('a member that comes back on another host, whose clock is wrong', () =>
     expect(cluster.eventsOf('down')).toEqual([]);
   });
 });
+
+test.each([2, 3, 20])('a first member of %i that restarts at once without seeds is told about the others', (count) => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const cluster = new Cluster({ count, seed, config: { pushPullIntervalMs: 0 } }).form();
+    const { world } = cluster;
+    world.crash('n1');
+    world.restart('n1');
+    world.runFor(4_000);
+    expect(cluster.isWhole(), `seed ${seed}`).toBe(true);
+    const ids = cluster.names.map(
+      (name) =>
+        cluster
+          .node(name)
+          .members()
+          .find((one) => one.name === 'n1')?.id,
+    );
+    expect(new Set(ids)).toEqual(new Set([cluster.node('n1').self.id]));
+  }
+});

@@ -2,7 +2,8 @@ import { describe, expect, test } from 'vitest';
 import type { Address } from '@grp/core';
 import type { Message } from '@grp/memberlist-wire';
 import type { Effect } from '../src/index.ts';
-import { accuse, addressOf, alive, node, Solo, type SoloOptions } from './support/solo.ts';
+import { encodeAckPayload } from '../src/sync.ts';
+import { accuse, addressOf, alive, node, ownDigest, Solo, type SoloOptions } from './support/solo.ts';
 
 /** a knows b, c, d and e, all is quiet, and b is about to be probed. */
 function five(options: SoloOptions = {}): Solo {
@@ -28,9 +29,10 @@ function streamOf(effects: readonly Effect[]): number {
 describe('a probe', () => {
   test('that is answered at once asks nobody else', () => {
     const solo = five();
+    const digest = ownDigest(five());
     solo.probe('b');
     solo.now += 3;
-    solo.datagram('b', ack(sequenceOf(solo)));
+    solo.datagram('b', ack(sequenceOf(solo), encodeAckPayload({ digest, coordinate: undefined })));
     solo.run(5_000);
     expect(solo.take()).toEqual(['10000 send b: ping b #1']);
     expect(solo.member('b').rttMs).toBe(3);

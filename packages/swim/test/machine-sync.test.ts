@@ -1,8 +1,8 @@
 import type { Address } from '@grp/core';
 import { decodeSerf, isMalformed, type Message, type NodeState, type StreamMessage } from '@grp/memberlist-wire';
 import { describe, expect, test } from 'vitest';
-import { decodeAckPayload, encodeAckPayload } from '../src/sync.ts';
-import { accuse, addressOf, alive, node, pushPull, sentIn, Solo, type SoloOptions } from './support/solo.ts';
+import { encodeAckPayload } from '../src/sync.ts';
+import { accuse, addressOf, alive, node, ownDigest, pushPull, sentIn, Solo, type SoloOptions } from './support/solo.ts';
 
 function five(options: SoloOptions = {}): Solo {
   return new Solo(options).know('b', 'c', 'd', 'e');
@@ -253,14 +253,6 @@ function firstExchange(seed: number): number {
 }
 
 /** What this machine would tell of its list. */
-function ownDigest(solo: Solo): number {
-  const effects = solo.datagram('b', { type: 'ping', sequence: 1, node: 'a', source: undefined });
-  const acks = sentIn(effects).flatMap(({ messages }) => messages.filter((message) => message.type === 'ack'));
-  return decodeAckPayload(acks[0]?.payload ?? new Uint8Array(0))?.digest ?? 0;
-}
-
-const nothingSaid = { type: 'ack' as const, payload: new Uint8Array(0) };
-
 describe('digests', () => {
   /** b acks a probe with this digest of its list. */
   function probed(solo: Solo, digest: number, name = 'b'): void {
@@ -316,7 +308,8 @@ describe('digests', () => {
         const from = /^\d/.test(to) ? (to as Address) : addressOf(to);
         for (const message of messages) {
           if (message.type !== 'ping') continue;
-          const said = { ...nothingSaid, sequence: message.sequence };
+          const payload = encodeAckPayload({ digest: ownDigest(solo), coordinate: undefined });
+          const said = { type: 'ack' as const, payload, sequence: message.sequence };
           solo.give({ type: 'datagram', from, bytes: 100, messages: [said] });
         }
       }
@@ -344,6 +337,17 @@ describe('digests', () => {
     solo.now += 10;
     probed(solo, 1);
     expect(solo.dialled()).toHaveLength(1);
+  });
+
+  test('an empty ack starts an exchange, because its sender does not know this member', () => {
+    const solo = five();
+    const [ping] = sentIn(solo.probe('b')).flatMap(({ messages }) => messages);
+    solo.datagram('b', {
+      type: 'ack',
+      sequence: ping?.type === 'ping' ? ping.sequence : 0,
+      payload: new Uint8Array(0),
+    });
+    expect(solo.dialled().map(({ to }) => to)).toEqual([addressOf('b')]);
   });
 
   test('payloads of Serf agents and junk start nothing', () => {

@@ -2,6 +2,7 @@ import { seededRandom } from '@grp/sim';
 import { wake, type Address, type Keyring, type Wake } from '@grp/core';
 import { openDatagram, type Message, type NodeState, type StreamMessage } from '@grp/memberlist-wire';
 import { swimConfig, SwimMachine, type Effect, type Input, type Member, type SwimConfig } from '../../src/index.ts';
+import { decodeAckPayload } from '../../src/sync.ts';
 import { writeMeta } from '../../src/members.ts';
 
 /** Members are single letters: `a` is this machine, at 10.0.0.1, `b` is at 10.0.0.2, and so on. */
@@ -290,4 +291,11 @@ function decoded(part: Uint8Array): Message {
   const [first] = 'malformed' in parts ? [] : parts;
   if (first?.message === undefined) throw new Error('the machine sent what cannot be decoded');
   return first.message;
+}
+
+/** The digest that the member sends in its acks. */
+export function ownDigest(solo: Solo): number {
+  const effects = solo.datagram('b', { type: 'ping', sequence: 1, node: 'a', source: undefined });
+  const acks = sentIn(effects).flatMap(({ messages }) => messages.filter((message) => message.type === 'ack'));
+  return decodeAckPayload(acks[0]?.payload ?? new Uint8Array(0))?.digest ?? 0;
 }
