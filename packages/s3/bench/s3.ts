@@ -50,6 +50,17 @@ function cpuMsOf(pids: readonly number[]): number {
   return 10 * ticks.reduce((sum, one) => sum + one, 0);
 }
 
+/** Waits until the servers have finished what they do after their answers, so that it does not slow down the next one. */
+async function untilIdle(servers: readonly Server[]): Promise<void> {
+  await promisify(execFile)('sync');
+  const pids = servers.flatMap((server) => server.pids);
+  for (let tries = 0; tries < 40; tries++) {
+    const before = cpuMsOf(pids);
+    await pause(500);
+    if (cpuMsOf(pids) - before <= 50) return;
+  }
+}
+
 /** A connection to each node of a server. */
 function connectTo({ host, ports, key }: Server): readonly Connection[] {
   return ports.map((port) => new Connection({ host, port, key, keptBytesMax: 0 }));
@@ -155,6 +166,7 @@ try {
     for (let turn = 0; turn <= Number(values.turns); turn++)
       for (const [name, server] of turn % 2 === 0 ? servers : [...servers].toReversed()) {
         over.signal.throwIfAborted();
+        await untilIdle([...servers.values()]);
         const measured = await measure(name, server, cell, turn);
         if (turn > 0) rows.push(...measured);
       }
