@@ -14,9 +14,12 @@ try {
   });
   say(`opened ${log.recovered.lastIndex} ${JSON.stringify(log.recovered.damage ?? null)}`);
   const last = log.recovered.lastIndex + Number(count);
+  // If only the next segment found no room, the log may be closed before it tries again.
+  let isClosed = false;
   const next = (): void => {
     const { lastIndex } = log.entries;
-    if (lastIndex >= last) void log.close().then(() => say('closed'));
+    isClosed = lastIndex >= last;
+    if (isClosed) void log.close().then(() => say('closed'));
     else log.append([entry(lastIndex + 1), entry(lastIndex + 2)], new TextEncoder().encode(`at ${lastIndex}`));
   };
   let giveUp: ReturnType<typeof setTimeout> | undefined;
@@ -25,7 +28,7 @@ try {
     else say(event.type);
     if (event.type === 'failed') process.exit(3);
     // Long enough to see that nothing is acknowledged any more.
-    if (event.type === 'full') giveUp = setTimeout(() => process.exit(5), 2_500);
+    if (event.type === 'full') giveUp = setTimeout(() => isClosed || process.exit(5), 2_500);
     if (event.type === 'room') clearTimeout(giveUp);
     if (event.type === 'durable') setImmediate(next);
   });
