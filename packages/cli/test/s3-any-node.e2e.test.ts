@@ -71,7 +71,7 @@ function roundsOfClients(): Record<string, readonly string[]> {
     ...(hasRclone &&
       existsSync('/dev/fuse') &&
       versionOf('fusermount', '-V') && {
-        mount: ['rclone mkdir grp:$b', 'mounted cp -r source/. mount', 'mounted cp -r mount/. $b'],
+        mount: ['rclone mkdir grp:$b', 'mounted upload', 'mounted cp -r mount/. $b'],
       }),
     ...(versionOf('restic', 'version') && {
       restic: [
@@ -87,9 +87,15 @@ function roundsOfClients(): Record<string, readonly string[]> {
   };
 }
 
-/** A shell function that runs a command while the bucket `$b` is mounted. */
-const mounted = `mounted() {
-  mkdir -p mount; rclone mount grp:$b mount & rclone=$!
+/** Shell functions. `mounted` runs a command while the bucket `$b` is mounted. `upload` writes to it, and waits for rclone. */
+const mounted = `upload() {
+  cp -r source/. mount || return 1
+  for try in $(seq 100); do sleep 1; rclone -q check source grp:$b 2> /dev/null && return; done
+  return 1
+}
+mounted() {
+  mkdir -p mount; rm -rf cache
+  rclone mount --vfs-cache-mode writes --vfs-write-back 500ms --cache-dir cache grp:$b mount & rclone=$!
   until mountpoint -q mount; do kill -0 $rclone || return 1; sleep 0.1; done
   "$@"; result=$?
   fusermount -u mount; wait $rclone; return $result
@@ -129,12 +135,14 @@ describe.skipIf(!hasHosts)('one name for three hosts (needs root, ip, nft and un
     rmSync(machines.folder, { recursive: true, force: true });
   });
 
-  test('clients store and read everything while each node is killed', async () => {
+  test('clients store and read everything while each node is killed', async ({ task }) => {
+    const attempt = task.result?.retryCount ?? 0;
+    rmSync(join(home, 'over'), { force: true });
     const clients = Object.entries(roundsOfClients());
     const done = Promise.all(
       clients.map(async ([name, round]) => {
         // Clients rest for less time than a node is away, so each of them works without each node.
-        const loop = `n=0; while [ ! -e over ]; do n=$((n+1)); b=${name}-$n; mkdir $b; { ${round.join(' && ')}; } && diff -r source $b && rm -r $b || exit 1; sleep 2; done; echo rounds: $n`;
+        const loop = `n=0; while [ ! -e over ]; do n=$((n+1)); b=${name}-${attempt}-$n; mkdir $b; { ${round.join(' && ')}; } && diff -r source $b && rm -r $b || exit 1; sleep 2; done; echo rounds: $n`;
         const said = await servers.command(1, `. ./env; ${loop}`).catch(String);
         return [name, /^rounds: [1-9]/m.test(said) ? 'works' : said];
       }),

@@ -331,15 +331,10 @@ test('a server that is lost is replaced: three replicas again', async () => {
     await five.stop('n2');
     five.setUp(['n1', 'n3', 'n4', 'n5']);
     const holders = async (name: string): Promise<readonly string[]> => (await client.stat(name)).manifest.holders;
-    for (let tries = 0; tries < 300; tries++) {
-      const all = await Promise.all(names.map(holders));
-      if (all.every((list) => list.length === 3 && !list.includes('n2'))) break;
-      await new Promise((resolve) => setTimeout(resolve, 20));
-    }
-    for (const name of names) {
-      expect((await holders(name)).filter((id) => id !== 'n2')).toHaveLength(3);
-      expect((await bytesOf(client.get(name).stream)).equals(content)).toBe(true);
-    }
+    const places = async (name: string): Promise<string> =>
+      (await holders(name)).map((id) => (id === 'n2' ? 'lost' : 'live')).join();
+    await expect.poll(() => Promise.all(names.map(places))).toEqual(names.map(() => 'live,live,live'));
+    for (const name of names) expect((await bytesOf(client.get(name).stream)).equals(content)).toBe(true);
   } finally {
     await five.close();
   }
