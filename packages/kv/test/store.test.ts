@@ -20,5 +20,7 @@ test.each([
   (runInNewContext('gc') as () => void)();
   // The history, and the version before its first change.
   expect(values.filter((value) => value.deref() !== undefined).length).toBeLessThanOrEqual(11);
-  expect(store.changesWithin({ from: '' }, store.compactedRevision, 100).found.length).toBeGreaterThanOrEqual(9);
+  expect(
+    store.changesWithin({ from: '', to: undefined }, store.compactedRevision, 100).found.length,
+  ).toBeGreaterThanOrEqual(9);
 });

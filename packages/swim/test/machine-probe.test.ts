@@ -17,7 +17,11 @@ function sequenceOf(solo: Solo, to = 'b'): number {
   throw new Error(`no ping went to ${to}`);
 }
 
-const ack = (sequence: number, payload = new Uint8Array(0)): Message => ({ type: 'ack', sequence, payload });
+const ack = (sequence: number, payload: Uint8Array = new Uint8Array(0)): Message => ({
+  type: 'ack',
+  sequence,
+  payload,
+});
 const nack = (sequence: number): Message => ({ type: 'nack', sequence });
 
 function streamOf(effects: readonly Effect[]): number {
