@@ -3,11 +3,12 @@ import { defineConfig } from 'vitest/config';
 import { LongestFirst } from './scripts/longest-first.ts';
 
 const conditions = ['@grp/source', 'node', 'import', 'default'];
+const sources = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
+// Node.js loads the modules itself. Vite would make each use of an import a call, which costs 15 % in simulations.
+const native = { experimental: { viteModuleRunner: false, nodeLoader: false }, execArgv: sources };
 
 // How tests start the command `grp` as a process: `npm test` has built it, which saves a third of each start.
-const grp = process.env['TEST_BUILT']
-  ? ['packages/cli/bin/run.js']
-  : ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', 'packages/cli/bin/dev.ts'];
+const grp = process.env['TEST_BUILT'] ? ['packages/cli/bin/run.js'] : [...sources, 'packages/cli/bin/dev.ts'];
 const entry = join(import.meta.dirname, grp.pop() as string);
 
 export default defineConfig({
@@ -23,6 +24,7 @@ export default defineConfig({
         // Rules, codecs, machines and the simulator: virtual time, no sockets.
         test: {
           name: 'unit',
+          ...native,
           include: ['packages/*/test/**/*.test.ts', 'scripts/test/**/*.test.ts'],
           exclude: ['**/*.e2e.test.ts'],
           testTimeout: 60_000,
@@ -36,6 +38,7 @@ export default defineConfig({
         // test may be so tight that a neighbour's work breaks it.
         test: {
           name: 'e2e',
+          ...native,
           include: ['packages/*/test/**/*.e2e.test.ts', 'scripts/test/**/*.e2e.test.ts'],
           pool: 'forks',
           env: {

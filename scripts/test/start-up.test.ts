@@ -36,3 +36,9 @@ test.each([
   const isLight = (path: string): boolean => light.some((one) => path === one || path.startsWith(`${one}/`));
   expect((await loadedBy(file)).filter((path) => !isLight(path))).toEqual([]);
 });
+
+test('a node with the key-value store does not load the chat, which needs much memory', async () => {
+  const loaded = await Promise.all(['raft/raft-host.ts', 'kv/role-kv.ts'].map((file) => loadedBy(`node/src/${file}`)));
+  expect(loaded.flat()).toContain('@grp/raft');
+  expect(loaded.flat().filter((path) => path.startsWith('@grp/chat'))).toEqual([]);
+});

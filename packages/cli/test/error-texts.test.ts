@@ -1,31 +1,30 @@
 // Reads the tables of all errors, and fills in texts as they come from other errors.
+import { execFileSync } from 'node:child_process';
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type * as Core from '@grp/core';
-import type { defineErrors, ErrorText } from '@grp/core';
-import { expect, test, vi } from 'vitest';
-
-type Make = ReturnType<typeof defineErrors>;
-const tables = vi.hoisted(() => [] as { texts: Readonly<Record<string, ErrorText>>; make: Make }[]);
-
-vi.mock('@grp/core', async (original) => {
-  const core = await original<typeof Core>();
-  const define: typeof defineErrors = (texts) => {
-    const make = core.defineErrors(texts);
-    tables.push({ texts, make: make as Make });
-    return make;
-  };
-  return { ...core, defineErrors: define };
-});
+import { defineErrors, type ErrorText } from '@grp/core';
+import { expect, test } from 'vitest';
 
 const packages = fileURLToPath(new URL('../../', import.meta.url));
 const files = globSync('*/src/**/*.ts', { cwd: packages })
   .map((file) => join(packages, file))
   .filter((file) => /\bdefineErrors[<(]/.test(readFileSync(file, 'utf8')) && !file.includes('/core/src/'));
-vi.resetModules(); // another test may have loaded some already
-for (const file of files) await import(file);
-const errors = tables.flatMap(({ texts, make }) => Object.entries(texts).map(([code, text]) => ({ code, text, make })));
+/** Loads the files with a `defineErrors` that only notes its table. */
+const program = `
+import { registerHooks } from 'node:module';
+const core = JSON.stringify(import.meta.resolve('@grp/core'));
+const noting = 'export * from ' + core + '; export const defineErrors = (table) => void tables.push(table);';
+const url = 'data:text/javascript,' + encodeURIComponent(noting);
+registerHooks({ resolve: (name, from, next) => (name === '@grp/core' ? { url, shortCircuit: true } : next(name, from)) });
+globalThis.tables = [];
+for (const file of process.argv.slice(1)) await import(file);
+console.log(JSON.stringify(tables));`;
+const flags = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', '--input-type=module'];
+const printed = execFileSync(process.execPath, [...flags, '-e', program, ...files], { cwd: import.meta.dirname });
+const errors = (JSON.parse(String(printed)) as Record<string, ErrorText>[]).flatMap((table) =>
+  Object.entries(table).map(([code, text]) => ({ code, text, make: defineErrors(table) })),
+);
 
 const namesIn = (text: string): readonly string[] => [...text.matchAll(/\$(\w+)/g)].map(([, name = '']) => name);
 

@@ -1,5 +1,5 @@
 import type { RaftStatus } from '@grp/raft';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { reasonNotReady, roleNews } from '../src/raft/hosted-group.ts';
 
 const voters = ['a', 'b', 'c'];
@@ -34,13 +34,4 @@ test('that nobody leads is news once; the next news says how often it was repeat
   for (let term = 2; term < 200; term++) expect(told('follower', term)).toBeUndefined();
   expect(told('follower', 200, 'b')).toBe(198);
   expect(told('follower', 201, 'b')).toBe(0);
-});
-
-test('a node with the key-value store does not load the chat, which needs much memory', async () => {
-  vi.resetModules();
-  vi.doMock('@grp/chat', () => {
-    throw new Error('it is loaded');
-  });
-  expect(await import('../src/raft/raft-host.ts')).toHaveProperty('RaftHost');
-  expect(await import('../src/kv/role-kv.ts')).toHaveProperty('buildKv');
 });
