@@ -7,13 +7,15 @@ import { departures, exchanges, loss, noFindings, quiet } from './support/serf-s
 import type { Violation } from './support/serf-watch.ts';
 
 const version = serfVersion();
-const ports = freePorts(2 * portsNeeded);
 if (version === undefined) {
   process.stderr.write('skipped: no `serf` on the PATH (Debian: apt-get install serf); CI has it\n');
 }
 
 /** Goes once through what the soak repeats for ten minutes; gives whatever should not have been. */
-async function violations(key: string | undefined, ports: readonly number[]): Promise<readonly Violation[]> {
+async function violations(key: string | undefined): Promise<readonly Violation[]> {
+  // Other tests look for ranges of free ports. So they hardly take the port of a member that is away if its neighbours are in use.
+  const [first = 0] = await freePorts(1, portsNeeded);
+  const ports = Array.from({ length: portsNeeded }, (_, offset) => first + offset);
   const cluster = await MixedCluster.open({ key, ports });
   const findings = noFindings();
   try {
@@ -36,7 +38,7 @@ async function violations(key: string | undefined, ports: readonly number[]): Pr
 test.skipIf(version === undefined || process.env['GRP_LONG'] === undefined).concurrent(
   'three Serf agents and three grp nodes are one cluster, without a key (npm run soak -- long-tests)',
   async () => {
-    expect(await violations(undefined, (await ports).slice(portsNeeded))).toEqual([]);
+    expect(await violations(undefined)).toEqual([]);
   },
   240_000,
 );
@@ -44,7 +46,7 @@ test.skipIf(version === undefined || process.env['GRP_LONG'] === undefined).conc
 test.skipIf(version === undefined).concurrent(
   'three Serf agents and three grp nodes are one cluster, with everything encrypted',
   async () => {
-    expect(await violations(newKey(16), (await ports).slice(0, portsNeeded))).toEqual([]);
+    expect(await violations(newKey(16))).toEqual([]);
   },
   240_000,
 );

@@ -65,11 +65,13 @@ export class SerfAgent {
       process.off('exit', abandoned);
       if (this.#child === child) this.#child = undefined;
     });
+    let printed = ''; // why it cannot start is no line of its log
     for (const stream of [child.stdout, child.stderr]) {
+      stream.on('data', (text) => (printed = `${printed}${text}`.slice(-2_000)));
       createInterface({ input: stream }).on('line', (text) => this.#onLine(text));
     }
     await until(`agent ${this.name} answers`, async () => {
-      if (this.#child !== child) throw new Error(`agent ${this.name} ended at once:\n${this.tail()}`);
+      if (this.#child !== child) throw new Error(`agent ${this.name} ended at once:\n${printed}`);
       return (await this.run('info')).code === 0 ? true : undefined;
     });
   }
@@ -98,13 +100,6 @@ export class SerfAgent {
   /** A graceful leave; resolves when the process is gone. */
   async leave(): Promise<void> {
     await this.#end(() => this.run('leave'));
-  }
-
-  tail(count = 20): string {
-    return this.lines
-      .slice(-count)
-      .map(({ text }) => text)
-      .join('\n');
   }
 
   get #handledFile(): string {

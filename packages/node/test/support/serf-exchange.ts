@@ -178,8 +178,12 @@ export async function measureDistances({ agents, nodes }: MixedCluster): Promise
     {},
     estimated,
   );
-  const { code, stdout } = await agent.run('reachability');
-  assert.equal(code, 0, `serf reachability: ${stdout}`);
+  // It is a query, and gossip can miss a member.
+  for (let tries = 1; ; tries++) {
+    const { code, stdout } = await agent.run('reachability');
+    if (code === 0) return;
+    assert.ok(tries < triesMax, `serf reachability: ${stdout}`);
+  }
 }
 
 async function askNode(node: GrpNode, query: Query): Promise<QueryAnswer> {
