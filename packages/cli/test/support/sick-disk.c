@@ -4,6 +4,7 @@
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -60,7 +61,9 @@ SYNC(fdatasync)
 #define WRITES(name, parameters, arguments, ...) \
   ssize_t name parameters { \
     REAL(ssize_t, #name, __VA_ARGS__); \
-    if (suffer(fd) == FULL) { errno = ENOSPC; return -1; } \
+    enum trouble trouble = suffer(fd); \
+    if (trouble == FULL) { errno = ENOSPC; return -1; } \
+    if (trouble == FAIL && (fcntl(fd, F_GETFL) & O_DSYNC)) { errno = EIO; return -1; } /* such a write is its own sync */ \
     return real arguments; \
   }
 WRITES(write, (int fd, const void *bytes, size_t count), (fd, bytes, count), int, const void *, size_t)
