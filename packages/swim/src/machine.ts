@@ -295,10 +295,11 @@ export class SwimMachine implements Machine<Input, Effect> {
       if (coordinate !== undefined && roundTripMs !== undefined) this.#observe(target, coordinate, roundTripMs);
       return;
     }
-    // A member that has restarted without seeds knows nobody. Its direct acks are empty, and those over TCP have its age.
-    const isStranger = payload.length === 0 && roundTripMs !== undefined;
+    // A member that has restarted without seeds knows nobody, so it sends no digest. Its acks over UDP are empty. Those over
+    // TCP say how long it has been running.
+    const doesNotKnowUs = payload.length === 0 && roundTripMs !== undefined;
     const hasRestarted = (readAge(payload) ?? Infinity) < this.#runtime.now - target.changedAt;
-    if ((isStranger || hasRestarted) && !exchanges) this.#sync.onDifference(target);
+    if ((doesNotKnowUs || hasRestarted) && !exchanges) this.#sync.onDifference(target);
     const said = decodeAckPayload(payload);
     if (said === undefined) return;
     if (said.coordinate !== undefined && roundTripMs !== undefined) this.#observe(target, said.coordinate, roundTripMs);

@@ -190,9 +190,14 @@ describe('a member that comes back on another host, whose clock is wrong', () =>
   });
 });
 
-test.each([2, 3, 20])('a first member of %i that restarts at once without seeds is told about the others', (count) => {
+test.each([
+  ['2 members', { count: 2 }],
+  ['3 members', { count: 3 }],
+  ['20 members', { count: 20 }],
+  ['3 members with a key', { count: 3, key: new Uint8Array(32).fill(7) }],
+])('%s: one that restarts at once without seeds is told about the others', (_, options) => {
   for (let seed = 1; seed <= 10; seed++) {
-    const cluster = new Cluster({ count, seed, config: { pushPullIntervalMs: 0 } }).form();
+    const cluster = new Cluster({ ...options, seed, config: { pushPullIntervalMs: 0 } }).form();
     const { world } = cluster;
     world.crash('n1');
     world.restart('n1');

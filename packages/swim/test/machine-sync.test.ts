@@ -252,7 +252,6 @@ function firstExchange(seed: number): number {
   return solo.now;
 }
 
-/** What this machine would tell of its list. */
 describe('digests', () => {
   /** b acks a probe with this digest of its list. */
   function probed(solo: Solo, digest: number, name = 'b'): void {
