@@ -1,6 +1,6 @@
 // Ten faults on real nodes. For each, the first line that an operator reads names the cause, the time and a command.
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, open, readdir, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdtemp, open, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock, systemRandom, type Clock } from '@grp/core';
@@ -84,8 +84,9 @@ describe('three servers with files and jobs', () => {
 
   test('a full disk', async () => {
     const file = join(dir, 'b', 'disk-check');
-    await rm(file, { force: true });
-    await symlink('/dev/full', file);
+    // In one step, because the node may create the file at any moment.
+    await symlink('/dev/full', `${file}.new`);
+    await rename(`${file}.new`, file);
     await expect
       .poll(() => firstLine(nodes[0]))
       .toMatch(
