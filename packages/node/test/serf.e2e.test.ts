@@ -13,7 +13,7 @@ if (version === undefined) {
 
 /** Goes once through what the soak repeats for ten minutes; gives whatever should not have been. */
 async function violations(key: string | undefined): Promise<readonly Violation[]> {
-  // Other tests look for ranges of free ports. So they hardly take the port of a member that is away if its neighbours are in use.
+  // The ports are neighbours. Other tests look for free ranges, so they rarely take the port of a stopped member.
   const [first = 0] = await freePorts(1, portsNeeded);
   const ports = Array.from({ length: portsNeeded }, (_, offset) => first + offset);
   const cluster = await MixedCluster.open({ key, ports });

@@ -40,6 +40,7 @@ const pauseMs = Number(values.pause);
  * entries of the log. Three programs with `openKv` share a store.
  */
 const writesBefore: Readonly<Record<string, number>> = { kv: 110_000, embedded: 40_000, raft: 40_000, dfs: 5_000 };
+/** Single requests after those writes. They fill the log with many small entries, which need more memory than a few large ones. */
 const turnsBefore: Readonly<Record<string, number>> = { embedded: 50_000 };
 
 if (values.embedded === undefined) await measure();
@@ -119,7 +120,6 @@ async function fillCaches(role: string, use: (turn: number) => Promise<unknown>)
     while (left > 0) await use(3 * left--).catch(() => {});
   };
   await Promise.all(Array.from({ length: 64 }, client));
-  // Those writes have shared few entries of the log. Single writes fill it with many small entries, which need more memory.
   for (let turn = 0; turn < (turnsBefore[role] ?? 0); turn++) await use(turn).catch(() => {});
 }
 

@@ -65,7 +65,7 @@ export class SerfAgent {
       process.off('exit', abandoned);
       if (this.#child === child) this.#child = undefined;
     });
-    let printed = ''; // why it cannot start is no line of its log
+    let printed = ''; // Serf prints errors of its start outside its log
     for (const stream of [child.stdout, child.stderr]) {
       stream.on('data', (text) => (printed = `${printed}${text}`.slice(-2_000)));
       createInterface({ input: stream }).on('line', (text) => this.#onLine(text));
