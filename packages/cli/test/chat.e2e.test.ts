@@ -89,17 +89,18 @@ describe('a chat of five processes', () => {
     await client.login('ann', password);
   });
 
-  test('an operator gives somebody a new password, and the old sessions end', async () => {
+  test('an operator gives somebody a new password, and the old sessions end', async ({ task }) => {
+    const name = `bob${task.result?.retryCount ?? 0}`; // an account stays after a failed attempt
     const bob = await chatClient(dir);
-    await bob.register('bob', 'forgotten');
-    await bob.login('bob', 'forgotten');
+    await bob.register(name, 'forgotten');
+    await bob.login(name, 'forgotten');
     // The leader carries it out, whichever node is asked.
     for (const node of ['n1', 'n2']) {
-      const { code, documents } = await runGrp('chat', 'reset-password', 'bob', '--node', node, ...here);
+      const { code, documents } = await runGrp('chat', 'reset-password', name, '--node', node, ...here);
       expect(code).toBe(0);
       await expect(bob.rooms()).rejects.toMatchObject({ code: 'CHAT_NOT_LOGGED_IN' });
-      await expect(bob.login('bob', 'forgotten')).rejects.toMatchObject({ code: 'CHAT_LOGIN_REFUSED' });
-      await bob.login('bob', String(documents[0]?.['password']));
+      await expect(bob.login(name, 'forgotten')).rejects.toMatchObject({ code: 'CHAT_LOGIN_REFUSED' });
+      await bob.login(name, String(documents[0]?.['password']));
     }
     bob.close();
     expect((await runGrp('chat', 'reset-password', 'nobody', ...here)).code).toBe(3);

@@ -36,6 +36,20 @@ test('one node is enough: it names the leader, which gets the request', async ()
   expect(answer).toEqual({ done: true });
 });
 
+test('a node that has just started is asked again until it has the address of the leader', async () => {
+  const [follower, leader] = [await begin(), await begin()];
+  const names = (http: string | null, answeredAt: string | null): void =>
+    follower.answer('GET /v1/raft/status', { status: 200, body: { servers: [{ leader: true, http, answeredAt }] } });
+  follower.answer('POST /v1/raft/add', { status: 409, body: notLeader });
+  leader.answer('POST /v1/raft/add', { status: 200, body: { done: true } });
+  names(null, null);
+  const answer = groupOf(follower.url).ask((client) => client.post('/v1/raft/add', { id: 'n4' }), change);
+  answer.catch(() => {}); // awaited below
+  await expect.poll(() => follower.seen.length, { timeout: 4_000 }).toBeGreaterThan(2);
+  names(new URL(leader.url).host, '2026-12-26T06:00:00.000Z');
+  expect(await answer).toEqual({ done: true });
+});
+
 test('a node of an older version that does not lead says so itself', async () => {
   const follower = await begin();
   follower.answer('POST /v1/raft/add', { status: 409, body: notLeader });

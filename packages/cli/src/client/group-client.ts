@@ -22,7 +22,14 @@ export interface GroupRequest {
 
 /** The fields of `GET /v1/raft/status` that a client needs. Older versions do not send the servers. */
 interface StatusDocument {
-  readonly servers?: readonly { readonly leader: boolean; readonly http: string | null }[];
+  readonly servers?: readonly Server[];
+}
+
+interface Server {
+  readonly leader: boolean;
+  readonly http: string | null;
+  /** Null: it has not told the node its addresses yet. */
+  readonly answeredAt?: string | null;
 }
 
 /** After a start, a node may read from its disk for a while before it answers over HTTP. */
@@ -93,18 +100,20 @@ export class GroupClient {
     }
     if (code === 'CLI_NODE_TIMEOUT') return { type: 'setback', outcome: 'unknown', problem };
     if (!notDone.includes(code)) throw cause;
-    const leader = await this.#learn(client, group);
-    // A single node of an older version does not know the leader.
-    if (code === 'RAFT_NOT_LEADER' && leader === undefined && this.#clients.size === 1) throw cause;
+    const server = await this.#learn(client, group);
+    const leader = server?.http ?? undefined;
+    // A node that has just started may not have the leader's address yet. A node of an older version never has it.
+    const isHopeless = leader === undefined && server?.answeredAt !== null && this.#clients.size === 1;
+    if (code === 'RAFT_NOT_LEADER' && isHopeless) throw cause;
     return { type: 'setback', outcome: 'refused', problem, leader, noQuorum: code === 'RAFT_NO_LEADER' };
   }
 
   /** Asks a node for the servers of its group; resolves with the leader. */
-  async #learn(client: NodeClient, group: string | undefined): Promise<string | undefined> {
+  async #learn(client: NodeClient, group: string | undefined): Promise<Server | undefined> {
     const path = `/v1/raft/status${group === undefined ? '' : `?group=${encodeURIComponent(group)}`}`;
     const status = await client.get<StatusDocument>(path, AbortSignal.timeout(statusMs)).catch(() => undefined);
-    const known = (status?.servers ?? []).flatMap(({ http, leader }) => (http === null ? [] : [{ http, leader }]));
-    this.#servers.learn(known.map(({ http }) => http));
-    return known.find(({ leader }) => leader)?.http;
+    const servers = status?.servers ?? [];
+    this.#servers.learn(servers.flatMap(({ http }) => http ?? []));
+    return servers.find(({ leader }) => leader);
   }
 }
