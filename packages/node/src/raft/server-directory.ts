@@ -228,8 +228,9 @@ export class ServerDirectory {
       due.map(async (address) => {
         try {
           const facts = await askNode(network.requests, address, question, answerTimeoutMs);
-          const isFresh = this.#options.looksForNewcomers ? lookMs / 2 : freshMs;
-          this.#known.set(address, { facts, at: clock.now(), nextAt: clock.now() + isFresh, waitMs: lookMs });
+          // Without an id, the server is still starting, and has not sent its addresses.
+          const validMs = this.#options.looksForNewcomers || facts.id === null ? lookMs / 2 : freshMs;
+          this.#known.set(address, { facts, at: clock.now(), nextAt: clock.now() + validMs, waitMs: lookMs });
           if (facts.isSuperseded === true) this.#options.onSuperseded();
           return facts.hasRemovedYou;
         } catch (cause) {

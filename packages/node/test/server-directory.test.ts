@@ -9,8 +9,8 @@ function facts(id: string, commandVersion?: number): ServerFacts {
   return { node: id, id, ...places, wantsIn: false, hasRemovedYou: false, ...(commandVersion && { commandVersion }) };
 }
 
-test('a new version of commands counts once every server has said that it understands it', async () => {
-  const answers = new Map<string, ServerFacts>([['n2:1', facts('n2', 2)]]);
+/** The directory of n1. `look` lets it ask the others after some time. */
+function directoryWith(answers: ReadonlyMap<string, ServerFacts>) {
   const clock = new ManualClock();
   const configuration = {
     voters: ['n1', 'n2', 'n3'],
@@ -37,12 +37,27 @@ test('a new version of commands counts once every server has said that it unders
     onRemoved: () => {},
     onSuperseded: () => {},
   });
-  const look = async (): Promise<number> => {
-    await clock.advance(60_000);
+  const look = async (afterMs = 60_000): Promise<number> => {
+    await clock.advance(afterMs);
     directory.look();
     await clock.advance(0);
     return directory.commandVersion();
   };
+  return { directory, look };
+}
+
+test('a server that answers before its group is open is asked again after a second', async () => {
+  const answers = new Map<string, ServerFacts>([['n2:1', { ...facts('n2'), id: null }]]);
+  const { directory, look } = directoryWith(answers);
+  await look();
+  answers.set('n2:1', { ...facts('n2'), http: 'n2:2' });
+  await look(1_000);
+  expect(directory.places().find(({ id }) => id === 'n2')?.http).toBe('n2:2');
+});
+
+test('a new version of commands counts once every server has said that it understands it', async () => {
+  const answers = new Map<string, ServerFacts>([['n2:1', facts('n2', 2)]]);
+  const { look } = directoryWith(answers);
   expect(await look()).toBe(1); // n3 does not answer
   answers.set('n3:1', facts('n3'));
   expect(await look()).toBe(1); // n3 has an older release
