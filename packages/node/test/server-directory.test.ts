@@ -31,7 +31,7 @@ function directoryWith(answers: ReadonlyMap<string, ServerFacts>) {
     clock,
     swim: undefined,
     cluster: () => [],
-    status: () => ({ id: 'n1', configurationIndex: 1, configuration }) as unknown as RaftStatus,
+    status: () => ({ id: 'n1', leader: 'n2', configurationIndex: 1, configuration }) as unknown as RaftStatus,
     self: () => facts('n1', 2),
     looksForNewcomers: false,
     onRemoved: () => {},
