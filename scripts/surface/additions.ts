@@ -102,10 +102,6 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     ...values('chat/src/model', 'export interface Room {', ['invitedOnly']),
     ...values('chat/src/view', 'export interface ChatView {', ['version', 'invitation', 'invitations']),
     ...values('node/src/raft/hosted-group', 'export declare class HostedGroup {', ['commandVersion']),
-    // TypeScript cannot compare these types with themselves.
-    { file: 'core/src/wire/fields', before: 'Field<CaseOf<Cases>>', after: 'any' },
-    { file: 'kv/src/backend', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
-    { file: 'kv/src/service', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
     ...values('kv/src/service', 'export declare class KvService implements KvBackend {', [
       ...['closed', 'batch', 'txn', 'mayRead', 'read'],
     ]),
@@ -166,6 +162,12 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       before: 'webRoutes?(app: FastifyInstance): void',
       after: 'webRoutes?(app: any, userOf: any): void',
     },
+  ],
+  '508310f': [
+    // TypeScript cannot compare these types with themselves.
+    { file: 'core/src/wire/fields', before: 'Field<CaseOf<Cases>>', after: 'any' },
+    { file: 'kv/src/backend', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
+    { file: 'kv/src/service', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
   ],
 };
 

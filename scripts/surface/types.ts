@@ -9,6 +9,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
@@ -25,9 +26,7 @@ export interface Types {
 
 /** Reads the types of a checkout. */
 export async function typesOf(root: string): Promise<Types> {
-  const folders = publicPackages(root)
-    .filter(({ manifest }) => manifest.name !== '@grp/cli')
-    .map(({ folder }) => folder);
+  const folders = publicPackages(root).map(({ folder }) => folder);
   const files = await declarationsOf(root, folders);
   for (const folder of folders)
     files[`@grp/${basename(folder)}/package.json`] = packageWithTypes(join(folder, 'package.json'));
@@ -37,9 +36,7 @@ export async function typesOf(root: string): Promise<Types> {
 
 /** The declarations of packages, made from the sources, which are not checked. */
 async function declarationsOf(root: string, folders: readonly string[]): Promise<Record<string, string>> {
-  const cache = join(root, 'node_modules', '.cache');
-  mkdirSync(cache, { recursive: true });
-  const work = mkdtempSync(join(cache, 'types-'));
+  const work = mkdtempSync(join(tmpdir(), 'grp-types-'));
   const out = join(work, 'out');
   try {
     const compilerOptions = {
@@ -144,7 +141,7 @@ export async function changedTypes(root: string, released: Types, today: Types):
       for (const [, line, text = ''] of error.message.matchAll(
         /^.*checks\.ts\((\d+),\d+\): error \w+: (.*(?:\n .*)*)/gm,
       ))
-        problems.set(Number(line) - 3, text);
+        problems.set(Number(line) - 3, text.replaceAll(/import\("[^"]*\/(released|today)\/[^"]*"\)/g, '$1'));
       if (problems.size === 0) throw error;
     });
     return released.names.flatMap((name) => {
