@@ -57,6 +57,9 @@ catalogs:
     '@preact/signals':
       specifier: 2.11.4
       version: 2.11.4
+    '@types-oldest/node':
+      specifier: npm:@types/node@20.19.43
+      version: 20.19.43
     '@types/node':
       specifier: 24.19.2
       version: 24.19.2
@@ -156,74 +159,14 @@ catalogs:
     yaml:
       specifier: 2.9.1
       version: 2.9.1
-
-pnpmfileChecksum: sha256-XcnKZCTTCDrdKRhHONslhL1RoaIi5yRKG1hnD4KPYmk=
+  typedoc:
+    typescript:
+      specifier: 6.0.3
+      version: 6.0.3
 
 importers:
 
-  .:
-    dependencies:
-      '@grpc/grpc-js':
-        specifier: 'catalog:'
-        version: 1.14.7
-      '@types/node':
-        specifier: 'catalog:'
-        version: 24.19.2
-      esbuild:
-        specifier: 'catalog:'
-        version: 0.28.2
-      tsup:
-        specifier: 'catalog:'
-        version: 9.0.0(jiti@2.7.0)(postcss@8.5.33)(typescript@7.0.2)(yaml@2.9.1)
-      turbo:
-        specifier: 'catalog:'
-        version: 2.11.11
-      typescript:
-        specifier: 'catalog:'
-        version: 7.0.2
-    devDependencies:
-      '@arethetypeswrong/cli':
-        specifier: 'catalog:'
-        version: 0.18.5
-      '@bufbuild/buf':
-        specifier: 'catalog:'
-        version: 1.75.0
-      '@bufbuild/protoc-gen-es':
-        specifier: 'catalog:'
-        version: 2.17.0(supports-color@8.1.1)
-      '@changesets/changelog-git':
-        specifier: 'catalog:'
-        version: 1.0.0
-      '@changesets/cli':
-        specifier: 'catalog:'
-        version: 3.0.3
-      '@vitest/coverage-v8':
-        specifier: 'catalog:'
-        version: 5.1.0(vitest@5.1.0)
-      fast-check:
-        specifier: 'catalog:'
-        version: 4.10.2
-      knip:
-        specifier: 'catalog:'
-        version: 6.44.2
-      oxfmt:
-        specifier: 'catalog:'
-        version: 0.78.0
-      oxlint:
-        specifier: 'catalog:'
-        version: 1.94.0(oxlint-tsgolint@7.0.2007)
-      oxlint-tsgolint:
-        specifier: 'catalog:'
-        version: 7.0.2007
-      publint:
-        specifier: 'catalog:'
-        version: 0.3.25
-      typedoc:
-        specifier: 'catalog:'
-        version: 0.28.20
-      vitest:
-        specifier: 'catalog:'
-        version: 5.1.0(@opentelemetry/api@1.10.0)(@types/node@24.19.2)(@vitest/coverage-v8@5.1.0)(vite@8.3.8(@types/node@24.19.2)(esbuild@0.28.2)(jiti@2.7.0)(yaml@2.9.1))
+  .: {}
 
   packages/chat:
     dependencies:
@@ -660,6 +603,79 @@ importers:
       '@grp/sim':
         specifier: workspace:^
         version: link:../sim
+
+  tools:
+    dependencies:
+      '@grpc/grpc-js':
+        specifier: 'catalog:'
+        version: 1.14.7
+      '@types/node':
+        specifier: 'catalog:'
+        version: 24.19.2
+      esbuild:
+        specifier: 'catalog:'
+        version: 0.28.2
+      tsup:
+        specifier: 'catalog:'
+        version: 9.0.0(jiti@2.7.0)(postcss@8.5.33)(typescript@7.0.2)(yaml@2.9.1)
+      turbo:
+        specifier: 'catalog:'
+        version: 2.11.11
+      typescript:
+        specifier: 'catalog:'
+        version: 7.0.2
+    devDependencies:
+      '@arethetypeswrong/cli':
+        specifier: 'catalog:'
+        version: 0.18.5
+      '@bufbuild/buf':
+        specifier: 'catalog:'
+        version: 1.75.0
+      '@bufbuild/protoc-gen-es':
+        specifier: 'catalog:'
+        version: 2.17.0(supports-color@8.1.1)
+      '@changesets/changelog-git':
+        specifier: 'catalog:'
+        version: 1.0.0
+      '@changesets/cli':
+        specifier: 'catalog:'
+        version: 3.0.3
+      '@types-oldest/node':
+        specifier: 'catalog:'
+        version: '@types/node@20.19.43'
+      '@vitest/coverage-v8':
+        specifier: 'catalog:'
+        version: 5.1.0(vitest@5.1.0)
+      fast-check:
+        specifier: 'catalog:'
+        version: 4.10.2
+      knip:
+        specifier: 'catalog:'
+        version: 6.44.2
+      oxfmt:
+        specifier: 'catalog:'
+        version: 0.78.0
+      oxlint:
+        specifier: 'catalog:'
+        version: 1.94.0(oxlint-tsgolint@7.0.2007)
+      oxlint-tsgolint:
+        specifier: 'catalog:'
+        version: 7.0.2007
+      publint:
+        specifier: 'catalog:'
+        version: 0.3.25
+      vitest:
+        specifier: 'catalog:'
+        version: 5.1.0(@opentelemetry/api@1.10.0)(@types/node@24.19.2)(@vitest/coverage-v8@5.1.0)(vite@8.3.8(@types/node@24.19.2)(esbuild@0.28.2)(jiti@2.7.0)(yaml@2.9.1))
+
+  tools/typedoc:
+    devDependencies:
+      typedoc:
+        specifier: 'catalog:'
+        version: 0.28.20(typescript@6.0.3)
+      typescript:
+        specifier: catalog:typedoc
+        version: 6.0.3
 
 packages:
 
@@ -2110,14 +2126,14 @@ packages:
   '@types/deep-eql@4.0.2':
     resolution: {integrity: sha512-c9h9dVVMigMPc4bwTvC5dxqtqJZwQPePsWjPlpSOnojbor6pGqdk541lfA7AqFQr5pB1BRdq0juY9db81BwyFw==}
 
-  '@types/estree@1.0.10':
-    resolution: {integrity: sha512-lTyOMnOcmRBzdCv6/4zUZCrEhV0xrqQiUZBZtVcbmLHBXKLnN8q89v/wKRF/Q0HbwVsqbIG3o5HDoFl9sduM+g==}
-
   '@types/estree@1.0.11':
     resolution: {integrity: sha512-YBdNe5JcjYR0sPhJW1QIeRCmI11YhYvaRuGCs9+WCeTTb+Yhb2BE2XMe5/wAqF10FK5g3+q1PDhQABfT7aX0gg==}
 
   '@types/hast@3.0.5':
     resolution: {integrity: sha512-rp/ezSWaD1m44dPKICGhiskI13nVr7qTloFwDa/IYkhhf5nzwP+zIQcIJh3WIFSBOy/H1PzB40jPjMDksN4F+g==}
+
+  '@types/node@20.19.43':
+    resolution: {integrity: sha512-6oYBAi5ikg4Pl+kGsoYtawUMBT2zZMCvPNF7pVLnHZfd1zf38DRiWn/gT01RYCdUqkv7Fhr+C9ot4/tb+2sVvA==}
 
   '@types/node@24.19.2':
     resolution: {integrity: sha512-93d49wCWJkCyN87MxLpNN6KXPCwFw7bVUg79mGUV1OS40JGWwVCr8n61DXCSqz7CV6/VfPkb7xec7uP2M+QHWQ==}
@@ -3323,6 +3339,8 @@ packages:
     resolution: {integrity: sha512-uSKqkh8Cr48vllnEy+jdaAgOeR6Y+QCBW7usgUsKj7gJEfR7stw9U/fE49LBnj2tPRKPY0c0EBJSWe9Appmplg==}
     engines: {node: '>= 18', pnpm: '>= 10'}
     hasBin: true
+    peerDependencies:
+      typescript: 5.0.x || 5.1.x || 5.2.x || 5.3.x || 5.4.x || 5.5.x || 5.6.x || 5.7.x || 5.8.x || 5.9.x || 6.0.x
 
   typescript@5.4.5:
     resolution: {integrity: sha512-vcI4UpRgg81oIRUFwR0WSIHKt11nJ7SAVlYNIu+QpqeyXP+gpQJy/Z4+F0aGxSE4MqwjyXvW/TzgkLAx2AGHwQ==}
@@ -3353,6 +3371,9 @@ packages:
   unbash@6.0.4:
     resolution: {integrity: sha512-t3OptUArewg9OpYGDskTSlxhyLDahfmZ4d36hE44Efb1y3HRLLpzsVqwH+AwBVymP4t7pP71xN+nnduudn2awA==}
     engines: {node: '>=14'}
+
+  undici-types@6.21.0:
+    resolution: {integrity: sha512-iwDZqg0QAGrg9Rav5H4n0M64c3mkR59cJ6wQp+7C4nI0gsmExaedaYLNO44eT4AtBBwjbTiGPMlt2Md0T9H9JQ==}
 
   undici-types@7.24.6:
     resolution: {integrity: sha512-WRNW+sJgj5OBN4/0JpHFqtqzhpbnV0GuB+OozA9gCL7a993SmU+1JBZCzLNxYsbMfIeDL+lTsphD5jN5N+n0zg==}
@@ -4696,13 +4717,15 @@ snapshots:
 
   '@types/deep-eql@4.0.2': {}
 
-  '@types/estree@1.0.10': {}
-
   '@types/estree@1.0.11': {}
 
   '@types/hast@3.0.5':
     dependencies:
       '@types/unist': 3.0.3
+
+  '@types/node@20.19.43':
+    dependencies:
+      undici-types: 6.21.0
 
   '@types/node@24.19.2':
     dependencies:
@@ -5070,7 +5093,7 @@ snapshots:
 
   estree-walker@3.0.3:
     dependencies:
-      '@types/estree': 1.0.10
+      '@types/estree': 1.0.11
 
   etcd3@1.1.2:
     dependencies:
@@ -5905,7 +5928,7 @@ snapshots:
 
   type-fest@0.21.3: {}
 
-  typedoc@0.28.20:
+  typedoc@0.28.20(typescript@6.0.3):
     dependencies:
       '@gerrit0/mini-shiki': 3.23.0
       lunr: 2.3.9
@@ -5948,6 +5971,8 @@ snapshots:
   ufo@1.6.4: {}
 
   unbash@6.0.4: {}
+
+  undici-types@6.21.0: {}
 
   undici-types@7.24.6: {}
 

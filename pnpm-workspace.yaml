@@ -1,5 +1,29 @@
 packages:
   - packages/*
+  - tools
+  - tools/typedoc
+# The root has no dependencies, because npm would install them for everybody who installs grp from its git URL. The tools
+# are dependencies of `tools`, and this list makes them available in all folders.
+publicHoistPattern:
+  - '@arethetypeswrong/cli'
+  - '@bufbuild/buf'
+  - '@bufbuild/protoc-gen-es'
+  - '@changesets/changelog-git'
+  - '@changesets/cli'
+  - '@types/node'
+  - '@vitest/coverage-v8'
+  - esbuild
+  - fast-check
+  - knip
+  - oxfmt
+  - oxlint
+  - oxlint-tsgolint
+  - publint
+  - tsup
+  - turbo
+  - typedoc
+  - typescript
+  - vitest
 catalogMode: strict
 nodeVersion: 24.21.0
 pmOnFail: ignore
@@ -26,6 +50,7 @@ catalog:
   '@oclif/core': 5.1.9
   '@oclif/plugin-autocomplete': 4.0.5
   '@oclif/plugin-help': 7.0.5
+  '@types-oldest/node': npm:@types/node@20.19.43
   '@types/node': 24.19.2
   '@vitest/coverage-v8': 5.1.0
   croner: 11.1.0
@@ -60,3 +85,6 @@ catalog:
   preact: 11.2.0
   uplot: 1.6.32
   vite: 8.3.8
+catalogs:
+  typedoc:
+    typescript: 6.0.3

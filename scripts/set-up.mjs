@@ -208,13 +208,7 @@ function runNpm(args, folder) {
 /** Identifies everything that decides what is installed. */
 function wantedStamp() {
   const hash = createHash('sha256');
-  const files = [
-    'package.json',
-    'pnpm-workspace.yaml',
-    'pnpm-lock.yaml',
-    '.pnpmfile.mjs',
-    join('scripts', 'tools.json'),
-  ];
+  const files = ['package.json', 'pnpm-workspace.yaml', 'pnpm-lock.yaml', join('tools', 'package.json')];
   for (const name of readdirSync(join(root, 'packages'))) files.push(join('packages', name, 'package.json'));
   for (const file of files) if (existsSync(join(root, file))) hash.update(readFileSync(join(root, file)));
   return hash.digest('hex');
