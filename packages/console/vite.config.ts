@@ -14,7 +14,10 @@ function tracePage(shared: InlineConfig): Plugin {
     async closeBundle() {
       const input = resolve(import.meta.dirname, 'page/trace/main.tsx');
       const built = await build({
-        ...{ ...shared, configFile: false, root: import.meta.dirname, logLevel: 'warn' },
+        ...shared,
+        configFile: false,
+        root: import.meta.dirname,
+        logLevel: 'warn',
         build: { ...shared.build, write: false, rolldownOptions: { input } },
       });
       const [first] = [built].flat();

@@ -92,7 +92,12 @@ test.each([
   const outfile = join(work, format === 'cjs' ? 'app.cjs' : 'app.mjs');
   await build({
     stdin: { contents: program, resolveDir: folder },
-    ...{ bundle: true, platform: 'node', format, banner: { js: banner }, outfile, logLevel: 'error' },
+    bundle: true,
+    platform: 'node',
+    format,
+    banner: { js: banner },
+    outfile,
+    logLevel: 'error',
   });
   const { stdout } = await run('node', [outfile], { cwd: work, env: strangersEnvironment() });
   expect(stdout).toBe('blue\n0.0.0\n');

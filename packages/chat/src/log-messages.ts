@@ -1,7 +1,19 @@
 // The messages of the replicated log and of snapshots. `proto/grp/chat/v1/log.proto` is the schema, and explains each
 // field. `hot-codec.ts` is faster for the most frequent messages.
-import { blob, bool, message, nested, oneof, optional, text, uint, uint64, create, decodeShape } from '@grp/core/wire';
-import type { ValueOf } from '@grp/core/wire';
+import {
+  blob,
+  bool,
+  create,
+  decodeShape,
+  message,
+  nested,
+  oneof,
+  optional,
+  text,
+  uint,
+  uint64,
+  type ValueOf,
+} from '@grp/core/wire';
 import { invariant } from '@grp/core';
 import { decodeSent } from './hot-codec.ts';
 import type { Outcome, OutcomeError } from './model.ts';

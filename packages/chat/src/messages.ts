@@ -1,6 +1,18 @@
 // The messages between clients and servers. `proto/grp/chat/v1/chat.proto` is the schema, and explains each field.
-import { blob, bool, list, message, nested, oneof, optional, text, texts, uint, uint64 } from '@grp/core/wire';
-import type { ValueOf } from '@grp/core/wire';
+import {
+  blob,
+  bool,
+  list,
+  message,
+  nested,
+  oneof,
+  optional,
+  text,
+  texts,
+  uint,
+  uint64,
+  type ValueOf,
+} from '@grp/core/wire';
 
 const requestId = blob(1);
 const room = text(2);

@@ -1,8 +1,18 @@
 import { stateConfig, type StateConfig } from './config.ts';
 import { foldName, FormerNames, isDeleted, isName, parseRoom } from './names.ts';
 import { ByteRange, keyOf, textOf, utf8 } from './fields.ts';
-import { MessageList, grantsIn } from './model.ts';
-import type { MessagePage, Account, Outcome, OutcomeError, Room, Session, MessageRecord, Invitation } from './model.ts';
+import {
+  grantsIn,
+  MessageList,
+  type Account,
+  type Invitation,
+  type MessagePage,
+  type MessageRecord,
+  type Outcome,
+  type OutcomeError,
+  type Room,
+  type Session,
+} from './model.ts';
 import { isGranted, type Cancel, type Right } from '@grp/core';
 import { decodeShape } from '@grp/core/wire';
 import { decodeSend, type LoggedSend } from './hot-codec.ts';

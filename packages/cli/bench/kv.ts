@@ -8,9 +8,14 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 // @boundaries-ignore the benches put the same load on both
-import { measureLoad, startEtcd, startNodes, syncsPerSecond, until } from '../../raft/bench/measuring.ts';
-// @boundaries-ignore the benches put the same load on both
-import type { CellFigures } from '../../raft/bench/measuring.ts';
+import {
+  measureLoad,
+  startEtcd,
+  startNodes,
+  syncsPerSecond,
+  until,
+  type CellFigures,
+} from '../../raft/bench/measuring.ts';
 import { freeBasePorts, portStep } from '../src/cluster/up.ts';
 // @boundaries-ignore the load is encoded with the schemas of that package
 import type { KvLoadPlan } from '../../kv/bench/kv-load.ts';

@@ -10,8 +10,18 @@ import { timeText } from '@grp/node/api';
 import { load, machineOf } from '../../raft/bench/measuring.ts';
 import { coloursFor, document, jsonText, tableWidth, terminalOf } from '../src/frame/output.ts';
 import { parseDuration } from '../src/frame/values.ts';
-import { compare, grpDriver, judge, measureSize, planOf, serfDriver, serfVersion } from './swim-measure.ts';
-import type { Comparison, SizeResult, Verdict } from './swim-measure.ts';
+import {
+  compare,
+  grpDriver,
+  judge,
+  measureSize,
+  planOf,
+  serfDriver,
+  serfVersion,
+  type Comparison,
+  type SizeResult,
+  type Verdict,
+} from './swim-measure.ts';
 
 const { values } = parseArgs({
   options: {

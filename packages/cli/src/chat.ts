@@ -496,7 +496,9 @@ export const chatCommands = {
       const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       await servers.ask((client) => client.post('/v1/chat/password', { name, password }, timeoutMs), {
-        ...{ isRepeatable: true, timeoutMs, group: 'chat' },
+        isRepeatable: true,
+        timeoutMs,
+        group: 'chat',
       });
       return this.show(
         document('grp.chat.reset-password/1', { name, password }),

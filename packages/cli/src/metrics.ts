@@ -42,11 +42,17 @@ export function grafanaDashboard(): object {
     y: Math.floor(index / 2) * panelHeight,
   });
   const panels = charts.map((chart, index) => ({
-    ...{ id: index + 1, type: 'timeseries', title: chart.title, datasource, gridPos: place(index) },
+    id: index + 1,
+    type: 'timeseries',
+    title: chart.title,
+    datasource,
+    gridPos: place(index),
     fieldConfig: { defaults: { unit: units[chart.unit], min: 0 }, overrides: [] },
     targets: [
       {
-        ...{ refId: 'A', datasource, expr: chartQuery(chart) },
+        refId: 'A',
+        datasource,
+        expr: chartQuery(chart),
         legendFormat:
           chart.label === undefined ? (chart.isShared ? 'all nodes' : '{{instance}}') : `{{${chart.label}}}`,
       },
@@ -55,7 +61,11 @@ export function grafanaDashboard(): object {
   const firing = { refId: 'A', datasource, expr: 'ALERTS{alertname=~"Grp.*",alertstate="firing"}', instant: true };
   const query = { refId: 'job', query: 'label_values(grp_node_info, job)' };
   return {
-    ...{ title: 'grp', uid: 'grp', schemaVersion: 39, refresh: '10s', time: { from: 'now-1h', to: 'now' } },
+    title: 'grp',
+    uid: 'grp',
+    schemaVersion: 39,
+    refresh: '10s',
+    time: { from: 'now-1h', to: 'now' },
     templating: {
       list: [
         { name: 'datasource', label: 'Data source', type: 'datasource', query: 'prometheus' },
@@ -65,7 +75,11 @@ export function grafanaDashboard(): object {
     panels: [
       ...panels,
       {
-        ...{ id: charts.length + 1, type: 'table', title: 'Alarms', datasource, gridPos: place(charts.length) },
+        id: charts.length + 1,
+        type: 'table',
+        title: 'Alarms',
+        datasource,
+        gridPos: place(charts.length),
         targets: [{ ...firing, format: 'table' }],
       },
     ],

@@ -1,11 +1,11 @@
 // One node of a local cluster, as a process of its own. Without oclif it starts in a third of the time and memory.
 // Usage: node node-main.js OPTIONS.json EXIT.json
 import { readFileSync, writeFileSync } from 'node:fs';
-import { enableCompileCache } from 'node:module';
+import module from 'node:module';
 import type { GrpError } from '@grp/core';
 import type { NodeSpec } from './run-node.ts';
 
-enableCompileCache();
+(module as { enableCompileCache?(): unknown }).enableCompileCache?.(); // since Node.js 22
 process.on('SIGHUP', () => {}); // until the node has its own listener
 const [optionsFile = '', exitFile = ''] = process.argv.slice(2);
 const spec = JSON.parse(readFileSync(optionsFile, 'utf8')) as NodeSpec;

@@ -1,7 +1,16 @@
 import { sanitizeText } from '@grp/core';
-import { bytesText, Answers, findingText, summarize } from '@grp/node/api';
-import type { BandwidthDocument, MembersDocument, RaftStatusDocument, ViewDocument, Column } from '@grp/node/api';
-import type { Finding } from '@grp/node/api';
+import {
+  Answers,
+  bytesText,
+  findingText,
+  summarize,
+  type BandwidthDocument,
+  type Column,
+  type Finding,
+  type MembersDocument,
+  type RaftStatusDocument,
+  type ViewDocument,
+} from '@grp/node/api';
 import { readKeys } from './gms.ts';
 import { secretOf } from './frame/input.ts';
 import { readState, requireState } from './cluster/state.ts';

@@ -208,7 +208,12 @@ test('a free port that another process takes first is replaced', async () => {
   const other = createSocket('udp4');
   let taken: number | undefined;
   const up = await bringUp({
-    ...{ dir: own, count: 1, basePort: 0, template: { roles: ['swim'] }, logFormat: 'json', timeoutMs: 60_000 },
+    dir: own,
+    count: 1,
+    basePort: 0,
+    template: { roles: ['swim'] },
+    logFormat: 'json',
+    timeoutMs: 60_000,
     onProgress({ type }) {
       if (type !== 'launched' || taken !== undefined) return;
       taken = readStateNow(own)?.nodes[0]?.ports['swim'];

@@ -8,8 +8,15 @@ import { ScreenModel } from './support/screen.ts';
 const text = terminalOf({ colours: coloursFor({}, true), width: undefined });
 const message = {
   ...({ type: 'message', order: 'total' } as const),
-  ...{ group: 'tea', from: 'ann', fromId: 'id' as never, text: 'hello', sequence: 1, view: 1_000, wallMs: 0 },
-  ...{ isOwn: false, isReplay: false },
+  group: 'tea',
+  from: 'ann',
+  fromId: 'id' as never,
+  text: 'hello',
+  sequence: 1,
+  view: 1_000,
+  wallMs: 0,
+  isOwn: false,
+  isReplay: false,
 };
 
 describe('a typed line', () => {
@@ -119,7 +126,10 @@ describe('on a terminal', () => {
   } {
     const [terminal, input, lines] = [new ScreenModel(), new PassThrough(), [] as string[]];
     const screen = terminalScreen({
-      ...{ input, output: terminal, text, prompt: () => 'tea> ' },
+      input,
+      output: terminal,
+      text,
+      prompt: () => 'tea> ',
       complete: (line) => [[], line],
       onLine: (line) => void lines.push(line),
       onEnd: () => {},

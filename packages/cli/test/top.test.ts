@@ -52,7 +52,8 @@ test('problems stand above the table, with the time and a command to copy', () =
   const findings = [
     {
       ...({ level: 'trouble', what: 'n3 is down', since: Date.UTC(2026, 0, 1, 3, 4, 7) } as const),
-      ...{ effect: 'Writes go on. One more node may fail.', todo: 'Start n3:' },
+      effect: 'Writes go on. One more node may fail.',
+      todo: 'Start n3:',
       commands: ['grp cluster restart n3'],
     },
   ] as const;

@@ -1,7 +1,6 @@
 import { labLessons, type ServerState } from '@grp/lab';
 import { expect, test } from 'vitest';
-import { lessonOf, requestOf } from '../src/lab/catalogue.ts';
-import { requestOfStep } from '../src/lab/catalogue.ts';
+import { lessonOf, requestOf, requestOfStep } from '../src/lab/catalogue.ts';
 import { course, nameOfStep, stepOfName, type CourseStep } from '../src/lab/course.ts';
 import { makeCatalogue } from '../src/lab/simulation.ts';
 

@@ -6,7 +6,10 @@ const arrival = { from: 'n1 & <b>', since: 1_700_000_000_000 };
 
 test('the page goes on only at nodes that answered last time', () => {
   const node = (name: string, more: object = {}) => ({
-    ...{ name, isSelf: false, http: `http://127.0.0.1:${name}`, reach: 'ok' },
+    name,
+    isSelf: false,
+    http: `http://127.0.0.1:${name}`,
+    reach: 'ok',
     ...more,
   });
   const nodes = [

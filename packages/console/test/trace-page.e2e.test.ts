@@ -59,7 +59,11 @@ describe.skipIf(noBrowser !== undefined)(`the exported page in a browser${why}`,
   test('shows markup in names and messages as text', async () => {
     const nasty = '</script><script>document.title = "taken"</script><img src=x onerror=alert(1)>';
     const trace: LabTrace = {
-      ...{ title: nasty, origin: 'recording', lanes: [nasty, 'b'], operations: [], omittedCount: 0 },
+      title: nasty,
+      origin: 'recording',
+      lanes: [nasty, 'b'],
+      operations: [],
+      omittedCount: 0,
       events: [{ type: 'departure', at: 1, lane: nasty, to: 'b', serial: 1, label: nasty, kind: nasty }],
     };
     const template = (await readFile(file, 'utf8'))

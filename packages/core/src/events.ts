@@ -39,7 +39,7 @@ export class Events<Event> {
   }
 
   emit(event: Event): void {
-    for (const listener of [...this.#listeners]) {
+    for (const listener of Array.from(this.#listeners)) {
       try {
         listener(event);
       } catch (cause) {
@@ -94,7 +94,7 @@ export class Events<Event> {
   /** Ends all iterations and removes all listeners. */
   close(): void {
     this.#closed = true;
-    for (const end of [...this.#closers]) end();
+    for (const end of Array.from(this.#closers)) end();
     this.#listeners.clear();
   }
 }

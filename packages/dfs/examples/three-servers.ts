@@ -5,8 +5,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { systemClock, systemRandom } from '@grp/core';
 import { createMetaService, DfsMeta, type ReplicatedLog } from '@grp/dfs';
-import { createFileServer, DfsClient, fileServerOrders, openBlobStore, Peers } from '@grp/dfs/node';
-import { transferConfig } from '@grp/dfs/node';
+import { createFileServer, DfsClient, fileServerOrders, openBlobStore, Peers, transferConfig } from '@grp/dfs/node';
 import { openNetwork } from '@grp/transport-udp';
 
 // The log is in memory. The role dfs of @grp/node uses raft instead.
@@ -26,7 +25,11 @@ const networks = await Promise.all(ids.map(() => openNetwork({ bind: '127.0.0.1:
 const streams = networks.map((network) => network.streams);
 const peers = new Peers({ streams: streams[0] as (typeof streams)[0], config: transferConfig.defaults });
 const service = createMetaService({
-  ...{ meta, log, orders: fileServerOrders(peers), clock: systemClock(), random: systemRandom() },
+  meta,
+  log,
+  orders: fileServerOrders(peers),
+  clock: systemClock(),
+  random: systemRandom(),
   membership: { up: () => ids, onChange: () => () => {} },
   onFatal: console.error,
 });

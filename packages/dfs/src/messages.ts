@@ -1,6 +1,8 @@
 import {
   blob,
   bool,
+  ByteWriter,
+  encodeShape,
   hex,
   hexes,
   list,
@@ -11,10 +13,9 @@ import {
   texts,
   uint,
   union,
-  ByteWriter,
-  encodeShape,
+  type Shape,
+  type ValueOf,
 } from '@grp/core/wire';
-import type { ValueOf, Shape } from '@grp/core/wire';
 import type { Ack, FileServer, FileSummary, Manifest, Parts, RepairStatus, ServerView } from './model.ts';
 
 // Requests and replies of the metadata service, in the wire format of `proto/grp/dfs/v1/service.proto`.

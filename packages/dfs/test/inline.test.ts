@@ -85,7 +85,9 @@ class Service {
   constructor(settings: Parameters<typeof serviceConfig.resolve>[0] = {}) {
     this.log.join(3);
     this.machine = new RequestMachine({
-      ...{ meta: this.log.meta, config: serviceConfig.resolve(settings), random: seededRandom(1) },
+      meta: this.log.meta,
+      config: serviceConfig.resolve(settings),
+      random: seededRandom(1),
       free: () => new Map(),
       storesInline: (server) => this.storing.has(server),
     });
@@ -166,7 +168,12 @@ describe('the leader', () => {
 describe('a client', () => {
   const { defaults: config } = clientConfig;
   const servers = [1, 2, 3].map((number) => ({
-    ...{ id: `n${number}`, incarnation: number, address: `h:${number}`, zone: '', freeBytes: 1e12, up: true },
+    id: `n${number}`,
+    incarnation: number,
+    address: `h:${number}`,
+    zone: '',
+    freeBytes: 1e12,
+    up: true,
   }));
   const view = { epoch: 5, servers };
 

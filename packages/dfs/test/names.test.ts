@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { requestProblem } from '../src/codec.ts';
-import { assertName, compareNames, nameAfterAll, nameFromBytes, nameProblem } from '../src/names.ts';
-import { storedNameProblem } from '../src/names.ts';
+import { assertName, compareNames, nameAfterAll, nameFromBytes, nameProblem, storedNameProblem } from '../src/names.ts';
 import { blobId, sha256 } from './support.ts';
 
 describe('a name', () => {

@@ -1,8 +1,14 @@
 // Groups of member processes: how fast they deliver, and how long they stand still when the leader is killed.
 // @boundaries-ignore the benches share their processes and figures
-import { BenchProcess, load, pause, percentile, ratesOf, until } from '../../raft/bench/measuring.ts';
-// @boundaries-ignore the same for their types
-import type { MemberFigures } from '../../raft/bench/measuring.ts';
+import {
+  BenchProcess,
+  load,
+  pause,
+  percentile,
+  ratesOf,
+  until,
+  type MemberFigures,
+} from '../../raft/bench/measuring.ts';
 import type { DeliveryLevel } from '../src/index.ts';
 
 /** One process of `gms-member.ts`. */

@@ -1,10 +1,38 @@
-import { drive, Events, silentLogger, systemClock, systemRandom, type Cancel, type Driver, causeText } from '@grp/core';
-import type { Address, Codec, IterateOptions, Logger, NodeId } from '@grp/core';
+import {
+  causeText,
+  drive,
+  Events,
+  silentLogger,
+  systemClock,
+  systemRandom,
+  type Address,
+  type Cancel,
+  type Codec,
+  type Driver,
+  type IterateOptions,
+  type Logger,
+  type NodeId,
+} from '@grp/core';
 import { freeBytes } from '@grp/core/wire';
-import type { BatchOptions, DeliveredBatch, DeliveredMark, Delivery, GroupEvents, GroupHandle } from './api.ts';
-import type { GroupMember, GroupOptions, GroupPorts, GroupStatus, JoinOptions, Links } from './api.ts';
-import type { MulticastOptions } from './api.ts';
-import type { OpenedGroup, Receipt, TypedGroupOptions, View } from './api.ts';
+import type {
+  BatchOptions,
+  DeliveredBatch,
+  DeliveredMark,
+  Delivery,
+  GroupEvents,
+  GroupHandle,
+  GroupMember,
+  GroupOptions,
+  GroupPorts,
+  GroupStatus,
+  JoinOptions,
+  Links,
+  MulticastOptions,
+  OpenedGroup,
+  Receipt,
+  TypedGroupOptions,
+  View,
+} from './api.ts';
 import { capturing, restoring } from './application-state.ts';
 import { gmsConfig, type GmsConfig } from './config.ts';
 import type { Effect, Input } from './state.ts';

@@ -1,5 +1,18 @@
-import { Deadlines, type Address, type Clock, type Machine, type Millis, type NodeId, type Wake } from '@grp/core';
-import { defineConfig, drive, Events, setting, systemClock, type ConfigOf } from '@grp/core';
+import {
+  Deadlines,
+  defineConfig,
+  drive,
+  Events,
+  setting,
+  systemClock,
+  type Address,
+  type Clock,
+  type ConfigOf,
+  type Machine,
+  type Millis,
+  type NodeId,
+  type Wake,
+} from '@grp/core';
 import type { GroupMember, FailureDetector, Links } from './api.ts';
 
 /** The timings of a heartbeat detector. */

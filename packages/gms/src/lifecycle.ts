@@ -1,13 +1,27 @@
 import { invariant, type Address, type NodeId } from '@grp/core';
 import type { GroupMember, View, ViewChange } from './api.ts';
-import { beginSearch, learnContacts, learnOpening, rememberMembers, resetOpening, searchAgain } from './founding.ts';
-import { updateOpening } from './founding.ts';
+import {
+  beginSearch,
+  learnContacts,
+  learnOpening,
+  rememberMembers,
+  resetOpening,
+  searchAgain,
+  updateOpening,
+} from './founding.ts';
 import { askToLeave, isLeaving, isOut, resetMembership, speaker, updateMembership } from './membership.ts';
 import type { ControlBody, ControlMessage, GroupMessage, PresenceBody, Proposal } from './messages.ts';
 import { beginDeliveries, clearEarly, confirmView, deliver, queueView, stopMulticast } from './multicast.ts';
 import { hashText, RequestCounts, Row, ViewTable } from './row.ts';
-import { beginTransfer, checkDonor, checkStateCut, endTransfer, keepDonations } from './state-transfer.ts';
-import { replaceLostDonor, stopTransfer } from './state-transfer.ts';
+import {
+  beginTransfer,
+  checkDonor,
+  checkStateCut,
+  endTransfer,
+  keepDonations,
+  replaceLostDonor,
+  stopTransfer,
+} from './state-transfer.ts';
 import { drop, emit, log, mayRepeat, send, type Founding, type GroupState } from './state.ts';
 
 /** How many former groups a member remembers. */

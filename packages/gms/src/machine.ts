@@ -1,24 +1,89 @@
 import type { Address, Machine, Millis, Wake } from '@grp/core';
 import type { DeliveredMark, GroupStatus, View } from './api.ts';
-import { onCandidate, onGroupFound, onOpenDeadline, onRefusal, askForGroup, askToJoin } from './founding.ts';
-import { learnContacts, learnSeeds, missingMembers, whyJoining } from './founding.ts';
-import { onAccepted, onFlushTimeout, onGathered, onInstall, onNeed, onPromise, onPropose, onReject } from './flush.ts';
-import { continueFlush, onRetry, onSync, proposeIfDue } from './flush.ts';
-import { abandon, becomeMember, checkDeparture, continueTransfer, declinePlace, dropOut } from './lifecycle.ts';
-import { foundGroup } from './lifecycle.ts';
-import { joinGroup, leaveGroup, leaveWhenSent, onDepartureMessage, onDonorDeadline, onExcluded } from './lifecycle.ts';
-import { onLeaveDeadline } from './lifecycle.ts';
+import {
+  askForGroup,
+  askToJoin,
+  learnContacts,
+  learnSeeds,
+  missingMembers,
+  onCandidate,
+  onGroupFound,
+  onOpenDeadline,
+  onRefusal,
+  whyJoining,
+} from './founding.ts';
+import {
+  continueFlush,
+  onAccepted,
+  onFlushTimeout,
+  onGathered,
+  onInstall,
+  onNeed,
+  onPromise,
+  onPropose,
+  onReject,
+  onRetry,
+  onSync,
+  proposeIfDue,
+} from './flush.ts';
+import {
+  abandon,
+  becomeMember,
+  checkDeparture,
+  continueTransfer,
+  declinePlace,
+  dropOut,
+  foundGroup,
+  joinGroup,
+  leaveGroup,
+  leaveWhenSent,
+  onDepartureMessage,
+  onDonorDeadline,
+  onExcluded,
+  onLeaveDeadline,
+} from './lifecycle.ts';
 import { continueAfterLoss, onMeetDeadline, onPresence, tellOutsider } from './meeting.ts';
 import { askToLeave, condemnAt, isOut, onApplication, onSlow, suspect, trust } from './membership.ts';
 import type { ControlMessage, GroupMessage, JoinRefusal } from './messages.ts';
-import { confirmView, holdEarly, isEarlyDue, need, onAck, onEarlyDeadline, onLeaderReset } from './multicast.ts';
-import { onMulticastDeadline } from './multicast.ts';
-import { onOrdered, onRequest, onStable, orderAndDeliver, takeEarly } from './multicast.ts';
+import {
+  confirmView,
+  holdEarly,
+  isEarlyDue,
+  need,
+  onAck,
+  onEarlyDeadline,
+  onLeaderReset,
+  onMulticastDeadline,
+  onOrdered,
+  onRequest,
+  onStable,
+  orderAndDeliver,
+  takeEarly,
+} from './multicast.ts';
 import type { ViewTable } from './row.ts';
-import { onCaptured, onCaptureFailed, onStateChunk, onStateConsumed, onStateCredit } from './state-transfer.ts';
-import { onStateHead, onStateRefused, onStateRequest, onStateRestored, startDonations } from './state-transfer.ts';
-import { drop, emit, GroupState, mayRepeat, send } from './state.ts';
-import type { DeadlineKey, Effect, Input, MachineOptions } from './state.ts';
+import {
+  onCaptured,
+  onCaptureFailed,
+  onStateChunk,
+  onStateConsumed,
+  onStateCredit,
+  onStateHead,
+  onStateRefused,
+  onStateRequest,
+  onStateRestored,
+  startDonations,
+} from './state-transfer.ts';
+import {
+  drop,
+  emit,
+  GroupState,
+  mayRepeat,
+  send,
+  type DeadlineKey,
+  type Effect,
+  type Input,
+  type MachineOptions,
+} from './state.ts';
 
 /**
  * One member of a group as a deterministic machine. PROTOCOL.md describes its messages and states, and

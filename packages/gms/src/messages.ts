@@ -1,6 +1,22 @@
 import { tryParseAddress, type Address, type NodeId } from '@grp/core';
-import { blob, bool, double, fixed32, list, message, nested, optional, text, uint, union } from '@grp/core/wire';
-import { ByteReader, ByteWriter, type Field, type Shape, type ValueOf } from '@grp/core/wire';
+import {
+  blob,
+  bool,
+  ByteReader,
+  ByteWriter,
+  double,
+  fixed32,
+  list,
+  message,
+  nested,
+  optional,
+  text,
+  uint,
+  union,
+  type Field,
+  type Shape,
+  type ValueOf,
+} from '@grp/core/wire';
 import type { DeliveryLevel, GroupMember } from './api.ts';
 
 /** The frames of the hot path have 48 bits for sequence and request numbers. */

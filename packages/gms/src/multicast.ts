@@ -1,7 +1,14 @@
 import type { Address } from '@grp/core';
 import type { ViewChange } from './api.ts';
-import { bodyOf, headerBytes } from './messages.ts';
-import type { AckMessage, GroupMessage, OrderedMessage, RequestMessage, StableMessage } from './messages.ts';
+import {
+  bodyOf,
+  headerBytes,
+  type AckMessage,
+  type GroupMessage,
+  type OrderedMessage,
+  type RequestMessage,
+  type StableMessage,
+} from './messages.ts';
 import type { Batch, ViewTable } from './row.ts';
 import { Pace, requestMessage, Sequencer } from './sequencer.ts';
 import { drop, emit, log, mayRepeat, send, type GroupState } from './state.ts';

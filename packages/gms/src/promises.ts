@@ -1,4 +1,5 @@
 import type { Address, Cancel, Clock, GrpError } from '@grp/core';
+import { withResolvers, type Resolvers } from '@grp/core/compat';
 import type { JoinOptions, MulticastOptions, Receipt, SeedResolver, View } from './api.ts';
 import type { GmsConfig } from './config.ts';
 import type { Effect, Input, JoinFailure } from './state.ts';
@@ -107,8 +108,8 @@ const refusalTexts = {
 /** The promises of `join()` and `leave()`, with their deadlines. */
 export class Joining {
   readonly #options: JoiningOptions;
-  #join: PromiseWithResolvers<View> | undefined;
-  #leave: PromiseWithResolvers<void> | undefined;
+  #join: Resolvers<View> | undefined;
+  #leave: Resolvers<void> | undefined;
 
   constructor(options: JoiningOptions) {
     this.#options = options;
@@ -122,7 +123,7 @@ export class Joining {
     const view = this.#options.view();
     if (this.#join !== undefined) return this.#join.promise;
     if (view !== undefined) return Promise.resolve(view);
-    const waiting = Promise.withResolvers<View>();
+    const waiting = withResolvers<View>();
     this.#join = waiting;
     const ms = timeoutMs ?? this.#options.config.joinTimeoutMs;
     const giveUp = (cause: unknown): void => {
@@ -151,7 +152,7 @@ export class Joining {
   /** Always resolves. If nobody confirms the leave, the member ends as with `close()`. */
   leave({ signal, timeoutMs = 0 }: MulticastOptions): Promise<void> {
     if (this.#leave !== undefined) return this.#leave.promise;
-    const waiting = Promise.withResolvers<void>();
+    const waiting = withResolvers<void>();
     this.#leave = waiting;
     this.#bound(
       waiting.promise,

@@ -1,8 +1,15 @@
 import { invariant, type Address, type NodeId } from '@grp/core';
 import { fnv1a } from '@grp/core/wire';
 import type { GroupMember, View } from './api.ts';
-import { eachPayload, segmentsOf, type Segment } from './messages.ts';
-import type { OrderedMessage, Proposal, RequestCount, Stamp } from './messages.ts';
+import {
+  eachPayload,
+  segmentsOf,
+  type OrderedMessage,
+  type Proposal,
+  type RequestCount,
+  type Segment,
+  type Stamp,
+} from './messages.ts';
 
 /** One ordered frame of the row, and the view in which its messages are delivered. */
 export interface Batch {

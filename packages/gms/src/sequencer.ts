@@ -1,6 +1,18 @@
-import { countMax, headerBytes, lengthBytes, lengthBytesMax, overheadBytes, segmentHeaderBytes } from './messages.ts';
-import { tags, writeHeader, writeLength, writeSegmentHeader } from './messages.ts';
-import type { OrderedMessage, RequestMessage, Stamp } from './messages.ts';
+import {
+  countMax,
+  headerBytes,
+  lengthBytes,
+  lengthBytesMax,
+  overheadBytes,
+  segmentHeaderBytes,
+  tags,
+  writeHeader,
+  writeLength,
+  writeSegmentHeader,
+  type OrderedMessage,
+  type RequestMessage,
+  type Stamp,
+} from './messages.ts';
 import type { ViewTable } from './row.ts';
 
 /** Requests of one member that wait to be put into the row. */

@@ -210,12 +210,13 @@ export function startDonations(group: GroupState): void {
 export function keepDonations(group: GroupState, table: ViewTable | undefined): void {
   const { donor } = group;
   donor.requests = donor.requests.filter(({ from }) => table?.rankAt(from) !== undefined);
-  for (const { id, to } of [...donor.donations.values()]) if (table?.rankAt(to) === undefined) endDonation(group, id);
+  for (const { id, to } of Array.from(donor.donations.values()))
+    if (table?.rankAt(to) === undefined) endDonation(group, id);
 }
 
 function donate(group: GroupState, to: Address, transfer: number): void {
   const { donor } = group;
-  for (const older of [...donor.donations.values()]) if (older.to === to) endDonation(group, older.id);
+  for (const older of Array.from(donor.donations.values())) if (older.to === to) endDonation(group, older.id);
   const { stateWindowBytes: credit } = group.config;
   if (group.table?.rankAt(to) === undefined || !group.isSettled) return;
   const { row } = group;

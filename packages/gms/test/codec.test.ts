@@ -2,8 +2,15 @@ import type { Address, NodeId } from '@grp/core';
 import { seededRandom } from '@grp/sim';
 import { assert as check, constantFrom, property, uint8Array } from 'fast-check';
 import { expect, test } from 'vitest';
-import { decode, eachPayload, encode, segmentsOf, writeLength } from '../src/messages.ts';
-import type { ControlBody, OrderedMessage } from '../src/messages.ts';
+import {
+  decode,
+  eachPayload,
+  encode,
+  segmentsOf,
+  writeLength,
+  type ControlBody,
+  type OrderedMessage,
+} from '../src/messages.ts';
 import { ViewTable } from '../src/row.ts';
 import { OwnRequests, Pace, requestMessage, Sequencer } from '../src/sequencer.ts';
 

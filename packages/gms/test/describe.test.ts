@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
-import { encode } from '../src/messages.ts';
+import { encode, type GroupMessage } from '../src/messages.ts';
 import { describeMessage } from '../src/index.ts';
-import type { GroupMessage } from '../src/messages.ts';
 
 const stamp = { lineage: 1, epoch: 2 };
 const proposal = { epoch: 3, places: [], cut: 9 };

@@ -2,9 +2,8 @@ import type { NodeId } from '@grp/core';
 import type { Adapter } from 'socket.io-adapter';
 import { describe, expect, test } from 'vitest';
 import type { Group } from '../src/index.ts';
-import { decodeValue, encodeValue } from '../src/nodejs/socket.io/codec.ts';
+import { decodeValue, encodeValue, isPart, Joiner, messageBytesMax, Splitter } from '../src/nodejs/socket.io/codec.ts';
 import { gmsAdapter } from '../src/nodejs/socket.io/index.ts';
-import { isPart, Joiner, messageBytesMax, Splitter } from '../src/nodejs/socket.io/codec.ts';
 import { addressOf, groupWorld } from './support/world.ts';
 
 const copyOf = (value: unknown): unknown => decodeValue(encodeValue(value));

@@ -223,7 +223,7 @@ export class Turns {
 
   #next(): void {
     this.#usedMs = 0;
-    for (const [address, turn] of [...this.#turns]) {
+    for (const [address, turn] of Array.from(this.#turns)) {
       if (this.#usedMs >= allMs) break;
       turn.usedMs = 0;
       // At least one of each, however many others there are, and however long one of them takes.

@@ -209,7 +209,12 @@ export function recordEnd(
   const isRepeated = result === 'stopped' ? run.stop !== true : hasFailed && failures <= policy.retries;
   const pause = hasFailed ? Math.min(policy.retryPause * 2 ** (failures - 1), retryPauseMaxMs) : 0;
   const ended: JobRun = {
-    ...{ ...run, endedAt: now, result, error, output, failures },
+    ...run,
+    endedAt: now,
+    result,
+    error,
+    output,
+    failures,
     retryAt: isRepeated ? now + pause : undefined,
   };
   const first = policy.overlap === 'skip' && !isRepeated ? schedule.next(record.through) : undefined;

@@ -8,8 +8,16 @@ const yearMs = 365.25 * 24 * hourMs;
 const start = Date.UTC(2026, 0, 1, 12, 10);
 
 const definition: JobDefinition = {
-  ...{ name: 'report', cron: '30 2 * * *', timeZone: 'Europe/Berlin', mayRun: true },
-  ...{ overlap: 'wait', missed: 'all', notLaterThan: Infinity, retries: 0, retryPause: 10_000, afterCrash: 'again' },
+  name: 'report',
+  cron: '30 2 * * *',
+  timeZone: 'Europe/Berlin',
+  mayRun: true,
+  overlap: 'wait',
+  missed: 'all',
+  notLaterThan: Infinity,
+  retries: 0,
+  retryPause: 10_000,
+  afterCrash: 'again',
 };
 
 interface Plan {

@@ -5,14 +5,23 @@ import { nextStep, recordEnd, type AttemptEnd, type JobSituation } from '../src/
 const minuteMs = 60_000;
 const schedule = parseSchedule({ cron: 'every 10 minutes' });
 const usual: JobPolicy = {
-  ...{ overlap: 'wait', missed: 'last', notLaterThan: Infinity },
-  ...{ retries: 2, retryPause: minuteMs, afterCrash: 'again' },
+  overlap: 'wait',
+  missed: 'last',
+  notLaterThan: Infinity,
+  retries: 2,
+  retryPause: minuteMs,
+  afterCrash: 'again',
 };
 
 /** The run of minute 10, whose host is working or has crashed. */
 const working: JobRun = {
-  ...{ at: 10 * minuteMs, by: 'schedule', number: 4, attempt: 1 },
-  ...{ host: 'b', startedAt: 10 * minuteMs, failures: 0 },
+  at: 10 * minuteMs,
+  by: 'schedule',
+  number: 4,
+  attempt: 1,
+  host: 'b',
+  startedAt: 10 * minuteMs,
+  failures: 0,
 };
 const failed: JobRun = { ...working, result: 'failed', endedAt: 11 * minuteMs, retryAt: 12 * minuteMs, failures: 1 };
 

@@ -1,6 +1,20 @@
 // Requests and answers of the store. `proto/grp/kv/v1/kv.proto` is the schema, and explains each field.
-import { blob, blobs, bool, int64, later, list, message, nested, oneof, optional, uint, uint64 } from '@grp/core/wire';
-import type { Shape, ValueOf } from '@grp/core/wire';
+import {
+  blob,
+  blobs,
+  bool,
+  int64,
+  later,
+  list,
+  message,
+  nested,
+  oneof,
+  optional,
+  uint,
+  uint64,
+  type Shape,
+  type ValueOf,
+} from '@grp/core/wire';
 
 export const ResponseHeader = message({
   clusterId: uint64(1),

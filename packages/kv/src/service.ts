@@ -16,15 +16,15 @@ import { bytesOf, eventTypes } from './bytes.ts';
 import * as codec from './codec.ts';
 import type { CommandRequest, EncodedKind } from './codec.ts';
 import { kvError } from './errors.ts';
-import type {
-  Event,
-  LeaseTimeToLiveResponse,
-  LeaseTimeToLiveRequest,
-  RangeRequest,
-  RangeResponse,
-  TxnRequest,
+import {
+  TxnResponse,
+  type Event,
+  type LeaseTimeToLiveRequest,
+  type LeaseTimeToLiveResponse,
+  type RangeRequest,
+  type RangeResponse,
+  type TxnRequest,
 } from './messages.ts';
-import { TxnResponse } from './messages.ts';
 import type { KvMachine } from './kv-machine.ts';
 import { keyValueOf, readRange } from './reads.ts';
 import { kvServiceConfig, type KvServiceConfig } from './config.ts';

@@ -12,8 +12,19 @@ import {
 } from './bytes.ts';
 import type { KvConfig } from './config.ts';
 import { kvError } from './errors.ts';
-import type { DeleteRangeResponse, PutResponse, ResponseOp, TxnResponse, DeleteRangeRequest } from './messages.ts';
-import type { LeaseGrantRequest, PutRequest, TxnRequest, Compare, RangeRequest, RequestOp } from './messages.ts';
+import type {
+  Compare,
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  LeaseGrantRequest,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RequestOp,
+  ResponseOp,
+  TxnRequest,
+  TxnResponse,
+} from './messages.ts';
 import type { Answer, Command, LeaseExpiry } from './log-messages.ts';
 import { Leases, type Lease } from './leases.ts';
 import { bytesOfRange, keyValueOf, readRange, compareBytes } from './reads.ts';

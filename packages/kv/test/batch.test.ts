@@ -105,7 +105,11 @@ test('an entry has at most its size, and more than may wait is refused', async (
     wait(20); // the last entry is smaller than the one before, and waits for more
   }
   expect((await answers).map((answer) => answer.status === 'rejected' && answer.reason.code)).toEqual([
-    ...[false, false, false, false, false],
+    false,
+    false,
+    false,
+    false,
+    false,
     'KV_OVERLOADED',
   ]);
 });

@@ -44,7 +44,12 @@ const guess: Lesson['guess'] = {
 
 function groupLesson({ level, ...scenario }: LabScenario): Lesson {
   return {
-    ...{ ...scenario, kind: 'group', variant: level, variants, guess, hidden: ['ack'] },
+    ...scenario,
+    kind: 'group',
+    variant: level,
+    variants,
+    guess,
+    hidden: ['ack'],
     run: (variant, seed, plan = scenario.plan) => runGroupPlan(scenario.name, variant, seed, plan),
   };
 }

@@ -32,7 +32,9 @@ class KvRun extends Run<Process, RaftEvent | LeaseEvent> implements LeaseTarget 
     this.world = world;
     this.#history = new OperationHistory(() => world.now);
     this.#group = new RaftGroup({
-      ...{ world, servers: this.servers, config: raftConfig.resolve({ snapshotEntries: 60, trailingEntries: 15 }) },
+      world,
+      servers: this.servers,
+      config: raftConfig.resolve({ snapshotEntries: 60, trailingEntries: 15 }),
       serverOf: (name) => world.node(name).raft,
       observe: (event) => this.observe(event),
       count: (what) => this.count(what),

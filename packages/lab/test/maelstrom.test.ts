@@ -91,7 +91,9 @@ describe('the protocol', () => {
     const kinds = ['read', 'write', 'cas', 'txn', 'add', 'broadcast', 'topology', 'generate', 'toString'];
     const bodyOf = (type: string, shape: unknown) => ({
       ...Object.fromEntries(fields.map((field) => [field, shape])),
-      ...{ type, bytes: shape, id: shape },
+      type,
+      bytes: shape,
+      id: shape,
     });
     for (const type of ['gossip', 'gossip_ok', 'raft', 'forward', 'forwarded'])
       for (const shape of shapes) network.ask('n2', bodyOf(type, shape), () => {});

@@ -1,8 +1,16 @@
 import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { labStudies, simProtocols } from '../src/index.ts';
-import { exportFormats, exportTrace, lanesOf, traceOfWorld, unpackTrace } from '../src/trace/index.ts';
-import type { LabTrace, PackedTrace, SpaceTimeEvent } from '../src/trace/index.ts';
+import {
+  exportFormats,
+  exportTrace,
+  lanesOf,
+  traceOfWorld,
+  unpackTrace,
+  type LabTrace,
+  type PackedTrace,
+  type SpaceTimeEvent,
+} from '../src/trace/index.ts';
 
 const trace: LabTrace = {
   title: 'two </script><script>alert(1)</script> processes',

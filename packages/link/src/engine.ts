@@ -3,9 +3,23 @@ import type { LinkSettings } from './config.ts';
 import { EventQueue } from './event-queue.ts';
 import { ChunkPool } from './packer.ts';
 import { Peer, type Node, type Session } from './peer.ts';
-import { ackBytes, dataHeaderBytes, decodeGreeting, encodeGreeting, encodeReset, offsets } from './wire.ts';
-import { packetTypes, protocolVersion, readI32, readId, resetBytes, sameId, sessionKey } from './wire.ts';
-import type { Greeting, Id } from './wire.ts';
+import {
+  ackBytes,
+  dataHeaderBytes,
+  decodeGreeting,
+  encodeGreeting,
+  encodeReset,
+  offsets,
+  packetTypes,
+  protocolVersion,
+  readI32,
+  readId,
+  resetBytes,
+  sameId,
+  sessionKey,
+  type Greeting,
+  type Id,
+} from './wire.ts';
 
 /** With more peers than this, acks wait longer. */
 const pacePeers = 16;

@@ -1,6 +1,19 @@
-import { Events, silentLogger, systemClock, systemRandom, causeText } from '@grp/core';
-import type { Address, Cancel, Clock } from '@grp/core';
-import type { FifoTransport, Logger, Millis, Random, Streams, Transport } from '@grp/core';
+import {
+  causeText,
+  Events,
+  silentLogger,
+  systemClock,
+  systemRandom,
+  type Address,
+  type Cancel,
+  type Clock,
+  type FifoTransport,
+  type Logger,
+  type Millis,
+  type Random,
+  type Streams,
+  type Transport,
+} from '@grp/core';
 import { linkConfig, type LinkSettings } from './config.ts';
 import { Engine, type LinkStats } from './engine.ts';
 import type { LinkListeners, Trouble } from './event-queue.ts';

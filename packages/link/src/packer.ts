@@ -1,5 +1,14 @@
-import { dataHeaderBytes, frameHeaderBytes, offsets, packetFlags, packetTypes, protocolVersion } from './wire.ts';
-import { totalBytes, writeI32, writeU16 } from './wire.ts';
+import {
+  dataHeaderBytes,
+  frameHeaderBytes,
+  offsets,
+  packetFlags,
+  packetTypes,
+  protocolVersion,
+  totalBytes,
+  writeI32,
+  writeU16,
+} from './wire.ts';
 
 /** Memory for many outgoing datagrams, one after the other. */
 export interface Chunk {

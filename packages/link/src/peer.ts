@@ -3,10 +3,25 @@ import type { LinkSettings } from './config.ts';
 import type { EventQueue } from './event-queue.ts';
 import type { ChunkPool } from './packer.ts';
 import { SendWindow } from './send-window.ts';
-import { ackBytes, dataHeaderBytes, encodeReset, epochOf, frameHeaderBytes, framesAreSound } from './wire.ts';
-import { offsets, packetFlags, packetTypes, protocolVersion, readI32, readU16 } from './wire.ts';
-import { sackBitsMax, totalBytes, writeI32, writeU16 } from './wire.ts';
-import type { Id } from './wire.ts';
+import {
+  ackBytes,
+  dataHeaderBytes,
+  encodeReset,
+  epochOf,
+  frameHeaderBytes,
+  framesAreSound,
+  offsets,
+  packetFlags,
+  packetTypes,
+  protocolVersion,
+  readI32,
+  readU16,
+  sackBitsMax,
+  totalBytes,
+  writeI32,
+  writeU16,
+  type Id,
+} from './wire.ts';
 
 /** What all peers of one node share. */
 export interface Node {

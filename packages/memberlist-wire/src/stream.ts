@@ -5,8 +5,15 @@ import { compressed, readCompressed } from './compress.ts';
 import { isMalformed, malformed, type Malformed } from './malformed.ts';
 import { messageTypes, type NodeState, type StreamMessage, type Wrapping } from './messages.ts';
 import { Reader, Scanner, written } from './msgpack.ts';
-import { labelBytes, labelOverheadBytes, matchLabel, openSealed } from './datagram.ts';
-import { sealInto, sealOverheadBytes, writeLabel } from './datagram.ts';
+import {
+  labelBytes,
+  labelOverheadBytes,
+  matchLabel,
+  openSealed,
+  sealInto,
+  sealOverheadBytes,
+  writeLabel,
+} from './datagram.ts';
 
 const nothing = new Uint8Array(0);
 

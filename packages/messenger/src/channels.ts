@@ -4,8 +4,17 @@ import type { Signer, Ticket, TicketProblem, TrackerCrypto } from '@grp/tracker'
 import { fromBase64, randomBytes } from '@grp/tracker/protocol';
 import { equalBytes, joined, TokenBucket, type BucketRate } from '@grp/core/wire';
 import type { MessengerConfig } from './config.ts';
-import type { Frame, Hello } from './frames.ts';
-import { decodeFrame, decodeHello, encodeHello, frameHead, GroupNames, nonceBytes, proofBytes } from './frames.ts';
+import {
+  decodeFrame,
+  decodeHello,
+  encodeHello,
+  frameHead,
+  GroupNames,
+  nonceBytes,
+  proofBytes,
+  type Frame,
+  type Hello,
+} from './frames.ts';
 import type { Refusals } from './errors.ts';
 
 export type ChannelKind = 'direct' | 'relay';

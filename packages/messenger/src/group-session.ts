@@ -2,18 +2,51 @@ import { defined, drive, type NodeId, causeText } from '@grp/core';
 import { utf8 } from '@grp/core/wire';
 import { createOrdering, type Delivery, type InstalledView } from '@grp/ordering';
 import { verifyTicket, type GroupReport, type JoinedGroup, type TrackerEvent, type TrackerMember } from '@grp/tracker';
-import { AgreementMachine, decodeAgreement, encodeAgreement } from '@grp/tracker/protocol';
-import type { AgreementEffect, AgreementInput } from '@grp/tracker/protocol';
-import type { ChatMessage, GroupMetricsReport, GroupState as ShownGroup, GroupStatus, GroupView } from './api.ts';
-import type { PeerInfo } from './api.ts';
+import {
+  AgreementMachine,
+  decodeAgreement,
+  encodeAgreement,
+  type AgreementEffect,
+  type AgreementInput,
+} from '@grp/tracker/protocol';
+import type {
+  ChatMessage,
+  GroupMetricsReport,
+  GroupState as ShownGroup,
+  GroupStatus,
+  GroupView,
+  PeerInfo,
+} from './api.ts';
 import type { Door } from './channels.ts';
 import { messengerError } from './errors.ts';
-import { decodeHistory, decodeHistoryAsk, decodePayload, encodeHistory, encodeHistoryAsk } from './frames.ts';
-import { encodePayload, safeText } from './frames.ts';
-import type { Frame } from './frames.ts';
-import { addressOf, GroupState, pacedQueue, type Past, type Peer, type Shared } from './group.ts';
-import { closePeers, holdMinority, look, onLost, onOrdering, onPing, onPong, onReady, sendFrame } from './group.ts';
-import { setPeers } from './group.ts';
+import {
+  decodeHistory,
+  decodeHistoryAsk,
+  decodePayload,
+  encodeHistory,
+  encodeHistoryAsk,
+  encodePayload,
+  safeText,
+  type Frame,
+} from './frames.ts';
+import {
+  addressOf,
+  closePeers,
+  GroupState,
+  holdMinority,
+  look,
+  onLost,
+  onOrdering,
+  onPing,
+  onPong,
+  onReady,
+  pacedQueue,
+  sendFrame,
+  setPeers,
+  type Past,
+  type Peer,
+  type Shared,
+} from './group.ts';
 
 // What this member does in a group: sends and delivers messages, follows the views, and hands on the history.
 

@@ -1,14 +1,45 @@
-import type { Address, Cancel, Clock, Codec, IterateOptions, Logger, Millis, NodeId, Random, Streams } from '@grp/core';
-import type { Transport } from '@grp/core';
-import { Events, silentLogger, systemClock, systemRandom, tryParseAddress } from '@grp/core';
+import {
+  Events,
+  silentLogger,
+  systemClock,
+  systemRandom,
+  tryParseAddress,
+  type Address,
+  type Cancel,
+  type Clock,
+  type Codec,
+  type IterateOptions,
+  type Logger,
+  type Millis,
+  type NodeId,
+  type Random,
+  type Streams,
+  type Transport,
+} from '@grp/core';
 import { fromUtf8, utf8 } from '@grp/core/wire';
 import { createLinks, type Links, type RefusingTransport } from '@grp/link';
-import { createTrackerClient } from '@grp/tracker';
-import type { JoinedGroup, RequestOptions, Signer, TrackerClient, TrackerClientConfig } from '@grp/tracker';
-import type { TrackerCrypto, TrackerEvent } from '@grp/tracker';
+import {
+  createTrackerClient,
+  type JoinedGroup,
+  type RequestOptions,
+  type Signer,
+  type TrackerClient,
+  type TrackerClientConfig,
+  type TrackerCrypto,
+  type TrackerEvent,
+} from '@grp/tracker';
 import { foldName, randomBytes } from '@grp/tracker/protocol';
-import type { ChatMessage, GroupMetricsReport, GroupState as ShownGroup, GroupView, JoinOptions } from './api.ts';
-import type { Messenger, MessengerEvent, MessengerMetrics, StopOptions } from './api.ts';
+import type {
+  ChatMessage,
+  GroupMetricsReport,
+  GroupState as ShownGroup,
+  GroupView,
+  JoinOptions,
+  Messenger,
+  MessengerEvent,
+  MessengerMetrics,
+  StopOptions,
+} from './api.ts';
 import { Channels } from './channels.ts';
 import { messengerConfig, type MessengerConfig } from './config.ts';
 import { messengerError, Refusals } from './errors.ts';
@@ -248,7 +279,7 @@ class MessengerNode implements Messenger<unknown> {
         for (const group of this.#groups.values()) groups.trackerChanged(group, false);
         return this.#events.emit({ type: 'tracker', state: 'lost', reason: event.reason });
       case 'back': {
-        for (const group of [...this.#groups.values()])
+        for (const group of Array.from(this.#groups.values()))
           if (group.self === event.session.id) groups.trackerChanged(group, true);
           else this.#renew(group);
         const reason = event.isResumed ? '' : 'under a new session: the old one was gone';

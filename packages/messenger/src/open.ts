@@ -1,6 +1,13 @@
 import { isIP } from 'node:net';
-import type { Address, Streams } from '@grp/core';
-import { Keyring, parseAddress, systemClock, systemRandom, tryParseAddress } from '@grp/core';
+import {
+  Keyring,
+  parseAddress,
+  systemClock,
+  systemRandom,
+  tryParseAddress,
+  type Address,
+  type Streams,
+} from '@grp/core';
 import { sealTransport } from '@grp/link';
 import { nodeCrypto, tlsStreams, type TlsClientOptions } from '@grp/tracker/node';
 import { nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
@@ -77,7 +84,9 @@ export async function openMessenger(
     connect: true,
     connectedSends,
     connectedPeersMax,
-    ...{ advertise, clock, logger },
+    advertise,
+    clock,
+    logger,
   });
   try {
     const keyring = keys && new Keyring({ aead: nodeAead(), random: random.fork('nonces'), keys });
@@ -85,7 +94,12 @@ export async function openMessenger(
     const streams = tls === undefined ? plain : tlsStreams({ streams: plain, client: tls });
     const messenger = createMessenger({
       ...given,
-      ...{ tracker, streams, address: network.self, crypto, clock, random },
+      tracker,
+      streams,
+      address: network.self,
+      crypto,
+      clock,
+      random,
       transport: keyring === undefined ? network.transport : sealTransport({ transport: network.transport, keyring }),
       ...(seed && { signer: crypto.signer(seed) }),
       defer: (callback) => void setImmediate(callback),

@@ -5,8 +5,18 @@ import { encodeMessage } from '@grp/ordering/protocol';
 import { encodeAgreement } from '@grp/tracker/protocol';
 import { describe, expect, test } from 'vitest';
 import { joined, utf8, ByteWriter } from '@grp/core/wire';
-import { decodeFrame, encodeHello, frameHead, proofBytes, type Frame, type FrameKind } from '../src/frames.ts';
-import { decodeHistory, encodeHistory, decodePayload, encodePayload } from '../src/frames.ts';
+import {
+  decodeFrame,
+  decodeHistory,
+  decodePayload,
+  encodeHello,
+  encodeHistory,
+  encodePayload,
+  frameHead,
+  proofBytes,
+  type Frame,
+  type FrameKind,
+} from '../src/frames.ts';
 import { messagesOf, messengerPort, openRoom, screen, signerOf, viewOf, type Room } from './support/world.ts';
 
 /** Somebody with a link and no manners. */
@@ -136,7 +146,13 @@ describe('texts', () => {
     const options = { group: 'tea', order: 'total', self: 'me' as NodeId, countMax: 50, textBytesMax: 4_096 } as const;
     const message = {
       ...({ type: 'message', order: 'total' } as const),
-      ...{ group: 'tea', fromId: 'id' as NodeId, sequence: 1, view: 1, wallMs: 1e308, isOwn: false, isReplay: true },
+      group: 'tea',
+      fromId: 'id' as NodeId,
+      sequence: 1,
+      view: 1,
+      wallMs: 1e308,
+      isOwn: false,
+      isReplay: true,
     };
     const of = (from: string, text: string): ReturnType<typeof decodeHistory> =>
       decodeHistory(encodeHistory(7, [{ ...message, from, text }]), options);

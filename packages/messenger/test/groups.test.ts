@@ -17,7 +17,9 @@ describe.each(['fifo', 'total'] as const)('a group in %s order', (order) => {
       expect(screen(room.chatter(name), 'tea')).toEqual(['ann: is the kettle on?', 'joe: it is']);
       expect(messagesOf(room.chatter(name), 'tea').map(({ isOwn }) => isOwn)).toEqual([name === 'ann', name === 'joe']);
       expect(messagesOf(room.chatter(name), 'tea')[1]).toMatchObject({
-        ...{ order, sequence: order === 'total' ? 2 : 1, isReplay: false },
+        order,
+        sequence: order === 'total' ? 2 : 1,
+        isReplay: false,
       });
     }
     expect(room.chatter('eve').messenger.group('tea').peers).toMatchObject(

@@ -112,7 +112,9 @@ test('two members behind address translations find each other: a third one tells
     (host: Host): Transport => {
       const outside = host.transport(port);
       return {
-        ...{ maxPayloadBytes: outside.maxPayloadBytes, delivery: outside.delivery, close: () => outside.close() },
+        maxPayloadBytes: outside.maxPayloadBytes,
+        delivery: outside.delivery,
+        close: () => outside.close(),
         self: outside.self.replace(`:${port}`, ':9000') as Address,
         send: (to, payload) => outside.send(to, payload),
         onReceive: (listener) => outside.onReceive(listener),
@@ -152,7 +154,9 @@ test('a member whose address changes in the middle of a conversation goes on', a
       attach();
     };
     return {
-      ...{ self: inner.self, maxPayloadBytes: inner.maxPayloadBytes, delivery: 'best-effort' as const },
+      self: inner.self,
+      maxPayloadBytes: inner.maxPayloadBytes,
+      delivery: 'best-effort' as const,
       send: (to, payload) => inner.send(to, payload),
       onReceive: (given) => {
         listener = given;

@@ -4,8 +4,17 @@ import type { ChatMessage } from '../src/index.ts';
 import { textOf, withValue } from '../src/messenger.ts';
 
 const said = (text: string): ChatMessage => ({
-  ...{ type: 'message', group: 'tea', from: 'ann', fromId: 'ann#1' as ChatMessage['fromId'], text, sequence: 1 },
-  ...{ order: 'fifo', view: 1, wallMs: 0, isOwn: false, isReplay: false },
+  type: 'message',
+  group: 'tea',
+  from: 'ann',
+  fromId: 'ann#1' as ChatMessage['fromId'],
+  text,
+  sequence: 1,
+  order: 'fifo',
+  view: 1,
+  wallMs: 0,
+  isOwn: false,
+  isReplay: false,
 });
 
 test('a value travels as text that people can read, and comes back', () => {

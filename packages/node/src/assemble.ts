@@ -1,9 +1,24 @@
 import { lookup } from 'node:dns/promises';
 import { readFile } from 'node:fs/promises';
 import { createServer as createTcpServer } from 'node:net';
-import { decodeText, defined, formatAddress, invariant, Keyring, parseAddress, silentLogger } from '@grp/core';
-import { systemClock, systemErrorCode, systemRandom, tryParseAddress } from '@grp/core';
-import type { Address, GrpError, HostPort, Logger, NodeId } from '@grp/core';
+import {
+  decodeText,
+  defined,
+  formatAddress,
+  invariant,
+  Keyring,
+  parseAddress,
+  silentLogger,
+  systemClock,
+  systemErrorCode,
+  systemRandom,
+  tryParseAddress,
+  type Address,
+  type GrpError,
+  type HostPort,
+  type Logger,
+  type NodeId,
+} from '@grp/core';
 import { hexOf } from '@grp/core/wire';
 import type { ClusterServer } from '@grp/chat';
 import type { Swim } from '@grp/swim';

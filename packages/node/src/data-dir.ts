@@ -2,8 +2,16 @@ import { randomUUID } from 'node:crypto';
 import { rename, rm, stat, statfs, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import { createReadStream, lstatSync } from 'node:fs';
-import { decodeText, GrpError, systemErrorCode, shellWord, problemOf } from '@grp/core';
-import type { Cancel, Clock, Logger } from '@grp/core';
+import {
+  decodeText,
+  GrpError,
+  problemOf,
+  shellWord,
+  systemErrorCode,
+  type Cancel,
+  type Clock,
+  type Logger,
+} from '@grp/core';
 import { nodeError } from './errors.ts';
 import type { NodeConfig } from './config.ts';
 import type { Impaired } from './ports.ts';

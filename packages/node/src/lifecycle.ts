@@ -1,4 +1,5 @@
 import { GrpError, type Cancel, type Clock, type Logger, causeText } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import { nodeError } from './errors.ts';
 import type { StopOptions } from './node.ts';
 import type { NodeState } from './status.ts';
@@ -37,11 +38,11 @@ const checkMs = 1_000;
 /** The states start → running → stopping → stopped. Each occurs once, regardless of the order of calls. */
 export class Lifecycle {
   readonly #options: LifecycleOptions;
-  readonly #ready = Promise.withResolvers<void>();
-  readonly #joined = Promise.withResolvers<void>();
+  readonly #ready = withResolvers<void>();
+  readonly #joined = withResolvers<void>();
   /** Rejects after `#stopped` has told its listeners. */
-  readonly #ended = Promise.withResolvers<never>();
-  readonly #stopped = Promise.withResolvers<GrpError | undefined>();
+  readonly #ended = withResolvers<never>();
+  readonly #stopped = withResolvers<GrpError | undefined>();
   readonly #hurry = new AbortController();
   state: NodeState = 'starting';
   #starting: Promise<void> | undefined;

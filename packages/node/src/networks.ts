@@ -1,8 +1,15 @@
 import { readFile } from 'node:fs/promises';
 import { BlockList, isIP } from 'node:net';
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
-import { defined, formatAddress, parseAddress, tryParseAddress } from '@grp/core';
-import type { Address, Logger, Random } from '@grp/core';
+import {
+  defined,
+  formatAddress,
+  parseAddress,
+  tryParseAddress,
+  type Address,
+  type Logger,
+  type Random,
+} from '@grp/core';
 import type { Faults, FaultSettings, Network } from '@grp/transport-udp';
 import { fnv1a } from '@grp/core/wire';
 import type { ResolvedOptions } from './options.ts';

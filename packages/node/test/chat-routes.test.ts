@@ -13,7 +13,12 @@ const token = { 'grp-chat-token': 'right' };
 function open(count: number) {
   const calls: { readonly fromSequence: number; readonly limit: number; readonly local: boolean }[] = [];
   const stored = Array.from({ length: count }, (_, index) => ({
-    ...{ id: `${index}`, from: 'ann', text: `t${index}`, atMs: 0, index: index + 5, sequence: index + 1 },
+    id: `${index}`,
+    from: 'ann',
+    text: `t${index}`,
+    atMs: 0,
+    index: index + 5,
+    sequence: index + 1,
     deleted: index === 1,
   }));
   const known = ({ token: given }: Caller): void => {
@@ -89,7 +94,10 @@ test('history is the document of chat history', async () => {
       room: 'general',
       messages: [
         {
-          ...{ id: '0', room: 'general', from: 'ann', text: 't0' },
+          id: '0',
+          room: 'general',
+          from: 'ann',
+          text: 't0',
           at: '1970-01-01T00:00:00.000Z',
           index: 5,
           sequence: 1,

@@ -13,7 +13,11 @@ const names = ['n1', 'n2', 'n10'];
 function members(change: Readonly<Record<string, string>> = {}) {
   return {
     members: names.map((name, index) => ({
-      ...{ id: `${name}#1`, name, address: `127.0.0.1:${index + 1}`, incarnation: 7, rttMs: 1.5 },
+      id: `${name}#1`,
+      name,
+      address: `127.0.0.1:${index + 1}`,
+      incarnation: 7,
+      rttMs: 1.5,
       status: change[name] ?? 'alive',
       tags: { ports: 'gms:2,raft:5,http:9' },
     })),
@@ -22,7 +26,10 @@ function members(change: Readonly<Record<string, string>> = {}) {
 
 function node(name: string, more: object = {}, documents: object = {}) {
   return {
-    ...{ name, isSelf: name === 'n1', http: 'http://127.0.0.1:7953', reach: 'ok' },
+    name,
+    isSelf: name === 'n1',
+    http: 'http://127.0.0.1:7953',
+    reach: 'ok',
     documents: { 'swim.members': members(), 'node.status': { roles: ['swim', 'gms'], ready: true }, ...documents },
     ...more,
   };
@@ -76,7 +83,10 @@ function fiveNodes(down: readonly string[], reach: string) {
   const list = all.map((name) => ({ name, status: down.includes(name) ? 'down' : 'alive' }));
   return clusterModel({
     nodes: all.map((name) => ({
-      ...{ name, isSelf: name === 'n1', http: 'http://10.0.0.1:7953', reach: down.includes(name) ? reach : 'ok' },
+      name,
+      isSelf: name === 'n1',
+      http: 'http://10.0.0.1:7953',
+      reach: down.includes(name) ? reach : 'ok',
       documents: name === 'n1' ? { 'swim.members': { members: list } } : {},
     })),
   });
@@ -101,7 +111,9 @@ test('of 50 nodes, those that are down stand on top, then a paused one, then one
   const list = all.map((name) => ({ name, status: ['n17', 'n42'].includes(name) ? 'down' : 'alive' }));
   const { rows } = clusterModel({
     nodes: all.map((name) => ({
-      ...{ name, isSelf: name === 'n1', reach: name === 'n30' ? 'silent' : 'ok' },
+      name,
+      isSelf: name === 'n1',
+      reach: name === 'n30' ? 'silent' : 'ok',
       documents: {
         ...(name === 'n1' && { 'swim.members': { members: list } }),
         ...(name === 'n50' && { 'node.status': { faults: { loss: 0.1 } } }),
@@ -163,7 +175,10 @@ function logServers(running: readonly string[], leader: string | null, { reach =
   const reasons = leader === null ? unready('n1', 'raft', 'no-leader', { since }) : node('n1');
   return clusterModel({
     nodes: voters.map((name) => ({
-      ...{ name, isSelf: name === 'n1', http: 'http://127.0.0.1:1', reach: running.includes(name) ? 'ok' : reach },
+      name,
+      isSelf: name === 'n1',
+      http: 'http://127.0.0.1:1',
+      reach: running.includes(name) ? 'ok' : reach,
       documents: running.includes(name)
         ? { 'node.status': reasons.documents['node.status'], 'raft.status raft': status }
         : {},

@@ -54,7 +54,11 @@ async function consoleApi(options: TestApiOptions = {}, parts: Partial<ClusterPa
     eventClientsMax: 64,
   });
   const events = new ClusterEvents({
-    ...{ clock: api.clock, config: nodeConfig.resolve({}), hub: api.hub, peers: () => [], isSealed: false },
+    clock: api.clock,
+    config: nodeConfig.resolve({}),
+    hub: api.hub,
+    peers: () => [],
+    isSealed: false,
     self: () => ({ name: 'ann' }),
     listen: () => () => {},
   });

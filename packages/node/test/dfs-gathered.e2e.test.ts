@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
-import { request } from 'node:http';
+import { request, type IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
-import type { IncomingMessage } from 'node:http';
 import { expect, test } from 'vitest';
 import { openStore } from './support/file-store.ts';
 

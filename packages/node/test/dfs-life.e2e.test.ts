@@ -18,8 +18,14 @@ test('a server that starts again deletes only what the master tells it to, and r
   const reports: MetaRequest[] = [];
   const answers: MetaReply[] = [{ kind: 'not-leader' }, { kind: 'unwanted', epoch: 9, blobs: [unneeded] }];
   const life = new ServerLife({
-    ...{ node: 'n1', address: '127.0.0.1:1', zone: '', store },
-    ...{ clock: systemClock(), random: systemRandom(), logger: silentLogger, onJoined: () => {} },
+    node: 'n1',
+    address: '127.0.0.1:1',
+    zone: '',
+    store,
+    clock: systemClock(),
+    random: systemRandom(),
+    logger: silentLogger,
+    onJoined: () => {},
     sha256Of: () => undefined,
     async ask(request) {
       if (request.kind === 'join') return { kind: 'joined', incarnation: 9 };
@@ -55,8 +61,14 @@ test('a server that joins reads only the blobs that are large or unknown, and al
   };
   const reports: MetaRequest[] = [];
   const life = new ServerLife({
-    ...{ node: 'n1', address: '127.0.0.1:1', zone: '', store: store as unknown as BlobStore },
-    ...{ clock: systemClock(), random: systemRandom(), logger: silentLogger, onJoined: () => {} },
+    node: 'n1',
+    address: '127.0.0.1:1',
+    zone: '',
+    store: store as unknown as BlobStore,
+    clock: systemClock(),
+    random: systemRandom(),
+    logger: silentLogger,
+    onJoined: () => {},
     sha256Of: (blob) => (blob === unneeded ? undefined : sha256),
     async ask(request) {
       if (request.kind === 'join') return { kind: 'joined', incarnation: 9 };
@@ -81,8 +93,14 @@ test('a server goes on if its disk is too full to delete what the master tells i
     remove: () => Promise.reject(new Error()),
   };
   const life = new ServerLife({
-    ...{ node: 'n1', address: '127.0.0.1:1', zone: '', store: store as unknown as BlobStore },
-    ...{ clock: systemClock(), random: systemRandom(), logger: silentLogger, onJoined: () => {} },
+    node: 'n1',
+    address: '127.0.0.1:1',
+    zone: '',
+    store: store as unknown as BlobStore,
+    clock: systemClock(),
+    random: systemRandom(),
+    logger: silentLogger,
+    onJoined: () => {},
     sha256Of: () => undefined,
     async ask({ kind }) {
       if (kind === 'join') return { kind: 'joined', incarnation: 9 };

@@ -101,7 +101,11 @@ test('a slow reader loses the oldest events, is told how many, and goes on in or
   sink.room = 99;
   reader?.drained();
   expect(sink.events().map(({ type, n, count }) => (type === 'dropped' ? `dropped ${count}` : n))).toEqual([
-    ...[0, 'dropped 6', 7, 8, 9],
+    0,
+    'dropped 6',
+    7,
+    8,
+    9,
   ]);
   hub.publish({ noun: 'swim', type: 'update', n: 10 });
   expect(sink.events().at(-1).n).toBe(10);

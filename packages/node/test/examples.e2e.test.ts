@@ -12,7 +12,10 @@ const folder = fileURLToPath(new URL('../examples/', import.meta.url));
 const run = async (file: string, env: NodeJS.ProcessEnv = {}) => {
   const cwd = await mkdtemp(join(tmpdir(), 'grp-example-')); // for its data
   const child = spawn(process.execPath, ['--conditions=@grp/source', folder + file], {
-    ...{ cwd, env: { ...process.env, ...env }, timeout: 60_000, stdio: ['ignore', 'pipe', 'inherit'] },
+    cwd,
+    env: { ...process.env, ...env },
+    timeout: 60_000,
+    stdio: ['ignore', 'pipe', 'inherit'],
   });
   onTestFinished(() => rm(cwd, { recursive: true, force: true }));
   return { child, ended: once(child, 'exit') };

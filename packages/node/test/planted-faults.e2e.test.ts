@@ -42,8 +42,13 @@ async function start(options: NodeOptions, clock: Clock = systemClock()): Promis
   const node = await assembleNode(
     { bind: '127.0.0.1:0', http: '127.0.0.1:0', preset: 'local', startCommand: 'start {name}', ...options, config },
     {
-      ...{ clock, random: systemRandom(), aead: nodeAead() },
-      ...{ openNetwork, injectFaults, resolveSeeds, createSwim },
+      clock,
+      random: systemRandom(),
+      aead: nodeAead(),
+      openNetwork,
+      injectFaults,
+      resolveSeeds,
+      createSwim,
     },
   );
   started.push(node);

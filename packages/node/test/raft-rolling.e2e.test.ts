@@ -51,8 +51,12 @@ test.each([3, 5])(
     const begin = (name: string) =>
       // Patient timing: all servers share one process, and perhaps a busy machine, which must not look like a dead leader.
       startNode({
-        ...{ roles: ['raft'], expect: count, preset: 'wan', name },
-        ...{ dataDir: join(folder, name), join: nodes.map(seedOf) },
+        roles: ['raft'],
+        expect: count,
+        preset: 'wan',
+        name,
+        dataDir: join(folder, name),
+        join: nodes.map(seedOf),
       });
     for (let index = 0; index < count; index++) nodes.push(await begin(`s${index + 1}`));
     await untilReady(nodes);

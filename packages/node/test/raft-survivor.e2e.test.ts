@@ -21,7 +21,11 @@ test('emptied servers of a cluster file do not found the old group again: they w
   await writeFile(clusterConfig, JSON.stringify({ servers: Object.fromEntries(servers) }));
   const startOne = async (name: string): Promise<Node> => {
     const node = await createNode({
-      ...{ roles: ['raft'], name, clusterConfig, dataDir: join(folder, name), http: '127.0.0.1:0' },
+      roles: ['raft'],
+      name,
+      clusterConfig,
+      dataDir: join(folder, name),
+      http: '127.0.0.1:0',
     });
     onTestFinished(() => node.stop({ leave: false }));
     await node.start();

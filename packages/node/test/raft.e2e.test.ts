@@ -37,8 +37,14 @@ test('the role raft alone: a map that survives a restart, compare-and-set, statu
   expect((await map(node, { type: 'put', key: 'colour' })).status).toBe(400);
   const status = (await get(node, '/v1/raft/status')).body;
   expect(status).toMatchObject({
-    ...{ schema: 'grp.raft.status/1', group: 'raft', id: 'solo', role: 'leader', leader: 'solo' },
-    ...{ voters: ['solo'], learners: [], recovering: false },
+    schema: 'grp.raft.status/1',
+    group: 'raft',
+    id: 'solo',
+    role: 'leader',
+    leader: 'solo',
+    voters: ['solo'],
+    learners: [],
+    recovering: false,
   });
   expect((await get(node, '/v1/raft/status?group=chat')).status).toBe(404);
   expect((await post(node, '/v1/raft/snapshot', {})).body).toMatchObject({ snapshotIndex: status['appliedIndex'] });

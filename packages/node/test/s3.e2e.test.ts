@@ -211,16 +211,20 @@ describe.each([
     ];
     await writeFile(config, program === 's3cmd' ? `[default]\n${lines.join('\n')}\nuse_https=False\n` : '');
     const env = {
-      ...{
-        PATH: process.env['PATH'],
-        HOME: work,
-        AWS_EC2_METADATA_DISABLED: 'true',
-        AWS_DEFAULT_REGION: 'us-east-1',
-      },
-      ...{ AWS_ACCESS_KEY_ID: key.id, AWS_SECRET_ACCESS_KEY: key.secret, AWS_CONFIG_FILE: config },
-      ...{ RCLONE_CONFIG: config, RCLONE_CONFIG_G_TYPE: 's3', RCLONE_CONFIG_G_PROVIDER: 'Other' },
-      ...{ RCLONE_CONFIG_G_ENV_AUTH: 'true', RCLONE_CONFIG_G_ENDPOINT: `http://${endpoint}` },
-      ...{ RESTIC_PASSWORD: 'x', RESTIC_REPOSITORY: `s3:http://${endpoint}/restic/repo` },
+      PATH: process.env['PATH'],
+      HOME: work,
+      AWS_EC2_METADATA_DISABLED: 'true',
+      AWS_DEFAULT_REGION: 'us-east-1',
+      AWS_ACCESS_KEY_ID: key.id,
+      AWS_SECRET_ACCESS_KEY: key.secret,
+      AWS_CONFIG_FILE: config,
+      RCLONE_CONFIG: config,
+      RCLONE_CONFIG_G_TYPE: 's3',
+      RCLONE_CONFIG_G_PROVIDER: 'Other',
+      RCLONE_CONFIG_G_ENV_AUTH: 'true',
+      RCLONE_CONFIG_G_ENDPOINT: `http://${endpoint}`,
+      RESTIC_PASSWORD: 'x',
+      RESTIC_REPOSITORY: `s3:http://${endpoint}/restic/repo`,
     };
     const aws = ['--endpoint-url', `http://${endpoint}`, 's3'];
     const commands: Readonly<Record<string, readonly (readonly string[])[]>> = {

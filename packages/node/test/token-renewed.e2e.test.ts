@@ -44,8 +44,11 @@ test('after a reload, clients of etcd need the new token too', async () => {
 function rangeStatus(port: number, token: string): Promise<string> {
   const client = connect(`http://127.0.0.1:${port}`);
   const request = client.request({
-    ...{ ':method': 'POST', ':path': '/etcdserverpb.KV/Range' },
-    ...{ 'content-type': 'application/grpc', te: 'trailers', token },
+    ':method': 'POST',
+    ':path': '/etcdserverpb.KV/Range',
+    'content-type': 'application/grpc',
+    te: 'trailers',
+    token,
   });
   return new Promise<string>((resolve, reject) => {
     const take = (headers: Readonly<Record<string, unknown>>): void => {

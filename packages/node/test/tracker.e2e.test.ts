@@ -20,7 +20,10 @@ async function connect(
 ): Promise<TrackerClient> {
   const network = await openNetwork({ bind: '127.0.0.1:0' });
   const client = createTrackerClient({
-    ...{ streams: wrap(network.streams), nick, address: network.self, crypto },
+    streams: wrap(network.streams),
+    nick,
+    address: network.self,
+    crypto,
     tracker: `127.0.0.1:${node.status().ports.tracker}` as Address,
     signer: crypto.signer(crypto.digest(new TextEncoder().encode(nick))),
   });
@@ -113,8 +116,12 @@ test('with a certificate the tracker speaks TLS, and nothing else', async () => 
   const network = await openNetwork({ bind: '127.0.0.1:0' });
   onTestFinished(() => network.close());
   const plain = createTrackerClient({
-    ...{ streams: network.streams, nick: 'bob', address: network.self, crypto },
-    ...{ tracker: `127.0.0.1:${node.status().ports.tracker}` as Address, signer: crypto.signer(new Uint8Array(32)) },
+    streams: network.streams,
+    nick: 'bob',
+    address: network.self,
+    crypto,
+    tracker: `127.0.0.1:${node.status().ports.tracker}` as Address,
+    signer: crypto.signer(new Uint8Array(32)),
   });
   await expect(plain.start({ timeoutMs: 500 })).rejects.toMatchObject({ code: 'TRACKER_LOST' });
 });

@@ -1,7 +1,29 @@
-import type { Address, Cancel, Clock, Driver, Logger, Machine } from '@grp/core';
-import { drive, Events, silentLogger, systemClock, defineErrors } from '@grp/core';
-import type { Order, Ordering, OrderingEvents, OrderingMember, OrderingMemberInput } from './api.ts';
-import type { OrderingStatistics, OrderingStatus, OrderingView, OrderingViewInput, Links } from './api.ts';
+import {
+  defineErrors,
+  drive,
+  Events,
+  silentLogger,
+  systemClock,
+  type Address,
+  type Cancel,
+  type Clock,
+  type Driver,
+  type Logger,
+  type Machine,
+} from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
+import type {
+  Links,
+  Order,
+  Ordering,
+  OrderingEvents,
+  OrderingMember,
+  OrderingMemberInput,
+  OrderingStatistics,
+  OrderingStatus,
+  OrderingView,
+  OrderingViewInput,
+} from './api.ts';
 import { orderingConfig, type OrderingConfig } from './config.ts';
 import { OrderingMachine } from './machine.ts';
 import { decodeMessage, encodeMessage, membersMax, type Message } from './messages.ts';
@@ -139,7 +161,7 @@ class OrderingNode implements Ordering {
     signal?.throwIfAborted();
     const sequence = this.#sentCount;
     if (this.#settledSequence >= sequence) return;
-    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const { promise, resolve, reject } = withResolvers<void>();
     const waiter = { sequence, resolve, reject };
     const onAbort = (): void => reject(signal?.reason);
     signal?.addEventListener('abort', onAbort, { once: true });

@@ -1,7 +1,16 @@
 import type { Address, NodeId } from '@grp/core';
 import type { OrderingMember, OrderingView } from './api.ts';
-import type { FlushMessage, Key, MessageOf, PrepareMessage, RoundBody, SenderCut, SenderState } from './messages.ts';
-import { greaterKey, noKey } from './messages.ts';
+import {
+  greaterKey,
+  noKey,
+  type FlushMessage,
+  type Key,
+  type MessageOf,
+  type PrepareMessage,
+  type RoundBody,
+  type SenderCut,
+  type SenderState,
+} from './messages.ts';
 import { holdRound, type HeldRound, type SenderLog } from './orders.ts';
 import { fits } from './receiving.ts';
 import { FlushState, paceMembers, refuse, transmit, type Epoch, type MemberState } from './state.ts';

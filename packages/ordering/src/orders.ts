@@ -1,6 +1,14 @@
 import { invariant } from '@grp/core';
-import type { Key, Marks, RoundBody, SenderCut, SenderState } from './messages.ts';
-import { compareKeys, greaterKey, noKey } from './messages.ts';
+import {
+  compareKeys,
+  greaterKey,
+  noKey,
+  type Key,
+  type Marks,
+  type RoundBody,
+  type SenderCut,
+  type SenderState,
+} from './messages.ts';
 
 /** A round as a member keeps it. */
 export interface HeldRound extends RoundBody {

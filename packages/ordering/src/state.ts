@@ -1,8 +1,16 @@
 import { Deadlines, type Address, type Millis } from '@grp/core';
 import type { Delivery, Gap, InstalledView, Order, OrderingMember, OrderingView } from './api.ts';
 import type { OrderingConfig } from './config.ts';
-import type { Key, Malformed, Marks, Message, MessageOf, OrderMessage, PrepareMessage } from './messages.ts';
-import { noKey } from './messages.ts';
+import {
+  noKey,
+  type Key,
+  type Malformed,
+  type Marks,
+  type Message,
+  type MessageOf,
+  type OrderMessage,
+  type PrepareMessage,
+} from './messages.ts';
 import { CausalOrder, fifoOrder, SenderLog, TotalOrder, type HeldRound, type OrderRule } from './orders.ts';
 
 // What a member knows, and what goes into and out of its machine. The rules are functions in the other files: each takes

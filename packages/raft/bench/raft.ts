@@ -9,8 +9,21 @@ import { systemClock } from '@grp/core';
 import { dialStreams } from '@grp/transport-udp';
 import { encodeMapCommand, RaftClient } from '../src/index.ts';
 import { Http2Client, putRequest } from './http2-client.ts';
-import { atLeast, atMost, type Cluster, measureInTurns, pause, percentile, type Promised } from './measuring.ts';
-import { report, startEtcd, until, writeOptions, writePlanOf, type WriteRow } from './measuring.ts';
+import {
+  atLeast,
+  atMost,
+  measureInTurns,
+  pause,
+  percentile,
+  report,
+  startEtcd,
+  until,
+  writeOptions,
+  writePlanOf,
+  type Cluster,
+  type Promised,
+  type WriteRow,
+} from './measuring.ts';
 import { type LoadPlan, measureWrites, startRaft } from './raft-cluster.ts';
 
 const { values } = parseArgs({

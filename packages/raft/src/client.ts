@@ -1,5 +1,20 @@
-import { failoverDefaults, FailoverBackoff, FailoverServers, GrpError, parseAddress, systemRandom } from '@grp/core';
-import type { Address, ByteStream, Cancel, Clock, Codec, Millis, Random, Streams } from '@grp/core';
+import {
+  FailoverBackoff,
+  failoverDefaults,
+  FailoverServers,
+  GrpError,
+  parseAddress,
+  systemRandom,
+  type Address,
+  type ByteStream,
+  type Cancel,
+  type Clock,
+  type Codec,
+  type Millis,
+  type Random,
+  type Streams,
+} from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import { FrameReader } from '@grp/core/wire';
 import { raftError } from './errors.ts';
 import { dialer, type Dial, type ResolveAddress } from './dial.ts';
@@ -159,7 +174,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   #ask(payload: Asked['payload'], { deadline, signal }: Patience): Promise<DoneResponse> {
-    const { promise, resolve: done, reject: fail } = Promise.withResolvers<DoneResponse>();
+    const { promise, resolve: done, reject: fail } = withResolvers<DoneResponse>();
     const asked: Asked = { payload, deadline, isUncertain: false, done, fail };
     this.#send(asked);
     this.#sweepLater();
@@ -360,7 +375,7 @@ export class ClientSession {
 
 function orAborted<Value>(promise: Promise<Value>, signal: AbortSignal | undefined): Promise<Value> {
   if (signal === undefined) return promise;
-  const aborted = Promise.withResolvers<never>();
+  const aborted = withResolvers<never>();
   const abort = (): void => aborted.reject(signal.reason);
   signal.addEventListener('abort', abort, { once: true });
   return Promise.race([promise, aborted.promise]).finally(() => signal.removeEventListener('abort', abort));
@@ -392,7 +407,7 @@ class CommandNumbers {
 
   /** Waits until earlier commands are answered. @throws GrpError RAFT_OVERLOADED (nothing was done) */
   drawLater({ deadline, signal }: Patience, clock: Clock): Promise<number> {
-    const { promise, resolve, reject } = Promise.withResolvers<number>();
+    const { promise, resolve, reject } = withResolvers<number>();
     const stop = (cause: unknown): void => {
       this.#waiting.delete(resolve);
       reject(cause);

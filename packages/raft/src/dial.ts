@@ -1,5 +1,12 @@
-import { tryParseAddress, type Address, type ByteStream, type Clock } from '@grp/core';
-import type { StreamEnd, StreamHandlers, Streams } from '@grp/core';
+import {
+  tryParseAddress,
+  type Address,
+  type ByteStream,
+  type Clock,
+  type StreamEnd,
+  type StreamHandlers,
+  type Streams,
+} from '@grp/core';
 
 /**
  * Returns the addresses of the host name in `host:port`. If it returns none or rejects, the name is unknown at the

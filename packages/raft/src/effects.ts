@@ -1,7 +1,17 @@
 import type { Message } from './messages.ts';
 import type { SnapshotPieces } from './state-machine.ts';
-import type { Command, Configuration, Entry, HardState, LogIndex } from './types.ts';
-import type { LogPosition, RoleName, ServerId, SnapshotInfo, Term } from './types.ts';
+import type {
+  Command,
+  Configuration,
+  Entry,
+  HardState,
+  LogIndex,
+  LogPosition,
+  RoleName,
+  ServerId,
+  SnapshotInfo,
+  Term,
+} from './types.ts';
 
 /**
  * Identifies a request of a caller, or of the machine to its host. The side that asks chooses it and never reuses it.

@@ -1,5 +1,19 @@
-import { drive, decideFounding, Deadlines, fraction, invariant } from '@grp/core';
-import type { Cancel, Clock, Driver, Millis, FoundingCandidate, Machine, Random, Wake } from '@grp/core';
+import {
+  Deadlines,
+  decideFounding,
+  drive,
+  fraction,
+  invariant,
+  type Cancel,
+  type Clock,
+  type Driver,
+  type FoundingCandidate,
+  type Machine,
+  type Millis,
+  type Random,
+  type Wake,
+} from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 
 /** How the search for a group ended. */
 export type FoundingResult =
@@ -33,7 +47,7 @@ export class Founding {
   #ticket = 0;
 
   constructor(ports: FoundingPorts, options: FoundingOptions) {
-    const { promise, resolve, reject } = Promise.withResolvers<FoundingResult>();
+    const { promise, resolve, reject } = withResolvers<FoundingResult>();
     this.result = promise;
     this.#ports = ports;
     this.#machine = new FoundingMachine(options);

@@ -1,13 +1,21 @@
 import type { Log, SnapshotInfo as HeldSnapshot, SnapshotReader, SnapshotWriter } from '@grp/storage';
 import { GrpError, type Random } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { Done, LogRange, PersistWrite, RaftStorage, SnapshotPlace, SnapshotRange } from './effects.ts';
 import type { PlacedConfiguration } from './protocol/configurations.ts';
 import type { TermRun } from './protocol/log.ts';
 import type { Restored } from './protocol/state.ts';
 import type { SnapshotPieces } from './state-machine.ts';
-import { type Configuration, type Entry, entryBytes, type HardState, type LogIndex } from './types.ts';
-import type { LogPosition, SnapshotInfo } from './types.ts';
+import {
+  entryBytes,
+  type Configuration,
+  type Entry,
+  type HardState,
+  type LogIndex,
+  type LogPosition,
+  type SnapshotInfo,
+} from './types.ts';
 import { readConfiguration, writeConfiguration, type PayloadCodec } from './payload.ts';
 
 const readBytes = 1_048_576;
@@ -205,7 +213,7 @@ export class LogStorage implements RaftStorage {
     }
     await arriving.writer.commit();
     if (latestId(this.#log) !== id) return undefined;
-    const emptied = Promise.withResolvers<void>();
+    const emptied = withResolvers<void>();
     this.#change(
       () => {
         this.#shown = undefined;

@@ -1,5 +1,12 @@
-import { tryParseAddress, type ByteStream, type Cancel, type Clock, type Logger } from '@grp/core';
-import type { StreamHandlers, Streams } from '@grp/core';
+import {
+  tryParseAddress,
+  type ByteStream,
+  type Cancel,
+  type Clock,
+  type Logger,
+  type StreamHandlers,
+  type Streams,
+} from '@grp/core';
 import { FrameReader, frameOf } from '@grp/core/wire';
 import { decodeMessage, EntriesCodec, type Message, writeMessage } from './messages.ts';
 import { PeerRequests } from './peer-requests.ts';
@@ -131,7 +138,7 @@ export class RaftNetwork {
     this.#cancelTick?.();
     for (const group of this.#groups.values()) group.close();
     this.#groups.clear();
-    for (const stream of [...this.#strange.keys()]) stream.abort();
+    for (const stream of Array.from(this.#strange.keys())) stream.abort();
   }
 
   /** Accepts unencrypted streams only while a group may need them. */

@@ -1,5 +1,16 @@
-import { Events, silentLogger, systemClock, systemRandom } from '@grp/core';
-import type { Cancel, Clock, GrpError, Logger, Millis, Random } from '@grp/core';
+import {
+  Events,
+  silentLogger,
+  systemClock,
+  systemRandom,
+  type Cancel,
+  type Clock,
+  type GrpError,
+  type Logger,
+  type Millis,
+  type Random,
+} from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import type { Log } from '@grp/storage';
 import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from './config.ts';
 import type { MembershipStep } from './effects.ts';
@@ -336,7 +347,7 @@ class RaftNode implements Raft {
     const { clock } = this.#ports;
     const { replica } = this.#running();
     signal?.throwIfAborted();
-    const { promise, resolve, reject } = Promise.withResolvers<Result>();
+    const { promise, resolve, reject } = withResolvers<Result>();
     const abort = (): void => reject(signal?.reason);
     const cancel = clock.wakeAt(clock.now() + timeoutMs, () => reject(raftError('RAFT_OUTCOME_UNKNOWN')));
     signal?.addEventListener('abort', abort, { once: true });

@@ -1,4 +1,5 @@
 import { GrpError, type ByteStream, type Cancel, type Clock, type Millis } from '@grp/core';
+import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { ByteReader, ByteWriter, frameOf, FrameReader } from '@grp/core/wire';
 import { raftError } from './errors.ts';
 import type { Dial } from './dial.ts';
@@ -100,7 +101,7 @@ export class PeerRequests {
   #open(to: string, dialMs: Millis): Ask {
     const reader = new FrameReader(frameBytesMax);
     let isConnected = false;
-    let waiting: PromiseWithResolvers<Uint8Array> | undefined;
+    let waiting: Resolvers<Uint8Array> | undefined;
     let cancel: Cancel = () => {};
     const after = (ms: Millis, action: () => void): void => {
       cancel();
@@ -140,7 +141,7 @@ export class PeerRequests {
       { timeoutMs: dialMs },
     );
     const ask: Ask = (question, timeoutMs) => {
-      const asked = Promise.withResolvers<Uint8Array>();
+      const asked = withResolvers<Uint8Array>();
       waiting = asked;
       after(timeoutMs, () => fail('timeout'));
       stream.write(frameOf(new ByteWriter(question.length + 16).varint(magic).varint(version).raw(question).finish()));

@@ -1,6 +1,14 @@
 import { drive, type Clock, type Driver } from '@grp/core';
-import type { ClientPayload, Effect, Input, MembershipStep } from './effects.ts';
-import type { RaftPeers, RaftStorage, Refusal, Ticket } from './effects.ts';
+import type {
+  ClientPayload,
+  Effect,
+  Input,
+  MembershipStep,
+  RaftPeers,
+  RaftStorage,
+  Refusal,
+  Ticket,
+} from './effects.ts';
 import type { Message } from './messages.ts';
 import type { RaftMachine, RaftStatus } from './protocol/machine.ts';
 import type { Outcome, SessionedStateMachine, SnapshotPieces } from './state-machine.ts';

@@ -8,10 +8,17 @@ import {
   raftPresets,
 } from '../src/index.ts';
 import { LogView } from '../src/protocol/log.ts';
-import { allVoters, compareIds, compareStandings, isVoter } from '../src/protocol/configurations.ts';
-import { majority, quorumValue } from '../src/protocol/configurations.ts';
+import {
+  allVoters,
+  compareIds,
+  compareStandings,
+  isVoter,
+  majority,
+  quorumValue,
+  targetOf,
+  transition,
+} from '../src/protocol/configurations.ts';
 import { paperRules } from '../src/protocol/rules.ts';
-import { targetOf, transition } from '../src/protocol/configurations.ts';
 
 const entries = (from: number, ...terms: number[]) =>
   terms.map((term, index) => ({ index: from + index, term, payload: { type: 'no-op' } }) as const);

@@ -24,7 +24,7 @@ const running = new Map<string, Server>();
 const clock = systemClock();
 
 afterAll(async () => {
-  for (const id of [...running.keys()]) await end(id);
+  for (const id of Array.from(running.keys())) await end(id);
   rmSync(root, { recursive: true, force: true });
 });
 

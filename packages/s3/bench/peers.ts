@@ -87,7 +87,10 @@ async function startMinio(folder: string, signal: AbortSignal): Promise<Server> 
   const host = process.env['BENCH_MINIO_HOST'] ?? loopback;
   const ports = threeFrom(17_900);
   const { start, run, pids } = programIn(folder, 'minio', signal, {
-    ...{ MINIO_ROOT_USER: key.id, MINIO_ROOT_PASSWORD: key.secret, MINIO_UPDATE: 'off', MINIO_BROWSER: 'off' },
+    MINIO_ROOT_USER: key.id,
+    MINIO_ROOT_PASSWORD: key.secret,
+    MINIO_UPDATE: 'off',
+    MINIO_BROWSER: 'off',
     // Otherwise, it refuses folders on the disk of the system.
     MINIO_CI_CD: '1',
   });
@@ -102,11 +105,17 @@ async function startGarage(folder: string, signal: AbortSignal): Promise<Server>
   const { start, run, pids } = programIn(folder, 'garage', signal, { RUST_LOG: 'garage=warn' });
   const nodes = ports.map((port) => {
     const lines = [
-      ...[`metadata_dir = "${join(folder, `meta-${port}`)}"`, `data_dir = "${join(folder, `data-${port}`)}"`],
-      ...['replication_factor = 3', 'metadata_fsync = true', 'data_fsync = true', 'compression_level = "none"'],
+      `metadata_dir = "${join(folder, `meta-${port}`)}"`,
+      `data_dir = "${join(folder, `data-${port}`)}"`,
+      'replication_factor = 3',
+      'metadata_fsync = true',
+      'data_fsync = true',
+      'compression_level = "none"',
       ...['bind', 'public'].map((which) => `rpc_${which}_addr = "${loopback}:${port + 5}"`),
       `rpc_secret = "${key.secret}"`,
-      ...['[s3_api]', 's3_region = "us-east-1"', `api_bind_addr = "${loopback}:${port}"`],
+      '[s3_api]',
+      's3_region = "us-east-1"',
+      `api_bind_addr = "${loopback}:${port}"`,
     ];
     writeFileSync(join(folder, `${port}.toml`), lines.join('\n'));
     start('-c', `${port}.toml`, 'server');

@@ -1,7 +1,6 @@
 import { defined } from '@grp/core';
 import { bucketNameRule, isBucketName, hasRight } from './access.ts';
-import { aclIn, browse, bucketFor, encodingIn, lastOf, numberIn } from './calls.ts';
-import type { Answer, Call, S3 } from './calls.ts';
+import { aclIn, browse, bucketFor, encodingIn, lastOf, numberIn, type Answer, type Call, type S3 } from './calls.ts';
 import { S3Error } from './errors.ts';
 import { expireUploads } from './multipart.ts';
 import { etagOf, notesOf, versionIdOf } from './notes.ts';
@@ -110,12 +109,11 @@ function listing(call: Call, isFirst = false) {
     request: { prefix: `${bucket}/${prefix}`, delimiter },
     head: {
       // In version 1, clients do not decode the prefix.
-      ...{
-        Name: bucket,
-        Prefix: isFirst ? prefix : text(prefix),
-        Delimiter: delimiter === '' ? undefined : text(delimiter),
-      },
-      ...{ MaxKeys: limit, EncodingType: query.get('encoding-type') },
+      Name: bucket,
+      Prefix: isFirst ? prefix : text(prefix),
+      Delimiter: delimiter === '' ? undefined : text(delimiter),
+      MaxKeys: limit,
+      EncodingType: query.get('encoding-type'),
     },
   };
 }
@@ -193,7 +191,10 @@ export async function listVersions(s3: S3, call: Call): Promise<Answer> {
     NextVersionIdMarker: last?.name === lastOf(page) ? idOf(last) : undefined,
   };
   const body = {
-    ...{ ...head, KeyMarker: text(keyMarker ?? ''), VersionIdMarker: idMarker ?? '', IsTruncated: more },
+    ...head,
+    KeyMarker: text(keyMarker ?? ''),
+    VersionIdMarker: idMarker ?? '',
+    IsTruncated: more,
     ...(more && next),
     Version: entries.flatMap((entry) => entry.Version ?? []),
     DeleteMarker: entries.flatMap((entry) => entry.DeleteMarker ?? []),

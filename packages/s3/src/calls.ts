@@ -1,7 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
-import type { Clock, Right } from '@grp/core';
-import { GrpError } from '@grp/core';
+import { GrpError, type Clock, type Right } from '@grp/core';
 import { mayRead, hasRight, type Access, type Bucket } from './access.ts';
 import { S3Error } from './errors.ts';
 import { cannedAcls, etagOf, type CannedAcl } from './notes.ts';

@@ -15,8 +15,11 @@ export async function bucketCors(s3: S3, call: Call): Promise<Answer> {
   if (call.method === 'GET') {
     if (cors === undefined) throw new S3Error('NoSuchCORSConfiguration', 'The bucket has no rules for browsers.');
     const CORSRule = cors.map(({ origins, methods, headers, exposed, seconds }) => ({
-      ...{ AllowedOrigin: origins, AllowedMethod: methods, AllowedHeader: headers },
-      ...{ ExposeHeader: exposed, MaxAgeSeconds: seconds },
+      AllowedOrigin: origins,
+      AllowedMethod: methods,
+      AllowedHeader: headers,
+      ExposeHeader: exposed,
+      MaxAgeSeconds: seconds,
     }));
     return { body: xmlDocument('CORSConfiguration', { CORSRule }) };
   }

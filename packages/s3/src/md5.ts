@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { Worker } from 'node:worker_threads';
+import { withResolvers, type Resolvers } from '@grp/core/compat';
 
 /** The MD5 of content that comes in blocks. */
 export interface Md5 {
@@ -40,7 +41,7 @@ parentPort.on('message', ({ id, block }) => {
 interface Running {
   readonly worker: Worker;
   /** Of the messages without an answer, in order. */
-  readonly waiting: PromiseWithResolvers<Buffer>[];
+  readonly waiting: Resolvers<Buffer>[];
 }
 
 /**
@@ -60,7 +61,7 @@ export class Md5Thread {
     }
     const id = ++this.#count;
     const ask = (block?: Buffer): Promise<Buffer> => {
-      const answer = Promise.withResolvers<Buffer>();
+      const answer = withResolvers<Buffer>();
       answer.promise.catch(() => {}); // it may fail before it is awaited
       // A new thread would not know the blocks before this one.
       if (running !== this.#running) answer.reject(ended());

@@ -1,8 +1,20 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { defined, GrpError } from '@grp/core';
 import { uploadPrefix, type Bucket } from './access.ts';
-import { aclIn, browse, bucketFor, changeIf, encodingIn, header, lastOf, nameOf, numberIn } from './calls.ts';
-import type { Answer, Call, S3 } from './calls.ts';
+import {
+  aclIn,
+  browse,
+  bucketFor,
+  changeIf,
+  encodingIn,
+  header,
+  lastOf,
+  nameOf,
+  numberIn,
+  type Answer,
+  type Call,
+  type S3,
+} from './calls.ts';
 import { checksumAlgorithms, combinedCrc, createChecksum, isCombinable, type ChecksumAlgorithm } from './checksums.ts';
 import { S3Error } from './errors.ts';
 import { checksumHeaders, notesIn, notesOf, type Notes } from './notes.ts';
@@ -196,8 +208,11 @@ export async function completeUpload(s3: S3, call: Call): Promise<Answer> {
       .update(parts.map(({ sha256 }) => sha256).join(''))
       .digest();
     return s3.store.put(nameOf(call), content, {
-      ...{ ...condition, keepsAll, attributes: JSON.stringify(notes) },
-      ...{ parts: { prefix: upload.prefix, bytes: size }, partsOf: upload.file.name },
+      ...condition,
+      keepsAll,
+      attributes: JSON.stringify(notes),
+      parts: { prefix: upload.prefix, bytes: size },
+      partsOf: upload.file.name,
       partsAt: Math.max(...parts.map((part) => part.version)),
     });
   };
@@ -238,8 +253,15 @@ export async function listParts(s3: S3, call: Call): Promise<Answer> {
   const last = versions.at(-1);
   const person = { ID: notes.by, DisplayName: notes.by };
   const body = {
-    ...{ Bucket: call.bucket, Key: call.key, UploadId: call.query.get('uploadId'), Initiator: person, Owner: person },
-    ...{ StorageClass: 'STANDARD', PartNumberMarker: marker, MaxParts: limit, IsTruncated: more },
+    Bucket: call.bucket,
+    Key: call.key,
+    UploadId: call.query.get('uploadId'),
+    Initiator: person,
+    Owner: person,
+    StorageClass: 'STANDARD',
+    PartNumberMarker: marker,
+    MaxParts: limit,
+    IsTruncated: more,
     NextPartNumberMarker: last === undefined ? marker : numberOf(last),
     Part: versions.map((part) => {
       const { e, c } = notesOf(part);
@@ -273,9 +295,15 @@ export async function listUploads(s3: S3, call: Call): Promise<Answer> {
   const last = lastOf(page).slice(base.length);
   const [lastKey = '', lastId] = last.includes('\0') ? splitLast(last) : [last];
   const body = {
-    ...{ Bucket: call.bucket, KeyMarker: text(keyMarker ?? ''), UploadIdMarker: idMarker ?? '', Prefix: text(prefix) },
-    ...{ Delimiter: delimiter && text(delimiter), EncodingType: query.get('encoding-type') },
-    ...{ MaxUploads: limit, IsTruncated: page.more, Upload: uploads },
+    Bucket: call.bucket,
+    KeyMarker: text(keyMarker ?? ''),
+    UploadIdMarker: idMarker ?? '',
+    Prefix: text(prefix),
+    Delimiter: delimiter && text(delimiter),
+    EncodingType: query.get('encoding-type'),
+    MaxUploads: limit,
+    IsTruncated: page.more,
+    Upload: uploads,
     ...(page.more && { NextKeyMarker: text(lastKey), NextUploadIdMarker: lastId }),
     CommonPrefixes: page.prefixes.map((name) => ({ Prefix: text(name.slice(base.length)) })),
   };

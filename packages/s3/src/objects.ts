@@ -1,12 +1,36 @@
 import { Readable } from 'node:stream';
 import { defined, GrpError } from '@grp/core';
 import type { Bucket } from './access.ts';
-import { aclIn, bucketFor, bucketOf, changeIf, checkListable, checkReadable, checkRead } from './calls.ts';
-import { checkRemoval, header, nameOf, numberIn, onlyCanned } from './calls.ts';
-import type { Answer, Call, S3 } from './calls.ts';
+import {
+  aclIn,
+  bucketFor,
+  bucketOf,
+  changeIf,
+  checkListable,
+  checkRead,
+  checkReadable,
+  checkRemoval,
+  header,
+  nameOf,
+  numberIn,
+  onlyCanned,
+  type Answer,
+  type Call,
+  type S3,
+} from './calls.ts';
 import { S3Error } from './errors.ts';
-import { checkedTags, checksumHeaders, copySource, etagOf, headersOf, notesIn, notesOf, versionIdOf } from './notes.ts';
-import type { CannedAcl, Notes } from './notes.ts';
+import {
+  checkedTags,
+  checksumHeaders,
+  copySource,
+  etagOf,
+  headersOf,
+  notesIn,
+  notesOf,
+  versionIdOf,
+  type CannedAcl,
+  type Notes,
+} from './notes.ts';
 import { copied, type Digests, type Payload } from './payload.ts';
 import {
   filesWith,
@@ -372,7 +396,10 @@ async function partsOf(s3: S3, call: Call, { parts, ...version }: StoredVersion)
   });
   const next = marker + listed.length;
   return {
-    ...{ PartsCount: p, PartNumberMarker: marker, NextPartNumberMarker: next, MaxParts: limit },
+    PartsCount: p,
+    PartNumberMarker: marker,
+    NextPartNumberMarker: next,
+    MaxParts: limit,
     IsTruncated: next < (p ?? 0),
     Part: listed,
   };

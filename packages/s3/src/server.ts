@@ -13,8 +13,15 @@ import * as multipart from './multipart.ts';
 import * as objects from './objects.ts';
 import { Payload } from './payload.ts';
 import type { ObjectStore } from './ports.ts';
-import { authorizationOf, checkSignature, decoded, headersFor, queryOf } from './signature.ts';
-import type { Signer, SigningKeys } from './signature.ts';
+import {
+  authorizationOf,
+  checkSignature,
+  decoded,
+  headersFor,
+  queryOf,
+  type Signer,
+  type SigningKeys,
+} from './signature.ts';
 import { xmlDocument } from './xml.ts';
 
 /** Limits of the S3 server. */
@@ -45,9 +52,28 @@ type Operation = (s3: S3, call: Call) => Promise<Answer>;
 
 /** Parameters that stand for a part of a bucket or object that is not supported. */
 const unsupported = [
-  ...['accelerate', 'analytics', 'encryption', 'intelligent-tiering', 'inventory', 'legal-hold', 'lifecycle'],
-  ...['logging', 'metrics', 'notification', 'object-lock', 'ownershipControls', 'policy', 'policyStatus'],
-  ...['publicAccessBlock', 'replication', 'requestPayment', 'restore', 'retention', 'select', 'torrent', 'website'],
+  'accelerate',
+  'analytics',
+  'encryption',
+  'intelligent-tiering',
+  'inventory',
+  'legal-hold',
+  'lifecycle',
+  'logging',
+  'metrics',
+  'notification',
+  'object-lock',
+  'ownershipControls',
+  'policy',
+  'policyStatus',
+  'publicAccessBlock',
+  'replication',
+  'requestPayment',
+  'restore',
+  'retention',
+  'select',
+  'torrent',
+  'website',
 ];
 const unsupportedHeaders = /^x-amz-(?:server-side-encryption|object-lock|website-redirect|write-offset)/;
 

@@ -34,8 +34,12 @@ export class TestClient {
   link(method: string, path: string, fixed: Readonly<Record<string, string>> = {}): string {
     const [time, key] = [timeNow(), this.#key as Key];
     const query = {
-      ...{ ...fixed, 'X-Amz-Algorithm': 'AWS4-HMAC-SHA256', 'X-Amz-Credential': `${key.id}/${scopeOf(time)}` },
-      ...{ 'X-Amz-Date': time, 'X-Amz-Expires': '86400', 'X-Amz-SignedHeaders': 'host' },
+      ...fixed,
+      'X-Amz-Algorithm': 'AWS4-HMAC-SHA256',
+      'X-Amz-Credential': `${key.id}/${scopeOf(time)}`,
+      'X-Amz-Date': time,
+      'X-Amz-Expires': '86400',
+      'X-Amz-SignedHeaders': 'host',
     };
     const url = `${encoded(path, true)}?${new URLSearchParams(query).toString()}`;
     const request = { method, url, rawHeaders: ['host', new URL(this.#url).host] };

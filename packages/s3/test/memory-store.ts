@@ -100,7 +100,8 @@ export class MemoryStore implements ObjectStore {
     if (versions.length === 0) this.files.delete(name);
     else this.files.set(name, versions);
     for (const { parts } of before.filter((one) => !versions.includes(one)))
-      for (const one of [...this.files.keys()]) if (parts && one.startsWith(parts.prefix)) this.files.delete(one);
+      for (const one of Array.from(this.files.keys()))
+        if (parts && one.startsWith(parts.prefix)) this.files.delete(one);
   }
 }
 

@@ -1,4 +1,5 @@
 import { chance, below, type Disk, type Random, type Millis } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import { drawDelay, type Delay } from './random.ts';
 import type { Engine } from './engine.ts';
 import { diskError } from './errors.ts';
@@ -126,7 +127,7 @@ export class SimDisk implements DiskControl {
       at = Math.max(at, this.#flushedAt) + drawDelay(random, settings.sync);
       this.#flushedAt = at;
     }
-    const { promise, resolve, reject } = Promise.withResolvers<Result>();
+    const { promise, resolve, reject } = withResolvers<Result>();
     // The process learns the result when it is not paused or busy.
     const tell = (settle: () => void): void => {
       const perform = (): void => {

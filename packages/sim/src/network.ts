@@ -1,5 +1,13 @@
-import type { Address, Millis, Transport } from '@grp/core';
-import { chance, fraction, invariant, InvariantError, tryParseAddress } from '@grp/core';
+import {
+  chance,
+  fraction,
+  invariant,
+  InvariantError,
+  tryParseAddress,
+  type Address,
+  type Millis,
+  type Transport,
+} from '@grp/core';
 import { drawDelay } from './random.ts';
 import type { Engine, Task } from './engine.ts';
 import { Links, type LinkSettings, type Pair } from './links.ts';

@@ -1,5 +1,14 @@
-import type { Address, ByteStream, Cancel, Millis, Random, StreamHandlers, Streams, StreamEnd } from '@grp/core';
-import { chance } from '@grp/core';
+import {
+  chance,
+  type Address,
+  type ByteStream,
+  type Cancel,
+  type Millis,
+  type Random,
+  type StreamEnd,
+  type StreamHandlers,
+  type Streams,
+} from '@grp/core';
 import { simError } from './errors.ts';
 import { Timer, type Life, type CrashKind, type Job } from './life.ts';
 import { type Endpoint, type Network, type NetworkHost, loopbackMs } from './network.ts';
@@ -38,7 +47,7 @@ export class SimStreams implements Streams {
     endpoint.listener = this;
     life.atEnd((crash) => {
       this.#release();
-      for (const socket of [...this.#sockets]) socket.crash(crash);
+      for (const socket of Array.from(this.#sockets)) socket.crash(crash);
     });
   }
 
@@ -76,7 +85,7 @@ export class SimStreams implements Streams {
 
   close(): Promise<void> {
     this.#release();
-    for (const socket of [...this.#sockets]) socket.abort();
+    for (const socket of Array.from(this.#sockets)) socket.abort();
     this.life.engine.settled = true;
     return Promise.resolve();
   }

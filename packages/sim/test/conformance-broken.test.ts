@@ -1,6 +1,15 @@
 // Each suite must fail an implementation that breaks one promise of its port, in the case that is about that promise.
-import { GrpError, silentLogger, type Address, type Clock, type Disk, type Random, type Streams } from '@grp/core';
-import type { StreamHandlers, Transport } from '@grp/core';
+import {
+  GrpError,
+  silentLogger,
+  type Address,
+  type Clock,
+  type Disk,
+  type Random,
+  type StreamHandlers,
+  type Streams,
+  type Transport,
+} from '@grp/core';
 import { createWorld, seededRandom, type World } from '@grp/sim';
 import {
   clockConformance,

@@ -1,6 +1,13 @@
 import { invariant, type Cancel } from '@grp/core';
-import { frameBytes, frameHeaderBytes, frameTypes, viewOf, writeFrame } from './frame.ts';
-import type { FrameContent, FrameFields } from './frame.ts';
+import {
+  frameBytes,
+  frameHeaderBytes,
+  frameTypes,
+  viewOf,
+  writeFrame,
+  type FrameContent,
+  type FrameFields,
+} from './frame.ts';
 import type { LogImage } from './log-image.ts';
 import { encodeStart, segmentHeaderBytes, startBytes, type SegmentFile } from './segment.ts';
 import { isFullError, type LogGround, type LogOwner, type SegmentPool } from './segment-pool.ts';

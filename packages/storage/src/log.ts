@@ -1,5 +1,14 @@
-import { Events, invariant, silentLogger, causeText } from '@grp/core';
-import type { Cancel, GrpError, Logger, Clock, Disk } from '@grp/core';
+import {
+  causeText,
+  Events,
+  invariant,
+  silentLogger,
+  type Cancel,
+  type Clock,
+  type Disk,
+  type GrpError,
+  type Logger,
+} from '@grp/core';
 import { hardStateBytesMax, type LogConfig, logConfig } from './config.ts';
 import { storageError } from './errors.ts';
 import { frameBytes, frameTypes, numbers, type FrameContent } from './frame.ts';

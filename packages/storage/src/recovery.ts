@@ -2,9 +2,17 @@ import type { Disk, Logger } from '@grp/core';
 import { frameBytes, frameHeaderBytes, frameTypes, readFrame, viewOf } from './frame.ts';
 import { LogImage } from './log-image.ts';
 import { Scan, type ScanTail } from './scan.ts';
-import { decodeSegmentHeader, decodeStart, formatVersion, segmentHeaderBytes } from './segment.ts';
-import { segmentIdOf, startBytes } from './segment.ts';
-import type { SegmentFile, StartRecord, Unsettled } from './segment.ts';
+import {
+  decodeSegmentHeader,
+  decodeStart,
+  formatVersion,
+  segmentHeaderBytes,
+  segmentIdOf,
+  startBytes,
+  type SegmentFile,
+  type StartRecord,
+  type Unsettled,
+} from './segment.ts';
 import { hardStateBytesMax } from './config.ts';
 import { storageError } from './errors.ts';
 import type { StateFile, StateFound } from './state-file.ts';

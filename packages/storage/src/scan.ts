@@ -1,6 +1,13 @@
 import type { Disk } from '@grp/core';
-import { frameHeaderBytes, frameTypes, isPayloadWhole, isTerminator, readHeader, viewOf } from './frame.ts';
-import type { FrameHeader } from './frame.ts';
+import {
+  frameHeaderBytes,
+  frameTypes,
+  isPayloadWhole,
+  isTerminator,
+  readHeader,
+  viewOf,
+  type FrameHeader,
+} from './frame.ts';
 import type { LogImage } from './log-image.ts';
 import { segmentHeaderBytes } from './segment.ts';
 import type { LogPoint } from './types.ts';

@@ -19,7 +19,12 @@ test('the checksum is that of zlib, for every length and beginning', () => {
 describe('a frame', () => {
   const bytes = new Uint8Array(128);
   const fields = {
-    ...{ type: 2, epoch: 7, index: 2 ** 40 + 5, term: 2 ** 33, previous: 0xdead_beef, batchStart: 64 },
+    type: 2,
+    epoch: 7,
+    index: 2 ** 40 + 5,
+    term: 2 ** 33,
+    previous: 0xdead_beef,
+    batchStart: 64,
     payload: Uint8Array.of(1, 2, 3, 4, 5),
   };
   const crc = writeFrame(viewOf(bytes), bytes, 8, 42, fields);

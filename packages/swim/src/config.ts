@@ -1,5 +1,17 @@
-import { defineConfig, flag, setting } from '@grp/core';
-import type { Address, BandwidthMeter, Clock, ConfigOf, Keyring, Logger, Random, Streams, Transport } from '@grp/core';
+import {
+  defineConfig,
+  flag,
+  setting,
+  type Address,
+  type BandwidthMeter,
+  type Clock,
+  type ConfigOf,
+  type Keyring,
+  type Logger,
+  type Random,
+  type Streams,
+  type Transport,
+} from '@grp/core';
 import type { Tags } from './api.ts';
 
 /** All settings of a member. The defaults are those of the preset `lan`; `swimPresets` has the others. */

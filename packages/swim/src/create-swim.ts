@@ -1,10 +1,42 @@
-import { BandwidthMeter, drive, Events, silentLogger, systemClock, systemRandom } from '@grp/core';
-import type { ByteStream, Cancel, Driver, NodeId, StreamEnd, StreamHandlers, Transport } from '@grp/core';
-import { compoundOverheadBytes, datagramOverheadBytes, encodeStream, isMalformed } from '@grp/memberlist-wire';
-import { openDatagram, sealDatagram, StreamReader, typeNameOf } from '@grp/memberlist-wire';
-import type { Message, StreamMessage, Wrapping } from '@grp/memberlist-wire';
-import type { JoinResult, KeyReport, Member, OpenedSwim, QueryOptions, QueryResult, Swim, SwimEvent } from './api.ts';
-import type { Tags } from './api.ts';
+import {
+  BandwidthMeter,
+  drive,
+  Events,
+  silentLogger,
+  systemClock,
+  systemRandom,
+  type ByteStream,
+  type Cancel,
+  type Driver,
+  type NodeId,
+  type StreamEnd,
+  type StreamHandlers,
+  type Transport,
+} from '@grp/core';
+import {
+  compoundOverheadBytes,
+  datagramOverheadBytes,
+  encodeStream,
+  isMalformed,
+  openDatagram,
+  sealDatagram,
+  StreamReader,
+  typeNameOf,
+  type Message,
+  type StreamMessage,
+  type Wrapping,
+} from '@grp/memberlist-wire';
+import type {
+  JoinResult,
+  KeyReport,
+  Member,
+  OpenedSwim,
+  QueryOptions,
+  QueryResult,
+  Swim,
+  SwimEvent,
+  Tags,
+} from './api.ts';
 import { swimConfig, type SwimConfig, type SwimOptions, type SwimPorts, swimPresets } from './config.ts';
 import type { Effect, Input } from './effects.ts';
 import { swimError } from './errors.ts';

@@ -1,4 +1,5 @@
 import { formatAddress, tryParseAddress, type Address, type Cancel, type Clock } from '@grp/core';
+import { withResolvers, type Resolvers } from '@grp/core/compat';
 import type { KeyReport, QueryOptions, QueryResult } from './api.ts';
 import type { Effect, Input } from './effects.ts';
 import { swimError } from './errors.ts';
@@ -14,7 +15,7 @@ export class Requests {
   /** False: too many inputs are waiting. */
   readonly #toMachine: (input: Input) => boolean;
   readonly #resolve: SeedResolver | undefined;
-  readonly #waiting = new Map<number, PromiseWithResolvers<unknown>>();
+  readonly #waiting = new Map<number, Resolvers<unknown>>();
   #ticket = 0;
   #onLeft: () => void = () => {};
 
@@ -101,7 +102,7 @@ export class Requests {
   async #ask<Result>(send: (ticket: number) => void, signal?: AbortSignal): Promise<Result> {
     if (this.#waiting.size >= requestsMax) throw swimError('SWIM_BUSY', { context: { what: 'requests' } });
     const ticket = ++this.#ticket;
-    const answer = Promise.withResolvers<unknown>();
+    const answer = withResolvers<unknown>();
     const onAbort = (): void =>
       this.fail(ticket, signal?.reason instanceof Error ? signal.reason : new Error('aborted'));
     this.#waiting.set(ticket, answer);

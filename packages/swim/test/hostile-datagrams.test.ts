@@ -79,8 +79,20 @@ test('without a key: 60,000 altered, random and forged datagrams are survived, a
   for (const name of cluster.names) expect(cluster.node(name).health().broadcastsQueued).toBe(0);
   expect(Object.keys(cluster.allDrops())).toEqual(
     expect.arrayContaining([
-      ...['unknown-source', 'unknown-sequence', 'unknown-member', 'stale', 'misdirected', 'unproven-address'],
-      ...['incarnation-limit', 'member-size', 'versions', 'truncated', 'crc', 'nested', 'unknown-type', 'trailing'],
+      'unknown-source',
+      'unknown-sequence',
+      'unknown-member',
+      'stale',
+      'misdirected',
+      'unproven-address',
+      'incarnation-limit',
+      'member-size',
+      'versions',
+      'truncated',
+      'crc',
+      'nested',
+      'unknown-type',
+      'trailing',
     ]),
   );
 });

@@ -1,5 +1,4 @@
-import type { Address, Aead } from '@grp/core';
-import { Keyring } from '@grp/core';
+import { Keyring, type Address, type Aead } from '@grp/core';
 import { decodeSerf, encodeSerf, isMalformed } from '@grp/memberlist-wire';
 import { seededRandom } from '@grp/sim';
 import { describe, expect, test } from 'vitest';

@@ -1,13 +1,27 @@
 // For programs whose members continue without a tracker, such as `@grp/messenger`.
-import { Deadlines, fraction, parseRecord } from '@grp/core';
-import type { Machine, Millis, NodeId, Random, Wake } from '@grp/core';
+import {
+  Deadlines,
+  fraction,
+  parseRecord,
+  type Machine,
+  type Millis,
+  type NodeId,
+  type Random,
+  type Wake,
+} from '@grp/core';
 import type { Signer, TrackerCrypto } from './ports.ts';
 import { isSigned } from './encoding.ts';
-import { checkSuccession, majorityOf, signSuccession, successionBytes } from './succession.ts';
-import type { Succession, SuccessionStatement, SuccessionView } from './succession.ts';
+import {
+  checkSuccession,
+  majorityOf,
+  signSuccession,
+  successionBytes,
+  type Succession,
+  type SuccessionStatement,
+  type SuccessionView,
+} from './succession.ts';
 import { utf8 } from '@grp/core/wire';
-import { isWrong, listOf, nested, optional, pair, readShape, whole } from './wire/fields.ts';
-import type { Shape, ValueOf } from './wire/fields.ts';
+import { isWrong, listOf, nested, optional, pair, readShape, whole, type Shape, type ValueOf } from './wire/fields.ts';
 import { commandShapes, idField, signatureField } from './wire/messages.ts';
 
 export { relayBytesMax } from './client/client.ts';

@@ -243,13 +243,15 @@ test('of several accepted removals, a member proposes those of the highest round
     effect.type === 'send' && effect.message.type === 'prepare' ? [effect.message.round] : [],
   );
   const promise = (from: string, accepted: { readonly round: number; readonly removed: NodeId[] }): AgreementInput => ({
-    ...{ type: 'message', from: from as NodeId },
+    type: 'message',
+    from: from as NodeId,
     message: { type: 'promise', base, round, accepted },
   });
   const newer = promise('bob', { round: 2, removed: ['eve' as NodeId] });
   const older = promise('joe', { round: 1, removed: ['joe' as NodeId] });
   expect(ann.step([newer, older], 0)).toContainEqual({
-    ...{ type: 'send', to: 'bob' },
+    type: 'send',
+    to: 'bob',
     message: { type: 'accept', base, round, removed: ['eve'] },
   });
 });

@@ -4,9 +4,8 @@ import { expect, test } from 'vitest';
 import { trackerClientConfig, trackerConfig } from '../src/index.ts';
 import { ClientMachine } from '../src/client/machine.ts';
 import { TrackerMachine } from '../src/server/machine.ts';
-import { decodeCommand, decodeReply } from '../src/wire/messages.ts';
+import { commandShapes, decodeCommand, decodeReply, noticeShapes } from '../src/wire/messages.ts';
 import { LineReader } from '../src/wire/fields.ts';
-import { commandShapes, noticeShapes } from '../src/wire/messages.ts';
 import { helloDomain, welcomeDomain } from '../src/succession.ts';
 import { fromBase64, statement, toBase64 } from '../src/encoding.ts';
 import { crypto, signerOf } from './support/world.ts';
@@ -77,18 +76,23 @@ function anyLine(random: Random, word: string, names: Readonly<Record<string, ob
 test('20,000 hostile lines from registered clients never throw, and nothing grows without bound', () => {
   const random = seededRandom('fuzz-server');
   const config = trackerConfig.resolve({
-    ...{ groupsMax: 20, listedMax: 10, groupsPerSessionMax: 8, changesPerSecond: 10_000, changesBurst: 10_000 },
-    ...{ joinsPerSecond: 10_000, hellosPerSecond: 10_000, groupsPerHostPerHour: 100_000, sessionsMax: 50 },
+    groupsMax: 20,
+    listedMax: 10,
+    groupsPerSessionMax: 8,
+    changesPerSecond: 10_000,
+    changesBurst: 10_000,
+    joinsPerSecond: 10_000,
+    hellosPerSecond: 10_000,
+    groupsPerHostPerHour: 100_000,
+    sessionsMax: 50,
   });
   const machine = new TrackerMachine({
-    ...{
-      config,
-      crypto,
-      signer: signerOf('tracker'),
-      random: random.fork('machine'),
-      wallMs: (at: number) => 1e12 + at,
-      now: 0,
-    },
+    config,
+    crypto,
+    signer: signerOf('tracker'),
+    random: random.fork('machine'),
+    wallMs: (at: number) => 1e12 + at,
+    now: 0,
   });
   let [now, record, sent] = [0, 0, 0];
   let nonces = new Map<number, string>();

@@ -29,7 +29,9 @@ interface Opened {
 async function open(world: World<Desk>): Promise<Opened> {
   const seen = { durable: 0, failure: '' };
   const journal = new Journal({
-    ...{ disk: world.node('a').disk, crypto, logger: silentLogger },
+    disk: world.node('a').disk,
+    crypto,
+    logger: silentLogger,
     onDurable: (record) => (seen.durable = record),
     onFailure: ({ code }) => (seen.failure = code),
   });

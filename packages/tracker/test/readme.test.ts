@@ -32,8 +32,19 @@ test('every error has a row, with its kind', async () => {
 
 test('every event has a row', () => {
   const events: Record<TrackerEvent['type'], true> = {
-    ...{ view: true, member: true, topic: true, policy: true, ticket: true, invite: true, removed: true },
-    ...{ relay: true, motd: true, lost: true, back: true, refused: true, fault: true },
+    view: true,
+    member: true,
+    topic: true,
+    policy: true,
+    ticket: true,
+    invite: true,
+    removed: true,
+    relay: true,
+    motd: true,
+    lost: true,
+    back: true,
+    refused: true,
+    fault: true,
   };
   for (const type of Object.keys(events))
     expect(rowsOf(readme).some((row) => row.startsWith(`| \`${type}\` |`))).toBe(true);

@@ -153,7 +153,10 @@ test('bad weather: one view for one number, rising, and in the end everyone wher
   const { GRP_SEED: only, GRP_SEEDS: many = '40' } = process.env;
   const [from, to] = only === undefined ? [1, Number(many)] : [Number(only), Number(only)];
   const report = await runSeeds({
-    ...{ from, to, run, repeatEvery: 10 },
+    from,
+    to,
+    run,
+    repeatEvery: 10,
     replay: (seed) => `GRP_SEED=${seed} vitest run packages/tracker/test/simulation.test.ts`,
   });
   assertSeeds(

@@ -1,6 +1,22 @@
-import { chance, defineConfig, fraction, fractional, tryParseAddress } from '@grp/core';
-import type { Address, BandwidthMeter, ByteStream, Cancel, Clock, ConfigOf } from '@grp/core';
-import type { Millis, Random, StreamEnd, StreamHandlers, Streams, Transport } from '@grp/core';
+import {
+  chance,
+  defineConfig,
+  fraction,
+  fractional,
+  tryParseAddress,
+  type Address,
+  type BandwidthMeter,
+  type ByteStream,
+  type Cancel,
+  type Clock,
+  type ConfigOf,
+  type Millis,
+  type Random,
+  type StreamEnd,
+  type StreamHandlers,
+  type Streams,
+  type Transport,
+} from '@grp/core';
 import type { RefusingTransport } from './datagrams.ts';
 
 /** The settings of simulated faults. */

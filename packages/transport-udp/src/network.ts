@@ -1,6 +1,13 @@
 import { networkInterfaces } from 'node:os';
-import { BandwidthMeter, formatAddress, silentLogger, systemClock, parseAddress } from '@grp/core';
-import type { Address, Streams } from '@grp/core';
+import {
+  BandwidthMeter,
+  formatAddress,
+  parseAddress,
+  silentLogger,
+  systemClock,
+  type Address,
+  type Streams,
+} from '@grp/core';
 import { allowList, Origins, canonicalHost, type Endpoint, type Family } from './endpoints.ts';
 import { bindPair, sharedPort } from './bind.ts';
 import { UdpTransport, type RefusingTransport } from './datagrams.ts';

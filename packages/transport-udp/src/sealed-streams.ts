@@ -1,7 +1,29 @@
-import { createCipheriv, createDecipheriv, createHmac, createSecretKey, hkdfSync } from 'node:crypto';
-import { randomBytes, timingSafeEqual, type DecipherGCM, type KeyObject } from 'node:crypto';
-import { freeMemory, silentLogger, systemClock, type Address, type ByteStream, type Cancel } from '@grp/core';
-import type { Clock, Keyring, Logger, Millis, StreamEnd, StreamHandlers, Streams } from '@grp/core';
+import {
+  createCipheriv,
+  createDecipheriv,
+  createHmac,
+  createSecretKey,
+  hkdfSync,
+  randomBytes,
+  timingSafeEqual,
+  type DecipherGCM,
+  type KeyObject,
+} from 'node:crypto';
+import {
+  freeMemory,
+  silentLogger,
+  systemClock,
+  type Address,
+  type ByteStream,
+  type Cancel,
+  type Clock,
+  type Keyring,
+  type Logger,
+  type Millis,
+  type StreamEnd,
+  type StreamHandlers,
+  type Streams,
+} from '@grp/core';
 
 /** The options of `sealStreams`. */
 export interface SealStreamsOptions {

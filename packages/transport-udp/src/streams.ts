@@ -1,6 +1,19 @@
 import { connect, type Server, type Socket } from 'node:net';
-import { BandwidthMeter, formatAddress, silentLogger, systemClock, tryParseAddress, type Address } from '@grp/core';
-import type { ByteStream, Cancel, Clock, Logger, StreamEnd, StreamHandlers, Streams } from '@grp/core';
+import {
+  BandwidthMeter,
+  formatAddress,
+  silentLogger,
+  systemClock,
+  tryParseAddress,
+  type Address,
+  type ByteStream,
+  type Cancel,
+  type Clock,
+  type Logger,
+  type StreamEnd,
+  type StreamHandlers,
+  type Streams,
+} from '@grp/core';
 import { allowList, Endpoints, Origins, type Endpoint, type Family } from './endpoints.ts';
 import { systemCode } from './errors.ts';
 import { networkConfig, type NetworkOptions, type NetworkSettings } from './options.ts';

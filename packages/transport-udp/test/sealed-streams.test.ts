@@ -1,6 +1,14 @@
 import { describe, expect, test } from 'vitest';
-import { Keyring, systemRandom, type Address, type ByteStream, type Clock, type StreamEnd } from '@grp/core';
-import type { StreamHandlers, Streams } from '@grp/core';
+import {
+  Keyring,
+  systemRandom,
+  type Address,
+  type ByteStream,
+  type Clock,
+  type StreamEnd,
+  type StreamHandlers,
+  type Streams,
+} from '@grp/core';
 import { nodeAead, sealStreams } from '../src/index.ts';
 
 const far = '10.0.0.2:1' as Address;
@@ -87,7 +95,7 @@ class HandClock implements Clock {
   }
   advance(ms: number): void {
     this.#now += ms;
-    for (const one of [...this.#waiting]) if (one.at <= this.#now && this.#waiting.delete(one)) one.callback();
+    for (const one of Array.from(this.#waiting)) if (one.at <= this.#now && this.#waiting.delete(one)) one.callback();
   }
 }
 

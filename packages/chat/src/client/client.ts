@@ -1,14 +1,18 @@
 import {
   callServers,
+  defineErrors,
+  FailoverBackoff,
+  FailoverServers,
   isSetback,
+  sleep,
   systemClock,
   systemRandom,
-  defineErrors,
-  FailoverServers,
-  FailoverBackoff,
-  sleep,
+  type Clock,
+  type FailoverTimings,
+  type GivenUp,
+  type Random,
+  type Setback,
 } from '@grp/core';
-import type { Clock, FailoverTimings, GivenUp, Random, Setback } from '@grp/core';
 import type { MethodName, RequestOf, ResponseOf, ConverseResponse, Message } from '../messages.ts';
 import { Channels, type ConverseStream } from './channels.ts';
 import { chatError } from '../errors.ts';

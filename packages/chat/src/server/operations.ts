@@ -7,8 +7,19 @@ import { ByteRange, keyOf, textOf, utf8 } from '../fields.ts';
 import { AskedSend, encodeSend } from '../hot-codec.ts';
 import { Command, decodeOutcome } from '../log-messages.ts';
 import type { ResponseOf } from '../messages.ts';
-import { grantsIn, hex, MessageList, storedMessage } from '../model.ts';
-import type { Account, Invitation, Outcome, Room, Session, StoredMessage, MessageRecord } from '../model.ts';
+import {
+  grantsIn,
+  hex,
+  MessageList,
+  storedMessage,
+  type Account,
+  type Invitation,
+  type MessageRecord,
+  type Outcome,
+  type Room,
+  type Session,
+  type StoredMessage,
+} from '../model.ts';
 import type { PasswordHasher, ReplicatedLog } from '../ports.ts';
 import { newestVersion, type ChatView } from '../state.ts';
 import type { ServerConfig } from '../config.ts';

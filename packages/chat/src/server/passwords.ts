@@ -23,23 +23,33 @@ const prefix = `$argon2id$v=19$m=${memoryKib},t=${passes},p=${lanes}$`;
 
 type Derive = (password: string, salt: Buffer) => Promise<Uint8Array>;
 
+type Argon2 = (kind: 'argon2id', parameters: object, done: (error: Error | null, key: Buffer) => void) => void;
+
 /** Hashes on the thread pool of Node.js. */
-const deriveNatively: Derive = (password, salt) =>
-  new Promise((resolve, reject) => {
-    const parameters = { message: password, nonce: salt, parallelism: lanes, tagLength: hashBytes };
-    crypto.argon2('argon2id', { ...parameters, memory: memoryKib, passes }, (error, key) =>
-      error === null ? resolve(key) : reject(error),
-    );
-  });
+const deriveWith =
+  (argon2: Argon2): Derive =>
+  (password, salt) =>
+    new Promise((resolve, reject) => {
+      const parameters = { message: password, nonce: salt, parallelism: lanes, tagLength: hashBytes };
+      argon2('argon2id', { ...parameters, memory: memoryKib, passes }, (error, key) =>
+        error === null ? resolve(key) : reject(error),
+      );
+    });
 
 /** The same hash in WebAssembly. It is nearly as fast, but blocks the main thread for about 50 ms. */
 export const deriveInWasm: Derive = (password, salt) =>
   argon2id({
-    ...{ password, salt, memorySize: memoryKib, iterations: passes, parallelism: lanes, hashLength: hashBytes },
+    password,
+    salt,
+    memorySize: memoryKib,
+    iterations: passes,
+    parallelism: lanes,
+    hashLength: hashBytes,
     outputType: 'binary',
   });
 
-const derive: Derive = typeof crypto.argon2 === 'function' ? deriveNatively : deriveInWasm;
+const { argon2 } = crypto as { readonly argon2?: Argon2 };
+const derive = argon2 === undefined ? deriveInWasm : deriveWith(argon2);
 
 /** Creates a password hasher. Hashes are the same on all supported versions of Node.js. */
 export function createPasswordHasher(options: PasswordHasherOptions = {}): PasswordHasher {

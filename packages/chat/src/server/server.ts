@@ -1,7 +1,17 @@
 import { GrpError, silentLogger, type Address, type Clock, type Logger, causeText } from '@grp/core';
 import { decodeShape, encodeShape, type Shape } from '@grp/core/wire';
-import { GrpcServer, Health, reflection, serveUnary, StatusError, status } from '@grp/grpc';
-import type { GrpcCall, GrpcMethod, GrpcMethods, GrpcServerTls } from '@grp/grpc';
+import {
+  GrpcServer,
+  Health,
+  reflection,
+  serveUnary,
+  status,
+  StatusError,
+  type GrpcCall,
+  type GrpcMethod,
+  type GrpcMethods,
+  type GrpcServerTls,
+} from '@grp/grpc';
 import type { ChatMachine } from '../chat-machine.ts';
 import { chatError } from '../errors.ts';
 import { decodeAskedSend } from '../hot-codec.ts';

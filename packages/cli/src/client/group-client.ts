@@ -76,7 +76,12 @@ export class GroupClient {
     };
     return callServers<Document>(attempt, {
       ...failoverDefaults,
-      ...{ hedgeMs, isRepeatable, timeoutMs, servers: this.#servers, clock: this.#clock, random: this.#random },
+      hedgeMs,
+      isRepeatable,
+      timeoutMs,
+      servers: this.#servers,
+      clock: this.#clock,
+      random: this.#random,
       errorOf: () =>
         last instanceof Error ? last : cliError('CLI_NODE_TIMEOUT', { context: { url: this.#first.url, timeoutMs } }),
     });

@@ -6,17 +6,18 @@ import { type Column, timeText } from '@grp/node/api';
 import { shellWord, defined, parseRecord, sanitizeText } from '@grp/core';
 import {
   bringDown,
-  killClusterNow,
-  observe,
+  clusterDocument,
   heal,
+  killClusterNow,
   killNode,
+  observe,
   partition,
   pauseNode,
   restartNode,
   resumeNode,
-  clusterDocument,
+  type ClusterDocument,
+  type ObservedNode,
 } from './control.ts';
-import type { ClusterDocument, ObservedNode } from './control.ts';
 import { type TableOptions, table, statusText, openProgress, type Progress, document } from '../frame/output.ts';
 import { cliError, invocation, unreadable } from '../frame/errors.ts';
 import { command, dirOf, GrpCommand, type GlobalFlags } from '../frame/base.ts';

@@ -9,20 +9,22 @@ import { NodeClient, type NodeStatusDocument } from '../client/http-client.ts';
 import { document } from '../frame/output.ts';
 import { waitFor } from '../frame/wait.ts';
 import {
+  isAlive,
   lookUp,
+  nextRecording,
   nodeFiles,
   readJsonFile,
-  isAlive,
-  writeAtomically,
-  sendSignal,
   readStateNow,
-  requireState,
-  updateState,
-  nextRecording,
   requireNode,
+  requireState,
+  sendSignal,
   updateNode,
+  updateState,
+  writeAtomically,
+  type ClusterNode,
+  type ClusterState,
+  type ProcessMark,
 } from './state.ts';
-import type { ClusterNode, ClusterState, ProcessMark } from './state.ts';
 import { isBusy, nodeEntry } from '../entry.ts';
 import { cliError, invocation } from '../frame/errors.ts';
 import type { NodeSpec, ReadyDocument } from '../run-node.ts';

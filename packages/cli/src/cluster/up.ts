@@ -14,19 +14,19 @@ import { NodeClient } from '../client/http-client.ts';
 import { cliError } from '../frame/errors.ts';
 import { waitFor } from '../frame/wait.ts';
 import {
+  clearRecordings,
+  clusterConfigFile,
   hasRaft,
   isAlive,
-  clusterConfigFile,
-  writeClusterConfig,
-  clearRecordings,
   nextRecording,
   nodeFiles,
   readState,
   requireState,
   updateNode,
   updateState,
+  writeClusterConfig,
+  type ClusterNode,
 } from './state.ts';
-import type { ClusterNode } from './state.ts';
 import type { NodeSpec, NodeTemplate } from '../run-node.ts';
 import { bringDown, launch, untilReady, clusterDocument, type ClusterDocument } from './control.ts';
 

@@ -1,7 +1,17 @@
 import { fromUtf8 } from '@grp/core/wire';
 import { GrpError, plural, sanitizeText, shellWord } from '@grp/core';
-import { dfsApi, s3Api, bytesText, fileQuery, repairText } from '@grp/node/api';
-import type { Fields, Given, Route, PutDocument, RepairDocument } from '@grp/node/api';
+import {
+  bytesText,
+  dfsApi,
+  fileQuery,
+  repairText,
+  s3Api,
+  type Fields,
+  type Given,
+  type PutDocument,
+  type RepairDocument,
+  type Route,
+} from '@grp/node/api';
 import { cliError, invocation } from '../frame/errors.ts';
 import { GrpCommand, dirOf, type GlobalFlags, command } from '../frame/base.ts';
 import { GroupClient } from '../client/group-client.ts';
@@ -358,7 +368,9 @@ With --status, the command only shows the state. Idle means that no copy is miss
       const fetch = () => this.request(dfsApi.repair, {}, flags);
       const draw = (status: RepairDocument): string => repairText(status, terminal);
       return this.showLive(flags, {
-        ...{ fetch, draw, intervalMs: flags.interval ?? watchMsDefault },
+        fetch,
+        draw,
+        intervalMs: flags.interval ?? watchMsDefault,
         write: (status) => (this.jsonEnabled() ? this.emit(status) : this.print(draw(status))),
         key: ({ servers, ...status }) => JSON.stringify([status, servers.map(({ node, up }) => [node, up])]),
       });

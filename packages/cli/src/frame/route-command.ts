@@ -93,7 +93,9 @@ export function routeCommands(
 function commandOf(route: AnyRoute, Base: typeof GrpCommand): Command.Class {
   const { summary, description = '', examples = {}, args = {}, flags = {}, text = () => '' } = route;
   return command(route.asks === 'leader' ? RaftCommand : Base, {
-    ...{ summary, description, examples },
+    summary,
+    description,
+    examples,
     args: Object.fromEntries(typed(args).map(([name, field]) => [name, argumentOf(field)])),
     flags: flagsOf<Fields>(flags),
     async run(given) {

@@ -23,7 +23,8 @@ function endedText(name: string, run: JobRun | undefined): string {
 /** A command that changes a job for all hosts. */
 function changing(action: 'run' | 'pause' | 'resume', summary: string, description: string, done: string) {
   return command(KvCommand, {
-    ...{ summary, description },
+    summary,
+    description,
     examples: {
       'The job report': `grp job ${action} report`,
       'Through another node': `grp job ${action} report --node http://10.0.0.2:7953`,

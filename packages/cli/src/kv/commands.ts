@@ -147,7 +147,9 @@ function entryFields({ key, value, bytes, revision, createdRevision, version, le
   return {
     key,
     ...(isText ? { value } : { valueBase64: Buffer.from(bytes).toString('base64') }),
-    ...{ revision, createdRevision, version },
+    revision,
+    createdRevision,
+    version,
     lease: lease === 0n ? null : lease.toString(16),
   };
 }

@@ -5,26 +5,35 @@ import { existsSync, statSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { isDeepStrictEqual } from 'node:util';
 import { defined, parseRecord, systemClock, systemRandom } from '@grp/core';
-import type {
-  LabRecording,
-  Lesson,
-  LessonReport,
-  Plan,
-  LabReport,
-  StudyFact,
-  WorkerReport,
-  RunReport,
-  MaelstromNodeOptions,
+import {
+  labLessons,
+  levels,
+  MaelstromNode,
+  parsePlan,
+  parseRecording,
+  runGroupPlan,
+  simProtocols,
+  type LabRecording,
+  type LabReport,
+  type Lesson,
+  type LessonReport,
+  type MaelstromNodeOptions,
+  type Plan,
+  type RunReport,
+  type StudyFact,
+  type WorkerReport,
 } from '@grp/lab';
-import { labLessons, parsePlan, parseRecording, runGroupPlan, levels, simProtocols, MaelstromNode } from '@grp/lab';
-import type { LabTrace, Tone, NodeRecording, ExportFormat } from '@grp/lab/trace';
 import {
   drawSpaceTime,
-  spaceTimeLegend,
+  exportTrace,
   mergeRecordings,
   parseRecordingFile,
+  spaceTimeLegend,
   traceOfWorld,
-  exportTrace,
+  type ExportFormat,
+  type LabTrace,
+  type NodeRecording,
+  type Tone,
 } from '@grp/lab/trace';
 import { createLogger } from '@grp/node';
 import { cliError, invocation, unreadable } from '../frame/errors.ts';
@@ -112,7 +121,10 @@ function parseStudy(value: unknown): Recording | undefined {
   const parsed = plan === undefined ? undefined : parsePlan(plan);
   if (typeof parsed === 'string' || (parsed !== undefined && study.plan === undefined)) return undefined;
   return {
-    ...{ schema, scenario: study.name, level, seed },
+    schema,
+    scenario: study.name,
+    level,
+    seed,
     ...defined({ plan: parsed }),
     ...(typeof traceHash === 'string' && { traceHash }),
   };

@@ -3,6 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { sanitizeText, formatAddress, parseAddress } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import {
   type ChatMessage,
   type PeerInfo,
@@ -348,7 +349,7 @@ export async function converseOnTerminal({
   text,
   ...rest
 }: RunOptions & { readonly text: Printer }): Promise<StopOptions> {
-  const { promise: ended, resolve: end } = Promise.withResolvers<void>();
+  const { promise: ended, resolve: end } = withResolvers<void>();
   signal.addEventListener('abort', () => end(), { once: true });
   const lines: string[] = [];
   let isBusy = true; // lines that are typed before the groups are joined must wait

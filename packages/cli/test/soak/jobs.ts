@@ -43,8 +43,12 @@ function commandOf(seconds: number): string {
 function start(node: number): void {
   const addresses = nodes.map((one) => `127.0.0.1:${Number(values.port) + one * 20}`);
   const flags = {
-    ...{ jobs: join(dir, 'jobs.json'), bind: addresses[node], join: addresses.join(','), expect: '3' },
-    ...{ name: `n${node}`, 'data-dir': join(dir, String(node)) },
+    jobs: join(dir, 'jobs.json'),
+    bind: addresses[node],
+    join: addresses.join(','),
+    expect: '3',
+    name: `n${node}`,
+    'data-dir': join(dir, String(node)),
   };
   const args = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, String(value)]);
   const output = openSync(join(dir, `n${node}.log`), 'a');

@@ -93,8 +93,14 @@ async function start(node: Running): Promise<void> {
   const at = (port: number): string => `127.0.0.1:${port}`;
   const join3 = bases.map(at);
   const options: NodeSpec['options'] = {
-    ...{ name: id, roles: ['swim', 'dfs'], bind: at(ports.base), join: join3, expect: 3 },
-    ...{ http: at(ports.base + portsPerNode - 1), s3: at(ports.s3), dataDir: join(folder, 'data') },
+    name: id,
+    roles: ['swim', 'dfs'],
+    bind: at(ports.base),
+    join: join3,
+    expect: 3,
+    http: at(ports.base + portsPerNode - 1),
+    s3: at(ports.s3),
+    dataDir: join(folder, 'data'),
   };
   const spec: NodeSpec = { options, logFormat: 'json', joinTimeoutMs: 0 };
   const files = ['options.json', 'exit.json'].map((name) => join(folder, name));

@@ -51,7 +51,10 @@ export function startTalker(nick: string, tracker: string, ...more: readonly str
     child.once('close', (code, signal) => resolve(code ?? (signal as NodeJS.Signals)));
   });
   return {
-    ...{ nick, child, lines, ended },
+    nick,
+    child,
+    lines,
+    ended,
     stderr: () => stderr,
     type: (...typed) => void child.stdin.write(typed.map((line) => `${line}\n`).join('')),
     transcript: () => transcript,

@@ -387,7 +387,10 @@ export class LabStore {
 function shownOf(request: LabRequest, result: LabResult): Shown {
   const diagram = layOut(result.events, result.lanes);
   return {
-    ...{ request, result, diagram, until: interestingUntil(diagram) },
+    request,
+    result,
+    diagram,
+    until: interestingUntil(diagram),
     timeline: timelineOf(result.events, diagram.lanes),
     orders: ordersOf(result.events, diagram.lanes),
   };

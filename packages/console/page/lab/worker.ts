@@ -1,6 +1,13 @@
 import { causeText } from '@grp/core';
-import { makeCatalogue, readRecordings, shrink, simulate } from '../../src/lab/simulation.ts';
-import type { WorkerAnswers, WorkerQuestion, WorkerReply } from '../../src/lab/simulation.ts';
+import {
+  makeCatalogue,
+  readRecordings,
+  shrink,
+  simulate,
+  type WorkerAnswers,
+  type WorkerQuestion,
+  type WorkerReply,
+} from '../../src/lab/simulation.ts';
 
 const catalogue = makeCatalogue();
 

@@ -191,7 +191,8 @@ function Past({ state: { incidents, events, nodes } }: { readonly state: Cluster
               {isRecorded && (
                 <a
                   href={formatRoute({
-                    ...{ page: 'lab', scenario: '' },
+                    page: 'lab',
+                    scenario: '',
                     recorded: { from: Math.round(startedAt - beforeMs), to: Math.round(downAt + afterMs) },
                   })}
                 >

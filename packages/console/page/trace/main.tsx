@@ -14,13 +14,32 @@ import { createTheme } from '../browser.ts';
 const packed = document.getElementById('trace')?.textContent ?? '{}';
 const { title, origin, lanes, events, omittedCount } = unpackTrace(JSON.parse(packed) as PackedTrace);
 const result: LabResult = {
-  ...{ lanes, events, omittedCount, traceHash: '', violations: [], checkers: [], expected: undefined },
-  ...{ divergence: undefined, facts: [], answer: -1, toldAt: Infinity, tookMs: 0 },
+  lanes,
+  events,
+  omittedCount,
+  traceHash: '',
+  violations: [],
+  checkers: [],
+  expected: undefined,
+  divergence: undefined,
+  facts: [],
+  answer: -1,
+  toldAt: Infinity,
+  tookMs: 0,
 };
 // There is no simulator in this page, so that nothing can be run again.
 const lesson: Lesson = {
-  ...{ name: 'trace', kind: 'study', system: 'log', question: '', explanation: '', seed: 0, level: '' },
-  ...{ levels: {}, expect: {}, hidden: ['ack'], guess: { question: '', options: [] } },
+  name: 'trace',
+  kind: 'study',
+  system: 'log',
+  question: '',
+  explanation: '',
+  seed: 0,
+  level: '',
+  levels: {},
+  expect: {},
+  hidden: ['ack'],
+  guess: { question: '', options: [] },
 };
 const store = new LabStore({
   route: { page: 'lab', scenario: lesson.name },

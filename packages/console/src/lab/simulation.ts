@@ -34,12 +34,17 @@ export interface LabResult {
 /** All lessons, without their functions, which cannot cross from a worker to the page. */
 export function makeCatalogue(): Catalogue {
   return labLessons.map(({ name, kind, question, explanation, seed, expect, hidden, plan, guess, ...lesson }) => ({
-    ...{ name, kind, question, explanation, seed, expect, hidden, ...defined({ plan }) },
-    ...{
-      level: lesson.variant,
-      levels: lesson.variants,
-      system: kind === 'group' ? 'group' : lesson.isStory === true ? 'story' : 'log',
-    },
+    name,
+    kind,
+    question,
+    explanation,
+    seed,
+    expect,
+    hidden,
+    ...defined({ plan }),
+    level: lesson.variant,
+    levels: lesson.variants,
+    system: kind === 'group' ? 'group' : lesson.isStory === true ? 'story' : 'log',
     guess: { question: guess.question, options: guess.options },
   }));
 }
@@ -57,7 +62,14 @@ export async function simulate(catalogue: Catalogue, request: LabRequest, now: (
       ? Object.values(lesson.expect).flat()
       : groupCheckers({ delivery: plan?.delivery ?? 'agreed', quorum: 'none' }).map(({ name }) => name);
   return {
-    ...{ lanes, events, traceHash, violations, facts, servers, omittedCount, divergence: group?.divergence },
+    lanes,
+    events,
+    traceHash,
+    violations,
+    facts,
+    servers,
+    omittedCount,
+    divergence: group?.divergence,
     answer: lesson.guess.answer(report),
     toldAt: lesson.guess.toldAt(report),
     checkers: [...new Set(checkers)],
@@ -81,8 +93,18 @@ export function readRecordings(files: readonly { readonly name: string; readonly
   });
   const { lanes, events, omittedCount } = mergeRecordings(recordings);
   return {
-    ...{ lanes, events, omittedCount, traceHash: '', violations: [], checkers: [], expected: undefined },
-    ...{ divergence: undefined, facts: [], answer: -1, toldAt: Infinity, tookMs: 0 },
+    lanes,
+    events,
+    omittedCount,
+    traceHash: '',
+    violations: [],
+    checkers: [],
+    expected: undefined,
+    divergence: undefined,
+    facts: [],
+    answer: -1,
+    toldAt: Infinity,
+    tookMs: 0,
   };
 }
 

@@ -29,8 +29,24 @@ export async function startWebNode(options: Start): Promise<WebNode> {
   const { name, port, join: seeds, dir } = options;
   const args = [
     ...grpArgs,
-    ...['node', 'start', '--name', name, '--role', 'chat,dfs', '--bind', `127.0.0.1:${port}`, '--join', seeds],
-    ...['--expect', '3', '--data-dir', join(dir, name), '--web', `127.0.0.1:${port + 10}`, '--web-files', '--json'],
+    'node',
+    'start',
+    '--name',
+    name,
+    '--role',
+    'chat,dfs',
+    '--bind',
+    `127.0.0.1:${port}`,
+    '--join',
+    seeds,
+    '--expect',
+    '3',
+    '--data-dir',
+    join(dir, name),
+    '--web',
+    `127.0.0.1:${port + 10}`,
+    '--web-files',
+    '--json',
   ];
   const child = spawn(process.execPath, args, { cwd: root, stdio: ['ignore', 'pipe', 'ignore'] });
   const ready = await new Promise<{ web: string; ports: { chat: number } }>((resolve, reject) => {

@@ -14,11 +14,12 @@ export function joined(parts: readonly Uint8Array[]): Uint8Array {
 
 /**
  * Frees the memory of these bytes now and not at the next garbage collection, which much received data would cause often.
- * Afterwards the array is empty. Does nothing if the bytes are a part of a larger buffer, because others may use the rest.
+ * Afterwards the array is empty. Does nothing if the bytes are a part of a larger buffer, because others may use the rest,
+ * and on Node.js 20, which has no call for it.
  */
 export function freeBytes(bytes: Uint8Array): void {
   const { buffer, length } = bytes;
-  if (length > 0 && length === buffer.byteLength && buffer instanceof ArrayBuffer) buffer.transfer(0);
+  if (length > 0 && length === buffer.byteLength) (buffer as { transfer?(length: number): unknown }).transfer?.(0);
 }
 
 /** Stops at the first difference, so do not compare secrets with it. */

@@ -1,6 +1,13 @@
 import { FailoverBackoff, type Machine, type Millis, type Random, type Wake } from '@grp/core';
-import { blobIdFrom, type Ack, type BlobId, type Details, type ServerId } from '../model.ts';
-import type { FileServer, ServerView } from '../model.ts';
+import {
+  blobIdFrom,
+  type Ack,
+  type BlobId,
+  type Details,
+  type FileServer,
+  type ServerId,
+  type ServerView,
+} from '../model.ts';
 import { writeQuorumOf } from '../meta/records.ts';
 import type { MetaReply, RequestOf, Conditions, MetaRequest } from '../messages.ts';
 import { placeReplicas } from '../placement.ts';
@@ -249,9 +256,15 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#committed = acks.map(({ node }) => node);
     const put = { name, requestId, replicas, keep, ifVersion, ifAbsent, bytes, sha256, content, author };
     const request: RequestOf<'commit-put'> = {
-      ...{ kind: 'commit-put', ...put, parts, partsOf, partsAt },
+      kind: 'commit-put',
+      ...put,
+      parts,
+      partsOf,
+      partsAt,
       attributes: typeof attributes === 'function' ? attributes() : attributes,
-      ...{ blob: this.#blob, epoch: this.#epoch, acks },
+      blob: this.#blob,
+      epoch: this.#epoch,
+      acks,
     };
     this.#effects.push({ type: 'request', call: this.#awaited, request });
   }

@@ -4,8 +4,15 @@ import { viewOf, type FreeBytes } from '../meta/reads.ts';
 import { failed, type MetaReply, type RequestOf, type HeldBlob } from '../messages.ts';
 import type { FileServer, RepairStatus, ServerId, BlobId } from '../model.ts';
 import type { MasterRequest } from '../service/requests.ts';
-import { MasterContext, type MasterOptions } from './context.ts';
-import type { MasterEffect, MasterInput, DeletionOrder, CopyFinding, VerifyOrder } from './context.ts';
+import {
+  MasterContext,
+  type CopyFinding,
+  type DeletionOrder,
+  type MasterEffect,
+  type MasterInput,
+  type MasterOptions,
+  type VerifyOrder,
+} from './context.ts';
 import { Repair, dropCopy, isSurplus } from './repair.ts';
 import type { BlobCopies } from '../meta/blob-table.ts';
 import type { BlobRecord, ServerRecord } from '../meta/records.ts';

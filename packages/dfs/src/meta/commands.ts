@@ -12,8 +12,9 @@ import {
   texts,
   uint,
   union,
+  type Field,
+  type ValueOf,
 } from '@grp/core/wire';
-import type { Field, ValueOf } from '@grp/core/wire';
 import { encodeAround, ackShape, partsShape } from '../messages.ts';
 
 // Entries of the metadata log and their results, in the wire format of `proto/grp/dfs/v1/log.proto`.

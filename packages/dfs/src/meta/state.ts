@@ -4,8 +4,15 @@ import type { CommandOf } from './commands.ts';
 import { BlobTable, type BlobCopies, type BlobGroup } from './blob-table.ts';
 import { Chunks, chunkSlots, hexAt, NameTable, Rings, SlotIndex, wordsOf, type Slot } from './tables.ts';
 import { InlineContent } from './inline-content.ts';
-import { keepsAll, type BlobRecord, type MetaRules, type Remembered, type ServerRecord } from './records.ts';
-import type { FileRecord, VersionRecord } from './records.ts';
+import {
+  keepsAll,
+  type BlobRecord,
+  type FileRecord,
+  type MetaRules,
+  type Remembered,
+  type ServerRecord,
+  type VersionRecord,
+} from './records.ts';
 import { defined } from '@grp/core';
 import { fnv1a } from '@grp/core/wire';
 import { compareNames, ownPrefix } from '../names.ts';

@@ -1,8 +1,15 @@
 import { drive, GrpError, type Clock, type Driver, type Random } from '@grp/core';
 import { masterConfig, serviceConfig, type MasterConfig, type ServiceConfig } from '../config.ts';
 import { MasterMachine } from '../master/machine.ts';
-import type { CopyFinding, CopyOrder, CopyProblem, DeletionOrder, VerifyOrder } from '../master/context.ts';
-import type { MasterEffect, MasterInput } from '../master/context.ts';
+import type {
+  CopyFinding,
+  CopyOrder,
+  CopyProblem,
+  DeletionOrder,
+  MasterEffect,
+  MasterInput,
+  VerifyOrder,
+} from '../master/context.ts';
 import type { DfsMeta } from '../meta/meta.ts';
 import { failed, type MetaReply, type MetaRequest } from '../messages.ts';
 import type { Ack, RepairStatus, ServerId } from '../model.ts';
@@ -128,7 +135,9 @@ export class MetaMachines {
     const config = serviceConfig.resolve(options.config);
     const master = new MasterMachine({ meta, config: masterConfig.resolve(options.master), service: config });
     const requests = new RequestMachine({
-      ...{ meta, config, random: random.fork('requests') },
+      meta,
+      config,
+      random: random.fork('requests'),
       free: () => master.free,
       storesInline: (server) => master.storesInline(server),
       keepsDetails: (server) => master.keepsDetails(server),
@@ -171,7 +180,7 @@ export class MetaMachines {
     this.#ignoreMeta();
     this.#requests.stop();
     this.#master.stop();
-    for (const ticket of [...this.#waiting.keys()]) this.#reply(ticket, stopped);
+    for (const ticket of Array.from(this.#waiting.keys())) this.#reply(ticket, stopped);
   }
 
   #reply(ticket: number, reply: MetaReply): void {

@@ -1,5 +1,15 @@
-import { closeSync, copyFileSync, cpSync, mkdirSync, openSync, readdirSync, readSync } from 'node:fs';
-import { statSync, truncateSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  copyFileSync,
+  cpSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readSync,
+  statSync,
+  truncateSync,
+  writeSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { openBlobStore, type BlobStore } from '../../src/nodejs/store/blob-store.ts';

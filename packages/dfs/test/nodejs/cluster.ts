@@ -9,8 +9,16 @@ import {
   type MetaService,
   type ReplicatedLog,
 } from '../../src/index.ts';
-import { createFileServer, DfsClient, fileServerOrders, openBlobStore, Peers } from '../../src/nodejs/index.ts';
-import { transferConfig, type BlobStore, type FileServer } from '../../src/nodejs/index.ts';
+import {
+  createFileServer,
+  DfsClient,
+  fileServerOrders,
+  openBlobStore,
+  Peers,
+  transferConfig,
+  type BlobStore,
+  type FileServer,
+} from '../../src/nodejs/index.ts';
 
 export interface Node {
   readonly id: string;
@@ -84,7 +92,9 @@ export async function startCluster(
     await node.store.close();
   };
   return {
-    ...{ nodes, meta, addresses },
+    nodes,
+    meta,
+    addresses,
     client(options = {}) {
       const client = new DfsClient({ servers: addresses, ...options });
       clients.push(client);
@@ -121,7 +131,9 @@ async function startNode({ folder, id, service, keyring }: NodeParts): Promise<N
   const streams = sealed(network.streams, keyring);
   const node = { id, store, network, incarnation: 0 };
   const server = createFileServer({
-    ...{ node: id, store, streams },
+    node: id,
+    store,
+    streams,
     incarnation: () => node.incarnation,
     answer: (request) => service.answer(request),
     onDamaged: (blob) => void service.answer({ kind: 'rot-report', node: id, incarnation: node.incarnation, blob }),

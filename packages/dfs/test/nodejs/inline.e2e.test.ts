@@ -15,7 +15,11 @@ beforeEach(async () => {
   writers = cluster.nodes.map(
     ({ id, store, incarnation }) =>
       new InlineWriter({
-        ...{ node: id, meta: cluster.meta, store, clock: systemClock(), logger: silentLogger },
+        node: id,
+        meta: cluster.meta,
+        store,
+        clock: systemClock(),
+        logger: silentLogger,
         incarnation: () => incarnation,
         ask: (request) => client.request(request),
       }),

@@ -37,7 +37,10 @@ export async function serve(folder: string, count: number, config: Partial<Trans
     const damaged: string[] = [];
     const served: Served = { server: undefined as never, store, network, damaged, incarnation: 10 + index };
     const server = createFileServer({
-      ...{ node: `n${index}`, store, streams, config },
+      node: `n${index}`,
+      store,
+      streams,
+      config,
       incarnation: () => served.incarnation,
       answer: async (request) => ({ kind: 'failed', code: 'DFS_BUSY', message: request.kind, outcomeUnknown: false }),
       onDamaged: (blob) => damaged.push(blob),

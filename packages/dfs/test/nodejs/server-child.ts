@@ -3,8 +3,14 @@ import { join } from 'node:path';
 import { systemClock, systemRandom } from '@grp/core';
 import { openNetwork } from '@grp/transport-udp';
 import { createMetaService, DfsMeta, type MetaReply, type MetaRequest } from '../../src/index.ts';
-import { createFileServer, DfsClient, fileServerOrders, openBlobStore, Peers } from '../../src/nodejs/index.ts';
-import { transferConfig } from '../../src/nodejs/index.ts';
+import {
+  createFileServer,
+  DfsClient,
+  fileServerOrders,
+  openBlobStore,
+  Peers,
+  transferConfig,
+} from '../../src/nodejs/index.ts';
 import { memoryLog } from './cluster.ts';
 
 /** What the parent gives: the folder, this server's id, all ids, and the first server's address if this is another. */
@@ -24,7 +30,11 @@ if (first === undefined) {
   const meta = new DfsMeta();
   const peers = new Peers({ streams, config: transferConfig.defaults });
   const service = createMetaService({
-    ...{ meta, log: memoryLog(meta), orders: fileServerOrders(peers), clock: systemClock(), random: systemRandom() },
+    meta,
+    log: memoryLog(meta),
+    orders: fileServerOrders(peers),
+    clock: systemClock(),
+    random: systemRandom(),
     membership: { up: () => all, onChange: () => () => {} },
     onFatal(cause) {
       throw cause;
@@ -35,7 +45,9 @@ if (first === undefined) {
 }
 let incarnation = 0;
 const server = createFileServer({
-  ...{ node: id, store, streams },
+  node: id,
+  store,
+  streams,
   incarnation: () => incarnation,
   answer: (request) => asked(request),
 });

@@ -5,8 +5,14 @@ import { createWorld, OperationHistory, type DiskFaults, type Host, type SeedOut
 import { checkLinearizability, registerModel } from '@grp/sim/checkers';
 import { blobIdFrom, type MetaReply, type MetaRequest } from '../../src/protocol.ts';
 import { createMetaService, DfsMeta, type MetaService } from '../../src/index.ts';
-import { createFileServer, DfsClient, fileServerOrders, InlineWriter, Peers } from '../../src/nodejs/index.ts';
-import { transferConfig } from '../../src/nodejs/index.ts';
+import {
+  createFileServer,
+  DfsClient,
+  fileServerOrders,
+  InlineWriter,
+  Peers,
+  transferConfig,
+} from '../../src/nodejs/index.ts';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import { memoryLog } from './cluster.ts';
 import { openSimulated } from './simulated-folder.ts';
@@ -138,7 +144,10 @@ export async function clusterRun(seed: number, durationMs = 4_000): Promise<Seed
     const client = new DfsClient({
       servers: servers.map((name) => world.address(name, port)),
       streams: host.streams(0),
-      ...{ clock, random: own, transfer, config: { putTimeoutMs: 3_000, getTimeoutMs: 3_000 } },
+      clock,
+      random: own,
+      transfer,
+      config: { putTimeoutMs: 3_000, getTimeoutMs: 3_000 },
       onFatal: (cause) => violate(String(cause)),
     });
     let number = 0;

@@ -64,7 +64,7 @@ export function storm(options: StormOptions): { readonly ring: Ring; readonly vi
         names.filter((other) => other !== name),
       );
   for (let step = 0; step < 10; step++) {
-    for (const name of [...ring.peers.keys()]) ring.post(name);
+    for (const name of Array.from(ring.peers.keys())) ring.post(name);
     ring.runFor(20);
   }
   ring.runFor(2_000); // a leave that was under way comes to its end

@@ -1,16 +1,16 @@
 import type { Millis } from '@grp/core';
 import {
   errorCodes,
-  Http2Error,
   flags,
   frameBytesMax,
+  frameHeaderBytes,
   FrameReader,
   frameTypes,
+  Http2Error,
   settings,
   unpadded,
-  frameHeaderBytes,
+  type Frame,
 } from './frames.ts';
-import type { Frame } from './frames.ts';
 import { HeaderDecoder, tableBytesDefault } from './headers.ts';
 import { Http2Stream, type MemoryPool, MemoryShare, Queue, type StreamHandlers, type StreamHost } from './stream.ts';
 

@@ -23,8 +23,13 @@ function cpuMs(work: () => void): number {
 
 function callOf(stream: Http2Stream, connection: Http2Connection, begin: GrpcMethod): GrpcCall {
   const call = new GrpcCall(stream, {
-    ...{ peer: '', requestBytesMax: 100, memory: connection.memory, errorOf: () => ({ code: 2, details: '' }) },
-    ...{ inTurn: (unpack) => unpack(), later: (make) => make(), isLate: () => connection.isLate },
+    peer: '',
+    requestBytesMax: 100,
+    memory: connection.memory,
+    errorOf: () => ({ code: 2, details: '' }),
+    inTurn: (unpack) => unpack(),
+    later: (make) => make(),
+    isLate: () => connection.isLate,
   });
   call.serve(begin);
   return call;

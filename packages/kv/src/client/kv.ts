@@ -21,8 +21,19 @@ import {
   type KvLock,
   type LockOptions,
 } from './lock.ts';
-import { changeOf, entryOf, rangeOfKeys, operationResultOf, txnRequestOf, whole } from './transactions.ts';
-import type { KvChanges, KvEntry, KvKeys, KvTransaction, KvTransactionResult } from './transactions.ts';
+import {
+  changeOf,
+  entryOf,
+  operationResultOf,
+  rangeOfKeys,
+  txnRequestOf,
+  whole,
+  type KvChanges,
+  type KvEntry,
+  type KvKeys,
+  type KvTransaction,
+  type KvTransactionResult,
+} from './transactions.ts';
 import { runOnce, type OnceOptions } from './once.ts';
 
 /** The options of a read. */

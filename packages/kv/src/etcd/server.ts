@@ -1,6 +1,16 @@
 import { GrpError, silentLogger, type Address, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
-import { GrpcServer, Health, serveUnary, StatusError } from '@grp/grpc';
-import type { CallHandlers, GrpcCall, GrpcMethod, GrpcServerTls, GrpcStatus, UnaryResponse } from '@grp/grpc';
+import {
+  GrpcServer,
+  Health,
+  serveUnary,
+  StatusError,
+  type CallHandlers,
+  type GrpcCall,
+  type GrpcMethod,
+  type GrpcServerTls,
+  type GrpcStatus,
+  type UnaryResponse,
+} from '@grp/grpc';
 import { kvError } from '../errors.ts';
 import { leaderlessMs } from '../http/documents.ts';
 import type { KvService } from '../service.ts';

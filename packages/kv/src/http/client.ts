@@ -5,12 +5,16 @@ import {
   failoverDefaults,
   FailoverServers,
   GrpError,
+  httpStatuses,
+  sleep,
   systemClock,
   systemRandom,
-  sleep,
-  httpStatuses,
+  type Clock,
+  type ErrorKind,
+  type Millis,
+  type Random,
+  type Setback,
 } from '@grp/core';
-import type { Clock, Millis, Random, Setback, ErrorKind } from '@grp/core';
 import { create } from '@grp/core/wire';
 import type {
   Carried,

@@ -6,8 +6,7 @@
 // Needs root, `ip` and `nft`.
 //
 //   npm run soak -- clients [--seconds 30] [--faults cut,kill,freeze] [--etcd] [--from CHECKOUT]
-import type { ChildProcess } from 'node:child_process';
-import { spawn } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -73,14 +72,22 @@ function startServer(host: number): void {
   const all = servers.map((one) => hosts.addressOf(one));
   const flags: Record<string, string> = values.etcd
     ? {
-        ...{ name, 'data-dir': join(dir, name), 'listen-client-urls': `http://${address}:${port}` },
-        ...{ 'advertise-client-urls': `http://${address}:${port}`, 'listen-peer-urls': `http://${address}:2380` },
-        ...{ 'initial-advertise-peer-urls': `http://${address}:2380` },
+        name,
+        'data-dir': join(dir, name),
+        'listen-client-urls': `http://${address}:${port}`,
+        'advertise-client-urls': `http://${address}:${port}`,
+        'listen-peer-urls': `http://${address}:2380`,
+        'initial-advertise-peer-urls': `http://${address}:2380`,
         'initial-cluster': all.map((one, index) => `n${index + 1}=http://${one}:2380`).join(','),
       }
     : {
-        ...{ name, role: 'swim,kv', bind: `${address}:7946`, http: `${address}:7953`, expect: '3' },
-        ...{ join: all.map((one) => `${one}:7946`).join(','), 'data-dir': join(dir, name) },
+        name,
+        role: 'swim,kv',
+        bind: `${address}:7946`,
+        http: `${address}:7953`,
+        expect: '3',
+        join: all.map((one) => `${one}:7946`).join(','),
+        'data-dir': join(dir, name),
         'token-file': join(dir, 'token'),
       };
   const args = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);

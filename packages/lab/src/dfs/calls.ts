@@ -1,7 +1,14 @@
 import { chance, pick, type Address, type Millis } from '@grp/core';
 import type { Ack, BlobId, MasterConfig, MetaReply, MetaRequest } from '@grp/dfs';
-import { decodeReply, encodeRequest } from '@grp/dfs/protocol';
-import type { CopyOrder, CopyProblem, DeletionOrder, MetaRules, ReadProblem } from '@grp/dfs/protocol';
+import {
+  decodeReply,
+  encodeRequest,
+  type CopyOrder,
+  type CopyProblem,
+  type DeletionOrder,
+  type MetaRules,
+  type ReadProblem,
+} from '@grp/dfs/protocol';
 import type { StateMachine } from '@grp/raft';
 import type { Effect } from '@grp/raft/protocol';
 import type { Host, OperationHistory, TypedTransport } from '@grp/sim';

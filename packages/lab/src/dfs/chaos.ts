@@ -65,7 +65,10 @@ export function dfsChaosRun(options: DfsChaosOptions): DfsRunReport {
   const endsAt = world.now + options.durationMs;
   world.runFor(200 + below(random, 600));
   chaos(run, {
-    ...{ durationMs: endsAt - world.now, faults, kinds, victim },
+    durationMs: endsAt - world.now,
+    faults,
+    kinds,
+    victim,
     pauseMs: () => 20 + below(random, chance(random, 0.3) ? 80 : 500),
     pass(ms) {
       world.runFor(ms);

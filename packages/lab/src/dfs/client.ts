@@ -1,8 +1,16 @@
 import { below, chance, drive, type Driver } from '@grp/core';
 import { fromUtf8, utf8 } from '@grp/core/wire';
 import { clientConfig, type Manifest, type MetaReply, type MetaRequest, type ServerView } from '@grp/dfs';
-import { GetMachine, PutMachine, type Failure, type GetEffect, type GetInput } from '@grp/dfs/protocol';
-import type { PutEffect, PutInput, PutOptions } from '@grp/dfs/protocol';
+import {
+  GetMachine,
+  PutMachine,
+  type Failure,
+  type GetEffect,
+  type GetInput,
+  type PutEffect,
+  type PutInput,
+  type PutOptions,
+} from '@grp/dfs/protocol';
 import type { Host } from '@grp/sim';
 import { digestOf } from './blob-disk.ts';
 import { Calls, type Call, type Store } from './calls.ts';
@@ -106,7 +114,11 @@ export class DfsClient {
     const operation = history.begin({ process: client, f: kind, key: name, value: asked });
     observe({ type: 'began', client, name });
     const put = {
-      ...{ name, requestId: value, replicas, reserveBytes: 0, ...condition },
+      name,
+      requestId: value,
+      replicas,
+      reserveBytes: 0,
+      ...condition,
       view: chance(random, 0.5) ? this.#view : undefined,
       keep: chance(random, 0.1) ? 1 + below(random, 6) : undefined,
       replayable: chance(random, 0.7),

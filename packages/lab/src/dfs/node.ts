@@ -1,8 +1,16 @@
 import { below, chance, type Millis } from '@grp/core';
 import { fromUtf8 } from '@grp/core/wire';
 import { DfsMeta, type Ack, type BlobId, type MetaReply, type RepairStatus } from '@grp/dfs';
-import { decodeRequest, encodeReply, inlineFor, MetaMachines, type CopyOrder } from '@grp/dfs/protocol';
-import type { CopyProblem, LogFailure, MetaPorts } from '@grp/dfs/protocol';
+import {
+  decodeRequest,
+  encodeReply,
+  inlineFor,
+  MetaMachines,
+  type CopyOrder,
+  type CopyProblem,
+  type LogFailure,
+  type MetaPorts,
+} from '@grp/dfs/protocol';
 import type { StateMachine } from '@grp/raft';
 import type { Ended, ReadEnded } from '@grp/raft/protocol';
 import type { Host } from '@grp/sim';
@@ -29,7 +37,11 @@ export class DfsNode {
     this.meta = new DfsMeta({}, rules);
     this.#machines = new MetaMachines(
       {
-        ...{ meta: this.meta, clock, random, master, config: { requestTimeoutMs: 400 } },
+        meta: this.meta,
+        clock,
+        random,
+        master,
+        config: { requestTimeoutMs: 400 },
         onFatal: (cause) => store.onFatal(name, cause),
       },
       this.#ports(),

@@ -43,8 +43,12 @@ const noTrouble: LogTrouble = { errors: 0, silence: 0 };
 /** Snapshots are taken often, and an entry or a snapshot of the metadata still fits into few messages. */
 const logConfig = raftConfig.resolve({
   ...smallLimits,
-  ...{ appendBytesMax: 4_000, inflightBytesMax: 16_000, uncommittedBytesMax: 200_000, applyBytesMax: 4_000 },
-  ...{ cacheBytesMax: 10_000, chunkBytes: 4_000 },
+  appendBytesMax: 4_000,
+  inflightBytesMax: 16_000,
+  uncommittedBytesMax: 200_000,
+  applyBytesMax: 4_000,
+  cacheBytesMax: 10_000,
+  chunkBytes: 4_000,
 });
 
 /** A simulated file store with its servers, disks, clients and checkers. */
@@ -87,7 +91,9 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     const { world } = this;
     this.truth = new DfsMeta({}, options.rules ?? {});
     this.#raft = new RaftGroup({
-      ...{ world, servers: this.servers, config: logConfig },
+      world,
+      servers: this.servers,
+      config: logConfig,
       serverOf: (name) => {
         const app = this.world.node(name);
         return app instanceof DfsNode ? app.raft : undefined;

@@ -1,6 +1,14 @@
 import type { Millis, Random } from '@grp/core';
-import type { Checker, Operation, OperationHistory, TraceEvent, TraceOptions } from '@grp/sim';
-import type { LinkSettings, Violation, World } from '@grp/sim';
+import type {
+  Checker,
+  LinkSettings,
+  Operation,
+  OperationHistory,
+  TraceEvent,
+  TraceOptions,
+  Violation,
+  World,
+} from '@grp/sim';
 import { checkLinearizability, registerModel } from '@grp/sim/checkers';
 
 /** Options of a run of any protocol. */

@@ -1,5 +1,4 @@
-import { seededRandom } from '@grp/sim';
-import type { Delay } from '@grp/sim';
+import { seededRandom, type Delay } from '@grp/sim';
 import type { TraceTap } from '../trace/tap.ts';
 import type { Plan } from './plan.ts';
 import { runPlan, type PlannedSystem } from './run-plan.ts';

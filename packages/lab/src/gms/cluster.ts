@@ -1,7 +1,16 @@
 import type { Address, Logger, NodeId } from '@grp/core';
 import { fnv1a } from '@grp/core/wire';
-import { createGroup, createHeartbeatDetector, type GmsConfig, type GroupHandle, type HeartbeatConfig } from '@grp/gms';
-import type { Delivery, DeliveryLevel, JoinOptions, StateTransfer } from '@grp/gms';
+import {
+  createGroup,
+  createHeartbeatDetector,
+  type Delivery,
+  type DeliveryLevel,
+  type GmsConfig,
+  type GroupHandle,
+  type HeartbeatConfig,
+  type JoinOptions,
+  type StateTransfer,
+} from '@grp/gms';
 import { createLinks, type LinkSettings } from '@grp/link';
 import { createWorld, type Host, type World } from '@grp/sim';
 import type { GroupEvent } from '@grp/sim/checkers';
@@ -153,7 +162,9 @@ export function createGmsCluster(options: GmsClusterOptions): World<GmsMember> {
   const { seed, nodeCount, network, trace } = options;
   const names = nodeNames(nodeCount);
   const world = createWorld<GmsMember>({
-    ...{ seed, network, trace },
+    seed,
+    network,
+    trace,
     start: (host) => {
       const member = new GmsMember(host, options, () => world.now);
       const isFounder = host.name === 'n1' && host.incarnation === 1;

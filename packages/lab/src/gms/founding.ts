@@ -41,7 +41,9 @@ class GmsFoundingRun extends Run<GmsMember> {
     const { seed, nodeCount, network, trace, expect, givenExpect = expect } = options;
     const names = nodeNames(nodeCount);
     this.world = createWorld<GmsMember>({
-      ...{ seed, network, trace },
+      seed,
+      network,
+      trace,
       start: (host) => {
         const member = new GmsMember(host, options, () => this.world.now);
         const seeds = seeding === 'all' ? names : host.name === 'n1' ? [] : ['n1'];

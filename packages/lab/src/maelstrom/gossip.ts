@@ -1,6 +1,14 @@
 import { isRecord, type Cancel, type Millis } from '@grp/core';
-import { canonicalText, isTexts, maelstromErrors } from './protocol.ts';
-import type { Json, MaelstromBody, Reply, Workload, WorkloadContext } from './protocol.ts';
+import {
+  canonicalText,
+  isTexts,
+  maelstromErrors,
+  type Json,
+  type MaelstromBody,
+  type Reply,
+  type Workload,
+  type WorkloadContext,
+} from './protocol.ts';
 
 /** Changes within this time are sent in one message. */
 const gatherMs = 50;

@@ -1,8 +1,16 @@
 import { type Clock, defined, type Logger, type Random, silentLogger } from '@grp/core';
 import type { RaftPreset } from '@grp/raft';
 import { counterWorkload, setWorkload } from './gossip.ts';
-import { isTexts, maelstromErrors, parseMessage } from './protocol.ts';
-import type { MaelstromBody, MaelstromMessage, Reply, Workload, WorkloadContext } from './protocol.ts';
+import {
+  isTexts,
+  maelstromErrors,
+  parseMessage,
+  type MaelstromBody,
+  type MaelstromMessage,
+  type Reply,
+  type Workload,
+  type WorkloadContext,
+} from './protocol.ts';
 import { replicatedWorkload } from './replicated.ts';
 
 /** `unique-ids`: ids that no other node and no other process of this node gives, without messages between nodes. */

@@ -11,8 +11,15 @@ import {
   SessionedStateMachine,
   type Ended,
 } from '@grp/raft/protocol';
-import type { MaelstromBody, Json, Reply, Workload, WorkloadContext } from './protocol.ts';
-import { maelstromErrors, canonicalText } from './protocol.ts';
+import {
+  canonicalText,
+  maelstromErrors,
+  type Json,
+  type MaelstromBody,
+  type Reply,
+  type Workload,
+  type WorkloadContext,
+} from './protocol.ts';
 
 /** A request that was certainly not carried out is tried again after this time … */
 const retryMs = 40;

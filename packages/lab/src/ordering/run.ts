@@ -1,7 +1,14 @@
-import type { Random, Cancel, NodeId, Transport } from '@grp/core';
-import { below, chance, pick } from '@grp/core';
-import type { Order, OrderingConfig, OrderingMember, OrderingView, Links, Ordering } from '@grp/ordering';
-import { createOrdering, decodeMessage } from '@grp/ordering';
+import { below, chance, pick, type Cancel, type NodeId, type Random, type Transport } from '@grp/core';
+import {
+  createOrdering,
+  decodeMessage,
+  type Links,
+  type Order,
+  type Ordering,
+  type OrderingConfig,
+  type OrderingMember,
+  type OrderingView,
+} from '@grp/ordering';
 import { createWorld, Findings, seededRandom, type Checker, type World, type Host } from '@grp/sim';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 import { nodeNames, Run, type RunOptions, type RunReport } from '../engine/run.ts';
@@ -51,7 +58,8 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
     this.#random = seededRandom(seed).fork('ordering');
     this.checkers = [...groupCheckers({ orders: ordersOf[order], quorum: 'none', withinMs: 20_000 }), uniformViews()];
     this.world = createWorld<OrderingSubject>({
-      ...{ seed, trace },
+      seed,
+      trace,
       // Without links below, nothing cuts long messages into datagrams.
       network: { ...network, ...(under === 'bare' && { mtuBytes: 65_535 }) },
       start: (host) =>

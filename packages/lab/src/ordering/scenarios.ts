@@ -169,14 +169,34 @@ export function steadyOrderingRun(options: OrderingScenarioOptions): RunReport {
 
 /** All messages of the protocol: first those that order messages, then those that change a view. */
 export const orderingSteps = [
-  ...['data', 'propose', 'final', 'ack', 'stable'],
-  ...['state', 'request', 'prepare', 'fetch', 'refill', 'ready', 'install'],
+  'data',
+  'propose',
+  'final',
+  'ack',
+  'stable',
+  'state',
+  'request',
+  'prepare',
+  'fetch',
+  'refill',
+  'ready',
+  'install',
 ] as const;
 
 /** The same for a group with a sequencer. */
 export const sequencerSteps = [
-  ...['data', 'submit', 'ack', 'stable'],
-  ...['able', 'state', 'request', 'prepare', 'fetch', 'refill', 'ready', 'install'],
+  'data',
+  'submit',
+  'ack',
+  'stable',
+  'able',
+  'state',
+  'request',
+  'prepare',
+  'fetch',
+  'refill',
+  'ready',
+  'install',
 ] as const;
 
 /** Messages that are only sent during a change of the view. */

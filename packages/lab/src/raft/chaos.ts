@@ -51,7 +51,9 @@ export function raftChaosRun(options: RaftChaosOptions): RaftRunReport {
   const endsAt = world.now + options.durationMs;
   world.runFor(below(random, 1_500));
   chaos(run, {
-    ...{ durationMs: endsAt - world.now, faults, kinds },
+    durationMs: endsAt - world.now,
+    faults,
+    kinds,
     pauseMs: () => 20 + below(random, chance(random, 0.3) ? 100 : 900),
     pass(ms) {
       world.runFor(ms);

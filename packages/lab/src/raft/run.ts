@@ -1,9 +1,14 @@
 import { below, chance, GrpError, type Millis, causeText } from '@grp/core';
-import type { RaftConfig, RaftPreset } from '@grp/raft';
-import { decodeMapCommand, MapStateMachine, raftConfig, raftPresets } from '@grp/raft';
+import {
+  decodeMapCommand,
+  MapStateMachine,
+  raftConfig,
+  raftPresets,
+  type RaftConfig,
+  type RaftPreset,
+} from '@grp/raft';
 import type { Restored, Rules, SessionRules } from '@grp/raft/protocol';
 import { createWorld, OperationHistory, type Host, type World } from '@grp/sim';
-import type { CommandEvent, RaftEvent } from '@grp/sim/checkers';
 import {
   electionSafety,
   exactlyOnce,
@@ -11,6 +16,8 @@ import {
   leaderCompleteness,
   logMatching,
   stateMachineSafety,
+  type CommandEvent,
+  type RaftEvent,
 } from '@grp/sim/checkers';
 import { nodeNames, Run, type RunOptions, type RunReport } from '../engine/run.ts';
 import { RaftClient } from './client.ts';
@@ -88,9 +95,12 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
     const { seed, nodeCount, voterCount = nodeCount, preset = 'lan', network, trace, wire } = options;
     this.config = raftConfig.resolve({ ...raftPresets[preset], ...options.config });
     const names = nodeNames(nodeCount);
-    this.world = createWorld<RaftServer>({ ...{ seed, network, trace }, start: (host) => this.#start(host) });
+    this.world = createWorld<RaftServer>({ seed, network, trace, start: (host) => this.#start(host) });
     this.#group = new RaftGroup({
-      ...{ world: this.world, servers: names.slice(0, voterCount), config: this.config, wire },
+      world: this.world,
+      servers: names.slice(0, voterCount),
+      config: this.config,
+      wire,
       serverOf: (name) => this.world.node(name),
       observe: (event) => this.observe(event),
       count: (what) => this.count(what),
@@ -192,7 +202,10 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
     const executed = (command: string, index: number): void =>
       this.observe({ type: 'executed', at: this.world.now, node: host.name, command, index });
     return this.#group.start(host, new ObservedMap(executed), {
-      ...{ priority: priorities?.[host.name] ?? 0, rules, sessionRules, retell },
+      priority: priorities?.[host.name] ?? 0,
+      rules,
+      sessionRules,
+      retell,
       onMoment: (name, moment) => this.#onMoment(name, moment),
       onRecovered: (name) => void this.rotten.delete(name),
     });

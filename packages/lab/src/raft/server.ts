@@ -1,7 +1,15 @@
 import { defined, type Clock, type Millis, type Random } from '@grp/core';
 import type { MapStateMachine, RaftConfig, StateMachine } from '@grp/raft';
-import { RaftMachine, Replica, SessionedStateMachine } from '@grp/raft/protocol';
-import type { Effect, Message, Restored, Rules, SessionRules } from '@grp/raft/protocol';
+import {
+  RaftMachine,
+  Replica,
+  SessionedStateMachine,
+  type Effect,
+  type Message,
+  type Restored,
+  type Rules,
+  type SessionRules,
+} from '@grp/raft/protocol';
 import { TypedMessages, type Host, type TypedTransport, type World } from '@grp/sim';
 import type { RaftEvent } from '@grp/sim/checkers';
 import type { LeaseEvent } from './lease-checker.ts';
@@ -131,7 +139,10 @@ export class RaftServer<State extends StateMachine = MapStateMachine> {
     this.#observe({ type: 'start', base, entries: [...entries] });
     const restored = disk.restore(random.fork('restore'));
     this.#machine = new WatchedMachine(() => this.tellLease(), {
-      ...{ id: name, priority, config, random },
+      id: name,
+      priority,
+      config,
+      random,
       bootstrap: { voters: servers.includes(name) ? servers : [], outgoing: [], learners: [], addresses: {} },
       ...defined({ restored: retell === undefined ? restored : retell(restored), rules }),
     });
@@ -139,7 +150,10 @@ export class RaftServer<State extends StateMachine = MapStateMachine> {
     if (snapshot !== undefined) stateMachine.restore([snapshot.bytes]);
     this.#observe({ type: 'restore', index: snapshot?.info.index ?? 0 });
     this.replica = new Replica({
-      ...{ machine: this.#machine, stateMachine, storage: this.storage, clock },
+      machine: this.#machine,
+      stateMachine,
+      storage: this.storage,
+      clock,
       peers: {
         send: (to, message) => {
           if (world.names.includes(to)) messages.send(world.address(to, raftPort), { from: name, message });

@@ -108,7 +108,10 @@ async function groupSplit(seed: number, { steps }: Plan): Promise<StudyReport> {
   const [n1, n3] = ['n1', 'n3'].map((name) => workers.find(({ node }) => node === name));
   const title = `partition, gms, seed ${seed}`;
   return {
-    ...{ variant: 'gms', seed, traceHash, violations },
+    variant: 'gms',
+    seed,
+    traceHash,
+    violations,
     facts: [
       { what: 'delivered by n1 while cut', value: String(delivered('n1')) },
       { what: 'delivered by n3 while cut', value: String(delivered('n3')) },

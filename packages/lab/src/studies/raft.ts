@@ -2,8 +2,14 @@ import type { Plan } from '../engine/plan.ts';
 import { runPlan, type PlannedSystem } from '../engine/run-plan.ts';
 import { nodeNames } from '../engine/run.ts';
 import { addFaults, sinceStart, storyPlan } from '../engine/story.ts';
-import type { LabStudy, ServerState, StudyFact, StudyReport } from '../engine/study.ts';
-import { factOf, firstMark } from '../engine/study.ts';
+import {
+  factOf,
+  firstMark,
+  type LabStudy,
+  type ServerState,
+  type StudyFact,
+  type StudyReport,
+} from '../engine/study.ts';
 import { writeOf } from '../raft/client.ts';
 import type { RaftRunOptions } from '../raft/run.ts';
 import { valueOf, watchRaft } from '../raft/watch.ts';

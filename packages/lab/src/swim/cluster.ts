@@ -36,7 +36,9 @@ export function createSwimCluster(options: SwimClusterOptions): World<Swim> {
   const { seed, nodeCount, network, trace } = options;
   const names = nodeNames(nodeCount);
   const world = createWorld<Swim>({
-    ...{ seed, network, trace },
+    seed,
+    network,
+    trace,
     start: (host) => {
       const swim = startMember(options, host, () => world.now);
       const seeds = names.slice(0, 3).filter((name) => name !== host.name && world.names.includes(name));

@@ -1,8 +1,14 @@
 import type { World } from '@grp/sim';
 import { swimConfig, type Swim, type MemberStatus } from '@grp/swim';
 import { Run, type RunReport } from '../engine/run.ts';
-import type { SwimClusterOptions, Observation } from './cluster.ts';
-import { createSwimCluster, isConverged, liveNames, swimPort } from './cluster.ts';
+import {
+  createSwimCluster,
+  isConverged,
+  liveNames,
+  swimPort,
+  type Observation,
+  type SwimClusterOptions,
+} from './cluster.ts';
 
 /** Options of a run of swim, and the bounds that it is checked against. */
 export interface SwimRunOptions extends Omit<SwimClusterOptions, 'onEvent'> {

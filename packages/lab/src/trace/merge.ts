@@ -1,3 +1,4 @@
+import { groupBy } from '@grp/core/compat';
 import type { Operation } from '@grp/sim';
 import type { SpaceTimeEvent } from '../spacetime/events.ts';
 import type { NodeRecording, RecordedArrival, RecordedDeparture, RecordedEvent } from './recording.ts';
@@ -83,7 +84,7 @@ interface Alike {
 }
 
 function alike(placed: readonly Placed<RecordedEvent>[], resolve: (text: string) => string): readonly Alike[] {
-  const groups = Map.groupBy(placed, ({ event, lane }) => {
+  const groups = groupBy(placed, ({ event, lane }) => {
     if (event.type === 'departure') return JSON.stringify([event.role, lane, resolve(event.to), event.key]);
     if (event.type === 'arrival') return JSON.stringify([event.role, resolve(event.from), lane, event.key]);
     return '';

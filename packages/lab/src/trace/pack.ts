@@ -36,7 +36,10 @@ export function packTrace({ title, origin, lanes, events, omittedCount }: LabTra
   const sinceLast = (all: readonly SpaceTimeEvent[]): number[] =>
     all.map(({ at }, index) => units(at) - units(all[index - 1]?.at ?? 0));
   return {
-    ...{ title, origin, lanes, strings: strings.all },
+    title,
+    origin,
+    lanes,
+    strings: strings.all,
     omitted: omittedCount + told.length - kept.length,
     messages: {
       at: sinceLast(departures),
@@ -76,7 +79,10 @@ export function unpackTrace({ title, origin, lanes, omitted, strings, messages, 
     at += sinceLast;
     const [place = -1, mark = -1, shows = -1] = [marks.lane[index], marks.mark[index], marks.shows[index]];
     events.push({
-      ...{ type: 'mark', at: at / unitsPerMs, lane: lane(place), label: markLabels[index] ?? '' },
+      type: 'mark',
+      at: at / unitsPerMs,
+      lane: lane(place),
+      label: markLabels[index] ?? '',
       mark: text(mark) as Mark['mark'],
       ...(shows < 0 ? {} : (JSON.parse(text(shows)) as Pick<Mark, 'worker' | 'view'>)),
     });

@@ -52,8 +52,12 @@ export async function openRoom({ seed = 1, network, tracker: config }: RoomOptio
   world.addNode('tracker', async (host) => {
     const tracker = createTracker(
       {
-        ...{ streams: host.streams(trackerPort), crypto, clock: host.clock, random: host.random },
-        ...{ logger: host.logger, disk: host.disk },
+        streams: host.streams(trackerPort),
+        crypto,
+        clock: host.clock,
+        random: host.random,
+        logger: host.logger,
+        disk: host.disk,
       },
       { ...(config && { config }) },
     );
@@ -103,8 +107,13 @@ type Given = Partial<MessengerOptions> & Pick<MessengerOptions, 'tracker' | 'tra
 
 function startChatter(host: Host, options: Given): Chatter {
   const messenger = createMessenger({
-    ...{ streams: host.streams(0), nick: host.name, crypto },
-    ...{ signer: signerOf(host.name), clock: host.clock, random: host.random, logger: host.logger },
+    streams: host.streams(0),
+    nick: host.name,
+    crypto,
+    signer: signerOf(host.name),
+    clock: host.clock,
+    random: host.random,
+    logger: host.logger,
     ...options,
   });
   const chatter: Chatter = { messenger, events: [], error: undefined };

@@ -1,3 +1,4 @@
+import { groupBy } from '@grp/core/compat';
 import { nodeOfServer, type S3Summary } from '../ports.ts';
 import { number, record, records, text, texts, type Json } from './read.ts';
 
@@ -333,7 +334,7 @@ function raftOf(node: Json, name: string): readonly RaftServer[] {
 }
 
 function raftGroups(rows: readonly NodeRow[]): readonly RaftGroup[] {
-  const groups = Map.groupBy(
+  const groups = groupBy(
     rows.flatMap(({ raft }) => raft),
     ({ group }) => group,
   );

@@ -1,4 +1,5 @@
 import { listText, plural } from '@grp/core';
+import { groupBy } from '@grp/core/compat';
 import { type NotReadyCode, nodeOfServer, type warningCodes } from '../ports.ts';
 import {
   isUnheard,
@@ -239,7 +240,7 @@ function leaderFindings({ rows, raft }: ClusterModel): readonly Finding[] {
     return [{ ...common, what: `${listText(names)} cannot write to`, why, ...networkAdvice(rows, [leader]) }];
   });
   // One lost majority usually stops several logs.
-  return [...Map.groupBy(found, ({ what, why, todo }) => `${what} ${why} ${todo}`).values()].map((same) => {
+  return [...groupBy(found, ({ what, why, todo }) => `${what} ${why} ${todo}`).values()].map((same) => {
     const [{ log: _, ...first }] = same as [(typeof found)[number]];
     const what = `${first.what} ${listText(same.map(({ log }) => log))}`;
     return { ...first, what, since: earliest(same.map(({ since }) => since)) };
@@ -337,7 +338,7 @@ function reasonFindings(rows: Rows, { raft, rows: all }: ClusterModel): readonly
       .filter((one) => !one.isBrief && !raft.some((group) => isLeaderless(one, group.name)))
       .map((reason) => ({ row, ...reason })),
   );
-  return [...Map.groupBy(found, ({ role, code, words }) => `${role} ${code} ${words}`).values()].map((same) => {
+  return [...groupBy(found, ({ role, code, words }) => `${role} ${code} ${words}`).values()].map((same) => {
     const [{ row, role, code, words }] = same as [(typeof found)[number]];
     const [level, effect, todo] = Object.hasOwn(reasonRules, code) ? reasonRules[code as NotReadyCode] : unready;
     const names = same.map((one) => one.row.name);
@@ -374,7 +375,7 @@ function diskAdvice(name: string, folder = '/'): Advice {
 /** Nodes that run with another cluster key than most, so that the others refuse their messages. */
 function strangersIn(rows: Rows): Rows {
   const keyed = rows.filter(({ key }) => key !== undefined);
-  const counts = [...Map.groupBy(keyed, ({ key }) => key)].toSorted(([, a], [, b]) => b.length - a.length);
+  const counts = [...groupBy(keyed, ({ key }) => key)].toSorted(([, a], [, b]) => b.length - a.length);
   const usual = counts[0]?.[0];
   // While a key is changed, the nodes use different ones, but accept both.
   const isApart = rows.some((row) => row.state === 'down' || row.notReady.some(({ code }) => code === 'no-seed'));
@@ -472,7 +473,7 @@ function disagreements(rows: Rows): string | undefined {
 
 function deliveryFindings(rows: Rows): readonly Finding[] {
   const joined = rows.flatMap(({ group }) => (group?.status === 'joined' ? [group] : []));
-  return [...Map.groupBy(joined, ({ sequence }) => sequence)]
+  return [...groupBy(joined, ({ sequence }) => sequence)]
     .filter(([, parts]) => new Set(parts.map(({ orderHash }) => orderHash)).size > 1)
     .map(([sequence]) => ({
       level: 'trouble',
@@ -587,7 +588,7 @@ function versionFindings(rows: Rows): readonly Finding[] {
     .map(({ version }) => version)
     .toSorted(byNumber)
     .at(-1);
-  return [...Map.groupBy(known, ({ version }) => version)]
+  return [...groupBy(known, ({ version }) => version)]
     .filter(([version]) => version !== newest)
     .map(([version, old]) => {
       const names = namesOf(old);

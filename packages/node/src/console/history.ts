@@ -127,8 +127,21 @@ export class History {
 }
 
 const kept: ReadonlySet<string> = new Set([
-  ...['join', 'alive', 'suspect', 'down', 'leave', 'conflict', 'view', 'blocked', 'unblocked', 'excluded'],
-  ...['role', 'configuration', 'stopping', 'ready', 'not-ready'],
+  'join',
+  'alive',
+  'suspect',
+  'down',
+  'leave',
+  'conflict',
+  'view',
+  'blocked',
+  'unblocked',
+  'excluded',
+  'role',
+  'configuration',
+  'stopping',
+  'ready',
+  'not-ready',
 ]);
 
 async function figuresOf(registry: Registry): Promise<Readonly<Record<string, number>>> {

@@ -1,4 +1,5 @@
 import { listText, plural } from '@grp/core';
+import { groupBy } from '@grp/core/compat';
 import { nodeOfServer } from '../ports.ts';
 import type { ClusterModel } from './cluster-state.ts';
 import { logName } from './health.ts';
@@ -149,7 +150,7 @@ export class IncidentLog {
       return first === undefined ? [] : [[first, ...others]];
     });
     const sides = new Map(failures.map((failure) => [failure, sidesOf(failure)]));
-    const roles = Map.groupBy(
+    const roles = groupBy(
       facts.filter((fact) => fact.kind === 'role'),
       ({ group }) => group,
     );
@@ -225,7 +226,11 @@ function troublesIn(facts: readonly Fact[]): readonly Incident[] {
       found.push({ ...last, title: `${by} was not ready`, backAt: at });
     if (reasons.length > 0)
       open.set(by, {
-        ...{ title: `${by} is not ready`, nodes: [by], startedAt: at, downAt: at, backAt: undefined },
+        title: `${by} is not ready`,
+        nodes: [by],
+        startedAt: at,
+        downAt: at,
+        backAt: undefined,
         effects: [`${reasons.join('; ')}.`],
       });
   }

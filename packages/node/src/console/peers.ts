@@ -1,7 +1,14 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { Agent, IncomingMessage, ClientRequest } from 'node:http';
-import { parseAddress, parseRecord, formatAddress, tryParseAddress, defined } from '@grp/core';
-import type { Address, Cancel } from '@grp/core';
+import {
+  defined,
+  formatAddress,
+  parseAddress,
+  parseRecord,
+  tryParseAddress,
+  type Address,
+  type Cancel,
+} from '@grp/core';
 import type { GroupMember } from '@grp/gms';
 import type { Member } from '@grp/swim';
 import type { ServerPlace } from '../raft/server-directory.ts';

@@ -3,8 +3,7 @@ import { addressOfRole, livingMembers } from '../swim/swim-requests.ts';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { sleep, formatAddress } from '@grp/core';
-import type { Streams, Address, Cancel } from '@grp/core';
+import { formatAddress, sleep, type Address, type Cancel, type Streams } from '@grp/core';
 import {
   type MetaReply,
   type MetaRequest,
@@ -15,8 +14,16 @@ import {
   type Membership,
 } from '@grp/dfs';
 import { decodeReply, describeEntry, encodeRequest, answerLocally } from '@grp/dfs/protocol';
-import { createFileServer, DfsClient, fileServerOrders, InlineWriter, Peers, transferConfig } from '@grp/dfs/node';
-import type { BlobStore, FileServer } from '@grp/dfs/node';
+import {
+  createFileServer,
+  DfsClient,
+  fileServerOrders,
+  InlineWriter,
+  Peers,
+  transferConfig,
+  type BlobStore,
+  type FileServer,
+} from '@grp/dfs/node';
 import { Access, S3Server } from '@grp/s3';
 import type { StateMachine } from '@grp/raft';
 import type { Swim, Member } from '@grp/swim';
@@ -127,7 +134,11 @@ export class DfsPart {
     const { dfsScrubIntervalMs: intervalMs, dfsScrubBytesPerSecond: bytesPerSecond } = options.config;
     this.scrubber = createScrubber({ store, life: this.life, intervalMs, bytesPerSecond, clock, logger });
     this.#inline = new InlineWriter({
-      ...{ node: name, meta: this.meta, store, clock, logger },
+      node: name,
+      meta: this.meta,
+      store,
+      clock,
+      logger,
       incarnation: () => this.life.incarnation,
       ask: (request) => this.client.request(request, this.#stopping.signal),
     });

@@ -95,7 +95,13 @@ export class DfsRequests {
     );
     const { version, bytes, sha256, at, replicas: replicasWanted } = manifest;
     return asDocument('dfs.stat', {
-      ...{ name: manifest.name, version, bytes, sha256, at: isoTime(at), versions: versions.length, replicasWanted },
+      name: manifest.name,
+      version,
+      bytes,
+      sha256,
+      at: isoTime(at),
+      versions: versions.length,
+      replicasWanted,
       underReplicated: replicas.filter(({ state }) => state === 'live').length < replicasWanted,
       replicas,
     });

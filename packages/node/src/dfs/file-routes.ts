@@ -397,7 +397,10 @@ function changed<Result extends object>(
   const { request, clock } = ask;
   const { 'if-version': ifVersion, 'request-id': requestId } = request.query;
   const change = {
-    ...{ request: conditionalOf(request, clock), ifVersion, isRepeatable, isNamed: requestId !== undefined },
+    request: conditionalOf(request, clock),
+    ifVersion,
+    isRepeatable,
+    isNamed: requestId !== undefined,
     lookUp: () => newestOf(ask),
     run,
   };

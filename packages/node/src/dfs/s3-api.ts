@@ -1,7 +1,6 @@
 import type { Right } from '@grp/core';
 import type { Access, Bucket, BucketSpace } from '@grp/s3';
-import { asDocument, bytesText, choice, get, isoTime, pairs, post, text } from '../api/route.ts';
-import type { Terminal } from '../api/route.ts';
+import { asDocument, bytesText, choice, get, isoTime, pairs, post, text, type Terminal } from '../api/route.ts';
 
 type BucketDocument = ReturnType<typeof bucketDocument>;
 

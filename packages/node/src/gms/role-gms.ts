@@ -1,8 +1,24 @@
-import { formatAddress, fraction, GrpError, parseAddress, sleep, causeText } from '@grp/core';
-import type { Address, Cancel } from '@grp/core';
-import { createGroup, createHeartbeatDetector, describeMessage } from '@grp/gms';
-import type { Group, GroupHandle, GroupStatus, HeartbeatDetector, Links } from '@grp/gms';
-import type { StateTransfer } from '@grp/gms';
+import {
+  causeText,
+  formatAddress,
+  fraction,
+  GrpError,
+  parseAddress,
+  sleep,
+  type Address,
+  type Cancel,
+} from '@grp/core';
+import {
+  createGroup,
+  createHeartbeatDetector,
+  describeMessage,
+  type Group,
+  type GroupHandle,
+  type GroupStatus,
+  type HeartbeatDetector,
+  type Links,
+  type StateTransfer,
+} from '@grp/gms';
 import { Worker } from '@grp/gms/protocol';
 import { createLinks, sealTransport } from '@grp/link';
 import { sealStreams } from '@grp/transport-udp';

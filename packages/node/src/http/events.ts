@@ -201,10 +201,28 @@ export class EventHub {
 }
 
 const knownKinds: readonly string[] = [
-  ...['node', 'stopping', 'dropped'],
-  ...['swim', 'join', 'alive', 'suspect', 'down', 'leave', 'update', 'forget'],
-  ...['user-event', 'query', 'conflict', 'fault'],
-  ...['gms', 'message', 'view', 'blocked', 'unblocked', 'excluded', 'yielded'],
+  'node',
+  'stopping',
+  'dropped',
+  'swim',
+  'join',
+  'alive',
+  'suspect',
+  'down',
+  'leave',
+  'update',
+  'forget',
+  'user-event',
+  'query',
+  'conflict',
+  'fault',
+  'gms',
+  'message',
+  'view',
+  'blocked',
+  'unblocked',
+  'excluded',
+  'yielded',
 ];
 
 const text = { type: 'string', maxLength: 512 };

@@ -1,8 +1,17 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { isIP, type Socket, type AddressInfo } from 'node:net';
 import { Server as TlsServer, type SecureContextOptions } from 'node:tls';
-import { formatAddress, GrpError, httpStatuses, systemErrorCode, tryParseAddress, problemOf } from '@grp/core';
-import type { Clock, HostPort, Logger } from '@grp/core';
+import {
+  formatAddress,
+  GrpError,
+  httpStatuses,
+  problemOf,
+  systemErrorCode,
+  tryParseAddress,
+  type Clock,
+  type HostPort,
+  type Logger,
+} from '@grp/core';
 import type { FastifyInstance, FastifyRequest, FastifyError, FastifyReply } from 'fastify';
 import type { BuildCompilerFromPool } from '@fastify/ajv-compiler';
 import { AjvCompiler, fastify } from '../libraries.ts';

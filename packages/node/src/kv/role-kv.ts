@@ -1,6 +1,19 @@
 import { Readable } from 'node:stream';
-import { KvMachine, KvService, EtcdServer, answerKvRequest, kvError, kvRequestNames, watchLines, Kv } from '@grp/kv';
-import type { ReplicatedLog, EtcdCluster, JsonObject, KvConfig, KvMember } from '@grp/kv';
+import {
+  answerKvRequest,
+  EtcdServer,
+  Kv,
+  kvError,
+  KvMachine,
+  kvRequestNames,
+  KvService,
+  watchLines,
+  type EtcdCluster,
+  type JsonObject,
+  type KvConfig,
+  type KvMember,
+  type ReplicatedLog,
+} from '@grp/kv';
 import {
   GrpError,
   type Address,

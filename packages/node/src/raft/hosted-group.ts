@@ -1,19 +1,47 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Address, type Cancel, type Millis, sleep } from '@grp/core';
-import { createRaft } from '@grp/raft';
-import type { Raft, RaftEvent, RaftNetwork, RaftStatus, RoleName as RaftRole, ServerId, StateMachine } from '@grp/raft';
-import type { Term } from '@grp/raft';
-import { answerAsMember, Founding, movedSteps } from '@grp/raft/protocol';
-import type { FoundingAnswer, FoundingMemory, FoundingPeer, FoundingQuestion, PeerRequests } from '@grp/raft/protocol';
+import { withResolvers } from '@grp/core/compat';
+import {
+  createRaft,
+  type Raft,
+  type RaftEvent,
+  type RaftNetwork,
+  type RaftStatus,
+  type RoleName as RaftRole,
+  type ServerId,
+  type StateMachine,
+  type Term,
+} from '@grp/raft';
+import {
+  answerAsMember,
+  Founding,
+  movedSteps,
+  type FoundingAnswer,
+  type FoundingMemory,
+  type FoundingPeer,
+  type FoundingQuestion,
+  type PeerRequests,
+} from '@grp/raft/protocol';
 import { openLog, type Log, type SnapshotReader } from '@grp/storage';
 import { makeFolder, nodeDisk, type NodeDisk } from '@grp/storage/node';
 import { type DataDir, readOwnText, writeAtomically } from '../data-dir.ts';
 import type { NodeContext } from '../options.ts';
 import { nodeOfServer, type RoleName, type RoleStop, type Unready } from '../ports.ts';
-import { beginSealed, forgetUnused, identify, lineageToAdopt, logFolder, newcomer, readIdentity } from './identity.ts';
-import { wireGroup, writeIdentity } from './identity.ts';
-import type { Beginning, Identity, Kept } from './identity.ts';
+import {
+  beginSealed,
+  forgetUnused,
+  identify,
+  lineageToAdopt,
+  logFolder,
+  newcomer,
+  readIdentity,
+  wireGroup,
+  writeIdentity,
+  type Beginning,
+  type Identity,
+  type Kept,
+} from './identity.ts';
 import { type followClusterFile, majorityWatch, nextSteps, type RunningServer } from './group-care.ts';
 import { nodeError } from '../errors.ts';
 import { askNode, type NodeQuestion, type ServerFacts } from './questions.ts';
@@ -157,7 +185,7 @@ export class HostedGroup {
   readonly #stateMachine: StateMachine;
   readonly #repeatedBefore = roleNews();
   readonly #watchMajority: ReturnType<typeof majorityWatch>;
-  readonly #running = Promise.withResolvers<void>();
+  readonly #running = withResolvers<void>();
   #founder: GroupFounder | undefined;
   #directory: ServerDirectory | undefined;
   /** When voters were first missing; only on the leader. */
@@ -429,7 +457,11 @@ export class HostedGroup {
   #openDirectory(): ServerDirectory {
     const { clock, swim, cluster, clientRole } = this.#parts;
     return new ServerDirectory({
-      ...{ group: this.wireName, clientRole, network: this.#network, clock, swim },
+      group: this.wireName,
+      clientRole,
+      network: this.#network,
+      clock,
+      swim,
       cluster: () => cluster?.servers() ?? [],
       status: () => this.#status(),
       self: () => this.#facts(),
@@ -500,7 +532,7 @@ export class HostedGroup {
   /** The voters that have been missing for so long that another server should replace them. */
   #lostOf(voters: readonly string[], running: ReadonlySet<string>): ReadonlySet<string> {
     const now = this.#parts.clock.now();
-    for (const id of [...this.#absentSince.keys()])
+    for (const id of Array.from(this.#absentSince.keys()))
       if (running.has(id) || !voters.includes(id)) this.#absentSince.delete(id);
     for (const id of voters) if (!running.has(id) && !this.#absentSince.has(id)) this.#absentSince.set(id, now);
     return new Set([...this.#absentSince].filter(([, since]) => now - since >= graceMs).map(([id]) => id));

@@ -3,8 +3,15 @@ import { createReadStream, existsSync } from 'node:fs';
 import { readdir, rename, rm, stat } from 'node:fs/promises';
 import { join, dirname } from 'node:path';
 import { systemErrorCode, defineErrors, systemClock, problemOf } from '@grp/core';
-import { BackupDecoder, BackupEncoder, inspectLog, openLog } from '@grp/storage';
-import type { BackupPart, Log, SnapshotReader } from '@grp/storage';
+import {
+  BackupDecoder,
+  BackupEncoder,
+  inspectLog,
+  openLog,
+  type BackupPart,
+  type Log,
+  type SnapshotReader,
+} from '@grp/storage';
 import type { Payload } from '@grp/raft/protocol';
 import type { SnapshotPieces } from '@grp/raft';
 import type { ArchiveOptions, ArchiveReader } from '@grp/chat';

@@ -5,11 +5,10 @@ import { wasConnected } from '@grp/raft/protocol';
 import type { Swim } from '@grp/swim';
 import { isLoopback } from '../http/server.ts';
 import type { NodeContext } from '../options.ts';
-import type { RoleName } from '../ports.ts';
+import { nodeOfServer, type RoleName } from '../ports.ts';
 import { placesOf } from '../swim/swim-requests.ts';
 import type { RunningServer } from './group-care.ts';
 import { askNode, type ServerFacts } from './questions.ts';
-import { nodeOfServer } from '../ports.ts';
 
 /** The address of a role for clients: from the cluster file, otherwise the host that other servers use. */
 export function ownClientAddress(

@@ -1,7 +1,21 @@
 import { sanitizeText, type Traffic } from '@grp/core';
-import { asDocument, bytesText, choice, get, optional, pairs, payload, payloadBytes, post } from '../api/route.ts';
-import { text, texts, timeoutMs, timeText, toggle } from '../api/route.ts';
-import type { Terminal } from '../api/route.ts';
+import {
+  asDocument,
+  bytesText,
+  choice,
+  get,
+  optional,
+  pairs,
+  payload,
+  payloadBytes,
+  post,
+  text,
+  texts,
+  timeoutMs,
+  timeText,
+  toggle,
+  type Terminal,
+} from '../api/route.ts';
 import type { BandwidthDocument, MembersDocument, SwimRequests } from './swim-requests.ts';
 
 const eventBytesMax = 8_192;

@@ -1,5 +1,15 @@
-import { defined, foundingPatienceMs, fraction, GrpError, sleep, causeText } from '@grp/core';
-import type { Address, Clock, Logger, Random } from '@grp/core';
+import {
+  causeText,
+  defined,
+  foundingPatienceMs,
+  fraction,
+  GrpError,
+  sleep,
+  type Address,
+  type Clock,
+  type Logger,
+  type Random,
+} from '@grp/core';
 import type { Swim, SwimEvent } from '@grp/swim';
 import type { NodeConfig } from '../config.ts';
 import { swimApi } from './api.ts';

@@ -1,6 +1,17 @@
 import type { GroupInfo } from '@grp/tracker';
-import { asDocument, bytesText, choice, get, post, text, texts, timeText, toggle, whole } from '../api/route.ts';
-import type { Terminal } from '../api/route.ts';
+import {
+  asDocument,
+  bytesText,
+  choice,
+  get,
+  post,
+  text,
+  texts,
+  timeText,
+  toggle,
+  whole,
+  type Terminal,
+} from '../api/route.ts';
 import type { PolicyDocument, TrackerRequests } from './tracker-requests.ts';
 
 // The tracker checks the names and values, and answers with an error if one is wrong.

@@ -47,7 +47,11 @@ export async function openStore() {
     const network = await openNetwork({ bind: '127.0.0.1:0' });
     let incarnation = 0;
     const server = createFileServer({
-      ...{ node: id, store, streams: network.streams, incarnation: () => incarnation, onDamaged: () => {} },
+      node: id,
+      store,
+      streams: network.streams,
+      incarnation: () => incarnation,
+      onDamaged: () => {},
       answer: (asked) => service.answer(asked),
     });
     const life = { life: `${id}-1`, address: server.address, zone: '', freeBytes: 2 ** 40 };

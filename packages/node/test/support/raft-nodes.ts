@@ -7,7 +7,10 @@ import { get, post } from './http-client.ts';
 /** A node on free ports that runs, though it may still look for its group. It is stopped when the test is over. */
 export async function startNode(options: NodeOptions): Promise<Node> {
   const node = await createNode({
-    ...{ bind: '127.0.0.1:0', http: '127.0.0.1:0', preset: 'local', ...options },
+    bind: '127.0.0.1:0',
+    http: '127.0.0.1:0',
+    preset: 'local',
+    ...options,
     config: { joinRetryMinMs: 20, joinRetryMaxMs: 200 },
   });
   onTestFinished(() => node.stop({ leave: false }));

@@ -30,7 +30,12 @@ const messages: Readonly<Record<string, Message>> = {
   submit: { type: 'submit', view: 3, start: 18, first: 20, payloads: [new TextEncoder().encode('tea?')] },
   prepare: { type: 'prepare', view: 3, base: 2, position: 9, clock: 41, senders: [] },
   'prepare with a sequencer': {
-    ...{ type: 'prepare', view: 3, base: 2, position: 9, clock: 41, senders: [] },
+    type: 'prepare',
+    view: 3,
+    base: 2,
+    position: 9,
+    clock: 41,
+    senders: [],
     isSequenced: true,
   },
 };

@@ -1,5 +1,17 @@
-import { jsonCodec, silentLogger, systemClock, Keyring, systemRandom } from '@grp/core';
-import type { Codec, GrpError, Logger, Millis, Disk, Address, Streams } from '@grp/core';
+import {
+  jsonCodec,
+  Keyring,
+  silentLogger,
+  systemClock,
+  systemRandom,
+  type Address,
+  type Codec,
+  type Disk,
+  type GrpError,
+  type Logger,
+  type Millis,
+  type Streams,
+} from '@grp/core';
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { openNetwork, nodeAead, resolveSeeds, sealStreams, dialStreams } from '@grp/transport-udp';

@@ -1,8 +1,15 @@
 import { invariant, type Millis } from '@grp/core';
 import type { Effect } from '../effects.ts';
 import type { Message } from '../messages.ts';
-import { entryBytes } from '../types.ts';
-import type { Entry, HardState, LogIndex, LogPosition, ServerId, Term } from '../types.ts';
+import {
+  entryBytes,
+  type Entry,
+  type HardState,
+  type LogIndex,
+  type LogPosition,
+  type ServerId,
+  type Term,
+} from '../types.ts';
 import type { OpenWrite, Rules } from './rules.ts';
 
 /** Consecutive entries of one term: from `from` up to the next run. */

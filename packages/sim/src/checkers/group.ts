@@ -1,8 +1,23 @@
 import type { Millis } from '@grp/core';
 import { Findings, type Checker } from '../history.ts';
-import type { GroupDelivery, GroupEvent, DeliverEvent, SendEvent, Life, LifeRows, ViewRow } from './group-history.ts';
-import type { GroupView, InstallEvent, SenderRow, Sent } from './group-history.ts';
-import { Lives, confirmed, firstMissing, Rows, Sends } from './group-history.ts';
+import {
+  confirmed,
+  firstMissing,
+  Lives,
+  Rows,
+  Sends,
+  type DeliverEvent,
+  type GroupDelivery,
+  type GroupEvent,
+  type GroupView,
+  type InstallEvent,
+  type Life,
+  type LifeRows,
+  type SenderRow,
+  type SendEvent,
+  type Sent,
+  type ViewRow,
+} from './group-history.ts';
 
 /** The promises of a group that the checkers test. */
 export interface GroupCheckersOptions {

@@ -1,3 +1,4 @@
+import { groupBy } from '@grp/core/compat';
 import type { Violation, Operation } from '../history.ts';
 
 /** The correct answers of one object to a sequence of operations. */
@@ -40,7 +41,7 @@ export function checkLinearizability<Value, State>(
   model: SequentialModel<Value, State>,
   { statesMax = 2_000_000 }: LinearizabilityOptions = {},
 ): LinearizabilityReport {
-  const objects = Map.groupBy(
+  const objects = groupBy(
     operations.filter(({ type }) => type !== 'fail'),
     ({ key }) => key,
   );

@@ -1,6 +1,15 @@
 import type { Clock } from '@grp/core';
-import type { Cases, CasesByFeature, Environment, SuiteOptions } from './suite.ts';
-import { check, checkEqual, pass, runSuite, until } from './suite.ts';
+import {
+  check,
+  checkEqual,
+  pass,
+  runSuite,
+  until,
+  type Cases,
+  type CasesByFeature,
+  type Environment,
+  type SuiteOptions,
+} from './suite.ts';
 
 /** `punctual`: timers fire within 100 ms of their time, which is not certain on a busy machine. */
 export type ClockFeature = 'punctual';

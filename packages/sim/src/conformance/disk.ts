@@ -1,6 +1,17 @@
 import { GrpError, type Disk } from '@grp/core';
-import { check, checkBytes, checkEqual, ConformanceError, pattern, runSuite, until } from './suite.ts';
-import type { Cases, CasesByFeature, Environment, SuiteOptions } from './suite.ts';
+import {
+  check,
+  checkBytes,
+  checkEqual,
+  ConformanceError,
+  pattern,
+  runSuite,
+  until,
+  type Cases,
+  type CasesByFeature,
+  type Environment,
+  type SuiteOptions,
+} from './suite.ts';
 
 /** `powerCut`: the environment can take the power away. `capacity`: it has a small disk. `lock`: it locks. */
 export type DiskFeature = 'powerCut' | 'capacity' | 'lock';

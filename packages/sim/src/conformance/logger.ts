@@ -1,6 +1,14 @@
 import type { LogFields, Logger, LogLevel } from '@grp/core';
-import type { Cases, CasesByFeature, Environment, SuiteOptions } from './suite.ts';
-import { check, checkEqual, runSuite, until } from './suite.ts';
+import {
+  check,
+  checkEqual,
+  runSuite,
+  until,
+  type Cases,
+  type CasesByFeature,
+  type Environment,
+  type SuiteOptions,
+} from './suite.ts';
 
 /** `reads`: the environment can return the logged lines. */
 export type LoggerFeature = 'reads';

@@ -1,6 +1,13 @@
 import type { Random } from '@grp/core';
-import type { Cases, CasesByFeature, Environment, SuiteOptions } from './suite.ts';
-import { check, checkEqual, runSuite } from './suite.ts';
+import {
+  check,
+  checkEqual,
+  runSuite,
+  type Cases,
+  type CasesByFeature,
+  type Environment,
+  type SuiteOptions,
+} from './suite.ts';
 
 /** `seeded`: the environment's two streams have one seed, and give the same numbers. */
 export type RandomFeature = 'seeded';

@@ -1,7 +1,18 @@
 import type { Address, ByteStream, StreamEnd, StreamHandlers, Streams } from '@grp/core';
 import { joined } from '@grp/core/wire';
-import { check, checkBytes, checkEqual, pass, pattern, runSuite, until } from './suite.ts';
-import type { Cases, CasesByFeature, Environment, SuiteOptions } from './suite.ts';
+import {
+  check,
+  checkBytes,
+  checkEqual,
+  pass,
+  pattern,
+  runSuite,
+  until,
+  type Cases,
+  type CasesByFeature,
+  type Environment,
+  type SuiteOptions,
+} from './suite.ts';
 
 /** `reuse`: the writer may change its buffer after `write`. `blackhole`: the environment names a silent address. */
 export type StreamsFeature = 'reuse' | 'blackhole';

@@ -1,6 +1,17 @@
 import { tryParseAddress, type Address, type Transport } from '@grp/core';
-import { check, checkBytes, checkEqual, pass, pattern, runSuite, until } from './suite.ts';
-import type { Cases, CasesByFeature, Environment, SuiteOptions } from './suite.ts';
+import {
+  check,
+  checkBytes,
+  checkEqual,
+  pass,
+  pattern,
+  runSuite,
+  until,
+  type Cases,
+  type CasesByFeature,
+  type Environment,
+  type SuiteOptions,
+} from './suite.ts';
 
 /** `empty`: payloads of 0 bytes arrive. `self`: a node may send to itself. `reuse`: the sender may change its buffer after `send`. */
 export type TransportFeature = 'empty' | 'self' | 'reuse';

@@ -1,8 +1,16 @@
 import { equalBytes } from '@grp/core/wire';
 import { encodeSerf, type SerfMessage } from '@grp/memberlist-wire';
-import { eventAcceptBytesMax, eventBytesMax, eventMemoryBytesMax, eventsPerTimeMax, isLamportTime } from './context.ts';
-import { LamportClock, passOnBytesMax, RecentTimes } from './context.ts';
-import type { SerfContext } from './context.ts';
+import {
+  eventAcceptBytesMax,
+  eventBytesMax,
+  eventMemoryBytesMax,
+  eventsPerTimeMax,
+  isLamportTime,
+  LamportClock,
+  passOnBytesMax,
+  RecentTimes,
+  type SerfContext,
+} from './context.ts';
 
 type EventMessage = Extract<SerfMessage, { type: 'user-event' }>;
 type EventState = Pick<Extract<SerfMessage, { type: 'push-pull' }>, 'eventTime' | 'events'>;

@@ -1,8 +1,14 @@
 import type { Millis } from '@grp/core';
 import { encodeSerf, type SerfMessage } from '@grp/memberlist-wire';
-import { isLamportTime, LamportClock, nameLengthMax, passOnBytesMax, recentIntentMs } from './context.ts';
-import { recentIntentsMax } from './context.ts';
-import type { SerfContext } from './context.ts';
+import {
+  isLamportTime,
+  LamportClock,
+  nameLengthMax,
+  passOnBytesMax,
+  recentIntentMs,
+  recentIntentsMax,
+  type SerfContext,
+} from './context.ts';
 
 type Leave = Extract<SerfMessage, { type: 'leave' }>;
 type Join = Extract<SerfMessage, { type: 'join' }>;

@@ -1,12 +1,34 @@
 import { type Address, Deadlines, type Keyring, type Millis, type Random, sample } from '@grp/core';
-import { decodeFilter, decodeSerf, encodeFilter, encodeSerf, isMalformed } from '@grp/memberlist-wire';
-import type { Endpoint, SerfMessage } from '@grp/memberlist-wire';
+import {
+  decodeFilter,
+  decodeSerf,
+  encodeFilter,
+  encodeSerf,
+  isMalformed,
+  type Endpoint,
+  type SerfMessage,
+} from '@grp/memberlist-wire';
 import { RE2JS } from 're2js';
 import type { QueryOptions, Tags } from '../api.ts';
-import { answerableMax, askedMax, filtersMax, filterStepsMax, isLamportTime, LamportClock } from './context.ts';
-import { passOnBytesMax, queriesPerTimeMax, queryBytesMax, queryTimeoutFactor, queryTimeoutMsMax } from './context.ts';
-import { RecentTimes, relayCountMax, responseBytes, responseBytesMax } from './context.ts';
-import type { SerfContext, SerfMember } from './context.ts';
+import {
+  answerableMax,
+  askedMax,
+  filtersMax,
+  filterStepsMax,
+  isLamportTime,
+  LamportClock,
+  passOnBytesMax,
+  queriesPerTimeMax,
+  queryBytesMax,
+  queryTimeoutFactor,
+  queryTimeoutMsMax,
+  RecentTimes,
+  relayCountMax,
+  responseBytes,
+  responseBytesMax,
+  type SerfContext,
+  type SerfMember,
+} from './context.ts';
 import { UserEvents } from './events.ts';
 import { Intents } from './intents.ts';
 import { answerInternal, type KeyAction, keyQueries, reportKeys } from './keys.ts';

@@ -1,5 +1,19 @@
-import { drive, Events, silentLogger, systemClock, systemRandom } from '@grp/core';
-import type { Address, ByteStream, Cancel, Clock, Driver, IterateOptions, Logger, NodeId } from '@grp/core';
+import {
+  drive,
+  Events,
+  silentLogger,
+  systemClock,
+  systemRandom,
+  type Address,
+  type ByteStream,
+  type Cancel,
+  type Clock,
+  type Driver,
+  type IterateOptions,
+  type Logger,
+  type NodeId,
+} from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import { utf8 } from '@grp/core/wire';
 import { trackerClientConfig, type TrackerClientConfig } from '../config.ts';
 import { toBase64 } from '../encoding.ts';
@@ -7,11 +21,23 @@ import { trackerError } from '../errors.ts';
 import { checkName } from '../names.ts';
 import type { Body, Caller } from '../ports.ts';
 import { checkSuccession, type Succession } from '../succession.ts';
-import { decodeReply, lineBytesMax } from '../wire/messages.ts';
-import type { Command, CommandBody, CommandName, ResultOf } from '../wire/messages.ts';
+import {
+  decodeReply,
+  lineBytesMax,
+  type Command,
+  type CommandBody,
+  type CommandName,
+  type ResultOf,
+} from '../wire/messages.ts';
 import { LineReader } from '../wire/fields.ts';
-import { joinedGroup, joinedGroups, safeInfo } from './groups.ts';
-import type { JoinedGroup, TrackerEvent, TrackerSession } from './groups.ts';
+import {
+  joinedGroup,
+  joinedGroups,
+  safeInfo,
+  type JoinedGroup,
+  type TrackerEvent,
+  type TrackerSession,
+} from './groups.ts';
 import { ClientMachine, type ClientEffect, type ClientInput, type TrackerClientOptions } from './machine.ts';
 
 /** Most bytes of one `relay`: they must fit into a line as base64. */
@@ -221,7 +247,7 @@ class Client implements TrackerClient {
 
   /** Passes a question to the machine, and waits for the answer to its caller. */
   async #ask(question: (caller: Caller) => ClientInput, signal?: AbortSignal): Promise<Body> {
-    const { promise, resolve, reject } = Promise.withResolvers<Body>();
+    const { promise, resolve, reject } = withResolvers<Body>();
     const caller = { resolve, reject };
     const onAbort = (): void => {
       this.#driver.push({ type: 'cancel', caller });

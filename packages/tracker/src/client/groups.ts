@@ -1,8 +1,14 @@
 import { sanitizeText, type Address, type GrpError, type NodeId } from '@grp/core';
 import { foldName } from '../names.ts';
 import type { Succession } from '../succession.ts';
-import { textLimits } from '../wire/messages.ts';
-import type { CommandBody, GroupInfo, LeaveReason, Notice, TrackerMember } from '../wire/messages.ts';
+import {
+  textLimits,
+  type CommandBody,
+  type GroupInfo,
+  type LeaveReason,
+  type Notice,
+  type TrackerMember,
+} from '../wire/messages.ts';
 
 /** A view: the current members of a group. */
 export interface TrackerView {

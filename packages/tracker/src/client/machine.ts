@@ -1,5 +1,17 @@
-import { Deadlines, fraction } from '@grp/core';
-import type { Address, Clock, GrpError, Logger, Machine, Millis, NodeId, Random, Streams, Wake } from '@grp/core';
+import {
+  Deadlines,
+  fraction,
+  type Address,
+  type Clock,
+  type GrpError,
+  type Logger,
+  type Machine,
+  type Millis,
+  type NodeId,
+  type Random,
+  type Streams,
+  type Wake,
+} from '@grp/core';
 import { utf8 } from '@grp/core/wire';
 import type { TrackerClientConfig } from '../config.ts';
 import { fromBase64, sameBytes, statement, toBase64 } from '../encoding.ts';
@@ -7,8 +19,18 @@ import { fromWire, trackerError } from '../errors.ts';
 import { foldName } from '../names.ts';
 import type { Body, Caller, Signer, TrackerCrypto } from '../ports.ts';
 import { checkSuccession, helloDomain, welcomeDomain, type Succession } from '../succession.ts';
-import { lineBytesMax, protocolVersion, readResult, safeMotd } from '../wire/messages.ts';
-import type { Command, CommandName, DecodedReply, GroupInfo, Notice, ResultOf } from '../wire/messages.ts';
+import {
+  lineBytesMax,
+  protocolVersion,
+  readResult,
+  safeMotd,
+  type Command,
+  type CommandName,
+  type DecodedReply,
+  type GroupInfo,
+  type Notice,
+  type ResultOf,
+} from '../wire/messages.ts';
 import * as groups from './groups.ts';
 
 /** An input of the client's machine. */

@@ -1,7 +1,20 @@
 import { connect, TLSSocket, createSecureContext, type SecureContext } from 'node:tls';
 import { isIP } from 'node:net';
-import { defined, invariant, silentLogger, systemClock, tryParseAddress } from '@grp/core';
-import type { Address, ByteStream, Cancel, Clock, Logger, StreamEnd, StreamHandlers, Streams } from '@grp/core';
+import {
+  defined,
+  invariant,
+  silentLogger,
+  systemClock,
+  tryParseAddress,
+  type Address,
+  type ByteStream,
+  type Cancel,
+  type Clock,
+  type Logger,
+  type StreamEnd,
+  type StreamHandlers,
+  type Streams,
+} from '@grp/core';
 import { Duplex } from 'node:stream';
 
 /** The certificate of a server, and the certificates that it requires. */
@@ -97,7 +110,10 @@ class TlsStreams implements RenewableStreams {
     below.attach(this.#options.streams.dial(to, below.handlers, { timeoutMs }));
     const host = servername ?? tryParseAddress(to)?.host ?? '';
     const socket = connect({
-      ...{ socket: below, host, minVersion: 'TLSv1.3', rejectUnauthorized: fingerprint256 === undefined },
+      socket: below,
+      host,
+      minVersion: 'TLSv1.3',
+      rejectUnauthorized: fingerprint256 === undefined,
       ...(isIP(host) === 0 && { servername: host }),
       ...defined({ ca, cert, key }),
     });

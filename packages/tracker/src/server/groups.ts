@@ -5,10 +5,33 @@ import { checkSuccession } from '../succession.ts';
 import { textLimits, type CommandBody, type GroupRole, type PolicyChange } from '../wire/messages.ts';
 import { isLoopback } from './hosts.ts';
 import { floorKey, groupKey, saveGroup, totalsKey, viewKey } from './records.ts';
-import { groupInfo, lineOf, newGroup, sessionsOf } from './state.ts';
-import type { Actor, Group, MemberActor, Reply, Session, TrackerState } from './state.ts';
-import { adoptView, commitViews, hashGroupKey, join, matchesBan, memberChanged, memberOf, pack } from './views.ts';
-import { rankOf, ranks, removeMember, sendSnapshot, sendTickets } from './views.ts';
+import {
+  groupInfo,
+  lineOf,
+  newGroup,
+  sessionsOf,
+  type Actor,
+  type Group,
+  type MemberActor,
+  type Reply,
+  type Session,
+  type TrackerState,
+} from './state.ts';
+import {
+  adoptView,
+  commitViews,
+  hashGroupKey,
+  join,
+  matchesBan,
+  memberChanged,
+  memberOf,
+  pack,
+  rankOf,
+  ranks,
+  removeMember,
+  sendSnapshot,
+  sendTickets,
+} from './views.ts';
 
 // The commands about groups.
 
@@ -178,7 +201,7 @@ export function ban(tracker: TrackerState, actor: Actor, command: CommandBody<'b
   saveGroup(tracker, group);
   const removal = { reason: 'ban', by: byWhom(actor), text: safeReason(command.reason) } as const;
   // A ban also covers the host. Other members at this host are removed, too, except moderators and owners.
-  for (const { session } of [...group.members.values()])
+  for (const { session } of Array.from(group.members.values()))
     if (matchesBan(group, session) && rankOf(group, session.key) < ranks.moderator)
       removeMember(tracker, group, session, removal);
   commitViews(tracker, group);

@@ -1,20 +1,49 @@
-import { GrpError, sanitizeText, tryParseAddress } from '@grp/core';
-import type { Address, Machine, Millis, NodeId, Wake } from '@grp/core';
+import {
+  GrpError,
+  sanitizeText,
+  tryParseAddress,
+  type Address,
+  type Machine,
+  type Millis,
+  type NodeId,
+  type Wake,
+} from '@grp/core';
 import { utf8 } from '@grp/core/wire';
 import { fromBase64, isSigned, randomBytes, sameBytes, statement, toBase64 } from '../encoding.ts';
 import { toWire, trackerError } from '../errors.ts';
 import { checkName } from '../names.ts';
 import type { Body } from '../ports.ts';
 import { helloDomain, welcomeDomain } from '../succession.ts';
-import { lineBytesMax, textLimits, safeMotd } from '../wire/messages.ts';
-import type { Command, CommandBody, CommandName, GroupInfo, LeaveReason } from '../wire/messages.ts';
+import {
+  lineBytesMax,
+  safeMotd,
+  textLimits,
+  type Command,
+  type CommandBody,
+  type CommandName,
+  type GroupInfo,
+  type LeaveReason,
+} from '../wire/messages.ts';
 import * as groups from './groups.ts';
 import { hostOf, isOwnAddress } from './hosts.ts';
 import { motdKey, restore, saveNick, saveSession } from './records.ts';
 import * as reports from './reports.ts';
-import { addSession, groupInfo, lineOf, Session, TrackerState } from './state.ts';
-import type { Actor, Connection, Effect, EvictReason, Input, MemberActor, Nick, Reply } from './state.ts';
-import type { TrackerMachineOptions } from './state.ts';
+import {
+  addSession,
+  groupInfo,
+  lineOf,
+  Session,
+  TrackerState,
+  type Actor,
+  type Connection,
+  type Effect,
+  type EvictReason,
+  type Input,
+  type MemberActor,
+  type Nick,
+  type Reply,
+  type TrackerMachineOptions,
+} from './state.ts';
 import { commitViews, memberChanged, rejoin, removeMember, sendSnapshot, sendTickets } from './views.ts';
 
 /** The tracker, without its sockets and its disk. */

@@ -1,10 +1,37 @@
 import { isRecord, type NodeId } from '@grp/core';
-import { flag, isWrong, listOf, nested, optional, pair, readShape, text, whole } from '../wire/fields.ts';
-import type { Shape, ValueOf } from '../wire/fields.ts';
-import { addressField, idField, nameField, orderField, publicKeyField, roleField } from '../wire/messages.ts';
-import { secretField, totalsShape } from '../wire/messages.ts';
-import { addSession, banFields, newGroup, policyFields, Session } from './state.ts';
-import type { Group, Nick, TrackerState } from './state.ts';
+import {
+  flag,
+  isWrong,
+  listOf,
+  nested,
+  optional,
+  pair,
+  readShape,
+  text,
+  whole,
+  type Shape,
+  type ValueOf,
+} from '../wire/fields.ts';
+import {
+  addressField,
+  idField,
+  nameField,
+  orderField,
+  publicKeyField,
+  roleField,
+  secretField,
+  totalsShape,
+} from '../wire/messages.ts';
+import {
+  addSession,
+  banFields,
+  newGroup,
+  policyFields,
+  Session,
+  type Group,
+  type Nick,
+  type TrackerState,
+} from './state.ts';
 
 // How the state is written to the journal, and read again at the next start.
 

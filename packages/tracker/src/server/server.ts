@@ -1,6 +1,22 @@
-import { drive, Events, silentLogger, systemClock, systemRandom } from '@grp/core';
-import type { Address, ByteStream, Cancel, Clock, Disk, Driver, GrpError, Logger, Millis, Random } from '@grp/core';
-import type { StreamHandlers, Streams } from '@grp/core';
+import {
+  drive,
+  Events,
+  silentLogger,
+  systemClock,
+  systemRandom,
+  type Address,
+  type ByteStream,
+  type Cancel,
+  type Clock,
+  type Disk,
+  type Driver,
+  type GrpError,
+  type Logger,
+  type Millis,
+  type Random,
+  type StreamHandlers,
+  type Streams,
+} from '@grp/core';
 import { TokenBucket, utf8 } from '@grp/core/wire';
 import { trackerConfig, type TrackerConfig } from '../config.ts';
 import { fromBase64, randomBytes, toBase64 } from '../encoding.ts';
@@ -310,7 +326,7 @@ class ConnectionEdge {
   /** Sends the remaining lines, then closes all connections. Resolves within about a second. */
   async stop(): Promise<void> {
     this.#cancelAccept();
-    for (const { number } of [...this.#open.values()]) this.close(number);
+    for (const { number } of Array.from(this.#open.values())) this.close(number);
     if (this.#open.size > 0) await new Promise<void>((resolve) => (this.#onEmpty = resolve));
   }
 

@@ -1,14 +1,32 @@
-import { Deadlines } from '@grp/core';
-import type { Address, GrpError, LogFields, LogLevel, Millis, NodeId, Random } from '@grp/core';
+import {
+  Deadlines,
+  type Address,
+  type GrpError,
+  type LogFields,
+  type LogLevel,
+  type Millis,
+  type NodeId,
+  type Random,
+} from '@grp/core';
 import { TokenBucket, utf8 } from '@grp/core/wire';
 import type { TrackerConfig } from '../config.ts';
 import { randomBytes, toBase64 } from '../encoding.ts';
 import { toWire } from '../errors.ts';
 import { LatencyHistogram } from '../histogram.ts';
 import type { Body, Caller, Signer, TrackerCrypto } from '../ports.ts';
-import { accessField, nameField, protocolVersion } from '../wire/messages.ts';
-import type { Command, DecodedCommand, GroupInfo, GroupOrder, GroupReport, GroupRole } from '../wire/messages.ts';
-import type { LeaveReason, NoticeName } from '../wire/messages.ts';
+import {
+  accessField,
+  nameField,
+  protocolVersion,
+  type Command,
+  type DecodedCommand,
+  type GroupInfo,
+  type GroupOrder,
+  type GroupReport,
+  type GroupRole,
+  type LeaveReason,
+  type NoticeName,
+} from '../wire/messages.ts';
 import { flag, listOf, optional, text, whole, type ValueOf } from '../wire/fields.ts';
 
 // What the tracker knows, and what goes into and out of its machine. The rules are functions in the other files: each takes
@@ -334,7 +352,12 @@ export interface Leaving {
 }
 
 const noTotals = () => ({
-  ...{ reports: 0, sent: 0, received: 0, bytesSent: 0, bytesReceived: 0, durationMs: 0 },
+  reports: 0,
+  sent: 0,
+  received: 0,
+  bytesSent: 0,
+  bytesReceived: 0,
+  durationMs: 0,
   latency: new LatencyHistogram(),
 });
 /** The sum of the measurements of ended sessions. */

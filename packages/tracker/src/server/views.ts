@@ -4,11 +4,25 @@ import { toWire, trackerError } from '../errors.ts';
 import type { Body } from '../ports.ts';
 import { viewStride } from '../succession.ts';
 import { signTicket } from '../ticket.ts';
-import { lineBytesMax } from '../wire/messages.ts';
-import type { CommandBody, GroupRole, LeaveReason, TrackerMember } from '../wire/messages.ts';
+import {
+  lineBytesMax,
+  type CommandBody,
+  type GroupRole,
+  type LeaveReason,
+  type TrackerMember,
+} from '../wire/messages.ts';
 import { memberKey, saveGroup, saveSession, viewKey } from './records.ts';
-import { groupInfo, sessionsOf } from './state.ts';
-import type { Group, Joining, Leaving, MemberActor, Reply, Session, TrackerState } from './state.ts';
+import {
+  groupInfo,
+  sessionsOf,
+  type Group,
+  type Joining,
+  type Leaving,
+  type MemberActor,
+  type Reply,
+  type Session,
+  type TrackerState,
+} from './state.ts';
 
 // How members join and leave: who may, the next view, and what all of them are told.
 

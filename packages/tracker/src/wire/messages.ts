@@ -1,9 +1,22 @@
 import { parseRecord, type Address, type GrpError, type NodeId, sanitizeText } from '@grp/core';
 import { trackerError, type WireError } from '../errors.ts';
 import type { Body } from '../ports.ts';
-import { base64, flag, isWrong, listOf, nested, oneOf, optional, pair, readShape, text } from './fields.ts';
-import { whole } from './fields.ts';
-import type { Field, Shape, ValueOf } from './fields.ts';
+import {
+  base64,
+  flag,
+  isWrong,
+  listOf,
+  nested,
+  oneOf,
+  optional,
+  pair,
+  readShape,
+  text,
+  whole,
+  type Field,
+  type Shape,
+  type ValueOf,
+} from './fields.ts';
 
 /** The `v` of every line. */
 export const protocolVersion = 1;
@@ -214,8 +227,19 @@ const welcomeShape = { session: idField, nick: nameField, observed: addressField
 
 /** The fields of the tracker's answers, by command. Other fields are ignored. */
 const resultShapes = {
-  ...{ bye: {}, leave: {}, role: {}, kick: {}, ban: {}, unban: {}, claim: {}, drop: {}, away: {}, address: {} },
-  ...{ relay: {}, admin: {}, motd: {} },
+  bye: {},
+  leave: {},
+  role: {},
+  kick: {},
+  ban: {},
+  unban: {},
+  claim: {},
+  drop: {},
+  away: {},
+  address: {},
+  relay: {},
+  admin: {},
+  motd: {},
   hello: { ...welcomeShape, token: secretField, n: whole(), nickToken: optional(secretField) },
   resume: { ...welcomeShape },
   beat: { wallMs: whole() },

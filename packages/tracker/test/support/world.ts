@@ -54,7 +54,11 @@ export async function trackerWorld(options: TrackerWorldOptions = {}): Promise<T
   const startTracker = async (host: Host): Promise<App> => {
     const tracker = createTracker(
       {
-        ...{ streams: host.streams(trackerPort), crypto, clock: host.clock, random: host.random, logger: host.logger },
+        streams: host.streams(trackerPort),
+        crypto,
+        clock: host.clock,
+        random: host.random,
+        logger: host.logger,
         disk: hasDisk ? host.disk : undefined,
       },
       { motd: 'be kind', adminToken, ...(config && { config }) },
@@ -87,8 +91,15 @@ export async function trackerWorld(options: TrackerWorldOptions = {}): Promise<T
 
 function startChatter(host: Host, tracker: Address, given: Partial<TrackerClientOptions>): Chatter {
   const client = createTrackerClient({
-    ...{ streams: host.streams(0), tracker, nick: host.name, address: `${host.ip}:7948` as Address },
-    ...{ signer: signerOf(host.name), crypto, clock: host.clock, random: host.random, logger: host.logger },
+    streams: host.streams(0),
+    tracker,
+    nick: host.name,
+    address: `${host.ip}:7948` as Address,
+    signer: signerOf(host.name),
+    crypto,
+    clock: host.clock,
+    random: host.random,
+    logger: host.logger,
     ...given,
   });
   const chatter: Chatter = { client, events: [], error: undefined };

@@ -15,8 +15,17 @@ import { dialStreams } from '@grp/transport-udp';
 import { clientConfig, serviceConfig, type ClientConfig } from '../../config.ts';
 import { dfsError } from '../../errors.ts';
 import type { Conditions, FoundReply, MetaReply, MetaRequest } from '../../messages.ts';
-import { blobIdFrom, type Ack, type BlobId, type FileServer, type FileSummary } from '../../model.ts';
-import type { Manifest, RepairStatus, ServerId, ServerView } from '../../model.ts';
+import {
+  blobIdFrom,
+  type Ack,
+  type BlobId,
+  type FileServer,
+  type FileSummary,
+  type Manifest,
+  type RepairStatus,
+  type ServerId,
+  type ServerView,
+} from '../../model.ts';
 import { inlineBytesMax } from '../../meta/inline-content.ts';
 import { assertName, assertStoredName } from '../../names.ts';
 import { transferConfig, type TransferConfig } from '../net/config.ts';
@@ -210,7 +219,15 @@ export class DfsClient {
     const inline = isInline ? { content: Buffer.from(from), sha256: hash('sha256', from, 'hex') } : undefined;
     const view = await this.#views.current();
     const put = {
-      ...{ ...asked, name, requestId, replicas, bytesHint, view, inline, config, random },
+      ...asked,
+      name,
+      requestId,
+      replicas,
+      bytesHint,
+      view,
+      inline,
+      config,
+      random,
       replayable: isBytes,
       reserveBytes: serviceConfig.defaults.reserveBytes,
     };

@@ -1,6 +1,7 @@
 import { createHash, hash, type Hash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { drive, type Driver } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import {
   GetMachine,
   type GetEffect,
@@ -10,8 +11,13 @@ import {
 } from '../../client/get-machine.ts';
 import { failureOf, type ClientGround, type MetaClient } from './meta-client.ts';
 import type { Manifest, Parts, ServerId } from '../../model.ts';
-import { getHere, IncomingGet } from '../net/incoming-get.ts';
-import type { ActiveGet, IncomingGetEvents, ReceivedFrame } from '../net/incoming-get.ts';
+import {
+  getHere,
+  IncomingGet,
+  type ActiveGet,
+  type IncomingGetEvents,
+  type ReceivedFrame,
+} from '../net/incoming-get.ts';
 import { frameBytes } from '../store/config.ts';
 
 /** What will be read. */
@@ -82,7 +88,7 @@ export class PartTables {
 /** Runs the machine of a get. `stream` has the content. It fails if the content is not complete. */
 export class GetRun {
   readonly stream: Readable;
-  readonly #begun = Promise.withResolvers<GetFound>();
+  readonly #begun = withResolvers<GetFound>();
   /** Resolves with the version and the length when its first bytes have arrived. */
   readonly found = this.#begun.promise;
   readonly #ground: ClientGround;

@@ -79,7 +79,9 @@ export class MetaClient {
     try {
       return await callServers<MetaReply>((address) => this.#askAt(address, request), {
         ...settings,
-        ...{ signal: over, isRepeatable: true, errorOf: () => noAnswer },
+        signal: over,
+        isRepeatable: true,
+        errorOf: () => noAnswer,
       });
     } catch (cause) {
       if (cause === noAnswer || over.aborted) return undefined;

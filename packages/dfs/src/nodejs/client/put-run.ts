@@ -1,4 +1,5 @@
 import { drive, type Driver } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import {
   PutMachine,
   type PutEffect,
@@ -44,7 +45,7 @@ interface Stream {
 
 /** Runs the machine of a put. The promise `done` has its result. */
 export class PutRun {
-  readonly #result = Promise.withResolvers<PutDone>();
+  readonly #result = withResolvers<PutDone>();
   readonly done = this.#result.promise;
   readonly #ground: ClientGround;
   readonly #options: PutRunOptions;

@@ -66,7 +66,16 @@ export function createFileServer(options: FileServerOptions): FileServer {
   const answer = (request: MetaRequest): Promise<MetaReply> =>
     answerInline({ store, onDamaged }, request, options.answer);
   const parts: ServerParts = {
-    ...{ node, store, config, clock, budget, buffers, peers, count, incarnation, onDamaged },
+    node,
+    store,
+    config,
+    clock,
+    budget,
+    buffers,
+    peers,
+    count,
+    incarnation,
+    onDamaged,
     fetching: new Map(),
     retaining: new Set(),
     async answer(bytes) {
@@ -89,12 +98,7 @@ export function createFileServer(options: FileServerOptions): FileServer {
     connection.session.attach(stream);
     return connection.session.handlers;
   });
-  const watch = (): Cancel =>
-    clock.wakeAt(clock.now() + Math.max(10, config.stallMs / 4), () => {
-      for (const connection of connections) connection.endStalled(clock.now() - config.stallMs);
-      stopWatching = watch();
-    });
-  let stopWatching = watch();
+  const stopWatching = watchStalls(connections, clock, config.stallMs);
   const close = async (): Promise<void> => {
     stopWatching();
     stopAccepting();
@@ -114,6 +118,17 @@ export function createFileServer(options: FileServerOptions): FileServer {
     close,
     [Symbol.asyncDispose]: close,
   };
+}
+
+/** Ends transfers that make no progress, until it is cancelled. */
+function watchStalls(connections: ReadonlySet<ServerConnection>, clock: Clock, stallMs: number): Cancel {
+  const watch = (): Cancel =>
+    clock.wakeAt(clock.now() + Math.max(10, stallMs / 4), () => {
+      for (const connection of connections) connection.endStalled(clock.now() - stallMs);
+      cancel = watch();
+    });
+  let cancel = watch();
+  return () => cancel();
 }
 
 const notUnderstood = failed('DFS_REQUEST_INVALID', 'The request is invalid.');

@@ -4,8 +4,18 @@ import type { Ack } from '../../model.ts';
 import type { FileServerOrders } from '../../service/service.ts';
 import { dfsError } from '../../errors.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
-import { bodies, itemsMax, joined, kinds } from './frames.ts';
-import type { Content, ListedBlob, RemoveOrder, WireCopy, Kind, WireFrame } from './frames.ts';
+import {
+  bodies,
+  itemsMax,
+  joined,
+  kinds,
+  type Content,
+  type Kind,
+  type ListedBlob,
+  type RemoveOrder,
+  type WireCopy,
+  type WireFrame,
+} from './frames.ts';
 import type { TransferConfig } from './config.ts';
 import { awaitHello, keepAlive, Session } from './session.ts';
 

@@ -1,4 +1,5 @@
 import { GrpError, defineErrors, sleep, type Clock, type Millis } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import { dfsError } from '../../errors.ts';
 import type { BlobReader } from '../store/blob-reader.ts';
 import type { BlobStore } from '../store/blob-store.ts';
@@ -7,8 +8,20 @@ import { frameBytes } from '../store/config.ts';
 import { frameCrc, frameSeed, type Frame, type FrameBuffers } from '../store/frame-buffers.ts';
 import { deepDigest } from '../store/scrub.ts';
 import type { TransferConfig } from './config.ts';
-import { bodies, bufferedBytesMin, dataHeadBytes, encodeDataHead, itemsMax, joined, kinds, split } from './frames.ts';
-import type { GetOrder, PutOrder, WireCopy, WireFrame } from './frames.ts';
+import {
+  bodies,
+  bufferedBytesMin,
+  dataHeadBytes,
+  encodeDataHead,
+  itemsMax,
+  joined,
+  kinds,
+  split,
+  type GetOrder,
+  type PutOrder,
+  type WireCopy,
+  type WireFrame,
+} from './frames.ts';
 import { IncomingGet } from './incoming-get.ts';
 import type { Peers } from './peer.ts';
 import { Session, signsOfLife } from './session.ts';
@@ -100,7 +113,7 @@ export class ServerConnection {
   readonly #openedAt: Millis;
 
   constructor(parts: ServerParts, onGone: (why: string | undefined) => void) {
-    const { promise: gone, resolve: tellGone } = Promise.withResolvers<void>();
+    const { promise: gone, resolve: tellGone } = withResolvers<void>();
     this.parts = parts;
     this.gone = gone;
     this.#openedAt = parts.clock.now();
@@ -581,7 +594,7 @@ async function fetchBlob(parts: ServerParts, order: WireCopy): Promise<number> {
 async function receive(parts: ServerParts, order: WireCopy, writer: BlobWriter): Promise<void> {
   const { config, budget, buffers, clock } = parts;
   const { blob, bytes, sha256 } = order;
-  const { promise: ended, resolve, reject } = Promise.withResolvers<void>();
+  const { promise: ended, resolve, reject } = withResolvers<void>();
   const over = new AbortController();
   let movedAt = clock.now();
   const writes: Promise<void>[] = [];

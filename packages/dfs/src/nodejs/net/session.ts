@@ -2,14 +2,17 @@ import type { ByteStream, Clock, StreamEnd, StreamHandlers } from '@grp/core';
 import {
   bodies,
   decodeHello,
-  encodeHello,
   encodeFrameHeader,
+  encodeHello,
   FrameReader,
   joined,
   kinds,
   protocolVersion,
+  type FrameReaderOptions,
+  type Hello,
+  type Kind,
+  type WireFrame,
 } from './frames.ts';
-import type { Hello, FrameReaderOptions, Kind, WireFrame } from './frames.ts';
 import type { TransferConfig } from './config.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
 

@@ -19,8 +19,8 @@ import {
   recordBytes,
   recordHeaderBytes,
   recordKinds,
+  type RecordHeader,
 } from './record.ts';
-import type { RecordHeader } from './record.ts';
 import { recover } from './recovery.ts';
 import { Lane, StoreState, type Segment } from './segments.ts';
 

@@ -16,8 +16,10 @@ import {
   recordBytes,
   recordKinds,
   SealTable,
+  type RecordHeader,
+  type RecordLayout,
+  type SegmentName,
 } from './record.ts';
-import type { RecordHeader, RecordLayout, SegmentName } from './record.ts';
 
 /** The two logs of a store: for small content, removals and large files, and for larger content. */
 export interface Lanes {

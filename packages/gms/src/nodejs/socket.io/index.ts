@@ -1,6 +1,12 @@
 import { GrpError, type NodeId } from '@grp/core';
-import { ClusterAdapterWithHeartbeat, MessageType } from 'socket.io-adapter';
-import type { Adapter, ClusterMessage, ClusterResponse, ServerId } from 'socket.io-adapter';
+import {
+  ClusterAdapterWithHeartbeat,
+  MessageType,
+  type Adapter,
+  type ClusterMessage,
+  type ClusterResponse,
+  type ServerId,
+} from 'socket.io-adapter';
 import type { Group } from '../../api.ts';
 import { gmsError } from '../../errors.ts';
 import { decodeValue, encodeValue, isPart, Joiner, messageBytesMax, Splitter } from './codec.ts';

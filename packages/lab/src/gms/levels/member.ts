@@ -3,8 +3,7 @@ import type { Host, TypedMessages } from '@grp/sim';
 import type { GroupDelivery } from '@grp/sim/checkers';
 import type { TraceTap } from '../../trace/tap.ts';
 import { Gms1, Gms2, Gms3, Gms4 } from './members.ts';
-import type { ColourChange, LevelEffect, LevelInput, Told, Wire } from './messages.ts';
-import { labelOf } from './messages.ts';
+import { labelOf, type ColourChange, type LevelEffect, type LevelInput, type Told, type Wire } from './messages.ts';
 
 export const levelPort = 7_947;
 

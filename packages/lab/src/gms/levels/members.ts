@@ -1,6 +1,15 @@
 import { type Wake, invariant, type Machine } from '@grp/core';
-import type { ColourChange, LevelEffect, LevelInput, Numbered, Wire, LevelView, WorkerState } from './messages.ts';
-import { changed, freshWorker } from './messages.ts';
+import {
+  changed,
+  freshWorker,
+  type ColourChange,
+  type LevelEffect,
+  type LevelInput,
+  type LevelView,
+  type Numbered,
+  type Wire,
+  type WorkerState,
+} from './messages.ts';
 
 /** What happens to a waiting message: the member uses it now, drops it, or keeps it for later. */
 type Verdict = 'take' | 'drop' | 'keep';
@@ -318,7 +327,7 @@ export class Gms4 extends Gms3 {
     const last = this.last;
     if (last !== undefined) this.#owed.push(last);
     super.lead(now);
-    for (const message of [...this.#own]) this.order(message);
+    for (const message of Array.from(this.#own)) this.order(message);
   }
 
   protected override deliver(message: ColourChange, number: number): void {

@@ -1,8 +1,15 @@
 // One server of an exploration: the production core, a disk, and what it sends; and all states that such servers get into.
 import type { Random } from '@grp/core';
 import { raftConfig } from '@grp/raft';
-import type { Effect, Entry, Input, Message, Restored, Rules } from '@grp/raft/protocol';
-import { RaftMachine } from '@grp/raft/protocol';
+import {
+  RaftMachine,
+  type Effect,
+  type Entry,
+  type Input,
+  type Message,
+  type Restored,
+  type Rules,
+} from '@grp/raft/protocol';
 
 /** Who there is. */
 export const servers = ['a', 'b', 'c'];
