@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished, test } from 'vitest';
-import { lockByKernel, type KernelLock } from '../src/nodejs/folder-lock.ts';
+import { lockByKernel, type KernelLock } from '../src/nodejs/kernel-lock.ts';
 
 async function lockedFile(): Promise<{ folder: string; file: string }> {
   const folder = await mkdtemp(join(tmpdir(), 'grp-lock-'));
@@ -19,7 +19,7 @@ async function release(lock: KernelLock): Promise<void> {
 
 const program = `
 import { createInterface } from 'node:readline';
-import { lockByKernel } from '${new URL('../src/nodejs/folder-lock.ts', import.meta.url).href}';
+import { lockByKernel } from '${new URL('../src/nodejs/kernel-lock.ts', import.meta.url).href}';
 const locks = [];
 for await (const line of createInterface(process.stdin)) {
   if (line === 'lock') locks.push(await lockByKernel(process.argv[1]));

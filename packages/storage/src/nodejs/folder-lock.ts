@@ -1,13 +1,11 @@
-import { once } from 'node:events';
-import { join, dirname } from 'node:path';
-import { makeFolder } from './open-files.ts';
-import { access, constants, link, readFile, readlink, rename, rm, writeFile } from 'node:fs/promises';
-import type * as Sqlite from 'node:sqlite';
-import { setTimeout as pause } from 'node:timers/promises';
-import { Worker } from 'node:worker_threads';
-import { systemErrorCode, defineErrors, type GrpError, unlessMissing } from '@grp/core';
 import { createHash, randomUUID } from 'node:crypto';
+import { link, readFile, readlink, rename, rm, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { defined, defineErrors, systemErrorCode, unlessMissing, type GrpError } from '@grp/core';
+import { lockByKernel } from './kernel-lock.ts';
+import { hasEnded, openLifeSocket, removeLifeSocket } from './life-socket.ts';
+import { makeFolder } from './open-files.ts';
 
 const ownName = '.lock';
 
@@ -21,8 +19,8 @@ export function isLockFile(file: string): boolean {
  *
  * The kernel has the lock, on the file `NAME.kernel`: see `lockByKernel`. The file `NAME` is a record of the process
  * that holds it. For earlier versions, this record is the lock. They respect the record of this version until it is
- * removed. This version respects their record while its process may be running. If the kernel cannot lock files, only
- * the records count.
+ * removed. This version respects their record while its process may be running. Without the kernel's lock, as on
+ * Node.js 20, the record is the lock too. It then names a socket that shows whether its process has ended.
  * @param name the name of the record, for folders with another one
  * @throws GrpError DISK_LOCKED, with `file`, `pid` and `host` in its context
  */
@@ -34,142 +32,23 @@ export async function lockFolder(folder: string, name: string = ownName): Promis
     const hint = 'Stop that process first, or use another folder.';
     throw diskError('DISK_LOCKED', { context: holderContext(folder, record, await readHolder(record)), hint });
   }
-  const releaseKernel = lock.state === 'held' ? lock.release : async () => {};
+  const socket = lock.state === 'held' ? undefined : await openLifeSocket(record);
+  const releaseProof = lock.state === 'held' ? lock.release : async () => socket?.close();
   try {
-    const claimed = await claimRecord(record, lock.state === 'held');
+    const claimed = await claimRecord(record, lock.state === 'held', socket?.token);
     if ('holder' in claimed) {
       throw diskError('DISK_LOCKED', { context: holderContext(folder, record, claimed.holder) });
     }
     let released: Promise<void> | undefined;
-    return () => (released ??= claimed.release().finally(releaseKernel));
+    return () => (released ??= claimed.release().finally(releaseProof));
   } catch (cause) {
-    await releaseKernel();
+    await releaseProof();
     throw cause;
   }
 }
 
 function holderContext(folder: string, file: string, { pid, host }: Partial<Holder>) {
   return { folder, file, pid: pid ?? 'unknown', host: host ?? 'an unknown host' };
-}
-
-/**
- * `held`: this process has the lock until `release`. `busy`: another process has it. `unsupported`: this version of
- * Node.js or this file system cannot lock files.
- */
-export type KernelLock =
-  | { readonly state: 'held'; readonly release: () => Promise<void> }
-  | { readonly state: 'busy' | 'unsupported' };
-
-/** Two processes that try at the same moment can refuse each other, so each tries again for about 200 ms. */
-const attemptsMax = 9;
-const pauseMsMax = 50;
-const patienceMs = 200;
-
-/** With its journal in memory the transaction writes nothing to the disk. */
-const statement = 'PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE';
-/** SQLITE_BUSY and SQLITE_IOERR_LOCK with its relatives, see https://sqlite.org/rescode.html */
-const busyCode = 5;
-const primaryCodeMask = 0xff;
-const lockFailures: readonly number[] = [3_850, 3_594, 2_314, 2_058];
-
-/**
- * Takes the exclusive lock of a file. The file is created if it is missing, and is never removed, because a lock on a
- * removed file has no effect.
- *
- * The lock is an open transaction of SQLite, which comes with Node. The system holds it (`fcntl` on Unix, `LockFileEx`
- * on Windows) and releases it when the process ends, however it ends. So it works between containers that share a
- * volume, whatever their host names and process numbers are. Other ways that need no native package do not: a listening
- * socket with an abstract name is seen in one network namespace only, and one with a path stays behind after a crash.
- *
- * Network file systems: NFS 4 and SMB pass the lock on to the server; NFS 3 needs its lock service (`nolock` in the
- * mount options keeps locks on one host). A host that the server has not heard for longer than its lease loses the
- * lock.
- *
- * No other code of this process may open and close this file, because `fcntl` would then release the lock.
- */
-export async function lockByKernel(file: string): Promise<KernelLock> {
-  const sqlite = loadSqlite();
-  if (sqlite === undefined) return tryLock(file, () => holdInWorker(file));
-  for (let attempt = 1; ; attempt++) {
-    const lock = await tryLock(file, async () => hold(sqlite, file));
-    if (lock.state !== 'busy' || attempt === attemptsMax) return lock;
-    await pause(Math.random() * pauseMsMax);
-  }
-}
-
-async function tryLock(file: string, take: () => Promise<() => Promise<void>>): Promise<KernelLock> {
-  try {
-    return { state: 'held', release: await take() };
-  } catch (cause) {
-    const code = Number((cause as { readonly errcode?: unknown }).errcode);
-    if ((code & primaryCodeMask) === busyCode) return { state: 'busy' };
-    if (systemErrorCode(cause) === 'ERR_UNKNOWN_BUILTIN_MODULE' || lockFailures.includes(code))
-      return { state: 'unsupported' };
-    await access(dirname(file), constants.W_OK); // throws the reason if the folder is not writable, which SQLite does not report
-    throw cause;
-  }
-}
-
-/** Without a reference, the garbage collector would close a database, and so release its lock. */
-const held = new Set<Sqlite.DatabaseSync>();
-
-function hold({ DatabaseSync }: typeof Sqlite, file: string): () => Promise<void> {
-  const database = new DatabaseSync(file);
-  try {
-    database.exec(statement);
-  } catch (cause) {
-    database.close();
-    throw cause;
-  }
-  held.add(database);
-  return async () => {
-    held.delete(database);
-    database.close();
-  };
-}
-
-/** Undefined in Node 22.12, which has the module only with the flag `--experimental-sqlite`. */
-function loadSqlite(): typeof Sqlite | undefined {
-  // oxlint-disable-next-line typescript/unbound-method -- it is put back, not called
-  const { emitWarning } = process;
-  // Suppresses the warning of Node.js 22 and 24 that the module is experimental, because it is of no use to operators.
-  process.emitWarning = () => {};
-  try {
-    return process.getBuiltinModule('node:sqlite');
-  } finally {
-    process.emitWarning = emitWarning;
-  }
-}
-
-/**
- * A worker thread can have this flag even if the process was started without it. SQLite waits there and blocks nothing
- * else.
- */
-const workerSource = `
-const { parentPort, workerData } = require('node:worker_threads');
-try {
-  const { DatabaseSync } = require('node:sqlite');
-  globalThis.database = new DatabaseSync(workerData.file);
-  database.exec('PRAGMA busy_timeout = ' + workerData.patienceMs);
-  database.exec(workerData.statement);
-  setInterval(() => {}, 2 ** 31 - 1);
-  parentPort.postMessage(undefined);
-} catch ({ message, code, errcode }) {
-  parentPort.postMessage({ message, code, errcode });
-}
-`;
-
-async function holdInWorker(file: string): Promise<() => Promise<void>> {
-  const execArgv = ['--experimental-sqlite', '--disable-warning=ExperimentalWarning'];
-  const worker = new Worker(workerSource, { eval: true, execArgv, workerData: { file, statement, patienceMs } });
-  const end = async (): Promise<void> => void (await worker.terminate()); // closes the database, too
-  const [failure] = (await once(worker, 'message')) as [Error | undefined];
-  if (failure !== undefined) {
-    await end();
-    throw Object.assign(new Error(failure.message), failure);
-  }
-  worker.unref(); // it must not keep the process alive
-  return end;
 }
 
 /**
@@ -184,6 +63,8 @@ interface Holder {
   readonly started: string;
   /** Distinguishes two locks of one process. */
   readonly id: string;
+  /** The token of its `LifeSocket`, if it has one. */
+  readonly socket?: string;
 }
 
 /**
@@ -200,10 +81,11 @@ const kernelMark = 'kernel:';
 async function claimRecord(
   record: string,
   hasKernelLock: boolean,
+  socket: string | undefined,
 ): Promise<{ readonly release: () => Promise<void> } | { readonly holder: Partial<Holder> }> {
   const self = await describeSelf();
-  const mine = signed(hasKernelLock ? { ...self, id: `${kernelMark}${self.id}` } : self);
-  const holder = await claim(record, mine, hasKernelLock);
+  const mine = signed(hasKernelLock ? { ...self, id: `${kernelMark}${self.id}` } : { ...self, ...defined({ socket }) });
+  const holder = await claim(record, { lock: record, mine, hasKernelLock });
   if (holder !== undefined) return { holder };
   // Written after the record itself. Until then, an old copy says that no process holds the folder.
   await rename(await writeDraft(record, mine), twinOf(record));
@@ -222,8 +104,18 @@ async function readHolder(record: string): Promise<Partial<Holder>> {
   return parseHolder((await readText(record)) ?? '') ?? parseHolder((await readText(twinOf(record))) ?? '') ?? {};
 }
 
+/** This process, while it tries to get a folder. */
+interface Claimant {
+  /** The record that is the lock of the folder. */
+  readonly lock: string;
+  /** The text of this process's record. */
+  readonly mine: string;
+  readonly hasKernelLock: boolean;
+}
+
 /** Returns the process that holds the folder; undefined: this one. */
-async function claim(record: string, mine: string, hasKernelLock: boolean): Promise<Partial<Holder> | undefined> {
+async function claim(record: string, claimant: Claimant): Promise<Partial<Holder> | undefined> {
+  const { lock, mine } = claimant;
   const draft = await writeDraft(record, mine);
   try {
     for (let attempt = 0; attempt < 10; attempt++) {
@@ -231,20 +123,17 @@ async function claim(record: string, mine: string, hasKernelLock: boolean): Prom
       const judged = await readText(record);
       if (judged === undefined) continue; // it was just removed
       const holder = await readHolder(record);
-      if (hasKernelLock && holder.id?.startsWith(kernelMark) === true) {
-        await rename(draft, record); // other processes may replace it only with the kernel's lock
-        return undefined;
-      }
-      if (await mayLive(holder)) return holder;
+      if (await mayLive(holder, claimant)) return holder;
       // Several processes may replace the record of an ended process at the same time. Each first creates a second
       // record, named after the first one, as a lock for the change. Then it checks that the first record is unchanged.
       // If a process ends meanwhile, its second record is replaced in the same way.
-      const right = `${record}.after-${holder.id}`;
-      const rival = await claim(right, mine, hasKernelLock);
+      const right = `${record}.after-${plainId(holder)}`;
+      const rival = await claim(right, claimant);
       if (rival !== undefined) return rival;
       try {
         if ((await readText(record)) !== judged) continue;
         await rename(draft, record);
+        await removeLifeSocket(lock, holder.socket);
         return undefined;
       } finally {
         await rm(right, { force: true });
@@ -308,11 +197,20 @@ function sumOf(holder: Partial<Holder>): string {
   return createHash('sha256').update(JSON.stringify(holder)).digest('hex').slice(0, 16);
 }
 
-/** Whether the process of a record without the kernel's lock may be running. In case of doubt, it is. */
-async function mayLive(holder: Partial<Holder>): Promise<boolean> {
+/** The `id` of a record without its mark. Undefined: it has none that can be a part of a file name. */
+function plainId({ id }: Partial<Holder>): string | undefined {
+  const plain = typeof id === 'string' && id.startsWith(kernelMark) ? id.slice(kernelMark.length) : id;
+  return typeof plain === 'string' && /^[\w-]{1,64}$/.test(plain) ? plain : undefined;
+}
+
+/** Whether the process of a record may be running. In case of doubt, it is. */
+async function mayLive(holder: Partial<Holder>, { lock, hasKernelLock }: Claimant): Promise<boolean> {
+  if (plainId(holder) === undefined) return true;
+  if (hasKernelLock && holder.id?.startsWith(kernelMark) === true) return false;
+  if (await hasEnded(lock, holder.socket)) return false;
   const self = await describeSelf();
   if (typeof holder.pid !== 'number' || !Number.isInteger(holder.pid) || holder.pid <= 0) return true;
-  if (holder.host !== self.host || typeof holder.id !== 'string' || !/^[\w-]{1,64}$/.test(holder.id)) return true;
+  if (holder.host !== self.host) return true;
   if (holder.boot !== self.boot) return false; // the machine was restarted
   // The record is from a container with the same host name and volume. It is not visible from here whether its process
   // is running.
