@@ -25,6 +25,7 @@ const tasks = {
     ['turbo', 'boundaries'],
     ['node', ...sources, 'scripts/proto.ts', '--check'],
     ['tsc', '-p', 'tsconfig.json'],
+    ['tsc', '-p', 'scripts/tsconfig.oldest.json'],
     ['tsc', '-p', 'packages/console/tsconfig.json'],
     ['knip'],
     ['node', ...sources, 'scripts/api-docs.ts', '--check'],
