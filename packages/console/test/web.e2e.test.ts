@@ -48,7 +48,6 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
   }
 
   async function logIn(page: Page, name: string): Promise<void> {
-    // After a logout, the fields of the chat are still there for a moment.
     await page.getByLabel('Name', { exact: true }).fill(name);
     await page.getByLabel('Password', { exact: true }).fill(password);
     await page.keyboard.press('Enter');
@@ -184,7 +183,26 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     expect(await page.getByLabel('Message to lunch').inputValue()).toBe('bob is late again');
     await page.getByRole('button', { name: 'Log out' }).click();
     await logIn(page, 'Bob');
+    await page.goto(`${nodes[0]?.url}/#/chat/lunch`);
     expect(await page.getByLabel('Message to lunch').inputValue()).toBe('');
+    await page.context().close();
+  });
+
+  test('after a logout, no tab shows the next person what the last one has read', async () => {
+    const page = await open(`${nodes[0]?.url}/#/chat`);
+    await logIn(page, 'ann');
+    await page.request.post('/api/rooms/create', { data: { room: 'diary' } });
+    await say(page, 'diary', ['dear diary', 'only for ann']);
+    const { proof } = (await (await page.request.get('/api/session')).json()) as { readonly proof: string };
+    const other = await page.context().newPage();
+    await Promise.all([page.goto('/#/chat/diary'), other.goto('/#/search/only')]);
+    for (const tab of [page, other]) await tab.getByText('only for ann').waitFor();
+    await page.getByRole('button', { name: 'Log out' }).click();
+    await other.getByLabel('Password', { exact: true }).waitFor();
+    await logIn(page, 'Bob');
+    for (const tab of [page, other]) expect(`${tab.url()} ${await tab.content()}`).not.toMatch(/only for|\/only|diary/);
+    // A page of ann on another port of this host has Bob's cookie now.
+    expect((await page.request.get('/api/rooms', { headers: { 'grp-session': proof } })).ok()).toBe(false);
     await page.context().close();
   });
 

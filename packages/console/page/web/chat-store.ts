@@ -354,6 +354,9 @@ class Notifier {
     'Notification' in globalThis && isSecureContext ? Notification.permission : 'missing',
   );
 
+  /** The last notification of each room. */
+  readonly #shown = new Map<string, Notification>();
+
   get isOn(): boolean {
     return this.permission.value === 'granted';
   }
@@ -362,10 +365,15 @@ class Notifier {
     this.permission.value = await Notification.requestPermission();
   }
 
+  closeAll(): void {
+    for (const notification of this.#shown.values()) notification.close();
+  }
+
   tell({ room, from, text }: Message): void {
     try {
       const title = room.startsWith('@') ? from : `${from} in ${room}`;
       const notification = new Notification(title, { body: text.slice(0, 200), tag: room });
+      this.#shown.set(room, notification);
       notification.addEventListener('click', () => {
         focus();
         location.hash = hashOf({ part: 'chat', room });

@@ -4,7 +4,7 @@ import { hashOf, luggageIn, parsePlace } from '../../src/web/place.ts';
 import { createTheme } from '../browser.ts';
 import { Logo } from '../icons.tsx';
 import { Account, Invited, Login } from './account.tsx';
-import { createSession } from './session.ts';
+import { createSession, logoutKey } from './session.ts';
 import { ChatPanel } from './chat-panel.tsx';
 import { ChatStore } from './chat-store.ts';
 import { FilePanel } from './file-panel.tsx';
@@ -58,16 +58,7 @@ function WebApp(): JSX.Element {
             {permission !== 'default' && <p class="faint">{notificationTexts[permission]}</p>}
           </Account>
         )}
-        {session && (
-          <button
-            onClick={() => {
-              chat.outbox.clear();
-              void sessions.logOut();
-            }}
-          >
-            Log out
-          </button>
-        )}
+        {session && <button onClick={logOut}>Log out</button>}
       </header>
       <div role="status">
         {since !== undefined && (
@@ -114,12 +105,32 @@ const outbox = new Outbox(carried);
 function move(url: string): void {
   location.href = `${url}/${hashOf(place.value, outbox.pack())}`;
 }
+function restart(): void {
+  chat.notifier.closeAll();
+  // The address names the last person's room or search.
+  if (place.value.part !== 'invitation') history.replaceState(null, '', hashOf({ part: 'chat', room: undefined }));
+  location.reload();
+}
+function logOut(): void {
+  outbox.clear();
+  void sessions.logOut();
+}
 // A page cannot take along the files that somebody has chosen.
-const sessions = createSession(move, () => files.uploads.value.length > 0);
+const sessions = createSession({ move, restart, isBound: () => files.uploads.value.length > 0 });
 const chat = new ChatStore(sessions, outbox);
 const files = new FileStore(sessions);
 const { theme, toggle } = createTheme();
 
+// Somebody may log out in another tab, or while the browser keeps this page for its Back button.
+addEventListener('storage', ({ key, newValue }) => {
+  if (key === logoutKey && newValue !== null && sessions.session.value) sessions.end();
+});
+addEventListener('pageshow', ({ persisted }) => {
+  if (persisted) sessions.end();
+});
+document.addEventListener('visibilitychange', () => {
+  if (!document.hidden && sessions.session.value !== undefined) void sessions.look();
+});
 addEventListener('hashchange', () => {
   if (location.hash !== '#main') place.value = parsePlace(location.hash);
 });
@@ -137,7 +148,7 @@ for (const type of ['dragover', 'drop'] as const)
   });
 effect(() => {
   const unread = chat.rooms.value.reduce((sum, room) => sum + room.unread, 0);
-  document.title = unread > 0 ? `(${unread}) grp` : 'grp';
+  document.title = unread > 0 && sessions.session.value ? `(${unread}) grp` : 'grp';
 });
 
 const root = document.getElementById('app');

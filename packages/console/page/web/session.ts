@@ -1,5 +1,5 @@
 import { effect, signal } from '@preact/signals';
-import { firstThere, isThere } from '../browser.ts';
+import { firstThere, forgetOrRemember, isThere, remembered } from '../browser.ts';
 
 export interface Session {
   readonly name: string;
@@ -19,24 +19,36 @@ const lookAgainMs = 1_000;
 /** A node that restarts is back sooner. */
 const patienceMs = 4_000;
 
-/**
- * Who is logged in, and whether the node is there. When it has gone for good, the page goes on at another node.
- * @param move called with the URL of a node that answers
- * @param isBound something would be lost by going to another node now
- */
-export function createSession(move: (url: string) => void, isBound: () => boolean) {
-  /** `undefined` until the node has said who is logged in; `null`: nobody. */
+/** In the storage of the browser while no node has confirmed a logout. Only a node can delete the cookie. */
+export const logoutKey = 'grp-logout';
+
+/** What a session needs from its page. */
+interface SessionPage {
+  /** Goes on at the node with this URL. */
+  readonly move: (url: string) => void;
+  /** Whether something would be lost by going to another node now. */
+  readonly isBound: () => boolean;
+  /** Loads the page again. A page serves one session, so that the next person finds nothing of the last one in it. */
+  readonly restart: () => void;
+}
+
+/** Who is logged in, and whether the node is there. When it has gone for good, the page goes on at another node. */
+export function createSession({ move, isBound, restart }: SessionPage) {
+  /** `undefined` until the node has said who is logged in, and after the end of the session; `null`: nobody. */
   const session = signal<Session | null | undefined>(undefined);
   /** Since when the node behind the page does not answer. */
   const awaySince = signal<number | undefined>(undefined);
-  /** Kept when somebody logs out, and while the node is away. */
+  /** Since when the node answers, but the chat does not. */
+  const stalledSince = signal<number | undefined>(undefined);
+  /** Kept while the node is away. */
   let others: readonly string[] = [];
+  let hasEnded = false;
 
   /** Asks, and notes whether the node answers and whether the session still holds. @throws ApiError */
-  async function watched<Answer>(...question: Parameters<typeof ask>): Promise<Answer> {
-    const asking = session.value;
+  async function watched<Answer>(path: string, question: Question = {}): Promise<Answer> {
+    const asking = session.peek();
     try {
-      const answer = await ask<Answer>(...question);
+      const answer = await ask<Answer>(path, question, asking?.proof);
       awaySince.value = undefined;
       return answer;
     } catch (cause) {
@@ -44,20 +56,50 @@ export function createSession(move: (url: string) => void, isBound: () => boolea
       // A request can take long although the node is there, for instance while the chat has no majority.
       if (code === away && !(await isThere(''))) awaySince.value ??= Date.now();
       else awaySince.value = undefined;
-      // Somebody else may have logged in since the question was asked.
-      if (code === 'CHAT_NOT_LOGGED_IN' && session.value === asking) session.value = null;
+      if (code === 'CHAT_NOT_LOGGED_IN' && asking) end();
       throw cause;
     }
   }
 
+  /** Takes everything of the account off the screen at once. */
+  function hide(): void {
+    hasEnded = true;
+    session.value = undefined;
+  }
+
+  function end(): void {
+    if (hasEnded) return;
+    hide();
+    restart();
+  }
+
+  function take(found: Session | null): void {
+    const known = session.peek();
+    if (known && (known.name !== found?.name || known.proof !== found.proof)) end();
+    if (hasEnded) return;
+    session.value = found;
+    if (found !== null) ({ others } = found);
+  }
+
+  /** Ends the session at the node. @throws ApiError the node does not answer, so the cookie is still there */
+  async function deleteSession(): Promise<void> {
+    await watched('/api/session', { method: 'DELETE' }).catch((cause: ApiError) => {
+      if (cause.code === away || cause.code === 'HTTP') throw cause;
+    });
+    forgetOrRemember(logoutKey, undefined);
+  }
+
+  /** Asks who is logged in. An error says nothing about that. */
   async function look(): Promise<void> {
     try {
+      if (remembered(logoutKey) !== undefined) await deleteSession();
       const found = await watched<Session | { readonly name: null }>('/api/session');
-      session.value = found.name === null ? null : found;
-      if (found.name !== null) ({ others } = found);
+      stalledSince.value = undefined;
+      take(found.name === null ? null : found);
     } catch {
-      if (awaySince.value !== undefined) return;
-      session.value ??= null;
+      if (awaySince.value !== undefined || session.value !== undefined) return;
+      stalledSince.value ??= Date.now();
+      setTimeout(() => void look(), lookAgainMs);
     }
   }
 
@@ -75,8 +117,7 @@ export function createSession(move: (url: string) => void, isBound: () => boolea
   }
 
   async function enter(path: string, body: object): Promise<void> {
-    session.value = await watched<Session>(path, { method: 'POST', body });
-    ({ others } = session.value);
+    take(await watched<Session>(path, { method: 'POST', body }));
   }
 
   let isAway = false;
@@ -90,15 +131,20 @@ export function createSession(move: (url: string) => void, isBound: () => boolea
   return {
     session,
     awaySince,
+    stalledSince,
     moveOn,
+    look,
+    end,
     ask: watched,
     logIn: (name = '', password = '') => enter('/api/session', { name, password }),
     /** Creates an account with an invitation, and logs in. */
     register: (name: string, password: string, invitation: string) =>
       enter('/api/account', { name, password, invitation }),
     async logOut() {
-      await watched('/api/session', { method: 'DELETE' }).catch(() => {});
-      session.value = null;
+      hide();
+      forgetOrRemember(logoutKey, 'wanted');
+      await deleteSession().catch(() => {});
+      restart();
     },
   };
 }
@@ -128,12 +174,17 @@ interface Question {
   readonly body?: object;
 }
 
-/** Asks the node behind the page. @throws ApiError */
-async function ask<Answer>(path: string, { method = 'GET', body }: Question = {}): Promise<Answer> {
-  const content = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+/**
+ * Asks the node behind the page.
+ * @param proof of the session for which the page asks. All tabs share the cookie, and another one may have replaced it
+ * @throws ApiError
+ */
+async function ask<Answer>(path: string, { method = 'GET', body }: Question, proof?: string): Promise<Answer> {
+  const headers = { ...(body && { 'content-type': 'application/json' }), ...(proof && { 'grp-session': proof }) };
+  const content = body && { body: JSON.stringify(body) };
   let response: Response;
   try {
-    response = await fetch(path, { method, signal: AbortSignal.timeout(timeoutMs), ...content });
+    response = await fetch(path, { method, headers, signal: AbortSignal.timeout(timeoutMs), ...content });
   } catch {
     throw new ApiError(away, 'The node behind this page does not answer.', true);
   }

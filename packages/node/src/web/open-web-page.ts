@@ -283,6 +283,12 @@ function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): void {
     return { name: user, ...offers, others: others(), proof: proofOf(token) };
   };
 
+  // The page asks who is logged in right after such a refusal.
+  app.addHook('onError', async (request, _reply, { code }) => {
+    const session = sessionIn(request);
+    if (code === 'CHAT_NOT_LOGGED_IN' && session !== undefined) chat.forget(session);
+  });
+
   app.get('/api/session', async (request, reply) => {
     const session = sessionIn(request);
     if (session === undefined) return { name: null };
@@ -342,7 +348,7 @@ function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): void {
     setSession(reply, undefined, isSecure);
     if (session === undefined) return {};
     chat.forget(session);
-    await chat.as(session).logout();
+    await chat.as(session).logout(changeOptions);
     return {};
   });
 }
@@ -355,10 +361,15 @@ function proofOf(token: string): string {
   return createHash('sha256').update(`grp page ${token}`).digest('base64url');
 }
 
-/** @throws GrpError CHAT_NOT_LOGGED_IN */
+/**
+ * A page names the session for which it asks, because another tab may have replaced the cookie.
+ * @throws GrpError CHAT_NOT_LOGGED_IN
+ */
 function sessionOf(request: FastifyRequest): PageSession {
   const session = sessionIn(request);
-  if (session === undefined) throw chatError('CHAT_NOT_LOGGED_IN');
+  const meant = headerOf(request, 'grp-session');
+  if (session === undefined || (meant !== undefined && meant !== proofOf(session.token)))
+    throw chatError('CHAT_NOT_LOGGED_IN');
   return session;
 }
 
