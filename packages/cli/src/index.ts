@@ -14,4 +14,4 @@ export {
 } from './cluster/control.ts';
 export type { ClusterDocument, NodeState, ObservedNode } from './cluster/control.ts';
 export { NodeClient } from './client/http-client.ts';
-export type { NodeEvent } from './client/http-client.ts';
+export type { NodeClientOptions, NodeEvent } from './client/http-client.ts';

@@ -3,6 +3,7 @@ import type { ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
+import { NodeClient } from '../src/client/http-client.ts';
 import { fakeNode, type FakeNode } from './support/fake-node.ts';
 import { grp } from './support/run.ts';
 
@@ -63,6 +64,16 @@ describe('a document of the node', () => {
     writeFileSync(file, 'a-secret-of-sixteen\n', { mode: 0o600 });
     await grp('swim', 'members', '--node', node.url, '--token-file', file);
     expect(node.seen.at(-1)?.authorization).toBe('Bearer a-secret-of-sixteen');
+  });
+
+  test.each([
+    ['options', (file: string) => NodeClient.open({ url: node.url, timeoutMs: 20_000, tokenFile: file })],
+    ['flags', (file: string) => NodeClient.open(node.url, 20_000, { 'token-file': file })],
+  ])('is asked for by a NodeClient that was opened with %s', async (form, open) => {
+    const file = join(folder, form);
+    writeFileSync(file, `a-secret-for-${form}\n`, { mode: 0o600 });
+    expect(await (await open(file)).get('/v1/swim/members')).toEqual(members);
+    expect(node.seen.at(-1)?.authorization).toBe(`Bearer a-secret-for-${form}`);
   });
 });
 

@@ -69,6 +69,27 @@ const answerMs = 2_000;
 /** A larger answer is refused: 10,000 members take about 4 MB. */
 const answerBytesMax = 64 * 1_024 * 1_024;
 
+/** The options of `NodeClient.open`. */
+export interface NodeClientOptions {
+  readonly url: string;
+  readonly timeoutMs: number;
+  /** The file with the token of the node's API. */
+  readonly tokenFile?: string | undefined;
+  /** The certificate of the trusted authority. */
+  readonly caFile?: string | undefined;
+  /** The client's certificate. */
+  readonly certFile?: string | undefined;
+  /** Its private key, which nobody else may read. */
+  readonly keyFile?: string | undefined;
+}
+
+type FileFlags = TlsFiles & { readonly 'token-file'?: string | undefined };
+
+function asFlags(options: NodeClientOptions): [url: string, timeoutMs: number, files: FileFlags] {
+  const { url, timeoutMs, tokenFile, caFile, certFile, keyFile } = options;
+  return [url, timeoutMs, { 'token-file': tokenFile, 'tls-ca': caFile, 'tls-cert': certFile, 'tls-key': keyFile }];
+}
+
 interface Connection {
   readonly url: string;
   readonly timeoutMs: number;
@@ -99,11 +120,11 @@ export class NodeClient {
   }
 
   /** Reads the token and the files for TLS. @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, CLI_TLS_FILE */
-  static async open(
-    url: string,
-    timeoutMs: number,
-    files: TlsFiles & { readonly 'token-file'?: string | undefined },
-  ): Promise<NodeClient> {
+  static async open(options: NodeClientOptions): Promise<NodeClient>;
+  /** The same, with the files named as the flags of a command are. */
+  static async open(url: string, timeoutMs: number, files: FileFlags): Promise<NodeClient>;
+  static async open(...given: [NodeClientOptions] | [string, number, FileFlags]): Promise<NodeClient> {
+    const [url, timeoutMs, files] = given.length === 1 ? asFlags(given[0]) : given;
     const token = await secretOf(files['token-file']);
     const authorization = token === undefined ? undefined : `Bearer ${token}`;
     return new NodeClient({ url: await secured(url, files), timeoutMs, authorization, tls: await readTls(files) });
@@ -189,11 +210,13 @@ export class NodeClient {
    */
   async events(options: {
     readonly kinds?: readonly string[];
+    /** Another route with events, such as `/v1/cluster/events` (default: those of the node itself). */
+    readonly path?: string;
     readonly signal: AbortSignal;
   }): Promise<AsyncIterable<NodeEvent>> {
-    const { kinds = [], signal } = options;
+    const { kinds = [], path = '/v1/events', signal } = options;
     const query = kinds.length === 0 ? '' : `?kinds=${kinds.map(encodeURIComponent).join(',')}`;
-    const answer = await this.#send({ method: 'GET', path: `/v1/events${query}`, signal });
+    const answer = await this.#send({ method: 'GET', path: `${path}${query}`, signal });
     if (answer.statusCode !== 200) throw await this.#refusal(answer);
     // The time limit is only for the start of the stream.
     answer.socket.setTimeout(0);
