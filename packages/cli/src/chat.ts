@@ -2,14 +2,14 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { GrpError, sanitizeText, isRecord, formatAddress, parseAddress } from '@grp/core';
+import { defined, GrpError, sanitizeText, isRecord, formatAddress, parseAddress } from '@grp/core';
 import type { ChatClient, ChatMessage, ChatRoom } from '@grp/chat';
 import { Args } from './frame/oclif.ts';
 import type { Interfaces } from '@oclif/core';
 import type { Terminal } from '@grp/node/api';
 import { cliError, usageError } from './frame/errors.ts';
 import { readStdin, readSecret, pipedLines, readTextFile } from './frame/input.ts';
-import { writeAtomically, isAlive, readState, type ClusterNode } from './cluster/state.ts';
+import { writeAtomically, isAlive, readRunningState, type ClusterNode } from './cluster/state.ts';
 import { type Colours, localTime, document, jsonText } from './frame/output.ts';
 import { dirOf, GrpCommand, type GlobalFlags, command } from './frame/base.ts';
 import {
@@ -60,6 +60,8 @@ async function readPasswords(fromStdin: boolean, questions: readonly PasswordQue
 interface Login {
   readonly name: string;
   readonly token: string;
+  /** The servers that the login has named. Later commands use them if they name none. */
+  readonly servers?: readonly string[] | undefined;
 }
 
 /** The last login, which is used without `--as`. */
@@ -114,7 +116,8 @@ async function readLoginFile(file: string): Promise<Login | undefined> {
   }
   const value: unknown = JSON.parse(text);
   if (!isRecord(value) || typeof value['name'] !== 'string' || typeof value['token'] !== 'string') return undefined;
-  return { name: value['name'], token: value['token'] };
+  const servers = Array.isArray(value['servers']) ? value['servers'].map(String) : undefined;
+  return { name: value['name'], token: value['token'], ...defined({ servers }) };
 }
 
 const pauseMs = 1_000;
@@ -196,8 +199,11 @@ function roomsText(rooms: readonly ChatRoom[], { table }: Terminal): string {
 
 /** The flags for the servers. */
 const chatFlags = {
-  servers: list('addresses of servers; one running server is enough (default: the local cluster)', 'HOST:PORT'),
-  'cluster-config': text('file that names the servers: cluster_config.json', 'FILE'),
+  servers: list(
+    'addresses of servers; one running server is enough (default: the local cluster, or those of the login)',
+    'HOST:PORT',
+  ),
+  'cluster-config': text('file that names the servers: cluster_config.json', 'FILE', { aliases: ['config-file'] }),
 };
 
 /** The flags for the servers and the account. */
@@ -219,13 +225,14 @@ abstract class ChatCommand extends GrpCommand {
   /** Runs `work` with a client and the name of the account that it is logged in as, and closes the client. */
   async withChat<Value>(
     flags: ChatFlagValues,
-    work: (client: ChatClient, name: string) => Promise<Value>,
+    work: (client: ChatClient, name: string, named: Login['servers']) => Promise<Value>,
   ): Promise<Value> {
     const { ChatClient: Client } = await import('@grp/chat');
     const login = await readLogin(dirOf(flags), flags.as);
     const tls = await readTls(flags);
     const isSecure = Object.keys(tls).length > 0;
-    const servers = await this.#serversOf(flags);
+    const named = await namedServers(flags, login);
+    const servers = named ?? (await this.#localServers(flags));
     const client = new Client({
       servers,
       token: login?.token,
@@ -233,7 +240,7 @@ abstract class ChatCommand extends GrpCommand {
       ...(isSecure && { tls }),
     });
     try {
-      return await work(client, login?.name ?? '');
+      return await work(client, login?.name ?? '', named);
     } catch (cause) {
       throw await explained(cause, servers, isSecure ? tls : undefined);
     } finally {
@@ -241,24 +248,10 @@ abstract class ChatCommand extends GrpCommand {
     }
   }
 
-  /**
-   * `--servers`, or the cluster file, or `--node`, or all living nodes of the local cluster, or the node at the default
-   * address.
-   */
-  async #serversOf(flags: ChatFlagValues): Promise<readonly string[]> {
-    if (flags.servers !== undefined) {
-      const addresses = flags.servers.map((server) => parseAddress(server));
-      return addresses.map(({ host, port }) => formatAddress(host, port));
-    }
-    const file = flags['cluster-config'];
-    if (file !== undefined) {
-      const { parseClusterFile } = await import('@grp/chat');
-      const named = parseClusterFile(await readTextFile(file));
-      const one = named.find(({ id }) => id === flags.node);
-      return one === undefined ? named.map(({ client }) => client) : [one.client];
-    }
+  /** `--node`, or all living nodes of the local cluster, or the node at the default address. */
+  async #localServers(flags: ChatFlagValues): Promise<readonly string[]> {
     const dir = dirOf(flags);
-    const state = await readState(dir);
+    const state = await readRunningState(dir);
     const known = flags.node === undefined ? undefined : state?.nodes.find(({ id }) => id === flags.node);
     if (known !== undefined) return [chatAddress(known)];
     if (flags.node !== undefined || state === undefined) return [await this.#askForAddress(flags)];
@@ -284,6 +277,24 @@ abstract class ChatCommand extends GrpCommand {
       throw cliError('CHAT_NO_SERVERS', { context: { place: `The node at ${node.url}` } });
     return formatAddress(parseAddress(new URL(node.url).host).host, ports['chat']);
   }
+}
+
+/** The servers of `--servers`, of the cluster file, or of the login. Undefined: a node or the local cluster is meant. */
+async function namedServers(flags: ChatFlagValues, login: Login | undefined): Promise<Login['servers']> {
+  if (flags.servers !== undefined) {
+    const addresses = flags.servers.map((server) => parseAddress(server));
+    return addresses.map(({ host, port }) => formatAddress(host, port));
+  }
+  const file = flags['cluster-config'];
+  if (file !== undefined) {
+    const { parseClusterFile } = await import('@grp/chat');
+    const named = parseClusterFile(await readTextFile(file));
+    const one = named.find(({ id }) => id === flags.node);
+    return one === undefined ? named.map(({ client }) => client) : [one.client];
+  }
+  if (flags.node !== undefined || login?.servers === undefined) return undefined;
+  const local = await readRunningState(dirOf(flags));
+  return local?.nodes.some(({ roles }) => roles.includes('chat')) === true ? undefined : login.servers;
 }
 
 /**
@@ -440,8 +451,10 @@ export const chatCommands = {
     flags: { ...chatFlags, ...passwordFlag },
     async run({ args, flags }) {
       const [password = ''] = await readPasswords(flags['password-stdin'], [{ message: 'Password' }]);
-      const token = await this.withChat(flags, (client) => client.login(args.name, password));
-      await keepLogin(dirOf(flags), { name: args.name, token });
+      await this.withChat(flags, async (client, _name, servers) => {
+        const token = await client.login(args.name, password);
+        await keepLogin(dirOf(flags), { name: args.name, token, servers });
+      });
       return this.show(
         document('grp.chat.login/1', { name: args.name }),
         () => `Logged in as ${sanitizeText(args.name)}.`,

@@ -137,13 +137,16 @@ const nouns: Readonly<Record<string, string>> = {
  * Loads the commands from sources, if grp was not built. For a command line with a noun, it loads only the commands of
  * this noun, which saves a quarter of the start time.
  */
-export function sourceOptions([noun = '', verb = '-']: readonly string[] = []): CliOptions {
+export function sourceOptions(argv: readonly string[] = []): CliOptions {
+  const [noun = '', verb = '-'] = argv;
+  // A config file is checked against the flags of all commands.
+  const hasConfig = argv.some((word) => /^--config(?:=|$)/.test(word)) || Boolean(process.env['GRP_CONFIG']);
   const root = new URL('..', import.meta.url);
   const pjson = JSON.parse(readFileSync(new URL('package.json', root), 'utf8')) as Record<string, unknown> & {
     oclif: Record<string, unknown>;
   };
   const table =
-    Object.hasOwn(nouns, noun) && !verb.startsWith('-')
+    Object.hasOwn(nouns, noun) && !verb.startsWith('-') && !hasConfig
       ? { target: `./src/${nouns[noun]}.ts`, identifier: `${noun}Commands` }
       : { target: './src/commands.ts', identifier: 'COMMANDS' };
   const oclif = {

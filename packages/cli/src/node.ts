@@ -95,7 +95,9 @@ With --join, the node tries the seeds until one answers, and gives up after --ti
   },
   flags: {
     ...nodeFlags,
-    name: text('unique name of the node: letters, digits, dots, hyphens (default: host-port)', 'NAME'),
+    name: text('unique name of the node: letters, digits, dots, hyphens (default: host-port); also --id', 'NAME', {
+      aliases: ['id'],
+    }),
     bind: text('address and first port to listen on (default: 127.0.0.1:7946; port 0: free ports)', 'H:P'),
     advertise: text('address where other nodes reach this one, if it is not --bind', 'H:P'),
     join: list('addresses or DNS names of any members, separated by commas', 'H:P'),
@@ -110,8 +112,9 @@ With --join, the node tries the seeds until one answers, and gives up after --ti
     allow: list('networks whose traffic is accepted, separated by commas (default: all)', 'CIDR'),
     'data-dir': text('folder for data (default: none, so nothing is stored)', 'DIR'),
     'cluster-config': text(
-      'roles chat, dfs, kv and raft: file with the first servers; --name says which one this is',
+      'roles chat, dfs, kv and raft: file with the first servers; --name says which one this is. As --config-file, it makes chat the default role',
       'FILE',
+      { aliases: ['config-file'] },
     ),
     priority: whole('roles chat, kv and raft: the server with the highest priority leads', 0, 1_000_000),
     'start-command': text(
@@ -130,7 +133,9 @@ With --join, the node tries the seeds until one answers, and gives up after --ti
     record: text('file for a recording of the node, for "lab replay" and "lab export"', 'FILE'),
   },
   async run({ flags }) {
-    const shared = sharedOptions(flags, this.swimSettings);
+    const isChatFile = this.argv.some((word) => /^--config-file(?:=|$)/.test(word));
+    const role = flags.role ?? (isChatFile ? ['chat'] : undefined);
+    const shared = sharedOptions({ ...flags, role }, this.swimSettings);
     const spec: NodeSpec = {
       options: {
         ...shared,

@@ -13,7 +13,7 @@ import {
 } from '@grp/node/api';
 import { readKeys } from './gms.ts';
 import { secretOf } from './frame/input.ts';
-import { readState, requireState } from './cluster/state.ts';
+import { readRunningState, requireState } from './cluster/state.ts';
 import { type NodeStatusDocument, NodeClient } from './client/http-client.ts';
 import { observe } from './cluster/control.ts';
 import { document, type Colours, table, tableWidth, watchLive, wrap } from './frame/output.ts';
@@ -486,7 +486,7 @@ Without a terminal, or with --once or --json, it prints the state once.`,
 
 async function sampleSource(grp: GrpCommand, flags: GlobalFlags): Promise<() => Promise<TopSample>> {
   const dir = dirOf(flags);
-  const local = flags.node === undefined ? await readState(dir) : undefined;
+  const local = flags.node === undefined ? await readRunningState(dir) : undefined;
   if (local !== undefined) {
     const [one, ...more] = local.nodes.map(({ http }) => NodeClient.local(http, localAnswerMs));
     const ask = clusterSource([one as NodeClient, ...more], undefined);

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { readConfigFile } from '../src/frame/base.ts';
 import { completeArgv, givenFlags, wantsJson } from '../src/frame/values.ts';
+import { sourceOptions } from '../src/main.ts';
 import { grp } from './support/run.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-cli-'));
@@ -154,6 +155,21 @@ describe('the config file', () => {
     const config = file('shared.yaml', 'base-port: 8000\nkinds: down\n');
     const { code, stderr } = await grp('cluster', 'status', '--dir', join(folder, 'none'), '--config', config);
     expect(stderr).toContain('no cluster');
+    expect(stderr).toContain('"cluster status" does not use kinds.');
     expect(code).toBe(3);
+  });
+
+  test.each([
+    ['kinds: down\n', '"node start" does not use kinds'],
+    ['{"servers": {"a": "127.0.0.1:8001"}}', 'give it to --cluster-config'],
+    ['{"servers": {"a": {"client": "127.0.0.1:8001"}}}', 'give it to --cluster-config'],
+  ])('a node does not start with %j', async (text, problem) => {
+    const { code, stderr } = await grp('node', 'start', '--config', file('unused.yaml', text));
+    expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining(problem) });
+  });
+
+  test('is checked against all commands when they are loaded from sources, too', () => {
+    const commands = { identifier: 'COMMANDS' };
+    expect(sourceOptions(['node', 'status', '--config=a.yaml']).pjson).toMatchObject({ oclif: { commands } });
   });
 });

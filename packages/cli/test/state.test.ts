@@ -1,8 +1,9 @@
+import { spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, test } from 'vitest';
-import { clusterDocument } from '../src/cluster/control.ts';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { bringDown, clusterDocument } from '../src/cluster/control.ts';
 import {
   isAlive,
   lookUp,
@@ -12,6 +13,7 @@ import {
   readState,
   requireNode,
   requireState,
+  resolveNode,
   updateNode,
   updateState,
   type ClusterNode,
@@ -57,6 +59,17 @@ describe('processes', () => {
     expect(isAlive({ pid: process.pid, startTicks: (lookUp(process.pid)?.startTicks ?? 0) + 1 })).toBe(false);
   });
 
+  test('without a start time, "cluster down" ends a node, but not another program with the id of a node', async () => {
+    const [other, own] = ['editor', 'grp node n2'].map((argv0) => spawn('sleep', ['100'], { argv0 }));
+    onTestFinished(() => void [other, own].map((child) => child?.kill()));
+    const marks = [other, own].map((child) => ({ pid: child?.pid ?? 0, startTicks: null }));
+    await expect.poll(() => marks.map((mark) => isAlive(mark))).toEqual([false, true]);
+    const dir = folder();
+    await updateState(dir, () => marks.map((mark, index) => node(`n${index + 1}`, mark)));
+    await bringDown({ dir, timeoutMs: 10_000 });
+    expect(marks.map(({ pid }) => lookUp(pid) !== undefined)).toEqual([true, false]);
+  });
+
   test('a signal never goes to a group or a stranger', () => {
     for (const pid of [0, -1, nobody]) expect(sendSignal({ pid, startTicks: null }, 'SIGCONT')).toBe(false);
   });
@@ -93,6 +106,15 @@ describe('the state of a cluster', () => {
     const dir = folder();
     writeFileSync(join(dir, 'state.json'), text);
     await expect(readState(dir)).rejects.toMatchObject({ code: 'CLUSTER_STATE_INVALID' });
+  });
+
+  test('does not hide the nodes of this host and of others once the cluster is stopped', async () => {
+    const dir = folder();
+    expect(await resolveNode(undefined, dir)).toEqual({ url: 'http://127.0.0.1:7953', isInstead: false });
+    await updateState(dir, () => [node('n1')]);
+    expect(await resolveNode(undefined, dir)).toEqual({ url: 'http://127.0.0.1:7953', isInstead: true });
+    expect(await resolveNode('server2', dir)).toMatchObject({ url: 'http://server2:7953' });
+    await expect(resolveNode('n1', dir)).rejects.toMatchObject({ code: 'CLI_NODE_UNREACHABLE' });
   });
 
   test('an unknown id is answered with the known ones', async () => {

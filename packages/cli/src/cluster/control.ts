@@ -60,8 +60,7 @@ export async function observe(dir: string, node: ClusterNode): Promise<ObservedN
   const { id, pid, roles, http, ports } = node;
   const seen = { id, pid, roles, http, ports };
   const life = lookUp(pid);
-  if (life === undefined || (node.startTicks !== null && life.startTicks !== node.startTicks))
-    return { ...seen, ...(await ended(dir, node)) };
+  if (life === undefined || !isAlive(node)) return { ...seen, ...(await ended(dir, node)) };
   if (life.paused || (life.startTicks === null && node.intended === 'paused')) return { ...seen, state: 'paused' };
   const client = NodeClient.local(http, 1_000);
   const [status, members] = await Promise.all([

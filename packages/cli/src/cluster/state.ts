@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { mkdir, open, readFile, rename, rm, writeFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -20,7 +21,7 @@ interface ProcessLife {
 
 /**
  * Information about a process. Undefined: there is none with this id, or it has ended. Without /proc (macOS, Windows),
- * only the existence is known, and callers must ask the node itself.
+ * only the existence is known.
  */
 export function lookUp(pid: number): ProcessLife | undefined {
   if (pid <= 0) return undefined; // for the system, these are process groups
@@ -47,7 +48,24 @@ export function parseStat(line: string): ProcessLife | undefined {
 export function isAlive(mark: ProcessMark): boolean {
   const life = lookUp(mark.pid);
   if (life === undefined) return false;
-  return mark.startTicks === null || life.startTicks === null || life.startTicks === mark.startTicks;
+  if (mark.startTicks !== null && life.startTicks !== null) return life.startTicks === mark.startTicks;
+  // A node runs `node-main`, which then changes the title of its process.
+  return /^grp node n\d+\b|[/\\]node-main\.[jt]s"? .*options\.json/.test(commandLineOf(mark.pid));
+}
+
+/** The command line of a process; empty if the system does not tell it. */
+function commandLineOf(pid: number): string {
+  const query = `(Get-CimInstance Win32_Process -Filter 'ProcessId=${pid}').CommandLine`;
+  const [program, ...args]: [string, ...string[]] =
+    process.platform === 'win32'
+      ? ['powershell', '-NoProfile', '-Command', query]
+      : ['ps', '-ww', '-o', 'command=', '-p', String(pid)];
+  try {
+    if (process.platform === 'linux') return readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ');
+    return execFileSync(program, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
+  } catch {
+    return '';
+  }
 }
 
 /** Sends a signal to the marked process. False: it has ended. */
@@ -118,6 +136,12 @@ export async function readState(dir: string): Promise<ClusterState | undefined> 
   const value = parseRecord(text);
   if (!isState(value)) throw cliError('CLUSTER_STATE_INVALID', { context: { file } });
   return value;
+}
+
+/** Like `readState`, but also undefined if no node of the cluster runs. */
+export async function readRunningState(dir: string): Promise<ClusterState | undefined> {
+  const state = await readState(dir);
+  return state?.nodes.some((node) => isAlive(node)) === true ? state : undefined;
 }
 
 /** Like `readState`, but synchronous. Also undefined if the file cannot be read. */
@@ -277,27 +301,30 @@ export async function writeClusterConfig(dir: string, nodes: readonly ClusterNod
   await writeAtomically(clusterConfigFile(dir), { servers: Object.fromEntries(servers) });
 }
 
-/** The HTTP API of a node with default settings: base port 7946, plus 7. */
-const defaultNodeUrl = 'http://127.0.0.1:7953';
+/** The port of the HTTP API of a node with default settings: base port 7946, plus 7. */
+const defaultHttpPort = 7_953;
 
 /**
- * Finds the node for a command: the one of `--node` (a URL, host:port, or the id of a local node), otherwise the first
- * running node of the cluster in `dir`. If the folder has no cluster, it is the default address, a guess: its node may belong
- * to any cluster.
+ * Finds the node for a command: the one of `--node` (a URL, a host with or without a port, or the id of a local node),
+ * otherwise the first running node of the cluster in `dir`, otherwise the default address on this host.
+ * `isInstead`: the folder has a cluster, but it is stopped.
  * @throws GrpError CLI_VALUE, CLUSTER_NONE, CLUSTER_NODE_UNKNOWN, CLI_NODE_UNREACHABLE for a local node that does not
  * run
  */
 export async function resolveNode(
   node: string | undefined,
   dir: string,
-): Promise<{ readonly url: string; readonly isGuess: boolean }> {
-  if (node !== undefined && !/^[A-Za-z][A-Za-z0-9-]*$/.test(node)) return { url: parseNodeUrl(node), isGuess: false };
+): Promise<{ readonly url: string; readonly isInstead: boolean }> {
+  if (node !== undefined && !/^[A-Za-z][A-Za-z0-9-]*$/.test(node)) return { url: parseNodeUrl(node), isInstead: false };
   const state = await readState(dir);
-  if (node === undefined && (state?.nodes ?? []).length === 0) return { url: defaultNodeUrl, isGuess: true };
+  const first = state?.nodes.find((one) => isAlive(one));
+  if (first === undefined && !/^n\d+$/.test(node ?? '')) {
+    const isInstead = node === undefined && state !== undefined;
+    return { url: `http://${node ?? '127.0.0.1'}:${defaultHttpPort}`, isInstead };
+  }
   if (state === undefined) throw cliError('CLUSTER_NONE', { context: { dir } });
-  const meant = node === undefined ? state.nodes : [requireNode(state, node)];
-  const living = meant.find((one) => isAlive(one));
-  if (living !== undefined) return { url: living.http, isGuess: false };
-  const reason = `${node ?? 'no node'} of the cluster in ${dir} ${node === undefined ? 'runs' : 'does not run'}`;
-  throw cliError('CLI_NODE_UNREACHABLE', { context: { url: meant[0]?.http ?? '', reason } });
+  const meant = node === undefined && first !== undefined ? first : requireNode(state, node ?? '');
+  if (isAlive(meant)) return { url: meant.http, isInstead: false };
+  const reason = `${meant.id} of the cluster in ${dir} does not run`;
+  throw cliError('CLI_NODE_UNREACHABLE', { context: { url: meant.http, reason } });
 }

@@ -66,7 +66,9 @@ function readTable(
   const problems: string[] = [];
   let swim: ProtocolSettings | undefined;
   for (const [key, value] of Object.entries(table)) {
-    if (key === 'swim') {
+    if (key === 'servers' && isRecord(value)) {
+      problems.push('it is a cluster file: give it to --cluster-config instead of --config');
+    } else if (key === 'swim') {
       if (isRecord(value)) swim = protocolSettings(value, problems);
       else problems.push('swim must be a table of numbers and true or false');
     } else if (key === 'config' || !known.includes(key)) {
@@ -155,6 +157,7 @@ function syntaxProblem(text: string, { message }: YAMLError): string {
   return foreignNotation(text) ?? message.split('\n', 1)[0]?.replace(/:$/, '') ?? message;
 }
 
+const startCommands: readonly string[] = ['node:start', 'cluster:up'];
 const introductionMs = 500;
 const watchMs = 500;
 
@@ -213,7 +216,28 @@ export abstract class GrpCommand extends Command {
     const known = new Set(this.config.commands.flatMap((command) => Object.keys(command.flags)));
     const { flags, swim } = await readConfigFile(file, [...known]);
     this.swimSettings = swim;
+    this.#checkUnused(Object.keys(flags), { file, isShared: named === undefined, argv });
     return flags;
+  }
+
+  /**
+   * A node must not run without a setting that it was given. Other commands can share its file, and so can all commands
+   * with the file of `GRP_CONFIG`.
+   * @throws GrpError CLI_CONFIG_INVALID
+   */
+  #checkUnused(
+    settings: readonly string[],
+    { file, isShared, argv }: { readonly file: string; readonly isShared: boolean; readonly argv: readonly string[] },
+  ): void {
+    const id = this.id ?? '';
+    const isStart = startCommands.includes(id);
+    const others = isStart ? [] : startCommands.map((one) => this.config.findCommand(one)?.flags);
+    const tables = [globalFlags, this.ctor.flags, ...others];
+    const unused = settings.filter((name) => !tables.some((table) => Object.hasOwn(table ?? {}, name)));
+    if (unused.length === 0 || (isShared && !isStart)) return;
+    const problems = `"${id.replace(':', ' ')}" does not use ${unused.join(', ')}`;
+    if (isStart && !isShared) throw cliError('CLI_CONFIG_INVALID', { context: { file, problems } });
+    if (!wantsJson(argv, process.env)) this.say(`${file}: ${problems}.`);
   }
 
   /** Prints data for people on stdout. Nothing with `--json`. */
@@ -244,16 +268,13 @@ export abstract class GrpCommand extends Command {
   /** The client for a node, from the flags, the local cluster or the default port. */
   async client(flags: GlobalFlags, timeoutMsDefault = 5_000): Promise<NodeClient> {
     const dir = dirOf(flags);
-    const { url, isGuess } = await resolveNode(flags.node, dir);
+    const { url, isInstead } = await resolveNode(flags.node, dir);
     const client = await NodeClient.open(url, flags.timeout ?? timeoutMsDefault, flags);
-    if (isGuess && !this.jsonEnabled()) await this.#sayWhoAnswers(client, dir);
+    if (isInstead && !this.jsonEnabled()) await this.#sayWhoAnswers(client, dir);
     return client;
   }
 
-  /**
-   * No node was named, and the one at the default address may belong to another cluster. So the user is told which one
-   * answers.
-   */
+  /** The user may have meant the stopped cluster in the folder, so this says which node answers instead. */
   async #sayWhoAnswers(client: NodeClient, dir: string): Promise<void> {
     if (this.#hasSaid) return;
     this.#hasSaid = true;
@@ -261,7 +282,7 @@ export abstract class GrpCommand extends Command {
       .get<{ readonly name?: unknown }>('/v1/node/status', AbortSignal.timeout(introductionMs))
       .catch(() => undefined); // the command itself reports the problem
     if (typeof status?.name !== 'string') return;
-    this.say(`There is no cluster in ${dir}: asking the node ${sanitizeText(status.name)} at ${client.url}.`);
+    this.say(`Asking the node ${sanitizeText(status.name)} at ${client.url}; the cluster in ${dir} is stopped.`);
   }
 
   /** Sends a request of the API's table to the node that the flags name. */

@@ -104,8 +104,8 @@ export const cliError = defineErrors({
   },
   CLUSTER_NONE: {
     kind: 'not-found',
-    message: 'There is no cluster in $dir.',
-    hint: `Start one with "${grp} cluster up", or use another folder with --dir.`,
+    message: '"cluster up" has started no cluster in $dir.',
+    hint: `Start one with "${grp} cluster up", or use another folder with --dir. "${grp} top" shows nodes that were started by hand.`,
   },
   CLUSTER_EXISTS: {
     kind: 'conflict',

@@ -202,9 +202,6 @@ export const translations: readonly Translation[] = [
  */
 export function hintForForeignFlag(given: string, known: readonly string[]): string | undefined {
   const name = given.replace(/^--?/, '').split('=')[0]?.toLowerCase().replaceAll('_', '-') ?? '';
-  // This name can mean two files.
-  if (name === 'config-file' && known.includes('cluster-config'))
-    return 'Use --config FILE for values of flags, --cluster-config FILE for the list of the servers.';
   if (name === 'config-file' && known.includes('config')) return 'Use --config FILE.';
   const { flags = [], takes = '' } = translations.find(({ names }) => names.includes(name)) ?? {};
   const flag = flags.find((one) => known.includes(one));

@@ -27,6 +27,8 @@ export const globalFlags = withVariables({
 
 interface Extra {
   readonly helpGroup?: string;
+  /** Other names of the flag on the command line. */
+  readonly aliases?: string[];
 }
 
 /** A flag in milliseconds, written as `500ms`, `5s`, `2m`. */

@@ -47,7 +47,10 @@ function at(row: readonly number[], column: number): number {
 type FlagTable = Readonly<
   Record<
     string,
-    Pick<Interfaces.Flag<unknown>, 'char' | 'type'> & { readonly multiple?: boolean; readonly allowNo?: boolean }
+    Pick<Interfaces.Flag<unknown>, 'aliases' | 'char' | 'type'> & {
+      readonly multiple?: boolean;
+      readonly allowNo?: boolean;
+    }
   >
 >;
 /** Values by flag name, from a config file. */
@@ -86,7 +89,8 @@ export function givenFlags(argv: readonly string[], flags: FlagTable): ReadonlyS
     }
     // `--no-color` is the name itself; `--no-leave` is the opposite of `--leave`.
     const whole = token.slice(2).split('=')[0] as string;
-    given.add(Object.hasOwn(flags, whole) ? whole : (long[1] as string));
+    const [aliased] = Object.entries(flags).find(([, { aliases }]) => aliases?.includes(whole)) ?? [];
+    given.add(aliased ?? (Object.hasOwn(flags, whole) ? whole : (long[1] as string)));
   }
   return given;
 }
