@@ -112,7 +112,7 @@ With --join, the node tries the seeds until one answers, and gives up after --ti
     allow: list('networks whose traffic is accepted, separated by commas (default: all)', 'CIDR'),
     'data-dir': text('folder for data (default: none, so nothing is stored)', 'DIR'),
     'cluster-config': text(
-      'roles chat, dfs, kv and raft: file with the first servers; --name says which one this is. As --config-file, it makes chat the default role',
+      'file with the first servers; --name says which one this is. Also --config-file, with chat as the default role',
       'FILE',
       { aliases: ['config-file'] },
     ),

@@ -42,7 +42,9 @@ function problemOf(words: readonly string[]): string | undefined {
     const word = words[at] as string;
     if (word === '--') return undefined;
     const flag = /^--?[a-z]/.test(word) ? word.split('=', 1)[0] : undefined;
-    const found = known.find(([name, { char }]) => flag === `--${name}` || flag === `-${char}`)?.[1];
+    const found = known.find(
+      ([name, { char, aliases = [] }]) => flag === `-${char}` || [name, ...aliases].includes(flag?.slice(2) ?? ''),
+    )?.[1];
     if (flag === undefined) given++;
     else if (found === undefined && !['--help', '-h'].includes(flag)) return `no flag ${flag}`;
     else if (found?.type === 'option' && !word.includes('=')) at++;
