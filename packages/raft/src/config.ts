@@ -1,7 +1,6 @@
 import { defineConfig, flag, fractional, setting, type ConfigOf } from '@grp/core';
 
-/** All settings of a server. The defaults are those of the preset `lan`; `raftPresets` has the others. */
-export const raftConfig = defineConfig(
+const settings = defineConfig(
   {
     /** The leader sends three heartbeats within electionTimeoutMs, and half as many if nobody uses the group. */
     heartbeatMs: setting(60, 'ms', [1, 60_000]),
@@ -76,6 +75,20 @@ export const raftConfig = defineConfig(
     ['appendBytesMax must be at most inflightBytesMax', (c) => c.appendBytesMax <= c.inflightBytesMax],
   ],
 );
+
+/**
+ * All settings of a server. The defaults are those of the preset `lan`; `raftPresets` has the others. If only
+ * `electionTimeoutMs` is given, `heartbeatMs` is at most a third of it.
+ */
+export const raftConfig: typeof settings = {
+  ...settings,
+  resolve(given = {}) {
+    const { electionTimeoutMs, heartbeatMs } = given;
+    if (heartbeatMs !== undefined || !Number.isInteger(electionTimeoutMs)) return settings.resolve(given);
+    const third = Math.max(1, Math.floor(Number(electionTimeoutMs) / 3));
+    return settings.resolve({ ...given, heartbeatMs: Math.min(settings.defaults.heartbeatMs, third) });
+  },
+};
 
 /** The settings of a server, resolved: see `raftConfig`. */
 export type RaftConfig = ConfigOf<typeof raftConfig.table>;

@@ -165,6 +165,8 @@ test('the map: commands there and back, and what is none', () => {
 test('the presets are valid, and what cannot be is refused', () => {
   for (const preset of Object.values(raftPresets)) expect(raftConfig.resolve(preset)).toBeDefined();
   expect(() => raftConfig.resolve({ heartbeatMs: 100 })).toThrow(/a third of electionTimeoutMs/);
+  const heartbeats = [90, 150, 179, 400].map((ms) => raftConfig.resolve({ electionTimeoutMs: ms }).heartbeatMs);
+  expect(heartbeats, 'without a value, the heartbeat follows a short timeout').toEqual([30, 50, 59, 60]);
 });
 
 test('the log: entries that replace others are on disk only when they were written, too', () => {
