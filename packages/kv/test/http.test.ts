@@ -207,6 +207,36 @@ test.each([
   },
 );
 
+test('close lets writes finish that have begun, but waits only 3 seconds for servers that are gone', async () => {
+  const { service, machine } = oneServer();
+  const world = createWorld<{ readonly clock: Clock }>({ seed: 1, start: ({ clock }) => ({ clock }) });
+  world.addNode('a');
+  const { clock } = world.node('a');
+  const transport: KvTransport = {
+    async post(server, path, body, { signal }) {
+      await sleep(clock, server === 'slow:1' ? 500 : 3_600_000, signal);
+      signal.throwIfAborted();
+      const request = { name: path.slice('/v1/kv/'.length), body: body as Record<string, unknown> };
+      return one(JSON.stringify(await answerKvRequest(service, request, {})));
+    },
+    get: async () => one('{}'),
+  };
+  const outcomes: unknown[] = [];
+  for (const server of ['slow:1', 'gone:1']) {
+    const kv = connectKv({ servers: [server], transport, clock });
+    const begun = kv.put('state', server).catch((cause: GrpError) => cause.code);
+    const closedAt = world.now;
+    const closed = kv.close().then(() => world.now - closedAt);
+    await world.run(5_000);
+    outcomes.push([await begun, await closed]);
+  }
+  expect(outcomes).toEqual([
+    [2, 500],
+    ['KV_CLOSED', 3_000],
+  ]);
+  expect(machine.state.store.revision).toBe(2);
+});
+
 test('what a server refuses for good is thrown, and silence ends as unavailable', async () => {
   const refusing = (code: string, kind: 'denied' | 'no-quorum'): KvTransport => ({
     post: async () => {

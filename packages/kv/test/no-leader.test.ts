@@ -119,3 +119,23 @@ test('a closed store renews no leases', async () => {
   expect(lease.signal.reason).toMatchObject({ code: 'KV_CLOSED' });
   await world.run(1_000);
 });
+
+test('close waits for the outcome of a write that has begun, and refuses new requests meanwhile', async () => {
+  const { kv, service, world, leader } = open();
+  leader.term = undefined;
+  const begun = kv.put('state', 'stopped', { timeoutMs: 1_000 }).catch((cause: unknown) => cause);
+  const closed = kv.close();
+  await expect(kv.get('state')).rejects.toMatchObject({ code: 'KV_CLOSED' });
+  await world.run(900);
+  expect(service.closed.aborted).toBe(false);
+  await world.run(200);
+  await closed;
+  expect(await begun).toMatchObject({ code: 'KV_UNAVAILABLE' });
+});
+
+test('a write that has begun before close takes effect, also in the process of its server', async () => {
+  const { kv, service } = open();
+  const begun = kv.put('state', 'stopped');
+  await kv.close();
+  expect([await begun, service.revision]).toEqual([2, 2]);
+});

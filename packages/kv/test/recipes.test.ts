@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { sleep } from '@grp/core';
 import { kvError, runCoordinator, type Kv, type KvLock, type LeaderContext } from '../src/index.ts';
 import { Group } from './group.ts';
@@ -336,22 +336,59 @@ test('a job runs each time, also if all servers restart in between', async () =>
   expect(await minutesOf(group, 1_000, restartAll)).toEqual([0, 1, 2]);
 });
 
-test('a job says at once that its own process holds its name', async () => {
+test('a job waits for a lock or a term of its own process, and warns if that takes long', async () => {
   const { group, kvs } = start(15);
-  const [a, b] = kvs as [Kv, Kv];
+  const [a] = kvs as [Kv];
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
   const job = async (): Promise<void> => {};
   for (const take of [() => a.lock('report', { ttl }), () => a.election('report').campaign('a', { ttl })]) {
     const held = await settled(group, take());
-    await expect(a.once('report', { every: 60, ttl }, job)).rejects.toMatchObject({ code: 'KV_NAME_HELD' });
     await expect(settled(group, a.once('report', { every: 60, ttl, wait: 1 }, job))).rejects.toMatchObject({
       code: 'KV_LOCK_TAKEN',
     });
-    const other = b.once('report', { every: 1, ttl }, job);
+    const waiting = a.once('report', { every: 1, ttl }, job);
+    await group.world.run(9_000);
+    expect(warn).not.toHaveBeenCalled();
+    await group.world.run(2_000);
+    expect(warn).toHaveBeenCalledExactlyOnceWith(expect.any(String), { type: 'GrpWarning', code: 'KV_NAME_HELD' });
     await settled(group, held.release());
-    expect(await settled(group, other)).toBe(true);
+    expect(await settled(group, waiting)).toBe(true);
     await group.world.run(5_000);
+    warn.mockClear();
   }
-  expect(await settled(group, a.once('report', { every: 60, ttl }, job))).toBe(true);
+});
+
+test('a job says at once that its own process leads an election of its name', async () => {
+  const { group, kvs } = start(15);
+  const [a] = kvs as [Kv];
+  const stop = new AbortController();
+  const work = () => a.once('report', { every: 60, ttl }, async () => {});
+  const leading = a.election('report').lead('a', work, { ttl, signal: stop.signal });
+  await expect(settled(group, leading)).rejects.toMatchObject({ code: 'KV_NAME_HELD' });
+});
+
+test('numbers can be given as text or bigint', async () => {
+  const { group, kvs } = start(16);
+  const [a] = kvs as [Kv];
+  const calls = async (as: (value: number | bigint) => never): Promise<void> => {
+    const { id } = await a.grantLease(as(60));
+    const revision = await a.put('n/1', 'one', { lease: as(id) });
+    await a.txn({ do: [{ put: 'n/2', value: '', lease: as(id) }] });
+    expect(await a.list({ prefix: 'n/' }, { limit: as(1) })).toMatchObject([{ key: 'n/1', lease: id }]);
+    expect(await a.list({ prefix: 'n/' }, { revision: as(revision) })).toHaveLength(1);
+    expect(await a.txn({ if: [{ key: 'n/1', revision: as(revision) }] })).toMatchObject({ succeeded: true });
+    for await (const { changes } of a.watch('n/1', { fromRevision: as(revision) })) if (changes.length > 0) break;
+    const permits = [await a.semaphore('s', as(2)), await a.semaphore('s', as(2))];
+    await expect(a.semaphore('s', as(2), { wait: 0 })).rejects.toMatchObject({ code: 'KV_LOCK_TAKEN' });
+    for (const permit of permits) await permit.release();
+    await a.barrier('b', as(1));
+    expect(await a.renewLease(as(id))).toBe(60);
+    await a.revokeLease(as(id));
+    expect(await a.get('n/1')).toBeUndefined();
+  };
+  for (const as of [String, BigInt, Number]) await settled(group, calls(as as () => never));
+  await expect(a.list('a', { limit: 'ten' as never })).rejects.toThrow('a whole number is needed, not "ten"');
 });
 
 test('a barrier opens when all are there, also for those who hear late that it did', async () => {

@@ -1,5 +1,5 @@
 import { create } from '@grp/core/wire';
-import { systemClock, type Clock } from '@grp/core';
+import { systemClock, type Clock, type Millis } from '@grp/core';
 import type { KvBackend, KvMember, ReadOptions, WatchOptions } from '../backend.ts';
 import { utf8 } from '../bytes.ts';
 import { kvError } from '../errors.ts';
@@ -21,11 +21,12 @@ import {
   type KvLock,
   type LockOptions,
 } from './lock.ts';
+import { FinishingBackend } from './closing.ts';
 import {
   changeOf,
   entryOf,
-  operationResultOf,
   rangeOfKeys,
+  operationResultOf,
   txnRequestOf,
   whole,
   type KvChanges,
@@ -71,17 +72,22 @@ export interface KvOptions {
   readonly onClose?: () => Promise<void>;
 }
 
+/** After this time, `once` warns that it waits for a lock of its own process, which may be a deadlock. */
+const ownLockMs: Millis = 10_000;
+
 /** A replicated key-value store, for applications. */
 export class Kv implements AsyncDisposable {
   /** For requests in the form of etcd's API. */
   readonly backend: KvBackend;
+  readonly #calls: FinishingBackend;
   readonly #clock: Clock;
   readonly #onClose: () => Promise<void>;
-  /** The locks and terms of this process. */
-  readonly #held = new Set<KvLock>();
+  /** The locks and terms of this process. True: a term of `lead`, which is meant to last as long as the process. */
+  readonly #held = new Map<KvLock, boolean>();
 
   constructor(backend: KvBackend, { clock = systemClock(), onClose = async () => {} }: KvOptions = {}) {
     this.backend = backend;
+    this.#calls = new FinishingBackend(backend, clock);
     this.#clock = clock;
     this.#onClose = onClose;
   }
@@ -100,7 +106,7 @@ export class Kv implements AsyncDisposable {
     const { local = false, revision = 0, limit = 0, keysOnly = false } = options;
     const numbers = { revision: whole(revision), limit: whole(limit) };
     const request = create(RangeRequest, { ...rangeOfKeys(keys), ...numbers, serializable: local, keysOnly });
-    return (await this.backend.range(request, options)).value.kvs.map(entryOf);
+    return (await this.#calls.range(request, options)).value.kvs.map(entryOf);
   }
 
   /**
@@ -111,20 +117,20 @@ export class Kv implements AsyncDisposable {
     // Buffers of short texts share memory, which is much faster than an array for each.
     const bytes = typeof value === 'string' ? Buffer.from(value) : utf8(value);
     const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
-    const request = { key: Buffer.from(key), value: bytes, lease: options.lease ?? 0n, ...flags };
-    return (await this.backend.execute({ case: 'put', value: request }, options)).revision;
+    const request = { key: Buffer.from(key), value: bytes, lease: whole(options.lease ?? 0n), ...flags };
+    return (await this.#calls.execute({ case: 'put', value: request }, options)).revision;
   }
 
   /** Deletes keys and returns their number. @throws GrpError KV_UNAVAILABLE */
   async delete(keys: KvKeys, options: ReadOptions = {}): Promise<number> {
     const request = create(DeleteRangeRequest, rangeOfKeys(keys));
-    return Number((await this.backend.execute({ case: 'deleteRange', value: request }, options)).value.deleted);
+    return Number((await this.#calls.execute({ case: 'deleteRange', value: request }, options)).value.deleted);
   }
 
   /** Carries out a transaction. @throws GrpError KV_UNAVAILABLE, KV_TXN_TOO_LONG, KV_KEY_TWICE */
   async txn(transaction: KvTransaction, options: ReadOptions = {}): Promise<KvTransactionResult> {
     const request = txnRequestOf(transaction);
-    const { revision, value } = await this.backend.execute({ case: 'txn', value: request }, options);
+    const { revision, value } = await this.#calls.execute({ case: 'txn', value: request }, options);
     return { succeeded: value.succeeded, revision, results: value.responses.map(operationResultOf) };
   }
 
@@ -134,8 +140,9 @@ export class Kv implements AsyncDisposable {
    */
   async *watch(keys: KvKeys, options: KvWatchOptions = {}): AsyncGenerator<KvChanges, void, void> {
     const { fromRevision, previous, signal } = options;
-    const range = { ...rangeOfKeys(keys), fromRevision, prevKv: previous };
-    for await (const { revision, events } of this.backend.watch(range, { signal }))
+    const from = fromRevision === undefined ? undefined : Number(whole(fromRevision));
+    const range = { ...rangeOfKeys(keys), fromRevision: from, prevKv: previous };
+    for await (const { revision, events } of this.#calls.watch(range, { signal }))
       if (events.length > 0) yield { revision, changes: events.map(changeOf) };
   }
 
@@ -148,37 +155,37 @@ export class Kv implements AsyncDisposable {
   async *observe(keys: KvKeys, { signal }: WatchOptions = {}): AsyncGenerator<readonly KvEntry[], void, void> {
     const range = rangeOfKeys(keys);
     const request = create(RangeRequest, range);
-    const read = async () => ({ range, ...(await this.backend.range(request, { signal })) });
-    for await (const { value } of observed(this.backend, this.#clock, read, signal)) yield value.kvs.map(entryOf);
+    const read = async () => ({ range, ...(await this.#calls.range(request, { signal })) });
+    for await (const { value } of observed(this.#calls, this.#clock, read, signal)) yield value.kvs.map(entryOf);
   }
 
   /** Creates a lease of this many seconds. This process renews it until `revoke`. */
   lease(ttl: number, options: ReadOptions = {}): Promise<KvLease> {
-    return KvLease.open(this.backend, this.#clock, ttl, options);
+    return KvLease.open(this.#calls, this.#clock, ttl, options);
   }
 
   /** Creates a lease that is not renewed automatically, for keys that should end after some time. */
   grantLease(ttl: number, options: ReadOptions = {}): Promise<{ readonly id: bigint; readonly ttl: number }> {
-    return grantLease(this.backend, ttl, options);
+    return grantLease(this.#calls, ttl, options);
   }
 
   /** Renews a lease. Returns its time to live in seconds. @throws GrpError KV_LEASE_NOT_FOUND */
   async renewLease(id: bigint, options: ReadOptions = {}): Promise<number> {
-    const request = create(LeaseKeepAliveRequest, { ID: id });
-    const { value } = await this.backend.execute({ case: 'leaseKeepAlive', value: request }, options);
-    if (value.TTL === 0n) throw kvError('KV_LEASE_NOT_FOUND', { context: { id: id.toString(16) } });
+    const request = create(LeaseKeepAliveRequest, { ID: whole(id) });
+    const { value } = await this.#calls.execute({ case: 'leaseKeepAlive', value: request }, options);
+    if (value.TTL === 0n) throw kvError('KV_LEASE_NOT_FOUND', { context: { id: request.ID.toString(16) } });
     return Number(value.TTL);
   }
 
   /** Ends a lease, and deletes its keys. @throws GrpError KV_LEASE_NOT_FOUND */
   async revokeLease(id: bigint, options: ReadOptions = {}): Promise<void> {
-    const request = create(LeaseRevokeRequest, { ID: id });
-    await this.backend.execute({ case: 'leaseRevoke', value: request }, options);
+    const request = create(LeaseRevokeRequest, { ID: whole(id) });
+    await this.#calls.execute({ case: 'leaseRevoke', value: request }, options);
   }
 
   /** The ids of all leases. */
   leases(options: ReadOptions = {}): Promise<readonly bigint[]> {
-    return this.backend.leases(options);
+    return this.#calls.leases(options);
   }
 
   /**
@@ -187,37 +194,42 @@ export class Kv implements AsyncDisposable {
    * @throws GrpError as the store refuses it; the reason of `options.signal`
    */
   lock(name: string, options: LockOptions = {}): Promise<KvLock> {
-    return this.#note(takePlace(this.backend, this.#clock, { name, permits: 1 }, options));
+    return this.#note(takePlace(this.#calls, this.#clock, { name, permits: 1 }, options));
   }
 
   /** Like `lock`, for up to `permits` holders at the same time. All processes must pass the same number. */
   async semaphore(name: string, permits: number, options: LockOptions = {}): Promise<KvLock> {
-    whole(permits, 1);
-    return this.#note(takePlace(this.backend, this.#clock, { name, permits }, options));
+    return this.#note(takePlace(this.#calls, this.#clock, { name, permits: Number(whole(permits, 1)) }, options));
   }
 
   /**
    * Runs a job in only one of several processes that call this at about the same time, such as a cron job in a cluster.
    * If that process crashes, or if the job throws an error or returns false, another process runs the job. True: this
    * process has done the job.
-   * @throws GrpError KV_NAME_HELD if this process holds a lock or leads an election of this name, and `wait` is not
-   *   set; KV_LOCK_LOST, KV_UNAVAILABLE; the error of the job
+   * @throws GrpError KV_NAME_HELD if this process leads an election of this name with `lead`, and `wait` is not set;
+   *   KV_LOCK_LOST, KV_UNAVAILABLE; the error of the job
    */
   async once(name: string, options: OnceOptions, job: (lock: KvLock) => Promise<unknown>): Promise<boolean> {
-    if (options.wait === undefined && [...this.#held].some((lock) => lock.name === name && lock.isHeld))
-      throw kvError('KV_NAME_HELD', { context: { name } });
-    return runOnce(this.backend, this.#clock, { ...options, name }, job);
+    const run = () => runOnce(this.#calls, this.#clock, { ...options, name }, job);
+    const [own, lasts] = [...this.#held].find(([lock]) => lock.name === name && lock.isHeld) ?? [];
+    if (own === undefined || options.wait !== undefined) return run();
+    if (lasts === true) throw kvError('KV_NAME_HELD', { context: { name } });
+    const cancel = this.#clock.wakeAt(this.#clock.now() + ownLockMs, () => {
+      const text = `The job ${name} waits for the lock ${name}, which this process itself holds. Give it another name.`;
+      if (own.isHeld) process.emitWarning(text, { type: 'GrpWarning', code: 'KV_NAME_HELD' });
+    });
+    return run().finally(cancel);
   }
 
   /** Resolves when `count` processes wait at this barrier. @throws GrpError KV_UNAVAILABLE; the reason of `options.signal` */
   async barrier(name: string, count: number, options: BarrierOptions = {}): Promise<void> {
-    whole(count);
-    return waitForAll(this.backend, this.#clock, { name, count }, options);
+    const atLeast = Number(whole(typeof count === 'number' ? Math.ceil(count) : count));
+    return waitForAll(this.#calls, this.#clock, { name, count: atLeast }, options);
   }
 
   /** Returns an election with this name. */
   election(name: string): KvElection {
-    return new KvElection(this.backend, this.#clock, name, (term) => this.#note(term));
+    return new KvElection(this.#calls, this.#clock, name, (term, lasts) => this.#note(term, lasts));
   }
 
   /** The servers of the store, with those that are down. This needs no majority. @throws GrpError KV_UNAVAILABLE */
@@ -228,12 +240,15 @@ export class Kv implements AsyncDisposable {
   /** Removes the history before this revision. The history is limited anyway. */
   async compact(revision: number, options: ReadOptions = {}): Promise<void> {
     const value = create(CompactionRequest, { revision: whole(revision) });
-    await this.backend.execute({ case: 'compact', value }, options);
+    await this.#calls.execute({ case: 'compact', value }, options);
   }
 
-  /** Ends all watches, and closes everything that was opened for this store. */
+  /**
+   * Ends all watches, and closes everything that was opened for this store. Requests that have begun get 3 seconds to
+   * finish, and then reject with KV_CLOSED.
+   */
   async close(): Promise<void> {
-    await this.backend.close();
+    await this.#calls.close();
     await this.#onClose();
   }
 
@@ -241,9 +256,9 @@ export class Kv implements AsyncDisposable {
     return this.close();
   }
 
-  async #note(taken: Promise<KvLock>): Promise<KvLock> {
+  async #note(taken: Promise<KvLock>, lasts = false): Promise<KvLock> {
     const lock = await taken;
-    this.#held.add(lock);
+    this.#held.set(lock, lasts);
     lock.signal.addEventListener('abort', () => this.#held.delete(lock), { once: true });
     return lock;
   }

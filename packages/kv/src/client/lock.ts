@@ -278,7 +278,7 @@ export async function grantLease(
   ttl: number,
   options?: ReadOptions,
 ): Promise<{ readonly id: bigint; readonly ttl: number }> {
-  const request = create(LeaseGrantRequest, { TTL: whole(Math.ceil(ttl)) });
+  const request = create(LeaseGrantRequest, { TTL: whole(Math.ceil(Number(ttl))) });
   const { value } = await backend.execute({ case: 'leaseGrant', value: request }, options);
   return { id: value.ID, ttl: Number(value.TTL) };
 }
@@ -390,13 +390,13 @@ export class KvElection {
   readonly name: string;
   readonly #backend: KvBackend;
   readonly #clock: Clock;
-  readonly #note: (term: Promise<KvLock>) => Promise<KvLock>;
+  readonly #note: (term: Promise<KvLock>, lasts?: boolean) => Promise<KvLock>;
 
   constructor(
     backend: KvBackend,
     clock: Clock,
     name: string,
-    note: (term: Promise<KvLock>) => Promise<KvLock> = (term) => term,
+    note: (term: Promise<KvLock>, lasts?: boolean) => Promise<KvLock> = (term) => term,
   ) {
     this.#backend = backend;
     this.#clock = clock;
@@ -427,7 +427,7 @@ export class KvElection {
     while (!isOver()) {
       let term: KvLock;
       try {
-        term = await this.campaign(value, { ...options, signal });
+        term = await this.#note(this.campaign(value, { ...options, signal }), true);
       } catch (cause) {
         const { code } = cause as GrpError;
         if (isOver() || code === 'KV_CLOSED') return;

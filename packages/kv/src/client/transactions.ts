@@ -55,11 +55,20 @@ export interface KvTransactionResult {
   readonly results: readonly KvOperationResult[];
 }
 
-/** Checks a number for a request. @throws GrpError KV_REQUEST_INVALID */
-export function whole(value: number, min = -Infinity): bigint {
-  if (Number.isSafeInteger(value) && value >= min) return BigInt(value);
+/**
+ * Checks a number for a request. JavaScript programs also pass numbers as they get them from the environment or from a
+ * database: as text or bigint.
+ * @throws GrpError KV_REQUEST_INVALID
+ */
+export function whole(value: number | bigint | string, min = -Infinity): bigint {
+  const isWhole =
+    typeof value === 'string'
+      ? /^\s*[+-]?\d+\s*$/.test(value)
+      : typeof value === 'bigint' || Number.isSafeInteger(value);
+  if (isWhole && BigInt(value) >= min) return BigInt(value);
+  const given = typeof value === 'string' ? JSON.stringify(value) : String(value);
   const wanted = min === -Infinity ? 'a whole number' : `a whole number from ${min} on`;
-  throw kvError('KV_REQUEST_INVALID', { context: { problem: `${wanted} is needed, not ${value}` } });
+  throw kvError('KV_REQUEST_INVALID', { context: { problem: `${wanted} is needed, not ${given}` } });
 }
 
 export function txnRequestOf(transaction: KvTransaction): TxnRequest {
@@ -95,7 +104,7 @@ function comparesOf({ key, exists, value, revision, createdRevision, version }: 
 function requestOpOf(operation: KvOperation): RequestOp {
   if ('put' in operation) {
     const { put, value, lease = 0n } = operation;
-    const request = { key: utf8(put), value: utf8(value), lease };
+    const request = { key: utf8(put), value: utf8(value), lease: whole(lease) };
     return { request: { case: 'requestPut', value: create(PutRequest, request) } };
   }
   if ('get' in operation)

@@ -1,0 +1,69 @@
+import { sleep, type Clock, type Millis } from '@grp/core';
+import type { Carried, ExecuteOptions, KvBackend, ReadOptions, WatchedRange, WatchOptions } from '../backend.ts';
+import type { CommandRequest } from '../codec.ts';
+import { kvError } from '../errors.ts';
+import type { LeaseTimeToLiveRequest, RangeRequest } from '../messages.ts';
+
+/** Enough to ask a second server and to elect a leader, and far less than the time that platforms give a process to end. */
+const finishMs: Millis = 3_000;
+
+/** A backend whose `close` first lets the requests finish that have begun. */
+export class FinishingBackend implements KvBackend {
+  readonly #backend: KvBackend;
+  readonly #clock: Clock;
+  #begun = 0;
+  /** Defined while `close` waits. It aborts when the last request has ended. */
+  #finishing: AbortController | undefined;
+
+  constructor(backend: KvBackend, clock: Clock) {
+    this.#backend = backend;
+    this.#clock = clock;
+  }
+
+  get closed(): AbortSignal {
+    return this.#backend.closed ?? new AbortController().signal;
+  }
+
+  execute<Request extends CommandRequest>(request: Request, options?: ExecuteOptions): Promise<Carried<Request>> {
+    // A lease that renews itself ends with the store, so its renewal is not worth waiting for.
+    if (request.case === 'leaseKeepAlive' && options?.signal !== undefined)
+      return this.#backend.execute(request, options);
+    return this.#count(() => this.#backend.execute(request, options));
+  }
+
+  range(request: RangeRequest, options?: ReadOptions) {
+    return this.#count(() => this.#backend.range(request, options));
+  }
+
+  timeToLive(request: LeaseTimeToLiveRequest, options?: ReadOptions) {
+    return this.#count(() => this.#backend.timeToLive(request, options));
+  }
+
+  leases(options?: ReadOptions) {
+    return this.#count(() => this.#backend.leases(options));
+  }
+
+  watch(range: WatchedRange, options?: WatchOptions) {
+    return this.#backend.watch(range, options);
+  }
+
+  async close(): Promise<void> {
+    if (this.#begun > 0) {
+      this.#finishing ??= new AbortController();
+      await sleep(this.#clock, finishMs, this.#finishing.signal);
+    }
+    await this.#backend.close();
+  }
+
+  #count<Value>(ask: () => Promise<Value>): Promise<Value> {
+    if (this.#finishing !== undefined) return Promise.reject(kvError('KV_CLOSED'));
+    const answer = ask();
+    this.#begun++;
+    answer.then(this.#ended, this.#ended);
+    return answer;
+  }
+
+  readonly #ended = (): void => {
+    if (--this.#begun === 0) this.#finishing?.abort();
+  };
+}
