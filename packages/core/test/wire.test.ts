@@ -136,6 +136,8 @@ test('messages have the bytes of Protocol Buffers', () => {
   const later = new ByteWriter()
     .varint(0x28)
     .varint(1)
+    .varint(0x28)
+    .varint64(-1n)
     .varint(0x31)
     .f64(1)
     .varint(0x3a)
