@@ -348,6 +348,8 @@ const tickMs: Millis = 100;
 /** A leader that was paused waits this long before it ends leases, so that clients can reach it first. */
 const graceMs: Millis = 1_000;
 const stallMs: Millis = 500;
+/** After a longer pause, clients may have given up renewing at this server, as if there had been no leader. */
+const frozenMs: Millis = 2_000;
 const retryMs: Millis = 1_000;
 /** Leases that are ended in one tick. The others wait for the next one. */
 const expiriesMax = 256;
@@ -356,11 +358,13 @@ const expiriesMax = 256;
  * Ends leases that are not renewed. Each server measures the time since the last renewal with its monotonic clock, but
  * only the leader ends leases. A renewal before the expiry in the log has priority. So a lease can end too early only
  * if a server's clock runs too fast, never because the wall clock jumps. Without a leader, clients cannot renew their
- * leases. So each lease gets its whole time again when there is a new leader.
+ * leases. So each lease gets its whole time again when there is a new leader, or when the leader was frozen.
  */
 class LeaseKeeper {
   readonly #options: LeaseKeeperOptions;
   readonly #deadlines = new Deadlines<bigint>();
+  /** Leases that got their whole time again after a freeze, and were not renewed since. */
+  readonly #spared = new Set<bigint>();
   readonly #cancels: readonly Cancel[];
   #cancelTick: Cancel | undefined;
   #tickedAt: Millis;
@@ -394,12 +398,27 @@ class LeaseKeeper {
   #noteAll(): void {
     const { leases } = this.#options.machine.state;
     for (let id = this.#deadlines.takeDue(Infinity); id !== undefined; id = this.#deadlines.takeDue(Infinity));
+    this.#spared.clear();
     for (const { id } of leases.all()) this.#note(id);
+  }
+
+  /**
+   * After the first freeze, a lease has its whole time again. Further ones only do not count, so that the lease of a
+   * crashed process also ends at a server that is frozen again and again.
+   */
+  #spareAll(now: Millis, forMs: Millis): void {
+    for (const { id, ttl } of this.#options.machine.state.leases.all()) {
+      const whole = now + ttl * 1_000;
+      const later = (this.#deadlines.get(id) ?? whole) + forMs;
+      this.#deadlines.set(id, this.#spared.has(id) ? Math.min(later, whole) : whole);
+      this.#spared.add(id);
+    }
   }
 
   #note(id: bigint): void {
     const { machine, clock } = this.#options;
     const lease = machine.state.leases.get(id);
+    this.#spared.delete(id);
     if (lease === undefined) this.#deadlines.delete(id);
     else this.#deadlines.set(id, clock.now() + lease.ttl * 1_000);
     if (this.#cancelTick === undefined && this.#deadlines.size > 0) this.#arm(clock.now());
@@ -415,6 +434,7 @@ class LeaseKeeper {
     const { clock, leading, leaderTerm, machine, expire } = this.#options;
     const now = clock.now();
     if (now - this.#tickedAt > stallMs) this.#stalledUntil = now + graceMs;
+    if (now - this.#tickedAt > frozenMs) this.#spareAll(now, now - this.#tickedAt);
     const term = leaderTerm();
     if (term !== undefined && term !== this.#term) {
       this.#term = term;

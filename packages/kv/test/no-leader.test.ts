@@ -51,6 +51,24 @@ test('after a time without a leader, a lease has its whole time again', async ()
   expect(await kv.leases()).toHaveLength(0);
 });
 
+test('a lease has its whole time again after its leader was frozen, but ends if that happens again and again', async () => {
+  const { kv, world } = open();
+  const freeze = async (): Promise<void> => {
+    world.pause('a');
+    await world.run(12_000);
+    world.resume('a');
+  };
+  await kv.grantLease(10);
+  await world.run(7_000);
+  await freeze();
+  await world.run(5_000);
+  await freeze();
+  await world.run(4_500);
+  expect(await kv.leases()).toHaveLength(1);
+  await world.run(1_000);
+  expect(await kv.leases()).toHaveLength(0);
+});
+
 test('a watch over HTTP ends 3 seconds after the leader is gone, and a new one is refused', async () => {
   const { service, clock, world, leader } = open();
   const hasLeader = (): boolean => leader.term !== undefined;
