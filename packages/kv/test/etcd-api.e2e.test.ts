@@ -18,7 +18,7 @@ import {
   TxnRequestSchema,
   TxnResponseSchema,
 } from './gen/grp/kv/v1/kv_pb.ts';
-import { EtcdServer, type EtcdCluster, type EtcdServerOptions, type KvConfig } from '../src/index.ts';
+import { answerKvRequest, EtcdServer, type EtcdCluster, type EtcdServerOptions, type KvConfig } from '../src/index.ts';
 import { aloneInCluster, localService } from './local-log.ts';
 
 async function start(config: Partial<KvConfig> = {}, options: Partial<EtcdServerOptions> = {}) {
@@ -316,6 +316,62 @@ test('clients without gRPC send JSON to the same port', async () => {
   expect(await post(port, '/v3/kv/lease/revoke', { ID: '5' })).toMatchObject([404, missing]);
   expect(await post(port, '/v3/kv/put', [])).toMatchObject([400, { code: 3 }]);
   expect(await post(port, '/v3/nothing', {})).toMatchObject([404, { code: 5 }]);
+});
+
+test('every JSON answer has its header, and a new store has a size', async () => {
+  const { port } = await start();
+  const [, answer] = await post(port, '/v3/maintenance/status', {});
+  expect(answer).toMatchObject({ header: { member_id: answer['leader'] }, dbSize: '4096', dbSizeInUse: '4096' });
+  const [, ended] = await post(port, '/v3/lease/timetolive', { ID: 5 });
+  expect(ended).toMatchObject({ header: { revision: '1' }, TTL: '-1' });
+});
+
+test('an unknown field of a request is skipped, also a negative number', async () => {
+  const client = await open();
+  const later = Buffer.from('0a0161' + 'f801' + 'ffffffffffffffffff01', 'hex');
+  for (const name of ['Put', 'Range', 'DeleteRange']) {
+    const error = await new Promise((done) =>
+      client.makeUnaryRequest(`/etcdserverpb.KV/${name}`, same, same, later, done),
+    );
+    expect(error, name).toBeNull();
+  }
+});
+
+test('curl -d works, and a lease id of 63 bits keeps its digits as a number', async () => {
+  const { port, service } = await start();
+  const curl = async (path: string, body: string, agent = 'curl/8.14.1') => {
+    const headers = { 'content-type': 'application/x-www-form-urlencoded', 'user-agent': agent };
+    return (await fetch(`http://127.0.0.1:${port}${path}`, { method: 'POST', headers, body })).json();
+  };
+  const ID = '7587848875457839901';
+  expect(await curl('/v3/lease/grant', `{"note":"\\" ${ID}","ID":${ID},"TTL":60}`)).toMatchObject({ ID });
+  expect(await service.leases()).toEqual([BigInt(ID)]);
+  expect(await curl('/v3/lease/grant', `{"ID":${ID}0,"TTL":60}`)).toMatchObject({
+    error: expect.stringMatching(/64 bits/),
+    code: 3,
+  });
+  expect(await curl('/v3/lease/grant', '{"TTL":60}', 'Mozilla/5.0')).toMatchObject({
+    error: expect.stringMatching(/web page/),
+    code: 3,
+  });
+  const body = { ID: Number(ID), TTL: 60 };
+  await expect(answerKvRequest(service, { name: 'lease-grant', body }, {})).rejects.toThrow('send it as text');
+});
+
+test.each([
+  ['/health', 503],
+  ['/health?serializable=true', 200],
+  ['/livez', 200],
+  ['/readyz', 503],
+  ['/readyz?exclude=linearizable_read', 200],
+  ['/readyz/serializable_read', 200],
+])('%s gives 200, and %d without a leader', async (path, withoutLeader) => {
+  let leader: string | undefined = 'a';
+  const known = { id: 'a', term: 1, lastIndex: 5, appliedIndex: 5, isLearner: false };
+  const { port } = await start({}, { cluster: { ...aloneInCluster, status: () => ({ ...known, leader }) } });
+  expect((await fetch(`http://127.0.0.1:${port}${path}`)).status).toBe(200);
+  leader = undefined;
+  expect((await fetch(`http://127.0.0.1:${port}${path}`)).status).toBe(withoutLeader);
 });
 
 test('a watch over HTTP/1.1 sends each change as a line', async () => {

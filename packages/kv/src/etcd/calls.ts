@@ -187,6 +187,8 @@ export async function renewLease({ service }: CallParts, bytes: Uint8Array): Pro
  */
 export const apiVersion = '3.5.17';
 const spaceAlarm = 1;
+/** The database of etcd is never smaller than a page, and `etcdctl endpoint status` divides by its size. */
+const emptyBytes = 4_096;
 
 /** The service `etcdserverpb.Maintenance`, without the stream of `snapshotCall`. */
 export function maintenanceCalls({ service, cluster }: CallParts): Readonly<Record<string, UnaryCall>> {
@@ -196,8 +198,8 @@ export function maintenanceCalls({ service, cluster }: CallParts): Readonly<Reco
       const { bytes, liveBytes } = service.store;
       return responseOf(service.revision, etcd.StatusResponse, {
         version: apiVersion,
-        dbSize: BigInt(bytes),
-        dbSizeInUse: BigInt(liveBytes),
+        dbSize: BigInt(Math.max(bytes, emptyBytes)),
+        dbSizeInUse: BigInt(Math.max(liveBytes, emptyBytes)),
         leader: leader === undefined ? 0n : idOf(leader),
         raftIndex: BigInt(lastIndex),
         raftAppliedIndex: BigInt(appliedIndex),

@@ -24,6 +24,8 @@ export interface GatewayParts {
   ) => { take(request: Uint8Array): void; resume(): void; close(): void };
   readonly errorOf: (cause: unknown, path: string) => GrpcStatus;
   readonly hasLeader: () => boolean;
+  /** Whether the server can answer from its own copy. */
+  readonly isServing: () => boolean;
   readonly requestBytesMax: number;
 }
 
@@ -91,19 +93,20 @@ export function gateway(parts: GatewayParts): RequestListener {
 
 async function answer(parts: GatewayParts, request: IncomingMessage, response: ServerResponse): Promise<void> {
   const { method, url = '', headers } = request;
-  if (method === 'GET' && url === '/version')
+  const [place = ''] = url.split('?', 1);
+  const query = new URLSearchParams(url.slice(place.length));
+  if (method === 'GET' && place === '/version')
     return send(response, 200, { etcdserver: apiVersion, etcdcluster: apiVersion });
-  if (method === 'GET' && url === '/health') {
-    const isHealthy = parts.hasLeader();
+  if (method === 'GET' && place === '/health') {
+    const isHealthy = query.get('serializable') === 'true' ? parts.isServing() : parts.hasLeader();
     return send(response, isHealthy ? 200 : 503, { health: `${isHealthy}`, reason: isHealthy ? '' : 'RAFT NO LEADER' });
   }
-  const name = /^\/v3(?:beta|alpha)?\/([\w/]+)$/.exec(url)?.[1] ?? '';
+  if (method === 'GET' && /^\/(?:livez|readyz)\b/.test(place)) return probe(parts, place, query, response);
+  const name = /^\/v3(?:beta|alpha)?\/([\w/]+)$/.exec(place)?.[1] ?? '';
   const [path, requestShape, responseShape] = routeOf(name);
   if (method !== 'POST') throw refusal(status.UNIMPLEMENTED, `${method} is not supported; use POST`);
-  // Web pages may send such requests to any server without asking it first.
-  const type = headers['content-type'] ?? 'application/json';
-  if (headers.origin !== undefined || !type.startsWith('application/json'))
-    throw refusal(status.INVALID_ARGUMENT, 'requests need the type application/json and must not come from a web page');
+  if (mayBeOfPage(headers))
+    throw refusal(status.INVALID_ARGUMENT, 'requests must not come from a web page; use the type application/json');
   parts.admit(`/${path}`, metadataOf(headers));
   const bytes = encodeShape(requestShape, messageOf(requestShape, await bodyOf(request, parts.requestBytesMax), true));
   if (path === watchPath) return follow(parts, bytes, response);
@@ -114,6 +117,37 @@ async function answer(parts: GatewayParts, request: IncomingMessage, response: S
   const encoded = parts.encode(typeof made === 'function' ? made(() => {}) : made);
   const answered = documentOf(responseShape, Buffer.concat(encoded));
   return send(response, 200, path === keepAlivePath ? { result: answered } : answered);
+}
+
+/**
+ * A web page may send a form to any server without asking it first. `curl -d` uses the same content type, but browsers
+ * name the page's origin. Old ones that do not are known by their user agent.
+ */
+function mayBeOfPage(headers: IncomingMessage['headers']): boolean {
+  const isJson = headers['content-type']?.startsWith('application/json') ?? true;
+  return headers.origin !== undefined || (!isJson && (headers['user-agent'] ?? '').startsWith('Mozilla/'));
+}
+
+/** `/livez` and `/readyz`, or one of their checks, such as `/readyz/linearizable_read`. */
+function probe(parts: GatewayParts, place: string, query: URLSearchParams, response: ServerResponse): void {
+  const [, kind, only] = place.split('/');
+  // A server that reads its log must not be restarted, so it is alive. One with a damaged log does not serve.
+  const all =
+    kind === 'livez'
+      ? { serializable_read: true }
+      : {
+          data_corruption: parts.isServing(),
+          serializable_read: parts.isServing(),
+          linearizable_read: parts.hasLeader(),
+        };
+  if (only !== undefined && !Object.hasOwn(all, only)) throw refusal(status.NOT_FOUND, 'Not Found');
+  const checks = Object.entries(all).filter(
+    ([name]) => (only ?? name) === name && !query.getAll('exclude').includes(name),
+  );
+  const isOk = checks.every(([, holds]) => holds);
+  const lines = checks.map(([name, holds]) => (holds ? `[+]${name} ok\n` : `[-]${name} failed\n`)).join('');
+  response.writeHead(isOk ? 200 : 503, { 'content-type': 'text/plain; charset=utf-8' });
+  response.end(isOk ? `${query.has('verbose') ? lines : ''}ok\n` : lines);
 }
 
 function routeOf(name: string): Route {
@@ -168,12 +202,18 @@ async function bodyOf(request: IncomingMessage, bytesMax: number): Promise<JsonO
     chunks.push(chunk);
   }
   try {
-    const json: unknown = JSON.parse(Buffer.concat(chunks).toString() || '{}', numbered);
+    const json: unknown = JSON.parse(withExactNumbers(Buffer.concat(chunks).toString()) || '{}', numbered);
     if (typeof json === 'object' && json !== null) return json as JsonObject;
   } catch {
     // It is refused in the same way.
   }
   throw refusal(status.INVALID_ARGUMENT, 'the request is not a JSON object');
+}
+
+/** Puts long whole numbers in quotes, because `JSON.parse` would round them. Texts are matched only to skip them. */
+function withExactNumbers(json: string): string {
+  const tokens = /"[^"\\]*(?:\\.[^"\\]*)*"?|-?\d[\d.eE+-]*/g;
+  return json.replaceAll(tokens, (token) => (/^-?\d{16,}$/.test(token) ? `"${token}"` : token));
 }
 
 /** Replaces the names of numbers. */

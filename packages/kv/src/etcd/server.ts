@@ -92,6 +92,7 @@ export class EtcdServer {
       watch: (write, fail) => this.#newWatch((...parts) => write(Buffer.concat(parts)), fail),
       errorOf,
       hasLeader: () => this.#hasLeader(),
+      isServing: () => cluster.status() !== undefined,
       requestBytesMax,
     });
     this.#server = new GrpcServer({ clock, tls, requestBytesMax, methods: this.#methods, errorOf, http1 });
