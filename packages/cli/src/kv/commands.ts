@@ -9,6 +9,7 @@ import { resolveNode, isAlive, readState } from '../cluster/state.ts';
 import { readTls, secured } from '../client/tls.ts';
 import { list, duration, argument, optionalArgument, text, toggle, whole } from '../frame/flags.ts';
 import { readSecret } from '../frame/input.ts';
+import { waitFor } from '../frame/wait.ts';
 import { startGuarded } from '../guarded-command.ts';
 import { localTime, document } from '../frame/output.ts';
 
@@ -520,8 +521,14 @@ If you ask from another host, servers whose HTTP API listens on loopback are lef
     examples: { 'Of the local cluster': 'grp kv endpoints', 'As a program reads them': 'grp kv endpoints --json' },
     flags: kvFlags,
     async run({ flags }) {
-      const { servers } = await this.askNode<StatusDocument>(flags, '/v1/kv/status');
-      const endpoints = servers.flatMap(({ etcd }) => etcd ?? []);
+      let endpoints: readonly string[] = [];
+      const knowsAll = async (): Promise<boolean> => {
+        const { servers } = await this.askNode<StatusDocument>(flags, '/v1/kv/status');
+        endpoints = servers.flatMap(({ etcd }) => etcd ?? []);
+        return servers.length > 0 && endpoints.length === servers.length;
+      };
+      // A node that has just started asks the other servers for their addresses once a second.
+      await waitFor(knowsAll, { timeoutMs: 3_000, everyMs: 100 });
       if (endpoints.length === 0) {
         const { kvError } = await import('@grp/kv');
         throw kvError('KV_UNAVAILABLE', { context: { problem: 'the node knows no server that other hosts reach' } });
