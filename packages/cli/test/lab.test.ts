@@ -106,7 +106,7 @@ describe('a check that must hold', () => {
     expect(lessonDocument('grp.lab.run/1', lesson)).toMatchObject({ verdict: 'violated' });
   });
 
-  test('a replay that comes out differently ends with 8', async () => {
+  test('a replay that comes out differently ends with 8, unless another release has recorded it', async () => {
     const { plan } = labScenarios.find(({ name }) => name === 'gms2-crash') as LabScenario;
     const recording = {
       schema: 'grp.lab.recording/1',
@@ -118,6 +118,14 @@ describe('a check that must hold', () => {
     };
     const file = join(folder, 'other.json');
     writeFileSync(file, JSON.stringify(recording));
+    expect(await grp('lab', 'replay', file)).toMatchObject({
+      code: 0,
+      stderr: expect.stringMatching(/Another release/),
+    });
+    const saved = join(folder, 'own.json');
+    await grp('lab', 'run', 'gms2-crash', '--out', saved);
+    const { release } = JSON.parse(readFileSync(saved, 'utf8')) as { readonly release: string };
+    writeFileSync(file, JSON.stringify({ ...recording, release }));
     const outcome = await grp('lab', 'replay', file, '--json');
     expect([outcome.code, outcome.lines[0]]).toEqual([
       8,

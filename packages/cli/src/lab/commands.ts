@@ -3,7 +3,7 @@ import { Args, Flags } from '../frame/oclif.ts';
 import { GrpCommand, command } from '../frame/base.ts';
 import { choice, toggle, whole, argument, optionalArgument, text, duration, share } from '../frame/flags.ts';
 import { tableWidth, document, table, openProgress, wrap } from '../frame/output.ts';
-import type { LessonRun, LessonTextOptions } from './lessons.ts';
+import type { LessonRun, Replay, LessonTextOptions } from './lessons.ts';
 import { cliError, usageError } from '../frame/errors.ts';
 import type { SimPlan, SimResult, ExplainedEvent } from './sim.ts';
 
@@ -54,6 +54,10 @@ abstract class LessonCommand extends GrpCommand {
   }
 }
 
+function replayOf(grp: GrpCommand): Replay {
+  return { release: grp.config.version, say: (words) => grp.say(words) };
+}
+
 export const labCommands = {
   'lab:run': command(LessonCommand, {
     summary: 'Run a lesson or study and show it as a diagram',
@@ -71,7 +75,7 @@ Exit code 8: a check failed that this level should pass.`,
     async run({ args, flags }) {
       const { lessonOf, runLesson, writeRecording } = await import('./lessons.ts');
       const run = await runLesson(lessonOf(args.scenario), flags.level, flags.seed);
-      if (flags.out !== undefined) await writeRecording(flags.out, run);
+      if (flags.out !== undefined) await writeRecording(flags.out, run, this.config.version);
       return this.conclude(run, 'grp.lab.run/1', flags);
     },
   }),
@@ -149,7 +153,7 @@ Exit code 8: a check failed that this level should pass.`,
   }),
   'lab:replay': command(LessonCommand, {
     summary: 'Repeat a recorded run, or show what real nodes recorded',
-    description: `Files of "lab run --out" and "sim run --trace" are run again and must give the same trace hash. To try something else, remove traceHash from the file and change the plan.
+    description: `Files of "lab run --out" and "sim run --trace" are run again and must give the same trace hash, unless another release has written them. To try something else, remove traceHash from the file and change the plan.
 Files of "node start --record" are shown as a diagram. Give the files of several nodes to see their messages.
 Exit code 8: the hash differs, or a check failed.`,
     examples: {
@@ -161,7 +165,7 @@ Exit code 8: the hash differs, or a check failed.`,
     flags: lessonFlags,
     async run({ args, flags }) {
       const { openSource, recordingDocument, seedDocument, traceText } = await import('./lessons.ts');
-      const source = await openSource([args.file].flat());
+      const source = await openSource([args.file].flat(), replayOf(this));
       if (source.type === 'lesson') return this.conclude(source.run, 'grp.lab.replay/1', flags);
       if (source.type === 'recording') {
         const { nodes, trace } = source;
@@ -170,7 +174,7 @@ Exit code 8: the hash differs, or a check failed.`,
         );
       }
       const { report, trace } = source.run;
-      const hash = `The same hash as recorded, ${report.traceHash.slice(0, 16)}; ${report.violations.length} violations.`;
+      const hash = `Trace hash ${report.traceHash.slice(0, 16)}; ${report.violations.length} violations.`;
       return this.show(seedDocument(source.run, flags.events), () => traceText(trace, [hash], this.textOptions(flags)));
     },
   }),
@@ -194,7 +198,7 @@ html: a web page that needs no network. shiviz: a log with vector clocks. perfet
     async run({ args, flags }) {
       const { traceToExport, exportText, writeText } = await import('./lessons.ts');
       const format = flags.format ?? 'html';
-      const trace = await traceToExport([args.trace].flat(), flags);
+      const trace = await traceToExport([args.trace].flat(), flags, replayOf(this));
       const content = await exportText(trace, format, (words) => this.say(words));
       if (flags.out === undefined) {
         if (!this.jsonEnabled()) {
@@ -286,7 +290,8 @@ export const simCommands = {
       const progress = await openProgress(!this.jsonEnabled() || process.stderr.isTTY);
       try {
         const { result, trace } = await runSimSeeds(plan, signal, (line) => progress.show(line));
-        if (flags.trace !== undefined) await writeTrace(flags.trace, plan, result, trace);
+        if (flags.trace !== undefined)
+          await writeTrace(flags.trace, { ...plan, release: this.config.version }, result, trace);
         progress.close();
         return await conclude(this, result);
       } finally {

@@ -76,22 +76,35 @@ export async function runLesson(lesson: Lesson, level = lesson.variant, seed = l
 }
 
 /** Runs the recording in a file again. @throws GrpError LAB_RECORDING_INVALID, LAB_HASH_DIFFERS */
-async function replayLesson(file: string, value: unknown): Promise<LessonRun> {
+async function replayLesson(file: string, value: unknown, replay: Replay): Promise<LessonRun> {
   const recording = parseStudy(value) ?? parseRecording(value);
   if (typeof recording === 'string') throw cliError('LAB_RECORDING_INVALID', { context: { file, problem: recording } });
   const again = await run(recording);
-  requireHash(again.report, recording.traceHash);
+  requireHash(again.report, value as Recorded, replay);
   return again;
 }
 
-function requireHash({ traceHash: hash }: { readonly traceHash: string }, recorded: unknown): void {
-  if (typeof recorded !== 'string' || recorded === hash) return;
-  throw cliError('LAB_HASH_DIFFERS', { context: { hash: hash.slice(0, 16), recorded: recorded.slice(0, 16) } });
+/** The release of grp that repeats a run, and where it says that another one has recorded it. */
+export interface Replay {
+  readonly release: string;
+  readonly say: (words: string) => void;
 }
 
-export function writeRecording(file: string, { recording: { plan, ...head } }: LessonRun): Promise<void> {
+type Recorded = Readonly<Record<string, unknown>>;
+
+/** Only one release promises the same hash. Files of early releases do not name theirs. */
+function requireHash({ traceHash: hash }: { readonly traceHash: string }, file: Recorded, replay: Replay): void {
+  const { traceHash: recorded, release } = file;
+  if (typeof recorded !== 'string' || recorded === hash) return;
+  if (release === replay.release)
+    throw cliError('LAB_HASH_DIFFERS', { context: { hash: hash.slice(0, 16), recorded: recorded.slice(0, 16) } });
+  replay.say('Another release of grp has recorded this run. With this one, the same seed gives other events.');
+}
+
+export function writeRecording(file: string, { recording }: LessonRun, release: string): Promise<void> {
+  const { plan, ...head } = recording;
   // The plan is last, so that people can delete the hash before it without a comma left over.
-  return writeText(file, `${JSON.stringify({ ...head, plan }, undefined, 2)}\n`, 'LAB_RECORDING_UNWRITABLE');
+  return writeText(file, `${JSON.stringify({ ...head, release, plan }, undefined, 2)}\n`, 'LAB_RECORDING_UNWRITABLE');
 }
 
 async function run(recording: Recording): Promise<LessonRun> {
@@ -330,7 +343,7 @@ const simEventsMax = 1_000_000;
  * have the same hash. Several files, or a folder, are the recordings of several nodes.
  * @throws GrpError CLI_FILE_UNREADABLE, LAB_RECORDING_INVALID, LAB_HASH_DIFFERS
  */
-export async function openSource(sources: readonly string[]): Promise<Source> {
+export async function openSource(sources: readonly string[], replay: Replay): Promise<Source> {
   const [file = '', ...more] = await filesOf(sources);
   const text = await readFile(file, 'utf8').catch(unreadable(file));
   const head: Readonly<Record<string, unknown>> = parseRecord(text.split('\n', 1)[0] ?? '') ?? {};
@@ -339,10 +352,10 @@ export async function openSource(sources: readonly string[]): Promise<Source> {
   if (more.length > 0)
     throw cliError('LAB_RECORDING_INVALID', { context: { file, problem: 'only recordings of nodes go together' } });
   if (schema === 'grp.sim.trace/1') {
-    const run = replaySeed(file, head);
+    const run = replaySeed(file, head, replay);
     return { type: 'seed', run, trace: run.trace };
   }
-  const run = await replayLesson(file, wholeJson(file, text));
+  const run = await replayLesson(file, wholeJson(file, text), replay);
   return { type: 'lesson', run, trace: run.report.trace };
 }
 
@@ -373,8 +386,8 @@ async function recordings(files: readonly string[]): Promise<Source> {
 }
 
 /** Runs the simulation that the head of a trace describes, and compares the hash. */
-function replaySeed(file: string, head: Readonly<Record<string, unknown>>): SeedRun {
-  const { protocol, scenario, seed, nodes, loss, durationMs, traceHash } = head;
+function replaySeed(file: string, head: Recorded, replay: Replay): SeedRun {
+  const { protocol, scenario, seed, nodes, loss, durationMs } = head;
   const known = Object.hasOwn(simProtocols, String(protocol)) ? simProtocols[String(protocol)] : undefined;
   const what = { protocol: String(protocol), scenario: String(scenario), seed: Number(seed) };
   const isRight = known?.scenarios.includes(what.scenario) === true && [seed, nodes, loss, durationMs].every(isNumber);
@@ -384,7 +397,7 @@ function replaySeed(file: string, head: Readonly<Record<string, unknown>>): Seed
     });
   const options = { nodeCount: Number(nodes), loss: Number(loss), durationMs: Number(durationMs) };
   const report = known.run(what.scenario, { seed: what.seed, ...options, trace: { recordMax: simEventsMax } });
-  requireHash(report, traceHash);
+  requireHash(report, head, replay);
   const title = `${what.protocol} ${what.scenario}, seed ${what.seed}`;
   const trace = traceOfWorld(title, report.trace.events, report.trace.omittedCount);
   return { ...what, report, trace: { ...trace, operations: report.operations ?? [] } };
@@ -481,11 +494,12 @@ export function traceText(trace: LabTrace, lines: readonly string[], options: Le
 export async function traceToExport(
   sources: readonly string[],
   { level, seed }: { readonly level?: string | undefined; readonly seed?: number | undefined },
+  replay: Replay,
 ): Promise<LabTrace> {
   const [only = ''] = sources;
   const lesson = sources.length === 1 && !existsSync(only) ? labLessons.find(({ name }) => name === only) : undefined;
   if (lesson !== undefined) return (await runLesson(lesson, level, seed)).report.trace;
-  return (await openSource(sources)).trace;
+  return (await openSource(sources, replay)).trace;
 }
 
 /**

@@ -132,13 +132,24 @@ function round(value: number): number {
 /** Writes the trace of a single seed: a head line, then one line per event. @throws GrpError SIM_TRACE_UNWRITABLE */
 export async function writeTrace(
   file: string,
-  plan: SimPlan,
+  plan: SimPlan & { readonly release: string },
   { traceHash }: SimResult,
   trace: SimTrace,
 ): Promise<void> {
-  const { protocol, scenario, from: seed, nodeCount: nodes, loss, durationMs } = plan;
+  const { protocol, scenario, from: seed, nodeCount: nodes, loss, durationMs, release } = plan;
   const { events = [], omittedCount: omitted = 0 } = trace ?? {};
-  const head = { schema: 'grp.sim.trace/1', protocol, scenario, seed, nodes, loss, durationMs, traceHash, omitted };
+  const head = {
+    schema: 'grp.sim.trace/1',
+    protocol,
+    scenario,
+    seed,
+    nodes,
+    loss,
+    durationMs,
+    traceHash,
+    omitted,
+    release,
+  };
   const lines = function* (): Generator<string> {
     yield `${JSON.stringify(head)}\n`;
     for (const event of events) yield `${JSON.stringify(event)}\n`;
