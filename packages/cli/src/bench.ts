@@ -70,7 +70,7 @@ messenger: latency between two people and in a group. Compares with ngircd.
 raft, chat: durable writes per second, latency, and the pause after a crash. Compares with etcd.
 wal: writes to the log. dfs: puts and gets. Compares with Ceph if you ask for it.
 
-The benchmarks are not part of the installed packages. They need a clone of the repository, where npm run bench -- NAME has more options.`,
+All but swim need a clone of the repository, where npm run bench -- NAME has more options.`,
   examples: {
     'Everything, for 5, 10 and 30 members': 'grp bench swim',
     'A short test': 'grp bench swim --quick',
@@ -103,6 +103,7 @@ The benchmarks are not part of the installed packages. They need a clone of the 
   async run({ args: { name }, flags }) {
     const { against, sizes, runs, steady, quick, logs } = flags;
     const given = argumentsOf(name, against, { sizes, runs, steady, quick, logs });
+    if (name === 'swim') return benchSwim(this, flags);
     const { file: path, hasNoTables = false } = sourceBenches[name] as SourceBench;
     const file = fileURLToPath(new URL(`../../${path}`, import.meta.url)); // the same from `src` and from `dist`
     if (!existsSync(file)) throw cliError('BENCH_NO_SOURCES', { context: { name, file } });
@@ -121,6 +122,27 @@ The benchmarks are not part of the installed packages. They need a clone of the 
     return isJson ? { schema: `grp.bench.${name}/1`, ...(JSON.parse(output) as object) } : {};
   },
 });
+
+/** The only benchmark that is part of the installed command. */
+async function benchSwim(grp: GrpCommand, flags: BenchFlags & { readonly against?: string | undefined }) {
+  const { runSwimBench, swimBenchText } = await import('./bench-swim/run.ts');
+  const { signal, disarm } = grp.armSignals();
+  // A benchmark takes long, so a terminal shows its progress also with --json.
+  const isShown = !grp.jsonEnabled() || process.stderr.isTTY;
+  const report = await runSwimBench({
+    sizes: flags.sizes?.map(Number),
+    runs: flags.runs,
+    steadyMs: flags.steady,
+    quick: flags.quick,
+    against: flags.against,
+    logs: flags.logs,
+    version: grp.config.version,
+    signal,
+    onProgress: (line) => void (isShown && process.stderr.write(`${line}\n`)),
+  }).finally(disarm);
+  if (report.promises.some(({ kept }) => !kept)) process.exitCode = 8;
+  return grp.show(report, () => swimBenchText(report, grp.terminal));
+}
 
 /** The arguments of a benchmark. @throws GrpError BENCH_PEER_UNKNOWN, BENCH_PEER_MISSING, BENCH_FLAG, BENCH_SIZE */
 export function argumentsOf(name: string, against: string | undefined, flags: BenchFlags): readonly string[] {

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { serfVersion } from '../bench/swim-measure.ts';
+import { serfVersion } from '../src/bench-swim/measure.ts';
 import { isAlive } from '../src/cluster/state.ts';
 import { startGrp, type GrpProcess } from './support/process.ts';
 

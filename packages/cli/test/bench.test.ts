@@ -8,7 +8,7 @@ import {
   summarize,
   type DetectionRun,
   type SizeResult,
-} from '../bench/swim-measure.ts';
+} from '../src/bench-swim/measure.ts';
 import { argumentsOf, sourceBenches } from '../src/bench.ts';
 import { grp } from './support/run.ts';
 

@@ -12,10 +12,14 @@ import {
   writeSync,
 } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
-import { cpus, loadavg, release, tmpdir, type } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { parseArgs } from 'node:util';
+// @boundaries-ignore the installed command has one benchmark, and all calculate alike
+import { cpuSecondsOf, load, machineOf, percentile, round } from '../../cli/src/bench-swim/figures.ts';
+
+export { cpuSecondsOf, load, machineOf, percentile, round };
 
 const answerTimeoutMs = 60_000;
 
@@ -321,31 +325,6 @@ export async function report(
   }
 }
 
-export function machineOf(loadBefore: number) {
-  const processor = cpus()[0]?.model.trim() ?? 'unknown';
-  const system = `${type()} ${release()}`;
-  return { processor, cores: cpus().length, system, node: process.versions.node, loadBefore, loadAfter: load() };
-}
-
-/** Processes that want to run, on average over the last minute. */
-export function load(): number {
-  return round(loadavg()[0] ?? 0, 1);
-}
-
-/** Processor seconds that processes have used so far, as Linux counts them. */
-export function cpuSecondsOf(pids: readonly number[]): number {
-  let ticks = 0;
-  for (const pid of pids) {
-    try {
-      const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];
-      ticks += Number(fields[11] ?? 0) + Number(fields[12] ?? 0);
-    } catch {
-      // It has ended.
-    }
-  }
-  return ticks / 100;
-}
-
 /** What the disk itself gives: 4 KiB written over zeros and synced, again and again, for a while. */
 export function syncsPerSecond(folder: string, forMs = 500): number {
   const descriptor = openSync(join(folder, 'disk'), 'w+');
@@ -372,16 +351,6 @@ export async function freePorts(count: number): Promise<readonly number[]> {
 
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
-}
-
-export function round(value: number, digits: number): number {
-  return Math.round(value * 10 ** digits) / 10 ** digits;
-}
-
-/** By nearest rank: a value that was measured; 0 for none. */
-export function percentile(values: readonly number[], share: number): number {
-  const sorted = values.toSorted((a, b) => a - b);
-  return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? 0;
 }
 
 /** Asks again until there is an answer. */

@@ -1,4 +1,4 @@
-// What `swim.ts` measures on clusters of grp and of serf, and how it judges the figures.
+// What `run.ts` measures on clusters of grp and of serf, and how it judges the figures.
 import { spawn, spawnSync } from 'node:child_process';
 import { createWriteStream, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
@@ -8,16 +8,15 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fraction, pick, sample, systemRandom, type Random } from '@grp/core';
 import { timeText, type BandwidthDocument, type MembersDocument } from '@grp/node/api';
-// @boundaries-ignore the benches calculate alike
-import { cpuSecondsOf, percentile, round } from '../../raft/bench/measuring.ts';
-import { NodeClient } from '../src/client/http-client.ts';
-import { untilReady } from '../src/cluster/control.ts';
-import { nodeFiles } from '../src/cluster/state.ts';
-import { freeBasePorts } from '../src/cluster/up.ts';
-import { spreadOf, type Spread } from '../src/demo/stage.ts';
-import { waitFor } from '../src/frame/wait.ts';
-import { nodeEntry } from '../src/entry.ts';
-import { startGuarded } from '../src/guarded-command.ts';
+import { cpuSecondsOf, percentile, round } from './figures.ts';
+import { NodeClient } from '../client/http-client.ts';
+import { untilReady } from '../cluster/control.ts';
+import { nodeFiles } from '../cluster/state.ts';
+import { freeBasePorts } from '../cluster/up.ts';
+import { spreadOf, type Spread } from '../demo/stage.ts';
+import { waitFor } from '../frame/wait.ts';
+import { nodeEntry } from '../entry.ts';
+import { startGuarded } from '../guarded-command.ts';
 
 const host = '127.0.0.1';
 const readyMs = 60_000;

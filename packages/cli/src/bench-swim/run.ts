@@ -1,15 +1,10 @@
-// The membership beside Serf's, on this machine: `npm run bench -- swim [--against serf|none] [--sizes 5,10,30] [--runs 20]
-// [--steady 60s] [--quick] [--logs DIR] [--json]`. Both systems take turns, for each size, so that other load affects both.
-// Exit code 8: a promise was not kept. After SIGINT or SIGTERM, it prints the figures so far.
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+// The membership beside Serf's, on this machine. Both systems take turns, for each size, so that other load affects both.
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir, totalmem } from 'node:os';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
 import { timeText } from '@grp/node/api';
-// @boundaries-ignore the benches say the same of the machine
-import { load, machineOf } from '../../raft/bench/measuring.ts';
-import { coloursFor, document, jsonText, tableWidth, terminalOf } from '../src/frame/output.ts';
-import { parseDuration } from '../src/frame/values.ts';
+import { document, type Terminal } from '../frame/output.ts';
+import { load, machineOf } from './figures.ts';
 import {
   compare,
   grpDriver,
@@ -21,78 +16,77 @@ import {
   type Comparison,
   type SizeResult,
   type Verdict,
-} from './swim-measure.ts';
+} from './measure.ts';
 
-const { values } = parseArgs({
-  options: {
-    against: { type: 'string' },
-    sizes: { type: 'string' },
-    runs: { type: 'string' },
-    steady: { type: 'string' },
-    quick: { type: 'boolean' },
-    logs: { type: 'string' },
-    json: { type: 'boolean', default: false },
-  },
-});
-const plan = planOf({
-  sizes: values.sizes?.split(',').map(Number),
-  runs: values.runs === undefined ? undefined : Number(values.runs),
-  steadyMs: values.steady === undefined ? undefined : parseDuration(values.steady),
-  quick: values.quick,
-});
-const serf = values.against === 'none' ? undefined : serfVersion();
-const { version } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8')) as {
-  version: string;
+type SwimBenchOptions = Parameters<typeof planOf>[0] & {
+  /** The version of grp. */
+  readonly version: string;
+  readonly against: string | undefined;
+  /** The folder for the logs of all members. Undefined: they are not kept. */
+  readonly logs: string | undefined;
+  /** Ends the benchmark with the figures so far. */
+  readonly signal: AbortSignal;
+  readonly onProgress: (line: string) => void;
 };
-const interruption = new AbortController();
-const { signal } = interruption;
-for (const name of ['SIGINT', 'SIGTERM'] as const) process.on(name, () => interruption.abort());
-const onProgress = (line: string): void => {
-  if (!values.json || process.stderr.isTTY) process.stderr.write(`${line}\n`);
-};
-if (serf === undefined && values.against !== 'none') onProgress('serf is not installed: measuring ours alone');
 
-const folder = values.logs ?? mkdtempSync(join(tmpdir(), 'grp-bench-'));
-const [startedAt, loadBefore] = [new Date(), load()];
-const [ours, theirs]: [SizeResult[], SizeResult[]] = [[], []];
-try {
-  for (const members of plan.sizes) {
-    const common = { members, plan, signal, onProgress };
-    ours.push(await measureSize({ driver: grpDriver(join(folder, `grp-${members}`), version), ...common }));
-    if (serf === undefined) continue;
-    theirs.push(await measureSize({ driver: serfDriver(join(folder, `serf-${members}`), serf), ...common }));
+type SwimBenchReport = Awaited<ReturnType<typeof runSwimBench>>;
+
+/** Measures real clusters, and ends all their processes. */
+export async function runSwimBench({ version, against, logs, signal, onProgress, ...wanted }: SwimBenchOptions) {
+  const plan = planOf(wanted);
+  const serf = against === 'none' ? undefined : serfVersion();
+  if (serf === undefined && against !== 'none') onProgress('serf is not installed: measuring ours alone');
+  const folder = logs ?? mkdtempSync(join(tmpdir(), 'grp-bench-'));
+  const startedAt = new Date();
+  const loadBefore = load();
+  const ours: SizeResult[] = [];
+  const theirs: SizeResult[] = [];
+  try {
+    for (const members of plan.sizes) {
+      const common = { members, plan, signal, onProgress };
+      ours.push(await measureSize({ driver: grpDriver(join(folder, `grp-${members}`), version), ...common }));
+      if (serf === undefined) continue;
+      theirs.push(await measureSize({ driver: serfDriver(join(folder, `serf-${members}`), serf), ...common }));
+    }
+  } catch (cause) {
+    if (!signal.aborted) throw cause;
+  } finally {
+    if (logs === undefined) rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
   }
-} catch (cause) {
-  if (!signal.aborted) throw cause;
-} finally {
-  if (values.logs === undefined) rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
+
+  const { promises, targets } = judge(ours);
+  const comparisons = compare(ours, theirs);
+  const broken = promises.filter(({ kept }) => !kept);
+  const machine = { ...machineOf(loadBefore), memoryBytes: totalmem() };
+  if (signal.aborted) onProgress('Interrupted: these are the figures so far. Everything has been stopped.');
+  return document('grp.bench.swim/1', {
+    ok: broken.length === 0 && !signal.aborted,
+    promises,
+    targets,
+    comparisons,
+    startedAt: startedAt.toISOString(),
+    endedAt: new Date().toISOString(),
+    machine,
+    plan,
+    entry: import.meta.url.endsWith('.ts') ? 'sources' : 'built',
+    ours: { system: 'grp', version, sizes: ours },
+    theirs: serf === undefined ? null : { system: 'serf', version: serf, sizes: theirs },
+    interrupted: signal.aborted,
+  });
 }
 
-const { promises, targets } = judge(ours);
-const comparisons = compare(ours, theirs);
-const broken = promises.filter(({ kept }) => !kept);
-const machine = { ...machineOf(loadBefore), memoryBytes: totalmem() };
-const report = document('grp.bench.swim/1', {
-  ok: broken.length === 0 && !signal.aborted,
-  promises,
-  targets,
-  comparisons,
-  startedAt: startedAt.toISOString(),
-  endedAt: new Date().toISOString(),
-  machine,
-  plan,
-  entry: 'sources',
-  ours: { system: 'grp', version, sizes: ours },
-  theirs: serf === undefined ? null : { system: 'serf', version: serf, sizes: theirs },
-  interrupted: signal.aborted,
-});
-process.stdout.write(values.json ? `${jsonText(report)}\n` : `${reportText()}\n`);
-if (signal.aborted) onProgress('Interrupted: these are the figures so far. Everything has been stopped.');
-process.exitCode = broken.length === 0 ? 0 : 8;
-
-function reportText(): string {
-  const terminal = terminalOf({ colours: coloursFor(process.stdout, false), width: tableWidth(process.stdout) });
-  const { processor, cores, system, node, loadAfter } = machine;
+/** The figures as tables. */
+export function swimBenchText(report: SwimBenchReport, terminal: Terminal): string {
+  const {
+    comparisons,
+    promises,
+    targets,
+    ours: { version },
+    startedAt,
+    endedAt,
+  } = report;
+  const serf = report.theirs?.version;
+  const { processor, cores, system, node, loadBefore, loadAfter } = report.machine;
   const figure = (value: Comparison['ours'], unit: string): string =>
     typeof value === 'number' ? `${value.toFixed(unit === 'B/s' || unit === 'times' ? 0 : 2)} ${unit}` : (value ?? '');
   const right = { align: 'right' } as const;
@@ -112,7 +106,7 @@ function reportText(): string {
       },
     ]);
   return [
-    `grp ${version}${serf === undefined ? '' : ` and serf ${serf}`}, with the settings for local networks, on loopback.\n${cores} × ${processor}, ${system}, Node ${node}; load ${loadBefore} before, ${loadAfter} after; took ${timeText(Date.now() - startedAt.getTime())}.`,
+    `grp ${version}${serf === undefined ? '' : ` and serf ${serf}`}, with the settings for local networks, on loopback.\n${cores} × ${processor}, ${system}, Node ${node}; load ${loadBefore} before, ${loadAfter} after; took ${timeText(Date.parse(endedAt) - Date.parse(startedAt))}.`,
     terminal.table(comparisons, [
       { title: 'MEMBERS', text: ({ members }) => String(members), ...right },
       { title: 'FIGURE', text: ({ what }) => what },
