@@ -7,7 +7,7 @@ export interface NumberSetting {
   readonly max: number;
   /** `ms`, `bytes`, `count`, … */
   readonly unit: string;
-  /** Usually empty, because the comment of a setting explains it. Editors show this comment. */
+  /** Explains the default. The build takes it from the comment of the setting, which editors show. */
   readonly reason: string;
   /** Fractions are allowed (default: whole numbers only). */
   readonly fraction?: boolean;
