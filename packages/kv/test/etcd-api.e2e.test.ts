@@ -328,7 +328,7 @@ test('every JSON answer has its header, and a new store has a size', async () =>
 
 test('an unknown field of a request is skipped, also a negative number', async () => {
   const client = await open();
-  const later = Buffer.from('0a0161' + 'f801' + 'ffffffffffffffffff01', 'hex');
+  const later = Buffer.from('0a0161f801ffffffffffffffffff01', 'hex'); // the key a, and -1 in field 31
   for (const name of ['Put', 'Range', 'DeleteRange']) {
     const error = await new Promise((done) =>
       client.makeUnaryRequest(`/etcdserverpb.KV/${name}`, same, same, later, done),

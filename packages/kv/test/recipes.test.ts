@@ -387,7 +387,7 @@ test('numbers can be given as text or bigint', async () => {
     await a.revokeLease(as(id));
     expect(await a.get('n/1')).toBeUndefined();
   };
-  for (const as of [String, BigInt, Number]) await settled(group, calls(as as () => never));
+  for (const as of [String, BigInt, Number]) await settled(group, calls(as as never));
   await expect(a.list('a', { limit: 'ten' as never })).rejects.toThrow('a whole number is needed, not "ten"');
 });
 

@@ -1,16 +1,7 @@
 // What the benchmarks share: processes that are measured, load from many clients, etcd beside grp, and reports.
 import { fork, spawn, type ChildProcess } from 'node:child_process';
 import { on } from 'node:events';
-import {
-  closeSync,
-  createWriteStream,
-  fdatasyncSync,
-  mkdtempSync,
-  openSync,
-  readFileSync,
-  rmSync,
-  writeSync,
-} from 'node:fs';
+import { closeSync, createWriteStream, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

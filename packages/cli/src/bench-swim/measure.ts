@@ -48,7 +48,7 @@ export interface Started {
 }
 
 /** Datagrams with their IP headers. */
-interface Traffic {
+export interface Traffic {
   readonly packets: number;
   readonly ipBytes: number;
 }
@@ -215,7 +215,7 @@ export interface DetectionRun extends Spread {
 }
 
 /** One leave or join, in the lists of all others: ms from the signal, or from the start of the new process. */
-interface MoveRun extends Spread {
+export interface MoveRun extends Spread {
   readonly type: 'leave' | 'join';
   readonly member: string;
 }
@@ -243,7 +243,7 @@ function emptyResult(members: number) {
   };
 }
 
-interface Member extends Place {
+export interface Member extends Place {
   isUp: boolean;
   process?: Started;
 }

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { timeText } from '@grp/node/api';
-import { document, type Terminal } from '../frame/output.ts';
+import { document, type terminalOf } from '../frame/output.ts';
 import { load, machineOf } from './figures.ts';
 import {
   compare,
@@ -76,7 +76,7 @@ export async function runSwimBench({ version, against, logs, signal, onProgress,
 }
 
 /** The figures as tables. */
-export function swimBenchText(report: SwimBenchReport, terminal: Terminal): string {
+export function swimBenchText(report: SwimBenchReport, terminal: ReturnType<typeof terminalOf>): string {
   const {
     comparisons,
     promises,

@@ -278,7 +278,7 @@ export async function grantLease(
   ttl: number,
   options?: ReadOptions,
 ): Promise<{ readonly id: bigint; readonly ttl: number }> {
-  const request = create(LeaseGrantRequest, { TTL: whole(Math.ceil(Number(ttl))) });
+  const request = create(LeaseGrantRequest, { TTL: whole(typeof ttl === 'bigint' ? ttl : Math.ceil(ttl)) });
   const { value } = await backend.execute({ case: 'leaseGrant', value: request }, options);
   return { id: value.ID, ttl: Number(value.TTL) };
 }

@@ -124,8 +124,9 @@ async function answer(parts: GatewayParts, request: IncomingMessage, response: S
  * name the page's origin. Old ones that do not are known by their user agent.
  */
 function mayBeOfPage(headers: IncomingMessage['headers']): boolean {
-  const isJson = headers['content-type']?.startsWith('application/json') ?? true;
-  return headers.origin !== undefined || (!isJson && (headers['user-agent'] ?? '').startsWith('Mozilla/'));
+  const { origin, 'content-type': type = 'application/json', 'user-agent': agent = '' } = headers;
+  const isOfCurl = type.startsWith('application/x-www-form-urlencoded') && !agent.startsWith('Mozilla/');
+  return origin !== undefined || !(isOfCurl || type.startsWith('application/json'));
 }
 
 /** `/livez` and `/readyz`, or one of their checks, such as `/readyz/linearizable_read`. */
