@@ -176,6 +176,9 @@ importers:
       '@grp/grpc':
         specifier: workspace:^
         version: link:../grpc
+      '@grpc/grpc-js':
+        specifier: 'catalog:'
+        version: 1.14.7
       hash-wasm:
         specifier: 'catalog:'
         version: 4.13.0
@@ -183,9 +186,6 @@ importers:
       '@bufbuild/protobuf':
         specifier: 'catalog:'
         version: 2.17.0
-      '@grpc/grpc-js':
-        specifier: 'catalog:'
-        version: 1.14.7
 
   packages/cli:
     dependencies:
@@ -606,9 +606,6 @@ importers:
 
   tools:
     dependencies:
-      '@grpc/grpc-js':
-        specifier: 'catalog:'
-        version: 1.14.7
       '@types/node':
         specifier: 'catalog:'
         version: 24.19.2

@@ -1,17 +1,15 @@
 // `tsup` in the folder of a package builds its JavaScript.
-import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineConfig, type Options } from 'tsup';
+import { compact, licencesIn, target } from './scripts/bundles.ts';
 
 interface Manifest {
   readonly exports?: Readonly<Record<string, string | Readonly<Record<string, string>>>>;
   readonly grp?: {
     /** Sources, besides the exported ones, that are loaded by name. */
     readonly programs?: readonly string[];
-    /**
-     * Package → the source that exports it. That source becomes a file with all of the package, for packages that would
-     * run a script when they are installed.
-     */
+    /** Only for the command. Package → the source that exports it, which becomes a file with all of the package. */
     readonly bundles?: Readonly<Record<string, string>>;
   };
 }
@@ -21,7 +19,7 @@ const exported = Object.values(exports).flatMap((target) =>
   typeof target === 'string' ? [] : (target['@grp/source'] ?? []),
 );
 const bundles = [...new Set(Object.values(grp.bundles ?? {}))];
-const shared: Options = { target: 'node22', platform: 'node', silent: true };
+const shared: Options = { target, platform: 'node', silent: true };
 
 rmSync('dist', { recursive: true, force: true });
 mkdirSync('dist'); // the licences can be ready before the first file
@@ -40,11 +38,7 @@ export default defineConfig([
     entry: placed([source]),
     format: 'cjs', // its packages call `require`
     noExternal: [/./],
-    esbuildOptions: (options) => {
-      options.legalComments = 'none'; // LICENSES.txt has them
-      options.minifyWhitespace = true; // Node.js keeps the text in memory
-      options.lineLimit = 200; // it prints the line of an error
-    },
+    esbuildOptions: (options) => void Object.assign(options, compact),
     esbuildPlugins: [{ name: 'write-licences', setup: writeLicences }],
   })),
 ]);
@@ -65,23 +59,6 @@ function importBundles(build: Build): void {
   });
 }
 
-/** Writes the licence texts of all packages that are in a bundle. */
 function writeLicences(build: Build): void {
-  build.onEnd(({ metafile }) => {
-    const folders = Object.keys(metafile?.inputs ?? {}).flatMap(
-      (file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? [],
-    );
-    const texts = [...new Set(folders)].filter((folder) => existsSync(join(folder, 'package.json'))).map(licenceOf);
-    writeFileSync('dist/LICENSES.txt', texts.toSorted().join(`\n\n${'-'.repeat(80)}\n\n`));
-  });
-}
-
-function licenceOf(folder: string): string {
-  const { name, version, license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Readonly<
-    Record<string, string>
-  >;
-  const files = readdirSync(folder).filter((file) => /^(licen[cs]e|notice)/i.test(file));
-  return [`${name} ${version} (${license})`, ...files.map((file) => readFileSync(join(folder, file), 'utf8'))].join(
-    '\n\n',
-  );
+  build.onEnd(({ metafile }) => writeFileSync('dist/LICENSES.txt', licencesIn(metafile)));
 }

@@ -25,6 +25,7 @@ import { basename, dirname, join, relative, resolve, sep } from 'node:path';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { build, type Plugin } from 'esbuild';
+import { bundlePackage } from './bundles.ts';
 import {
   installedFolder,
   type Placed,
@@ -92,11 +93,14 @@ async function writeStandalone(root: string, to: string, libraries: readonly str
     ...folders.flatMap((folder) => globSync(join(folder, 'dist', '{*,*/index}.js'))),
     ...placed.filter(({ manifest }) => isLoadedByName(manifest.name)).flatMap(({ source }) => scriptsIn(source)),
   ];
+  const unbundled = placed.map(({ manifest }) => manifest.name).filter((name) => !bundled.includes(name));
   const needed = {
-    loaded: await loadedFiles(scripts, new Set(placed.map(({ manifest }) => manifest.name))),
+    loaded: await loadedFiles(scripts, new Set(unbundled)),
     declarations: declarationFiles(entries.map(({ types }) => types)),
   };
   for (const one of placed) copyPackage(one, to, needed);
+  for (const { source, path } of placed.filter(({ manifest }) => bundled.includes(manifest.name)))
+    await bundlePackage(source, join(to, path), bundled);
   for (const { name, script } of entries) {
     const folder = dirname(join(to, name));
     mkdirSync(folder, { recursive: true });
@@ -130,7 +134,7 @@ function exportedPaths(root: string): readonly ExportedPath[] {
 }
 
 function scriptsIn(folder: string): readonly string[] {
-  return globSync(join(folder, '{index,pino,file,lib/**/*,src/**/*}.{js,cjs,mjs}'));
+  return globSync(join(folder, '{index,lib/**/*,src/**/*}.{js,cjs,mjs}'));
 }
 
 /** Which files of a package something can use. */
@@ -149,7 +153,7 @@ function copyPackage({ source, path, manifest }: Placed, to: string, needed: Nee
     return /\.(json|proto)$/.test(name);
   };
   const files = filesIn(source).filter(isNeeded);
-  if (!files.some((name) => /\.([cm]?js|d\.[cm]?ts)$/.test(name))) return;
+  if (!bundled.includes(manifest.name) && !files.some((name) => /\.([cm]?js|d\.[cm]?ts)$/.test(name))) return;
   const licences = readdirSync(source).filter((name) => /^(licen[cs]e|notice|copying)/i.test(name));
   for (const name of [...files, ...licences].filter((one) => one !== 'package.json')) {
     mkdirSync(dirname(join(to, path, name)), { recursive: true });
@@ -178,8 +182,11 @@ function filesIn(folder: string): readonly string[] {
     .filter((name) => !name.split(sep).includes('node_modules') && basename(name) !== 'tsconfig.json');
 }
 
-/** Nothing imports these by a name that a bundler sees: plugins, and what `require` gets from a function. */
-const loadedByName = ['@oclif/core', '@oclif/plugin-help', '@oclif/plugin-autocomplete', 'pino', 'thread-stream'];
+/** Each of these becomes one file with all that it needs. */
+const bundled = ['@fastify/ajv-compiler', '@grpc/grpc-js', 'fastify', 'pino'];
+
+/** Nothing imports these by a name that a bundler sees: oclif's plugins, and what they import. */
+const loadedByName = ['@oclif/core', '@oclif/plugin-help', '@oclif/plugin-autocomplete'];
 
 /**
  * Every JavaScript file that programs can load, as a bundler finds them from the files that they begin with.

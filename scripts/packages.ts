@@ -13,8 +13,6 @@ export interface Manifest {
   readonly dependencies?: Readonly<Record<string, string>>;
   readonly optionalDependencies?: Readonly<Record<string, string>>;
   readonly exports?: Readonly<Record<string, unknown>>;
-  /** Of our own packages: what the build puts into the package, with all that it needs. */
-  readonly grp?: { readonly bundles?: Readonly<Record<string, string>> };
 }
 
 /** An installed package, and where it goes in a tree of `node_modules` folders without links. */

@@ -2,8 +2,17 @@
 // then installs. `pnpm install` runs it in the checkout of a developer.
 import { spawnSync } from 'node:child_process';
 import { existsSync, lstatSync, mkdirSync, realpathSync, unlinkSync } from 'node:fs';
-import { join } from 'node:path';
-import { environment, fail, finishInstall, installDependencies, note, root, sourceFlags } from './set-up.mjs';
+import { dirname, join } from 'node:path';
+import {
+  environment,
+  fail,
+  finishInstall,
+  installDependencies,
+  note,
+  root,
+  setUpNode,
+  sourceFlags,
+} from './set-up.mjs';
 
 const isPnpm = process.env.npm_config_user_agent?.startsWith('pnpm') === true;
 const isDevelopment = existsSync(join(root, 'node_modules', '.setup-stamp'));
@@ -26,22 +35,27 @@ function removeOwnLink() {
 }
 
 function build() {
-  const flags = sourceFlags();
-  if (flags === undefined) fail(`building grp needs Node.js 22.12 or later; this is ${process.versions.node}`);
+  const { node, flags } = nodeForSources();
   // What the build needs, without the other tools of development. The clone is deleted, so it keeps the files of pnpm, too.
   installDependencies(['--frozen-lockfile', '--prod', `--store-dir=${join(root, '.tools', 'store')}`]);
   note('building');
-  run('turbo', 'run', 'build');
-  run(process.execPath, '--disable-warning=ExperimentalWarning', ...flags, 'scripts/pack.ts', '--in-place');
+  const env = environment(dirname(node));
+  run('turbo', ['run', 'build'], env);
+  run(node, ['--disable-warning=ExperimentalWarning', ...flags, 'scripts/pack.ts', '--in-place'], env);
 }
 
-function run(command, ...args) {
-  const env = environment(join(process.execPath, '..'));
+/** The build scripts are TypeScript. If this Node.js cannot run them, Node.js 24 is brought into the clone. */
+function nodeForSources() {
+  const flags = sourceFlags();
+  return flags === undefined ? { node: join(setUpNode(), 'node'), flags: [] } : { node: process.execPath, flags };
+}
+
+function run(command, args, env) {
   const { status } = spawnSync(command, args, {
     cwd: root,
     env,
     stdio: ['ignore', 2, 2],
-    shell: process.platform === 'win32',
+    shell: process.platform === 'win32' && command === 'turbo',
   });
   if (status !== 0) fail('the build failed; its own message is above');
 }

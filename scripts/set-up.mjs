@@ -153,7 +153,7 @@ function nodeFolder() {
 }
 
 /** Brings Node 24, and gives its folder. */
-function setUpNode() {
+export function setUpNode() {
   const name = nodePackage();
   if (name !== undefined) {
     bring(name, nodeVersion);

@@ -40,8 +40,7 @@ export const allowedLicences: readonly string[] = [
 export function runtimeDependencies(root: string): readonly Dependency[] {
   const found = new Map<string, Found>();
   for (const { folder, manifest } of publicPackages(root)) {
-    walk({ folder, names: dependenciesOf(manifest), owner: manifest.name, isBundled: false }, found);
-    walk({ folder, names: Object.keys(manifest.grp?.bundles ?? {}), owner: manifest.name, isBundled: true }, found);
+    walk({ folder, names: dependenciesOf(manifest), owner: manifest.name }, found);
   }
   return [...found.values()]
     .map(({ manifest, usedBy, hasInstallScript }) => ({
@@ -58,10 +57,9 @@ interface Wanted {
   readonly folder: string;
   readonly names: readonly string[];
   readonly owner: string;
-  readonly isBundled: boolean;
 }
 
-function walk({ folder, names, owner, isBundled }: Wanted, found: Map<string, Found>): void {
+function walk({ folder, names, owner }: Wanted, found: Map<string, Found>): void {
   for (const name of names) {
     if (name.startsWith('@grp/')) continue; // it is walked as a package of its own
     const installed = installedFolder(name, folder);
@@ -69,11 +67,11 @@ function walk({ folder, names, owner, isBundled }: Wanted, found: Map<string, Fo
     const own = readManifest(installed);
     const key = `${own.name}@${own.version}`;
     const known = found.get(key) ?? { manifest: own, usedBy: new Set<string>(), hasInstallScript: false };
-    known.hasInstallScript ||= !isBundled && runsScript(installed, own);
+    known.hasInstallScript ||= runsScript(installed, own);
     if (known.usedBy.has(owner)) continue;
     known.usedBy.add(owner);
     found.set(key, known);
-    walk({ folder: installed, names: dependenciesOf(own), owner, isBundled }, found);
+    walk({ folder: installed, names: dependenciesOf(own), owner }, found);
   }
 }
 

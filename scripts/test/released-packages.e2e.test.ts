@@ -50,6 +50,19 @@ test.each(apps)('%s works with the packages that are released', async (app) => {
   expect(stdout, 'it says what it did').toMatch(/node test\.js\s+\S/);
 });
 
+test.each([
+  ['@grp/node', 'fastify'],
+  ['@grp/node', 'pino'],
+  ['@grp/chat', '@grpc/grpc-js'],
+])('%s runs the installed %s, so that users can update it', async (library, dependency) => {
+  const program = `import { createRequire } from 'node:module';
+    await import('${library}');
+    const require = createRequire(process.cwd() + '/');
+    console.log(require.resolve('${dependency}') in require.cache);`;
+  const options = { cwd: folder, env: strangersEnvironment() };
+  expect((await run('node', ['--input-type=module', '-e', program], options)).stdout).toBe('true\n');
+});
+
 test('every entry of every package compiles with the strictest settings', async () => {
   const entries = publicPackages(root).flatMap(({ manifest: { name, exports = {} } }) =>
     Object.entries(exports).flatMap(([path, target]) => (target instanceof Object ? [name + path.slice(1)] : [])),

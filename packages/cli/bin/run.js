@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs';
 import module from 'node:module';
 
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-if (major < 22 || (major === 22 && minor < 12)) {
-  console.error(`grp needs Node.js 22.12 or newer; this is ${process.versions.node}.`);
+if (!((major === 20 && minor >= 19) || (major === 22 && minor >= 12) || major > 22)) {
+  console.error(`grp needs Node.js 20.19, or 22.12 or newer; this is ${process.versions.node}.`);
   process.exit(1);
 }
 const root = new URL('..', import.meta.url);

@@ -1,59 +1,101 @@
-import { execFile, execFileSync, spawn } from 'node:child_process';
+// What users get, on the oldest Node.js that `engines` allows: the built libraries with their installed dependencies, and
+// the packed command. This test decides whether a dependency works there, whatever its own `engines` says.
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { globSync, mkdtempSync, readFileSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+
+interface Manifest {
+  readonly engines: { readonly node: string };
+  readonly exports?: Readonly<Record<string, string | { readonly default: string }>>;
+}
 
 const root = resolve(import.meta.dirname, '../../..');
-const { engines } = JSON.parse(readFileSync(join(root, 'packages/cli/package.json'), 'utf8')) as {
-  readonly engines: { readonly node: string };
-};
-/** `npm run soak -- node-versions` names others. */
-const version = process.env['GRP_TEST_NODE'] ?? `${engines.node.replace('>=', '')}.0`;
-const sources = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
-// Node 22.18 and later run TypeScript without a flag.
-const flags = version.localeCompare('22.18', 'en', { numeric: true }) < 0 ? '--experimental-strip-types' : '';
-const env = { ...process.env, NODE_OPTIONS: flags };
+const manifests = globSync(join(root, 'packages/*/package.json')).map((file) => ({
+  folder: dirname(file),
+  ...(JSON.parse(readFileSync(file, 'utf8')) as Manifest),
+}));
+const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest;
+/** `npm run soak -- node-versions` names a version. */
+const named = process.env['GRP_TEST_NODE'];
+const version = named ?? `${/\d+\.\d+/.exec(engines.node)?.[0]}.0`;
+const roles = ['swim', 'gms', 'raft', 'chat', 'dfs', 'kv', 'tracker'];
 const run = promisify(execFile);
 
 describe(`on Node ${version}`, () => {
   const dir = mkdtempSync(join(tmpdir(), 'grp-oldest-'));
+  const grp = join(dir, 'package/dist/grp.js');
+  const options = { cwd: dir, env: { PATH: process.env['PATH'], HOME: dir } };
   let node = '';
 
-  beforeAll(() => {
-    node = execFileSync(process.execPath, [join(root, 'scripts/bring.mjs'), 'node', version], { encoding: 'utf8' });
-  }, 300_000);
+  beforeAll(async () => {
+    node = (await run(process.execPath, ['scripts/bring.mjs', 'node', version], { cwd: root })).stdout;
+    await run(process.execPath, ['scripts/run.mjs', 'pack', 'cli', '--to', dir], { cwd: root, maxBuffer: 2 ** 26 });
+    await run('tar', ['-xzf', ...globSync('*.tgz', { cwd: dir })], options);
+  }, 600_000);
   afterAll(() => rm(dir, { recursive: true, force: true, maxRetries: 3 }));
 
-  test('every package can be imported', async () => {
-    const files = globSync(join(root, 'packages/*/src/{index,nodejs/index}.ts'));
+  test('every entry of every package can be imported, without a warning', async () => {
+    const files = manifests.flatMap(({ folder, exports = {} }) =>
+      Object.values(exports).flatMap((target) => (typeof target === 'string' ? [] : join(folder, target.default))),
+    );
     const program = `for (const file of ${JSON.stringify(files)}) await import(file); console.log(process.version);`;
-    const { stdout } = await run(node, [...sources, '--input-type=module', '-e', program], { cwd: root, env });
-    expect(stdout).toBe(`v${version}\n`);
-    expect(files.length).toBeGreaterThan(15);
+    const printed = await run(node, ['--input-type=module', '-e', program], options);
+    expect(printed).toEqual({ stdout: `v${version}\n`, stderr: '' });
+    expect(files.length).toBeGreaterThan(30);
   });
 
-  test('every role starts, and a chat has accounts', async () => {
-    const grp = [...sources, join(root, 'packages/cli/bin/dev.ts')];
-    const roles = 'swim,gms,raft,chat,dfs,tracker';
-    const place = ['--bind', '127.0.0.1:0', '--http', '127.0.0.1:0', '--data-dir', dir];
-    const server = spawn(node, [...grp, 'node', 'start', '--name', 'n1', '--role', roles, ...place, '--json'], {
-      env,
-      stdio: ['ignore', 'pipe', 'ignore'],
-    });
-    try {
-      const [line] = (await once(server.stdout, 'data')) as [Buffer];
-      const { ports } = JSON.parse(line.toString('utf8')) as { readonly ports: Readonly<Record<string, number>> };
-      expect(Object.keys(ports)).toEqual(expect.arrayContaining(['swim', 'gms', 'raft', 'chat', 'dfs', 'tracker']));
-      const argv = ['chat', 'register', 'ann', '--password-stdin', '--servers', `127.0.0.1:${ports['chat']}`, '--json'];
-      const registered = run(node, [...grp, ...argv, '--timeout', '60s'], { env });
-      registered.child.stdin?.end('password of ann\n');
-      expect(JSON.parse((await registered).stdout)).toMatchObject({ name: 'ann' });
-    } finally {
-      server.kill('SIGKILL');
-    }
+  test('a program starts every role, and uses HTTP, the store and the chat', async () => {
+    const program = `
+      import { ChatClient } from '@grp/chat';
+      import { createNode } from '@grp/node';
+      const place = { bind: '127.0.0.1:0', http: '127.0.0.1:0', dataDir: ${JSON.stringify(join(dir, 'program'))} };
+      const node = await createNode({ roles: ${JSON.stringify(roles)}, ...place });
+      await node.start();
+      await node.kv.put('colour', 'blue');
+      const { ports } = node.status();
+      const chat = new ChatClient({ servers: ['127.0.0.1:' + ports.chat], config: { timeoutMs: 60_000 } });
+      await chat.register('ann', 'password of ann');
+      chat.close();
+      const { status } = await fetch('http://127.0.0.1:' + ports.http + '/metrics');
+      console.log((await node.kv.get('colour')).value, status);
+      await node.stop();`;
+    const cwd = join(root, 'packages/cli');
+    const { stdout } = await run(node, ['--input-type=module', '-e', program], { ...options, cwd });
+    expect(stdout).toBe('blue 200\n');
   });
+
+  test('the packed command starts every role, registers an account and stores a file', async () => {
+    const place = ['--bind', '127.0.0.1:0', '--http', '127.0.0.1:0', '--data-dir', 'command'];
+    const argv = ['node', 'start', '--name', 'n1', '--role', roles.join(), ...place, '--json'];
+    const server = spawn(node, [grp, ...argv], { ...options, stdio: ['ignore', 'pipe', 'ignore'] });
+    onTestFinished(() => void server.kill('SIGKILL'));
+    const [line] = (await once(server.stdout, 'data')) as [Buffer];
+    const { ports } = JSON.parse(line.toString('utf8')) as { readonly ports: Readonly<Record<string, number>> };
+    expect(Object.keys(ports)).toEqual(expect.arrayContaining(roles));
+    const ask = (...args: readonly string[]) => run(node, [grp, ...args, '--timeout', '60s', '--json'], options);
+
+    const registered = ask('chat', 'register', 'ann', '--password-stdin', '--servers', `127.0.0.1:${ports['chat']}`);
+    registered.child.stdin?.end('password of ann\n');
+    expect(JSON.parse((await registered).stdout)).toMatchObject({ name: 'ann' });
+
+    const content = 'grp '.repeat(100_000);
+    await writeFile(join(dir, 'sent'), content);
+    await ask('dfs', 'put', 'sent', 'file', '--replicas', '1', '--node', `127.0.0.1:${ports['http']}`);
+    await ask('dfs', 'get', 'file', 'received', '--node', `127.0.0.1:${ports['http']}`);
+    expect(await readFile(join(dir, 'received'), 'utf8')).toBe(content);
+  });
+
+  test.runIf(named !== undefined)(
+    'the demo keeps its promises (npm run soak -- node-versions)',
+    async () => {
+      const { stdout } = await run(node, [grp, 'demo', '--json'], options);
+      expect(JSON.parse(stdout)).toMatchObject({ ok: true });
+    },
+    600_000,
+  );
 });

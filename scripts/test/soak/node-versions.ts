@@ -1,5 +1,5 @@
 // Runs grp on the oldest Node.js that it supports, on the one of development, and on the newest: every package is imported, every
-// role starts, every example runs, and the demo keeps its promises.
+// role starts, the demo keeps its promises, and every example runs if that version can run TypeScript.
 //
 //   npm run soak -- node-versions [VERSION…]
 //
@@ -9,18 +9,19 @@ import { globSync, readFileSync } from 'node:fs';
 import { delimiter, dirname, resolve } from 'node:path';
 import { runCommand } from './support/run-command.ts';
 
-const tests = [
-  'packages/cli/test/oldest-node.e2e.test.ts',
-  ...globSync('packages/*/test/{,*/}*examples.e2e.test.ts').toSorted(),
-  'packages/cli/test/demo.e2e.test.ts',
-];
+const ofBuiltFiles = 'packages/cli/test/oldest-node.e2e.test.ts';
+const examples = globSync('packages/*/test/{,*/}*examples.e2e.test.ts').toSorted();
 const testMs = 1_800_000;
 
 const given = process.argv.slice(2);
 const results: { readonly node: string; readonly ok: boolean; readonly problems: readonly string[] }[] = [];
-for (const version of given.length > 0 ? given : ['22.12.0', process.versions.node, newest()]) {
-  const node = execFileSync(process.execPath, ['scripts/bring.mjs', 'node', version], { encoding: 'utf8' });
-  const isOld = version.localeCompare('22.18', 'en', { numeric: true }) < 0;
+for (const version of given.length > 0 ? given : ['20.19.0', '22.12.0', process.versions.node, newest()]) {
+  const isBefore = (other: string): boolean => version.localeCompare(other, 'en', { numeric: true }) < 0;
+  const runsSources = !isBefore('22.12');
+  const node = runsSources
+    ? execFileSync(process.execPath, ['scripts/bring.mjs', 'node', version], { encoding: 'utf8' })
+    : process.execPath;
+  const tests = runsSources ? [ofBuiltFiles, ...examples] : [ofBuiltFiles];
   const { code, output } = await runCommand(
     node,
     ['node_modules/vitest/vitest.mjs', 'run', '--project', 'e2e', '--reporter=default', ...tests],
@@ -31,7 +32,7 @@ for (const version of given.length > 0 ? given : ['22.12.0', process.versions.no
         PATH: [dirname(node), resolve('node_modules/.bin'), process.env['PATH']].join(delimiter),
         GRP_TEST_NODE: version,
         NO_COLOR: '1',
-        ...(isOld ? { NODE_OPTIONS: '--experimental-strip-types' } : {}),
+        ...(runsSources && isBefore('22.18') ? { NODE_OPTIONS: '--experimental-strip-types' } : {}),
       },
     },
   );
