@@ -20,9 +20,12 @@ exec 3>&-; exec "$@"`;
 /** How long the last output of a command may take after its end. */
 const outputMs = 1_000;
 
+/** A stream of a command: as `spawn` names it, or a descriptor of this process. */
+type Stdio = 'inherit' | 'ignore' | 'pipe' | number;
+
 interface GuardedOptions {
   readonly env: Readonly<Record<string, string>>;
-  readonly stdio: readonly ['inherit' | 'ignore', 'inherit' | 'pipe', 'inherit' | 'pipe'];
+  readonly stdio: readonly [stdin: Stdio, stdout: Stdio, stderr: Stdio];
   /**
    * True: the command keeps the terminal, for people who type. Otherwise it gets a process group of its own, and all of
    * this group is stopped.
@@ -55,6 +58,8 @@ export function startGuarded(
   const start = child.stdio[3] as Socket | undefined;
   let problem = '';
   start?.setEncoding('utf8').on('data', (code: string) => (problem += code));
+  // A signal may end the shells before they read.
+  for (const stream of [start, watch?.stdin]) stream?.on('error', () => {});
   watch?.stdin?.write(`${target}\n`);
   start?.write('go\n');
   const exitCode = new Promise<number>((resolve, reject) => {

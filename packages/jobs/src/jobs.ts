@@ -254,7 +254,16 @@ export class Jobs implements AsyncDisposable {
     if (this.#lease?.isLost !== false) abort.abort(jobError('JOB_LOST', { context: { name } }));
     try {
       abort.signal.throwIfAborted();
-      const output = await job.work({ signal: abort.signal, run: { ...run, name, token } });
+      let hasSignal = false;
+      const output = await job.work({
+        get signal() {
+          hasSignal = true;
+          return abort.signal;
+        },
+        run: { ...run, name, token },
+      });
+      // A function that has the signal may have returned early. One that never took it has done all its work.
+      if (hasSignal || abort.signal.reason?.code === 'JOB_TIMEOUT') abort.signal.throwIfAborted();
       if (typeof output === 'string') end = { result: 'ok', output: output.slice(-outputMax) };
     } catch (error) {
       end = endOf(error, abort.signal);

@@ -2,8 +2,10 @@ import type { GrpError } from '@grp/core';
 import type { JobContext, JobNews, JobOptions } from '@grp/jobs';
 import type { Interfaces } from '@oclif/core';
 import { usageError } from '../frame/errors.ts';
+import { exitCodeOfSignal } from '../frame/exit.ts';
 import { choice, duration, text, whole } from '../frame/flags.ts';
 import { startGuarded } from '../guarded-command.ts';
+import type { CommandStreams } from './command-streams.ts';
 
 /** The options of a job that runs a command: flags of `job once`, and keys in a file of jobs. */
 export const jobFlags = {
@@ -51,19 +53,21 @@ export function jobOptions(values: JobValues): JobOptions {
   };
 }
 
-const outputMax = 4_000;
 /** How long a command has to end by itself. */
 const graceMs = 10_000;
 /** The same, if another host can begin the next attempt in a second. */
 const lostGraceMs = 500;
+/** The exit code of timeout(1), for a command that has reached its time limit and ended with 0. */
+const timeLimitExitCode = 124;
 
-/** The command has ended with another exit code than 0. */
+/** The command has ended with another exit code than 0, or it was stopped. */
 export class CommandFailure extends Error {
   readonly exitCode: number;
+  /** The end of what it has printed. `@grp/jobs` keeps this with the run. */
   readonly output: string;
 
-  constructor(exitCode: number, output: string) {
-    super(exitCode >= 128 ? `signal ${exitCode - 128} has ended the command` : `exit code ${exitCode}`);
+  constructor(message: string, exitCode: number, output: string) {
+    super(message);
     this.exitCode = exitCode;
     this.output = output;
   }
@@ -71,45 +75,47 @@ export class CommandFailure extends Error {
 
 /**
  * Runs a command as a job, with all that it starts. Returns the end of what it prints.
- * @param print gets all of it
  * @throws CommandFailure; GrpError CLI_USAGE if the command cannot be started
  */
 export async function runJobCommand(
   command: readonly string[],
   { signal, run }: JobContext,
-  print: (text: string, to: 'stdout' | 'stderr') => void,
+  { stdin, stdout, stderr }: CommandStreams,
 ): Promise<string> {
-  const { name, token, at, number, attempt } = run;
-  const about = { NAME: name, TOKEN: token, AT: new Date(at).toISOString(), RUN: number, ATTEMPT: attempt };
-  const env = Object.fromEntries(Object.entries(about).map(([key, value]) => [`GRP_JOB_${key}`, String(value)]));
-  const { child, kill, exitCode } = startGuarded(command, {
-    env,
-    keepsTerminal: false,
-    stdio: ['ignore', 'pipe', 'pipe'],
-  });
-  let output = '';
-  for (const to of ['stdout', 'stderr'] as const)
-    child[to]?.setEncoding('utf8').on('data', (text: string) => {
-      output = (output + text).slice(-outputMax);
-      print(text, to);
-    });
+  const env = {
+    GRP_JOB_NAME: run.name,
+    GRP_JOB_TOKEN: String(run.token),
+    GRP_JOB_AT: new Date(run.at).toISOString(),
+    GRP_JOB_RUN: String(run.number),
+    GRP_JOB_ATTEMPT: String(run.attempt),
+  };
+  const stdio = [stdin, stdout.descriptor, (stderr ?? stdout).descriptor] as const;
+  const { child, kill, exitCode } = startGuarded(command, { env, keepsTerminal: false, stdio });
+  stdout.started(child.stdout);
+  stderr?.started(child.stderr);
   let timer: NodeJS.Timeout | undefined;
+  let stoppedBy: string | undefined;
   const stop = (): void => {
+    stoppedBy = (signal.reason as Partial<GrpError> | undefined)?.code ?? 'JOB_STOPPED';
     kill('SIGTERM');
-    const isLost = (signal.reason as Partial<GrpError> | undefined)?.code === 'JOB_LOST';
-    timer = setTimeout(() => kill('SIGKILL'), isLost ? lostGraceMs : graceMs);
+    timer = setTimeout(() => kill('SIGKILL'), stoppedBy === 'JOB_LOST' ? lostGraceMs : graceMs);
   };
   signal.addEventListener('abort', stop, { once: true });
   if (signal.aborted) stop();
-  try {
-    const code = await exitCode;
-    if (code !== 0) throw new CommandFailure(code, output);
-    return output;
-  } finally {
-    clearTimeout(timer);
-    signal.removeEventListener('abort', stop);
-    if (signal.aborted) kill('SIGKILL'); // what the command has left behind
-  }
+  await exitCode.catch(() => {}); // thrown below, when the streams are closed
+  clearTimeout(timer);
+  signal.removeEventListener('abort', stop);
+  if (stoppedBy !== undefined) kill('SIGKILL'); // what the command has left behind
+  const output = (await Promise.all([stdout.finish(signal), stderr?.finish(signal)])).join('');
+  const code = await exitCode;
+  const end = child.signalCode === null ? `exit code ${code}` : `${child.signalCode} has ended the command`;
+  if (stoppedBy === 'JOB_TIMEOUT')
+    throw new CommandFailure(`the time limit was reached (${end})`, code || timeLimitExitCode, output);
+  // Many programs tidy up at SIGTERM and end with 0. Their work is not done.
+  if (stoppedBy !== undefined)
+    throw new CommandFailure(`the command was stopped (${end})`, code || exitCodeOfSignal('SIGTERM'), output);
+  if (code !== 0) throw new CommandFailure(end, code, output);
+  return output;
 }
 
 const hookMs = 10_000;

@@ -2,6 +2,7 @@ import { usageError } from '../frame/errors.ts';
 import type { JobRun } from '@grp/jobs';
 import { command } from '../frame/base.ts';
 import { CommandFailure, callHook, jobFlags, jobOptions, runJobCommand } from './command-job.ts';
+import { OwnStreams } from './command-streams.ts';
 import { argument, duration, toggle } from '../frame/flags.ts';
 import { KvCommand, kvFlags, shownText } from '../kv/commands.ts';
 import { document, localTime } from '../frame/output.ts';
@@ -68,6 +69,7 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
       const interruption = this.armSignals();
       const { signal } = interruption;
       let attempt: { failure?: unknown } | undefined;
+      const streams = new OwnStreams({ hasRetries: (flags.retries ?? 0) > 0 });
       let hook: Promise<void> | undefined;
       const run = await this.withKv(flags, async (kv) => {
         await listJobs(kv, { signal }); // if no server answers, this says so at once
@@ -78,9 +80,9 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
         });
         signal.addEventListener('abort', () => void jobs.close());
         try {
-          return await jobs.once(name, options, (context) => {
+          return await jobs.once(name, options, async (context) => {
             attempt = {};
-            return runJobCommand(words, context, (text, to) => process[to].write(text));
+            return runJobCommand(words, context, await streams.open(context.signal));
           });
         } finally {
           await jobs.close();

@@ -6,6 +6,7 @@ import { cliError } from '../frame/errors.ts';
 import { nearest } from '../frame/values.ts';
 import { readTextFile } from '../frame/input.ts';
 import { callHook, jobFlags, jobOptions, runJobCommand, shell, type JobValues } from './command-job.ts';
+import { loggedStreams } from './command-streams.ts';
 
 /** A job of a file. */
 export interface CommandJob {
@@ -99,10 +100,10 @@ export function startJobs(jobs: readonly CommandJob[], { node, logger, tags }: J
     running.schedule(name, { ...jobOptions(values), on }, async (context) => {
       const { number, attempt } = context.run;
       logger.log('info', 'job.started', { job: name, run: number, attempt });
-      const output = await runJobCommand(command, context, (text) => {
-        for (const line of text.trimEnd().split('\n'))
-          logger.log('info', 'job.output', { job: name, text: sanitizeText(line, { lengthMax: 1_000 }) });
-      });
+      const streams = await loggedStreams((line) =>
+        logger.log('info', 'job.output', { job: name, text: sanitizeText(line, { lengthMax: 1_000 }) }),
+      );
+      const output = await runJobCommand(command, context, streams);
       logger.log('info', 'job.ended', { job: name, run: number });
       return output;
     });
