@@ -493,7 +493,7 @@ export class ChatOperations {
 const atSign = 0x40;
 
 function checkRequestId(requestId: { readonly length: number }): void {
-  if (requestId.length !== 16) throw invalid('request_id has 16 bytes');
+  if (requestId.length !== 16) throw invalid(`request_id must have 16 bytes, and has ${requestId.length}`);
 }
 
 function invalid(problem: string): Error {
