@@ -25,6 +25,8 @@ export class DfsNode {
   readonly meta: DfsMeta;
   readonly raft: RaftServer<StateMachine>;
   readonly #host: Host;
+  /** What the machines of the metadata use, such as the log. */
+  readonly ports: MetaPorts;
   readonly #store: Store;
   readonly #calls: Calls;
   readonly #machines: MetaMachines;
@@ -35,6 +37,7 @@ export class DfsNode {
     const { clock, random, name } = host;
     const { rules, master } = store.settings;
     this.meta = new DfsMeta({}, rules);
+    this.ports = this.#ports();
     this.#machines = new MetaMachines(
       {
         meta: this.meta,
@@ -44,7 +47,7 @@ export class DfsNode {
         config: { requestTimeoutMs: 400 },
         onFatal: (cause) => store.onFatal(name, cause),
       },
-      this.#ports(),
+      this.ports,
     );
     this.#calls = new Calls(host, store, () => answers);
     const files = serveFiles(host, store, this.meta, this.#calls);

@@ -12,6 +12,7 @@ import { BlobDisk } from './blob-disk.ts';
 import { dfsPort, type DfsMessage, type LogTrouble, type Store, type StoreSettings } from './calls.ts';
 import { acknowledgedIsKept, oneDigestPerVersion, versionsOnlyGrow, type DfsObservation } from './checkers.ts';
 import { DfsClient } from './client.ts';
+import { formerLog, type FormerLog } from './former-log.ts';
 import { DfsNode } from './node.ts';
 
 /** A simulated file store and its clients. */
@@ -80,6 +81,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     leaseExcludesOthers(),
   ];
   #isLost = false;
+  #lastIndex = 0;
 
   constructor(options: DfsRunOptions) {
     super();
@@ -176,12 +178,12 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   }
 
   /** @deprecated The log is a real raft group: use `leader`, `handOver` and `truth`. */
-  get log(): { readonly leader: string | undefined; readonly truth: DfsMeta; elect(name: string | undefined): void } {
-    return {
-      leader: this.leader(),
-      truth: this.truth,
-      elect: (name) => (name === undefined ? this.electSoon() : this.handOver(name)),
-    };
+  get log(): FormerLog {
+    return formerLog(
+      this,
+      (name) => this.#running(name),
+      () => this.#lastIndex,
+    );
   }
 
   /** @deprecated Use `handOver`. */
@@ -259,6 +261,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     const known = this.#answers.get(index) ?? this.truth.apply(entry, index);
     if (!this.#answers.has(index)) this.count('entries');
     this.#answers.set(index, known);
+    this.#lastIndex = Math.max(this.#lastIndex, index);
     if (!equalBytes(answer, known)) this.violate('state machine safety', `${name} answered entry ${index} otherwise.`);
   }
 
