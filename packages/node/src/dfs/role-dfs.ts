@@ -99,10 +99,11 @@ function dfsMetrics(part: DfsPart, registry: Registry): void {
       grp_s3_running: ['Requests of S3 clients that are being answered.', ({ running }) => running],
       grp_s3_requests_total: ['Requests of S3 clients.', ({ requests }) => requests],
     });
-  // Only the master has these values.
-  const repair = async (): Promise<RepairStatus | undefined> => {
+  // Only the master counts these. The other servers report 0, so that every node has the same series.
+  const idle = { copying: 0, lost: 0, copiesDone: 0, copyBytesDone: 0, rotReported: 0 };
+  const repair = async (): Promise<Pick<RepairStatus, keyof typeof idle>> => {
     const reply = await service.answer({ kind: 'repair-status' });
-    return reply.kind === 'repair-status-reply' ? reply.status : undefined;
+    return reply.kind === 'repair-status-reply' ? reply.status : idle;
   };
   registry.add(repair, {
     grp_dfs_repair_copying: ['Replicas being made, on the master.', ({ copying }) => copying],
