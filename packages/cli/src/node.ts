@@ -25,6 +25,10 @@ export const nodeFlags = {
     'role gms: deliver messages in order (agreed), or only when all members have them (safe) (default: agreed)',
     ['agreed', 'safe'],
   ),
+  quorum: choice(
+    'role gms: continue only with a majority, or down to one member and on each side of a partition (default: majority)',
+    ['majority', 'none'],
+  ),
   'dfs-voters': list(
     'role dfs: names of the first nodes that store the metadata, separated by commas (default: the first three)',
     'NAME',
@@ -63,6 +67,7 @@ export function sharedOptions(
     group: flags.group,
     expect: flags.expect,
     delivery: flags.delivery,
+    quorum: flags.quorum,
     dfsVoters: flags['dfs-voters'],
     ...(flags['keep-blocks'] && { keepBlocks: true }),
     dfsReads: flags['dfs-reads'],

@@ -128,7 +128,11 @@ async function untilReady(node: Node, { options, joinTimeoutMs }: NodeSpec): Pro
   const seeds = (options.join ?? []).join(', ');
   const late = new Promise<never>((_, reject) => {
     if (joinTimeoutMs === 0) return;
-    const giveUp = (): void => reject(cliError('CLI_JOIN_TIMEOUT', { context: { seeds, timeoutMs: joinTimeoutMs } }));
+    const giveUp = (): void => {
+      const context = { seeds, timeoutMs: joinTimeoutMs, group: options.group ?? 'default' };
+      const hasAnswered = (node.swim?.members().length ?? 0) > 1;
+      reject(cliError(hasAnswered ? 'GMS_NO_GROUP' : 'CLI_JOIN_TIMEOUT', { context }));
+    };
     timer = setTimeout(giveUp, joinTimeoutMs);
   });
   try {

@@ -121,7 +121,9 @@ export async function resolveOptions(
   for (const seed of seeds) {
     if (!isSeed(seed)) throw wrong('join', `${JSON.stringify(seed)} is not host:port`);
   }
-  const { expect = 1 } = given;
+  const { expect = 1, quorum = 'majority' } = given;
+  if (quorum !== 'majority' && quorum !== 'none') throw wrong('quorum', 'it must be majority or none');
+  if (given.quorum !== undefined && !names.includes('gms')) throw wrong('quorum', 'only the role gms uses it');
   if (!Number.isInteger(expect) || expect < 1 || expect > 1_000)
     throw wrong('expect', `${expect} is not a number of nodes from 1 to 1000`);
   const token = given.tokenFile === undefined ? undefined : await readTokenFile(given.tokenFile);
@@ -397,6 +399,7 @@ class Assembly {
         },
         started: () => this.#roles().every((role) => role.started?.() ?? role.ready()),
         joined: () => {
+          if (this.#roles().some((role) => role.lacksGroup?.())) return false;
           const answers = this.#roles().flatMap((role) => role.joined?.() ?? []);
           return options.seeds.length === 0 || answers.length === 0 || answers.includes(true);
         },

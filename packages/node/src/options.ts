@@ -1,6 +1,6 @@
 import type { ClusterServer } from '@grp/chat';
 import type { Clock, ConfigOf, HostPort, Keyring, Logger, NodeId, Random } from '@grp/core';
-import type { DeliveryLevel } from '@grp/gms';
+import type { DeliveryLevel, QuorumRule } from '@grp/gms';
 import type { Swim, SwimConfig, SwimPreset, Tags } from '@grp/swim';
 import type { NodeConfig, nodeConfig } from './config.ts';
 import type { NodeParts, RoleName } from './ports.ts';
@@ -89,6 +89,11 @@ export interface NodeOptions {
   readonly group?: string | undefined;
   /** When the role gms delivers a message (default `agreed`). All members of a group must have the same value. */
   readonly delivery?: DeliveryLevel | undefined;
+  /**
+   * Whether the group of the role gms needs a `majority` of its last view to continue (default). With `none`, it continues
+   * down to one member, but also on each side of a partition. All members of a group must have the same value.
+   */
+  readonly quorum?: QuorumRule | undefined;
   /**
    * The file that names the first servers of the roles raft and chat, `cluster_config.json`; `name` says which one this
    * is, and its entry contains its addresses. Without this file, a node without seeds creates a group alone, and a node

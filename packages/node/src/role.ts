@@ -32,6 +32,8 @@ export interface RunningRole {
   started?(): boolean;
   /** Whether another node has answered. Absent: the role does not ask the seeds. */
   joined?(): boolean;
+  /** It may not create its group, and has found none. Then the node has not joined, even if a seed has answered. */
+  lacksGroup?(): boolean;
   /** Why `ready` is false; undefined while it is true. */
   notReady?(): Unready | undefined;
   /** A problem with which the role still works. */

@@ -68,6 +68,11 @@ export function checkRoles(names: readonly string[], table: RoleTable = roles): 
   const available = known.filter((role) => table[role].build !== undefined).join(', ');
   for (const role of names) {
     const context = { role: role.slice(0, 80), available };
+    const level = /^gms[1-4]/.exec(role)?.[0];
+    if (level !== undefined) {
+      const hint = `To run this textbook protocol on real processes: grp gms workers --level ${level}. The role gms has the complete protocol.`;
+      throw nodeError('NODE_ROLE_UNKNOWN', { context, hint });
+    }
     if (!Object.hasOwn(table, role)) throw nodeError('NODE_ROLE_UNKNOWN', { context });
     if (table[role as RoleName].build === undefined) throw nodeError('NODE_ROLE_UNAVAILABLE', { context });
   }

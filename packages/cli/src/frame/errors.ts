@@ -97,6 +97,11 @@ export const cliError = defineErrors({
     message: 'Workers showed different colours after message $sequence.',
     hint: 'This is a bug in grp: keep the logs of the nodes and report it.',
   },
+  GMS_NO_GROUP: {
+    kind: 'unreachable',
+    message: 'The seeds have answered, but no member of the group $group has within $timeoutMs ms: $seeds.',
+    hint: 'Check --group. To create the group, start one node with the role gms and --expect 1, or without --join.',
+  },
   GMS_NO_MEMBERS: {
     kind: 'not-found',
     message: 'No node of the cluster in $dir has the role gms.',
