@@ -18,14 +18,14 @@ import { document } from './frame/output.ts';
 const filesWanted = 4_096;
 const clockSampleMs = 200;
 
-/** Checks the version of Node.js. The packages need 22.12 or later. */
+/** Checks the version of Node.js. The packages need 20.19, or 22.12 or later. */
 export function checkRuntime(version: string): Finding {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   const text = `Node.js ${version} on ${process.platform}-${process.arch}`;
-  if (major > 22 || (major === 22 && minor >= 12)) return ok('node', text);
+  if (major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19)) return ok('node', text);
   return problem(
     'node',
-    `${text}: 22.12 or later is needed.`,
+    `${text}: grp needs 20.19, or 22.12 or later.`,
     'Install Node.js 24. In a clone of the repository, "npm run grp --" installs it by itself.',
   );
 }

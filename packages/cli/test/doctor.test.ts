@@ -19,7 +19,9 @@ const folder = mkdtempSync(join(tmpdir(), 'grp-cli-'));
 
 test.each([
   ['22.11.0', 'problem'],
-  ['20.20.2', 'problem'],
+  ['20.18.3', 'problem'],
+  ['20.19.0', 'ok'],
+  ['21.7.3', 'problem'],
   ['22.12.0', 'ok'],
   ['24.21.0', 'ok'],
 ])('Node.js %s: %s', (version, status) => {

@@ -1,7 +1,6 @@
 import { styleText } from 'node:util';
 import { sanitizeText, type LogFields, type Logger, type LogLevel, problemOf } from '@grp/core';
-import type { DestinationStream } from 'pino';
-import { pino, stdTimeFunctions } from './libraries.ts';
+import { pino, stdTimeFunctions, type DestinationStream } from 'pino';
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { nodeError } from './errors.ts';
 

@@ -7,7 +7,7 @@ import {
   type ClientDuplexStream,
   type ServiceError,
   connectivityState,
-} from './grpc.ts';
+} from '@grpc/grpc-js';
 import { create, decodeShape, encodeShape, type Shape } from '@grp/core/wire';
 import {
   ConverseRequest,

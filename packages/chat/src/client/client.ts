@@ -17,7 +17,7 @@ import type { MethodName, RequestOf, ResponseOf, ConverseResponse, Message } fro
 import { Channels, type ConverseStream } from './channels.ts';
 import { chatError } from '../errors.ts';
 import { clientConfig, type ClientConfig } from '../config.ts';
-import { ChannelCredentials } from './grpc.ts';
+import { ChannelCredentials } from '@grpc/grpc-js';
 
 /** The options of a client. */
 export interface ChatClientOptions {

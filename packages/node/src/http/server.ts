@@ -12,9 +12,8 @@ import {
   type HostPort,
   type Logger,
 } from '@grp/core';
-import type { FastifyInstance, FastifyRequest, FastifyError, FastifyReply } from 'fastify';
-import type { BuildCompilerFromPool } from '@fastify/ajv-compiler';
-import { AjvCompiler, fastify } from '../libraries.ts';
+import { fastify, type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
+import { AjvCompiler, type BuildCompilerFromPool } from '@fastify/ajv-compiler';
 import { httpError, nodeError } from '../errors.ts';
 import type { NodeConfig } from '../config.ts';
 import type { TlsFiles } from '../secrets.ts';
