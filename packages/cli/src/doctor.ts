@@ -2,7 +2,7 @@ import { readFile, open, rm, stat, statfs } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isIPv6, SocketAddress, connect } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { randomUUID } from 'node:crypto';
+import { createCipheriv, randomBytes, randomUUID, type CipherGCMTypes } from 'node:crypto';
 import { dirname, join, resolve } from 'node:path';
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
@@ -429,17 +429,30 @@ const ping = Buffer.from('\u0000\u0083\u00A5SeqNo\u0001\u00A4Node\u00A0\u00AASou
 const longBytes = 1_400;
 // A further field, which members ignore: "Pad", with bytes of the missing length.
 const padHead = Buffer.from('\u00A3Pad\u00C5', 'latin1');
-const padBytes = longBytes - ping.length - padHead.length - 2;
-const paddedPing = Buffer.concat([
-  Buffer.from([ping[0] ?? 0, 0x84]),
-  ping.subarray(2),
-  padHead,
-  Buffer.from([padBytes >> 8, padBytes & 0xff]),
-  Buffer.alloc(padBytes),
-]);
+/** Version, nonce and tag of an encrypted datagram. */
+const sealBytes = 29;
+
+/** A short ping, and one of the maximal length. Members with a cluster key answer only encrypted ones. */
+function pingsWith(key: Uint8Array | undefined): readonly [short: Buffer, long: Buffer] {
+  const padBytes = longBytes - ping.length - padHead.length - 2 - (key === undefined ? 0 : sealBytes);
+  const length = Buffer.from([padBytes >> 8, padBytes & 0xff]);
+  const padded = Buffer.concat([Buffer.from([0, 0x84]), ping.subarray(2), padHead, length, Buffer.alloc(padBytes)]);
+  if (key === undefined) return [ping, padded];
+  const seal = (plain: Buffer): Buffer => {
+    const nonce = randomBytes(12);
+    const cipher = createCipheriv(`aes-${key.length * 8}-gcm` as CipherGCMTypes, key, nonce);
+    return Buffer.concat([Buffer.from([1]), nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
+  };
+  return [seal(ping), seal(padded)];
+}
 
 /** Checks whether a peer can be reached: first its name, then TCP, then UDP. */
-export async function checkPeer(text: string, timeoutMs: number, family: 4 | 6 = 4): Promise<readonly Finding[]> {
+export async function checkPeer(
+  text: string,
+  timeoutMs: number,
+  family: 4 | 6 = 4,
+  key?: Uint8Array,
+): Promise<readonly Finding[]> {
   const { host, port } = parseAddress(text, 7_946);
   let address: string;
   try {
@@ -451,7 +464,7 @@ export async function checkPeer(text: string, timeoutMs: number, family: 4 | 6 =
   }
   return Promise.all([
     peerTcp(address, port, timeoutMs),
-    peerUdp(address, port, timeoutMs),
+    peerUdp(address, port, timeoutMs, key),
     checkSkew(address, port, timeoutMs),
   ]);
 }
@@ -474,7 +487,8 @@ async function peerTcp(host: string, port: number, timeoutMs: number): Promise<F
   }
 }
 
-async function peerUdp(host: string, port: number, timeoutMs: number): Promise<Finding> {
+async function peerUdp(host: string, port: number, timeoutMs: number, key?: Uint8Array): Promise<Finding> {
+  const [short, long] = pingsWith(key);
   const where = formatAddress(host, port);
   const six = host.includes(':');
   const socket = createSocket(six ? 'udp6' : 'udp4');
@@ -483,12 +497,12 @@ async function peerUdp(host: string, port: number, timeoutMs: number): Promise<F
     socket.connect(port, host);
     await once(socket, 'connect');
     const heard = hears(socket, timeoutMs);
-    socket.send(ping);
-    if (await heard) return await longPing(socket, where, timeoutMs);
+    socket.send(short);
+    if (await heard) return await longPing(socket, where, timeoutMs, [short, long]);
     return warning(
       'peer-udp',
       `UDP to ${where}: no answer to a ping within ${timeoutMs} ms.`,
-      'Allow UDP to this port on the peer, both ways; a peer with a cluster key or a label does not answer this ping.',
+      `Allow UDP to this port on the peer, both ways. A peer does not answer either if it is frozen, has a label, or has ${key === undefined ? 'a cluster key: give it in --key-file' : 'another cluster key'}.`,
     );
   } catch (cause) {
     const refused = (cause as NodeJS.ErrnoException).code === 'ECONNREFUSED';
@@ -502,11 +516,16 @@ async function peerUdp(host: string, port: number, timeoutMs: number): Promise<F
 }
 
 /** Sends a ping of the maximal length, because a tunnel on the path may only forward short datagrams. */
-async function longPing(socket: Socket, where: string, timeoutMs: number): Promise<Finding> {
+async function longPing(
+  socket: Socket,
+  where: string,
+  timeoutMs: number,
+  [short, long]: ReturnType<typeof pingsWith>,
+): Promise<Finding> {
   const heard = hears(socket, timeoutMs);
-  socket.send(paddedPing);
+  socket.send(long);
   if (await heard)
-    return ok('peer-udp', `UDP reaches ${where}: it answered pings of ${ping.length} and ${longBytes} bytes.`);
+    return ok('peer-udp', `UDP reaches ${where}: it answered pings of ${short.length} and ${longBytes} bytes.`);
   return warning(
     'peer-udp',
     `UDP to ${where}: it answered a short ping, but not one of ${longBytes} bytes.`,
@@ -566,7 +585,7 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
   flags: {
     bind: text('address that the node will use (default: 127.0.0.1:7946)', 'H:P'),
     peer: list('addresses of other nodes to check, separated by commas', 'H:P'),
-    'key-file': text('key file to check', 'FILE'),
+    'key-file': text('key file to check; pings to peers use it', 'FILE'),
     'data-dir': text('folder on the disk to check (default: the current folder)', 'DIR'),
   },
   async run({ flags }) {
@@ -574,6 +593,7 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
     const peers = flags.peer ?? [];
     for (const peer of peers) parseAddress(peer, 7_946); // an invalid address is a usage error, not a finding
     const node = await runningNode(this, flags, port);
+    const key = await primaryKey(flags['key-file']);
     const found = await Promise.all([
       checkDatagrams('127.0.0.1', 'loopback'),
       ...(host === '127.0.0.1' ? [] : [checkDatagrams(host, 'bind')]),
@@ -584,7 +604,7 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
       checkFileLimit(),
       checkClock(),
       ...(flags['key-file'] === undefined ? [] : [checkKeyFile(flags['key-file'])]),
-      ...peers.map((peer) => checkPeer(peer, flags.timeout ?? 2_000, isIPv6(host) ? 6 : 4)),
+      ...peers.map((peer) => checkPeer(peer, flags.timeout ?? 2_000, isIPv6(host) ? 6 : 4, key)),
     ]);
     const elsewhere = peers.filter((peer) => !isLoopback(parseAddress(peer, 7_946).host));
     const unreachable =
@@ -603,6 +623,13 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
     return this.show(document('grp.doctor.report/1', { ok: problems === 0, checks }), () => reportText(this, checks));
   },
 });
+
+/** Undefined also for a file that cannot be used, which has its own finding. */
+async function primaryKey(file: string | undefined): Promise<Uint8Array | undefined> {
+  if (file === undefined) return undefined;
+  const { readKeyFile } = await import('@grp/node');
+  return (await readKeyFile(file).catch(() => []))[0];
+}
 
 function reportText(grp: GrpCommand, checks: readonly Finding[]): string {
   const { green, yellow, red, dim } = grp.colours;

@@ -1,7 +1,12 @@
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { createSocket, type Socket } from 'node:dgram';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { createNode } from '@grp/node';
 import { afterEach, expect, test } from 'vitest';
 // @boundaries-ignore the same certificate as in the chat server's own tests
 import { cert, key } from '../../chat/test/certificate.ts';
@@ -48,6 +53,15 @@ test('without HTTP clocks are not compared', async () => {
     status: 'ok',
     message: expect.stringContaining('not'),
   });
+});
+
+test('a peer with a cluster key answers the pings of a doctor that has the key', async () => {
+  const [clusterKey, keyFile] = [randomBytes(32), join(mkdtempSync(join(tmpdir(), 'grp-doctor-')), 'key')];
+  writeFileSync(keyFile, clusterKey.toString('base64'), { mode: 0o600 });
+  await using node = await createNode({ roles: ['swim'], bind: '127.0.0.1:0', keyFile });
+  await node.start();
+  const findings = await checkPeer(`127.0.0.1:${node.status().ports.swim}`, 10_000, 4, clusterKey);
+  expect(findings.find(({ check }) => check === 'peer-udp')).toMatchObject({ status: 'ok' });
 });
 
 test('a path that carries short datagrams alone is found', async () => {

@@ -355,11 +355,12 @@ export function errorFromAnswer(status: number, body: unknown, url: string): Grp
   const error = isRecord(body) && isRecord(body['error']) ? body['error'] : undefined;
   if (typeof error?.['code'] !== 'string' || typeof error['message'] !== 'string')
     return cliError('CLI_NODE_ANSWER', { context: { url, reason: `status ${status}` } });
+  const hint = error['code'] === 'NODE_TOKEN_REFUSED' ? "Give the node's token file: --token-file FILE" : error['hint'];
   return new GrpError({
     code: sanitizeText(error['code'], { lengthMax: 80 }),
     message: sanitizeText(error['message'], { lengthMax: 1_000 }),
     kind: kindOfStatus[status] ?? 'failure',
-    hint: typeof error['hint'] === 'string' ? sanitizeText(error['hint'], { lengthMax: 1_000 }) : undefined,
+    hint: typeof hint === 'string' ? sanitizeText(hint, { lengthMax: 1_000 }) : undefined,
   });
 }
 

@@ -45,8 +45,8 @@ export class LiveStore {
   #timer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(token: string | undefined) {
-    this.#token = token;
-    this.hasToken = signal(token !== undefined);
+    this.#token = tokenOfTab(token);
+    this.hasToken = signal(this.#token !== undefined);
     this.arrival = signal(arrivalIn(location.hash));
     // Otherwise a copied URL would tell others that they come from a node that has gone.
     if (this.arrival.value !== undefined) history.replaceState(null, '', '#/');
@@ -64,7 +64,7 @@ export class LiveStore {
   }
 
   setToken(token: string): void {
-    this.#token = token;
+    this.#token = tokenOfTab(token);
     this.hasToken.value = true;
     this.start();
   }
@@ -166,6 +166,16 @@ export class LiveStore {
     if (!isShown || lastsMs < patienceMs || (await isThere(''))) return;
     const found = await firstThere(otherConsoles(this.state.value?.nodes ?? []).map(({ url }) => url));
     if (found !== undefined) location.assign(this.addressAt(found));
+  }
+}
+
+/** Keeps a new token for this tab, so that it survives a reload. Without one, returns the kept one. */
+function tokenOfTab(token: string | undefined): string | undefined {
+  try {
+    if (token !== undefined) sessionStorage.setItem('grp-token', token);
+    return sessionStorage.getItem('grp-token') ?? undefined;
+  } catch {
+    return token; // storage is disabled
   }
 }
 
