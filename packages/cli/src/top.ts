@@ -1,7 +1,8 @@
-import { sanitizeText } from '@grp/core';
+import { GrpError, sanitizeText } from '@grp/core';
 import {
   Answers,
   bytesText,
+  documentsOneByOne,
   findingText,
   summarize,
   type BandwidthDocument,
@@ -35,7 +36,7 @@ export interface TopNode {
   readonly raft: readonly RaftFigures[];
   /** The traffic of the membership since its counters were last reset. */
   readonly traffic: { readonly since: string; readonly bytesIn: number; readonly bytesOut: number } | null;
-  /** Why the HTTP API of this node could not be read. Only the membership knows its state then. */
+  /** Why this node has not told its status. Only the membership knows its state then. */
   readonly unseen?: string;
 }
 
@@ -60,13 +61,21 @@ async function sampleCluster(dir: string, ask: () => Promise<TopSample>): Promis
     // If no node answers, the processes still have a state.
     ask().catch((): TopSample => document('grp.top.sample/1', { at: new Date().toISOString(), nodes: [] })),
   ]);
-  const nodes = seen.map((node): TopNode => {
+  const rows = seen.map(async (node): Promise<TopNode> => {
     const { id: name, http, roles, state: found } = node;
     const told = sample.nodes.find((one) => one.name === name);
     if (found !== 'running' && found !== 'stopping') return silent({ name, http, roles, state: found });
-    return told?.uptimeMs == null ? silent({ name, http, roles: [], state: 'unreachable' }) : told;
+    if (told?.uptimeMs != null) return told;
+    const documents = await documentsAt(NodeClient.local(http, localAnswerMs));
+    const status = documents?.['node.status'];
+    return documents && status
+      ? topNodeOf(documents, status, http)
+      : silent({ name, http, roles: [], state: 'unreachable' });
   });
-  return { ...sample, nodes };
+  const nodes = await Promise.all(rows);
+  // The findings of a node that cannot tell of the others would contradict these rows.
+  const isToldOfAll = nodes.every((node) => node.uptimeMs === null || sample.nodes.includes(node));
+  return { ...sample, nodes, ...(!isToldOfAll && { findings: [] }) };
 }
 
 /** The documents of one node, as in `/v1/cluster/nodes`. Only for roles that it runs. */
@@ -194,13 +203,38 @@ interface Place {
 
 const path = '/v1/cluster/nodes';
 
+/** Asks a node for all nodes. Some older releases cannot tell of the others, so those are only known as members. */
+async function nodesAt(client: NodeClient): Promise<NodesDocument> {
+  try {
+    return await client.get<NodesDocument>(path);
+  } catch (cause) {
+    const isOld = cause instanceof GrpError && ['NODE_INTERNAL', 'NODE_ROUTE_UNKNOWN'].includes(cause.code);
+    const documents = isOld ? await documentsAt(client) : undefined;
+    const name = documents?.['node.status']?.name;
+    if (documents === undefined || name === undefined) throw cause;
+    const members = documents['swim.members']?.members.filter((member) => member.name !== name) ?? [];
+    const others = members.map((one) => ({
+      name: one.name,
+      isSelf: false,
+      http: null,
+      reach: 'unseen',
+      documents: {},
+    }));
+    return { nodes: [{ name, isSelf: true, http: client.url, reach: 'ok', documents }, ...others] };
+  }
+}
+
+function documentsAt(client: NodeClient): Promise<NodeDocuments | undefined> {
+  return documentsOneByOne((one) => client.get(one).catch(() => undefined)) as Promise<NodeDocuments | undefined>;
+}
+
 /**
  * Reads the state of a cluster from one of its nodes. If that node does not answer, the next one is asked, first those
  * from the user, then those from earlier answers. The error is that of the first node, if none answers. @param clients
  * one for each node that the user named, at least one
  */
 export function clusterSource(clients: readonly [NodeClient, ...NodeClient[]], token: string | undefined) {
-  const given = clients.map((client): Place => ({ url: client.url, ask: () => client.get<NodesDocument>(path) }));
+  const given = clients.map((client): Place => ({ url: client.url, ask: () => nodesAt(client) }));
   /** Nodes from earlier answers, by name. They are kept even if they are silent for a while. */
   const learned = new Map<string, Place>();
   const answers = new Answers();
@@ -247,6 +281,9 @@ export function clusterSource(clients: readonly [NodeClient, ...NodeClient[]], t
   };
 }
 
+/** With these, a node may run although it tells nothing. */
+const unseenReaches: readonly string[] = ['unseen', 'denied', 'failed', 'skipped'];
+
 function sampleOf(nodes: NodesDocument['nodes'], url: string, findings: readonly Finding[]): TopSample {
   const self = nodes.find(({ isSelf }) => isSelf);
   const members = new Map(self?.documents['swim.members']?.members.map(({ name, status }) => [name, status]));
@@ -256,8 +293,8 @@ function sampleOf(nodes: NodesDocument['nodes'], url: string, findings: readonly
     findings,
     nodes: nodes.map(({ name, http, reach, documents, isSelf }) => {
       const status = documents['node.status'];
-      if (status !== undefined) return topNodeOf(documents, status, isSelf ? url : (http ?? url));
-      const state = members.get(name) ?? 'unreachable';
+      if (status !== undefined) return topNodeOf(documents, status, isSelf ? url : (http ?? ''));
+      const state = members.get(name) ?? (unseenReaches.includes(reach) ? 'unknown' : 'unreachable');
       return { ...silent({ name, http: http ?? '', roles: [], state }), unseen: reach };
     }),
   });
@@ -332,7 +369,9 @@ function findingLines({ findings = [] }: TopSample, { green, yellow, red }: Colo
 function headline({ at, nodes, through }: TopSample, { bold, green, yellow }: Colours): string {
   const running = nodes.filter(({ state }) => state === 'running').length;
   const ready = nodes.filter((node) => node.ready).length;
-  const whole = `${nodes.length} node${nodes.length === 1 ? '' : 's'}, ${running} running, ${ready} ready`;
+  const unknown = nodes.filter(isUnknown).length;
+  const counts = `${running} running, ${ready} ready${unknown === 0 ? '' : `, ${unknown} unknown`}`;
+  const whole = `${nodes.length} node${nodes.length === 1 ? '' : 's'}, ${counts}`;
   const paint = ready === nodes.length ? green : yellow;
   const teller = through === undefined ? '' : `  as ${sanitizeText(through.name)} sees them`;
   return `${bold('grp top')}  ${at.slice(11, 19)} UTC  ${paint(whole)}${teller}`;
@@ -373,13 +412,23 @@ function columns(rows: readonly Row[], width: number | undefined, colours: Colou
 
 /** Whether the node runs. `alive` and `suspect` come from the membership alone. */
 function isThere(state: string): boolean {
-  return state === 'running' || state === 'alive' || state === 'suspect';
+  return ['running', 'alive', 'suspect', 'unknown'].includes(state);
+}
+
+/** Whether the node may run, but has not told its status. */
+function isUnknown({ state, unseen }: TopNode): boolean {
+  return unseen !== undefined && (state === 'alive' || state === 'unknown');
+}
+
+function stateText(node: TopNode): string {
+  if (isUnknown(node)) return 'unknown';
+  return node.state === 'running' && !node.ready ? 'not ready' : node.state;
 }
 
 function nodeColumns({ green, yellow, red }: Colours): readonly TopColumn[] {
   return [
     column('NODE', 0, ({ name }) => name),
-    column('STATE', 0, ({ state, ready }) => (state === 'running' && !ready ? 'not ready' : state), {
+    column('STATE', 0, stateText, {
       paint: (cell, { state, ready }) => (ready ? green(cell) : isThere(state) ? yellow(cell) : red(cell)),
     }),
     column('UP', 4, ({ uptimeMs }) => (uptimeMs === null ? '-' : shortTime(uptimeMs)), right),
@@ -461,13 +510,13 @@ const answerMs = 2_500;
 
 export const Top = command(GrpCommand, {
   summary: 'Watch a cluster in the terminal',
-  description: `Shows the local cluster in --dir, or the cluster of the node in --node. Columns: state, members in its list (3 1? 1x: three alive, one suspect, one down), group view, delivered messages, role and term in each replicated log, applied entries, and bytes per second.
-For nodes on several hosts, start each with --http ADDRESS:PORT and the same --token-file.
+  description: `Shows the local cluster in --dir, or the cluster of the node on this host or in --node. Columns: state, members in its list (3 1? 1x: three alive, one suspect, one down), group view, delivered messages, role and term in each replicated log, applied entries, and bytes per second.
+On several hosts, run it on any of them: nodes with the same cluster key tell each other their status.
 Without a terminal, or with --once or --json, it prints the state once.`,
   examples: {
     'The local cluster': 'grp top',
     'Once, for a script': 'grp top --json',
-    'A cluster on several hosts': 'grp top --node 10.0.0.5:7953,10.0.0.6:7953 --token-file cluster.token',
+    'From a host without a node': 'grp top --node 10.0.0.5:7953,10.0.0.6:7953 --token-file cluster.token',
   },
   flags: {
     interval: duration('how often the output is updated (default: 1s; at least 250ms)'),

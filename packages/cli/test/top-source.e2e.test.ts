@@ -3,6 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { clusterSource, namedNodes } from '../src/top.ts';
+import { fakeNode } from './support/fake-node.ts';
 
 interface FakeNode {
   readonly url: string;
@@ -64,6 +65,20 @@ test('a node that was named is asked when the first one never answered', async (
   await ann.stop();
   const sample = clusterSource([NodeClient.local(ann.url, 2_000), NodeClient.local(bob.url, 2_000)], undefined);
   expect((await sample()).through?.name).toBe('bob');
+});
+
+test('an older release that cannot tell of the others is shown, and the others are not called unreachable', async () => {
+  const old = await fakeNode();
+  onTestFinished(() => old.close());
+  const members = ['ann', 'bob'].map((name) => ({ name, status: 'alive' }));
+  old.answer('GET /v1/cluster/nodes', { status: 500, body: { error: { code: 'NODE_INTERNAL', message: 'Failed.' } } });
+  old.answer('GET /v1/node/status', { status: 200, body: { name: 'ann', state: 'running', ready: true, roles: [] } });
+  old.answer('GET /v1/swim/members', { status: 200, body: { members } });
+  const { nodes } = await clusterSource([NodeClient.local(old.url, 10_000)], undefined)();
+  expect(nodes).toMatchObject([
+    { name: 'ann', state: 'running', ready: true },
+    { name: 'bob', state: 'alive', unseen: 'unseen' },
+  ]);
 });
 
 test('--node takes several nodes', () => {

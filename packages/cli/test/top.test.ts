@@ -64,7 +64,7 @@ test('problems stand above the table, with the time and a command to copy', () =
     'as n1 sees them\nn3 is down since 03:04:07. Writes go on. One more node may fail.\nStart n3:\n',
   );
   expect(text).toContain('\n  grp cluster restart n3\n');
-  expect(text).toMatch(/n2 +alive/);
+  expect(text).toMatch(/n2 +unknown/);
   const next = { ...now, through: { name: 'n4', http: 'http://10.0.0.4:7953' } };
   expect(changesBetween(now, next)).toEqual(['n1 does not answer: n4 tells of the cluster now (http://10.0.0.4:7953)']);
 });

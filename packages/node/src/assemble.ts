@@ -200,7 +200,9 @@ async function readCluster(given: NodeOptions): Promise<readonly ClusterServer[]
   const servers = parseClusterFile(decodeText(bytes, file));
   const names = servers.map(({ id }) => id).join(', ');
   const problem =
-    name === undefined ? 'say which server of the cluster file this is' : `the cluster file has only ${names}`;
+    name === undefined
+      ? 'say which server of the cluster file this is'
+      : `the cluster file has only ${names}. To add ${name} to these servers, also give --join with the host of one of them`;
   if (!servers.some(({ id }) => id === name) && (name === undefined || join.length === 0))
     throw nodeError('NODE_OPTION_INVALID', { context: { option: 'name', problem } });
   return Promise.all(servers.map(async (server) => ({ ...server, peer: await resolved(server, name) })));
@@ -465,6 +467,7 @@ class Assembly {
       raft: () => this.#raft,
       token: () => this.#server.token(),
       history: this.#given.history,
+      ports: networks.status,
     });
     this.#given.opened.push({ what: 'console', run: async () => closeConsole() });
   }

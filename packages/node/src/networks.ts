@@ -9,12 +9,14 @@ import {
   type Address,
   type Logger,
   type Random,
+  type Streams,
 } from '@grp/core';
 import type { Faults, FaultSettings, Network } from '@grp/transport-udp';
 import { fnv1a } from '@grp/core/wire';
 import type { ResolvedOptions } from './options.ts';
 import type { NodeParts, RoleName } from './ports.ts';
 import type { RoleDefinition, RoleTable } from './role.ts';
+import { sharePort } from './console/shared-port.ts';
 import { isLoopback } from './http/server.ts';
 
 /** The faults of a node, as the HTTP API shows them. */
@@ -62,10 +64,14 @@ export class FaultSet {
 /** The open ports of a node: one network for each role. Roles with `opensPort` have that of raft. */
 export type Networks = Awaited<ReturnType<typeof openNetworks>>;
 
+/** Nodes know each other by the ports of these roles, and ask there for each other's status. */
+const statusRoles: readonly RoleName[] = ['swim', 'gms', 'raft'];
+
 /** Opens the port of each role, with fault injection. If one fails, closes those that were opened before. */
 export async function openNetworks(options: ResolvedOptions, parts: NodeParts, table: RoleTable) {
   const opened = new Map<RoleName, Network>();
   const controls: Faults[] = [];
+  const status: Streams[] = [];
   const close = async (): Promise<void> => {
     await Promise.all([...opened.values()].map((network) => network.close()));
   };
@@ -73,8 +79,10 @@ export async function openNetworks(options: ResolvedOptions, parts: NodeParts, t
     const advertised = await advertisedHosts(options);
     for (const role of rolesWithNetwork(options.roles, table)) {
       const network = await openOne(options, parts, role, { ...table[role], advertised });
-      opened.set(role, network);
+      const shared = statusRoles.includes(role) ? sharePort(network.streams, parts.clock) : undefined;
+      opened.set(role, shared === undefined ? network : { ...network, streams: shared.role });
       controls.push(network.faults);
+      if (shared !== undefined) status.push(shared.status);
     }
   } catch (cause) {
     await close();
@@ -91,7 +99,7 @@ export async function openNetworks(options: ResolvedOptions, parts: NodeParts, t
   if (first !== undefined) warnOfAdvertised(parseAddress(first.self).host, options.seeds, options.logger);
   const raft = opened.get('raft');
   const byRole = new Map(options.roles.map((role) => [role, opened.get(role) ?? (raft as Network)]));
-  return { byRole, raft, ports, faults: new FaultSet(controls), close };
+  return { byRole, raft, status, ports, faults: new FaultSet(controls), close };
 }
 
 /** The roles that do not open a port themselves, and raft if a role has a log. */

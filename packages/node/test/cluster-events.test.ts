@@ -1,3 +1,4 @@
+import { formatAddress } from '@grp/core';
 import { expect, test } from 'vitest';
 import type { Credentials, ListenToPeer, PeerStream, PeerPlace } from '../src/console/peers.ts';
 import { ClusterEvents } from '../src/console/cluster.ts';
@@ -45,8 +46,9 @@ function reader(events: ClusterEvents, token?: string) {
   return { told, subscription, ended: () => isEnded };
 }
 
-const bob: PeerPlace = { name: 'bob', host: '127.0.0.1', port: 7_953 };
-const far: PeerPlace = { name: 'far', host: '10.0.0.9', port: 7_953 };
+const address = formatAddress('10.0.0.9', 7_946);
+const bob: PeerPlace = { name: 'bob', host: '127.0.0.1', port: 7_953, address };
+const far: PeerPlace = { name: 'far', host: '10.0.0.9', port: 7_953, address };
 
 test('what happens in any node comes with the name of that node; what is no event is left out', () => {
   const { hub, peers, events } = cluster([bob]);

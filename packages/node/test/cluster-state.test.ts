@@ -46,6 +46,55 @@ test('every member is a row, in the order of its number, with what it tells of i
   expect(texts(model)).toEqual(['All 3 nodes work.']);
 });
 
+/** The documents of the leader n1 of a group in which all three nodes vote. */
+function leading(group: string, documents: object = {}, voters = names) {
+  const status = { group, id: 'n1', role: 'leader', leader: 'n1', term: 1, voters };
+  return node(
+    'n1',
+    {},
+    { [`raft.status ${group}`]: status, 'node.status': { roles: ['dfs'], startCommand: 'start {name}' }, ...documents },
+  );
+}
+
+test('a node that tells nothing is unknown, not ready', () => {
+  const model = clusterModel({ nodes: [node('n1'), node('n10'), { name: 'n2', reach: 'unseen', http: null }] });
+  expect(model.rows.map(shownState)).toEqual(['alive', 'unknown', 'alive']);
+  expect(texts(model)[0]).toMatch(/^n2 is in an unknown state/);
+});
+
+test('a voter that was stopped is a problem, and so is one that the membership no longer lists', () => {
+  const ended = { name: 'n2', reach: 'refused', http: null };
+  const seen = (list: object) =>
+    texts(
+      clusterModel({
+        nodes: [leading('kv', { 'swim.members': list }), ended, node('n10', {}, { 'swim.members': list })],
+      }),
+    );
+  const advice = 'Writes go on, but the next loss stops them. Start n2:\n  start n2';
+  expect(seen(members({ n2: 'left' }))).toEqual([`n2 is stopped. ${advice}`]);
+  expect(seen({ members: members().members.filter(({ name }) => name !== 'n2') })).toEqual([`n2 is down. ${advice}`]);
+});
+
+test('the old server of a node with a new disk is a problem, and the command has the token file', () => {
+  const renewed = node('n2', {}, { 'raft.status kv': { group: 'kv', id: 'n2.0badd15c', term: 1, leader: 'n1' } });
+  const settings = { 'node.settings': { tokenFile: '/etc/my grp/token' } };
+  expect(texts(clusterModel({ nodes: [leading('kv', settings), renewed, node('n10')] }))).toEqual([
+    expect.stringMatching(
+      /^n2 has a new disk.*\n {2}grp raft remove n2 --group kv --token-file '\/etc\/my grp\/token'$/,
+    ),
+  ]);
+});
+
+test('writes do not "go on" while too few file servers can store a file', () => {
+  const full = { roles: ['dfs'], notReady: [{ role: 'disk', code: 'disk', reason: 'it is full' }] };
+  const first = leading('dfs-meta', { 'node.settings': { keyFile: '/key' }, 'swim.members': members({ n2: 'down' }) });
+  const nodes = [first, { name: 'n2', reach: 'silent' }, node('n10', {}, { 'node.status': full })];
+  const all = texts(clusterModel({ nodes })).join('\n');
+  expect(all).not.toContain('Writes go on');
+  expect(all).toContain('Files cannot be stored: they need 2 file servers with free space, and 1 of them runs.');
+  expect(all).toContain('grp doctor --peer 127.0.0.1:2 --key-file /key');
+});
+
 test('a member that nobody could ask is still a row, with the roles that it announces', () => {
   const model = clusterModel({ nodes: [node('n1')] });
   expect(model.rows.map(({ name, reach }) => [name, reach])).toEqual([

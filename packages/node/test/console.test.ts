@@ -22,6 +22,7 @@ import { temporaryFolder } from './support/temporary-folder.ts';
 import { testApi, type TestApiOptions } from './support/test-api.ts';
 
 const token = 'a-token-of-decent-length';
+const address = '127.0.0.1:7950' as Address;
 
 async function builtPage(): Promise<string> {
   const folder = await temporaryFolder();
@@ -221,7 +222,7 @@ test('each node is asked once for all that it tells; what cannot be reached is t
     'http://127.0.0.1:10': { reach: 'ok', document: { documents: { 'gms.view': 1 } } },
     'http://127.0.0.1:20': { reach: 'refused', reason: 'nobody listens there' },
   };
-  const place = { host: '127.0.0.1' };
+  const place = { host: '127.0.0.1', address };
   const api = await consoleApi(
     {},
     {
@@ -255,7 +256,7 @@ test('the token is shown to peers of this machine, and elsewhere only where cert
     let seen: unknown = 'nothing';
     const view = new ClusterView({
       clock: new ManualClock(),
-      peers: () => [{ name: 'bob', host, port: 1 }],
+      peers: () => [{ name: 'bob', host, port: 1, address }],
       self: () => ({ name: 'ann', http: '' }),
       local: async () => ({}),
       isSealed,
@@ -278,7 +279,7 @@ test('so many nodes are asked and no more; the rest are named', async () => {
     {},
     {
       peers: () =>
-        Array.from({ length: 200 }, (_, index) => ({ name: `p${index}`, host: '127.0.0.1', port: index + 1 })),
+        Array.from({ length: 200 }, (_, index) => ({ name: `p${index}`, host: '127.0.0.1', port: index + 1, address })),
     },
   );
   const { nodes } = (await api.get('/v1/cluster/nodes')).json<{ nodes: { reach: string }[] }>();
@@ -292,11 +293,11 @@ test('HTTP is seven above the base port, unless a member announces another one',
   );
   expect(places).toEqual([7_953, 9_000, 7_953, 7_953]);
   const server = { id: 'bob.0123abcd', peer: '127.0.0.1:7950', http: null };
-  expect(placeOfServer(server)).toEqual({ name: 'bob', host: '127.0.0.1', port: 7_953 });
+  expect(placeOfServer(server)).toEqual({ name: 'bob', host: '127.0.0.1', port: 7_953, address });
   expect(placeOfServer({ ...server, http: '127.0.0.1:9000' })?.port).toBe(9_000);
   expect(placeOfServer({ ...server, peer: 'nonsense' })).toBeUndefined();
   const place = placeOfGroupMember({ name: 'bob', address: '127.0.0.1:7947' as Address });
-  expect(place).toEqual({ name: 'bob', host: '127.0.0.1', port: 7_953 });
+  expect(place).toEqual({ name: 'bob', host: '127.0.0.1', port: 7_953, address });
   expect(urlOf({ name: 'bob', host: '::1', port: 80 }, 'https')).toBe('https://[::1]:80');
   expect([httpTag('127.0.0.1:7946' as Address, 7_953), httpTag('127.0.0.1:7946' as Address, 8_080)]).toEqual([
     undefined,
@@ -310,7 +311,7 @@ test('the recordings of all nodes are asked for by time, and only nodes that rec
   const api = await consoleApi(
     {},
     {
-      peers: () => ['bob', 'eve'].map((name) => ({ name, host: '127.0.0.1', port: 7_953 })),
+      peers: () => ['bob', 'eve'].map((name) => ({ name, host: '127.0.0.1', port: 7_953, address })),
       ask: async (path) => {
         asked.push(path);
         const isFirst = asked.length === 1;
@@ -328,7 +329,7 @@ test('the recordings of all nodes are asked for by time, and only nodes that rec
 });
 
 test('the documents of the nodes are compressed for whoever accepts it', async () => {
-  const api = await consoleApi({}, { peers: () => [{ name: 'bob', host: '127.0.0.1', port: 7_953 }] });
+  const api = await consoleApi({}, { peers: () => [{ name: 'bob', host: '127.0.0.1', port: 7_953, address }] });
   const answer = await api.get('/v1/cluster/nodes', { 'accept-encoding': 'gzip, br' });
   expect(answer.headers['content-encoding']).toBe('gzip');
   const { nodes } = JSON.parse(gunzipSync(answer.rawPayload).toString('utf8')) as { nodes: { documents: object }[] };

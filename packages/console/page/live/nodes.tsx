@@ -79,7 +79,7 @@ function NodeLine({ node, isOpen, onOpen }: NodeLineProps): JSX.Element {
           <StateSign state={state} />
           {stateWords[state]}
         </span>
-        {reason !== '' && state !== 'down' && <div class="faint">{reason}</div>}
+        {reason !== '' && state !== 'down' && state !== 'left' && <div class="faint">{reason}</div>}
         {problems.map(({ role, code, words, isBrief }) => (
           <div key={`${role} ${code}`} class={isBrief ? 'faint' : 'why'}>
             {role === 'node' ? '' : `${role}: `}
@@ -180,7 +180,7 @@ export function Services({ services }: Pick<ClusterOverview, 'services'>): JSX.E
                 {running} of {servers}
               </td>
               <td class={spare < 1 && servers > 1 ? 'why' : ''}>
-                {spare < 0 ? 'too many have' : spare === 0 ? 'none' : `${spare} more`}
+                {spare < 0 ? 'none: no majority' : spare === 0 ? 'none' : `${spare} more`}
               </td>
             </tr>
           ))}

@@ -20,6 +20,7 @@ export { bytesText, timeText } from './route.ts';
 export { alerts, charts, type AlertDefinition, type ChartDefinition } from '../console/charts.ts';
 export { Answers, type ClusterModel } from '../console/cluster-state.ts';
 export { findingText, summarize, type ClusterSummary, type Finding, type NodeSummary } from '../console/health.ts';
+export { documentsOneByOne } from '../console/documents.ts';
 export type { ClusterOverview } from '../console/overview.ts';
 export { PageFiles, pageHeaders, pagePolicy } from '../console/page-files.ts';
 export { warningCodes } from '../ports.ts';

@@ -121,6 +121,10 @@ export interface ClusterModel {
   readonly repair: Json;
   /** The groups of messengers that trackers keep. */
   readonly trackerGroups: number;
+  /** The secret files of the node that was asked. Commands on its host need them, too. */
+  readonly files: { readonly key: string | undefined; readonly token: string | undefined };
+  /** How many copies it makes of a new file. Undefined: it does not tell. */
+  readonly dfsReplicas: number | undefined;
 }
 
 /** A node that does not answer for a shorter time is only slow. */
@@ -171,7 +175,8 @@ export function clusterModel(document: unknown, now: number): ClusterModel {
   const members = new Map(
     records(documentOf(self, 'swim.members')['members']).map((member) => [text(member['name'], '?'), member]),
   );
-  const answered = members.size === 0 ? answersOfServers(self) : new Map<string, number>();
+  const answered = answersOfServers(self);
+  const settings = documentOf(self, 'node.settings');
   const silent = [...members.keys()].filter((name) => !nodes.some((node) => node['name'] === name));
   const rows = [...nodes, ...silent.map((name) => ({ name, reach: 'skipped' }))]
     .map((node) => rowOf(node, { members, answered, now }))
@@ -182,6 +187,8 @@ export function clusterModel(document: unknown, now: number): ClusterModel {
     jobs: jobsOf(nodes),
     repair: nodes.map((node) => documentOf(node, 'dfs.repair')).find((one) => Object.keys(one).length > 0) ?? {},
     trackerGroups: nodes.flatMap((node) => records(documentOf(node, 'tracker.groups')['groups'])).length,
+    files: { key: text(settings['keyFile']) || undefined, token: text(settings['tokenFile']) || undefined },
+    dfsReplicas: 'node.settings' in record(self?.['documents']) ? number(settings['dfsReplicas'], 3) : undefined,
   };
 }
 
@@ -267,16 +274,15 @@ function stateWithoutSwim(node: Json): MemberState {
   return isUnheard({ reach, http: httpOf(node['http']) }) ? 'down' : 'unknown';
 }
 
-/** The node does not answer over HTTP. On the same machine, this means that its process has ended or is paused. */
+/** The node does not answer, because its process has ended, or it is paused or cut off. */
 export function isUnheard({ reach, http }: Pick<NodeRow, 'reach' | 'http'>): boolean {
   return reach === 'silent' || (reach === 'refused' && !isUnseen({ reach, http }));
 }
 
-/** On another host, a refused port usually means that the node only listens for HTTP on its loopback. */
+/** The node tells nothing, but may run. On another host, a refused HTTP port usually listens only on its loopback. */
 export function isUnseen({ reach, http }: Pick<NodeRow, 'reach' | 'http'>): boolean {
-  return (
-    reach === 'refused' && http !== undefined && !/^https?:\/\/(?:127(?:\.\d{1,3}){3}|localhost|\[::1\]):/.test(http)
-  );
+  const isFar = http !== undefined && !/^https?:\/\/(?:127(?:\.\d{1,3}){3}|localhost|\[::1\]):/.test(http);
+  return reach === 'unseen' || reach === 'failed' || (reach === 'refused' && isFar);
 }
 
 /** A node that has just started needs this long until its roles can work. */

@@ -4,7 +4,19 @@ import { constants, gzip } from 'node:zlib';
 import { parseRecord, type Clock, type Cancel } from '@grp/core';
 import type { FastifyReply } from 'fastify';
 import { isLoopback } from '../http/server.ts';
-import { type AskPeer, type Credentials, type PeerAnswer, urlOf, type PeerPlace, type ListenToPeer } from './peers.ts';
+import {
+  type AskOptions,
+  type AskPeer,
+  type Credentials,
+  type PeerAnswer,
+  urlOf,
+  type PeerPlace,
+  type ListenToPeer,
+  type PeerStream,
+} from './peers.ts';
+import { settlesWithin } from '../waiting.ts';
+import { documentsOneByOne } from './documents.ts';
+import type { PeerChannel } from './peer-channel.ts';
 import type { NodeConfig } from '../config.ts';
 import { type EventSink, EventHub, type Subscription } from '../http/events.ts';
 
@@ -12,7 +24,7 @@ import { type EventSink, EventHub, type Subscription } from '../http/events.ts';
 export interface ClusterNode {
   readonly name: string;
   readonly isSelf: boolean;
-  /** The URL of its HTTP API; null if unknown. */
+  /** The URL of its HTTP API; null if it is unknown, or if `reach` is about the port of a role. */
   readonly http: string | null;
   readonly reach: PeerAnswer['reach'] | 'skipped';
   /** Why there was no answer. */
@@ -23,7 +35,10 @@ export interface ClusterNode {
 
 export interface ClusterParts {
   readonly clock: Clock;
+  /** Asks over HTTP. */
   readonly ask: AskPeer;
+  /** Asks over the port of a role. */
+  readonly channel?: Pick<PeerChannel, 'ask'> | undefined;
   /** Other nodes, the most reliable addresses first. */
   readonly peers: () => readonly PeerPlace[];
   readonly self: () => { readonly name: string; readonly http: string };
@@ -38,10 +53,17 @@ export const askedMax = 64;
 const peerTimeoutMs = 800;
 // Several consoles of one node share an answer for this time.
 const freshMs = 300;
+/** HTTP may answer this much later than the port of a role. It is preferred, because a browser can use it, too. */
+const httpLaterMs = 100;
+
+/** The answer of a node, and the URL from which it came; null for the port of a role. */
+type Reached = PeerAnswer & { readonly http: string | null };
 
 /** Collects the documents of all nodes, for a page that can connect only to this node. */
 export class ClusterView {
   readonly #parts: ClusterParts;
+  /** How each node has last answered. */
+  readonly #ways = new Map<string, 'http' | 'channel'>();
   #last: { readonly at: number; readonly nodes: Promise<readonly ClusterNode[]> } | undefined;
 
   constructor(parts: ClusterParts) {
@@ -61,7 +83,9 @@ export class ClusterView {
     token: string | undefined,
     timeoutMs = peerTimeoutMs,
   ): Promise<readonly ClusterNode[]> {
-    const asked = this.#parts.peers().map((place, index) => {
+    const places = this.#parts.peers();
+    for (const name of this.#ways.keys()) if (!places.some((place) => place.name === name)) this.#ways.delete(name);
+    const asked = places.map((place, index) => {
       const path = index < askedMax ? pathOf(place.name) : undefined;
       return this.#one(place, path, { token, timeoutMs });
     });
@@ -83,16 +107,58 @@ export class ClusterView {
     path: string | undefined,
     { token, timeoutMs }: { readonly token: string | undefined; readonly timeoutMs: number },
   ): Promise<ClusterNode> {
-    const { ask, isSealed } = this.#parts;
+    const { ask, channel, isSealed } = this.#parts;
     const url = urlOf(place, isSealed ? 'https' : 'http');
-    const node = { name: place.name, isSelf: false, http: url ?? null, documents: {} };
-    if (url === undefined || path === undefined) return { ...node, reach: 'skipped' };
-    const credentials = credentialsFor(place, token, isSealed);
-    const answer = await ask(path, { url, credentials, timeoutMs });
+    const node = { name: place.name, isSelf: false, documents: {} };
+    if (url === undefined || path === undefined) return { ...node, http: url ?? null, reach: 'skipped' };
+    const options = { url, credentials: credentialsFor(place, token, isSealed), timeoutMs };
+    const overHttp = async (): Promise<Reached> => ({ ...(await askAnyRelease(ask, path, options)), http: url });
+    const answer = await (channel === undefined
+      ? overHttp()
+      : this.#eitherWay(place, overHttp, async () => ({ ...(await channel.ask(place, path, timeoutMs)), http: null })));
     if (answer.reach !== 'ok') return { ...node, ...answer };
-    const { documents } = answer.document;
-    return { ...node, reach: 'ok', documents: (documents ?? {}) as ClusterNode['documents'] };
+    const { documents = {} } = answer.document;
+    return { ...node, http: answer.http, reach: 'ok', documents: documents as ClusterNode['documents'] };
   }
+
+  /** Asks the way that has worked last, otherwise both ways. Older releases answer only over HTTP. */
+  async #eitherWay(
+    { name, host }: PeerPlace,
+    overHttp: () => Promise<Reached>,
+    overChannel: () => Promise<Reached>,
+  ): Promise<Reached> {
+    // On this machine, every HTTP API can be reached.
+    if (isLoopback(host)) {
+      const answer = await overHttp();
+      const second = answer.reach === 'denied' ? await overChannel() : undefined;
+      return second?.reach === 'ok' ? second : answer;
+    }
+    const known = this.#ways.get(name);
+    if (known !== undefined) {
+      const answer = await (known === 'http' ? overHttp() : overChannel());
+      if (answer.reach !== 'ok') this.#ways.delete(name);
+      if (answer.reach === 'ok' || answer.reach === 'silent') return answer;
+    }
+    const [http, own] = [overHttp(), overChannel()];
+    const first = await Promise.race([http.then((one) => (one.reach === 'ok' ? one : own)), own]);
+    const isEnough = first.reach === 'ok' && !(await settlesWithin(this.#parts.clock, http, { ms: httpLaterMs }));
+    const other = isEnough ? first : await http;
+    const answer = other.reach === 'ok' || (first.reach === 'unseen' && other.reach === 'denied') ? other : first;
+    if (answer.reach === 'ok') this.#ways.set(name, answer.http === null ? 'channel' : 'http');
+    return answer;
+  }
+}
+
+/** Some older releases answer `/v1/cluster/self` with an error, although they work. */
+async function askAnyRelease(ask: AskPeer, path: string, options: AskOptions): Promise<PeerAnswer> {
+  const answer = await ask(path, options);
+  const isOld = answer.reach === 'failed' && /^it answered (?:404|500)$/.test(answer.reason);
+  if (!isOld || path.split('?', 1)[0] !== '/v1/cluster/self') return answer;
+  const documents = await documentsOneByOne(async (one) => {
+    const found = await ask(one, options);
+    return found.reach === 'ok' ? found.document : undefined;
+  });
+  return documents === undefined ? answer : { reach: 'ok', document: { documents } };
 }
 
 /**
@@ -130,7 +196,10 @@ interface ClusterEventsParts {
   readonly self: () => { readonly name: string };
   /** Other nodes, the most reliable addresses first. */
   readonly peers: () => readonly PeerPlace[];
+  /** Listens over HTTP. */
   readonly listen: ListenToPeer;
+  /** Listens over the port of a role. */
+  readonly channel?: Pick<PeerChannel, 'listen'> | undefined;
   /** Whether the nodes use TLS, so that their certificates can be checked. */
   readonly isSealed: boolean;
 }
@@ -225,33 +294,39 @@ export class ClusterEvents {
   }
 
   #follow(place: PeerPlace): void {
-    const { listen, isSealed } = this.#parts;
+    const { listen, channel, isSealed } = this.#parts;
     const { name } = place;
     const url = urlOf(place, isSealed ? 'https' : 'http');
     if (url === undefined) return;
     const followed: Followed = { cancel: () => {}, isOpen: false, count: 0, deliveries: 0, dropped: 0 };
     this.#followed.set(name, followed);
-    followed.cancel = listen(
-      { url, credentials: credentialsFor(place, this.#token, isSealed) },
-      {
-        opened: () => {
-          followed.isOpen = true;
-          this.#readers.publish({ noun: 'cluster', type: 'stream', node: name, state: 'open' });
-        },
-        event: (json) => {
-          const isDelivery = json.includes(delivery);
-          if (isDelivery) followed.deliveries++;
-          const isTooMany = isDelivery && followed.deliveries > Math.ceil(deliveriesMax / this.#followed.size);
-          if (++followed.count > perPeerMax || isTooMany) followed.dropped++;
-          else this.#tell(name, json);
-        },
-        closed: () => {
-          if (this.#followed.get(name) !== followed) return;
-          this.#followed.delete(name);
-          if (followed.isOpen) this.#readers.publish({ noun: 'cluster', type: 'stream', node: name, state: 'lost' });
-        },
+    const credentials = credentialsFor(place, this.#token, isSealed);
+    const ways = [(to: PeerStream) => listen({ url, credentials }, to)];
+    if (channel !== undefined) ways[isLoopback(place.host) ? 'push' : 'unshift']((to) => channel.listen(place, to));
+    const tryNext = (): void => {
+      const open = followed.isOpen ? undefined : ways.shift();
+      if (open !== undefined) followed.cancel = open(stream);
+      else this.#followed.delete(name);
+    };
+    const stream: PeerStream = {
+      opened: () => {
+        followed.isOpen = true;
+        this.#readers.publish({ noun: 'cluster', type: 'stream', node: name, state: 'open' });
       },
-    );
+      event: (json) => {
+        const isDelivery = json.includes(delivery);
+        if (isDelivery) followed.deliveries++;
+        const isTooMany = isDelivery && followed.deliveries > Math.ceil(deliveriesMax / this.#followed.size);
+        if (++followed.count > perPeerMax || isTooMany) followed.dropped++;
+        else this.#tell(name, json);
+      },
+      closed: () => {
+        if (this.#followed.get(name) !== followed) return;
+        tryNext();
+        if (followed.isOpen) this.#readers.publish({ noun: 'cluster', type: 'stream', node: name, state: 'lost' });
+      },
+    };
+    tryNext();
   }
 
   #newSecond(name: string, followed: Followed): void {

@@ -9,10 +9,20 @@ import {
   type NodeRow,
   type Reason,
 } from './cluster-state.ts';
+import {
+  addAdvice,
+  type Advice,
+  completed,
+  diskAdvice,
+  namesOf,
+  networkAdvice,
+  reasonAdvice,
+  startAdvice,
+} from './advice.ts';
 import { number } from './read.ts';
 
 /** A problem of a cluster, as an operator needs to know it. All texts are parts of one line. */
-export interface Finding {
+export interface Finding extends Advice {
   readonly level: 'well' | 'notice' | 'trouble';
   /** Without a full stop, because the time may follow. */
   readonly what: string;
@@ -21,9 +31,6 @@ export interface Finding {
   readonly why?: string;
   /** What it means for users, and how many more nodes may fail. */
   readonly effect?: string;
-  /** What to do. If there are commands, it ends with a colon. */
-  readonly todo?: string;
-  readonly commands?: readonly string[];
 }
 
 type Rows = readonly NodeRow[];
@@ -86,6 +93,7 @@ export function healthOf(model: ClusterModel): readonly Finding[] {
     ...keyFindings(strangers, others, model),
     ...memberFindings(others, model),
     ...reasonFindings(others, model),
+    ...voterFindings(model),
     ...deliveryFindings(rows),
     ...fileFindings(model),
     ...warningFindings(rows),
@@ -98,7 +106,10 @@ export function healthOf(model: ClusterModel): readonly Finding[] {
   if (found.length > 0)
     return found
       .toSorted((a, b) => Number(b.level === 'trouble') - Number(a.level === 'trouble'))
-      .map((one) => ({ ...one, ...(one.commands && { commands: one.commands.map((text) => addressed(text, rows)) }) }));
+      .map((one) => ({
+        ...one,
+        ...(one.commands && { commands: one.commands.map((text) => completed(text, model)) }),
+      }));
   const spare = spareOf(model);
   const count = rows.filter(isThere).length;
   return [
@@ -108,13 +119,6 @@ export function healthOf(model: ClusterModel): readonly Finding[] {
       ...(spare !== undefined && { effect: spare === 0 ? aloneText(count) : `${atMost(spare)} may fail.` }),
     },
   ];
-}
-
-/** A command asks the node at the usual port, unless it names another one. */
-function addressed(command: string, rows: Rows): string {
-  const { host = '', port = '7953' } = URL.parse(rows.find(({ isSelf }) => isSelf)?.http ?? '') ?? {};
-  const isOpen = /^grp (?:dfs|gms|job|top)\b(?!.* --node)/.test(command);
-  return port !== '7953' && isOpen ? `${command} --node ${host}` : command;
 }
 
 const aloneText = (count: number): string => (count === 1 ? 'No other can replace it.' : 'None of them may fail.');
@@ -133,6 +137,7 @@ export function findingText(
 export function shownState(row: NodeRow): MemberState | 'silent' | 'unready' {
   if (row.state !== 'alive') return row.state;
   if (isUnheard(row)) return 'silent';
+  if (row.reach !== 'ok' && row.version === '') return 'unknown';
   return row.notReady.some(({ isBrief }) => !isBrief) ? 'unready' : 'alive';
 }
 
@@ -150,7 +155,7 @@ export function problemsFirst(rows: Rows): Rows {
 
 /** Whether a node runs, as far as the reader knows. */
 export function isThere(row: NodeRow): boolean {
-  return ['alive', 'unready', 'suspect'].includes(shownState(row));
+  return row.state === 'suspect' || (row.state === 'alive' && !isUnheard(row));
 }
 
 /** What the replicated logs are for, by the name of their group. */
@@ -212,6 +217,7 @@ function spareOf(model: ClusterModel): number | undefined {
 function spareText(model: ClusterModel): string | undefined {
   const spare = spareOf(model);
   if (spare === undefined || spare < 0 || model.raft.some(({ leader }) => leader === undefined)) return undefined;
+  if (fileServersMissing(model) !== undefined) return 'Files cannot be stored.';
   return spare === 0
     ? 'Writes go on, but the next loss stops them.'
     : `Writes go on. ${spare === 1 ? 'One more node' : `${spare} more nodes`} may fail.`;
@@ -263,7 +269,30 @@ function missingVoters(
   });
 }
 
-type Advice = Pick<Finding, 'todo' | 'commands'>;
+/** Voters that the membership does not call down: those that were stopped, and those whose disk was replaced. */
+function voterFindings(model: ClusterModel): readonly Finding[] {
+  const { rows, raft } = model;
+  const effect = spareText(model);
+  const missing = raft
+    .filter(({ leader }) => leader !== undefined)
+    .flatMap((group) => missingVoters(rows, group).map((voter) => ({ group: group.name, voter })));
+  const stopped = rows.filter(
+    ({ name, state }) => state === 'left' && missing.some(({ voter }) => nodeOfServer(voter) === name),
+  );
+  const replaced = missing.filter(({ voter }) => rows.some((row) => row.name === nodeOfServer(voter) && isThere(row)));
+  const found = replaced.map(({ group, voter }): Finding => ({
+    level: 'trouble',
+    what: `${nodeOfServer(voter)} has a new disk, but its old server still has a vote in ${logName(group)}`,
+    ...(effect && { effect }),
+    todo: 'Remove the old server:',
+    commands: [`grp raft remove ${voter} --group ${group}`],
+  }));
+  if (stopped.length === 0) return found;
+  const names = namesOf(stopped);
+  const since = earliest(stopped.map(({ changedAt }) => changedAt));
+  const what = `${listText(names)} ${is(names)} stopped`;
+  return [{ level: 'trouble', what, since, ...(effect && { effect }), ...startAdvice(rows, stopped) }, ...found];
+}
 
 function majorityAdvice(rows: Rows, voters: readonly string[], missing: readonly string[]): Advice {
   const needed = Math.floor(voters.length / 2) + 1 - (voters.length - missing.length);
@@ -279,31 +308,6 @@ function majorityAdvice(rows: Rows, voters: readonly string[], missing: readonly
       commands: ['grp raft recover --help'],
     };
   return startAdvice(rows, away, needed);
-}
-
-/** How to start nodes again. `needed`: so many of them are enough. */
-function startAdvice(rows: Rows, away: Rows, needed = away.length): Advice {
-  const names = namesOf(away);
-  const template = (rows.find(({ isSelf }) => isSelf) ?? rows[0])?.startCommand;
-  const choice = needed < names.length ? `${needed === 1 ? 'one' : needed} of ${listText(names)}` : listText(names);
-  if (template === undefined) {
-    const { commands } = networkAdvice(rows, names.slice(0, needed));
-    return {
-      todo: `Start ${choice} with the usual command. To see whether the host answers:`,
-      ...(commands && { commands }),
-    };
-  }
-  if (!template.includes('{name}')) return { todo: `Start ${choice}; there, run:`, commands: [template] };
-  const commands = names.slice(0, Math.min(needed, commandsMax)).map((name) => template.replaceAll('{name}', name));
-  return { todo: `Start ${choice}:`, commands };
-}
-
-const commandsMax = 3;
-
-function networkAdvice(rows: Rows, names: readonly string[]): Advice {
-  const addresses = rows.filter((row) => names.includes(row.name) && row.address !== '').map(({ address }) => address);
-  if (addresses.length === 0) return { todo: 'Check the network, and whether the hosts run:', commands: ['grp top'] };
-  return { todo: 'Check the network:', commands: [`grp doctor --peer ${addresses.slice(0, 5).join(',')}`] };
 }
 
 type Rule = readonly [level: 'notice' | 'trouble', effect: (role: string) => string, todo?: string];
@@ -349,27 +353,6 @@ function reasonFindings(rows: Rows, { raft, rows: all }: ClusterModel): readonly
     const advice = command === undefined ? reasonAdvice(row, code, todo) : addAdvice(command, all);
     return { level, what, since, why, ...advice };
   });
-}
-
-/** The command must ask a server of the group. */
-function addAdvice(command: string, rows: Rows): Advice {
-  const [, name] = /--group (\S+)/.exec(command) ?? [];
-  const server = rows.find(({ raft }) => raft.some(({ group, role }) => group === name && role === 'leader'))?.http;
-  return { todo: 'Add it:', commands: [server === undefined ? command : `${command} --node ${new URL(server).host}`] };
-}
-
-function reasonAdvice({ name, disk, http }: NodeRow, code: string, todo = ''): Advice {
-  if (code === 'disk') return diskAdvice(name, disk?.folder);
-  const node = http === undefined ? '' : ` --node ${new URL(http).host}`;
-  return { todo: `${todo} See the state of ${name}:`.trim(), commands: [`grp node status${node}`] };
-}
-
-function diskAdvice(name: string, folder = '/'): Advice {
-  const place = /^[\w./-]+$/.test(folder) ? folder : '/';
-  return {
-    todo: `On ${name}, find what fills the disk:`,
-    commands: [`df -h ${place}; du -xhd3 "$(df --output=target ${place} | tail -1)" | sort -h | tail`],
-  };
 }
 
 /** Nodes that run with another cluster key than most, so that the others refuse their messages. */
@@ -419,9 +402,10 @@ function memberFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
   tell('trouble', silent, '?not answer', { effect: verdict(silent), ...networkAdvice(rows, namesOf(silent)) });
   tell('notice', suspect, 'slow to answer', { effect: verdict(suspect) });
   tell('notice', awaited, 'asked for the first time', { since: undefined });
-  tell('notice', unseen, 'running, but only the membership tells of it', {
+  tell('notice', unseen, 'in an unknown state', {
     since: undefined,
-    todo: 'To see more, start all nodes with --http ADDRESS:PORT and --token-file FILE.',
+    why: 'only nodes of this release and with the same cluster key tell their status',
+    todo: 'Older releases tell it if all nodes have --http ADDRESS:PORT and the same --token-file.',
   });
   const split = disagreements(rows);
   if (split !== undefined && [...ended, ...away, ...suspect, ...silent].length === 0)
@@ -451,7 +435,8 @@ function awayFinding(rows: Rows, away: Rows, effect: string | undefined): Findin
   const side = `this side sees ${seen} of ${members.length} nodes`;
   const advice = networkAdvice(rows, names);
   if (heard.length > 0) {
-    const why = `${side}, and ${listText(heard)} still ${heard.length === 1 ? 'answers' : 'answer'} over HTTP`;
+    const way = away.some(({ reach, http }) => reach === 'ok' && http === undefined) ? 'TCP' : 'HTTP';
+    const why = `${side}, and ${listText(heard)} still ${heard.length === 1 ? 'answers' : 'answer'} over ${way}`;
     return { ...common, what: `The network to ${listText(names)} is cut`, why, ...advice };
   }
   const start = startAdvice(rows, away);
@@ -483,9 +468,28 @@ function deliveryFindings(rows: Rows): readonly Finding[] {
     }));
 }
 
-function fileFindings({ repair }: ClusterModel): readonly Finding[] {
+/** A put needs a majority of its copies. Undefined: enough file servers can store one, or this is unknown. */
+function fileServersMissing({ rows, raft, dfsReplicas }: ClusterModel) {
+  const isLed = raft.some(({ name, leader }) => name === 'dfs-meta' && leader !== undefined);
+  if (!isLed || dfsReplicas === undefined) return undefined;
+  const servers = rows.filter(({ roles }) => roles.includes('dfs'));
+  const able = servers.filter((row) => isThere(row) && !row.notReady.some(({ code }) => code === 'disk')).length;
+  const needed = Math.floor(dfsReplicas / 2) + 1;
+  return able < needed ? { able, needed, isTooSmall: servers.length < needed } : undefined;
+}
+
+function fileFindings(model: ClusterModel): readonly Finding[] {
+  const { repair } = model;
   const [lost, short] = [number(repair['lost']), number(repair['underReplicated'])];
   const found: Finding[] = [];
+  const lack = fileServersMissing(model);
+  if (lack !== undefined)
+    found.push({
+      level: 'trouble',
+      what: 'Files cannot be stored',
+      why: `they need ${plural(lack.needed, 'file server')} with free space, and ${lack.able} of them ${lack.able === 1 ? 'runs' : 'run'}`,
+      ...(lack.isTooSmall && { todo: 'Start more nodes with the role dfs, or start this one with --dfs-replicas 1.' }),
+    });
   const advice = { todo: 'See the state of the copies:', commands: ['grp dfs repair'] };
   if (lost > 0)
     found.push({
@@ -613,7 +617,7 @@ function smallFindings(rows: Rows): readonly Finding[] {
     level: 'notice',
     what: `Somebody causes network faults on ${name} on purpose`,
     why: faults.join(', '),
-    todo: 'End them:',
+    todo: http === undefined ? `On ${name}, end them:` : 'End them:',
     commands: [
       `curl -X POST ${http ?? 'http://127.0.0.1:7953'}/v1/node/faults -H 'content-type: application/json' -d '{"loss":0,"lossIncoming":0,"duplicate":0,"delayMs":0,"delayJitterMs":0,"block":[]}'`,
     ],
@@ -623,10 +627,6 @@ function smallFindings(rows: Rows): readonly Finding[] {
     found.push({ level: 'notice', what, todo: 'Start all nodes with the same --token-file.' });
   }
   return found;
-}
-
-function namesOf(rows: Rows): readonly string[] {
-  return rows.map(({ name }) => name);
 }
 
 function earliest(times: readonly (number | undefined)[]): number | undefined {

@@ -1,7 +1,8 @@
 import { createReadStream, type ReadStream } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
+import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
-import { type Clock, type Logger, type Millis, defined, causeText } from '@grp/core';
+import { type Clock, type Logger, type Millis, type Streams, defined, causeText } from '@grp/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import type { Group, GroupMember, ViewChange } from '@grp/gms';
 import type { Swim } from '@grp/swim';
@@ -24,25 +25,10 @@ import type { ResolvedOptions } from '../options.ts';
 import type { RaftHost } from '../raft/raft-host.ts';
 import { PageFiles, pageRoutes } from './page-files.ts';
 import type { History } from './history.ts';
+import { ownPaths } from './documents.ts';
+import { openPeerChannel } from './peer-channel.ts';
 import { overviewRoutes } from './overview.ts';
 
-// The paths of this node's documents. If a role is not running, its route and document are missing.
-const ownPaths: Readonly<Record<string, string>> = {
-  'node.status': '/v1/node/status',
-  'node.recording': '/v1/cluster/self/recording',
-  'swim.members': '/v1/swim/members',
-  'swim.bandwidth': '/v1/swim/bandwidth',
-  'swim.health': '/v1/swim/health',
-  'gms.view': '/v1/gms/view',
-  'gms.workers': '/v1/gms/workers',
-  'raft.status raft': '/v1/raft/status?group=raft',
-  'raft.status chat': '/v1/raft/status?group=chat',
-  'raft.status dfs-meta': '/v1/raft/status?group=dfs-meta',
-  'raft.status kv': '/v1/raft/status?group=kv',
-  'tracker.groups': '/v1/tracker/groups',
-  'tracker.metrics': '/v1/tracker/metrics',
-  'dfs.store': '/v1/dfs/store?limit=1',
-};
 // Documents about the whole cluster, which are the same on all nodes. Only one node is asked for them.
 const sharedPaths: Readonly<Record<string, string>> = {
   'dfs.files': '/v1/dfs/files?limit=100',
@@ -274,6 +260,8 @@ interface ConsoleParts {
   readonly gms: () => Group | undefined;
   readonly raft: () => RaftHost | undefined;
   readonly history: History;
+  /** The ports of roles on which other nodes ask for the status of this one. */
+  readonly ports: readonly Streams[];
   /** The current token of the HTTP API (default: the one at the start). */
   readonly token?: () => string | undefined;
 }
@@ -290,18 +278,24 @@ export function openConsole(parts: ConsoleParts): () => void {
   // Other nodes may require a client certificate.
   const tls = defined({ cert: options.tls?.cert, key: options.tls?.key, ca: options.trust });
   const client = peerClient(tls);
+  // The console needs them to judge the file store, and for the commands that it offers.
+  const { keyFile, tokenFile, dfsReplicas } = options.given;
+  const settings = { keyFile: keyFile && resolve(keyFile), tokenFile: tokenFile && resolve(tokenFile), dfsReplicas };
+  const name = (): string => self().name;
+  const get = (url: string) => app.inject({ url, headers: defined({ authorization: token() && `Bearer ${token()}` }) });
+  const channel = openPeerChannel({ ports: parts.ports, keyring: options.keyring, clock, name, token, get, hub });
   const view = new ClusterView({
     clock,
     ask: client.ask,
+    channel,
     peers,
     self,
-    local: (token) => localDocuments(app, { clock, token }),
+    local: async (shown) => ({ ...(await localDocuments(app, { clock, token: shown })), 'node.settings': settings }),
     isSealed,
   });
   const listen = peerListener(tls);
-  const events = new ClusterEvents({ clock, config: options.config, hub, self, peers, listen, isSealed });
+  const events = new ClusterEvents({ clock, config: options.config, hub, self, peers, listen, channel, isSealed });
   const { eventClientsMax } = options.config;
-  const name = (): string => self().name;
   const recording = options.given.record;
   clusterRoutes(app, { cluster: view, clock, token, name, hub, eventClientsMax, recording });
   clusterEventRoutes(app, events, eventClientsMax);
@@ -337,20 +331,17 @@ function watchGone(clock: Clock, group: Group | undefined) {
   };
 }
 
-/** The other nodes that this one knows from swim. Without swim, from its raft groups, or from the group of gms. */
+/** The other nodes that this one knows from swim, or else from the group of gms, and the servers of its raft groups. */
 function peersOf({ swim: swimOf, gms, raft, self }: ConsoleParts, gone: readonly GroupMember[]): readonly PeerPlace[] {
   const swim = swimOf();
-  if (swim !== undefined)
-    return swim
-      .members()
-      .filter(({ id }) => id !== swim.self.id)
-      .map(placeOfMember);
   const groups = raft()?.groups.filter(({ serving }) => serving) ?? [];
-  const members = [...gone, ...(gms()?.view?.members ?? [])].map(placeOfGroupMember);
   const servers = groups.flatMap((group) => group.servers().flatMap((server) => placeOfServer(server) ?? []));
+  const others = swim?.members().flatMap((member) => (member.id === swim.self.id ? [] : placeOfMember(member)));
+  const members = others === undefined ? [...gone, ...(gms()?.view?.members ?? [])].map(placeOfGroupMember) : [];
   const places = new Map([...members, ...servers].map((place) => [place.name, place]));
-  places.delete(self().name);
-  return [...places.values()];
+  // After a restart, the membership does not list a server that has stayed away.
+  for (const { name } of [self(), ...(others ?? [])]) places.delete(name);
+  return [...(others ?? []), ...places.values()];
 }
 
 /** Announces the port of the HTTP API if it is not the usual one, and the port of the web page. */

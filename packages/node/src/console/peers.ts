@@ -25,29 +25,32 @@ export interface PeerPlace {
   readonly name: string;
   readonly host: string;
   readonly port: number;
+  /** The address of the role by which this node knows it. */
+  readonly address: Address;
 }
 
 /** The HTTP address of a member: the port from its tag, otherwise base port + 7. */
 export function placeOfMember({ name, address, tags }: Pick<Member, 'name' | 'address' | 'tags'>): PeerPlace {
   const { host, port } = parseAddress(address);
-  return { name, host, port: portOfRole(tags['ports'], 'http') ?? port + httpAboveSwim };
+  return { name, host, port: portOfRole(tags['ports'], 'http') ?? port + httpAboveSwim, address };
 }
 
 /** The same for a server of a raft group, for nodes without swim: the port that it has told, otherwise the usual one. */
 export function placeOfServer({ id, peer, http }: Pick<ServerPlace, 'id' | 'peer' | 'http'>): PeerPlace | undefined {
   const own = tryParseAddress(peer);
   const port = tryParseAddress(http ?? '')?.port;
-  return own && { name: nodeOfServer(id), host: own.host, port: port ?? own.port + httpAboveRaft };
+  if (own === undefined) return undefined;
+  return { name: nodeOfServer(id), host: own.host, port: port ?? own.port + httpAboveRaft, address: peer as Address };
 }
 
 /** The same for a member of the group of gms. */
 export function placeOfGroupMember({ name, address }: Pick<GroupMember, 'name' | 'address'>): PeerPlace {
   const { host, port } = parseAddress(address);
-  return { name, host, port: port + httpAboveGms };
+  return { name, host, port: port + httpAboveGms, address };
 }
 
 /** The URL of an address; undefined if the port is invalid. */
-export function urlOf({ host, port }: PeerPlace, scheme: 'http' | 'https'): string | undefined {
+export function urlOf({ host, port }: Omit<PeerPlace, 'address'>, scheme: 'http' | 'https'): string | undefined {
   return port > 0 && port <= 65_535 ? `${scheme}://${formatAddress(host, port)}` : undefined;
 }
 
@@ -105,8 +108,11 @@ function digest(token: string, { method, path, node }: PeerRequest, time: string
 /** The answer of another node. */
 export type PeerAnswer =
   | { readonly reach: 'ok'; readonly document: Readonly<Record<string, unknown>> }
-  /** `silent`: no answer in time. `refused`: the connection was refused. `denied`: the node has another token. */
-  | { readonly reach: 'silent' | 'refused' | 'denied' | 'failed'; readonly reason: string };
+  /**
+   * `silent`: no answer in time. `refused`: the connection was refused. `denied`: the node has another token. `unseen`:
+   * its process runs, but tells nothing.
+   */
+  | { readonly reach: 'silent' | 'refused' | 'denied' | 'unseen' | 'failed'; readonly reason: string };
 
 export interface AskOptions {
   readonly url: string;
@@ -125,7 +131,7 @@ export interface Credentials {
 /** Sends a request to one node. Never rejects. */
 export type AskPeer = (path: string, options: AskOptions) => Promise<PeerAnswer>;
 
-const answerBytesMax = 2 * 1_048_576;
+export const answerBytesMax = 2 * 1_048_576;
 /** A proof is valid if the clocks differ by less than this. */
 const clockMsMax = 60_000;
 
@@ -198,7 +204,7 @@ async function ask(
     });
     const body = await readWhole(answer, answerBytesMax);
     if (body === undefined) return { reach: 'failed', reason: 'too long an answer' };
-    return { ...read(answer.statusCode ?? 0, body.toString('utf8')), theirMs: clockOf(answer) };
+    return { ...answerOf(answer.statusCode ?? 0, body.toString('utf8')), theirMs: clockOf(answer) };
   } catch (cause) {
     return failure(cause as Error, late.signal.aborted);
   } finally {
@@ -206,7 +212,7 @@ async function ask(
   }
 }
 
-function read(status: number, text: string): PeerAnswer {
+export function answerOf(status: number, text: string): PeerAnswer {
   if (status === 401 || status === 403) return { reach: 'denied', reason: 'it wants another token' };
   const document = status === 200 ? parseRecord(text) : undefined;
   return document === undefined ? { reach: 'failed', reason: `it answered ${status}` } : { reach: 'ok', document };
@@ -235,8 +241,20 @@ export type ListenToPeer = (
 ) => Cancel;
 
 // Nodes send a comment every few seconds. If there is nothing for this time, the node or the connection has failed.
-const silentMs = 60_000;
+export const silentMs = 60_000;
 const lineMax = 262_144;
+
+/** Returns a function that takes the pieces of an event stream. It returns false if a line is too long. */
+export function eventReader(onEvent: (json: string) => void): (piece: string) => boolean {
+  let rest = '';
+  return (piece) => {
+    const lines = (rest + piece).split('\n');
+    rest = lines.pop() ?? '';
+    if (rest.length > lineMax) return false;
+    for (const line of lines) if (line.startsWith('data: ')) onEvent(line.slice('data: '.length));
+    return true;
+  };
+}
 
 /** Receives events over HTTP, and connects with these certificates. */
 export function peerListener(tls: PeerTls): ListenToPeer {
@@ -253,14 +271,9 @@ export function peerListener(tls: PeerTls): ListenToPeer {
     };
     const read = (answer: IncomingMessage): void => {
       stream.opened();
-      let rest = '';
+      const take = eventReader((json) => (isOver ? undefined : stream.event(json)));
       answer.setEncoding('utf8');
-      answer.on('data', (piece: string) => {
-        const lines = (rest + piece).split('\n');
-        rest = lines.pop() ?? '';
-        if (rest.length > lineMax) return end();
-        for (const line of lines) if (line.startsWith('data: ') && !isOver) stream.event(line.slice('data: '.length));
-      });
+      answer.on('data', (piece: string) => take(piece) || end());
       answer.on('close', end);
       answer.on('error', end);
     };

@@ -1,0 +1,91 @@
+// What an operator can do about a problem of the cluster, with commands that work as they are printed.
+import { listText } from '@grp/core';
+import type { ClusterModel, NodeRow } from './cluster-state.ts';
+
+type Rows = readonly NodeRow[];
+
+export interface Advice {
+  /** What to do. If there are commands, it ends with a colon. */
+  readonly todo?: string;
+  readonly commands?: readonly string[];
+}
+
+/** Adds what a command needs on the host of the node that was asked: its port if it is unusual, its token and its key. */
+export function completed(command: string, { rows, files }: ClusterModel): string {
+  const own = rows.find(({ isSelf }) => isSelf)?.http ?? '';
+  const { host = '', port = '7953', protocol = 'http:' } = URL.canParse(own) ? new URL(own) : {};
+  const isDoctor = command.startsWith('grp doctor ');
+  const asksNode = /^grp (?:dfs|gms|job|node|raft|top)\b(?!.* --(?:help|data-dir)\b)/.test(command);
+  const isUsual = port === '7953' && protocol === 'http:' && host.startsWith('127.0.0.1:');
+  const isOpen = asksNode && !/^grp node | --node /.test(command) && host !== '';
+  const isCurl = command.startsWith('curl ');
+  return [
+    command,
+    isOpen && !isUsual && `--node ${protocol === 'http:' ? host : own}`,
+    asksNode && files.token !== undefined && `--token-file ${quoted(files.token)}`,
+    isDoctor && files.key !== undefined && `--key-file ${quoted(files.key)}`,
+    isCurl && files.token !== undefined && `-H "authorization: Bearer $(cat ${quoted(files.token)})"`,
+  ]
+    .filter(Boolean)
+    .join(' ');
+}
+
+function quoted(path: string): string {
+  return /^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", String.raw`'\''`)}'`;
+}
+
+/** How to start nodes again. `needed`: so many of them are enough. */
+export function startAdvice(rows: Rows, away: Rows, needed = away.length): Advice {
+  const names = namesOf(away);
+  const template = (rows.find(({ isSelf }) => isSelf) ?? rows[0])?.startCommand;
+  const choice = needed < names.length ? `${needed === 1 ? 'one' : needed} of ${listText(names)}` : listText(names);
+  if (template === undefined) {
+    const { commands } = networkAdvice(rows, names.slice(0, needed));
+    return {
+      todo: `Start ${choice} with the usual command. To see whether the host answers:`,
+      ...(commands && { commands }),
+    };
+  }
+  if (!template.includes('{name}')) return { todo: `Start ${choice}; there, run:`, commands: [template] };
+  const commands = names.slice(0, Math.min(needed, commandsMax)).map((name) => template.replaceAll('{name}', name));
+  return { todo: `Start ${choice}:`, commands };
+}
+
+const commandsMax = 3;
+
+export function networkAdvice(rows: Rows, names: readonly string[]): Advice {
+  const addresses = rows.filter((row) => names.includes(row.name) && row.address !== '').map(({ address }) => address);
+  if (addresses.length === 0) return { todo: 'Check the network, and whether the hosts run:', commands: ['grp top'] };
+  return { todo: 'Check the network:', commands: [`grp doctor --peer ${addresses.slice(0, 5).join(',')}`] };
+}
+
+/** The command must ask a server of the group. */
+export function addAdvice(command: string, rows: Rows): Advice {
+  const [, name] = /--group (\S+)/.exec(command) ?? [];
+  const server = rows.find(({ raft }) => raft.some(({ group, role }) => group === name && role === 'leader'))?.http;
+  return {
+    todo: command.startsWith('grp raft add ') ? 'Add it:' : 'On its host, run:',
+    commands: [server === undefined ? command : `${command} --node ${new URL(server).host}`],
+  };
+}
+
+export function reasonAdvice({ name, disk, http }: NodeRow, code: string, todo = ''): Advice {
+  if (code === 'disk') return diskAdvice(name, disk?.folder);
+  if (http === undefined) return { todo: `${todo} On ${name}, see its state:`.trim(), commands: ['grp node status'] };
+  return {
+    todo: `${todo} See the state of ${name}:`.trim(),
+    commands: [`grp node status --node ${new URL(http).host}`],
+  };
+}
+
+export function diskAdvice(name: string, folder = '/'): Advice {
+  const place = /^[\w./-]+$/.test(folder) ? folder : '/';
+  return {
+    todo: `On ${name}, find what fills the disk:`,
+    commands: [`df -h ${place}; du -xhd3 "$(df --output=target ${place} | tail -1)" | sort -h | tail`],
+  };
+}
+
+export function namesOf(rows: Rows): readonly string[] {
+  return rows.map(({ name }) => name);
+}

@@ -1,0 +1,32 @@
+/** The paths of a node's own documents, by name. If a role is not running, its route and document are missing. */
+export const ownPaths: Readonly<Record<string, string>> = {
+  'node.status': '/v1/node/status',
+  'node.recording': '/v1/cluster/self/recording',
+  'swim.members': '/v1/swim/members',
+  'swim.bandwidth': '/v1/swim/bandwidth',
+  'swim.health': '/v1/swim/health',
+  'gms.view': '/v1/gms/view',
+  'gms.workers': '/v1/gms/workers',
+  'raft.status raft': '/v1/raft/status?group=raft',
+  'raft.status chat': '/v1/raft/status?group=chat',
+  'raft.status dfs-meta': '/v1/raft/status?group=dfs-meta',
+  'raft.status kv': '/v1/raft/status?group=kv',
+  'tracker.groups': '/v1/tracker/groups',
+  'tracker.metrics': '/v1/tracker/metrics',
+  'dfs.store': '/v1/dfs/store?limit=1',
+};
+
+/**
+ * Reads the documents of a node one by one, for older releases that cannot send them together. Undefined: it does not
+ * tell its status.
+ * @param get resolves with undefined if there is no such document
+ */
+export async function documentsOneByOne(
+  get: (path: string) => Promise<object | undefined>,
+): Promise<Readonly<Record<string, unknown>> | undefined> {
+  const found = await Promise.all(
+    Object.entries(ownPaths).map(async ([name, path]) => [name, await get(path)] as const),
+  );
+  const documents = Object.fromEntries(found.filter(([, document]) => document !== undefined));
+  return 'node.status' in documents ? documents : undefined;
+}

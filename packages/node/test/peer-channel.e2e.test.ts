@@ -1,0 +1,112 @@
+import { randomBytes } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { Keyring, systemClock, systemRandom, type Address } from '@grp/core';
+import { nodeAead, openNetwork } from '@grp/transport-udp';
+import { expect, onTestFinished, test } from 'vitest';
+import { nodeConfig } from '../src/config.ts';
+import { openPeerChannel, type PeerChannel } from '../src/console/peer-channel.ts';
+import { sharePort } from '../src/console/shared-port.ts';
+import { EventHub } from '../src/http/events.ts';
+import type { Node, NodeOptions } from '../src/index.ts';
+import { openNode, seedOf, untilAllSee } from './support/real-nodes.ts';
+import { temporaryFolder } from './support/temporary-folder.ts';
+
+const key = randomBytes(32);
+const keyringOf = (own = key): Keyring => new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [own] });
+const self = '/v1/cluster/self';
+
+async function tokenFile(token: string): Promise<string> {
+  const file = join(await temporaryFolder(), 'token');
+  await writeFile(file, token, { mode: 0o600 });
+  return file;
+}
+
+async function started(options: Partial<NodeOptions>): Promise<Node> {
+  const node = await openNode({ name: 'ann', ...options });
+  await node.start();
+  return node;
+}
+
+/** What another node with this key or token uses to ask `node`. */
+async function asker(node: Node, { keyring, token }: { readonly keyring?: Keyring; readonly token?: string }) {
+  const clock = systemClock();
+  const network = await openNetwork({ bind: '127.0.0.1:0' });
+  onTestFinished(() => network.close());
+  const channel = openPeerChannel({
+    ports: [sharePort(network.streams, clock).status],
+    keyring,
+    clock,
+    name: () => 'bob',
+    token: () => token,
+    get: () => Promise.reject(new Error('nobody asks bob')),
+    hub: new EventHub(clock, nodeConfig.resolve({})),
+  }) as PeerChannel;
+  const { swim, gms, raft } = node.status().ports;
+  const peer = { name: node.name, address: `127.0.0.1:${swim ?? gms ?? raft}` as Address };
+  return { channel, peer, ask: (path: string) => channel.ask(peer, path, 30_000) };
+}
+
+test.each(['swim', 'gms', 'raft'] as const)(
+  'the cluster key is enough to read a status on the port of %s',
+  async (role) => {
+    const secrets = { keyring: keyringOf(), tokenFile: await tokenFile('the-token-of-ann-alone') };
+    const node = await started({ roles: [role], dataDir: await temporaryFolder(), ...secrets });
+    const { ask } = await asker(node, { keyring: keyringOf() });
+    expect(await ask(self)).toMatchObject({
+      document: { documents: { 'node.status': { name: 'ann', roles: [role] } } },
+    });
+    expect(await ask(`${self}/history?kind=log`)).toMatchObject({ reach: 'ok' });
+    await node.stop({ leave: false });
+    expect(await ask(self)).toEqual({ reach: 'refused', reason: 'its process has ended' });
+  },
+);
+
+test('another key or none reads nothing, and the key opens no other route', async () => {
+  const node = await started({ keyring: keyringOf() });
+  for (const secrets of [{}, { keyring: keyringOf(randomBytes(32)) }])
+    expect(await (await asker(node, secrets)).ask(self)).toMatchObject({ reach: 'unseen' });
+  const { ask, channel, peer } = await asker(node, { keyring: keyringOf() });
+  for (const path of ['/v1/swim/keys', `${self}/../../swim/keys`, '/v1/node/stop'])
+    expect(await ask(path)).toEqual({ reach: 'failed', reason: 'it answered 404' });
+  expect(await channel.ask({ ...peer, name: 'cleo' }, self, 30_000)).toMatchObject({ reason: 'it answered 421' });
+});
+
+test('without a key, a token protects the status, and without both only the log is refused', async () => {
+  const token = 'the-token-of-all-nodes';
+  const guarded = await started({ tokenFile: await tokenFile(token) });
+  expect(await (await asker(guarded, {})).ask(self)).toMatchObject({ reach: 'denied' });
+  expect(await (await asker(guarded, { token })).ask(self)).toMatchObject({ reach: 'ok' });
+  const { ask } = await asker(await started({}), {});
+  expect(await ask(self)).toMatchObject({ reach: 'ok' });
+  expect(await ask(`${self}/history?kind=log`)).toMatchObject({ reach: 'denied' });
+});
+
+test('a question without an end is cut off at its limit', async () => {
+  const socket = connect((await started({})).status().ports.swim as number, '127.0.0.1');
+  socket.on('error', () => {});
+  socket.write(`\u00FEgrp status 1\n{${' '.repeat(3_000)}`, 'latin1');
+  await expect.poll(() => socket.resume().closed, { timeout: 8_000 }).toBe(true);
+  expect(socket.bytesRead).toBe(0);
+});
+
+test('nodes with different tokens show each other, and follow each other’s events', async () => {
+  const token = 'the-token-of-ann-alone';
+  const ann = await started({ keyring: keyringOf(), tokenFile: await tokenFile(token) });
+  const other = { keyring: keyringOf(), tokenFile: await tokenFile('the-token-of-bob-alone') };
+  const bob = await started({ name: 'bob', join: [seedOf(ann)], ...other });
+  await untilAllSee([ann, bob], ['ann', 'bob']);
+  const get = (path: string) =>
+    fetch(`${ann.http}/v1/cluster/${path}`, { headers: { authorization: `Bearer ${token}` } });
+  await expect
+    .poll(async () => (await get('overview')).json())
+    .toMatchObject({ findings: [{ level: 'well', what: 'All 2 nodes work' }] });
+  let text = '';
+  for await (const piece of (await get('events')).body ?? []) {
+    text += Buffer.from(piece).toString();
+    if (text.includes('"state":"open"')) bob.swim?.setTags({ changed: String(text.length) });
+    if (text.includes('"node":"bob","isSelf":false')) break;
+  }
+  expect(text).toContain('"node":"bob","isSelf":false');
+});
