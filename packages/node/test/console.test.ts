@@ -297,7 +297,7 @@ test('HTTP is seven above the base port, unless a member announces another one',
   expect(placeOfServer({ ...server, http: '127.0.0.1:9000' })?.port).toBe(9_000);
   expect(placeOfServer({ ...server, peer: 'nonsense' })).toBeUndefined();
   const place = placeOfGroupMember({ name: 'bob', address: '127.0.0.1:7947' as Address });
-  expect(place).toEqual({ name: 'bob', host: '127.0.0.1', port: 7_953, address });
+  expect(place).toEqual({ name: 'bob', host: '127.0.0.1', port: 7_953, address: '127.0.0.1:7947' });
   expect(urlOf({ name: 'bob', host: '::1', port: 80 }, 'https')).toBe('https://[::1]:80');
   expect([httpTag('127.0.0.1:7946' as Address, 7_953), httpTag('127.0.0.1:7946' as Address, 8_080)]).toEqual([
     undefined,
