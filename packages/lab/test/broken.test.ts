@@ -53,6 +53,7 @@ const plainSwim = {
   confirmationCount: 0,
   streamProbe: false,
   relayCount: 0,
+  sweepMembersMax: 0,
 };
 
 test('accuracy: plain SWIM without suspicion declares healthy members down under loss', () => {

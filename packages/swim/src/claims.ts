@@ -1,6 +1,7 @@
 import type { Address, Millis } from '@grp/core';
 import { encodeMessage, type Message } from '@grp/memberlist-wire';
 import { isLive, type MemberFacts, memberId, type MemberRecord, metaBytesMax, readMeta } from './members.ts';
+import { currentOutage, type Outage } from './outage.ts';
 import { confirmationsNeeded, scaledByMembers, suspicionMs, understands } from './rules.ts';
 import { encodeAlive, type Runtime } from './runtime.ts';
 
@@ -51,6 +52,8 @@ export class Claims {
   readonly #pruned = new Set<MemberRecord>();
   /** A second node with the name of a living member. It replaces the known one when that one no longer answers. */
   readonly #claimants = new Map<MemberRecord, { readonly facts: MemberFacts; readonly until: Millis }>();
+  /** When this node last continued after a pause. */
+  #resumedAt: Millis = -Infinity;
 
   constructor(runtime: Runtime, hooks: ClaimHooks) {
     this.#runtime = runtime;
@@ -124,16 +127,21 @@ export class Claims {
   dead({ node, incarnation, from }: Accusation, { origin = false, teller }: ClaimSource = {}): void {
     const record = this.#accused(node, incarnation, from);
     if (record === undefined || !isLive(record.status)) return;
-    const { list, now } = this.#runtime;
+    const { list, now, config, canSweep } = this.#runtime;
     const intent = this.#leaving.get(node);
     const left = from === node || intent !== undefined;
+    // This verdict has waited in the socket while this node was paused. The member may have been paused, too.
+    const isLate = canSweep && teller !== undefined && now - this.#resumedAt < config.probeTimeoutMinMs;
+    if (isLate && !left) return this.suspect({ node, incarnation, from }, { teller });
     this.#leaving.delete(node);
+    record.isUnconfirmed = origin && !left && this.#suspicions.get(node)?.wasInWideOutage === true;
     this.#endSuspicion(record);
     list.setStatus(record, left ? 'left' : 'down', incarnation, now);
     this.#runtime.changedAt = now;
     this.#runtime.memberEvent(left ? 'leave' : 'down', record);
     const part = encodeMessage({ type: 'dead', node, incarnation, from });
-    this.#runtime.spread(node, part, { urgent: origin, twice: true, alsoTo: record.address });
+    if (!record.isUnconfirmed)
+      this.#runtime.spread(node, part, { urgent: origin, twice: true, alsoTo: record.address });
     // Members that left receive no gossip. If one returns with an old incarnation, it must learn the newest one to
     // exceed it.
     if (left && teller !== undefined && teller !== record.address)
@@ -167,7 +175,11 @@ export class Claims {
   /** The suspicion's deadline has come without a refutation. */
   expire(name: string): void {
     const record = this.#runtime.list.get(name);
-    if (record?.status !== 'suspect') return;
+    const suspicion = this.#suspicions.get(name);
+    if (record === undefined || suspicion === undefined) return;
+    // An outage ends later if one of its members was heard in the meantime.
+    if (suspicion.wasInOutage && this.#runtime.now < this.#deadline(suspicion))
+      return this.#schedule(record, suspicion);
     const { name: node, incarnation } = record;
     this.dead({ node, incarnation, from: this.#runtime.self.name }, { origin: true });
   }
@@ -183,10 +195,9 @@ export class Claims {
 
   /** This node was paused for `lostMs`. Suspects get this time in addition. */
   postpone(lostMs: number): void {
-    for (const [name, suspicion] of this.#suspicions) {
-      suspicion.postpone(lostMs);
-      this.#schedule(this.#runtime.list.get(name) as MemberRecord, suspicion);
-    }
+    this.#resumedAt = this.#runtime.now;
+    for (const suspicion of this.#suspicions.values()) suspicion.postpone(lostMs);
+    this.#scheduleAll();
   }
 
   /** This node's suspicion of a member, for the member to refute. Undefined: the member is alive. */
@@ -276,13 +287,26 @@ export class Claims {
     this.#suspicions.set(record.name, suspicion);
     list.setStatus(record, 'suspect', accusation.incarnation, now);
     this.#schedule(record, suspicion);
+    if (suspicion.wasInOutage) this.#scheduleAll();
     this.#runtime.memberEvent('suspect', record);
     this.#runtime.spread(record.name, encodeMessage({ type: 'suspect', ...accusation }), { urgent: origin });
   }
 
   #schedule(record: MemberRecord, suspicion: Suspicion): void {
-    const { deadlines, health } = this.#runtime;
-    deadlines.set(`suspicion:${record.name}`, suspicion.deadline(health.intervalFactor));
+    this.#runtime.deadlines.set(`suspicion:${record.name}`, this.#deadline(suspicion));
+  }
+
+  #scheduleAll(): void {
+    for (const [name, suspicion] of this.#suspicions)
+      this.#schedule(this.#runtime.list.get(name) as MemberRecord, suspicion);
+  }
+
+  #deadline(suspicion: Suspicion): Millis {
+    const [first = suspicion] = this.#suspicions.values();
+    const outage = currentOutage(this.#runtime, first.startedAt, this.#resumedAt);
+    suspicion.wasInOutage ||= outage !== undefined;
+    suspicion.wasInWideOutage ||= outage?.isWide === true;
+    return suspicion.deadline(this.#runtime.health.intervalFactor, outage);
   }
 
   #endSuspicion(record: MemberRecord): void {
@@ -341,6 +365,8 @@ export class Claims {
     const oldTags = record.meta;
     list.refresh(record, facts);
     list.setStatus(record, 'alive', facts.incarnation, now);
+    record.heardAt = now; // it has said this itself, a moment ago
+    if (before === 'suspect' && this.#runtime.canSweep) this.#scheduleAll(); // an outage may have ended
     this.#runtime.deadlines.delete(`forget:${record.name}`);
     if (!sameLife || before === 'left') return this.#welcome(record, origin);
     this.#runtime.changedAt = now;
@@ -358,6 +384,7 @@ export class Claims {
   #correct(record: MemberRecord, teller: Address | undefined): void {
     if (teller === undefined) return;
     const { name: node, incarnation, status } = record;
+    if (status === 'down' && record.isUnconfirmed) return;
     const from = status === 'left' ? node : this.#runtime.self.name;
     this.#runtime.sendProbe(teller, [encodeMessage({ type: 'dead', node, incarnation, from })], { piggyback: false });
   }
@@ -410,6 +437,8 @@ interface SuspicionBounds {
 export class Suspicion {
   /** The suspect's incarnation. A higher one refutes the suspicion. */
   readonly incarnation: number;
+  wasInOutage = false;
+  wasInWideOutage = false;
   readonly #accusers: Set<string>;
   readonly #bounds: SuspicionBounds;
   #startedAt: Millis;
@@ -420,6 +449,10 @@ export class Suspicion {
     this.#accusers = new Set([first.from]);
     this.#startedAt = startedAt;
     this.#bounds = bounds;
+  }
+
+  get startedAt(): Millis {
+    return this.#startedAt;
   }
 
   accusers(): Iterable<string> {
@@ -447,13 +480,20 @@ export class Suspicion {
     this.#startedAt += lostMs;
   }
 
-  /** `healthFactor` ≥ 1 extends the time if this node's own health is bad. */
-  deadline(healthFactor: number): Millis {
+  /**
+   * `healthFactor` ≥ 1 extends the time if this node's own health is bad. In an outage, silent members get three
+   * times the shortest time, because they are often only paused. But no wait lasts beyond the end of the outage.
+   */
+  deadline(healthFactor: number, outage?: Outage): Millis {
     const { minMs, refusedMinMs, maxFactor, needed } = this.#bounds;
     const shortest = this.#evidence === 'refused' ? refusedMinMs : minMs;
     const confirmations = this.#accusers.size - 1;
     const waitMs = suspicionMs({ minMs: shortest, maxMs: minMs * maxFactor, confirmations, needed });
-    return this.#startedAt + healthFactor * waitMs;
+    const usual = this.#startedAt + healthFactor * waitMs;
+    if (outage === undefined || (!outage.isWide && confirmations < needed)) return usual;
+    const patient =
+      this.#evidence === 'refused' ? usual : Math.max(usual, this.#startedAt + Math.min(3, maxFactor) * minMs);
+    return Math.min(patient, Math.max(outage.endsAt, this.#startedAt + minMs / 2));
   }
 
   #needs(accuser: string): boolean {

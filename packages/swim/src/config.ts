@@ -41,6 +41,8 @@ export const swimConfig = defineConfig(
     confirmationCount: setting(2, 'members', [0, 8]),
     /** About this many members probe a suspect at once, however large the cluster is. */
     confirmersMax: setting(16, 'members', [1, 1_000]),
+    /** Up to this many members, a member probes all others if a probe fails, because they may have failed together. */
+    sweepMembersMax: setting(16, 'members', [0, 64]),
     /** Time between gossip rounds. News reaches all members in about log n rounds. */
     gossipIntervalMs: setting(200, 'ms', [10, 10_000]),
     /** Members that receive news in each gossip round. */

@@ -168,6 +168,8 @@ export class SwimMachine implements Machine<Input, Effect> {
     // With a key, the encryption proves that the sender is a member. Without one, only the source address does.
     let isProven = this.#trusted ? true : undefined;
     let room = bytes;
+    const sender = this.#runtime.canSweep ? this.#runtime.list.at(from) : undefined;
+    if (sender !== undefined) sender.heardAt = this.#runtime.now;
     for (const message of messages) {
       if (message.type === 'ping') {
         if (message.node === this.#runtime.self.name) this.#reachability.reached();

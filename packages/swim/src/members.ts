@@ -25,6 +25,10 @@ export interface MemberRecord {
   tags: Tags;
   startedAt: number | undefined;
   changedAt: Millis;
+  /** When its last datagram or answer arrived here. Kept up to date only up to `sweepMembersMax` members. */
+  heardAt: Millis;
+  /** It was declared down in a wide outage. This node may be cut off itself, so it tells nobody. */
+  isUnconfirmed: boolean;
   roundTrip: RoundTrip | undefined;
   /**
    * Whether the member's host has refused a connection since its start (`seen`). Usually, the process has ended then.
@@ -190,6 +194,8 @@ export class MemberList {
       tags,
       startedAt,
       changedAt: now,
+      heardAt: now,
+      isUnconfirmed: false,
       roundTrip: undefined,
       refusal: 'none',
       probedLap: 0,

@@ -42,6 +42,7 @@ export class Prober {
   #anyone: RoundTrip | undefined;
   /** The number of the round that is scheduled, or was last. */
   #round = 0;
+  #sweptAt: Millis = -Infinity;
 
   constructor(runtime: Runtime, hooks: ProbeHooks) {
     this.#runtime = runtime;
@@ -105,6 +106,7 @@ export class Prober {
       widenedAt: now,
       directUntil: now + this.#timeoutMs(target),
       isLate: false,
+      cause: undefined,
       stream: 'unused',
       dialledAt: now,
       refusedMs: 0,
@@ -283,6 +285,23 @@ export class Prober {
     this.#askRelays(probe);
     const at = now + againMs(config);
     if (at < probe.endsAt) deadlines.set(`again:${probe.sequence}`, at);
+    if (probe.relays.size > 0) this.#sweep(probe);
+  }
+
+  /**
+   * Probes all members that have been silent since this probe began. If several members fail together, their turns in
+   * the schedule fail with them, and a single survivor would need one interval for each. A node that has been losing
+   * messages for some time does not sweep, because more probes would only give more wrong suspicions.
+   */
+  #sweep(cause: Probe): void {
+    const { list, canSweep, health, now, config } = this.#runtime;
+    const isSilent = ({ heardAt }: MemberRecord): boolean => heardAt < cause.startedAt;
+    if (!canSweep || health.score > 1 || !isSilent(cause.target)) return;
+    if (cause.startedAt < this.#sweptAt + config.probeIntervalMs) return;
+    this.#sweptAt = now;
+    for (const member of list.live())
+      if (member !== cause.target && member.status === 'alive' && isSilent(member) && this.probe(member))
+        (this.#byTarget.get(member.name) as Probe).cause = cause;
   }
 
   #failWhenAllSaid(probe: Probe): void {
@@ -319,9 +338,12 @@ export class Prober {
 
   #fail(probe: Probe): void {
     this.#end(probe);
-    const { target, incarnation, relays } = probe;
+    const { target, incarnation, relays, cause } = probe;
     if (!isLive(target.status)) return;
+    // A sweep looks for members that have failed together. If one of the two was heard, messages were only lost.
+    if (cause !== undefined && Math.max(target.heardAt, cause.target.heardAt) >= cause.startedAt) return;
     const evidence = probe.stream === 'refused' ? 'refused' : 'silent';
+    this.#sweep(probe);
     // If the relays do not answer either, this node's own network may be the problem (Lifeguard §IV-A). A refused
     // connection says nothing about it.
     if (evidence === 'silent' && relays.size > 0) this.#runtime.health.worsen(relays.size);
@@ -333,6 +355,7 @@ export class Prober {
     this.#end(probe);
     this.#runtime.health.improve();
     const { target } = probe;
+    target.heardAt = this.#runtime.now;
     if (roundTripMs !== undefined) {
       target.roundTrip = observed(target.roundTrip, roundTripMs);
       this.#anyone = observed(this.#anyone, roundTripMs);
@@ -442,6 +465,8 @@ interface Probe {
   readonly directUntil: Millis;
   /** The next ack may be late or may answer a repeated ping, so it gives no round trip. */
   isLate: boolean;
+  /** In a sweep, the probe without an answer that has started it. */
+  cause: Probe | undefined;
   stream: 'unused' | 'open' | 'silent' | 'refused';
   dialledAt: Millis;
   /** How long the host took to refuse the connection. */

@@ -81,6 +81,11 @@ export class Runtime {
     this.#datagramBytes = datagramBytes;
   }
 
+  /** Whether the cluster is small enough for one member to probe all others at once. */
+  get canSweep(): boolean {
+    return this.list.liveCount <= this.config.sweepMembersMax;
+  }
+
   nextTicket(): number {
     return ++this.#ticket;
   }

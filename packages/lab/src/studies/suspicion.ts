@@ -9,6 +9,7 @@ const noSuspicion: Partial<SwimConfig> = {
   suspicionMinMs: 20,
   refusedSuspicionMinMs: 10,
   suspicionMaxFactor: 1,
+  sweepMembersMax: 0,
   confirmationCount: 0,
 };
 

@@ -262,9 +262,8 @@ export interface CompletenessBounds {
 export const crashBounds: CompletenessBounds = { firstMs: 5_000, lastMs: 6_000 };
 
 /**
- * Bounds for several crashes at about the same time, or with loss. Crashed members no longer probe others, and two
- * survivors of five cannot get a third confirmation. So a suspicion lasts up to six times `suspicionMinMs`, and longer
- * if the members are slow themselves (Lifeguard §IV).
+ * Bounds for crashes that follow each other closely, or with loss. A suspicion without confirmations lasts up to six
+ * times `suspicionMinMs`, and longer if the members are slow themselves (Lifeguard §IV).
  */
 export const turbulentBounds: CompletenessBounds = { firstMs: 15_000, lastMs: 15_000 };
 

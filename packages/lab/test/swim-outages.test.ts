@@ -1,0 +1,48 @@
+import { describe, expect, test } from 'vitest';
+import {
+  countFalseAlarms,
+  disturbances,
+  failureKinds,
+  measureOutage,
+  withoutOutageRules,
+} from './support/swim-outages.ts';
+
+describe('members that fail at the same time', () => {
+  test.each([2, 3, 4, 5, 6, 7, 8, 9, 10])(
+    'any number of %i is in one list after 5 s, in all after 6 s',
+    (nodeCount) => {
+      const runs = Array.from({ length: nodeCount - 1 }, (_, index) => index + 1).flatMap((failures) =>
+        failureKinds.map((kind, index) => ({ seed: 100 * failures + index, nodeCount, failures, kind })),
+      );
+      const results = runs.map((options) => ({ ...options, ...measureOutage(options) }));
+      const late = results.filter(({ firstMs, lastMs }) => firstMs > 5_000 || lastMs > 6_000);
+      expect(late).toEqual([]);
+      expect(results.filter(({ falseAlarms }) => falseAlarms > 0)).toEqual([]);
+    },
+  );
+
+  test('take much longer without the rules for outages', () => {
+    const { firstMs } = measureOutage({ seed: 1, nodeCount: 5, failures: 3, kind: 'host', config: withoutOutageRules });
+    expect(firstMs).toBeGreaterThan(7_000);
+  });
+});
+
+describe('running members', () => {
+  test.each(['25 % loss', 'overload', 'pauses of 1 s'] as const)('are not declared down: %s', (name) => {
+    for (const nodeCount of [3, 5, 10]) expect(countFalseAlarms(disturbances[name], { seed: 1, nodeCount })).toBe(0);
+  });
+
+  test('are not declared down by the others when a member returns that was cut off', () => {
+    for (const seed of [1, 2, 3])
+      expect(countFalseAlarms(disturbances['one member cut off for 6 s'], { seed, nodeCount: 5 })).toBe(0);
+  });
+
+  test('that pause together are declared down less often than without the rules for outages', () => {
+    const total = (config = {}): number =>
+      [1, 2].reduce(
+        (sum, seed) => sum + countFalseAlarms(disturbances['pauses of 2 s'], { seed, nodeCount: 10, config }),
+        0,
+      );
+    expect(total()).toBeLessThan(total(withoutOutageRules));
+  });
+});
