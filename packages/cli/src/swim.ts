@@ -79,6 +79,15 @@ async function keyFrom(file: string | undefined): Promise<string> {
 
 export const swimCommands = {
   ...routeCommands(swimApi),
+  'swim:reset_time': command(GrpCommand, {
+    summary: 'Another name of "swim reset"',
+    description: `${swimApi.reset.summary}.`,
+    examples: { 'The first local node': 'grp swim reset_time', 'For a script': 'grp swim reset_time --json' },
+    async run({ flags }) {
+      const report = await this.request(swimApi.reset, {}, flags);
+      return this.show(report, () => swimApi.reset.text?.(report, this.terminal) ?? '');
+    },
+  }),
   'swim:keys': SwimKeys,
   'swim:members': command(GrpCommand, {
     summary: swimApi.members.summary,
