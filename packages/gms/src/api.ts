@@ -115,6 +115,11 @@ export interface JoinOptions extends MulticastOptions {
   readonly expect?: number | undefined;
   /** How many nodes may join this group. Only used if `expect` is above 1. Default: the seeds and this node. */
   readonly nodes?: number | undefined;
+  /**
+   * With `expect`: this member leaves it to the others to create the group, even if no seed answers. In all other
+   * respects, it follows the rules of `expect`.
+   */
+  readonly joinOnly?: boolean | undefined;
 }
 
 /** One member of one group, in this process. Messages are bytes, or values when the group has a codec. */
@@ -251,6 +256,8 @@ export interface GroupHandle<Message = Uint8Array> extends Group<Message> {
    * outside a group.
    */
   readonly foundingId: string | undefined;
+  /** Whether this member is in a group, or a member of one has answered its request to join. */
+  readonly isGroupFound: boolean;
   /** Why this member accepts no messages now, in words. Undefined if it does. */
   readonly trouble: string | undefined;
   /**

@@ -26,6 +26,7 @@ const peersMax = 1_024;
 /** What it waits for, in words. */
 export function whyJoining(group: GroupState): string {
   const decision = group.search.decision;
+  if (isJoinOnly(group) && group.search.groupHeardAt === -Infinity) return 'no member of the group has answered yet';
   if (decision === undefined) return 'it asks the members of the group to add it';
   if (decision.action === 'wait') return `there is no group yet: ${decision.reason}`;
   return decision.action === 'follow' ? `it waits for ${decision.name} to create the group` : 'it creates the group';
@@ -55,7 +56,7 @@ export function askForGroup(group: GroupState): boolean {
   deadlines.set('join', now + config.joinRetryMs);
   const count = Math.min(all.length, founding === undefined ? 1 : asksMax);
   for (let asked = 0; asked < count; asked++) askToJoin(group, all[group.search.turn++ % all.length] as Address);
-  return founding !== undefined && mayFound(group, all, founding.expect);
+  return founding !== undefined && !isJoinOnly(group) && mayFound(group, all, founding.expect);
 }
 
 /** Asks to join. `view`: confirms the request to the members of this view. */
@@ -72,7 +73,7 @@ export function askToJoin(group: GroupState, to: Address, view?: Stamp): void {
   if (founding === undefined) return send(group, to, join);
   noteSending(group, to);
   const { lineage, epoch } = view ?? { lineage: 0, epoch: 0 };
-  const message = { ...join, isCandidate: true, lineage, epoch };
+  const message = { ...join, isCandidate: true, ...(isJoinOnly(group) && { isJoinOnly: true }), lineage, epoch };
   emit(group, { type: 'send', to, message, isRetry: view === undefined });
 }
 
@@ -85,7 +86,12 @@ export function onCandidate(group: GroupState, from: Address, message: JoinMessa
   const known = search.candidates.get(member.address);
   if (known === undefined && search.candidates.size >= candidatesMax) return drop(group, 'too many candidates');
   const since = known?.name === member.name ? known.since : now;
-  search.candidates.set(member.address, { name: member.name, since, heardAt: now });
+  search.candidates.set(member.address, {
+    name: member.name,
+    isJoinOnly: message.isJoinOnly === true,
+    since,
+    heardAt: now,
+  });
 }
 
 /** A member has told this one that the group exists. */
@@ -106,6 +112,11 @@ export function onRefusal(group: GroupState, from: Address, reason: JoinRefusal)
   const all = new Set([...search.former, ...search.seeds]).size;
   if (++search.notMembers % Math.max(1, all) !== 0) deadlines.set('join', now + hurryMs);
   return undefined;
+}
+
+/** A member that was in the group may create it again, because it has the state. */
+function isJoinOnly({ founding, lastEpoch }: GroupState): boolean {
+  return founding?.joinOnly === true && lastEpoch === 0;
 }
 
 function startSearch(group: GroupState, since: Millis): void {
@@ -134,9 +145,14 @@ function mayFound(group: GroupState, known: readonly Address[], expect: number):
   search.decision = undefined;
   if (now - search.groupHeardAt < groupSilenceMs) return false;
   const isUnanswered = (address: Address): boolean => !search.answered.has(address) && !search.candidates.has(address);
+  // The lowest name is chosen. So a candidate that only joins counts with a name above this member's.
+  const candidates = [...search.candidates.values()].map(({ name, isJoinOnly: waits, since }) => ({
+    name: waits ? `${self.name} ${name}` : name,
+    since,
+  }));
   search.decision = decideFounding({
     self: self.name,
-    candidates: [...search.candidates.values()],
+    candidates,
     expect,
     unanswered: known.filter(isUnanswered).length,
     searchingSince: search.since,

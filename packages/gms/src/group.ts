@@ -163,6 +163,10 @@ class GroupNode implements OpenedGroup<unknown> {
     return this.#machine.delivered;
   }
 
+  get isGroupFound(): boolean {
+    return this.#machine.isGroupFound;
+  }
+
   get foundingId(): string | undefined {
     return this.#isClosed ? undefined : this.#machine.foundingId;
   }
@@ -308,7 +312,7 @@ class GroupNode implements OpenedGroup<unknown> {
         this.#outbox.forget(effect.peer);
         return this.#ports.links.forget(effect.peer);
       case 'log':
-        return this.#logger.log('info', effect.event, effect.fields);
+        return this.#logger.log(effect.event === 'gms.orders' ? 'debug' : 'info', effect.event, effect.fields);
       default:
         return this.#performRare(effect);
     }

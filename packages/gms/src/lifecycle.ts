@@ -54,7 +54,7 @@ export function joinGroup(group: GroupState, seeds: readonly Address[], founding
   group.founding = founding;
   learnContacts(group, seeds);
   const knowsNobody = seeds.every((seed) => seed === group.self.address);
-  if (knowsNobody && (founding?.expect ?? 1) === 1) return foundGroup(group);
+  if (knowsNobody && (founding?.expect ?? 1) === 1 && founding?.joinOnly !== true) return foundGroup(group);
   beginSearch(group, seeds);
 }
 
@@ -159,6 +159,8 @@ function enterView(group: GroupState, table: ViewTable, broughtBy: Address | und
   emit(group, { type: 'watch', members: table.view.members });
   const { id: view, members } = table.view;
   log(group, 'gms.view', { view, members: members.map(({ name }) => name).join(), cut: table.proposal.cut });
+  if (table.isLeader && before?.isLeader !== true)
+    log(group, 'gms.leads', { view, ...(before && { after: before.leader.name }) });
 }
 
 /** Called after all inputs of a step: a new member begins when the row has reached the received state. */

@@ -115,6 +115,11 @@ export class GroupMachine implements Machine<Input, Effect> {
     return troubleOf(this.#group);
   }
 
+  /** Whether this member is in a group, or has heard from one while it looked for it. */
+  get isGroupFound(): boolean {
+    return this.#group.table !== undefined || this.#group.search.groupHeardAt > -Infinity;
+  }
+
   /** Distinguishes groups of the same name. */
   get foundingId(): string | undefined {
     return this.#group.table?.stamp.lineage.toString(16).padStart(8, '0');

@@ -154,6 +154,8 @@ export const controlBody = union({
       isForwarded: bool(5),
       /** It would create the group if there is none. */
       isCandidate: optional(bool(6)),
+      /** A candidate that counts for `expect`, but waits for another one to create the group. */
+      isJoinOnly: optional(bool(7)),
     }),
   ],
   'join-refused': [11, message({ reason: choice(1, ['not-a-member', 'other-group', 'other-delivery', 'full']) })],

@@ -111,7 +111,7 @@ export function queueView(group: GroupState, table: ViewTable, change: ViewChang
   multicast.acks = table.view.members.map(() => 0);
   multicast.heard = table.view.members.map((_, rank) => rank === table.selfRank);
   multicast.stalledSince = undefined;
-  multicast.isLeading = false;
+  multicast.isOrdering = false;
   multicast.unackedBytes = 0;
   const { heartbeatMs } = group.config;
   if (table.isLeader && table.size > 1) group.deadlines.set('heartbeat', group.now + heartbeatMs);
@@ -190,8 +190,8 @@ function order(group: GroupState, table: ViewTable, sequencer: Sequencer): void 
   free(group, sequencer.takeOrdered());
   if (multicast.hasOrdered) {
     multicast.toldStable = row.stable;
-    if (!multicast.isLeading) log(group, 'gms.leads', { view: table.view.id });
-    multicast.isLeading = true;
+    if (!multicast.isOrdering) log(group, 'gms.orders', { view: table.view.id });
+    multicast.isOrdering = true;
   }
   updateStable(group);
   watchStall(group, sequencer.waitingBytes > 0);

@@ -118,6 +118,8 @@ export interface Founding {
   readonly expect: number;
   /** How many nodes may join this group, as far as this one knows. */
   readonly nodes: number;
+  /** This member creates no group before it has been in one. */
+  readonly joinOnly?: boolean | undefined;
 }
 
 /** The messages of a view: `multicast.ts`. */
@@ -142,8 +144,8 @@ class MulticastState {
   hasOrdered = false;
   /** In this step, own messages went to the leader. */
   hasRequested = false;
-  /** It has ordered messages in this view. */
-  isLeading = false;
+  /** It has ordered a message in this view. */
+  isOrdering = false;
   /** Since when the leader waits for the slowest member. */
   stalledSince: Millis | undefined;
   /** The application was told that the send queue is full. */
@@ -233,6 +235,7 @@ class SearchState {
 
 interface Candidate {
   readonly name: string;
+  readonly isJoinOnly: boolean;
   readonly since: Millis;
   readonly heardAt: Millis;
 }

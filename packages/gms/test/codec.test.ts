@@ -23,6 +23,16 @@ const group = { member, group: 'g', delivery: 'safe' } as const;
 const bodies: readonly ControlBody[] = [
   { kind: 'join', member, nextRequest: 9, group: 'g', delivery: 'safe', isForwarded: true },
   { kind: 'join', member, nextRequest: 0, group: '', delivery: 'agreed', isForwarded: false, isCandidate: true },
+  {
+    kind: 'join',
+    member,
+    nextRequest: 0,
+    group: '',
+    delivery: 'agreed',
+    isForwarded: false,
+    isCandidate: true,
+    isJoinOnly: true,
+  },
   { kind: 'join-refused', reason: 'full' },
   { kind: 'leave', id: member.id, isGone: true },
   { kind: 'propose', ballot, received: 12, current: proposal },

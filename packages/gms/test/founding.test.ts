@@ -41,6 +41,27 @@ describe('founding a group', () => {
     await world.runUntil(() => world.node('a').status === 'joined', { withinMs: 2_000 });
   });
 
+  test('a node that only joins creates no group, however long its seed is silent', async () => {
+    const world = groupWorld(['a', 'b']);
+    world.crash('b');
+    start(world, 'a', ['b'], { joinOnly: true });
+    await world.run(60_000);
+    expect(world.node('a')).toMatchObject({ status: 'joining', isGroupFound: false });
+    expect(world.node('a').trouble).toBe('no member of the group has answered yet');
+    world.restart('b');
+    start(world, 'b', []);
+    await world.runUntil(() => isOneGroup(world), { withinMs: 10_000 });
+    expect(world.node('a').view?.members[0]?.name).toBe('b');
+  });
+
+  test('nodes that only join count for expect, and are not chosen despite lower names', async () => {
+    const world = groupWorld(['a', 'b', 'c']);
+    start(world, 'c', [], { expect: 3 });
+    for (const name of ['a', 'b']) start(world, name, ['c'], { joinOnly: true });
+    await world.runUntil(() => isOneGroup(world), { withinMs: 10_000 });
+    expect(world.node('a').view?.members[0]?.name).toBe('c');
+  });
+
   test('with expect nobody sends before so many members are there', async () => {
     const world = groupWorld(['a', 'b', 'c']);
     for (const name of ['a', 'b']) start(world, name, world.names, { expect: 3 });

@@ -1,3 +1,4 @@
+import type { Logger } from '@grp/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { createNode, type Node, type NodeOptions } from '../src/index.ts';
 import { freePorts } from './support/free-ports.ts';
@@ -70,4 +71,52 @@ test('groups founded on two sides of a cut become one within ten seconds', { tim
   for (const node of nodes) await block(node, []);
   await expect.poll(() => nodes.map(founding)).toEqual(nodes.map(() => 'ann,bob,cid'));
   expect(yielded).toEqual(['ann']);
+});
+
+test('a node with seeds waits for the group, even if a seed without the role has answered', async () => {
+  const [first = '', second = '', third = ''] = await basePorts();
+  const ann = await open('ann', first, { roles: ['swim'] });
+  const bob = await open('bob', second, { join: [first], config: { joinTimeoutMs: 100 } });
+  await Promise.all([ann.start(), bob.start()]);
+  let hasJoined = false;
+  bob.joined().then(
+    () => (hasJoined = true),
+    () => {},
+  );
+  await expect.poll(() => bob.swim?.members().length).toBe(2);
+  expect(bob.status().notReady).toMatchObject([{ role: 'gms', reason: 'no member of the group has answered yet' }]);
+  expect(hasJoined).toBe(false);
+
+  const cid = await open('cid', third, { join: [first], expect: 1 });
+  await cid.start();
+  await bob.joined();
+  await expect.poll(() => bob.gms?.view?.members.map(({ name }) => name)).toEqual(['cid', 'bob']);
+});
+
+test('without a quorum, each new leader says so at once, down to the last node', async () => {
+  const bases = await basePorts();
+  const leaders: string[] = [];
+  const nodes: Node[] = [];
+  for (const [index, name] of ['ann', 'bob', 'cid'].entries()) {
+    const logger: Logger = {
+      log: (_, event, fields) => void (event === 'gms.leads' && leaders.push(`${name} after ${fields?.['after']}`)),
+    };
+    const node = await open(name, bases[index] ?? '', { join: bases.slice(0, index), quorum: 'none', logger });
+    await node.start();
+    await node.ready();
+    nodes.push(node);
+  }
+  const [ann, bob, cid] = nodes as [Node, Node, Node];
+  await ann.stop({ leave: false });
+  await expect.poll(() => founding(cid)).toBe('bob,cid');
+  await bob.stop({ leave: false });
+  await expect.poll(() => leaders).toEqual(['ann after undefined', 'bob after ann', 'cid after bob']);
+  await expect(cid.gms?.multicast(Uint8Array.of(1))).resolves.toMatchObject({ sequence: 1 });
+});
+
+test('the name of a textbook level as role gives the command that runs it', async () => {
+  await expect(createNode({ roles: ['gms3' as 'gms'] })).rejects.toMatchObject({
+    code: 'NODE_ROLE_UNKNOWN',
+    hint: expect.stringContaining('grp gms workers --level gms3'),
+  });
 });

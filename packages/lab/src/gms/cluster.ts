@@ -149,7 +149,7 @@ export class GmsMember {
   #logger(logger: Logger): Logger {
     return {
       log: (level, event, fields) => {
-        if (event === 'gms.leads')
+        if (event === 'gms.orders')
           this.#tell({ type: 'order', at: this.#now(), node: this.id, view: Number(fields?.['view']) });
         logger.log(level, event, fields);
       },

@@ -1,3 +1,4 @@
+import { networkInterfaces } from 'node:os';
 import {
   causeText,
   formatAddress,
@@ -7,6 +8,7 @@ import {
   sleep,
   type Address,
   type Cancel,
+  type HostPort,
 } from '@grp/core';
 import {
   createGroup,
@@ -39,8 +41,8 @@ const lookMs = 2_000;
 const patienceMs = 2_000_000_000;
 
 /**
- * Joins a node to its group, or creates the group if there is none. The protocol of the group decides which node
- * creates it. While the node runs, it passes possible addresses of members to the group, so that two groups with the
+ * Joins a node to its group. If there is none, a node without seeds, with `expect` or among its own seeds may create it;
+ * the protocol of the group decides which one does. While the node runs, it passes possible addresses of members to the group, so that two groups with the
  * same name find each other.
  */
 class GroupJoiner {
@@ -49,12 +51,17 @@ class GroupJoiner {
   /** Returns possible addresses of members. Called every two seconds. */
   readonly #seeds: () => Promise<GroupSeeds>;
   readonly #abort = new AbortController();
+  /** Ends the running attempt, so that the next one may create the group. */
+  #again = new AbortController();
   isJoined = false;
+  /** It was given seeds that do not include itself, and no `expect`. So another node must create the group. */
+  isJoinOnly: boolean;
 
   constructor(context: RoleContext, group: GroupHandle, seeds: () => Promise<GroupSeeds>) {
     this.#context = context;
     this.#group = group;
     this.#seeds = seeds;
+    this.isJoinOnly = context.options.seeds.length > 0 && context.options.given.expect === undefined;
   }
 
   /**
@@ -94,14 +101,23 @@ class GroupJoiner {
     const { signal } = this.#abort;
     if (signal.aborted) return true;
     try {
-      const { addresses, nodes } = await this.#seeds();
-      const view = await this.#group.join(addresses, { expect, nodes, timeoutMs: patienceMs, signal });
+      const { addresses, nodes, isListed } = await this.#seeds();
+      this.isJoinOnly &&= !isListed;
+      this.#again = new AbortController();
+      const view = await this.#group.join(addresses, {
+        expect,
+        nodes,
+        joinOnly: this.isJoinOnly,
+        timeoutMs: patienceMs,
+        signal: AbortSignal.any([signal, this.#again.signal]),
+      });
       logger.log('info', 'gms.joined', { view: view.id, members: view.members.length, attempt });
       this.isJoined = true;
       noteReady();
       return true;
     } catch (cause) {
       if (signal.aborted) return true;
+      if (this.#again.signal.aborted) return false;
       if (cause instanceof GrpError && (cause.kind === 'conflict' || cause.kind === 'usage')) throw cause;
       logger.log('warn', 'gms.join-failed', { attempt, message: causeText(cause) });
       return false;
@@ -113,7 +129,10 @@ class GroupJoiner {
     while (!signal.aborted) {
       await sleep(this.#context.clock, lookMs, signal);
       const found = await this.#seeds().catch(() => undefined); // the name service may fail for some time
-      if (found !== undefined && !signal.aborted) this.#group.learn(found.addresses);
+      if (found === undefined || signal.aborted) continue;
+      this.#group.learn(found.addresses);
+      // A platform may add this node to the DNS name of the seeds only after its start.
+      if (found.isListed && this.isJoinOnly && !this.#group.isGroupFound) this.#again.abort();
     }
   }
 }
@@ -134,21 +153,36 @@ interface GroupSeeds {
   readonly addresses: readonly Address[];
   /** The number of nodes that may belong to the group according to the user's seeds, including this one. */
   readonly nodes: number;
+  /** Whether this node is one of the user's seeds. */
+  readonly isListed: boolean;
 }
 
 /**
  * Possible addresses of the group: members of swim with a group port, those that started first come first; the group
  * ports of seeds that swim does not know; and members from before the restart.
  */
-async function groupSeeds({ swim, options: { seeds }, parts }: RoleContext, former: RememberedPeers, self: Address) {
+async function groupSeeds(context: RoleContext, former: RememberedPeers, self: Address): Promise<GroupSeeds> {
+  const { swim, options, parts } = context;
+  const { seeds } = options;
   const bases = seeds.length === 0 ? [] : (await parts.resolveSeeds(seeds, { defaultPort: defaultSeedPort })).addresses;
   const members = swim?.members() ?? [];
   const known = new Set(members.map(({ address }) => address));
   const guessed = [...bases, ...former.nodes].filter((base) => !known.has(base)).map((base) => shifted(base));
-  const isListed = bases.some((base) => base === swim?.self.address || shifted(base) === self);
+  const isListed = bases.some(
+    (base) => base === swim?.self.address || shifted(base) === self || isBound(base, options.base),
+  );
   const addresses = [...placesOf(swim, 'gms').values(), ...guessed, ...former.members];
   const others = [...new Set(addresses)].filter((address) => address !== self);
-  return { addresses: others, nodes: bases.length + (isListed ? 0 : 1) };
+  return { addresses: others, nodes: bases.length + (isListed ? 0 : 1), isListed };
+}
+
+/** Whether this node listens at an address that it does not advertise. Debian resolves a host's name to 127.0.1.1. */
+function isBound(address: Address, bound: HostPort): boolean {
+  const { host, port } = parseAddress(address);
+  if (port !== bound.port) return false;
+  if (bound.host !== '0.0.0.0' && bound.host !== '::') return host === bound.host;
+  const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  return host.startsWith('127.') || own.some((one) => one.address === host);
 }
 
 function shifted(address: Address): Address {
@@ -189,6 +223,7 @@ export async function buildGmsRole(context: RoleContext): Promise<RunningRole> {
     ready: () => joiner.isJoined && group.status === 'joined',
     notReady: () => (group.trouble === undefined ? undefined : { code: 'group', reason: group.trouble }),
     joined: () => member.hasHeardOthers(),
+    lacksGroup: () => joiner.isJoinOnly && !joiner.isJoined && !group.isGroupFound,
     routes: (app) =>
       gmsRoutes(app, {
         facts: { group, worker, name, delivery },
@@ -274,6 +309,7 @@ function createMember(context: RoleContext, worker: Worker) {
       id,
       group: options.given.group ?? defaultGroup,
       delivery: options.given.delivery ?? 'agreed',
+      quorum: options.given.quorum,
       state: workerState(worker),
       hasUniqueNames: true,
     },
