@@ -3,6 +3,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineConfig, type Options } from 'tsup';
 import { compact, licencesIn, target } from './scripts/bundles.ts';
+import { settingReasons } from './scripts/setting-reasons.ts';
 
 interface Manifest {
   readonly exports?: Readonly<Record<string, string | Readonly<Record<string, string>>>>;
@@ -31,7 +32,7 @@ export default defineConfig([
     format: 'esm',
     sourcemap: true,
     skipNodeModulesBundle: true,
-    esbuildPlugins: [{ name: 'import-bundles', setup: importBundles }],
+    esbuildPlugins: [{ name: 'import-bundles', setup: importBundles }, settingReasons],
   },
   ...bundles.map((source): Options => ({
     ...shared,
