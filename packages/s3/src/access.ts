@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { defineErrors, defined, GrpError, isGranted, type Clock, type Right } from '@grp/core';
+import { S3Error } from './errors.ts';
 import { notesOf, type CannedAcl } from './notes.ts';
-import { filesWith, versionsWith, type ObjectStore, type StoredVersion } from './ports.ts';
+import { bytesIn, filesWith, versionsWith, type ObjectStore, type StoredVersion } from './ports.ts';
 
 export const bucketNameRule =
   'It has 3 to 63 lower-case letters, digits, hyphens and dots, begins and ends with a letter or digit, and is no IP address.';
@@ -28,6 +29,8 @@ export const s3Error = defineErrors({
 
 /** Lets pages of these origins send requests from a browser. In origins and headers, one `*` stands for any text. */
 export interface CorsRule {
+  /** A name that the client has given it. */
+  readonly id?: string | undefined;
   readonly origins: readonly string[];
   readonly methods: readonly string[];
   readonly headers?: readonly string[] | undefined;
@@ -49,6 +52,10 @@ export interface Bucket {
   readonly cors?: readonly CorsRule[] | undefined;
   /** The region that the client has named. It has no effect. */
   readonly location?: string | undefined;
+  /** Limit for the bytes of all versions and unfinished uploads, without copies. Undefined: none. */
+  readonly quota?: number | undefined;
+  /** The bucket comes from a backup. The ids of versions that are stored afterwards end with this text. */
+  readonly restored?: string | undefined;
 }
 
 /** How much a bucket contains. */
@@ -61,8 +68,16 @@ export interface BucketSpace {
   readonly uploadBytes: number;
 }
 
+/** What a key must not do, whichever rights its user has. */
+export interface KeyLimits {
+  /** True: it changes nothing, and creates no buckets. */
+  readonly readOnly?: boolean | undefined;
+  /** False: it only uses buckets that exist. */
+  readonly createsBuckets?: boolean | undefined;
+}
+
 /** A key with which a person or a program signs its requests. */
-export interface AccessKey {
+export interface AccessKey extends KeyLimits {
   readonly id: string;
   readonly user: string;
   readonly createdAt: number;
@@ -72,8 +87,14 @@ interface SecretKey extends AccessKey {
   readonly secret: string;
 }
 
+/** A key in the store. */
+interface KeyRecord extends Omit<SecretKey, 'id' | keyof KeyLimits> {
+  /** Servers that do not know limits must not accept the key. So its secret is here, and `secret` is one that nobody knows. */
+  readonly limited?: KeyLimits & { readonly secret: string };
+}
+
 const keyPrefix = '/s3/key/';
-const bucketPrefix = '/s3/bucket/';
+export const bucketPrefix = '/s3/bucket/';
 /** Each multipart upload is a file with this prefix, its bucket, and its key. */
 export const uploadPrefix = '/s3/upload/';
 const changesMax = 1_000;
@@ -115,6 +136,8 @@ export class Access {
   readonly #clock: Clock;
   /** The versions of the last records that were changed here. */
   readonly #changed = new Map<string, number>();
+  /** The bytes that this server is storing, by the names of buckets with a quota. */
+  readonly #storing = new Map<string, number>();
 
   constructor(store: ObjectStore, clock: Clock) {
     this.#store = store;
@@ -122,15 +145,18 @@ export class Access {
   }
 
   /** Creates a key with a new secret. It is not shown again. @throws GrpError S3_USER_NAME */
-  async createKey(user: string): Promise<SecretKey> {
+  async createKey(user: string, { readOnly = false, createsBuckets = !readOnly }: KeyLimits = {}): Promise<SecretKey> {
     if (!/^[\w.@-]{1,64}$/.test(user)) throw s3Error('S3_USER_NAME', { context: { user } });
     // The same forms as those of AWS, because some clients check them.
     const id = `GRP${randomBytes(11).toString('hex').slice(0, 17).toUpperCase()}`;
     // Without a hyphen, which some programs take for the beginning of an option.
-    const secret = randomBytes(20).toString('hex');
+    const newSecret = (): string => randomBytes(20).toString('hex');
+    const secret = newSecret();
     const createdAt = this.#clock.wallMs();
-    await this.#write(keyPrefix + id, { user, secret, createdAt }, 0);
-    return { id, user, secret, createdAt };
+    const limits = readOnly || !createsBuckets ? { readOnly, createsBuckets: createsBuckets && !readOnly } : undefined;
+    const secrets = limits === undefined ? { secret } : { secret: newSecret(), limited: { ...limits, secret } };
+    await this.#write(keyPrefix + id, { user, ...secrets, createdAt } satisfies KeyRecord, 0);
+    return { id, user, secret, createdAt, ...limits };
   }
 
   /** @throws GrpError S3_KEY_UNKNOWN */
@@ -142,14 +168,14 @@ export class Access {
   async keys(): Promise<readonly AccessKey[]> {
     const found = await filesWith(this.#store, keyPrefix);
     return found.map((file) => {
-      const { user, createdAt } = recordOf(file) as SecretKey;
-      return { id: file.name.slice(keyPrefix.length), user, createdAt };
+      const { secret: _secret, ...key } = keyOf(file);
+      return key;
     });
   }
 
   async key(id: string): Promise<SecretKey | undefined> {
     const file = /^[\w-]{1,128}$/.test(id) ? await this.#find(keyPrefix + id) : undefined;
-    return file && { ...(recordOf(file) as SecretKey), id };
+    return file && keyOf(file);
   }
 
   async bucket(name: string): Promise<Bucket | undefined> {
@@ -224,6 +250,40 @@ export class Access {
     return { objects, bytes, olderBytes, uploadBytes };
   }
 
+  /**
+   * Stores content if the quota of the bucket has room for it. Puts that other servers have not finished do not count.
+   * @param put its length, and the file whose versions it deletes
+   * @throws S3Error QuotaExceeded, MissingContentLength
+   */
+  async withinQuota<Result>(
+    { name, quota }: Bucket,
+    { bytes, replaced }: { readonly bytes: number | undefined; readonly replaced: string | undefined },
+    store: () => Promise<Result>,
+  ): Promise<Result> {
+    if (quota === undefined) return store();
+    if (bytes === undefined)
+      throw new S3Error('MissingContentLength', `The bucket ${name} has a quota, so a put must say its length.`);
+    const others = this.#storing.get(name) ?? 0;
+    this.#storing.set(name, others + bytes);
+    try {
+      let used = others + (await bytesIn(this.#store, `${name}/`));
+      for (const { parts } of await filesWith(this.#store, `${uploadPrefix}${name}/`))
+        if (parts !== undefined) used += await bytesIn(this.#store, parts.prefix);
+      if (used + bytes > quota) {
+        const freed = (replaced === undefined ? undefined : await this.#store.find(replaced))?.bytes ?? 0;
+        if (bytes > freed && used - freed + bytes > quota) {
+          const problem = `The bucket ${name} has ${used} bytes, and its quota of ${quota} has no room for ${bytes} more.`;
+          throw new S3Error('QuotaExceeded', `${problem} Delete objects, or: grp dfs bucket ${name} --quota SIZE`);
+        }
+      }
+      return await store();
+    } finally {
+      const left = (this.#storing.get(name) ?? 0) - bytes;
+      if (left > 0) this.#storing.set(name, left);
+      else this.#storing.delete(name);
+    }
+  }
+
   /** Its objects become ordinary files; S3 only deletes buckets without objects. */
   async removeBucket(name: string): Promise<void> {
     if (!(await this.#remove(bucketPrefix + name))) throw s3Error('S3_BUCKET_UNKNOWN', { context: { name } });
@@ -261,6 +321,21 @@ export class Access {
   #note(name: string, version: number): void {
     this.#changed.set(name, version);
     if (this.#changed.size > changesMax) this.#changed.delete(this.#changed.keys().next().value as string);
+  }
+}
+
+function keyOf(file: StoredVersion): SecretKey {
+  const { limited, ...key } = recordOf(file) as KeyRecord;
+  return { id: file.name.slice(keyPrefix.length), ...key, ...limited };
+}
+
+/** Undefined: the condition of the change did not hold. */
+export async function orConflict<Result>(change: Promise<Result>): Promise<Result | undefined> {
+  try {
+    return await change;
+  } catch (cause) {
+    if (cause instanceof GrpError && cause.kind === 'conflict') return undefined;
+    throw cause;
   }
 }
 

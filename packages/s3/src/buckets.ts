@@ -1,12 +1,24 @@
 import { defined } from '@grp/core';
-import { bucketNameRule, isBucketName, hasRight } from './access.ts';
-import { aclIn, browse, bucketFor, encodingIn, lastOf, numberIn, type Answer, type Call, type S3 } from './calls.ts';
+import { bucketNameRule, isBucketName, hasRight, orConflict, type Bucket } from './access.ts';
+import {
+  aclIn,
+  browse,
+  bucketFor,
+  encodingIn,
+  header,
+  lastOf,
+  listedTime,
+  numberIn,
+  type Answer,
+  type Call,
+  type S3,
+} from './calls.ts';
 import { S3Error } from './errors.ts';
 import { expireUploads } from './multipart.ts';
 import { etagOf, notesOf, versionIdOf } from './notes.ts';
-import { aclAsked, aclDocument, documentOf } from './objects.ts';
-import { versionWith, type StoredVersion } from './ports.ts';
-import { textIn, xmlDocument, type XmlFields } from './xml.ts';
+import { aclAsked, aclDocument, contentOf, documentOf, lookUp, numberOfId } from './objects.ts';
+import { versionsWith, type StoredVersion } from './ports.ts';
+import { textIn, texts, xmlDocument, type XmlFields } from './xml.ts';
 
 const pageMax = 1_000;
 const bucketsMax = 10_000;
@@ -24,11 +36,18 @@ export async function listBuckets({ access }: S3, { user, query }: Call): Promis
   const all = user === '' ? [] : (await access.buckets()).filter((bucket) => hasRight(bucket, user, 'read'));
   const wanted = all.filter(({ name }) => name.startsWith(prefix) && name > after);
   const page = wanted.slice(0, limit);
-  const Bucket = page.map(({ name, createdAt }) => ({ Name: name, CreationDate: new Date(createdAt).toISOString() }));
+  const Bucket = page.map(({ name, createdAt }) => ({ Name: name, CreationDate: listedTime(createdAt) }));
   const ContinuationToken = wanted.length > limit ? page.at(-1)?.name : undefined;
   const body = { Owner: person(user), Buckets: { Bucket }, ContinuationToken, Prefix };
   return { body: xmlDocument('ListAllMyBucketsResult', body) };
 }
+
+/** Headers of CreateBucket, and the value that describes how all buckets are. */
+const bucketsAre = {
+  'x-amz-bucket-object-lock-enabled': 'false',
+  'x-amz-object-ownership': 'BucketOwnerPreferred',
+  'x-amz-bucket-namespace': 'global',
+};
 
 /** To create an own bucket again changes nothing, because many clients do it before each upload. */
 export async function createBucket(s3: S3, call: Call): Promise<Answer> {
@@ -36,19 +55,25 @@ export async function createBucket(s3: S3, call: Call): Promise<Answer> {
   if (user === '') throw new S3Error('AccessDenied', 'Sign the request to create a bucket.');
   if (!isBucketName(name))
     throw new S3Error('InvalidBucketName', `${name} is not a valid name for a bucket. ${bucketNameRule}`);
-  if (call.headers['x-amz-bucket-object-lock-enabled'] === 'true')
-    throw new S3Error('NotImplemented', 'Objects cannot be locked.');
-  const configuration = call.payload.length ? await documentOf(call, 'CreateBucketConfiguration') : undefined;
+  for (const [setting, only] of Object.entries(bucketsAre))
+    if ((header(call, setting) ?? only).toLowerCase() !== only.toLowerCase())
+      throw new S3Error('NotImplemented', `${setting} can only be ${only}.`);
+  const isConfigured = (await contentOf(call)).length > 0;
+  const shape = texts('LocationConstraint', 'Tags');
+  const configuration = isConfigured ? await documentOf(call, 'CreateBucketConfiguration', shape) : undefined;
   const location = configuration && textIn(configuration, 'LocationConstraint');
-  const created = await s3.access.createBucket(
-    { name, owner: user, ...defined({ acl: aclIn(call), location }) },
-    false,
-  );
+  if (!call.createsBuckets && (await s3.access.bucket(name)) === undefined)
+    throw new S3Error(
+      'AccessDenied',
+      `This key cannot create buckets. To create it: grp dfs bucket ${name} --owner ${user}`,
+    );
+  const wanted = { name, owner: user, ...defined({ acl: aclIn(call), location }) };
+  const created = call.createsBuckets ? await s3.access.createBucket(wanted, false) : undefined;
   const known = created ?? (await s3.access.bucket(name));
   if (known === undefined)
     throw new S3Error(
       'BucketAlreadyExists',
-      `The store has files in ${name}/. To use them: grp dfs bucket ${name} --owner ${user}`,
+      `The store has files, or versions of removed files, in ${name}/. To use them: grp dfs bucket ${name} --owner ${user}`,
     );
   if (known.owner !== user) throw new S3Error('BucketAlreadyExists', 'Somebody else has a bucket with this name.');
   return { status: 200, headers: { location: `/${name}` } };
@@ -58,6 +83,9 @@ export async function deleteBucket(s3: S3, call: Call): Promise<Answer> {
   const { name, versioning } = await bucketFor(s3, call, 'owner');
   if (!(await s3.access.isEmpty(name, versioning !== undefined)))
     throw new S3Error('BucketNotEmpty', 'The bucket still has objects or old versions.');
+  // Files that `grp dfs rm` has removed keep their versions for a while. They would keep the name of the bucket taken.
+  for await (const { name: file, version, isDeleted } of versionsWith(s3.store, `${name}/`, false))
+    if (isDeleted) await orConflict(s3.store.remove(file, { erase: 0, ifVersion: version }));
   await expireUploads(s3, Infinity, name);
   await s3.access.removeBucket(name);
   return { status: 204 };
@@ -79,9 +107,10 @@ export async function bucketVersioning(s3: S3, call: Call): Promise<Answer> {
     return { body: xmlDocument('VersioningConfiguration', { Status: versioning }) };
   }
   const { name } = await bucketFor(s3, call, 'owner');
-  const document = await documentOf(call, 'VersioningConfiguration');
+  const document = await documentOf(call, 'VersioningConfiguration', texts('Status', 'MfaDelete', 'MFADelete'));
   const status = textIn(document, 'Status');
-  if (textIn(document, 'MfaDelete') === 'Enabled') throw new S3Error('NotImplemented', 'MFA is not supported.');
+  if ((textIn(document, 'MfaDelete') ?? textIn(document, 'MFADelete')) === 'Enabled')
+    throw new S3Error('NotImplemented', 'MFA is not supported.');
   if (status !== 'Enabled' && status !== 'Suspended')
     throw new S3Error('MalformedXML', 'The status must be Enabled or Suspended.');
   await s3.access.changeBucket(name, () => ({ versioning: status }));
@@ -108,8 +137,8 @@ function listing(call: Call, isFirst = false) {
     keyOf: (name: string): string => name.slice(bucket.length + 1),
     request: { prefix: `${bucket}/${prefix}`, delimiter },
     head: {
-      // In version 1, clients do not decode the prefix.
       Name: bucket,
+      // In version 1, clients do not decode the prefix.
       Prefix: isFirst ? prefix : text(prefix),
       Delimiter: delimiter === '' ? undefined : text(delimiter),
       MaxKeys: limit,
@@ -122,7 +151,7 @@ function entryOf(version: StoredVersion, key: string, owner: string | undefined)
   const { c } = notesOf(version);
   return {
     Key: key,
-    LastModified: new Date(version.at).toISOString(),
+    LastModified: listedTime(version.at),
     ETag: `"${etagOf(version)}"`,
     ...(c && { ChecksumAlgorithm: c[0].toUpperCase(), ChecksumType: c[2] ? 'COMPOSITE' : 'FULL_OBJECT' }),
     Size: version.bytes,
@@ -135,7 +164,8 @@ function entryOf(version: StoredVersion, key: string, owner: string | undefined)
 export async function listObjects(s3: S3, call: Call): Promise<Answer> {
   const { owner } = await bucketFor(s3, call, 'list');
   const { query, bucket } = call;
-  const isSecond = query.get('list-type') === '2';
+  const isSecond = query.has('list-type');
+  if (isSecond && query.get('list-type') !== '2') throw new S3Error('InvalidArgument', 'list-type must be 2.');
   const { text, limit, keyOf, request, head } = listing(call, !isSecond);
   const token = query.get('continuation-token');
   const marker = isSecond ? query.get('start-after') : query.get('marker');
@@ -163,22 +193,23 @@ export async function listObjects(s3: S3, call: Call): Promise<Answer> {
 
 /** All versions and deletion markers. A bucket without versions has one of each object, with the id `null`. */
 export async function listVersions(s3: S3, call: Call): Promise<Answer> {
-  const { owner, versioning } = await bucketFor(s3, call, 'list');
+  const record = await bucketFor(s3, call, 'list');
+  const { owner, versioning } = record;
   const { query, bucket } = call;
   const { text, limit, keyOf, request, head } = listing(call);
   const [keyMarker, idMarker] = [query.get('key-marker'), query.get('version-id-marker')];
   if (idMarker && !keyMarker) throw new S3Error('InvalidArgument', 'version-id-marker needs a key-marker.');
   const hasHistory = versioning !== undefined;
   const after = keyMarker ? `${bucket}/${keyMarker}` : undefined;
-  const afterVersion = hasHistory && idMarker ? await numberOf(s3, after ?? '', idMarker) : undefined;
+  const afterVersion = hasHistory && idMarker ? await numberOf(s3, record, keyMarker ?? '', idMarker) : undefined;
   const asked = { ...request, limit, history: hasHistory, ...defined({ after, afterVersion }) };
   const page = await browse(s3, asked);
   const { versions, prefixes, more } = page;
-  const idOf = (version: StoredVersion): string => (hasHistory ? versionIdOf(version) : 'null');
+  const idOf = (version: StoredVersion): string => (hasHistory ? versionIdOf(version, record) : 'null');
   const newest = new Map<string, number>();
   for (const { name, version } of versions) if (!newest.has(name)) newest.set(name, version);
   // The first versions of this name were on the page before.
-  if (afterVersion !== undefined && after !== undefined) newest.set(after, Infinity);
+  if (afterVersion !== undefined && afterVersion !== fromNewest && after !== undefined) newest.set(after, Infinity);
   const entries = versions.map((version) => {
     const { ETag, Size, StorageClass, ...common } = entryOf(version, text(keyOf(version.name)), owner);
     const IsLatest = newest.get(version.name) === version.version;
@@ -190,22 +221,16 @@ export async function listVersions(s3: S3, call: Call): Promise<Answer> {
     NextKeyMarker: text(keyOf(lastOf(page))),
     NextVersionIdMarker: last?.name === lastOf(page) ? idOf(last) : undefined,
   };
-  const body = {
-    ...head,
-    KeyMarker: text(keyMarker ?? ''),
-    VersionIdMarker: idMarker ?? '',
-    IsTruncated: more,
-    ...(more && next),
-    Version: entries.flatMap((entry) => entry.Version ?? []),
-    DeleteMarker: entries.flatMap((entry) => entry.DeleteMarker ?? []),
-    CommonPrefixes: prefixes.map((name) => ({ Prefix: text(keyOf(name)) })),
-  };
+  const place = { KeyMarker: text(keyMarker ?? ''), VersionIdMarker: idMarker ?? '', IsTruncated: more };
+  const CommonPrefixes = prefixes.map((name) => ({ Prefix: text(keyOf(name)) }));
+  // Versions and deletion markers have one order, by which clients tell which of them was the newest at some time.
+  const body = [{ ...head, ...place, ...(more && next) }, ...entries, { CommonPrefixes }];
   return { body: xmlDocument('ListVersionsResult', body) };
 }
 
-/** The number of a version in the store. */
-async function numberOf({ store }: S3, name: string, versionId: string): Promise<number | undefined> {
-  if (/^\d{1,15}$/.test(versionId)) return Number(versionId);
-  if (versionId !== 'null') throw new S3Error('InvalidArgument', 'version-id-marker is not the id of a version.');
-  return (await versionWith(store, name, (one) => versionIdOf(one) === versionId))?.version;
+const fromNewest = Number.MAX_SAFE_INTEGER;
+
+/** The number of a version in the store. If it was deleted and its id does not tell, the list repeats the newer ones. */
+async function numberOf(s3: S3, bucket: Bucket, key: string, versionId: string): Promise<number> {
+  return (await lookUp(s3, bucket, { key, versionId }))?.version ?? numberOfId(versionId, bucket) ?? fromNewest;
 }

@@ -13,6 +13,8 @@ export interface S3 {
   readonly store: ObjectStore;
   readonly access: Access;
   readonly clock: Clock;
+  /** During a copy, the client gets a byte after this time. */
+  readonly silenceMsMax: number;
 }
 
 /** One request, after its signature was checked. */
@@ -22,11 +24,16 @@ export interface Call {
   readonly bucket: string;
   /** Empty: the request is about the bucket. */
   readonly key: string;
+  /** As the client has named it, without parameters. */
+  readonly url: string;
+  /** Without those of a signature. */
   readonly query: ReadonlyMap<string, string>;
   readonly headers: IncomingHttpHeaders;
   readonly payload: Payload;
   /** Empty: the request is not signed. */
   readonly user: string;
+  /** False: the key of the request must not create buckets. */
+  readonly createsBuckets: boolean;
   /** Aborted when the client is gone. */
   readonly signal: AbortSignal;
 }
@@ -37,6 +44,8 @@ export interface Answer {
   readonly headers?: Readonly<Record<string, string>>;
   /** A text is XML. */
   readonly body?: string | Uint8Array | Readable;
+  /** Instead of `body`: XML that is sent when the work has ended. */
+  readonly lateBody?: Promise<string>;
 }
 
 /** The name of an object in the store. */
@@ -47,6 +56,23 @@ export function nameOf({ bucket, key }: Pick<Call, 'bucket' | 'key'>): string {
 export function header(call: Pick<Call, 'headers'>, name: string): string | undefined {
   const value = call.headers[name];
   return value === undefined ? undefined : String(value);
+}
+
+/** The value of a header that takes some words, in any case. @throws S3Error InvalidArgument */
+export function choiceIn<Word extends string>(call: Call, name: string, words: readonly Word[]): Word | undefined {
+  const text = header(call, name)?.toUpperCase();
+  const word = words.find((one) => one === text);
+  if (text === undefined || word !== undefined) return word;
+  throw new S3Error('InvalidArgument', `${name} must be ${words.join(' or ')}.`);
+}
+
+/** A time in a document. It has whole seconds, as in headers, because clients compare the two. */
+export function listedTime(ms: number): string {
+  return new Date(wholeSeconds(ms)).toISOString();
+}
+
+export function wholeSeconds(ms: number): number {
+  return Math.floor(ms / 1_000) * 1_000;
 }
 
 const numberMax = 2_147_483_647;
@@ -101,7 +127,7 @@ export async function bucketOf({ access }: S3, call: Pick<Call, 'bucket' | 'head
   if (bucket === undefined) throw new S3Error('NoSuchBucket', `There is no bucket ${call.bucket}.`);
   const expected = header(call, 'x-amz-expected-bucket-owner');
   if (expected !== undefined && expected !== bucket.owner)
-    throw new S3Error('AccessDenied', 'The bucket belongs to somebody else than x-amz-expected-bucket-owner says.');
+    throw new S3Error('AccessDenied', `The bucket ${bucket.name} does not belong to the expected owner.`);
   return bucket;
 }
 
@@ -129,9 +155,8 @@ export function onlyCanned({ bucket }: Pick<Call, 'bucket'>): S3Error {
 
 /** @throws S3Error NotImplemented for rights of single people, which only buckets have */
 export function aclIn(call: Call): CannedAcl | undefined {
-  const grants = Object.keys(call.headers).find((name) => name.startsWith('x-amz-grant-'));
   const acl = header(call, 'x-amz-acl');
-  if (acl === undefined && grants === undefined) return undefined;
+  if (acl === undefined) return undefined;
   if (acl === 'bucket-owner-full-control' || acl === 'bucket-owner-read') return 'private';
   if (cannedAcls.includes(acl as CannedAcl)) return acl as CannedAcl;
   throw onlyCanned(call);
@@ -145,7 +170,7 @@ function verdict(call: Call, version: StoredVersion | undefined, prefix: string)
     current !== undefined &&
     tags.split(',').some((tag) => ['*', etagOf(current)].includes(tag.trim().replace(/^W\//, '').replaceAll('"', '')));
   const [match, noneMatch] = [read('if-match'), read('if-none-match')];
-  const seconds = Math.floor((current?.at ?? 0) / 1_000) * 1_000;
+  const seconds = wholeSeconds(current?.at ?? 0);
   if (match !== undefined && !isIn(match)) return 'changed';
   if (match === undefined && seconds > Date.parse(read('if-unmodified-since') ?? '')) return 'changed';
   if (noneMatch !== undefined && isIn(noneMatch)) return 'same';
@@ -177,9 +202,7 @@ export async function changeIf<Result>(
   isRepeatable: boolean,
   change: (condition: StoreCondition) => Promise<Result>,
 ): Promise<Result> {
-  const isConditional = ['if-match', 'if-none-match', 'x-amz-if-match-last-modified-time', 'x-amz-if-match-size'].some(
-    (name) => call.headers[name] !== undefined,
-  );
+  const isConditional = Object.keys(call.headers).some((name) => /^(?:x-amz-)?if-/.test(name));
   if (!isConditional) return change({});
   for (let tries = 1; ; tries++) {
     const current = await store.find(nameOf(call));
@@ -202,7 +225,7 @@ export function checkRemoval(call: Call, version: StoredVersion): void {
   const { at, bytes, isDeleted } = version;
   const [time, size] = [header(call, 'x-amz-if-match-last-modified-time'), header(call, 'x-amz-if-match-size')];
   const isAny = ['*', undefined].includes(header(call, 'if-match')) && (time ?? size) === undefined;
-  const isSameTime = time === undefined || Math.floor(Date.parse(time) / 1_000) === Math.floor(at / 1_000);
+  const isSameTime = time === undefined || wholeSeconds(Date.parse(time)) === wholeSeconds(at);
   const isSame = isSameTime && (size === undefined || Number(size) === bytes) && verdict(call, version, '') === 'holds';
   if (!isAny && (isDeleted || !isSame)) throw failed();
 }

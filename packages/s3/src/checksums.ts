@@ -1,9 +1,18 @@
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
+import { S3Error } from './errors.ts';
 
-/** The checksums that clients can send with an object, besides MD5. */
-export const checksumAlgorithms = ['crc32', 'crc32c', 'crc64nvme', 'sha1', 'sha256'] as const;
+/** The checksums that clients can send with an object, besides Content-MD5. */
+export const checksumAlgorithms = ['crc32', 'crc32c', 'crc64nvme', 'sha1', 'sha256', 'sha512', 'md5'] as const;
 export type ChecksumAlgorithm = (typeof checksumAlgorithms)[number];
+
+/** The algorithm with this name, in any case. @throws S3Error NotImplemented */
+export function algorithmNamed(name: string | undefined): ChecksumAlgorithm | undefined {
+  const algorithm = checksumAlgorithms.find((one) => one === name?.trim().toLowerCase());
+  if (name === undefined || algorithm !== undefined) return algorithm;
+  const known = checksumAlgorithms.join(', ').toUpperCase();
+  throw new S3Error('NotImplemented', `The checksum ${name.slice(0, 40)} is not supported. Use one of ${known}.`);
+}
 
 /** Computes a checksum while the content passes. */
 export interface Checksum {
@@ -13,7 +22,7 @@ export interface Checksum {
 }
 
 export function createChecksum(algorithm: ChecksumAlgorithm): Checksum {
-  if (algorithm === 'sha1' || algorithm === 'sha256') {
+  if (!isCombinable(algorithm)) {
     const hash = createHash(algorithm);
     return { update: (bytes) => void hash.update(bytes), digest: () => hash.digest('base64') };
   }

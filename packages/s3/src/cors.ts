@@ -4,17 +4,21 @@ import type { Bucket, CorsRule } from './access.ts';
 import { bucketFor, type Answer, type Call, type S3 } from './calls.ts';
 import { S3Error } from './errors.ts';
 import { documentOf } from './objects.ts';
-import { xmlDocument, type XmlElement } from './xml.ts';
+import { texts, xmlDocument, type XmlElement } from './xml.ts';
 
 const rulesMax = 100;
 const methodsKnown = ['GET', 'PUT', 'POST', 'DELETE', 'HEAD'];
+const shape = {
+  CORSRule: texts('ID', 'AllowedOrigin', 'AllowedMethod', 'AllowedHeader', 'ExposeHeader', 'MaxAgeSeconds'),
+};
 
 /** `?cors` of a bucket. */
 export async function bucketCors(s3: S3, call: Call): Promise<Answer> {
   const { name, cors } = await bucketFor(s3, call, 'owner');
   if (call.method === 'GET') {
     if (cors === undefined) throw new S3Error('NoSuchCORSConfiguration', 'The bucket has no rules for browsers.');
-    const CORSRule = cors.map(({ origins, methods, headers, exposed, seconds }) => ({
+    const CORSRule = cors.map(({ id, origins, methods, headers, exposed, seconds }) => ({
+      ID: id,
       AllowedOrigin: origins,
       AllowedMethod: methods,
       AllowedHeader: headers,
@@ -24,7 +28,7 @@ export async function bucketCors(s3: S3, call: Call): Promise<Answer> {
     return { body: xmlDocument('CORSConfiguration', { CORSRule }) };
   }
   const isPut = call.method === 'PUT';
-  const rules = isPut ? (await documentOf(call, 'CORSConfiguration')).children.map(ruleIn) : undefined;
+  const rules = isPut ? (await documentOf(call, 'CORSConfiguration', shape)).children.map(ruleIn) : undefined;
   if (rules !== undefined && (rules.length === 0 || rules.length > rulesMax))
     throw new S3Error('MalformedXML', `A bucket has 1 to ${rulesMax} rules for browsers.`);
   await s3.access.changeBucket(name, () => ({ cors: rules }));
@@ -42,7 +46,14 @@ function ruleIn({ children }: XmlElement): CorsRule {
   const unknown = methods.find((method) => !methodsKnown.includes(method));
   if (unknown !== undefined) throw new S3Error('InvalidRequest', `${unknown} is none of ${methodsKnown.join(', ')}.`);
   const seconds = age === undefined ? undefined : Number(age);
-  return { origins, methods, ...defined({ headers: orNone(headers), exposed: orNone(all('ExposeHeader')), seconds }) };
+  const [id] = all('ID');
+  const exposed = all('ExposeHeader');
+  if ((id?.length ?? 0) > 255 || exposed.some((name) => !/^[ -~]*$/.test(name)))
+    throw new S3Error(
+      'InvalidRequest',
+      'The ID of a rule has at most 255 characters, and the names of headers are ASCII.',
+    );
+  return { origins, methods, ...defined({ id, headers: orNone(headers), exposed: orNone(exposed), seconds }) };
 }
 
 function matches(pattern: string, text: string): boolean {

@@ -42,6 +42,7 @@ const statuses = {
   ServiceUnavailable: 503,
   SignatureDoesNotMatch: 403,
   SlowDown: 503,
+  UnexpectedContent: 400,
   XAmzContentSHA256Mismatch: 400,
 } as const;
 

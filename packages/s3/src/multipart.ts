@@ -6,31 +6,43 @@ import {
   browse,
   bucketFor,
   changeIf,
+  choiceIn,
   encodingIn,
   header,
   lastOf,
+  listedTime,
   nameOf,
   numberIn,
+  wholeSeconds,
   type Answer,
   type Call,
   type S3,
 } from './calls.ts';
-import { checksumAlgorithms, combinedCrc, createChecksum, isCombinable, type ChecksumAlgorithm } from './checksums.ts';
+import {
+  algorithmNamed,
+  checksumAlgorithms,
+  combinedCrc,
+  createChecksum,
+  isCombinable,
+  type ChecksumAlgorithm,
+} from './checksums.ts';
+import { answerInTime, copyResult, sourceFor, type CopyAnswer } from './copies.ts';
 import { S3Error } from './errors.ts';
 import { checksumHeaders, notesIn, notesOf, type Notes } from './notes.ts';
-import { afterChange, copyResult, documentOf, keeping, rangeIn, sourceFor, store, versionHeader } from './objects.ts';
-import { copied } from './payload.ts';
+import { afterChange, documentOf, keeping, rangeIn, store, versionHeader, type Stored } from './objects.ts';
+import { copied, type Payload } from './payload.ts';
 import { filesWith, versionWith, type StoredVersion } from './ports.ts';
-import { encoded } from './signature.ts';
-import { textIn, xmlDocument, type XmlElement } from './xml.ts';
+import { textIn, texts, xmlDocument, type XmlElement } from './xml.ts';
 
 // An upload is an empty file that owns its parts, which are files, too. At the end, the object takes them over, so nothing is
 // copied. Until then, the upload's attributes are the notes of the object, and say who began it.
 
+const checksumTypes = ['COMPOSITE', 'FULL_OBJECT'] as const;
+
 interface UploadNotes extends Notes {
   readonly by: string;
   /** The checksum that the client wants. */
-  readonly s?: readonly [algorithm: ChecksumAlgorithm, type: 'COMPOSITE' | 'FULL_OBJECT'];
+  readonly s?: readonly [algorithm: ChecksumAlgorithm, type: (typeof checksumTypes)[number]];
 }
 
 interface Upload {
@@ -58,18 +70,13 @@ function numberOf({ name }: StoredVersion): number {
 
 export async function createUpload(s3: S3, call: Call): Promise<Answer> {
   await bucketFor(s3, call, 'write');
-  const asked = header(call, 'x-amz-checksum-algorithm')?.toLowerCase();
-  const algorithm = checksumAlgorithms.find((one) => one === asked);
-  if (asked !== undefined && algorithm === undefined)
-    throw new S3Error('InvalidRequest', `The checksum must be one of ${checksumAlgorithms.join(', ').toUpperCase()}.`);
-  const usual = algorithm === 'crc64nvme' ? 'FULL_OBJECT' : 'COMPOSITE';
-  const type = (header(call, 'x-amz-checksum-type') ?? usual) as 'COMPOSITE' | 'FULL_OBJECT';
-  const canCombine = algorithm !== undefined && isCombinable(algorithm);
-  if (
-    (type === 'FULL_OBJECT' && !canCombine && algorithm !== undefined) ||
-    (type === 'COMPOSITE' && algorithm === 'crc64nvme')
-  )
-    throw new S3Error('InvalidRequest', `The checksum ${asked} cannot have the type ${type}.`);
+  const algorithm = algorithmNamed(header(call, 'x-amz-checksum-algorithm'));
+  const asked = choiceIn(call, 'x-amz-checksum-type', checksumTypes);
+  if (algorithm === undefined && asked !== undefined)
+    throw new S3Error('InvalidRequest', 'x-amz-checksum-type needs x-amz-checksum-algorithm.');
+  const type = asked ?? (algorithm === 'crc64nvme' ? 'FULL_OBJECT' : 'COMPOSITE');
+  if (algorithm !== undefined && (type === 'FULL_OBJECT' ? !isCombinable(algorithm) : algorithm === 'crc64nvme'))
+    throw new S3Error('InvalidRequest', `The checksum ${algorithm} cannot have the type ${type}.`);
   // Uploads of the same object are listed in the order in which they began.
   const id = s3.clock.wallMs().toString(16).padStart(12, '0') + randomBytes(10).toString('hex');
   const s = algorithm === undefined ? undefined : ([algorithm, type] as const);
@@ -98,41 +105,68 @@ async function uploadOf(s3: S3, call: Call): Promise<Upload> {
   return upload;
 }
 
-/** Stores a part, from the request or from another object. */
-export async function uploadPart(s3: S3, call: Call): Promise<Answer> {
-  await bucketFor(s3, call, 'write');
+/** The place of the part that a request stores. */
+interface PartPlace {
+  readonly bucket: Bucket;
+  readonly upload: Upload;
+  readonly name: string;
+}
+
+async function placeOfPart(s3: S3, call: Call): Promise<PartPlace> {
+  const bucket = await bucketFor(s3, call, 'write');
   const number = Number(call.query.get('partNumber'));
   if (!Number.isInteger(number) || number < 1 || number > partNumberMax)
     throw new S3Error('InvalidArgument', `The part number must be 1 to ${partNumberMax}.`);
   const upload = await uploadOf(s3, call);
-  const isCopy = call.headers['x-amz-copy-source'] !== undefined;
-  let { payload } = call;
-  if (isCopy) {
-    const { version } = await sourceFor(s3, call);
-    const text = header(call, 'x-amz-copy-source-range');
-    if (text !== undefined && !/^bytes=\d+-\d+$/.test(text))
-      throw new S3Error('InvalidArgument', 'x-amz-copy-source-range must be bytes=FIRST-LAST.');
-    const range = rangeIn(text, version.bytes);
-    const end = Number(text?.split('-')[1]);
-    if (text !== undefined && (range === undefined || end >= version.bytes))
-      throw new S3Error('InvalidRange', `The range is not in the source, which has ${version.bytes} bytes.`);
-    const content = await s3.store.read(version, range, call.signal);
-    payload = copied(content, range?.length ?? version.bytes, upload.notes.s?.[0]);
-  }
-  const name = partName(upload.prefix, number);
-  const put = { partsOf: upload.file.name, signal: call.signal };
-  const { digests } = await store(s3, name, payload, put, {}).catch((cause: unknown) => {
+  return { bucket, upload, name: partName(upload.prefix, number) };
+}
+
+async function storePart(
+  s3: S3,
+  { signal }: Call,
+  { bucket, upload, name }: PartPlace,
+  payload: Payload,
+): Promise<Stored> {
+  // The checksum of the object is made of those of its parts, also of parts that come without one.
+  payload.algorithm = upload.notes.s?.[0];
+  const content = { bucket, name, payload, notes: () => ({}) };
+  return store(s3, content, { partsOf: upload.file.name, signal }).catch((cause: unknown) => {
     // The upload was completed or aborted meanwhile.
     throw isConflict(cause) ? noUpload() : cause;
   });
-  if (isCopy) return { body: copyResult('CopyPartResult', digests, s3.clock.wallMs()) };
+}
+
+export async function uploadPart(s3: S3, call: Call): Promise<Answer> {
+  const { digests } = await storePart(s3, call, await placeOfPart(s3, call), call.payload);
   return { status: 200, headers: { etag: `"${digests.e}"`, ...checksumHeaders(digests) } };
+}
+
+/** Stores a part from another object. */
+export async function copyPart(s3: S3, call: Call): Promise<Answer> {
+  const place = await placeOfPart(s3, call);
+  const { version, headers } = await sourceFor(s3, call);
+  const text = header(call, 'x-amz-copy-source-range');
+  if (text !== undefined && !/^bytes=\d+-\d+$/.test(text))
+    throw new S3Error('InvalidArgument', 'x-amz-copy-source-range must be bytes=FIRST-LAST.');
+  const range = rangeIn(text, version.bytes);
+  const end = Number(text?.split('-')[1]);
+  if (text !== undefined && (range === undefined || end >= version.bytes))
+    throw new S3Error('InvalidRange', `The range is not in the source, which has ${version.bytes} bytes.`);
+  const copy = async (): Promise<CopyAnswer> => {
+    const content = await s3.store.read(version, range, call.signal);
+    const stored = await storePart(s3, call, place, copied(content, range?.length ?? version.bytes, undefined));
+    return { headers, body: await copyResult(s3, 'CopyPartResult', place.name, stored) };
+  };
+  return answerInTime(s3, copy(), () => headers);
 }
 
 function isConflict(cause: unknown): boolean {
   return cause instanceof GrpError && cause.kind === 'conflict';
 }
 
+const partsShape = {
+  Part: texts('PartNumber', 'ETag', ...checksumAlgorithms.map((one) => `Checksum${one.toUpperCase()}`)),
+};
 const none: XmlElement = { name: '', text: '', children: [] };
 
 /** The parts that a client wants in its object. @throws S3Error InvalidPart, InvalidPartOrder, EntityTooSmall */
@@ -149,8 +183,9 @@ function chosenParts(stored: readonly StoredVersion[], document: XmlElement): re
     last = number;
     const part = byNumber.get(number);
     const { e, c } = part === undefined ? {} : notesOf(part);
-    const sum = c && textIn(element, `Checksum${c[0].toUpperCase()}`);
-    const isSame = textIn(element, 'ETag')?.replaceAll('"', '') === e && (sum === undefined || sum === c?.[1]);
+    const sums = element.children.filter(({ name, text }) => name.startsWith('Checksum') && text !== '');
+    const hasSums = sums.every(({ name, text }) => name === `Checksum${c?.[0].toUpperCase()}` && text === c?.[1]);
+    const isSame = textIn(element, 'ETag')?.replaceAll('"', '') === e && hasSums;
     if (part === undefined || !isSame) throw new S3Error('InvalidPart', `Part ${number} was not uploaded like this.`);
     return part;
   });
@@ -160,37 +195,55 @@ function chosenParts(stored: readonly StoredVersion[], document: XmlElement): re
 }
 
 /** The checksum of the object, from those of its parts. Undefined: not all of them have one. */
-function checksumOf({ s }: UploadNotes, parts: readonly StoredVersion[]): Notes['c'] {
+function checksumOf({ s }: UploadNotes, parts: readonly StoredVersion[], type: string | undefined): Notes['c'] {
   const algorithm = s?.[0] ?? notesOf(parts[0] as StoredVersion).c?.[0];
   const sums = parts.map((part) => ({ checksum: notesOf(part).c, bytes: part.bytes }));
   const known = sums.flatMap(({ checksum, bytes }) =>
     checksum === undefined || checksum[0] !== algorithm ? [] : [{ checksum: checksum[1], bytes }],
   );
   if (algorithm === undefined || known.length < parts.length) return undefined;
-  if (isCombinable(algorithm) && (s?.[1] === 'FULL_OBJECT' || algorithm === 'crc64nvme'))
+  if (isCombinable(algorithm) && ((s?.[1] ?? type) === 'FULL_OBJECT' || algorithm === 'crc64nvme'))
     return [algorithm, combinedCrc(algorithm, known)];
   const whole = createChecksum(algorithm);
   for (const { checksum } of known) whole.update(Buffer.from(checksum, 'base64'));
   return [algorithm, `${whole.digest()}-${parts.length}`, 1];
 }
 
+/** Compares the checksum of the object with what the client says. @throws S3Error BadDigest, InvalidRequest */
+function checkWhole(call: Call, c: Notes['c']): void {
+  for (const algorithm of checksumAlgorithms) {
+    const expected = header(call, `x-amz-checksum-${algorithm}`);
+    if (expected === undefined) continue;
+    if (c?.[0] !== algorithm)
+      throw new S3Error(
+        'InvalidRequest',
+        `To have the ${algorithm} of the object checked, name it when you begin the upload.`,
+      );
+    // Clients may leave out the number of parts.
+    if (expected !== c[1] && expected !== c[1].split('-', 1)[0])
+      throw new S3Error('BadDigest', 'The checksum of the whole object differs.');
+  }
+  const type = choiceIn(call, 'x-amz-checksum-type', checksumTypes);
+  if (type !== undefined && c !== undefined && (type === 'COMPOSITE') !== (c[2] === 1))
+    throw new S3Error('BadDigest', `The checksum of this upload does not have the type ${type}.`);
+}
+
 /** Makes an object of the parts. A client that missed the answer gets it again. */
 export async function completeUpload(s3: S3, call: Call): Promise<Answer> {
   const bucket = await bucketFor(s3, call, 'write');
-  const document = await documentOf(call, 'CompleteMultipartUpload', false);
+  const document = await documentOf(call, 'CompleteMultipartUpload', partsShape, false);
   const upload = await findUpload(s3, call);
   if (upload === undefined) {
     const prefix = `${partPrefix}${call.query.get('uploadId')}/`;
     const done = await versionWith(s3.store, nameOf(call), ({ parts }) => parts?.prefix === prefix);
     if (done === undefined) throw noUpload();
+    checkWhole(call, notesOf(done).c);
     return completed(call, bucket, done.version, notesOf(done));
   }
   const stored = await filesWith(s3.store, upload.prefix);
   const parts = chosenParts(stored, document);
-  const c = checksumOf(upload.notes, parts);
-  const expected = c && header(call, `x-amz-checksum-${c[0]}`);
-  if (expected !== undefined && expected.split('-', 1)[0] !== c?.[1].split('-', 1)[0])
-    throw new S3Error('BadDigest', 'The checksum of the whole object differs.');
+  const c = checksumOf(upload.notes, parts, choiceIn(call, 'x-amz-checksum-type', checksumTypes));
+  checkWhole(call, c);
   const tags = parts.map((part) => notesOf(part).e).join('');
   const e = `${createHash('md5').update(Buffer.from(tags, 'hex')).digest('hex')}-${parts.length}`;
   const { by: _by, s: _s, ...given } = upload.notes;
@@ -229,7 +282,7 @@ export async function completeUpload(s3: S3, call: Call): Promise<Answer> {
 
 function completed(call: Call, bucket: Bucket, version: number, { e, c }: Notes): Answer {
   const sum = c && { [`Checksum${c[0].toUpperCase()}`]: c[1], ChecksumType: c[2] ? 'COMPOSITE' : 'FULL_OBJECT' };
-  const result = { Location: `/${call.bucket}/${encoded(call.key, true)}`, Bucket: call.bucket, Key: call.key };
+  const result = { Location: call.url, Bucket: call.bucket, Key: call.key };
   return {
     headers: { ...versionHeader(bucket, version), ...checksumHeaders(defined({ c })) },
     body: xmlDocument('CompleteMultipartUploadResult', { ...result, ETag: `"${e}"`, ...sum }),
@@ -239,6 +292,9 @@ function completed(call: Call, bucket: Bucket, version: number, { e, c }: Notes)
 export async function abortUpload(s3: S3, call: Call): Promise<Answer> {
   await bucketFor(s3, call, 'write');
   const { file } = await uploadOf(s3, call);
+  const initiated = header(call, 'x-amz-if-match-initiated-time');
+  if (initiated !== undefined && wholeSeconds(Date.parse(initiated)) !== wholeSeconds(file.at))
+    throw new S3Error('PreconditionFailed', 'The upload began at another time.');
   await s3.store.remove(file.name, { erase: 0 });
   return { status: 204 };
 }
@@ -266,7 +322,7 @@ export async function listParts(s3: S3, call: Call): Promise<Answer> {
     Part: versions.map((part) => {
       const { e, c } = notesOf(part);
       const sum = c && { [`Checksum${c[0].toUpperCase()}`]: c[1] };
-      const LastModified = new Date(part.at).toISOString();
+      const LastModified = listedTime(part.at);
       return { PartNumber: numberOf(part), LastModified, ETag: `"${e}"`, Size: part.bytes, ...sum };
     }),
   };
@@ -289,7 +345,7 @@ export async function listUploads(s3: S3, call: Call): Promise<Answer> {
     const [Key = '', UploadId] = splitLast(file.name.slice(base.length));
     const { by } = notesOf(file) as UploadNotes;
     const person = { ID: by, DisplayName: by };
-    const Initiated = new Date(file.at).toISOString();
+    const Initiated = listedTime(file.at);
     return { Key: text(Key), UploadId, Initiator: person, Owner: person, StorageClass: 'STANDARD', Initiated };
   });
   const last = lastOf(page).slice(base.length);

@@ -3,7 +3,7 @@ import { defined } from '@grp/core';
 import type { ChecksumAlgorithm } from './checksums.ts';
 import { S3Error } from './errors.ts';
 import type { StoredVersion } from './ports.ts';
-import { decoded, queryOf } from './signature.ts';
+import { decoded, headerText, queryOf } from './signature.ts';
 
 type Tags = readonly (readonly [key: string, value: string])[];
 
@@ -27,8 +27,12 @@ export interface Notes {
   readonly c?: readonly [algorithm: ChecksumAlgorithm, value: string, composite?: 1];
   /** 1: the version has an id of its own, because the bucket kept all versions. */
   readonly v?: 1;
+  /** The id of the version, if it is not made of its number: it was restored, or was named before it was stored. */
+  readonly i?: string;
   /** The number of parts. */
   readonly p?: number;
+  /** The lengths of the parts of an object that was restored in one piece. Equal ones that follow each other are counted. */
+  readonly z?: readonly (readonly [bytes: number, count: number])[];
   readonly a?: CannedAcl;
 }
 
@@ -78,7 +82,7 @@ export function notesIn(headers: IncomingHttpHeaders): Notes {
     t: type === '' || type === defaultType ? undefined : type,
     h: isEmpty(kept) ? undefined : kept,
     m: isEmpty(meta) ? undefined : meta,
-    g: tags === undefined ? undefined : checkedTags(queryOf(`?${String(tags)}`)),
+    g: tags === undefined ? undefined : checkedTags(queryOf(`?${headerText(String(tags))}`)),
   });
 }
 
@@ -121,9 +125,21 @@ export function etagOf(version: StoredVersion): string {
   return notesOf(version).e ?? `${version.sha256.slice(0, 32)}-1`;
 }
 
+/** What the ids of versions depend on. */
+export interface Numbering {
+  /** A restored store uses the numbers of versions again. This ending keeps the new ids apart from those that clients know. */
+  readonly restored?: string | undefined;
+}
+
+/** The id of a new version with this number. */
+export function idOfNumber(version: number, { restored }: Numbering): string {
+  return restored === undefined ? String(version) : `${version}-${restored}`;
+}
+
 /** The id of a version. Those from a time without versions are called `null`. */
-export function versionIdOf(version: StoredVersion): string {
-  return version.attributes === undefined || notesOf(version).v === 1 ? String(version.version) : 'null';
+export function versionIdOf(version: Pick<StoredVersion, 'version' | 'attributes'>, bucket: Numbering): string {
+  const { v, i } = notesOf(version);
+  return version.attributes === undefined || v === 1 ? (i ?? idOfNumber(version.version, bucket)) : 'null';
 }
 
 /** Bucket, key and version in the header of a copy. @throws S3Error InvalidArgument */
@@ -133,7 +149,7 @@ export function copySource(header: string): {
   readonly versionId?: string;
 } {
   const [, path = '', versionId] = /^\/?(.*?)(?:\?versionId=(.*))?$/s.exec(header) ?? [];
-  const [, bucket, key] = /^([^/]+)\/([^]+)$/.exec(decoded(path)) ?? [];
+  const [, bucket, key] = /^([^/]+)\/([^]+)$/.exec(decoded(headerText(path))) ?? [];
   if (bucket === undefined || key === undefined)
     throw new S3Error('InvalidArgument', 'x-amz-copy-source must be BUCKET/KEY, encoded as in a URL.');
   return { bucket, key, ...defined({ versionId }) };

@@ -7,13 +7,15 @@ import {
   bucketOf,
   changeIf,
   checkListable,
-  checkRead,
   checkReadable,
+  checkRead,
   checkRemoval,
+  choiceIn,
   header,
   nameOf,
   numberIn,
   onlyCanned,
+  wholeSeconds,
   type Answer,
   type Call,
   type S3,
@@ -22,16 +24,16 @@ import { S3Error } from './errors.ts';
 import {
   checkedTags,
   checksumHeaders,
-  copySource,
   etagOf,
   headersOf,
+  idOfNumber,
   notesIn,
   notesOf,
   versionIdOf,
   type CannedAcl,
   type Notes,
 } from './notes.ts';
-import { copied, type Digests, type Payload } from './payload.ts';
+import type { Digests, Payload } from './payload.ts';
 import {
   filesWith,
   versionWith,
@@ -41,7 +43,7 @@ import {
   type StorePut,
 } from './ports.ts';
 import { headerValue } from './signature.ts';
-import { parseXml, textIn, xmlDocument, type XmlElement } from './xml.ts';
+import { checkShape, parseXml, textIn, texts, xmlDocument, type XmlElement, type XmlShape } from './xml.ts';
 
 /** Shorter content is read into memory first, so that the store can repeat the put at another server. */
 const gatheredBytesMax = 1_048_576;
@@ -52,29 +54,53 @@ const keysMax = 1_000;
 const atOnce = 32;
 const triesMax = 10;
 
+/** The content of a request that is no object. */
+export function contentOf({ payload }: Call, hasChecksum = true): Promise<Buffer> {
+  return payload.read(documentBytesMax, hasChecksum);
+}
+
 /**
  * The XML that a request contains.
  * @param hasChecksum false: the headers have the checksum of something else
- * @throws S3Error MalformedXML
+ * @throws S3Error MalformedXML, NotImplemented
  */
-export async function documentOf({ payload }: Call, name: string, hasChecksum = true): Promise<XmlElement> {
-  const document = parseXml((await payload.read(documentBytesMax, hasChecksum)).toString('utf8'));
-  if (document.name === name) return document;
-  throw new S3Error('MalformedXML', `The request takes the XML element ${name}.`);
+export async function documentOf(call: Call, name: string, shape: XmlShape, hasChecksum = true): Promise<XmlElement> {
+  const document = parseXml((await contentOf(call, hasChecksum)).toString('utf8'));
+  if (document.name !== name) throw new S3Error('MalformedXML', `The request takes the XML element ${name}.`);
+  checkShape(document, shape);
+  return document;
 }
 
-/** Reads the content of a request while the store stores it. The attributes are sent after the content. */
-export async function store(
-  { store }: S3,
-  name: string,
-  payload: Payload,
-  put: Omit<StorePut, 'attributes' | 'length'>,
-  notes: Notes,
-): Promise<{ readonly version: number; readonly digests: Digests }> {
-  const { length } = payload;
-  if ((length ?? 0) > putBytesMax)
+/** An object, or a part of one, that is to be stored. */
+interface Content {
+  readonly bucket: Bucket;
+  /** In the store. */
+  readonly name: string;
+  readonly payload: Payload;
+  /** Called when all content was read. */
+  readonly notes: () => Notes;
+}
+
+export interface Stored {
+  readonly version: number;
+  readonly digests: Digests;
+}
+
+type Put = Omit<StorePut, 'attributes' | 'length'>;
+
+/** Reads the content of a request while the store stores it. @throws S3Error EntityTooLarge, QuotaExceeded */
+export async function store(s3: S3, content: Content, put: Put): Promise<Stored> {
+  const { bucket, name, payload } = content;
+  if ((payload.length ?? 0) > putBytesMax)
     throw new S3Error('EntityTooLarge', 'An object of more than 5 GiB needs a multipart upload.');
-  const attributes = (): string => JSON.stringify({ ...notes, ...payload.digests });
+  const replaced = put.keepsAll === true ? undefined : name;
+  return s3.access.withinQuota(bucket, { bytes: payload.length, replaced }, () => send(s3, content, put));
+}
+
+/** The attributes are sent after the content. */
+async function send({ store }: S3, { name, payload, notes }: Content, put: Put): Promise<Stored> {
+  const { length } = payload;
+  const attributes = (): string => JSON.stringify({ ...notes(), ...payload.digests });
   const options = { ...put, ...defined({ length, sha256: payload.takeSha256() }) };
   if (length !== undefined && length <= gatheredBytesMax) {
     const bytes = await payload.read(gatheredBytesMax);
@@ -99,7 +125,7 @@ export async function afterChange({ store }: S3, bucket: Bucket, name: string, v
   if (bucket.versioning !== 'Suspended') return;
   let isFound = false;
   for await (const one of store.versions(name)) {
-    const isNull = one.version < version && versionIdOf(one) === 'null';
+    const isNull = one.version < version && versionIdOf(one, bucket) === 'null';
     if (isNull) await store.remove(name, { erase: one.version });
     // There may be several, one after the other, if a server has failed before it removed one.
     if (isFound && !isNull) return;
@@ -107,8 +133,13 @@ export async function afterChange({ store }: S3, bucket: Bucket, name: string, v
   }
 }
 
-export function versionHeader({ versioning }: Bucket, version: number): Record<string, string> {
-  return versioning === 'Enabled' ? { 'x-amz-version-id': String(version) } : {};
+export function versionHeader(bucket: Bucket, version: number): Record<string, string> {
+  return bucket.versioning === 'Enabled' ? { 'x-amz-version-id': idOfNumber(version, bucket) } : {};
+}
+
+/** Names the version that a request was about. */
+function foundHeader(bucket: Bucket, version: StoredVersion): Record<string, string> {
+  return bucket.versioning === undefined ? {} : { 'x-amz-version-id': versionIdOf(version, bucket) };
 }
 
 export async function putObject(s3: S3, call: Call): Promise<Answer> {
@@ -118,37 +149,57 @@ export async function putObject(s3: S3, call: Call): Promise<Answer> {
   const given = { ...notesIn(call.headers), ...defined({ v, a: aclIn(call) }) };
   const { signal, payload } = call;
   const isRepeatable = (payload.length ?? Infinity) <= gatheredBytesMax;
-  const put = (condition: StoreCondition) => store(s3, name, payload, { ...condition, keepsAll, signal }, given);
+  const put = (condition: StoreCondition) =>
+    store(s3, { bucket, name, payload, notes: () => given }, { ...condition, keepsAll, signal });
   const { version, digests } = await changeIf(s3, call, isRepeatable, put);
   await afterChange(s3, bucket, name, version);
   const headers = { etag: `"${digests.e}"`, ...checksumHeaders(digests), ...versionHeader(bucket, version) };
   return { status: 200, headers };
 }
 
-/** The version with this id, or the newest one; also a deletion marker. */
-async function lookUp({ store }: S3, name: string, versionId: string | undefined, isRead = false) {
-  const isNull = versionId === 'null';
-  if (versionId !== undefined && !isNull && !/^\d{1,15}$/.test(versionId))
+/** An object, and perhaps one of its versions. */
+interface Wanted {
+  readonly key: string;
+  readonly versionId?: string | undefined;
+}
+
+function wantedBy({ key, query }: Call): Wanted {
+  return { key, versionId: query.get('versionId') };
+}
+
+/** The version with this id, or the newest one; also a deletion marker. @throws S3Error InvalidArgument */
+export async function lookUp(
+  { store }: S3,
+  bucket: Bucket,
+  { key, versionId }: Wanted,
+  isRead = false,
+): Promise<StoredVersion | undefined> {
+  const name = nameOf({ bucket: bucket.name, key });
+  if (versionId === undefined) return store.find(name, { isRead });
+  if (!/^(?:null|\d{1,15}(?:-[\da-f]{1,32})?)$/.test(versionId))
     throw new S3Error('InvalidArgument', 'The version id is not valid.');
-  const version = versionId === undefined || isNull ? undefined : Number(versionId);
+  const version = numberOfId(versionId, bucket);
   const found = await store.find(name, { isRead, ...defined({ version }) });
-  if (!isNull || found === undefined || versionIdOf(found) === 'null') return found;
-  return versionWith(store, name, (one) => versionIdOf(one) === 'null');
+  if (found !== undefined && version !== undefined && notesOf(found).i === undefined) return found;
+  const isWanted = (one: StoredVersion): boolean => versionIdOf(one, bucket) === versionId;
+  return found !== undefined && isWanted(found) ? found : versionWith(store, name, isWanted);
+}
+
+/** Undefined: the id is not made of the number of a version in this store. */
+export function numberOfId(versionId: string, bucket: Bucket): number | undefined {
+  const version = Number.parseInt(versionId, 10);
+  return version > 0 && idOfNumber(version, bucket) === versionId ? version : undefined;
 }
 
 /** The version that a request names, or the newest one. @throws S3Error NoSuchKey, NoSuchVersion, MethodNotAllowed */
-export async function versionFor(
-  s3: S3,
-  { bucket, key }: Pick<Call, 'bucket' | 'key'>,
-  versionId: string | undefined,
-  isRead = false,
-): Promise<StoredVersion> {
-  const found = await lookUp(s3, nameOf({ bucket, key }), versionId, isRead);
+export async function versionFor(s3: S3, bucket: Bucket, wanted: Wanted, isRead = false): Promise<StoredVersion> {
+  const { key, versionId } = wanted;
+  const found = await lookUp(s3, bucket, wanted, isRead);
   if (found === undefined && versionId !== undefined) throw new S3Error('NoSuchVersion', `${key} has no such version.`);
   if (found === undefined)
     throw new S3Error('NoSuchKey', `There is no object ${key}.`, { 'x-amz-delete-marker': 'false' });
   if (!found.isDeleted) return found;
-  const headers = { 'x-amz-delete-marker': 'true', 'x-amz-version-id': versionIdOf(found) };
+  const headers = { 'x-amz-delete-marker': 'true', 'x-amz-version-id': versionIdOf(found, bucket) };
   if (versionId === undefined) throw new S3Error('NoSuchKey', `The object ${key} was removed.`, headers);
   throw new S3Error('MethodNotAllowed', 'This version only says that the object was removed.', headers);
 }
@@ -163,28 +214,49 @@ export function rangeIn(text: string | undefined, bytes: number): ByteRange | un
   throw new S3Error('InvalidRange', 'The range is outside of the object.', { 'content-range': `bytes */${bytes}` });
 }
 
+/** The range of a read. With `If-Range`, it counts only if the client has the beginning of the same content (RFC 9110, 13.1.5). */
+function rangeFor(call: Call, version: StoredVersion): ByteRange | undefined {
+  const known = header(call, 'if-range');
+  const isSame = known?.includes('"')
+    ? known === `"${etagOf(version)}"`
+    : Date.parse(known ?? '') === wholeSeconds(version.at);
+  return known === undefined || isSame ? rangeIn(header(call, 'range'), version.bytes) : undefined;
+}
+
+/** The lengths and checksums of the parts of an object. An object of one piece is its own only part. */
+async function partsIn(
+  { store }: S3,
+  version: StoredVersion,
+): Promise<readonly (Notes & { readonly bytes: number })[]> {
+  if (version.parts !== undefined)
+    return (await filesWith(store, version.parts.prefix)).map((part) => ({ ...notesOf(part), bytes: part.bytes }));
+  const { z = [[version.bytes, 1]] } = notesOf(version);
+  return z.flatMap(([bytes, count]) => Array.from({ length: count }, () => ({ bytes })));
+}
+
 interface Part extends ByteRange {
-  readonly checksum?: Notes['c'];
+  readonly checksum: Notes['c'];
+  /** How many parts the object has. */
+  readonly count: number;
 }
 
 /** Where a part of the object begins and ends. @throws S3Error InvalidPart */
 async function partFor(s3: S3, version: StoredVersion, text: string): Promise<Part> {
   const number = Number(text);
-  const { p = 1 } = notesOf(version);
   if (!Number.isInteger(number) || number < 1) throw new S3Error('InvalidArgument', 'partNumber must be 1 to 10000.');
-  if (number > p) throw new S3Error('InvalidPart', `The object has ${p} parts.`);
-  if (version.parts === undefined) return { offset: 0, length: version.bytes };
-  const parts = await filesWith(s3.store, version.parts.prefix);
+  const parts = await partsIn(s3, version);
+  if (version.parts !== undefined && parts.length < (notesOf(version).p ?? 0))
+    throw new S3Error('NoSuchKey', 'The object was replaced meanwhile.');
   const part = parts[number - 1];
-  if (part === undefined) throw new S3Error('NoSuchKey', 'The object was replaced meanwhile.');
+  if (part === undefined) throw new S3Error('InvalidPart', `The object has ${parts.length} parts.`);
   const offset = parts.slice(0, number - 1).reduce((sum, { bytes }) => sum + bytes, 0);
-  const { c } = notesOf(part);
+  const { c } = part;
   const isComposite = notesOf(version).c?.[2];
-  return { offset, length: part.bytes, checksum: c && (isComposite ? [c[0], c[1], 1] : c) };
+  return { offset, length: part.bytes, checksum: c && (isComposite ? [c[0], c[1], 1] : c), count: parts.length };
 }
 
-/** Parameters that replace headers of the answer, for links. */
-const replaced = [
+/** Headers of the answer that a link can replace, with parameters such as `response-expires`. */
+export const replacedHeaders = [
   'content-type',
   'content-language',
   'expires',
@@ -209,7 +281,7 @@ async function getVersion(s3: S3, call: Call): Promise<Answer> {
   const { query, user, method, signal } = call;
   const bucket = await bucketOf(s3, call);
   const isRead = method === 'GET';
-  const version = await versionFor(s3, call, query.get('versionId'), isRead).catch((cause: unknown) => {
+  const version = await versionFor(s3, bucket, wantedBy(call), isRead).catch((cause: unknown) => {
     checkListable(bucket, user);
     throw cause;
   });
@@ -222,25 +294,28 @@ async function getVersion(s3: S3, call: Call): Promise<Answer> {
   const { bytes } = version;
   const notes = notesOf(version);
   const partNumber = query.get('partNumber');
+  if (partNumber !== undefined && call.headers.range !== undefined)
+    throw new S3Error('InvalidRequest', 'A request has either Range or partNumber.');
   const part = partNumber === undefined ? undefined : await partFor(s3, version, partNumber);
-  const range = part ?? rangeIn(header(call, 'range'), bytes);
+  const range = part ?? rangeFor(call, version);
   const checksum = part?.checksum ?? (range === undefined || range.length === bytes ? notes.c : undefined);
   const headers: Record<string, string> = {
     ...headersOf(version),
-    ...(bucket.versioning !== undefined && { 'x-amz-version-id': versionIdOf(version) }),
-    ...(part !== undefined && notes.p !== undefined && { 'x-amz-mp-parts-count': String(notes.p) }),
-    ...(header(call, 'x-amz-checksum-mode') !== undefined && checksumHeaders(defined({ c: checksum }))),
+    ...foundHeader(bucket, version),
+    ...(part !== undefined && notes.p !== undefined && { 'x-amz-mp-parts-count': String(part.count) }),
+    ...(choiceIn(call, 'x-amz-checksum-mode', ['ENABLED']) && checksumHeaders(defined({ c: checksum }))),
   };
-  for (const name of replaced) {
+  for (const name of replacedHeaders) {
     const value = query.get(`response-${name}`);
     if (value === undefined) continue;
     if (user === '') throw new S3Error('InvalidRequest', 'Only signed requests can replace headers.');
     headers[name] = headerValue(value);
   }
   headers['content-length'] = String(range?.length ?? bytes);
-  if (range !== undefined)
-    headers['content-range'] = `bytes ${range.offset}-${range.offset + range.length - 1}/${bytes}`;
-  const status = range === undefined ? 200 : 206;
+  // A part can be empty, but HTTP has no range without bytes.
+  const isPartial = range !== undefined && range.length > 0;
+  if (isPartial) headers['content-range'] = `bytes ${range.offset}-${range.offset + range.length - 1}/${bytes}`;
+  const status = isPartial ? 206 : 200;
   return { status, headers, ...(isRead && { body: await s3.store.read(version, range, signal) }) };
 }
 
@@ -254,7 +329,7 @@ async function remove(s3: S3, call: Call, bucket: Bucket, versionId: string | un
   const name = nameOf(call);
   const { versioning } = bucket;
   if (versionId !== undefined && (versioning !== undefined || versionId !== 'null')) {
-    const version = await lookUp(s3, name, versionId);
+    const version = await lookUp(s3, bucket, { key: call.key, versionId });
     if (version !== undefined) {
       checkRemoval(call, version);
       await s3.store.remove(name, { erase: version.version });
@@ -269,7 +344,7 @@ async function remove(s3: S3, call: Call, bucket: Bucket, versionId: string | un
   );
   if (versioning === undefined || removed === undefined) return { isMarker: false };
   await afterChange(s3, bucket, name, removed.version);
-  return { version: v === 1 ? String(removed.version) : 'null', isMarker: true };
+  return { version: v === 1 ? idOfNumber(removed.version, bucket) : 'null', isMarker: true };
 }
 
 export async function deleteObject(s3: S3, call: Call): Promise<Answer> {
@@ -282,7 +357,10 @@ export async function deleteObject(s3: S3, call: Call): Promise<Answer> {
 /** Deletes up to 1,000 objects. */
 export async function deleteObjects(s3: S3, call: Call): Promise<Answer> {
   const bucket = await bucketFor(s3, call, 'write');
-  const document = await documentOf(call, 'Delete');
+  const document = await documentOf(call, 'Delete', {
+    Quiet: {},
+    Object: texts('Key', 'VersionId', 'ETag', 'LastModifiedTime', 'Size'),
+  });
   const objects = document.children.filter(({ name }) => name === 'Object');
   if (objects.length === 0 || objects.length > keysMax)
     throw new S3Error('MalformedXML', `The request deletes 1 to ${keysMax} objects.`);
@@ -313,53 +391,10 @@ export async function deleteObjects(s3: S3, call: Call): Promise<Answer> {
   return { body: xmlDocument('DeleteResult', body) };
 }
 
-/** The object that a copy reads. @throws S3Error AccessDenied, NoSuchKey, PreconditionFailed */
-export async function sourceFor(
-  s3: S3,
-  call: Call,
-): Promise<{ version: StoredVersion; versionId: string | undefined }> {
-  const source = copySource(header(call, 'x-amz-copy-source') ?? '');
-  const bucket = await s3.access.bucket(source.bucket);
-  if (bucket === undefined) throw new S3Error('NoSuchBucket', `There is no bucket ${source.bucket}.`);
-  const version = await versionFor(s3, source, source.versionId, true).catch((cause: unknown) => {
-    checkListable(bucket, call.user);
-    throw cause;
-  });
-  checkReadable(bucket, call.user, version);
-  checkRead(call, version, 'x-amz-copy-source-');
-  return { version, versionId: bucket.versioning === undefined ? undefined : versionIdOf(version) };
-}
-
-export async function copyObject(s3: S3, call: Call): Promise<Answer> {
-  const bucket = await bucketFor(s3, call, 'write');
-  const { version: source, versionId } = await sourceFor(s3, call);
-  const name = nameOf(call);
-  const isReplaced = header(call, 'x-amz-metadata-directive')?.toUpperCase() === 'REPLACE';
-  const newest = source.name === name ? await s3.store.find(name) : undefined;
-  if (newest?.version === source.version && !isReplaced)
-    throw new S3Error('InvalidRequest', 'To copy an object to itself, replace its metadata.');
-  const { keepsAll, v } = keeping(bucket);
-  const { e: _e, c, v: _v, p: _p, a: _a, ...kept } = notesOf(source);
-  const tags = header(call, 'x-amz-tagging-directive')?.toUpperCase() === 'REPLACE' ? {} : defined({ g: kept.g });
-  const notes = { ...(isReplaced ? { ...tags, ...notesIn(call.headers) } : kept), ...defined({ v, a: aclIn(call) }) };
-  const payload = copied(await s3.store.read(source, undefined, call.signal), source.bytes, c?.[0]);
-  const put = (condition: StoreCondition) =>
-    store(s3, name, payload, { ...condition, keepsAll, signal: call.signal }, notes);
-  const { version, digests } = await changeIf(s3, call, false, put);
-  await afterChange(s3, bucket, name, version);
-  const headers = { ...versionHeader(bucket, version), ...defined({ 'x-amz-copy-source-version-id': versionId }) };
-  return { headers, body: copyResult('CopyObjectResult', digests, s3.clock.wallMs()) };
-}
-
-export function copyResult(name: string, { e, c }: Digests, at: number): string {
-  const sum = c && { [`Checksum${c[0].toUpperCase()}`]: c[1] };
-  return xmlDocument(name, { LastModified: new Date(at).toISOString(), ETag: `"${e}"`, ...sum });
-}
-
 /** `GET ?attributes` */
 export async function getAttributes(s3: S3, call: Call): Promise<Answer> {
   const bucket = await bucketFor(s3, call, 'read');
-  const version = await versionFor(s3, call, call.query.get('versionId'));
+  const version = await versionFor(s3, bucket, wantedBy(call));
   const wanted = (header(call, 'x-amz-object-attributes') ?? '').split(',').map((name) => name.trim());
   const notes = notesOf(version);
   const checksum = (of: Notes) =>
@@ -371,23 +406,25 @@ export async function getAttributes(s3: S3, call: Call): Promise<Answer> {
     StorageClass: 'STANDARD',
     ObjectSize: version.bytes,
   };
+  const unknown = wanted.find((name) => !Object.hasOwn(all, name));
+  if (unknown !== undefined)
+    throw new S3Error('InvalidArgument', `x-amz-object-attributes takes ${Object.keys(all).join(', ')}.`);
   const fields = Object.fromEntries(Object.entries(all).filter(([name]) => wanted.includes(name)));
   const headers = {
     'last-modified': new Date(version.at).toUTCString(),
-    ...(bucket.versioning !== undefined && { 'x-amz-version-id': versionIdOf(version) }),
+    ...foundHeader(bucket, version),
   };
   return { headers, body: xmlDocument('GetObjectAttributesResponse', fields) };
 }
 
-async function partsOf(s3: S3, call: Call, { parts, ...version }: StoredVersion) {
-  const { p } = notesOf(version);
-  if (parts === undefined) return undefined;
+async function partsOf(s3: S3, call: Call, version: StoredVersion) {
+  if (notesOf(version).p === undefined) return undefined;
   const [markerName, limitName] = ['x-amz-part-number-marker', 'x-amz-max-parts'];
   const marker = numberIn(header(call, markerName), markerName, 0);
   const limit = Math.min(keysMax, numberIn(header(call, limitName), limitName, keysMax));
-  const stored = await filesWith(s3.store, parts.prefix);
+  const stored = await partsIn(s3, version);
   const listed = stored.slice(marker, marker + limit).map((part, index) => {
-    const { c: sum } = notesOf(part);
+    const { c: sum } = part;
     return {
       PartNumber: marker + index + 1,
       Size: part.bytes,
@@ -396,11 +433,11 @@ async function partsOf(s3: S3, call: Call, { parts, ...version }: StoredVersion)
   });
   const next = marker + listed.length;
   return {
-    PartsCount: p,
+    PartsCount: stored.length,
     PartNumberMarker: marker,
     NextPartNumberMarker: next,
     MaxParts: limit,
-    IsTruncated: next < (p ?? 0),
+    IsTruncated: next < stored.length,
     Part: listed,
   };
 }
@@ -408,8 +445,9 @@ async function partsOf(s3: S3, call: Call, { parts, ...version }: StoredVersion)
 /** `?acl` of an object: who else may read it. */
 export async function objectAcl(s3: S3, call: Call): Promise<Answer> {
   const bucket = await bucketFor(s3, call, call.method === 'GET' ? 'read' : 'write');
-  const version = await versionFor(s3, call, call.query.get('versionId'));
-  if (call.method === 'GET') return { body: aclDocument(bucket, notesOf(version).a) };
+  const version = await versionFor(s3, bucket, wantedBy(call));
+  if (call.method === 'GET')
+    return { headers: foundHeader(bucket, version), body: aclDocument(bucket, notesOf(version).a) };
   await annotate(s3, version, { a: await aclAsked(call, bucket) });
   return { status: 200 };
 }
@@ -417,17 +455,21 @@ export async function objectAcl(s3: S3, call: Call): Promise<Answer> {
 /** `?tagging` of an object. */
 export async function objectTags(s3: S3, call: Call): Promise<Answer> {
   const { method } = call;
-  await bucketFor(s3, call, method === 'GET' ? 'read' : 'write');
-  const version = await versionFor(s3, call, call.query.get('versionId'));
+  const bucket = await bucketFor(s3, call, method === 'GET' ? 'read' : 'write');
+  const version = await versionFor(s3, bucket, wantedBy(call));
   if (method === 'GET') {
     const tags = notesOf(version).g?.map(([Key, Value]) => ({ Key, Value }));
-    return { body: xmlDocument('Tagging', { TagSet: { Tag: tags } }) };
+    return { headers: foundHeader(bucket, version), body: xmlDocument('Tagging', { TagSet: { Tag: tags } }) };
   }
   const set =
-    method === 'PUT' ? (await documentOf(call, 'Tagging')).children.find(({ name }) => name === 'TagSet') : undefined;
+    method === 'PUT'
+      ? (await documentOf(call, 'Tagging', { TagSet: { Tag: texts('Key', 'Value') } })).children.find(
+          ({ name }) => name === 'TagSet',
+        )
+      : undefined;
   const pairs = (set?.children ?? []).map((tag) => [textIn(tag, 'Key') ?? '', textIn(tag, 'Value') ?? ''] as const);
   await annotate(s3, version, { g: pairs.length === 0 ? undefined : checkedTags(pairs) });
-  return { status: method === 'PUT' ? 200 : 204 };
+  return { status: method === 'PUT' ? 200 : 204, headers: foundHeader(bucket, version) };
 }
 
 async function annotate(
@@ -450,13 +492,22 @@ const cannedBy: Readonly<Record<string, CannedAcl>> = {
   'AuthenticatedUsers READ': 'authenticated-read',
 };
 
+const aclShape = {
+  Owner: texts('ID', 'DisplayName'),
+  AccessControlList: { Grant: { Grantee: texts('ID', 'DisplayName', 'URI', 'EmailAddress'), Permission: {} } },
+};
+
 /** The canned ACL that a request names in a header, or describes in a document. @throws S3Error NotImplemented */
 export async function aclAsked(call: Call, { owner }: Bucket): Promise<CannedAcl> {
   const named = aclIn(call);
-  if (named !== undefined) return named;
-  const list = (await documentOf(call, 'AccessControlPolicy')).children.find(
-    ({ name }) => name === 'AccessControlList',
-  );
+  if (named !== undefined) {
+    await call.payload.expectNothing(true);
+    return named;
+  }
+  const policy = await documentOf(call, 'AccessControlPolicy', aclShape);
+  const [claimed, list] = ['Owner', 'AccessControlList'].map((one) => policy.children.find(({ name }) => name === one));
+  if (((claimed && textIn(claimed, 'ID')) || owner) !== owner)
+    throw new S3Error('AccessDenied', `An ACL cannot change the owner, who is ${owner}.`);
   const grants = (list?.children ?? []).flatMap((grant) => {
     const grantee = grant.children.find(({ name }) => name === 'Grantee');
     const [id, group] = [grantee && textIn(grantee, 'ID'), grantee && textIn(grantee, 'URI')];

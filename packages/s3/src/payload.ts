@@ -2,7 +2,13 @@ import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { Readable } from 'node:stream';
 import { defined, freeMemory } from '@grp/core';
-import { checksumAlgorithms, createChecksum, type Checksum, type ChecksumAlgorithm } from './checksums.ts';
+import {
+  algorithmNamed,
+  checksumAlgorithms,
+  createChecksum,
+  type Checksum,
+  type ChecksumAlgorithm,
+} from './checksums.ts';
 import { S3Error } from './errors.ts';
 import { md5Here, type Md5Thread } from './md5.ts';
 import type { Notes } from './notes.ts';
@@ -25,6 +31,8 @@ export interface PayloadOptions {
 }
 
 const streaming = 'STREAMING-';
+const descriptions = /^(?:[\da-f]{64}|UNSIGNED-PAYLOAD|STREAMING-(?:UNSIGNED|AWS4-HMAC-SHA256)-PAYLOAD(?:-TRAILER)?)$/;
+const checksumPrefix = 'x-amz-checksum-';
 /** Large content is passed on in pieces of this size. */
 const blockBytes = 1_048_576;
 /** Blocks that are with the thread for MD5 while the next one is read. Content that is not longer needs no thread. */
@@ -47,6 +55,8 @@ export class Payload {
   /** The result of `read`. */
   #all: Buffer | undefined;
   #isSha256Taken = false;
+  /** The checksum for `digests`, whichever the client sends. */
+  algorithm: ChecksumAlgorithm | undefined;
 
   constructor(options: PayloadOptions) {
     const { headers } = options;
@@ -70,7 +80,20 @@ export class Payload {
 
   /** `x-amz-content-sha256`: the hash of the content, or how it is sent. */
   get #described(): string {
-    return this.#options.authorization?.payload ?? String(this.#headers['x-amz-content-sha256'] ?? unsignedPayload);
+    const text =
+      this.#options.authorization?.payload ?? String(this.#headers['x-amz-content-sha256'] ?? unsignedPayload);
+    const described = text.length === 64 ? text.toLowerCase() : text;
+    if (descriptions.test(described)) return described;
+    throw new S3Error(
+      'InvalidArgument',
+      `x-amz-content-sha256 must be a SHA-256 in hexadecimal digits, or ${unsignedPayload}.`,
+    );
+  }
+
+  /** For requests that take no content. @throws S3Error UnexpectedContent, and as `blocks` */
+  async expectNothing(hasChecksum = false): Promise<void> {
+    for await (const _ of this.blocks(hasChecksum))
+      throw new S3Error('UnexpectedContent', 'This request takes no content.');
   }
 
   /**
@@ -103,8 +126,7 @@ export class Payload {
     const { body, onRead, md5Thread } = this.#options;
     const payload = this.#described;
     const signed = !this.#isSha256Taken && /^[\da-f]{64}$/.test(payload) ? createHash('sha256') : undefined;
-    const wanted = hasChecksum ? this.#checksumWanted() : undefined;
-    const checksum = wanted && createChecksum(wanted);
+    const checksums = new Map((hasChecksum ? this.#algorithms() : []).map((one) => [one, createChecksum(one)]));
     const isLarge = md5Thread !== undefined && (this.length ?? 0) > blocksAhead * blockBytes;
     const md5 = isLarge ? md5Thread.begin() : md5Here();
     const counting: Promise<Buffer>[] = [];
@@ -116,7 +138,7 @@ export class Payload {
         this.length,
       )) {
         signed?.update(block);
-        checksum?.update(block);
+        for (const checksum of checksums.values()) checksum.update(block);
         counting.push(md5.update(block));
         if (counting.length > (isLarge ? blocksAhead : 0)) yield await (counting.shift() as Promise<Buffer>);
       }
@@ -126,7 +148,7 @@ export class Payload {
     }
     if (signed !== undefined && signed.digest('hex') !== payload)
       throw new S3Error('XAmzContentSHA256Mismatch', 'The content does not match x-amz-content-sha256.');
-    this.#digests = defined({ e: this.#checkedMd5(await digest), c: this.#checked(wanted, checksum) });
+    this.#digests = defined({ e: this.#checkedMd5(await digest), c: this.#checked(checksums) });
   }
 
   #checkedMd5(md5: Buffer): string {
@@ -138,27 +160,41 @@ export class Payload {
     throw new S3Error('BadDigest', 'The content does not match Content-MD5.');
   }
 
-  #checksumWanted(): ChecksumAlgorithm | undefined {
-    const named = String(this.#headers['x-amz-trailer'] ?? '').toLowerCase();
-    const asked = String(this.#headers['x-amz-sdk-checksum-algorithm'] ?? '').toLowerCase();
-    return checksumAlgorithms.find((one) => {
-      const header = `x-amz-checksum-${one}`;
-      return (
-        this.#headers[header] !== undefined || named.split(',').some((name) => name.trim() === header) || asked === one
-      );
-    });
+  /** The names of the headers that the client sends after the content. */
+  get #announced(): readonly string[] {
+    return (
+      String(this.#headers['x-amz-trailer'] ?? '')
+        .toLowerCase()
+        .match(/[^\s,]+/g) ?? []
+    );
   }
 
-  #checked(algorithm: ChecksumAlgorithm | undefined, checksum: Checksum | undefined): Notes['c'] {
-    if (algorithm === undefined || checksum === undefined) return undefined;
-    const value = checksum.digest();
-    const name = `x-amz-checksum-${algorithm}`;
-    const expected = this.#headers[name] ?? this.#trailers.get(name);
-    // Clients that presign a put without its content send the checksum of nothing.
-    const isForeign = this.#options.authorization?.isPresigned === true;
-    if (expected !== undefined && expected !== value && !isForeign)
-      throw new S3Error('BadDigest', `The content does not match ${name}.`);
-    return [algorithm, value];
+  /** The checksums to compute. The first one is kept with the object. @throws S3Error NotImplemented */
+  #algorithms(): readonly ChecksumAlgorithm[] {
+    const headers = this.#headers;
+    const names = [
+      this.algorithm,
+      ...checksumAlgorithms.filter((one) => headers[checksumPrefix + one] !== undefined),
+      ...this.#announced.map((name) => name.replace(checksumPrefix, '')),
+      headers['x-amz-sdk-checksum-algorithm']?.toString(),
+      headers['x-amz-checksum-algorithm']?.toString(),
+    ];
+    return names.flatMap((name) => algorithmNamed(name) ?? []);
+  }
+
+  #checked(checksums: ReadonlyMap<ChecksumAlgorithm, Checksum>): Notes['c'] {
+    const values = [...checksums].map(([algorithm, checksum]) => [algorithm, checksum.digest()] as const);
+    const missing = this.#announced.find((name) => !this.#trailers.has(name));
+    if (missing !== undefined) throw new S3Error('IncompleteBody', `The trailing header ${missing} is missing.`);
+    for (const name of this.#trailers.keys())
+      if (!values.some(([algorithm]) => name === checksumPrefix + algorithm))
+        throw new S3Error('InvalidRequest', `x-amz-trailer does not announce the trailing header ${name}.`);
+    for (const [algorithm, value] of values) {
+      const name = checksumPrefix + algorithm;
+      if ([this.#headers[name], this.#trailers.get(name)].some((expected) => (expected ?? value) !== value))
+        throw new S3Error('BadDigest', `The content does not match ${name}.`);
+    }
+    return values[0];
   }
 
   /** Content in chunks, each with its length and perhaps a signature, and further headers after the last one. */
@@ -192,13 +228,21 @@ export class Payload {
 
   async #readTrailers(reader: LineReader, signer: Signer | undefined, before: string): Promise<void> {
     let text = '';
-    for (let line = await reader.line(true); line !== ''; line = await reader.line(true)) {
-      const [name = '', ...value] = line.split(':');
-      this.#trailers.set(name.trim().toLowerCase(), value.join(':').trim());
-      if (!name.startsWith('x-amz-trailer-signature')) text += `${line.trim()}\n`;
-      if (text.length > trailerBytesMax) throw malformedChunk();
+    let length = 0;
+    let signature: string | undefined;
+    // minio-go sends an empty line before the signature, so only the end of the content ends the headers.
+    while (!(await reader.isAtEnd())) {
+      const line = (await reader.line()).trim();
+      length += line.length + 1;
+      if (length > trailerBytesMax) throw malformedChunk();
+      if (line === '') continue;
+      const [, name = '', value = ''] = /^([^:]*?)\s*:\s*(.*)$/.exec(line) ?? [];
+      if (name.toLowerCase() === 'x-amz-trailer-signature') signature = value;
+      else {
+        this.#trailers.set(name.toLowerCase(), value);
+        text += `${line}\n`;
+      }
     }
-    const signature = this.#trailers.get('x-amz-trailer-signature');
     if (signer === undefined || (text === '' && signature === undefined)) return;
     if (signature !== signer.sign('AWS4-HMAC-SHA256-TRAILER', before, sha256(text)))
       throw new S3Error('SignatureDoesNotMatch', 'The signature of the trailing headers is wrong.');
@@ -264,8 +308,11 @@ class LineReader {
     this.#pieces = body[Symbol.asyncIterator]();
   }
 
-  /** @param mayEnd the end counts as an empty line */
-  async line(mayEnd = false): Promise<string> {
+  async isAtEnd(): Promise<boolean> {
+    return this.#held.length === 0 && !(await this.#more());
+  }
+
+  async line(): Promise<string> {
     for (;;) {
       const end = this.#held.indexOf('\n');
       if (end !== -1) {
@@ -273,10 +320,7 @@ class LineReader {
         this.#held = this.#held.subarray(end + 1);
         return line.endsWith('\r') ? line.slice(0, -1) : line;
       }
-      if (this.#held.length > lineMax) throw malformedChunk();
-      if (await this.#more()) continue;
-      if (mayEnd && this.#held.length === 0) return '';
-      throw malformedChunk();
+      if (this.#held.length > lineMax || !(await this.#more())) throw malformedChunk();
     }
   }
 

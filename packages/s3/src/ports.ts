@@ -107,6 +107,11 @@ export interface ObjectStore {
   annotate(version: StoredVersion, attributes: string): Promise<void>;
   /** Undefined: there was nothing to remove. */
   remove(name: string, removal: StoreRemoval): Promise<{ readonly version: number } | undefined>;
+  /**
+   * The length of all versions in a folder: a bucket such as `photos/`, or the prefix of some parts. Without this function, each
+   * put into a bucket with a quota lists the bucket.
+   */
+  bytesIn?(folder: string): Promise<number>;
 }
 
 /** The newest version of a file that fulfils a condition. */
@@ -122,8 +127,8 @@ export async function versionWith(
 const pageLimit = 1_000;
 
 /** All versions with a prefix, for counts. Other work continues in between, because there may be millions. */
-export async function* versionsWith(store: ObjectStore, prefix: string): AsyncGenerator<StoredVersion> {
-  const request = { prefix, limit: pageLimit, history: true, mayLag: true };
+export async function* versionsWith(store: ObjectStore, prefix: string, mayLag = true): AsyncGenerator<StoredVersion> {
+  const request = { prefix, limit: pageLimit, history: true, mayLag };
   for (let last: StoredVersion | undefined; ; await othersFirst()) {
     const { versions, more } = await store.browse({ ...request, after: last?.name, afterVersion: last?.version });
     yield* versions;
@@ -141,4 +146,12 @@ export async function filesWith(store: ObjectStore, prefix: string): Promise<rea
     if (!more) return all;
     after = versions.at(-1)?.name;
   }
+}
+
+/** The length of all versions in a folder. */
+export async function bytesIn(store: ObjectStore, folder: string): Promise<number> {
+  if (store.bytesIn !== undefined) return store.bytesIn(folder);
+  let bytes = 0;
+  for await (const version of versionsWith(store, folder, false)) bytes += version.bytes;
+  return bytes;
 }

@@ -1,16 +1,16 @@
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { Server as TlsServer } from 'node:https';
 import { finished } from 'node:stream/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { defineConfig, freeMemory, setting, type Clock, type ConfigOf, type Logger } from '@grp/core';
-import { Access } from './access.ts';
-import * as buckets from './buckets.ts';
+import { Access, type AccessKey } from './access.ts';
 import type { Answer, Call, S3 } from './calls.ts';
-import { bucketCors, corsHeaders } from './cors.ts';
+import { corsHeaders } from './cors.ts';
 import { S3Error, s3ErrorOf } from './errors.ts';
 import { Md5Thread } from './md5.ts';
-import * as multipart from './multipart.ts';
-import * as objects from './objects.ts';
+import { expireUploads } from './multipart.ts';
+import { isRead, operationOf } from './operations.ts';
 import { Payload } from './payload.ts';
 import type { ObjectStore } from './ports.ts';
 import {
@@ -18,11 +18,12 @@ import {
   checkSignature,
   decoded,
   headersFor,
-  queryOf,
+  headerText,
+  parametersFor,
   type Signer,
   type SigningKeys,
 } from './signature.ts';
-import { xmlDocument } from './xml.ts';
+import { xmlDeclaration, xmlDocument } from './xml.ts';
 
 /** Limits of the S3 server. */
 export const s3Config = defineConfig({
@@ -30,7 +31,7 @@ export const s3Config = defineConfig({
   requestsMax: setting(256, 'count', [1, 100_000]),
   /** Connections of clients. Further ones are closed. */
   connectionsMax: setting(2_048, 'count', [1, 1_000_000]),
-  /** A connection without any data is closed after this time. */
+  /** A client that sends or reads nothing for this time is disconnected. */
   stallMs: setting(60_000, 'ms', [1_000, 3_600_000]),
   /** Multipart uploads that were not completed are deleted after this time. */
   uploadKeepMs: setting(604_800_000, 'ms', [1_000, 31_536_000_000]),
@@ -48,106 +49,13 @@ export interface S3ServerOptions {
   readonly tls?: { readonly cert: string | Buffer; readonly key: string | Buffer } | undefined;
 }
 
-type Operation = (s3: S3, call: Call) => Promise<Answer>;
-
-/** Parameters that stand for a part of a bucket or object that is not supported. */
-const unsupported = [
-  'accelerate',
-  'analytics',
-  'encryption',
-  'intelligent-tiering',
-  'inventory',
-  'legal-hold',
-  'lifecycle',
-  'logging',
-  'metrics',
-  'notification',
-  'object-lock',
-  'ownershipControls',
-  'policy',
-  'policyStatus',
-  'publicAccessBlock',
-  'replication',
-  'requestPayment',
-  'restore',
-  'retention',
-  'select',
-  'torrent',
-  'website',
-];
-const unsupportedHeaders = /^x-amz-(?:server-side-encryption|object-lock|website-redirect|write-offset)/;
-
-const bucketOperations: Readonly<Record<string, Operation>> = {
-  'GET location': buckets.bucketLocation,
-  'GET versioning': buckets.bucketVersioning,
-  'PUT versioning': buckets.bucketVersioning,
-  'GET acl': buckets.bucketAcl,
-  'PUT acl': buckets.bucketAcl,
-  'GET cors': bucketCors,
-  'PUT cors': bucketCors,
-  'DELETE cors': bucketCors,
-  'GET uploads': multipart.listUploads,
-  'GET versions': buckets.listVersions,
-  'POST delete': objects.deleteObjects,
-  GET: buckets.listObjects,
-  PUT: buckets.createBucket,
-  HEAD: buckets.headBucket,
-  DELETE: buckets.deleteBucket,
-};
-
-const objectOperations: Readonly<Record<string, Operation>> = {
-  'GET attributes': objects.getAttributes,
-  'GET tagging': objects.objectTags,
-  'PUT tagging': objects.objectTags,
-  'DELETE tagging': objects.objectTags,
-  'GET acl': objects.objectAcl,
-  'PUT acl': objects.objectAcl,
-  'GET uploadId': multipart.listParts,
-  'POST uploads': multipart.createUpload,
-  'POST uploadId': multipart.completeUpload,
-  'PUT uploadId': multipart.uploadPart,
-  'DELETE uploadId': multipart.abortUpload,
-  GET: objects.getObject,
-  HEAD: objects.getObject,
-  DELETE: objects.deleteObject,
-  PUT: (s3, call) =>
-    (call.headers['x-amz-copy-source'] === undefined ? objects.putObject : objects.copyObject)(s3, call),
-};
-
-/** Parameters that choose an operation. */
-const choices = [
-  'location',
-  'versioning',
-  'acl',
-  'cors',
-  'uploads',
-  'versions',
-  'delete',
-  'attributes',
-  'tagging',
-  'uploadId',
-];
-
-function operationOf({ method, bucket, key, query, headers }: Call): Operation {
-  const missing = unsupported.find((name) => query.has(name));
-  const header = Object.keys(headers).find((name) => unsupportedHeaders.test(name));
-  const choice = choices.find((name) => query.has(name));
-  const table = key === '' ? bucketOperations : objectOperations;
-  const operation = bucket === '' ? undefined : table[choice === undefined ? method : `${method} ${choice}`];
-  if (bucket === '' && method === 'GET') return buckets.listBuckets;
-  if (missing === undefined && header === undefined && operation !== undefined) return operation;
-  const what = missing ?? header ?? choice;
-  if (what !== undefined) throw new S3Error('NotImplemented', `${method} with ${what} is not supported.`);
-  throw new S3Error('MethodNotAllowed', `${method} is not possible here.`);
-}
-
 /** Bucket and key, from `/BUCKET/KEY` or from the host `BUCKET.DOMAIN`. */
 function placeOf(
-  request: IncomingMessage,
+  path: string,
+  hostHeader: string,
   domains: readonly string[],
 ): { readonly bucket: string; readonly key: string; readonly isHost?: true } {
-  const [path = ''] = (request.url ?? '/').split('?', 1);
-  const host = (request.headers.host ?? '').replace(/:\d+$/, '').toLowerCase();
+  const host = hostHeader.replace(/:\d+$/, '').toLowerCase();
   const domain = domains.find((name) => host.endsWith(`.${name}`));
   const rest = decoded(path.slice(1));
   if (domain !== undefined) return { bucket: host.slice(0, -domain.length - 1), key: rest, isHost: true };
@@ -159,6 +67,14 @@ const keyBytesMax = 1_024;
 /** Content that is read after an error, so that the client reads the answer instead of failing to send. */
 const drainMs = 1_000;
 const expiryMs = 3_600_000;
+/** Clients wait 30 s or more for the next byte of an answer. */
+const silenceMsMax = 10_000;
+
+interface Refusal {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string;
+}
 
 /** Counts of the server since its start. */
 export interface S3Status {
@@ -174,6 +90,7 @@ export class S3Server {
   readonly #logger: Logger;
   readonly #domains: readonly string[];
   readonly #server: Server;
+  readonly #hasTls: boolean;
   readonly #requests = new Map<string, number>();
   readonly #closed = new AbortController();
   readonly #signingKeys: SigningKeys = new Map();
@@ -183,8 +100,9 @@ export class S3Server {
   /** @throws GrpError CONFIG_INVALID */
   constructor({ store, clock, logger, config, domains = [], tls }: S3ServerOptions) {
     this.access = new Access(store, clock);
-    this.#s3 = { store, access: this.access, clock };
     this.#config = s3Config.resolve(config);
+    this.#s3 = { store, access: this.access, clock, silenceMsMax: Math.min(silenceMsMax, this.#config.stallMs / 2) };
+    this.#hasTls = tls !== undefined;
     this.#logger = logger;
     this.#domains = [...domains.map((name) => name.toLowerCase()), 'localhost'];
     // Large objects take longer than the usual limit for a request, so only connections without data are closed.
@@ -211,6 +129,11 @@ export class S3Server {
     return (this.#server.address() as { readonly port: number }).port;
   }
 
+  /** New connections get this certificate. Does nothing on a server that speaks plain HTTP. */
+  setTls({ cert, key }: NonNullable<S3ServerOptions['tls']>): void {
+    if (this.#hasTls) (this.#server as TlsServer).setSecureContext({ cert, key });
+  }
+
   status(): S3Status {
     const requests = [...this.#requests].map(([kind, count]) => {
       const [method = '', status = ''] = kind.split(' ');
@@ -234,7 +157,7 @@ export class S3Server {
     const { signal } = this.#closed;
     while (!signal.aborted) {
       try {
-        await multipart.expireUploads(this.#s3, this.#s3.clock.wallMs() - this.#config.uploadKeepMs);
+        await expireUploads(this.#s3, this.#s3.clock.wallMs() - this.#config.uploadKeepMs);
       } catch {
         // The store has no majority at the moment.
       }
@@ -249,6 +172,12 @@ export class S3Server {
       if (!response.writableFinished) gone.abort();
       if (this.#closed.signal.aborted) request.socket.destroySoon();
     });
+    // The time in which the server works is no silence of the client.
+    response.on('timeout', () => {
+      const isClientsTurn = (!request.complete && request.readableLength === 0) || request.socket.writableLength > 0;
+      if (isClientsTurn) request.socket.destroy();
+      else request.socket.setTimeout(this.#config.stallMs);
+    });
     // The body reports its errors to its reader; without one, nobody needs them.
     request.on('error', () => {});
     response.setHeader('x-amz-request-id', id);
@@ -257,9 +186,14 @@ export class S3Server {
       if (this.#running > this.#config.requestsMax) throw new S3Error('SlowDown', 'The server has too many requests.');
       const answer = await this.#call(request, response, onRead, gone.signal);
       await this.#send(response, answer);
+      if (answer.lateBody !== undefined) {
+        const refusal = (cause: unknown): string => this.#refusal(request, cause, id, gone.signal).body;
+        await this.#sendLate(response, answer.lateBody.catch(refusal));
+      }
     } catch (cause) {
       // A write can fail before the connection is closed.
-      if (!gone.signal.aborted && !request.socket.errored) await this.#refuse(request, response, cause, id);
+      if (!gone.signal.aborted && !request.socket.errored)
+        await this.#refuse(request, response, this.#refusal(request, cause, id, gone.signal));
     } finally {
       this.#running--;
       // Node.js accepts only known methods, so there are few kinds.
@@ -274,9 +208,11 @@ export class S3Server {
     onRead: () => void,
     signal: AbortSignal,
   ): Promise<Answer> {
-    const { method = '', url = '/', rawHeaders } = request;
+    const { method = '', rawHeaders } = request;
+    const url = headerText(request.url ?? '/');
+    const [path = ''] = url.split('?', 1);
     let { headers } = request;
-    const { isHost, ...place } = placeOf(request, this.#domains);
+    const { isHost, ...place } = placeOf(path, headers.host ?? '', this.#domains);
     if (method === 'OPTIONS' || headers.origin !== undefined) {
       const allowed = corsHeaders(await this.access.bucket(place.bucket), method, headers);
       if (method === 'OPTIONS') return { status: 200, headers: allowed };
@@ -285,32 +221,51 @@ export class S3Server {
     }
     const sent = { method, url, rawHeaders, hostBucket: isHost && place.bucket };
     const authorization = authorizationOf(sent, this.#s3.clock.wallMs());
-    let [user, signer]: [string, Signer | undefined] = ['', undefined];
+    let accessKey: AccessKey | undefined;
+    let signer: Signer | undefined;
     if (authorization !== undefined) {
       const key = await this.access.key(authorization.keyId);
       if (key === undefined) throw new S3Error('InvalidAccessKeyId', `There is no key ${authorization.keyId}.`);
       signer = checkSignature(sent, authorization, key.secret, this.#signingKeys);
-      ({ user } = key);
+      accessKey = key;
       if (authorization.isPresigned) headers = headersFor(sent, authorization, headers);
     }
     if (Buffer.byteLength(place.key) > keyBytesMax)
       throw new S3Error('KeyTooLongError', `The key of an object has at most ${keyBytesMax} bytes.`);
     const body = request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
     const payload = new Payload({ body, headers, authorization, signer, onRead, md5Thread: this.#md5Thread });
-    const call: Call = { method, ...place, query: new Map(queryOf(url)), headers, payload, user, signal };
-    const answer = await operationOf(call)(this.#s3, call);
+    const scheme = this.#hasTls || headers['x-forwarded-proto'] === 'https' ? 'https' : 'http';
+    const call: Call = {
+      method,
+      ...place,
+      url: `${scheme}://${headers.host ?? 'localhost'}${path}`,
+      query: parametersFor(sent, authorization),
+      headers,
+      payload,
+      user: accessKey?.user ?? '',
+      createsBuckets: accessKey?.createsBuckets !== false,
+      signal,
+    };
+    const operation = operationOf(call);
+    if (accessKey?.readOnly === true && !isRead(call))
+      throw new S3Error('AccessDenied', `The key ${accessKey.id} can only read.`);
+    if (operation.hasContent !== true && !isRead(call)) await payload.expectNothing();
+    const answer = await operation.run(this.#s3, call);
     payload.free();
     return answer;
   }
 
-  async #send(response: ServerResponse, { status, headers = {}, body }: Answer): Promise<void> {
-    const isText = typeof body === 'string';
+  async #send(response: ServerResponse, { status, headers = {}, body, lateBody }: Answer): Promise<void> {
     response.statusCode = status ?? 200;
     // The client then sends its next request to another server.
     if (this.#closed.signal.aborted) response.setHeader('connection', 'close');
     for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
-    if (isText) response.setHeader('content-type', 'application/xml');
-    if (isText || body === undefined || body instanceof Uint8Array) return void response.end(body);
+    if (typeof body === 'string' || lateBody !== undefined) response.setHeader('content-type', 'application/xml');
+    if (lateBody !== undefined) return;
+    if (typeof body === 'string' || body === undefined) return void response.end(body);
+    // If Node.js knows the length of the content when it writes Content-Disposition, it encodes this header again.
+    response.writeHead(response.statusCode);
+    if (body instanceof Uint8Array) return void response.end(body);
     for await (const piece of body as AsyncIterable<Buffer>) {
       await written(response, piece);
       // Content that waits for the garbage collector would make it run after every few objects.
@@ -319,16 +274,28 @@ export class S3Server {
     response.end();
   }
 
-  /** After the first byte of an answer, an error can only end the connection. */
-  async #refuse(request: IncomingMessage, response: ServerResponse, cause: unknown, id: string): Promise<void> {
+  /** Sends blanks until the document is there. As with S3, it can be an error in spite of the status 200. */
+  async #sendLate(response: ServerResponse, document: Promise<string>): Promise<void> {
+    response.write(xmlDeclaration);
+    const blanks = setInterval(() => response.write(' '), this.#s3.silenceMsMax);
+    const text = await document.finally(() => clearInterval(blanks));
+    response.end(text.slice(xmlDeclaration.length));
+  }
+
+  /** The answer for an error. Logs those of the server, unless the client has caused them by leaving. */
+  #refusal(request: IncomingMessage, cause: unknown, id: string, gone: AbortSignal): Refusal {
     const { code, message, status, headers } = s3ErrorOf(cause);
-    if (status >= 500) {
+    if (status >= 500 && !gone.aborted) {
       const problem = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
       this.#logger.log(code === 'InternalError' ? 'error' : 'debug', 's3.failed', { code, request: id, problem });
     }
-    if (response.headersSent) return void response.destroy();
     const fields = { Code: code, Message: message, Resource: request.url, RequestId: id, HostId: 'grp' };
-    const body = errorText(fields);
+    return { status, headers, body: xmlDocument('Error', fields, true) };
+  }
+
+  /** After the first byte of an answer, an error can only end the connection. */
+  async #refuse(request: IncomingMessage, response: ServerResponse, { status, headers, body }: Refusal): Promise<void> {
+    if (response.headersSent) return void response.destroy();
     if (request.complete || request.method === 'HEAD')
       return this.#send(response, { status, headers, ...(request.method !== 'HEAD' && { body }) });
     const length = String(Buffer.byteLength(body));
@@ -351,8 +318,4 @@ function written(response: ServerResponse, piece: Buffer): Promise<void> {
       else resolve();
     });
   });
-}
-
-function errorText(fields: Readonly<Record<string, string | undefined>>): string {
-  return xmlDocument('Error', fields, true);
 }

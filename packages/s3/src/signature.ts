@@ -1,5 +1,6 @@
 import { createHmac, createSecretKey, hash, timingSafeEqual, type KeyObject } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
+import { checksumAlgorithms, createChecksum } from './checksums.ts';
 import { S3Error } from './errors.ts';
 
 /** The parts of a request that its signature covers, as they were sent. */
@@ -145,23 +146,61 @@ const oldParameters =
 
 /** The text that is signed in a link of version 2. */
 function oldText({ method, url, rawHeaders, hostBucket }: SentRequest, { expires }: OldLink): string {
-  const headers = new Map([...linkHeaders(url), ...headersOf({ rawHeaders })]);
-  const amz = [...headers].filter(([name]) => name.startsWith('x-amz-')).map(([name, value]) => `${name}:${value}\n`);
+  const headers = new Map([...linkHeaders(url, 2), ...headersOf({ rawHeaders })]);
+  const amz = [...headers]
+    .filter(([name]) => name.startsWith('x-amz-'))
+    .toSorted(byName)
+    .map(([name, value]) => `${name}:${value}\n`);
   const parameters = queryOf(url).filter(([name]) => oldParameters.test(name));
-  const query = parameters.map(([name, value]) => (value === '' ? name : `${name}=${value}`)).toSorted();
+  const query = parameters.toSorted(byName).map(([name, value]) => (value === '' ? name : `${name}=${value}`));
   const path = `${hostBucket === undefined ? '' : `/${hostBucket}`}${url.split('?', 1)[0]}`;
   const lines = [method, headers.get('content-md5') ?? '', headers.get('content-type') ?? '', expires];
-  return `${lines.join('\n')}\n${amz.toSorted().join('')}${path}${query.length === 0 ? '' : `?${query.join('&')}`}`;
+  return `${lines.join('\n')}\n${amz.join('')}${path}${query.length === 0 ? '' : `?${query.join('&')}`}`;
+}
+
+type Field = readonly [name: string, value: string];
+
+/** The order in signatures: by name, then by value. So `user` comes before `user-id`, although `-` comes before `=`. */
+function byName([name, value]: Field, [otherName, otherValue]: Field): number {
+  const [a, b] = name === otherName ? [value, otherValue] : [name, otherName];
+  return Number(a > b) - Number(a < b);
 }
 
 const signatureParameters =
   /^x-amz-(?:algorithm|credential|date|expires|signedheaders|signature|security-token|content-sha256)$/;
 
+/** Parameters of a link that stand for headers, by the version of its signature. Each version signs all of its own. */
+const headerParameters = {
+  2: /^(?:x-amz-.*|content-(?:type|md5))$/i,
+  4: /^(?:x-amz-.*|content-(?:type|md5|disposition|encoding|language)|cache-control)$/i,
+};
+
 /** Headers of a request that its link contains as parameters. */
-function linkHeaders(url: string): readonly (readonly [name: string, value: string])[] {
+function linkHeaders(url: string, version: 2 | 4): readonly Field[] {
   return queryOf(url)
     .map(([name, value]) => [name.toLowerCase(), value] as const)
-    .filter(([name]) => /^(?:x-amz-.*|content-type|content-md5)$/.test(name) && !signatureParameters.test(name));
+    .filter(([name]) => headerParameters[version].test(name) && !signatureParameters.test(name));
+}
+
+function versionOf(authorization: Authorization | OldLink): 2 | 4 {
+  return 'expires' in authorization ? 2 : 4;
+}
+
+/** The parameters of a request, without those that a link has for its signature and its headers. */
+export function parametersFor(
+  { url }: SentRequest,
+  authorization: Authorization | OldLink | undefined,
+): ReadonlyMap<string, string> {
+  const all = queryOf(url);
+  if (authorization?.isPresigned !== true) return new Map(all);
+  const ofLink = headerParameters[versionOf(authorization)];
+  return new Map(all.filter(([name]) => !ofLink.test(name) && !/^(?:AWSAccessKeyId|Signature|Expires)$/.test(name)));
+}
+
+/** SDKs that create a link for an upload do not have its content, and put the checksum of nothing into the link. */
+function isChecksumOfNothing([name, value]: Field): boolean {
+  const found = checksumAlgorithms.find((one) => name === `x-amz-checksum-${one}`);
+  return found !== undefined && value === createChecksum(found).digest();
 }
 
 /** These say nothing about the request, or are compared with the content. */
@@ -176,7 +215,8 @@ export function headersFor(
   authorization: Authorization | OldLink,
   headers: IncomingHttpHeaders,
 ): IncomingHttpHeaders {
-  const fixed = new Map(linkHeaders(url).map(([name, value]) => [name, headerValue(value)]));
+  const inLink = linkHeaders(url, versionOf(authorization)).filter((field) => !isChecksumOfNothing(field));
+  const fixed = new Map(inLink.map(([name, value]) => [name, headerValue(value)]));
   // Version 2 signs all of them.
   const signed = 'expires' in authorization ? undefined : authorization.signedHeaders;
   const added = Object.keys(headers).find(
@@ -186,7 +226,8 @@ export function headersFor(
       !freeHeaders.test(name) &&
       fixed.get(name) !== headers[name],
   );
-  if (added === undefined) return { ...Object.fromEntries(fixed), ...headers };
+  const md5 = fixed.get('content-md5');
+  if (added === undefined) return { ...Object.fromEntries(fixed), ...headers, ...(md5 && { 'content-md5': md5 }) };
   throw new S3Error('AccessDenied', `The link does not allow the header ${added}. Create the link with this header.`);
 }
 
@@ -238,8 +279,9 @@ export function canonicalRequest(
   const [path = ''] = request.url.split('?', 1);
   const query = queryOf(request.url)
     .filter(([name]) => name !== 'X-Amz-Signature')
-    .map(([name, value]) => `${encoded(name)}=${encoded(value)}`)
-    .toSorted();
+    .map(([name, value]) => [encoded(name), encoded(value)] as const)
+    .toSorted(byName)
+    .map((field) => field.join('='));
   return [
     request.method,
     encoded(decoded(path), true),

@@ -8,14 +8,17 @@ export interface XmlFields {
 
 const namespace = 'http://s3.amazonaws.com/doc/2006-03-01/';
 
-/** A document with one element in the namespace of S3. */
+export const xmlDeclaration = '<?xml version="1.0" encoding="UTF-8"?>\n';
+
+/** A document with one element in the namespace of S3. If its content is a list, the items follow each other in it. */
 export function xmlDocument(name: string, content: XmlContent, isPlain = false): string {
   const attribute = isPlain ? '' : ` xmlns="${namespace}"`;
-  return `<?xml version="1.0" encoding="UTF-8"?>\n<${name}${attribute}>${inner(content)}</${name}>`;
+  return `${xmlDeclaration}<${name}${attribute}>${inner(content)}</${name}>`;
 }
 
 function inner(content: XmlContent): string {
   if (typeof content !== 'object') return escaped(String(content ?? ''));
+  if (Array.isArray(content)) return (content as readonly XmlContent[]).map(inner).join('');
   return Object.entries(content as XmlFields)
     .map(([name, value]) => element(name, value))
     .join('');
@@ -102,4 +105,24 @@ function malformed(): S3Error {
 /** The text of a child. Undefined: there is none. */
 export function textIn({ children }: XmlElement, name: string): string | undefined {
   return children.find((child) => child.name === name)?.text;
+}
+
+/** The elements that a document may contain, by name. */
+export interface XmlShape {
+  readonly [name: string]: XmlShape;
+}
+
+/** Elements that contain only text. */
+export function texts(...names: readonly string[]): XmlShape {
+  return Object.fromEntries(names.map((name) => [name, {}]));
+}
+
+/** @throws S3Error NotImplemented if the element contains one that would be ignored */
+export function checkShape({ name: parent, children }: XmlElement, shape: XmlShape): void {
+  for (const child of children) {
+    const known = Object.hasOwn(shape, child.name) ? shape[child.name] : undefined;
+    if (known === undefined)
+      throw new S3Error('NotImplemented', `The element ${child.name.slice(0, 200)} in ${parent} is not supported.`);
+    checkShape(child, known);
+  }
 }

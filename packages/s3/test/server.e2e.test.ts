@@ -178,7 +178,7 @@ describe('a list', () => {
     expect((await ann.send('GET', `${bucket}/a`, { query: { versionId } })).text).toBe('old');
     const listed = await ann.send('GET', bucket, { query: { versions: '' } });
     const ids = listed.all('VersionId');
-    expect([ids.length, listed.all('IsLatest')]).toEqual([3, ['false', 'false', 'true']]);
+    expect([ids.length, listed.all('IsLatest')]).toEqual([3, ['true', 'false', 'false']]);
     expect(await codeOf(ann.send('DELETE', bucket))).toBe('409 BucketNotEmpty');
     const objects = ids.map((id) => `<Object><Key>a</Key><VersionId>${id}</VersionId></Object>`).join('');
     const deleted = await ann.send('POST', bucket, { query: { delete: '' }, body: `<Delete>${objects}</Delete>` });

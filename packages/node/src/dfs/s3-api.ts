@@ -1,21 +1,49 @@
 import type { Right } from '@grp/core';
-import type { Access, Bucket, BucketSpace } from '@grp/s3';
-import { asDocument, bytesText, choice, get, isoTime, pairs, post, text, type Terminal } from '../api/route.ts';
+import type { Access, Bucket, BucketSpace, KeyLimits } from '@grp/s3';
+import { asDocument, bytesText, choice, get, isoTime, pairs, post, text, toggle, type Terminal } from '../api/route.ts';
 
 type BucketDocument = ReturnType<typeof bucketDocument>;
 
-function bucketDocument({ name, owner, createdAt, versioning, rights = {}, acl }: Bucket) {
-  return { name, owner, createdAt: isoTime(createdAt), versioning: versioning ?? 'Off', rights, acl: acl ?? 'private' };
+function bucketDocument({ name, owner, createdAt, versioning, rights = {}, acl, quota }: Bucket) {
+  return {
+    name,
+    owner,
+    createdAt: isoTime(createdAt),
+    versioning: versioning ?? 'Off',
+    rights,
+    acl: acl ?? 'private',
+    quota: quota ?? null,
+  };
+}
+
+function limitsDocument({ readOnly = false, createsBuckets = true }: KeyLimits) {
+  return { readOnly, createsBuckets };
+}
+
+const sizePattern = '^(?:none|([0-9]{1,15}(?:[.][0-9]{1,3})?) ?(?:([kKMGTP])(i)?)?B?)$';
+
+/** `500MB`, `1.5GiB` or a number of bytes. Undefined: `none`. */
+function bytesOf(size: string): number | undefined {
+  const [, digits, unit = ' ', binary] = new RegExp(sizePattern).exec(size) ?? [];
+  if (digits === undefined) return undefined;
+  const factor = (binary === undefined ? 1_000 : 1_024) ** ' KMGTP'.indexOf(unit.toUpperCase());
+  return Math.min(Number.MAX_SAFE_INTEGER, Math.round(Number(digits) * factor));
 }
 
 function bucketsText(buckets: readonly (BucketDocument & Partial<BucketSpace>)[], { table }: Terminal): string {
   const size = (title: string, of: 'objects' | 'bytes' | 'olderBytes' | 'uploadBytes', text = bytesText) =>
     ({ title, align: 'right', text: (bucket: Partial<BucketSpace>) => text(bucket[of] ?? 0) }) as const;
   const space = [size('OBJECTS', 'objects', String), size('BYTES', 'bytes'), size('OLDER VERSIONS', 'olderBytes')];
+  const limit = {
+    title: 'QUOTA',
+    align: 'right',
+    text: ({ quota }: BucketDocument) => (quota === null ? '' : bytesText(quota)),
+  } as const;
   return table(buckets, [
     { title: 'BUCKET', text: ({ name }) => name },
     { title: 'OWNER', text: ({ owner }) => owner },
     ...(buckets.some(({ objects }) => objects === undefined) ? [] : [...space, size('UNFINISHED', 'uploadBytes')]),
+    ...(buckets.some(({ quota }) => typeof quota === 'number') ? [limit] : []),
     { title: 'VERSIONS', text: ({ versioning }) => versioning.toLowerCase() },
     {
       title: 'OTHERS',
@@ -39,7 +67,9 @@ export const s3Api = {
     examples: { 'All of them': 'grp dfs keys', 'For a script': 'grp dfs keys --json' },
     answer: async (access: Access) => {
       const keys = await access.keys();
-      return asDocument('dfs.keys', { keys: keys.map((key) => ({ ...key, createdAt: isoTime(key.createdAt) })) });
+      return asDocument('dfs.keys', {
+        keys: keys.map((key) => ({ ...key, ...limitsDocument(key), createdAt: isoTime(key.createdAt) })),
+      });
     },
     text: ({ keys }, { table }) => {
       if (keys.length === 0) return 'No keys. To create one: grp dfs key NAME';
@@ -47,6 +77,10 @@ export const s3Api = {
         { title: 'KEY', text: ({ id }) => id },
         { title: 'FOR', text: ({ user }) => user },
         { title: 'CREATED AT', text: ({ createdAt }) => createdAt ?? '' },
+        {
+          title: 'LIMIT',
+          text: (key) => (key.readOnly ? 'read-only' : key.createsBuckets ? '' : 'no new buckets'),
+        },
       ]);
     },
   }),
@@ -54,11 +88,22 @@ export const s3Api = {
     summary: 'Create a key for an S3 client',
     description:
       'The key belongs to a person or a program, who can have several. The secret is shown only once. Take a key back with "dfs revoke".',
-    examples: { 'For a backup program': 'grp dfs key backup', 'For a script': 'grp dfs key ann --json' },
+    examples: {
+      'For a backup program': 'grp dfs key backup',
+      'For somebody who must store nothing': 'grp dfs key auditor --read-only',
+      'For a script': 'grp dfs key ann --json',
+    },
     args: { user: text('name of the person or program', 64) },
-    answer: async (access: Access, { user }) => {
-      const { id, secret } = await access.createKey(user);
-      return asDocument('dfs.key', { user, id, secret });
+    flags: {
+      readOnly: {
+        ...toggle('the key changes nothing and creates no buckets, whichever rights its user has'),
+        typedAs: 'read-only',
+      },
+      noNewBuckets: { ...toggle('the key cannot create buckets'), typedAs: 'no-new-buckets' },
+    },
+    answer: async (access: Access, { user, readOnly, noNewBuckets = false }) => {
+      const key = await access.createKey(user, { readOnly, createsBuckets: !noNewBuckets });
+      return asDocument('dfs.key', { user, id: key.id, secret: key.secret, ...limitsDocument(key) });
     },
     text: ({ id, secret }) => `AWS_ACCESS_KEY_ID=${id}\nAWS_SECRET_ACCESS_KEY=${secret}`,
   }),
@@ -100,6 +145,7 @@ People and programs are those that have keys. "*" is everybody, also without a k
       'Use the files in photos/ as a bucket': 'grp dfs bucket photos --owner ann',
       'Let others read or write': 'grp dfs bucket photos --allow bob=read,backup=write',
       'Take a right back': 'grp dfs bucket photos --allow bob=none',
+      'Limit its size': 'grp dfs bucket photos --quota 50GB',
       'Keep all versions of all objects': 'grp dfs bucket photos --versions on',
     },
     args: { name: text('name of the bucket', 63) },
@@ -107,8 +153,12 @@ People and programs are those that have keys. "*" is everybody, also without a k
       owner: text('who owns it; needed for a new bucket', 64, 'USER'),
       allow: { ...pairs('rights of others: read, write, owner or none'), shown: 'USER=RIGHT', schema: rightsSchema },
       versions: choice('on: keep all versions; off: keep no more versions from now on', ['on', 'off']),
+      quota: {
+        ...text('limit for all its versions and unfinished uploads: 500MB, 2GiB, or none', 32, 'SIZE'),
+        schema: { type: 'string', pattern: sizePattern },
+      },
     },
-    answer: async (access: Access, { name, owner, allow = {}, versions }) => {
+    answer: async (access: Access, { name, owner, allow = {}, versions, quota }) => {
       if (owner !== undefined) await access.createBucket({ name, owner }, true);
       const bucket = await access.changeBucket(name, (known) => {
         const rights = Object.entries({ ...known.rights, ...allow }).filter(([, right]) => right !== 'none');
@@ -117,6 +167,7 @@ People and programs are those that have keys. "*" is everybody, also without a k
         return {
           ...(owner !== undefined && { owner }),
           ...(versioning !== undefined && { versioning }),
+          ...(quota !== undefined && { quota: bytesOf(quota) }),
           rights: Object.fromEntries(rights) as Record<string, Right>,
         };
       });

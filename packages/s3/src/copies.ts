@@ -1,0 +1,113 @@
+import { randomBytes } from 'node:crypto';
+import { defined, sleep } from '@grp/core';
+import {
+  aclIn,
+  bucketFor,
+  bucketOf,
+  changeIf,
+  checkListable,
+  checkReadable,
+  checkRead,
+  choiceIn,
+  header,
+  listedTime,
+  nameOf,
+  type Answer,
+  type Call,
+  type S3,
+} from './calls.ts';
+import { algorithmNamed } from './checksums.ts';
+import { S3Error } from './errors.ts';
+import { copySource, notesIn, notesOf, versionIdOf, type Notes } from './notes.ts';
+import { afterChange, keeping, store, versionFor, versionHeader, type Stored } from './objects.ts';
+import { copied } from './payload.ts';
+import type { StoreCondition, StoredVersion } from './ports.ts';
+import { xmlDocument } from './xml.ts';
+
+/** The object that a copy reads, and the header that names it. @throws S3Error AccessDenied, NoSuchKey, PreconditionFailed */
+export async function sourceFor(
+  s3: S3,
+  call: Call,
+): Promise<{ readonly version: StoredVersion; readonly headers: Record<string, string> }> {
+  const source = copySource(header(call, 'x-amz-copy-source') ?? '');
+  const expected = { 'x-amz-expected-bucket-owner': header(call, 'x-amz-source-expected-bucket-owner') };
+  const bucket = await bucketOf(s3, { bucket: source.bucket, headers: expected });
+  const version = await versionFor(s3, bucket, source, true).catch((cause: unknown) => {
+    checkListable(bucket, call.user);
+    throw cause;
+  });
+  checkReadable(bucket, call.user, version);
+  checkRead(call, version, 'x-amz-copy-source-');
+  const id = bucket.versioning && versionIdOf(version, bucket);
+  return { version, headers: defined({ 'x-amz-copy-source-version-id': id }) };
+}
+
+const directives = ['COPY', 'REPLACE'] as const;
+
+/** What the copy keeps of its source, and what the request replaces. */
+function notesOfCopy(call: Call, source: StoredVersion, isReplaced: boolean): Notes {
+  const [given, known] = [notesIn(call.headers), notesOf(source)];
+  const usual = given.g === undefined ? 'COPY' : 'REPLACE';
+  const { g } = (choiceIn(call, 'x-amz-tagging-directive', directives) ?? usual) === 'REPLACE' ? given : known;
+  const { t, h, m } = isReplaced ? given : known;
+  return defined({ t, h, m, g, a: aclIn(call) });
+}
+
+export async function copyObject(s3: S3, call: Call): Promise<Answer> {
+  const bucket = await bucketFor(s3, call, 'write');
+  const { version: source, headers } = await sourceFor(s3, call);
+  const name = nameOf(call);
+  const isReplaced = choiceIn(call, 'x-amz-metadata-directive', directives) === 'REPLACE';
+  const algorithm = algorithmNamed(header(call, 'x-amz-checksum-algorithm'));
+  const newest = source.name === name ? await s3.store.find(name) : undefined;
+  if (newest?.version === source.version && !isReplaced && algorithm === undefined)
+    throw new S3Error('InvalidRequest', 'To copy an object to itself, replace its metadata.');
+  const { keepsAll, v } = keeping(bucket);
+  const given = notesOfCopy(call, source, isReplaced);
+  // The number of a version is known only at the end. An answer that begins earlier names an id that the version then gets.
+  let id: string | undefined;
+  let isFixed = false;
+  const notes = (): Notes => {
+    isFixed = true;
+    return { ...given, ...defined({ v, i: id }) };
+  };
+  const earlyHeaders = (): Record<string, string> => {
+    if (v === 1 && !isFixed) id = `0-${randomBytes(8).toString('hex')}`;
+    return { ...headers, ...defined({ 'x-amz-version-id': id }) };
+  };
+  const put = async (condition: StoreCondition): Promise<Stored> => {
+    const content = await s3.store.read(source, undefined, call.signal);
+    const payload = copied(content, source.bytes, algorithm ?? notesOf(source).c?.[0]);
+    return store(s3, { bucket, name, payload, notes }, { ...condition, keepsAll, signal: call.signal });
+  };
+  const copy = async (): Promise<CopyAnswer> => {
+    const stored = await changeIf(s3, call, false, put);
+    await afterChange(s3, bucket, name, stored.version);
+    const body = await copyResult(s3, 'CopyObjectResult', name, stored);
+    return { headers: { ...headers, ...versionHeader(bucket, stored.version) }, body };
+  };
+  return answerInTime(s3, copy(), earlyHeaders);
+}
+
+export interface CopyAnswer extends Answer {
+  readonly body: string;
+}
+
+/** The answer of a copy. If the copy takes long, the answer begins before its end, so that the client keeps waiting. */
+export async function answerInTime(
+  { clock, silenceMsMax }: S3,
+  copy: Promise<CopyAnswer>,
+  earlyHeaders: () => Record<string, string>,
+): Promise<Answer> {
+  const over = new AbortController();
+  const answer = await Promise.race([copy, sleep(clock, silenceMsMax, over.signal)]).finally(() => over.abort());
+  return answer ?? { headers: earlyHeaders(), lateBody: copy.then(({ body }) => body) };
+}
+
+export async function copyResult(s3: S3, element: string, name: string, { version, digests }: Stored): Promise<string> {
+  const { e, c } = digests;
+  // A newer version may have replaced it already.
+  const at = (await s3.store.find(name, { version }))?.at ?? s3.clock.wallMs();
+  const sum = c && { [`Checksum${c[0].toUpperCase()}`]: c[1] };
+  return xmlDocument(element, { LastModified: listedTime(at), ETag: `"${e}"`, ...sum });
+}
