@@ -96,6 +96,8 @@ const shownMax = 200;
 export function dfsError(code: DfsErrorCode, details: ErrorDetails = {}): GrpError {
   const name = details.context?.['name'];
   const unnamed = code === 'DFS_NAME_INVALID' ? 'This' : 'the file';
-  const file = name === undefined ? unnamed : JSON.stringify(String(name).slice(0, shownMax));
+  const named = name === undefined ? unnamed : JSON.stringify(String(name).slice(0, shownMax));
+  const version = code === 'DFS_NOT_FOUND' ? details.context?.['version'] : undefined;
+  const file = version === undefined ? named : `version ${version} of ${named}`;
   return errorOf(code, { ...details, context: { ...details.context, file } });
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { evaluate, isRangeWanted, type Verdict, parseHttpDate, rangeOf } from '../src/dfs/file-routes.ts';
+import { evaluate, isRangeWanted, type Verdict, parseHttpDate, rangeOf } from '../src/dfs/http-conditions.ts';
 
 const modifiedAtMs = Date.UTC(2026, 0, 31, 12, 0, 0, 500);
 const nowMs = modifiedAtMs + 3_600_000;

@@ -8,13 +8,16 @@ export interface Failure {
   readonly context: LogFields;
 }
 
-/** The failure in a reply. Undefined: a repeated request may succeed. */
-export function finalFailure(reply: MetaReply): Failure | undefined {
+/**
+ * The failure in a reply. Undefined: a repeated request may succeed.
+ * @param version the one that was asked for
+ */
+export function finalFailure(reply: MetaReply, version?: number): Failure | undefined {
   switch (reply.kind) {
     case 'conflict':
       return { code: 'DFS_CONFLICT', context: { version: reply.version, deleted: reply.deleted } };
     case 'not-found':
-      return { code: 'DFS_NOT_FOUND', context: {} };
+      return { code: 'DFS_NOT_FOUND', context: version === undefined ? {} : { version } };
     case 'failed': {
       const { code, message: problem } = reply;
       if (code === 'DFS_NAME_INVALID' || code === 'DFS_REQUEST_INVALID' || code === 'DFS_FULL')

@@ -144,7 +144,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #onReply(reply: MetaReply): void {
     this.#awaited = 0;
     if (reply.kind === 'found') return this.#onFound(reply);
-    const failure = finalFailure(reply);
+    const failure = finalFailure(reply, this.#options.version);
     if (failure !== undefined && this.#given > 0)
       return this.#fail(this.#unreadable('it was collected while it was read'));
     if (failure !== undefined) return this.#fail(failure);

@@ -61,7 +61,8 @@ export const dfsApi = {
   }),
   versions: get('/v1/dfs/versions', {
     summary: 'List the versions of a file, newest first',
-    description: '"dfs get --version" gets one of them. Removing a file also creates a version.',
+    description: `VERSION is the number for "dfs get --version". It never changes, and has gaps because all files share one counter. ORDER counts the versions that the store still keeps, from the oldest one.
+Removing a file also creates a version. To save several: grp dfs get-versions NAME N FOLDER`,
     examples: {
       'The last three': 'grp dfs versions config.json -n 3',
       'All, for a program': 'grp dfs versions config.json --json',
@@ -72,6 +73,7 @@ export const dfsApi = {
     text: ({ versions }, { table }) =>
       table(versions, [
         { title: 'VERSION', text: ({ version }) => String(version), align: 'right' },
+        { title: 'ORDER', text: ({ order }) => (order === undefined ? '' : ordinal(order)), align: 'right' },
         { title: 'BYTES', text: ({ bytes, deleted }) => (deleted ? 'removed' : bytesText(bytes)), align: 'right' },
         { title: 'PUT AT', text: ({ at }) => at ?? '' },
         { title: 'SHA-256', text: ({ sha256 }) => sha256 },
@@ -144,6 +146,13 @@ export const dfsApi = {
     answer: (dfs: DfsRequests, input) => dfs.restoreVersion(input),
   }),
 };
+
+const endings: Readonly<Record<string, string>> = { one: 'st', two: 'nd', few: 'rd' };
+
+/** `1st`, `2nd`, `11th`. */
+export function ordinal(number: number): string {
+  return `${number}${endings[new Intl.PluralRules('en', { type: 'ordinal' }).select(number)] ?? 'th'}`;
+}
 
 /** How many copies of files are still missing. */
 export function repairText(status: RepairDocument, { table }: Terminal): string {

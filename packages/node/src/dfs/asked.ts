@@ -1,4 +1,4 @@
-import { GrpError, sleep, type Clock } from '@grp/core';
+import { defined, GrpError, sleep, type Clock } from '@grp/core';
 import { dfsError, type MetaReply, type MetaRequest } from '@grp/dfs';
 import type { DfsClient } from '@grp/dfs/node';
 import type { HostedGroup } from '../raft/hosted-group.ts';
@@ -24,8 +24,10 @@ export async function asked<Kind extends MetaReply['kind']>(
   for (;;) {
     const reply = await client.request(request, signal);
     if (reply?.kind === kind) return reply as Extract<MetaReply, { kind: Kind }>;
-    if (reply?.kind === 'not-found')
-      throw dfsError('DFS_NOT_FOUND', { context: 'name' in request ? { name: request.name } : {} });
+    if (reply?.kind === 'not-found') {
+      const { name, version }: { kind: string; name?: string; version?: number | undefined } = request;
+      throw dfsError('DFS_NOT_FOUND', { context: defined({ name, version }) });
+    }
     const waitedMs = clock.now() - begun;
     if (waitedMs > askTimeoutMs || signal?.aborted === true) {
       if (!hasLeader(group)) throw dfsError('DFS_META_NO_QUORUM');

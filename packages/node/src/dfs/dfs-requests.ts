@@ -71,11 +71,23 @@ export class DfsRequests {
   async versions({ name, limit = versionsMax, ...asking }: Asking & Page & Named) {
     assertStoredName(name);
     const { versions } = await this.#ask({ kind: 'versions', name, limit }, 'versions-listed', asking);
+    // The order counts from the oldest version with content. This node's own copy has the versions before the listed ones.
+    let order = versions.filter(({ blob }) => blob !== undefined).length;
+    if (versions.length === limit)
+      for (const { blob } of this.#part.meta.state.files.history(name, versions.at(-1)?.version))
+        if (blob !== undefined) order++;
     return asDocument('dfs.versions', {
       name,
       versions: versions.map(({ version, bytes, sha256, at, blob, author }) => {
         const isDeleted = blob === undefined && { deleted: true };
-        return { version, bytes, sha256, at: isoTime(at), ...isDeleted, ...defined({ author }) };
+        return {
+          version,
+          bytes,
+          sha256,
+          at: isoTime(at),
+          ...isDeleted,
+          ...defined({ order: isDeleted ? undefined : order--, author }),
+        };
       }),
       ...(asking.local && { local: true }),
     });

@@ -259,7 +259,7 @@ export class DfsClient {
     this.#views.keepCurrent();
     const lookup = { kind: 'lookup', name, version, inlineMax: inlineBytesMax, readsParts: true } as const;
     const reply = await this.#meta.ask(lookup, signal);
-    const final = reply && finalFailure(reply);
+    const final = reply && finalFailure(reply, version);
     if (final !== undefined) throw failureOf(final, name);
     if (into === undefined && reply?.kind === 'found' && reply.content !== undefined)
       if (hash('sha256', reply.content, 'hex') === reply.manifest.sha256) return reply.content;
