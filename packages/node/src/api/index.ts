@@ -3,7 +3,7 @@ export type { ChatInvitation, ChatMessage, ChatRoom, ChatRoomDetails } from '@gr
 export type { Field, Fields, Given } from './route.ts';
 export type { ListDocument, PutDocument, RepairDocument, StatDocument } from '../dfs/dfs-requests.ts';
 export { s3Api } from '../dfs/s3-api.ts';
-export { dfsApi, fileQuery, repairText } from '../dfs/api.ts';
+export { dfsApi, fileQuery, ordinal, repairText } from '../dfs/api.ts';
 export type { ViewDocument } from '../gms/api.ts';
 export { gmsApi } from '../gms/api.ts';
 export { nodeApi } from './node.ts';
