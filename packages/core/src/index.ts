@@ -1,4 +1,5 @@
 export { silentLogger } from './ports.ts';
+export { loggerOf, type AnyLogger, type LevelLogger } from './logger.ts';
 export type { Address, Aead, ByteStream, Cancel, Clock, Disk, FifoTransport, LogFields, Logger } from './ports.ts';
 export type { LogLevel, Millis, NodeId, Random, StreamEnd, StreamHandlers, Streams, Transport } from './ports.ts';
 export { formatAddress, parseAddress, tryParseAddress, type HostPort } from './address.ts';

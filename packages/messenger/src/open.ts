@@ -1,11 +1,13 @@
 import { isIP } from 'node:net';
 import {
   Keyring,
+  loggerOf,
   parseAddress,
   systemClock,
   systemRandom,
   tryParseAddress,
   type Address,
+  type AnyLogger,
   type Streams,
 } from '@grp/core';
 import { sealTransport } from '@grp/link';
@@ -15,10 +17,15 @@ import type { Messenger } from './api.ts';
 import { messengerError } from './errors.ts';
 import { createMessenger, type MessengerOptions, type TypedMessengerOptions } from './messenger.ts';
 
-type Given = Omit<MessengerOptions, 'transport' | 'streams' | 'tracker' | 'address' | 'crypto' | 'signer' | 'defer'>;
+type Given = Omit<
+  MessengerOptions,
+  'transport' | 'streams' | 'tracker' | 'address' | 'crypto' | 'signer' | 'defer' | 'logger'
+>;
 
 /** Options of `openMessenger`. */
 export interface OpenMessengerOptions extends Given {
+  /** Also a logger of pino, or `console` (default: silent). */
+  readonly logger?: AnyLogger | undefined;
   /** `host:port` of the tracker. Default port: 7949, as for a tracker whose node has the default base port. */
   readonly tracker: string;
   /**
@@ -76,7 +83,8 @@ export async function openMessenger(
   options: OpenMessengerOptions & Partial<OpenTypedMessengerOptions>,
 ): Promise<OpenedMessenger> {
   const { tracker: wanted, bind, advertise, seed, tls, keys, ...given } = options;
-  const { clock = systemClock(), random = systemRandom(), logger } = given;
+  const { clock = systemClock(), random = systemRandom() } = given;
+  const logger = loggerOf(given.logger);
   const tracker = await resolveTracker(wanted);
   const isLocal = isLoopback(parseAddress(tracker).host);
   const network = await openNetwork({
@@ -94,6 +102,7 @@ export async function openMessenger(
     const streams = tls === undefined ? plain : tlsStreams({ streams: plain, client: tls });
     const messenger = createMessenger({
       ...given,
+      logger,
       tracker,
       streams,
       address: network.self,

@@ -7,8 +7,8 @@ import {
   formatAddress,
   invariant,
   Keyring,
+  loggerOf,
   parseAddress,
-  silentLogger,
   systemClock,
   systemErrorCode,
   systemRandom,
@@ -145,7 +145,7 @@ export async function resolveOptions(
     tls,
     trust: await readTrust(given),
     config: nodeConfig.resolve(given.config),
-    logger: given.logger ?? silentLogger,
+    logger: loggerOf(given.logger),
   };
 }
 

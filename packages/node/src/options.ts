@@ -1,5 +1,5 @@
 import type { ClusterServer } from '@grp/chat';
-import type { Clock, ConfigOf, HostPort, Keyring, Logger, NodeId, Random } from '@grp/core';
+import type { AnyLogger, Clock, ConfigOf, HostPort, Keyring, Logger, NodeId, Random } from '@grp/core';
 import type { DeliveryLevel, QuorumRule } from '@grp/gms';
 import type { Swim, SwimConfig, SwimPreset, Tags } from '@grp/swim';
 import type { NodeConfig, nodeConfig } from './config.ts';
@@ -130,8 +130,8 @@ export interface NodeOptions {
   readonly swim?: Partial<SwimConfig> | undefined;
   /** Limits and timings of the node itself: `nodeConfig`. */
   readonly config?: Partial<NodeConfig> | undefined;
-  /** Default: silent. */
-  readonly logger?: Logger | undefined;
+  /** Also a logger of pino, or `console` (default: silent). */
+  readonly logger?: AnyLogger | undefined;
 }
 
 /** Options that have been checked, with the defaults filled in and the files read. */

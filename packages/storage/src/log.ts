@@ -2,7 +2,8 @@ import {
   causeText,
   Events,
   invariant,
-  silentLogger,
+  loggerOf,
+  type AnyLogger,
   type Cancel,
   type Clock,
   type Disk,
@@ -430,7 +431,7 @@ const unusedBytesMax = 65_536;
 export interface OpenLogOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  readonly logger?: Logger;
+  readonly logger?: AnyLogger;
   /** The folder below the disk's root (default `log`). Several logs can share a disk in different folders. */
   readonly folder?: string;
   readonly config?: Partial<LogConfig>;
@@ -445,7 +446,8 @@ export interface OpenLogOptions {
  * @throws GrpError DISK_LOCKED, DISK_FULL, DISK_IO, STORAGE_NEWER, CONFIG_INVALID
  */
 export async function openLog(options: OpenLogOptions): Promise<Log> {
-  const { disk, clock, logger = silentLogger, folder = 'log', exclusive = true } = options;
+  const { disk, clock, folder = 'log', exclusive = true } = options;
+  const logger = loggerOf(options.logger);
   const config = logConfig.resolve(options.config);
   const unlock = exclusive ? await disk.lock() : async (): Promise<void> => {};
   try {
@@ -488,8 +490,8 @@ export interface LogInspection extends Pick<Log, 'entries' | 'recovered'> {
  * @throws GrpError DISK_IO, STORAGE_NEWER
  */
 export async function inspectLog(options: Pick<OpenLogOptions, 'disk' | 'logger' | 'folder'>): Promise<LogInspection> {
-  const { disk, logger = silentLogger, folder = 'log' } = options;
-  const { found, snapshots } = await find(disk, folder, logger);
+  const { disk, folder = 'log' } = options;
+  const { found, snapshots } = await find(disk, folder, loggerOf(options.logger));
   const { image } = found;
   const entries = entriesOf(image, new TailCache(0), new LogReader(disk, folder, image), () => {});
   return { recovered: describe(image, snapshots.latest), snapshots, entries };

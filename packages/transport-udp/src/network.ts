@@ -2,8 +2,8 @@ import { networkInterfaces } from 'node:os';
 import {
   BandwidthMeter,
   formatAddress,
+  loggerOf,
   parseAddress,
-  silentLogger,
   systemClock,
   type Address,
   type Streams,
@@ -41,7 +41,8 @@ export interface Network {
  * network.transport.send(from, payload)); await network.close();
  */
 export async function openNetwork(options: NetworkOptions): Promise<Network> {
-  const { bind, advertise, allow, clock = systemClock(), logger = silentLogger, ...given } = options;
+  const { bind, advertise, allow, clock = systemClock(), logger: anyLogger, ...given } = options;
+  const logger = loggerOf(anyLogger);
   const { meter = new BandwidthMeter(clock), ...numbers } = given;
   const settings: NetworkSettings = networkConfig.resolve(numbers);
   const origins = new Origins(allowList(allow));

@@ -1,4 +1,4 @@
-import { defineConfig, flag, setting, type BandwidthMeter, type Clock, type ConfigOf, type Logger } from '@grp/core';
+import { defineConfig, flag, setting, type AnyLogger, type BandwidthMeter, type Clock, type ConfigOf } from '@grp/core';
 
 /** The settings of a network. */
 export const networkConfig = defineConfig({
@@ -47,6 +47,6 @@ export interface NetworkOptions extends Partial<NetworkSettings> {
   readonly meter?: BandwidthMeter | undefined;
   /** Default: the system's. */
   readonly clock?: Clock | undefined;
-  /** Default: silent. */
-  readonly logger?: Logger | undefined;
+  /** Also a logger of pino, or `console` (default: silent). */
+  readonly logger?: AnyLogger | undefined;
 }

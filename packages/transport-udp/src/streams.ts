@@ -2,7 +2,7 @@ import { connect, type Server, type Socket } from 'node:net';
 import {
   BandwidthMeter,
   formatAddress,
-  silentLogger,
+  loggerOf,
   systemClock,
   tryParseAddress,
   type Address,
@@ -175,7 +175,8 @@ export class TcpStreams implements Streams {
 
 /** Byte streams for a program that only connects to others. It opens no port. */
 export function dialStreams(options: Pick<NetworkOptions, 'meter' | 'clock' | 'logger'> = {}): Streams {
-  const { clock = systemClock(), logger = silentLogger } = options;
+  const { clock = systemClock() } = options;
+  const logger = loggerOf(options.logger);
   const { meter = new BandwidthMeter(clock) } = options;
   const self = formatAddress('0.0.0.0', 0);
   const nobody = { server: undefined, family: undefined, localHost: undefined, origins: new Origins(allowList([])) };

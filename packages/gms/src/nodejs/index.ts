@@ -1,4 +1,4 @@
-import { systemClock } from '@grp/core';
+import { loggerOf, systemClock } from '@grp/core';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
 import { resolveSeeds } from '@grp/transport-udp';
 import { groupOf } from '../group.ts';
@@ -29,13 +29,13 @@ export async function openGroup(options: OpenGroupOptions): Promise<OpenedGroup>
 export async function openGroup<Message>(options: OpenTypedGroupOptions): Promise<OpenedGroup<Message>>;
 export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGroupOptions>): Promise<OpenedGroup> {
   const { name, group, delivery, quorum, state, hasUniqueNames, config, codec, id: life, ...given } = options;
-  const { clock = systemClock(), logger } = given;
+  const { clock = systemClock() } = given;
   const own = await openLinks({ ...given, streams: true });
   const id = life ?? `${name ?? own.self}#${Math.round(clock.wallMs())}`;
   const detector = createHeartbeatDetector({ links: own, id, clock });
   const defer = (callback: () => void): void => void setImmediate(callback);
   const resolve = (seeds: readonly string[]) => resolveSeeds(seeds, { defaultPort });
-  const ports = { links: detector.links, detector, clock, defer, resolve, ...(logger && { logger }) };
+  const ports = { links: detector.links, detector, clock, defer, resolve, logger: loggerOf(given.logger) };
   const release = async (): Promise<void> => {
     detector.close();
     await own.close();

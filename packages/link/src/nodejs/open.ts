@@ -1,4 +1,4 @@
-import { Keyring, systemRandom } from '@grp/core';
+import { Keyring, loggerOf, systemRandom } from '@grp/core';
 import { nodeAead, openNetwork, sealStreams, type NetworkOptions } from '@grp/transport-udp';
 import type { LinkSettings } from '../config.ts';
 import { createLinks, type Links } from '../links.ts';
@@ -37,7 +37,7 @@ export async function openLinks({
       ...(usesStreams && { streams: keyring === undefined ? streams : sealStreams({ streams, keyring }) }),
       random,
       ...(given.clock && { clock: given.clock }),
-      ...(given.logger && { logger: given.logger }),
+      logger: loggerOf(given.logger),
       ...(config && { config }),
       defer: (flush) => void setImmediate(flush),
     });

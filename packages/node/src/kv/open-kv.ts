@@ -1,5 +1,5 @@
 import type { Kv, KvConfig, KvService } from '@grp/kv';
-import { invariant } from '@grp/core';
+import { invariant, loggerOf } from '@grp/core';
 import { assembleNode, realParts } from '../assemble.ts';
 import type { NodeOptions } from '../options.ts';
 import type { RoleTable } from '../role.ts';
@@ -56,7 +56,7 @@ export async function openKv({ limits, timeoutMs = 60_000, join = [], ...options
     const { bind = defaultBind, logger } = options;
     const text = `The store at ${bind} is not open yet, because ${reason}.`;
     if (logger === undefined) process.emitWarning(text, { type: 'GrpWarning', code: 'KV_WAITING' });
-    else logger.log('warn', 'kv.waiting', { reason });
+    else loggerOf(logger).log('warn', 'kv.waiting', { reason });
   });
   try {
     await node.start();

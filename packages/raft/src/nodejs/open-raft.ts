@@ -1,14 +1,14 @@
 import {
   jsonCodec,
   Keyring,
-  silentLogger,
+  loggerOf,
   systemClock,
   systemRandom,
   type Address,
+  type AnyLogger,
   type Codec,
   type Disk,
   type GrpError,
-  type Logger,
   type Millis,
   type Streams,
 } from '@grp/core';
@@ -53,7 +53,7 @@ export interface OpenRaftOptions<Command, Answer, Query> {
   readonly priority?: number;
   readonly preset?: RaftPreset;
   readonly config?: Partial<RaftConfig>;
-  readonly logger?: Logger;
+  readonly logger?: AnyLogger;
   /** Called when this server has stopped because of a failed disk or a bug. Default: the error ends the process. */
   readonly onFault?: (error: GrpError) => void;
 }
@@ -100,7 +100,8 @@ export interface RaftServer<Command, Answer, Query> {
 export async function openRaft<Command, Answer, Query = Command>(
   options: OpenRaftOptions<Command, Answer, Query>,
 ): Promise<RaftServer<Command, Answer, Query>> {
-  const { id, servers, folder, codec = jsonCodec, group = 'raft', logger = silentLogger, timeoutMs, key } = options;
+  const { id, servers, folder, codec = jsonCodec, group = 'raft', timeoutMs, key } = options;
+  const logger = loggerOf(options.logger);
   const address = servers[id];
   if (address === undefined)
     throw raftError('RAFT_SERVER_UNNAMED', { context: { id, servers: Object.keys(servers).join(', ') } });

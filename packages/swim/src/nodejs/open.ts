@@ -1,4 +1,4 @@
-import { Keyring, systemRandom } from '@grp/core';
+import { Keyring, loggerOf, systemRandom } from '@grp/core';
 import { nodeAead, openNetwork, resolveSeeds, type NetworkOptions } from '@grp/transport-udp';
 import type { OpenedSwim } from '../api.ts';
 import { SwimNode } from '../create-swim.ts';
@@ -25,9 +25,9 @@ export async function openSwim(options: OpenSwimOptions): Promise<OpenedSwim> {
   const random = systemRandom();
   const keyring = keys && new Keyring({ aead: nodeAead(), random, keys });
   const network = await openNetwork(given);
-  const { clock, logger } = given;
+  const { clock } = given;
   try {
-    const ports = { ...network, random, keyring, ...(clock && { clock }), ...(logger && { logger }) };
+    const ports = { ...network, random, keyring, ...(clock && { clock }), logger: loggerOf(given.logger) };
     const resolve = (seeds: readonly string[]) => resolveSeeds(seeds, { defaultPort });
     const who = { name, tags, label, preset, config };
     const swim = new SwimNode({ ...ports, resolve }, who, () => network.close());

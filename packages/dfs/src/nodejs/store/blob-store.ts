@@ -1,6 +1,6 @@
 import { access, constants, mkdir } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { GrpError, silentLogger, type Logger } from '@grp/core';
+import { GrpError, loggerOf, type AnyLogger } from '@grp/core';
 import { lockFolder } from '@grp/storage/node';
 import { dfsError } from '../../errors.ts';
 import { BlobReader } from './blob-reader.ts';
@@ -29,7 +29,7 @@ export interface OpenBlobStoreOptions {
   /** The folder. It is created if it does not exist. */
   readonly dir: string;
   readonly config?: Partial<StoreConfig>;
-  readonly logger?: Logger;
+  readonly logger?: AnyLogger;
   /** Locks the folder (default true). False when the caller holds the lock of a folder above. */
   readonly exclusive?: boolean;
 }
@@ -64,7 +64,8 @@ const recentOverheadBytes = 512;
 
 /** Opens a store and reads what is in it. @throws GrpError DISK_LOCKED, DFS_STORE_UNUSABLE, DFS_STORE_NEWER, CONFIG_INVALID */
 export async function openBlobStore(options: OpenBlobStoreOptions): Promise<BlobStore> {
-  const { dir, logger = silentLogger, exclusive = true } = options;
+  const { dir, exclusive = true } = options;
+  const logger = loggerOf(options.logger);
   const folder = resolve(dir);
   const config = storeConfig.resolve(options.config);
   let unlock = async (): Promise<void> => {};
