@@ -162,19 +162,27 @@ export function shownText(text: string): string {
 
 /** A lock counts as lost a tenth of its time before another process can have it. The command has half of that to end by itself. */
 const graceShare = 0.05;
-const forwarded: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGQUIT'];
+const stopping: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT'];
+const forwarded: readonly NodeJS.Signals[] = [...stopping, 'SIGHUP', 'SIGUSR1', 'SIGUSR2'];
 
 /**
  * Runs a command while the lock is held. The command gets the fencing token in `GRP_LOCK_TOKEN`. Returns its exit code,
  * or at least 128 if a signal has ended it.
+ * @param onStop called when the command is asked to stop
  * @throws GrpError KV_LOCK_LOST, after the command has been stopped
  */
-export async function runHeld(lock: KvLock, command: readonly string[], ttl: number): Promise<number> {
+export async function runHeld(
+  lock: KvLock,
+  command: readonly string[],
+  ttl: number,
+  onStop: () => void = () => {},
+): Promise<number> {
   const env = { GRP_LOCK_NAME: lock.name, GRP_LOCK_TOKEN: String(lock.token) };
   const keepsTerminal = process.stdin.isTTY;
   const { kill, exitCode } = startGuarded(command, { env, keepsTerminal, stdio: ['inherit', 'inherit', 'inherit'] });
   // In a terminal, Ctrl-C reaches the command without us.
   const forward = (name: NodeJS.Signals): void => {
+    if (stopping.includes(name)) onStop();
     if (!keepsTerminal || name !== 'SIGINT') kill(name);
   };
   for (const name of forwarded) process.on(name, forward);
@@ -217,10 +225,11 @@ abstract class HoldingCommand extends KvCommand {
     try {
       await this.withKv(flags, async (kv) => {
         if (wait === undefined) await refuseOwnLock(kv, name);
+        let wasStopped = false;
         const work = async (lock: KvLock): Promise<void> => {
           if (command.length > 0) {
             interruption.disarm(); // from now on the command gets the signals
-            process.exitCode = await runHeld(lock, command, ttl);
+            process.exitCode = await runHeld(lock, command, ttl, () => (wasStopped = true));
             return;
           }
           this.print(`${lock.key} ${lock.token}`);
@@ -238,9 +247,10 @@ abstract class HoldingCommand extends KvCommand {
         const every = Math.max(1, Math.ceil(flags.once / 1_000));
         const hasRun = await kv.once(name, { ...options, every }, async (lock) => {
           await work(lock);
-          return process.exitCode === undefined || process.exitCode === 0;
+          // Many programs tidy up at SIGTERM and end with 0. Their work is not done.
+          return !wasStopped && (process.exitCode === undefined || process.exitCode === 0);
         });
-        if (hasRun || process.exitCode) return;
+        if (hasRun || wasStopped || process.exitCode) return;
         const last = await kv.get(`${name}.done`);
         this.say(lastRunText(name, last === undefined ? NaN : Date.parse(last.value), every * 1_000));
       });
