@@ -92,6 +92,8 @@ export const requestShape = union({
       partsOf: optional(text(16)),
       /** No part may be newer than this version. */
       partsAt: optional(uint(17)),
+      /** The time of the version in Unix ms, for a restore (default: now). */
+      at: optional(uint(18)),
     }),
   ],
   /** A put will never commit this blob. It gets a tombstone, and its copies are deleted. */
@@ -124,6 +126,8 @@ export const requestShape = union({
       keep: optional(uint(5)),
       /** Adds no deletion marker, but deletes this version at once; 0: all versions. */
       erase: optional(uint(6)),
+      /** The time of the deletion marker in Unix ms, for a restore (default: now). */
+      at: optional(uint(7)),
     }),
   ],
   stat: [9, message({ name: text(1) })],
@@ -191,6 +195,11 @@ export const requestShape = union({
   ],
   /** Replaces the attributes of a version, without its content. */
   annotate: [17, message({ name: text(1), version: uint(2), attributes: text(3) })],
+  /**
+   * The file server that gets it deletes none of these blobs in the next 60 s, because somebody reads them. It replaces the last
+   * request of this reader, so one without blobs frees them.
+   */
+  'keep-blobs': [30, message({ reader: hex(1), blobs: hexes(2) })],
 });
 
 /** A request of a client or a file server to the metadata service. Any node accepts it. */

@@ -310,10 +310,10 @@ function commandOf(request: MetaRequest, replicasDefault: number, wallMs: number
   switch (request.kind) {
     case 'commit-put': {
       const { replicas = replicasDefault, keep } = request;
-      return { ...request, kind: 'put', replicas, keep, at };
+      return { ...request, kind: 'put', replicas, keep, at: request.at ?? at };
     }
     case 'remove':
-      return { ...request, at };
+      return { ...request, at: request.at ?? at };
     case 'abandon-put':
       return { ...request, kind: 'tombstone' };
     case 'add-holders':

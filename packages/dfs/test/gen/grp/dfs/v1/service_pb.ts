@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file grp/dfs/v1/service.proto.
  */
 export const file_grp_dfs_v1_service: GenFile = /*@__PURE__*/
-  fileDesc("ChhncnAvZGZzL3YxL3NlcnZpY2UucHJvdG8SCmdycC5kZnMudjEi2wUKB1JlcXVlc3QSJwoIb3Blbl9wdXQYASABKAsyEy5ncnAuZGZzLnYxLk9wZW5QdXRIABIrCgpjb21taXRfcHV0GAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXRQdXRIABItCgthYmFuZG9uX3B1dBgDIAEoCzIWLmdycC5kZnMudjEuQWJhbmRvblB1dEgAEi0KC2FkZF9ob2xkZXJzGAQgASgLMhYuZ3JwLmRmcy52MS5BZGRIb2xkZXJzSAASJAoGbG9va3VwGAUgASgLMhIuZ3JwLmRmcy52MS5Mb29rdXBIABIgCgRsaXN0GAYgASgLMhAuZ3JwLmRmcy52MS5MaXN0SAASKAoIdmVyc2lvbnMYByABKAsyFC5ncnAuZGZzLnYxLlZlcnNpb25zSAASJAoGcmVtb3ZlGAggASgLMhIuZ3JwLmRmcy52MS5SZW1vdmVIABIgCgRzdGF0GAkgASgLMhAuZ3JwLmRmcy52MS5TdGF0SAASJgoHc2VydmVycxgKIAEoCzITLmdycC5kZnMudjEuU2VydmVyc0gAEjgKDXJlcGFpcl9zdGF0dXMYCyABKAsyHy5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcXVlc3RIABItCgtob2xkX3JlcG9ydBgMIAEoCzIWLmdycC5kZnMudjEuSG9sZFJlcG9ydEgAEisKCnJvdF9yZXBvcnQYDSABKAsyFS5ncnAuZGZzLnYxLlJvdFJlcG9ydEgAEiAKBGpvaW4YDiABKAsyEC5ncnAuZGZzLnYxLkpvaW5IABIqCgloZWFydGJlYXQYDyABKAsyFS5ncnAuZGZzLnYxLkhlYXJ0YmVhdEgAEiQKBmJyb3dzZRgQIAEoCzISLmdycC5kZnMudjEuQnJvd3NlSAASKAoIYW5ub3RhdGUYESABKAsyFC5ncnAuZGZzLnYxLkFubm90YXRlSABCBgoEa2luZCLIBgoFUmVwbHkSKgoJcGxhY2VtZW50GAEgASgLMhUuZ3JwLmRmcy52MS5QbGFjZW1lbnRIABIqCgljb21taXR0ZWQYAiABKAsyFS5ncnAuZGZzLnYxLkNvbW1pdHRlZEgAEigKCGNvbmZsaWN0GAMgASgLMhQuZ3JwLmRmcy52MS5Db25mbGljdEgAEi0KC3N0YWxlX2Vwb2NoGAQgASgLMhYuZ3JwLmRmcy52MS5TdGFsZUVwb2NoSAASLAoKdG9tYnN0b25lZBgFIAEoCzIWLmdycC5kZnMudjEuVG9tYnN0b25lZEgAEisKCm5vdF9sZWFkZXIYBiABKAsyFS5ncnAuZGZzLnYxLk5vdExlYWRlckgAEiQKBmZhaWxlZBgHIAEoCzISLmdycC5kZnMudjEuRmFpbGVkSAASIgoFZm91bmQYCCABKAsyES5ncnAuZGZzLnYxLkZvdW5kSAASKQoJbm90X2ZvdW5kGAkgASgLMhQuZ3JwLmRmcy52MS5Ob3RGb3VuZEgAEiQKBmxpc3RlZBgKIAEoCzISLmdycC5kZnMudjEuTGlzdGVkSAASNQoPdmVyc2lvbnNfbGlzdGVkGAsgASgLMhouZ3JwLmRmcy52MS5WZXJzaW9uc0xpc3RlZEgAEjMKDnNlcnZlcnNfbGlzdGVkGAwgASgLMhkuZ3JwLmRmcy52MS5TZXJ2ZXJzTGlzdGVkSAASPAoTcmVwYWlyX3N0YXR1c19yZXBseRgNIAEoCzIdLmdycC5kZnMudjEuUmVwYWlyU3RhdHVzUmVwbHlIABIgCgRkb25lGA4gASgLMhAuZ3JwLmRmcy52MS5Eb25lSAASKAoIdW53YW50ZWQYDyABKAsyFC5ncnAuZGZzLnYxLlVud2FudGVkSAASJAoGam9pbmVkGBAgASgLMhIuZ3JwLmRmcy52MS5Kb2luZWRIABIoCghleHBlbGxlZBgRIAEoCzIULmdycC5kZnMudjEuRXhwZWxsZWRIABIiCgVhbGl2ZRgSIAEoCzIRLmdycC5kZnMudjEuQWxpdmVIABImCgdicm93c2VkGBMgASgLMhMuZ3JwLmRmcy52MS5Ccm93c2VkSABCBgoEa2luZCI3CgNBY2sSDAoEbm9kZRgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBINCgVlcG9jaBgDIAEoBCJsCgpGaWxlU2VydmVyEgoKAmlkGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg8KB2FkZHJlc3MYAyABKAkSDAoEem9uZRgEIAEoCRISCgpmcmVlX2J5dGVzGAUgASgEEgoKAnVwGAYgASgIIkQKClNlcnZlclZpZXcSDQoFZXBvY2gYASABKAQSJwoHc2VydmVycxgCIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlciImCgVQYXJ0cxIOCgZwcmVmaXgYASABKAkSDQoFYnl0ZXMYAiABKAQijAIKCE1hbmlmZXN0EgwKBG5hbWUYASABKAkSDwoHdmVyc2lvbhgCIAEoBBIRCgRibG9iGAMgASgMSACIAQESDQoFYnl0ZXMYBCABKAQSDgoGc2hhMjU2GAUgASgMEg8KB2hvbGRlcnMYBiADKAkSEAoIcmVwbGljYXMYByABKAQSCgoCYXQYCCABKAQSEwoGYXV0aG9yGAkgASgJSAGIAQESFwoKYXR0cmlidXRlcxgKIAEoCUgCiAEBEiUKBXBhcnRzGAsgASgLMhEuZ3JwLmRmcy52MS5QYXJ0c0gDiAEBQgcKBV9ibG9iQgkKB19hdXRob3JCDQoLX2F0dHJpYnV0ZXNCCAoGX3BhcnRzIvABCgdPcGVuUHV0EgwKBG5hbWUYASABKAkSEgoKcmVxdWVzdF9pZBgCIAEoCRIVCghyZXBsaWNhcxgDIAEoBEgAiAEBEhEKBGtlZXAYBCABKARIAYgBARIXCgpieXRlc19oaW50GAUgASgESAKIAQESDQoFYXZvaWQYBiADKAkSFwoKaWZfdmVyc2lvbhgHIAEoBEgDiAEBEhYKCWlmX2Fic2VudBgIIAEoCEgEiAEBQgsKCV9yZXBsaWNhc0IHCgVfa2VlcEINCgtfYnl0ZXNfaGludEINCgtfaWZfdmVyc2lvbkIMCgpfaWZfYWJzZW50IvkDCglDb21taXRQdXQSDAoEbmFtZRgBIAEoCRISCgpyZXF1ZXN0X2lkGAIgASgJEgwKBGJsb2IYAyABKAwSDQoFZXBvY2gYBCABKAQSDQoFYnl0ZXMYBSABKAQSDgoGc2hhMjU2GAYgASgMEh0KBGFja3MYByADKAsyDy5ncnAuZGZzLnYxLkFjaxIVCghyZXBsaWNhcxgIIAEoBEgAiAEBEhEKBGtlZXAYCSABKARIAYgBARIXCgppZl92ZXJzaW9uGAogASgESAKIAQESFgoJaWZfYWJzZW50GAsgASgISAOIAQESFAoHY29udGVudBgMIAEoDEgEiAEBEhMKBmF1dGhvchgNIAEoCUgFiAEBEhcKCmF0dHJpYnV0ZXMYDiABKAlIBogBARIlCgVwYXJ0cxgPIAEoCzIRLmdycC5kZnMudjEuUGFydHNIB4gBARIVCghwYXJ0c19vZhgQIAEoCUgIiAEBEhUKCHBhcnRzX2F0GBEgASgESAmIAQFCCwoJX3JlcGxpY2FzQgcKBV9rZWVwQg0KC19pZl92ZXJzaW9uQgwKCl9pZl9hYnNlbnRCCgoIX2NvbnRlbnRCCQoHX2F1dGhvckINCgtfYXR0cmlidXRlc0IICgZfcGFydHNCCwoJX3BhcnRzX29mQgsKCV9wYXJ0c19hdCIrCgpBYmFuZG9uUHV0EgwKBGJsb2IYASABKAwSDwoHaG9sZGVycxgCIAMoCSI1CgdIb2xkaW5nEgwKBGJsb2IYASABKAwSHAoDYWNrGAIgASgLMg8uZ3JwLmRmcy52MS5BY2siMAoKQWRkSG9sZGVycxIiCgVpdGVtcxgBIAMoCzITLmdycC5kZnMudjEuSG9sZGluZyKKAQoGTG9va3VwEgwKBG5hbWUYASABKAkSFAoHdmVyc2lvbhgCIAEoBEgAiAEBEhcKCmlubGluZV9tYXgYAyABKARIAYgBARIYCgtyZWFkc19wYXJ0cxgEIAEoCEgCiAEBQgoKCF92ZXJzaW9uQg0KC19pbmxpbmVfbWF4Qg4KDF9yZWFkc19wYXJ0cyJDCgRMaXN0Eg4KBnByZWZpeBgBIAEoCRISCgVhZnRlchgCIAEoCUgAiAEBEg0KBWxpbWl0GAMgASgEQggKBl9hZnRlciI9CghBbm5vdGF0ZRIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSEgoKYXR0cmlidXRlcxgDIAEoCSK7AQoGQnJvd3NlEg4KBnByZWZpeBgBIAEoCRISCgVhZnRlchgCIAEoCUgAiAEBEhoKDWFmdGVyX3ZlcnNpb24YAyABKARIAYgBARIWCglkZWxpbWl0ZXIYBCABKAlIAogBARINCgVsaW1pdBgFIAEoBBIUCgdoaXN0b3J5GAYgASgISAOIAQFCCAoGX2FmdGVyQhAKDl9hZnRlcl92ZXJzaW9uQgwKCl9kZWxpbWl0ZXJCCgoIX2hpc3RvcnkiRwoIVmVyc2lvbnMSDAoEbmFtZRgBIAEoCRINCgVsaW1pdBgCIAEoBBITCgZiZWZvcmUYAyABKARIAIgBAUIJCgdfYmVmb3JlIrQBCgZSZW1vdmUSDAoEbmFtZRgBIAEoCRISCgpyZXF1ZXN0X2lkGAIgASgJEhcKCmlmX3ZlcnNpb24YAyABKARIAIgBARIXCgphdHRyaWJ1dGVzGAQgASgJSAGIAQESEQoEa2VlcBgFIAEoBEgCiAEBEhIKBWVyYXNlGAYgASgESAOIAQFCDQoLX2lmX3ZlcnNpb25CDQoLX2F0dHJpYnV0ZXNCBwoFX2tlZXBCCAoGX2VyYXNlIhQKBFN0YXQSDAoEbmFtZRgBIAEoCSIJCgdTZXJ2ZXJzIhUKE1JlcGFpclN0YXR1c1JlcXVlc3QiRgoISGVsZEJsb2ISDAoEYmxvYhgBIAEoDBINCgVlcG9jaBgCIAEoBBINCgVieXRlcxgDIAEoBBIOCgZzaGEyNTYYBCABKAwiowEKCkhvbGRSZXBvcnQSDAoEbm9kZRgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBINCgVhc19vZhgDIAEoBBISCgVhZnRlchgEIAEoDEgAiAEBEhQKB3Rocm91Z2gYBSABKAxIAYgBARIjCgVibG9icxgGIAMoCzIULmdycC5kZnMudjEuSGVsZEJsb2JCCAoGX2FmdGVyQgoKCF90aHJvdWdoIjwKCVJvdFJlcG9ydBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEgwKBGJsb2IYAyABKAwiVQoESm9pbhIMCgRub2RlGAEgASgJEgwKBGxpZmUYAiABKAkSDwoHYWRkcmVzcxgDIAEoCRIMCgR6b25lGAQgASgJEhIKCmZyZWVfYnl0ZXMYBSABKAQingEKCUhlYXJ0YmVhdBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEhIKCmZyZWVfYnl0ZXMYAyABKAQSGgoNc3RvcmVzX2lubGluZRgEIAEoCEgAiAEBEhoKDWtlZXBzX2RldGFpbHMYBSABKAhIAYgBAUIQCg5fc3RvcmVzX2lubGluZUIQCg5fa2VlcHNfZGV0YWlscyJnCglQbGFjZW1lbnQSDAoEYmxvYhgBIAEoDBINCgVlcG9jaBgCIAEoBBInCgd0YXJnZXRzGAMgAygLMhYuZ3JwLmRmcy52MS5GaWxlU2VydmVyEhQKDHdyaXRlX3F1b3J1bRgEIAEoBCJJCglDb21taXR0ZWQSDwoHdmVyc2lvbhgBIAEoBBIPCgdob2xkZXJzGAIgAygJEhoKEnNlcnZlcnNfY2hhbmdlZF9hdBgDIAEoBCIsCghDb25mbGljdBIPCgd2ZXJzaW9uGAEgASgEEg8KB2RlbGV0ZWQYAiABKAgiQQoKU3RhbGVFcG9jaBIkCgR2aWV3GAEgASgLMhYuZ3JwLmRmcy52MS5TZXJ2ZXJWaWV3Eg0KBXZhbGlkGAIgAygJIgwKClRvbWJzdG9uZWQiKwoJTm90TGVhZGVyEhMKBmxlYWRlchgBIAEoCUgAiAEBQgkKB19sZWFkZXIiQAoGRmFpbGVkEgwKBGNvZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCRIXCg9vdXRjb21lX3Vua25vd24YAyABKAgiegoFRm91bmQSJgoIbWFuaWZlc3QYASABKAsyFC5ncnAuZGZzLnYxLk1hbmlmZXN0EicKB2hvbGRlcnMYAiADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISFAoHY29udGVudBgDIAEoDEgAiAEBQgoKCF9jb250ZW50IjIKCE5vdEZvdW5kEhcKCmRlbGV0ZWRfYXQYASABKARIAIgBAUINCgtfZGVsZXRlZF9hdCJYCgtGaWxlU3VtbWFyeRIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSDQoFYnl0ZXMYAyABKAQSCgoCYXQYBCABKAQSDwoHaG9sZGVycxgFIAMoCSI+CgZMaXN0ZWQSJgoFZmlsZXMYASADKAsyFy5ncnAuZGZzLnYxLkZpbGVTdW1tYXJ5EgwKBG1vcmUYAiABKAgiUQoHQnJvd3NlZBImCgh2ZXJzaW9ucxgBIAMoCzIULmdycC5kZnMudjEuTWFuaWZlc3QSEAoIcHJlZml4ZXMYAiADKAkSDAoEbW9yZRgDIAEoCCI4Cg5WZXJzaW9uc0xpc3RlZBImCgh2ZXJzaW9ucxgBIAMoCzIULmdycC5kZnMudjEuTWFuaWZlc3QiVQoNU2VydmVyc0xpc3RlZBIkCgR2aWV3GAEgASgLMhYuZ3JwLmRmcy52MS5TZXJ2ZXJWaWV3EhMKBmxlYWRlchgCIAEoCUgAiAEBQgkKB19sZWFkZXIijQIKDFJlcGFpclN0YXR1cxIMCgRpZGxlGAEgASgIEg0KBWZpbGVzGAIgASgEEhAKCHZlcnNpb25zGAMgASgEEg0KBWJsb2JzGAQgASgEEhgKEHVuZGVyX3JlcGxpY2F0ZWQYBSABKAQSDAoEbG9zdBgGIAEoBBIPCgdjb3B5aW5nGAcgASgEEhMKC2NvcGllc19kb25lGAggASgEEhcKD2NvcHlfYnl0ZXNfZG9uZRgJIAEoBBIZChFkZWxldGlvbnNfcGVuZGluZxgKIAEoBBIUCgxyb3RfcmVwb3J0ZWQYCyABKAQSJwoHc2VydmVycxgMIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlciI9ChFSZXBhaXJTdGF0dXNSZXBseRIoCgZzdGF0dXMYASABKAsyGC5ncnAuZGZzLnYxLlJlcGFpclN0YXR1cyIGCgREb25lIigKCFVud2FudGVkEg0KBWVwb2NoGAEgASgEEg0KBWJsb2JzGAIgAygMIh0KBkpvaW5lZBITCgtpbmNhcm5hdGlvbhgBIAEoBCIKCghFeHBlbGxlZCIWCgVBbGl2ZRINCgVlcG9jaBgBIAEoBGIGcHJvdG8z");
+  fileDesc("ChhncnAvZGZzL3YxL3NlcnZpY2UucHJvdG8SCmdycC5kZnMudjEiiAYKB1JlcXVlc3QSJwoIb3Blbl9wdXQYASABKAsyEy5ncnAuZGZzLnYxLk9wZW5QdXRIABIrCgpjb21taXRfcHV0GAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXRQdXRIABItCgthYmFuZG9uX3B1dBgDIAEoCzIWLmdycC5kZnMudjEuQWJhbmRvblB1dEgAEi0KC2FkZF9ob2xkZXJzGAQgASgLMhYuZ3JwLmRmcy52MS5BZGRIb2xkZXJzSAASJAoGbG9va3VwGAUgASgLMhIuZ3JwLmRmcy52MS5Mb29rdXBIABIgCgRsaXN0GAYgASgLMhAuZ3JwLmRmcy52MS5MaXN0SAASKAoIdmVyc2lvbnMYByABKAsyFC5ncnAuZGZzLnYxLlZlcnNpb25zSAASJAoGcmVtb3ZlGAggASgLMhIuZ3JwLmRmcy52MS5SZW1vdmVIABIgCgRzdGF0GAkgASgLMhAuZ3JwLmRmcy52MS5TdGF0SAASJgoHc2VydmVycxgKIAEoCzITLmdycC5kZnMudjEuU2VydmVyc0gAEjgKDXJlcGFpcl9zdGF0dXMYCyABKAsyHy5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcXVlc3RIABItCgtob2xkX3JlcG9ydBgMIAEoCzIWLmdycC5kZnMudjEuSG9sZFJlcG9ydEgAEisKCnJvdF9yZXBvcnQYDSABKAsyFS5ncnAuZGZzLnYxLlJvdFJlcG9ydEgAEiAKBGpvaW4YDiABKAsyEC5ncnAuZGZzLnYxLkpvaW5IABIqCgloZWFydGJlYXQYDyABKAsyFS5ncnAuZGZzLnYxLkhlYXJ0YmVhdEgAEiQKBmJyb3dzZRgQIAEoCzISLmdycC5kZnMudjEuQnJvd3NlSAASKAoIYW5ub3RhdGUYESABKAsyFC5ncnAuZGZzLnYxLkFubm90YXRlSAASKwoKa2VlcF9ibG9icxgeIAEoCzIVLmdycC5kZnMudjEuS2VlcEJsb2JzSABCBgoEa2luZCLIBgoFUmVwbHkSKgoJcGxhY2VtZW50GAEgASgLMhUuZ3JwLmRmcy52MS5QbGFjZW1lbnRIABIqCgljb21taXR0ZWQYAiABKAsyFS5ncnAuZGZzLnYxLkNvbW1pdHRlZEgAEigKCGNvbmZsaWN0GAMgASgLMhQuZ3JwLmRmcy52MS5Db25mbGljdEgAEi0KC3N0YWxlX2Vwb2NoGAQgASgLMhYuZ3JwLmRmcy52MS5TdGFsZUVwb2NoSAASLAoKdG9tYnN0b25lZBgFIAEoCzIWLmdycC5kZnMudjEuVG9tYnN0b25lZEgAEisKCm5vdF9sZWFkZXIYBiABKAsyFS5ncnAuZGZzLnYxLk5vdExlYWRlckgAEiQKBmZhaWxlZBgHIAEoCzISLmdycC5kZnMudjEuRmFpbGVkSAASIgoFZm91bmQYCCABKAsyES5ncnAuZGZzLnYxLkZvdW5kSAASKQoJbm90X2ZvdW5kGAkgASgLMhQuZ3JwLmRmcy52MS5Ob3RGb3VuZEgAEiQKBmxpc3RlZBgKIAEoCzISLmdycC5kZnMudjEuTGlzdGVkSAASNQoPdmVyc2lvbnNfbGlzdGVkGAsgASgLMhouZ3JwLmRmcy52MS5WZXJzaW9uc0xpc3RlZEgAEjMKDnNlcnZlcnNfbGlzdGVkGAwgASgLMhkuZ3JwLmRmcy52MS5TZXJ2ZXJzTGlzdGVkSAASPAoTcmVwYWlyX3N0YXR1c19yZXBseRgNIAEoCzIdLmdycC5kZnMudjEuUmVwYWlyU3RhdHVzUmVwbHlIABIgCgRkb25lGA4gASgLMhAuZ3JwLmRmcy52MS5Eb25lSAASKAoIdW53YW50ZWQYDyABKAsyFC5ncnAuZGZzLnYxLlVud2FudGVkSAASJAoGam9pbmVkGBAgASgLMhIuZ3JwLmRmcy52MS5Kb2luZWRIABIoCghleHBlbGxlZBgRIAEoCzIULmdycC5kZnMudjEuRXhwZWxsZWRIABIiCgVhbGl2ZRgSIAEoCzIRLmdycC5kZnMudjEuQWxpdmVIABImCgdicm93c2VkGBMgASgLMhMuZ3JwLmRmcy52MS5Ccm93c2VkSABCBgoEa2luZCI3CgNBY2sSDAoEbm9kZRgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBINCgVlcG9jaBgDIAEoBCJsCgpGaWxlU2VydmVyEgoKAmlkGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg8KB2FkZHJlc3MYAyABKAkSDAoEem9uZRgEIAEoCRISCgpmcmVlX2J5dGVzGAUgASgEEgoKAnVwGAYgASgIIkQKClNlcnZlclZpZXcSDQoFZXBvY2gYASABKAQSJwoHc2VydmVycxgCIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlciImCgVQYXJ0cxIOCgZwcmVmaXgYASABKAkSDQoFYnl0ZXMYAiABKAQijAIKCE1hbmlmZXN0EgwKBG5hbWUYASABKAkSDwoHdmVyc2lvbhgCIAEoBBIRCgRibG9iGAMgASgMSACIAQESDQoFYnl0ZXMYBCABKAQSDgoGc2hhMjU2GAUgASgMEg8KB2hvbGRlcnMYBiADKAkSEAoIcmVwbGljYXMYByABKAQSCgoCYXQYCCABKAQSEwoGYXV0aG9yGAkgASgJSAGIAQESFwoKYXR0cmlidXRlcxgKIAEoCUgCiAEBEiUKBXBhcnRzGAsgASgLMhEuZ3JwLmRmcy52MS5QYXJ0c0gDiAEBQgcKBV9ibG9iQgkKB19hdXRob3JCDQoLX2F0dHJpYnV0ZXNCCAoGX3BhcnRzIvABCgdPcGVuUHV0EgwKBG5hbWUYASABKAkSEgoKcmVxdWVzdF9pZBgCIAEoCRIVCghyZXBsaWNhcxgDIAEoBEgAiAEBEhEKBGtlZXAYBCABKARIAYgBARIXCgpieXRlc19oaW50GAUgASgESAKIAQESDQoFYXZvaWQYBiADKAkSFwoKaWZfdmVyc2lvbhgHIAEoBEgDiAEBEhYKCWlmX2Fic2VudBgIIAEoCEgEiAEBQgsKCV9yZXBsaWNhc0IHCgVfa2VlcEINCgtfYnl0ZXNfaGludEINCgtfaWZfdmVyc2lvbkIMCgpfaWZfYWJzZW50IpEECglDb21taXRQdXQSDAoEbmFtZRgBIAEoCRISCgpyZXF1ZXN0X2lkGAIgASgJEgwKBGJsb2IYAyABKAwSDQoFZXBvY2gYBCABKAQSDQoFYnl0ZXMYBSABKAQSDgoGc2hhMjU2GAYgASgMEh0KBGFja3MYByADKAsyDy5ncnAuZGZzLnYxLkFjaxIVCghyZXBsaWNhcxgIIAEoBEgAiAEBEhEKBGtlZXAYCSABKARIAYgBARIXCgppZl92ZXJzaW9uGAogASgESAKIAQESFgoJaWZfYWJzZW50GAsgASgISAOIAQESFAoHY29udGVudBgMIAEoDEgEiAEBEhMKBmF1dGhvchgNIAEoCUgFiAEBEhcKCmF0dHJpYnV0ZXMYDiABKAlIBogBARIlCgVwYXJ0cxgPIAEoCzIRLmdycC5kZnMudjEuUGFydHNIB4gBARIVCghwYXJ0c19vZhgQIAEoCUgIiAEBEhUKCHBhcnRzX2F0GBEgASgESAmIAQESDwoCYXQYEiABKARICogBAUILCglfcmVwbGljYXNCBwoFX2tlZXBCDQoLX2lmX3ZlcnNpb25CDAoKX2lmX2Fic2VudEIKCghfY29udGVudEIJCgdfYXV0aG9yQg0KC19hdHRyaWJ1dGVzQggKBl9wYXJ0c0ILCglfcGFydHNfb2ZCCwoJX3BhcnRzX2F0QgUKA19hdCIrCgpBYmFuZG9uUHV0EgwKBGJsb2IYASABKAwSDwoHaG9sZGVycxgCIAMoCSI1CgdIb2xkaW5nEgwKBGJsb2IYASABKAwSHAoDYWNrGAIgASgLMg8uZ3JwLmRmcy52MS5BY2siMAoKQWRkSG9sZGVycxIiCgVpdGVtcxgBIAMoCzITLmdycC5kZnMudjEuSG9sZGluZyKKAQoGTG9va3VwEgwKBG5hbWUYASABKAkSFAoHdmVyc2lvbhgCIAEoBEgAiAEBEhcKCmlubGluZV9tYXgYAyABKARIAYgBARIYCgtyZWFkc19wYXJ0cxgEIAEoCEgCiAEBQgoKCF92ZXJzaW9uQg0KC19pbmxpbmVfbWF4Qg4KDF9yZWFkc19wYXJ0cyJDCgRMaXN0Eg4KBnByZWZpeBgBIAEoCRISCgVhZnRlchgCIAEoCUgAiAEBEg0KBWxpbWl0GAMgASgEQggKBl9hZnRlciI9CghBbm5vdGF0ZRIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSEgoKYXR0cmlidXRlcxgDIAEoCSIqCglLZWVwQmxvYnMSDgoGcmVhZGVyGAEgASgMEg0KBWJsb2JzGAIgAygMIrsBCgZCcm93c2USDgoGcHJlZml4GAEgASgJEhIKBWFmdGVyGAIgASgJSACIAQESGgoNYWZ0ZXJfdmVyc2lvbhgDIAEoBEgBiAEBEhYKCWRlbGltaXRlchgEIAEoCUgCiAEBEg0KBWxpbWl0GAUgASgEEhQKB2hpc3RvcnkYBiABKAhIA4gBAUIICgZfYWZ0ZXJCEAoOX2FmdGVyX3ZlcnNpb25CDAoKX2RlbGltaXRlckIKCghfaGlzdG9yeSJHCghWZXJzaW9ucxIMCgRuYW1lGAEgASgJEg0KBWxpbWl0GAIgASgEEhMKBmJlZm9yZRgDIAEoBEgAiAEBQgkKB19iZWZvcmUizAEKBlJlbW92ZRIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSFwoKaWZfdmVyc2lvbhgDIAEoBEgAiAEBEhcKCmF0dHJpYnV0ZXMYBCABKAlIAYgBARIRCgRrZWVwGAUgASgESAKIAQESEgoFZXJhc2UYBiABKARIA4gBARIPCgJhdBgHIAEoBEgEiAEBQg0KC19pZl92ZXJzaW9uQg0KC19hdHRyaWJ1dGVzQgcKBV9rZWVwQggKBl9lcmFzZUIFCgNfYXQiFAoEU3RhdBIMCgRuYW1lGAEgASgJIgkKB1NlcnZlcnMiFQoTUmVwYWlyU3RhdHVzUmVxdWVzdCJGCghIZWxkQmxvYhIMCgRibG9iGAEgASgMEg0KBWVwb2NoGAIgASgEEg0KBWJ5dGVzGAMgASgEEg4KBnNoYTI1NhgEIAEoDCKjAQoKSG9sZFJlcG9ydBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg0KBWFzX29mGAMgASgEEhIKBWFmdGVyGAQgASgMSACIAQESFAoHdGhyb3VnaBgFIAEoDEgBiAEBEiMKBWJsb2JzGAYgAygLMhQuZ3JwLmRmcy52MS5IZWxkQmxvYkIICgZfYWZ0ZXJCCgoIX3Rocm91Z2giPAoJUm90UmVwb3J0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDAoEYmxvYhgDIAEoDCJVCgRKb2luEgwKBG5vZGUYASABKAkSDAoEbGlmZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBCKeAQoJSGVhcnRiZWF0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSEgoKZnJlZV9ieXRlcxgDIAEoBBIaCg1zdG9yZXNfaW5saW5lGAQgASgISACIAQESGgoNa2VlcHNfZGV0YWlscxgFIAEoCEgBiAEBQhAKDl9zdG9yZXNfaW5saW5lQhAKDl9rZWVwc19kZXRhaWxzImcKCVBsYWNlbWVudBIMCgRibG9iGAEgASgMEg0KBWVwb2NoGAIgASgEEicKB3RhcmdldHMYAyADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISFAoMd3JpdGVfcXVvcnVtGAQgASgEIkkKCUNvbW1pdHRlZBIPCgd2ZXJzaW9uGAEgASgEEg8KB2hvbGRlcnMYAiADKAkSGgoSc2VydmVyc19jaGFuZ2VkX2F0GAMgASgEIiwKCENvbmZsaWN0Eg8KB3ZlcnNpb24YASABKAQSDwoHZGVsZXRlZBgCIAEoCCJBCgpTdGFsZUVwb2NoEiQKBHZpZXcYASABKAsyFi5ncnAuZGZzLnYxLlNlcnZlclZpZXcSDQoFdmFsaWQYAiADKAkiDAoKVG9tYnN0b25lZCIrCglOb3RMZWFkZXISEwoGbGVhZGVyGAEgASgJSACIAQFCCQoHX2xlYWRlciJACgZGYWlsZWQSDAoEY29kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEhcKD291dGNvbWVfdW5rbm93bhgDIAEoCCJ6CgVGb3VuZBImCghtYW5pZmVzdBgBIAEoCzIULmdycC5kZnMudjEuTWFuaWZlc3QSJwoHaG9sZGVycxgCIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIUCgdjb250ZW50GAMgASgMSACIAQFCCgoIX2NvbnRlbnQiMgoITm90Rm91bmQSFwoKZGVsZXRlZF9hdBgBIAEoBEgAiAEBQg0KC19kZWxldGVkX2F0IlgKC0ZpbGVTdW1tYXJ5EgwKBG5hbWUYASABKAkSDwoHdmVyc2lvbhgCIAEoBBINCgVieXRlcxgDIAEoBBIKCgJhdBgEIAEoBBIPCgdob2xkZXJzGAUgAygJIj4KBkxpc3RlZBImCgVmaWxlcxgBIAMoCzIXLmdycC5kZnMudjEuRmlsZVN1bW1hcnkSDAoEbW9yZRgCIAEoCCJRCgdCcm93c2VkEiYKCHZlcnNpb25zGAEgAygLMhQuZ3JwLmRmcy52MS5NYW5pZmVzdBIQCghwcmVmaXhlcxgCIAMoCRIMCgRtb3JlGAMgASgIIjgKDlZlcnNpb25zTGlzdGVkEiYKCHZlcnNpb25zGAEgAygLMhQuZ3JwLmRmcy52MS5NYW5pZmVzdCJVCg1TZXJ2ZXJzTGlzdGVkEiQKBHZpZXcYASABKAsyFi5ncnAuZGZzLnYxLlNlcnZlclZpZXcSEwoGbGVhZGVyGAIgASgJSACIAQFCCQoHX2xlYWRlciKNAgoMUmVwYWlyU3RhdHVzEgwKBGlkbGUYASABKAgSDQoFZmlsZXMYAiABKAQSEAoIdmVyc2lvbnMYAyABKAQSDQoFYmxvYnMYBCABKAQSGAoQdW5kZXJfcmVwbGljYXRlZBgFIAEoBBIMCgRsb3N0GAYgASgEEg8KB2NvcHlpbmcYByABKAQSEwoLY29waWVzX2RvbmUYCCABKAQSFwoPY29weV9ieXRlc19kb25lGAkgASgEEhkKEWRlbGV0aW9uc19wZW5kaW5nGAogASgEEhQKDHJvdF9yZXBvcnRlZBgLIAEoBBInCgdzZXJ2ZXJzGAwgAygLMhYuZ3JwLmRmcy52MS5GaWxlU2VydmVyIj0KEVJlcGFpclN0YXR1c1JlcGx5EigKBnN0YXR1cxgBIAEoCzIYLmdycC5kZnMudjEuUmVwYWlyU3RhdHVzIgYKBERvbmUiKAoIVW53YW50ZWQSDQoFZXBvY2gYASABKAQSDQoFYmxvYnMYAiADKAwiHQoGSm9pbmVkEhMKC2luY2FybmF0aW9uGAEgASgEIgoKCEV4cGVsbGVkIhYKBUFsaXZlEg0KBWVwb2NoGAEgASgEYgZwcm90bzM");
 
 /**
  * @generated from message grp.dfs.v1.Request
@@ -126,6 +126,12 @@ export type Request = Message<"grp.dfs.v1.Request"> & {
      */
     value: Annotate;
     case: "annotate";
+  } | {
+    /**
+     * @generated from field: grp.dfs.v1.KeepBlobs keep_blobs = 30;
+     */
+    value: KeepBlobs;
+    case: "keepBlobs";
   } | { case: undefined; value?: undefined };
 };
 
@@ -609,6 +615,13 @@ export type CommitPut = Message<"grp.dfs.v1.CommitPut"> & {
    * @generated from field: optional uint64 parts_at = 17;
    */
   partsAt?: bigint | undefined;
+
+  /**
+   * The time of the version in Unix ms, for a restore. Default: now.
+   *
+   * @generated from field: optional uint64 at = 18;
+   */
+  at?: bigint | undefined;
 };
 
 /**
@@ -770,6 +783,30 @@ export const AnnotateSchema: GenMessage<Annotate> = /*@__PURE__*/
   messageDesc(file_grp_dfs_v1_service, 14);
 
 /**
+ * The file server that gets it deletes none of these blobs in the next 60 s. It replaces the last request of this reader.
+ *
+ * @generated from message grp.dfs.v1.KeepBlobs
+ */
+export type KeepBlobs = Message<"grp.dfs.v1.KeepBlobs"> & {
+  /**
+   * @generated from field: bytes reader = 1;
+   */
+  reader: Uint8Array;
+
+  /**
+   * @generated from field: repeated bytes blobs = 2;
+   */
+  blobs: Uint8Array[];
+};
+
+/**
+ * Describes the message grp.dfs.v1.KeepBlobs.
+ * Use `create(KeepBlobsSchema)` to create a new message.
+ */
+export const KeepBlobsSchema: GenMessage<KeepBlobs> = /*@__PURE__*/
+  messageDesc(file_grp_dfs_v1_service, 15);
+
+/**
  * @generated from message grp.dfs.v1.Browse
  */
 export type Browse = Message<"grp.dfs.v1.Browse"> & {
@@ -809,7 +846,7 @@ export type Browse = Message<"grp.dfs.v1.Browse"> & {
  * Use `create(BrowseSchema)` to create a new message.
  */
 export const BrowseSchema: GenMessage<Browse> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 15);
+  messageDesc(file_grp_dfs_v1_service, 16);
 
 /**
  * @generated from message grp.dfs.v1.Versions
@@ -838,7 +875,7 @@ export type Versions = Message<"grp.dfs.v1.Versions"> & {
  * Use `create(VersionsSchema)` to create a new message.
  */
 export const VersionsSchema: GenMessage<Versions> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 16);
+  messageDesc(file_grp_dfs_v1_service, 17);
 
 /**
  * @generated from message grp.dfs.v1.Remove
@@ -877,6 +914,13 @@ export type Remove = Message<"grp.dfs.v1.Remove"> & {
    * @generated from field: optional uint64 erase = 6;
    */
   erase?: bigint | undefined;
+
+  /**
+   * The time of the deletion marker in Unix ms, for a restore. Default: now.
+   *
+   * @generated from field: optional uint64 at = 7;
+   */
+  at?: bigint | undefined;
 };
 
 /**
@@ -884,7 +928,7 @@ export type Remove = Message<"grp.dfs.v1.Remove"> & {
  * Use `create(RemoveSchema)` to create a new message.
  */
 export const RemoveSchema: GenMessage<Remove> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 17);
+  messageDesc(file_grp_dfs_v1_service, 18);
 
 /**
  * @generated from message grp.dfs.v1.Stat
@@ -901,7 +945,7 @@ export type Stat = Message<"grp.dfs.v1.Stat"> & {
  * Use `create(StatSchema)` to create a new message.
  */
 export const StatSchema: GenMessage<Stat> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 18);
+  messageDesc(file_grp_dfs_v1_service, 19);
 
 /**
  * @generated from message grp.dfs.v1.Servers
@@ -914,7 +958,7 @@ export type Servers = Message<"grp.dfs.v1.Servers"> & {
  * Use `create(ServersSchema)` to create a new message.
  */
 export const ServersSchema: GenMessage<Servers> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 19);
+  messageDesc(file_grp_dfs_v1_service, 20);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatusRequest
@@ -927,7 +971,7 @@ export type RepairStatusRequest = Message<"grp.dfs.v1.RepairStatusRequest"> & {
  * Use `create(RepairStatusRequestSchema)` to create a new message.
  */
 export const RepairStatusRequestSchema: GenMessage<RepairStatusRequest> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 20);
+  messageDesc(file_grp_dfs_v1_service, 21);
 
 /**
  * @generated from message grp.dfs.v1.HeldBlob
@@ -959,7 +1003,7 @@ export type HeldBlob = Message<"grp.dfs.v1.HeldBlob"> & {
  * Use `create(HeldBlobSchema)` to create a new message.
  */
 export const HeldBlobSchema: GenMessage<HeldBlob> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 21);
+  messageDesc(file_grp_dfs_v1_service, 22);
 
 /**
  * @generated from message grp.dfs.v1.HoldReport
@@ -1001,7 +1045,7 @@ export type HoldReport = Message<"grp.dfs.v1.HoldReport"> & {
  * Use `create(HoldReportSchema)` to create a new message.
  */
 export const HoldReportSchema: GenMessage<HoldReport> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 22);
+  messageDesc(file_grp_dfs_v1_service, 23);
 
 /**
  * @generated from message grp.dfs.v1.RotReport
@@ -1028,7 +1072,7 @@ export type RotReport = Message<"grp.dfs.v1.RotReport"> & {
  * Use `create(RotReportSchema)` to create a new message.
  */
 export const RotReportSchema: GenMessage<RotReport> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 23);
+  messageDesc(file_grp_dfs_v1_service, 24);
 
 /**
  * @generated from message grp.dfs.v1.Join
@@ -1065,7 +1109,7 @@ export type Join = Message<"grp.dfs.v1.Join"> & {
  * Use `create(JoinSchema)` to create a new message.
  */
 export const JoinSchema: GenMessage<Join> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 24);
+  messageDesc(file_grp_dfs_v1_service, 25);
 
 /**
  * @generated from message grp.dfs.v1.Heartbeat
@@ -1106,7 +1150,7 @@ export type Heartbeat = Message<"grp.dfs.v1.Heartbeat"> & {
  * Use `create(HeartbeatSchema)` to create a new message.
  */
 export const HeartbeatSchema: GenMessage<Heartbeat> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 25);
+  messageDesc(file_grp_dfs_v1_service, 26);
 
 /**
  * @generated from message grp.dfs.v1.Placement
@@ -1138,7 +1182,7 @@ export type Placement = Message<"grp.dfs.v1.Placement"> & {
  * Use `create(PlacementSchema)` to create a new message.
  */
 export const PlacementSchema: GenMessage<Placement> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 26);
+  messageDesc(file_grp_dfs_v1_service, 27);
 
 /**
  * @generated from message grp.dfs.v1.Committed
@@ -1165,7 +1209,7 @@ export type Committed = Message<"grp.dfs.v1.Committed"> & {
  * Use `create(CommittedSchema)` to create a new message.
  */
 export const CommittedSchema: GenMessage<Committed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 27);
+  messageDesc(file_grp_dfs_v1_service, 28);
 
 /**
  * @generated from message grp.dfs.v1.Conflict
@@ -1187,7 +1231,7 @@ export type Conflict = Message<"grp.dfs.v1.Conflict"> & {
  * Use `create(ConflictSchema)` to create a new message.
  */
 export const ConflictSchema: GenMessage<Conflict> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 28);
+  messageDesc(file_grp_dfs_v1_service, 29);
 
 /**
  * @generated from message grp.dfs.v1.StaleEpoch
@@ -1209,7 +1253,7 @@ export type StaleEpoch = Message<"grp.dfs.v1.StaleEpoch"> & {
  * Use `create(StaleEpochSchema)` to create a new message.
  */
 export const StaleEpochSchema: GenMessage<StaleEpoch> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 29);
+  messageDesc(file_grp_dfs_v1_service, 30);
 
 /**
  * @generated from message grp.dfs.v1.Tombstoned
@@ -1222,7 +1266,7 @@ export type Tombstoned = Message<"grp.dfs.v1.Tombstoned"> & {
  * Use `create(TombstonedSchema)` to create a new message.
  */
 export const TombstonedSchema: GenMessage<Tombstoned> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 30);
+  messageDesc(file_grp_dfs_v1_service, 31);
 
 /**
  * @generated from message grp.dfs.v1.NotLeader
@@ -1239,7 +1283,7 @@ export type NotLeader = Message<"grp.dfs.v1.NotLeader"> & {
  * Use `create(NotLeaderSchema)` to create a new message.
  */
 export const NotLeaderSchema: GenMessage<NotLeader> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 31);
+  messageDesc(file_grp_dfs_v1_service, 32);
 
 /**
  * @generated from message grp.dfs.v1.Failed
@@ -1266,7 +1310,7 @@ export type Failed = Message<"grp.dfs.v1.Failed"> & {
  * Use `create(FailedSchema)` to create a new message.
  */
 export const FailedSchema: GenMessage<Failed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 32);
+  messageDesc(file_grp_dfs_v1_service, 33);
 
 /**
  * @generated from message grp.dfs.v1.Found
@@ -1295,7 +1339,7 @@ export type Found = Message<"grp.dfs.v1.Found"> & {
  * Use `create(FoundSchema)` to create a new message.
  */
 export const FoundSchema: GenMessage<Found> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 33);
+  messageDesc(file_grp_dfs_v1_service, 34);
 
 /**
  * @generated from message grp.dfs.v1.NotFound
@@ -1312,7 +1356,7 @@ export type NotFound = Message<"grp.dfs.v1.NotFound"> & {
  * Use `create(NotFoundSchema)` to create a new message.
  */
 export const NotFoundSchema: GenMessage<NotFound> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 34);
+  messageDesc(file_grp_dfs_v1_service, 35);
 
 /**
  * @generated from message grp.dfs.v1.FileSummary
@@ -1349,7 +1393,7 @@ export type FileSummary = Message<"grp.dfs.v1.FileSummary"> & {
  * Use `create(FileSummarySchema)` to create a new message.
  */
 export const FileSummarySchema: GenMessage<FileSummary> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 35);
+  messageDesc(file_grp_dfs_v1_service, 36);
 
 /**
  * @generated from message grp.dfs.v1.Listed
@@ -1371,7 +1415,7 @@ export type Listed = Message<"grp.dfs.v1.Listed"> & {
  * Use `create(ListedSchema)` to create a new message.
  */
 export const ListedSchema: GenMessage<Listed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 36);
+  messageDesc(file_grp_dfs_v1_service, 37);
 
 /**
  * @generated from message grp.dfs.v1.Browsed
@@ -1398,7 +1442,7 @@ export type Browsed = Message<"grp.dfs.v1.Browsed"> & {
  * Use `create(BrowsedSchema)` to create a new message.
  */
 export const BrowsedSchema: GenMessage<Browsed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 37);
+  messageDesc(file_grp_dfs_v1_service, 38);
 
 /**
  * @generated from message grp.dfs.v1.VersionsListed
@@ -1415,7 +1459,7 @@ export type VersionsListed = Message<"grp.dfs.v1.VersionsListed"> & {
  * Use `create(VersionsListedSchema)` to create a new message.
  */
 export const VersionsListedSchema: GenMessage<VersionsListed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 38);
+  messageDesc(file_grp_dfs_v1_service, 39);
 
 /**
  * @generated from message grp.dfs.v1.ServersListed
@@ -1439,7 +1483,7 @@ export type ServersListed = Message<"grp.dfs.v1.ServersListed"> & {
  * Use `create(ServersListedSchema)` to create a new message.
  */
 export const ServersListedSchema: GenMessage<ServersListed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 39);
+  messageDesc(file_grp_dfs_v1_service, 40);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatus
@@ -1511,7 +1555,7 @@ export type RepairStatus = Message<"grp.dfs.v1.RepairStatus"> & {
  * Use `create(RepairStatusSchema)` to create a new message.
  */
 export const RepairStatusSchema: GenMessage<RepairStatus> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 40);
+  messageDesc(file_grp_dfs_v1_service, 41);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatusReply
@@ -1528,7 +1572,7 @@ export type RepairStatusReply = Message<"grp.dfs.v1.RepairStatusReply"> & {
  * Use `create(RepairStatusReplySchema)` to create a new message.
  */
 export const RepairStatusReplySchema: GenMessage<RepairStatusReply> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 41);
+  messageDesc(file_grp_dfs_v1_service, 42);
 
 /**
  * @generated from message grp.dfs.v1.Done
@@ -1541,7 +1585,7 @@ export type Done = Message<"grp.dfs.v1.Done"> & {
  * Use `create(DoneSchema)` to create a new message.
  */
 export const DoneSchema: GenMessage<Done> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 42);
+  messageDesc(file_grp_dfs_v1_service, 43);
 
 /**
  * @generated from message grp.dfs.v1.Unwanted
@@ -1563,7 +1607,7 @@ export type Unwanted = Message<"grp.dfs.v1.Unwanted"> & {
  * Use `create(UnwantedSchema)` to create a new message.
  */
 export const UnwantedSchema: GenMessage<Unwanted> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 43);
+  messageDesc(file_grp_dfs_v1_service, 44);
 
 /**
  * @generated from message grp.dfs.v1.Joined
@@ -1580,7 +1624,7 @@ export type Joined = Message<"grp.dfs.v1.Joined"> & {
  * Use `create(JoinedSchema)` to create a new message.
  */
 export const JoinedSchema: GenMessage<Joined> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 44);
+  messageDesc(file_grp_dfs_v1_service, 45);
 
 /**
  * @generated from message grp.dfs.v1.Expelled
@@ -1593,7 +1637,7 @@ export type Expelled = Message<"grp.dfs.v1.Expelled"> & {
  * Use `create(ExpelledSchema)` to create a new message.
  */
 export const ExpelledSchema: GenMessage<Expelled> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 45);
+  messageDesc(file_grp_dfs_v1_service, 46);
 
 /**
  * @generated from message grp.dfs.v1.Alive
@@ -1610,5 +1654,5 @@ export type Alive = Message<"grp.dfs.v1.Alive"> & {
  * Use `create(AliveSchema)` to create a new message.
  */
 export const AliveSchema: GenMessage<Alive> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 46);
+  messageDesc(file_grp_dfs_v1_service, 47);
 
