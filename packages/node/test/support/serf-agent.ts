@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline';
 import { serf, type CommandResult } from './serf-command.ts';
 import { parseHandled, type Handled } from './serf-handler.ts';
 import { parseLine, type LogLine } from './serf-log.ts';
+import { prefer } from './serf-starvation.ts';
 import { until } from './serf-waiting.ts';
 
 export interface AgentOptions {
@@ -59,6 +60,7 @@ export class SerfAgent {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     this.#child = child;
+    prefer(child.pid);
     const abandoned = (): void => void child.kill('SIGKILL');
     process.once('exit', abandoned);
     child.once('exit', () => {

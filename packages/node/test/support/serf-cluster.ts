@@ -106,6 +106,7 @@ export class MixedCluster {
   /** Ends everything that still runs. Never rejects. */
   async close(): Promise<void> {
     clearInterval(this.#polling);
+    for (const { name } of this.peers) this.watch.excuse(name); // a look at the lists may be under way
     await Promise.allSettled([...this.peers, this.imposter].map((peer) => peer.kill()));
     await rm(this.#folder, { recursive: true, force: true });
   }

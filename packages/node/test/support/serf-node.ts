@@ -1,8 +1,10 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
+import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { NodeOptions } from '../../src/options.ts';
+import { prefer } from './serf-starvation.ts';
 
 export interface GrpNodeOptions {
   readonly name: string;
@@ -45,6 +47,8 @@ export class GrpNode {
   readonly events: NodeEvent[] = [];
   /** What it logged, one JSON object a line. */
   readonly lines: string[] = [];
+  /** When the machine kept it waiting for a core, in ms of `performance.now()`. */
+  readonly starvations: { readonly from: number; readonly to: number }[] = [];
   readonly #options: GrpNodeOptions;
   #child: ChildProcess | undefined;
 
@@ -74,18 +78,22 @@ export class GrpNode {
       stdio: ['pipe', 'pipe', 'pipe'],
     });
     this.#child = child;
+    prefer(child.pid);
     child.stdin.on('error', () => {}); // it may be gone before its stdin is closed
     child.once('exit', () => {
       if (this.#child === child) this.#child = undefined;
     });
-    createInterface({ input: child.stderr }).on('line', (line) => this.lines.push(line));
+    createInterface({ input: child.stderr }).on('line', (line) => this.#onLine(line));
     const ready = once(createInterface({ input: child.stdout }), 'line');
     const ended = once(child, 'exit').then(() => {
       throw new Error(`node ${this.name} ended before it was ready:\n${this.lines.slice(-20).join('\n')}`);
     });
     await Promise.race([ready, ended]);
     ended.catch(() => {}); // how it ends later is not this start's business
-    await this.#listen();
+    await this.#listen().catch(async (cause: unknown) => {
+      await Promise.race([ended, pause(10_000, undefined, { ref: false })]); // if it is ending, it says why
+      throw cause;
+    });
   }
 
   async members(): Promise<readonly GrpMember[]> {
@@ -136,6 +144,13 @@ export class GrpNode {
       rest = lines.pop() ?? '';
       for (const line of lines) if (line.startsWith('data:')) this.#onEvent(line.slice('data:'.length));
     }
+  }
+
+  #onLine(line: string): void {
+    const ms = /^starved (\d+)$/.exec(line)?.[1];
+    const now = performance.now();
+    if (ms === undefined) this.lines.push(line);
+    else this.starvations.push({ from: now - Number(ms), to: now });
   }
 
   #onEvent(text: string): void {

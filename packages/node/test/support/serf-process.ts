@@ -4,7 +4,9 @@ import { createLogger } from '../../src/logging.ts';
 import { createNode } from '../../src/assemble.ts';
 import type { NodeOptions } from '../../src/options.ts';
 import { answerTo } from './serf-handler.ts';
+import { watchStarvation } from './serf-starvation.ts';
 
+watchStarvation((ms) => process.stderr.write(`starved ${ms}\n`));
 const options = JSON.parse(process.argv[2] as string) as NodeOptions;
 const node = await createNode({ ...options, logger: createLogger({ format: 'json', level: 'debug' }) });
 node.onStopped(() => process.exit(0));

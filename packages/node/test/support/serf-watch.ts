@@ -6,6 +6,7 @@ import type { GrpNode, NodeEvent } from './serf-node.ts';
 export interface Watched {
   readonly name: string;
   readonly address: string;
+  readonly starvations?: GrpNode['starvations'];
 }
 
 /** What one member concluded about another, when. */
@@ -35,6 +36,16 @@ export interface WatchReport {
   readonly warnings: Readonly<Record<string, number>>;
 }
 
+/** An agent has waited in vain for a member's answer to a ping. */
+interface LateAnswer {
+  readonly member: Watched;
+  readonly at: number;
+  readonly text: string;
+}
+
+const lateAnswer = /^memberlist: (Failed fallback ping: .*i\/o timeout$|Was able to connect to)/;
+/** A probe of an agent takes at most this long, if the agent itself is well. */
+const probeMs = 2_000;
 const lingerMs = 15_000;
 const violationsMax = 100;
 const kinds: Readonly<Record<string, Conclusion['kind']>> = {
@@ -54,6 +65,8 @@ export class Watch {
   readonly #away = new Set<string>();
   readonly #violations: Violation[] = [];
   readonly #warnings = new Map<string, number>();
+  /** They are judged at the end, because a node tells only afterwards that it was starved. */
+  readonly #late: LateAnswer[] = [];
   #lossUntil = 0;
   #imposterUntil = 0;
   readonly #suspicions = { serf: 0, grp: 0 };
@@ -142,6 +155,11 @@ export class Watch {
   }
 
   report(): WatchReport {
+    for (const { member, at, text } of this.#late.splice(0)) {
+      const wasStarved = member.starvations?.some(({ from, to }) => from < at && to > at - probeMs) === true;
+      if (wasStarved) this.#allow('the machine gave a node no core while an agent waited for its answer');
+      else this.violate('log', text);
+    }
     return {
       lists: this.#lists,
       suspicions: { ...this.#suspicions },
@@ -173,7 +191,16 @@ export class Watch {
       always: true,
     };
     const allowed = allowances.find(({ pattern, when }) => holds[when] && pattern.test(text));
-    if (allowed === undefined) this.violate('log', `${agent.name}: [${level}] ${text}`);
-    else this.#warnings.set(allowed.reason, (this.#warnings.get(allowed.reason) ?? 0) + 1);
+    const said = `${agent.name}: [${level}] ${text}`;
+    const member = this.#members.find(
+      ({ name, address }) => text.includes(`>${address}:`) || text.includes(` ${name} `),
+    );
+    if (allowed !== undefined) this.#allow(allowed.reason);
+    else if (member !== undefined && lateAnswer.test(text)) this.#late.push({ member, at: now, text: said });
+    else this.violate('log', said);
+  }
+
+  #allow(reason: string): void {
+    this.#warnings.set(reason, (this.#warnings.get(reason) ?? 0) + 1);
   }
 }
