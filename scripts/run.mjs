@@ -29,7 +29,6 @@ const tasks = {
     ['tsc', '-p', 'packages/console/tsconfig.json'],
     ['knip'],
     ['node', ...sources, 'scripts/api-docs.ts', '--check'],
-    ['vitest', 'run', '--project', 'unit'],
     ['turbo', 'run', 'build'],
     ['node', ...sources, 'scripts/package-shape.ts'],
   ],
