@@ -3,7 +3,7 @@ import type { StateConfig } from './config.ts';
 import type { Outcome, Room } from './model.ts';
 import { encodeOutcome } from './hot-codec.ts';
 import { captureState, StateRestorer } from './snapshot.ts';
-import { ChatState, type ChatView } from './state.ts';
+import { ChatState, newestVersion, type ChatView } from './state.ts';
 
 /** A message that was just applied: `room.messages.at(sequence)`. */
 export interface AppliedMessage {
@@ -42,6 +42,14 @@ export class ChatMachine {
     // A repeated command has the outcome of the first one, whose message was already reported.
     if (outcome.ok && outcome.index === index && outcome.sequence !== undefined) this.#tell(outcome);
     return encodeOutcome(outcome);
+  }
+
+  /**
+   * Call it when the log applies the entry that raises its format level. From then on, `view.version` is at least this
+   * level, and releases that cannot read it refuse the snapshots.
+   */
+  raiseLevel(level: number): void {
+    this.#state.version = Math.max(this.#state.version, Math.min(level, newestVersion));
   }
 
   /** Returns the current state in pieces. They can be read while later commands are applied. */

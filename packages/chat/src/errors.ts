@@ -71,7 +71,7 @@ const texts = {
   },
   CHAT_UPGRADE_NEEDED: {
     kind: 'no-quorum',
-    message: 'Some servers of the chat do not run, or have an older release that does not know this yet.',
+    message: '$problem',
     hint: 'Upgrade and start all servers of the chat.',
   },
   CHAT_FULL: {

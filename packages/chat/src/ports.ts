@@ -18,8 +18,20 @@ export interface ReplicatedLog {
   /**
    * The newest version of commands that all servers understand. During an upgrade, commands of a newer version are
    * refused. Missing: all servers have this release.
+   * @deprecated Use `levels`, which counts instead if it is there.
    */
   commandVersion?(): number;
+  /** The format level of the log. Rooms for invited people need level 2. Missing: all servers have this release. */
+  readonly levels?:
+    | {
+        readonly current: number;
+        /**
+         * Raises the level if all servers can read it. Otherwise, resolves with a text that names the servers.
+         * @throws GrpError as `propose`
+         */
+        raise(level: number): Promise<{ readonly problem: string } | undefined>;
+      }
+    | undefined;
   /** False while this server recovers. Then it answers no requests. */
   readonly serving: boolean;
 }

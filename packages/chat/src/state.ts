@@ -46,7 +46,7 @@ export class ChatState implements ChatView {
   readonly #formerNames = new FormerNames((name) => this.account(name));
   /** Indexes of deleted accounts. */
   readonly #deleted = new Set<number>();
-  /** 2 after the first command of this version. Older releases then refuse the snapshots. */
+  /** 2 after the first command of this version, or when the log has this format level. Older releases then refuse the snapshots. */
   version = 1;
   nowMs = 0;
   appliedIndex = 0;

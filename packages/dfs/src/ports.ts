@@ -18,6 +18,21 @@ export interface ReplicatedLog {
    * others. Then a read needs no barrier. Without this method, every read needs one.
    */
   isCurrent?(): boolean;
+  /**
+   * The format level of the log. Objects and files with more than 1,000 versions need level 2. Without it, the leader
+   * refuses objects only while a running file server says that it cannot keep them.
+   */
+  readonly levels?:
+    | {
+        readonly current: number;
+        /**
+         * Raises the level if all servers can read it. Otherwise, resolves with a text that names the servers.
+         * `isFinal`: one of them has an older release, so it does not help to try again.
+         * @throws GrpError as `propose`
+         */
+        raise(level: number): Promise<{ readonly problem: string; readonly isFinal: boolean } | undefined>;
+      }
+    | undefined;
   /** The address of the dfs port of the server that leads, if that is known. */
   leader(): string | undefined;
   /** True while this server leads. */

@@ -169,6 +169,32 @@ export async function openContainer(disk: Disk, file: string): Promise<Container
   };
 }
 
+/** The newest format level of log entries that this release reads. `docs/formats.md` lists the levels. */
+export const newestLevel: number = 3;
+
+/**
+ * The mark of a log's format level is an empty container with the level as its version. It has the name of the newest
+ * possible snapshot, because all releases read this file first, and refuse it before they change anything.
+ */
+export const levelMarkName = '9999999999999999-0.snapshot';
+
+export function encodeLevelMark(level: number): Uint8Array {
+  const bytes = new Uint8Array(headerBytes + footerBytes);
+  const view = viewOf(bytes);
+  view.setUint32(0, magic, true);
+  view.setUint32(4, level, true);
+  view.setUint32(44, crc32(bytes, 0, 44), true);
+  return bytes;
+}
+
+/** A damaged mark counts as one of the newest level. @throws GrpError STORAGE_NEWER */
+export function decodeLevelMark(file: string, bytes: Uint8Array): number {
+  if (bytes.length < headerBytes || viewOf(bytes).getUint32(44, true) !== crc32(bytes, 0, 44)) return newestLevel;
+  const version = viewOf(bytes).getUint32(4, true);
+  if (version > newestLevel) throw storageError('STORAGE_NEWER', { context: { file, version, known: newestLevel } });
+  return version;
+}
+
 function decodeLayout(file: string, size: number, header: Uint8Array, footer: Uint8Array) {
   if (size < headerBytes + footerBytes) return undefined;
   const head = viewOf(header);

@@ -4,3 +4,4 @@ export { hardStateBytesMax, logConfig, type LogConfig } from './config.ts';
 export { type Log, type LogEntries, inspectLog, openLog, type LogInspection, type OpenLogOptions } from './log.ts';
 export type { SnapshotReader, Snapshots, SnapshotWriter } from './snapshots.ts';
 export type { Damage, Entry, IndexRange, LogEvent, LogPoint, Recovered, SnapshotInfo, Ticket } from './types.ts';
+export { newestLevel } from './container.ts';

@@ -1,5 +1,5 @@
 import { GrpError, invariant, type Disk, type Logger } from '@grp/core';
-import { ContainerWriter, openContainer } from './container.ts';
+import { decodeLevelMark, levelMarkName, ContainerWriter, openContainer } from './container.ts';
 import { storageError } from './errors.ts';
 import type { SnapshotInfo } from './types.ts';
 
@@ -66,6 +66,7 @@ export class SnapshotStore implements Snapshots {
   /** Finds the newest valid snapshot by reading all of it. Changes nothing. */
   async load(files: readonly string[], logger: Logger): Promise<void> {
     for (const file of files.toReversed()) {
+      if (file === `${this.#folder}/${levelMarkName}`) decodeLevelMark(file, await this.#disk.read(file, 0, 4_096));
       const index = indexOf(this.#folder, file);
       if (index === undefined) continue;
       try {
@@ -177,7 +178,7 @@ function nameOf(folder: string, index: number, term: number): string {
 /** Undefined: the file is no snapshot. */
 function indexOf(folder: string, file: string): number | undefined {
   const match = /^(\d{16})-\d+\.snapshot$/.exec(file.slice(folder.length + 1));
-  return match === null ? undefined : Number(match[1]);
+  return match === null || match[0] === levelMarkName ? undefined : Number(match[1]);
 }
 
 function isDraft(folder: string, file: string): boolean {

@@ -247,14 +247,14 @@ export class ChatOperations {
 
   /** @param token of an invitation; empty: there is none */
   async join(requestId: Uint8Array, room: string, token: string, caller: Caller): Promise<void> {
-    if (token !== '') this.#checkVersion();
+    if (token !== '') await this.#requireNewest(caller);
     const value = { tokenHash: hashOf(tokenOf(caller)), room, ...(token !== '' && { invitation: hashOf(token) }) };
     await this.#propose(requestId, { case: 'join', value }, caller);
   }
 
   /** Carries out a command. @throws GrpError CHAT_UPGRADE_NEEDED if it is one of version 2, during an upgrade */
   async change(requestId: Uint8Array, change: Change, caller: Caller): Promise<void> {
-    if (newCases.some((one) => one === change.case)) this.#checkVersion();
+    if (newCases.some((one) => one === change.case)) await this.#requireNewest(caller);
     const value = { ...change.value, tokenHash: hashOf(tokenOf(caller)) };
     await this.#propose(requestId, { case: change.case, value } as Command['change'], caller);
   }
@@ -401,10 +401,18 @@ export class ChatOperations {
   }
 
   /** Servers of older releases would refuse or misunderstand commands of version 2. */
-  #checkVersion(): void {
+  async #requireNewest(caller: Caller): Promise<void> {
     const { log, view } = this.#options;
-    if (Math.max(view().version, log.commandVersion?.() ?? newestVersion) < newestVersion)
-      throw chatError('CHAT_UPGRADE_NEEDED');
+    const { levels } = log;
+    if (Math.max(view().version, levels?.current ?? log.commandVersion?.() ?? newestVersion) >= newestVersion) return;
+    let problem = 'Some servers of the chat do not run, or have an older release that does not know this yet.';
+    if (levels !== undefined) {
+      await this.#current(caller); // a request without a session must not end the chance to downgrade
+      const refusal = await levels.raise(newestVersion);
+      if (refusal === undefined) return;
+      problem = `Rooms for invited people cannot be used yet: ${refusal.problem}.`;
+    }
+    throw chatError('CHAT_UPGRADE_NEEDED', { context: { problem } });
   }
 
   async #current(caller: Caller): Promise<{ readonly account: Account; readonly tokenHash: Uint8Array }> {

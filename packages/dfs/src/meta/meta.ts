@@ -29,6 +29,17 @@ export class DfsMeta {
     return this.#state;
   }
 
+  /** The format level that a release must read to restore a snapshot of the present state. */
+  get level(): number {
+    return this.#state.hasDetails || this.#state.files.hasLong ? 2 : 1;
+  }
+
+  /** Call it when the log applies the entry that raises its format level. */
+  raiseLevel(level: number): void {
+    // This changes only the format of snapshots.
+    if (level >= 2) this.#state.files.hasLong = true;
+  }
+
   /**
    * Applies one entry. Invalid bytes change nothing and give no results. The bytes must not change afterwards, because
    * small files in them are not copied.

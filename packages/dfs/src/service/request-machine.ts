@@ -9,6 +9,7 @@ import { failed, type MetaReply, type MetaRequest, type RequestOf } from '../mes
 import { type Ack, type ServerId, type ServerView, blobIdFrom } from '../model.ts';
 import { placeReplicas } from '../placement.ts';
 import { requestProblem } from '../codec.ts';
+import { hasDetails } from './levels.ts';
 import type { LogFailure, RequestEffect, RequestInput, MasterRequest } from './requests.ts';
 
 /** Options of `RequestMachine`. */
@@ -298,12 +299,6 @@ function isMasterRequest(request: MetaRequest): request is MasterRequest {
   return kind === 'heartbeat' || kind === 'hold-report' || kind === 'rot-report' || kind === 'repair-status';
 }
 
-function hasDetails(request: MetaRequest): boolean {
-  if (request.kind === 'annotate') return true;
-  if (request.kind === 'remove') return (request.attributes ?? request.keep ?? request.erase) !== undefined;
-  return request.kind === 'commit-put' && (request.attributes ?? request.parts ?? request.partsOf) !== undefined;
-}
-
 /** The command for a request that changes the metadata. Undefined for a request that only reads. */
 function commandOf(request: MetaRequest, replicasDefault: number, wallMs: number): Command | undefined {
   const at = Math.max(0, Math.floor(wallMs));
@@ -342,7 +337,8 @@ function replyOf(request: MetaRequest, result: Result, view: () => ServerView): 
   }
 }
 
-function failureReply(failure: LogFailure, leader: string | undefined): MetaReply {
+/** The reply to a request that the log has not taken. */
+export function failureReply(failure: LogFailure, leader: string | undefined): MetaReply {
   if (failure === 'not-leader') return leader === undefined ? { kind: 'not-leader' } : { kind: 'not-leader', leader };
   if (failure === 'busy') return failed('DFS_BUSY', 'too many requests wait for the log');
   return failed('DFS_META_NO_QUORUM', 'the log did not answer', true);

@@ -1,4 +1,5 @@
 import { drive, GrpError, type Clock, type Driver, type Random } from '@grp/core';
+import { requestProblem } from '../codec.ts';
 import { masterConfig, serviceConfig, type MasterConfig, type ServiceConfig } from '../config.ts';
 import { MasterMachine } from '../master/machine.ts';
 import type {
@@ -14,7 +15,8 @@ import type { DfsMeta } from '../meta/meta.ts';
 import { failed, type MetaReply, type MetaRequest } from '../messages.ts';
 import type { Ack, RepairStatus, ServerId } from '../model.ts';
 import type { Membership, ReplicatedLog } from '../ports.ts';
-import { RequestMachine } from './request-machine.ts';
+import { levelOf } from './levels.ts';
+import { failureReply, RequestMachine } from './request-machine.ts';
 import type { LogFailure, RequestEffect, RequestInput } from './requests.ts';
 
 /**
@@ -78,6 +80,7 @@ export function createMetaService(options: MetaServiceOptions): MetaService {
     return done(answer);
   };
   const machines = new MetaMachines(options, {
+    hasLevels: log.levels !== undefined,
     propose: (entry, done) => void fromLog(() => log.propose(entry, {}), done),
     barrier: (done) =>
       void fromLog(
@@ -92,8 +95,22 @@ export function createMetaService(options: MetaServiceOptions): MetaService {
   const ignoreMembership = membership.onChange(tellUp);
   tellUp();
   leadershipChanged();
+  const answer = (request: MetaRequest): Promise<MetaReply> =>
+    new Promise((resolve) => machines.answer(request, log.isCurrent?.() === true, resolve));
   return {
-    answer: (request) => new Promise((resolve) => machines.answer(request, log.isCurrent?.() === true, resolve)),
+    answer(request) {
+      const { levels } = log;
+      const level = levelOf(request);
+      if (levels === undefined || level <= levels.current || requestProblem(request) !== undefined)
+        return answer(request);
+      return levels.raise(level).then(
+        (refusal) =>
+          refusal === undefined
+            ? answer(request)
+            : failed(refusal.isFinal ? 'DFS_REQUEST_INVALID' : 'DFS_BUSY', refusal.problem),
+        (cause: unknown) => failureReply(failureOf(cause), log.leader()),
+      );
+    },
     leadershipChanged,
     standingChanged: leadershipChanged,
     stop() {
@@ -105,6 +122,8 @@ export function createMetaService(options: MetaServiceOptions): MetaService {
 
 /** What the machines of a metadata service ask for. Answers come by callbacks, so that simulations need no promises. */
 export interface MetaPorts {
+  /** The log keeps out servers that cannot read its entries, so the machines need not look for them (default false). */
+  readonly hasLevels?: boolean;
   /** Answers with the result of `DfsMeta.apply`. */
   propose(entry: Uint8Array, done: (answer: Uint8Array | LogFailure) => void): void;
   barrier(done: (failure: LogFailure | undefined) => void): void;
@@ -140,7 +159,7 @@ export class MetaMachines {
       random: random.fork('requests'),
       free: () => master.free,
       storesInline: (server) => master.storesInline(server),
-      keepsDetails: (server) => master.keepsDetails(server),
+      keepsDetails: (server) => ports.hasLevels === true || master.keepsDetails(server),
     });
     const common = { clock, onFatal, ...(defer && { defer }) };
     this.#machine = master;

@@ -30,7 +30,8 @@ const cacheBytesMax = 131_072;
 export async function buildChatRole(context: RoleContext): Promise<RunningRole> {
   const host = context.raft();
   const machine = new ChatMachine();
-  const group = host.open(chatGroup, machine, { clientRole: 'chat', cacheBytesMax, commandVersion: 2 });
+  const leveled = { level: () => machine.view.version, raise: (level: number) => machine.raiseLevel(level) };
+  const group = host.open(chatGroup, machine, { clientRole: 'chat', cacheBytesMax, commandVersion: 2, leveled });
   const server = createServer(context, machine, group);
   group.onEvent = ({ type }) => {
     if (type !== 'applied') server.noteServing();
@@ -61,12 +62,17 @@ export async function buildChatRole(context: RoleContext): Promise<RunningRole> 
   };
 }
 
-function createServer({ options, clock, logger }: RoleContext, machine: ChatMachine, group: HostedGroup) {
+function createServer(context: RoleContext, machine: ChatMachine, group: HostedGroup) {
+  const { options, clock, logger } = context;
   const { tls } = options;
   return createChatServer({
     bind: formatAddress(options.hostOf('chat'), options.portOf('chat')),
     machine,
-    log: replicatedLog(group, { clock, leader: () => group.leaderClientAddress() }),
+    log: replicatedLog(group, {
+      clock,
+      leader: () => group.leaderClientAddress(),
+      levels: context.raft().levelOf(chatGroup),
+    }),
     clock,
     logger,
     ...(tls && { tls: { cert: tls.cert, key: tls.key, ...(tls.ca && { ca: tls.ca }) } }),

@@ -99,12 +99,14 @@ export class DfsPart {
       describe: describeEntry,
       cacheBytesMax: metaCacheBytes,
       clientRole: 'dfs',
+      leveled: { level: () => this.meta.level, raise: (level) => this.meta.raiseLevel(level) },
       ownServers: { running: () => this.peers.servers(), votersWanted: votersWanted(options) },
     });
     const orders = fileServerOrders(this.#transfers);
     const { dfsReads: reads, s3Domains: domains } = options.given;
+    const levels = context.raft().levelOf(metaGroup);
     this.service = createMetaService({
-      log: replicatedLog(this.group, { clock, reads, leader: () => this.#leaderAddress() }),
+      log: replicatedLog(this.group, { clock, reads, levels, leader: () => this.#leaderAddress() }),
       meta: this.meta,
       membership: this.peers,
       orders: recorder === undefined ? orders : tapOrders(orders, recorder),

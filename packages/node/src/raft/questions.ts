@@ -5,7 +5,14 @@ import type { FoundingAnswer, FoundingQuestion, PeerRequests } from '@grp/raft/p
 /** The questions between nodes on the port of raft. `group` is the name with the lineage. */
 export type NodeQuestion =
   /** Which server of this group are you? `id` and `configurationIndex` belong to the sender. */
-  | { readonly ask: 'server'; readonly group: string; readonly id?: string; readonly configurationIndex?: number }
+  | {
+      readonly ask: 'server';
+      readonly group: string;
+      readonly id?: string;
+      readonly configurationIndex?: number;
+      /** The sender's format level. The receiver marks its folder with it before it answers. */
+      readonly level?: number;
+    }
   /** Changes the servers of the group; for the leader. */
   | {
       readonly ask: 'change';
@@ -33,8 +40,10 @@ export interface ServerFacts {
   readonly hasRemovedYou: boolean;
   /** An operator has replaced the sender's group by a new one, to which the sender does not belong. */
   readonly isSuperseded?: boolean;
-  /** See `OpenOptions`. Servers of older releases do not send it. */
+  /** Commit 508310f0 sends and reads this instead of `formatLevel`. Older releases send neither. */
   readonly commandVersion?: number;
+  /** The newest format level that it reads. */
+  readonly formatLevel?: number;
 }
 
 /** The leader's answer to a change: its status, or an error. */
@@ -83,8 +92,8 @@ export function decodeQuestion(bytes: Uint8Array): NodeQuestion | undefined {
   const value = parseRecord(bytes);
   if (!isText(value?.['group'])) return undefined;
   const { ask } = value;
-  if (ask === 'server' && isOptional(value['id'], isText) && isOptional(value['configurationIndex'], isWhole))
-    return value as unknown as NodeQuestion;
+  const hasNumbers = isOptional(value['configurationIndex'], isWhole) && isOptional(value['level'], isWhole);
+  if (ask === 'server' && isOptional(value['id'], isText) && hasNumbers) return value as unknown as NodeQuestion;
   if (ask === 'change' && isOptional(value['timeoutMs'], isWhole) && isListOf(value['steps'], isStep))
     return value as unknown as NodeQuestion;
   if (ask === 'founding' && isFoundingQuestion(value['question'])) return value as unknown as NodeQuestion;
@@ -108,10 +117,10 @@ const stepsMax = 64;
 const textMax = 300;
 
 const isAnswer: Readonly<Record<NodeQuestion['ask'], (answer: Record<string, unknown>) => boolean>> = {
-  server: ({ node, id, peer, client, http, commandVersion }) =>
+  server: ({ node, id, peer, client, http, commandVersion, formatLevel }) =>
     [node, peer].every(isText) &&
     [id, client, http].every((value) => value === null || isText(value)) &&
-    isOptional(commandVersion, isWhole),
+    [commandVersion, formatLevel].every((value) => isOptional(value, isWhole)),
   change: ({ status, error }) => isRecord(status) || (isRecord(error) && typeof error['code'] === 'string'),
   founding: ({ kind }) => typeof kind === 'string',
 };

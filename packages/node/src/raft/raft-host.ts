@@ -1,7 +1,9 @@
 import { type OpenOptions, HostedGroup } from './hosted-group.ts';
 import type { NodeContext } from '../options.ts';
-import type { Address } from '@grp/core';
+import { invariant, type Address } from '@grp/core';
 import { RaftNetwork, type StateMachine, type RaftStatus, type Message } from '@grp/raft';
+import { newestLevel } from '@grp/storage';
+import { levelMark } from '@grp/storage/node';
 import type { FastifyInstance } from 'fastify';
 import { nodeError } from '../errors.ts';
 import { changeHere, RaftRequests } from './raft-requests.ts';
@@ -9,8 +11,9 @@ import { serve, inQuery } from '../http/serve.ts';
 import { raftApi } from './api.ts';
 import { tapStateMachine, type RecordedMessage, type Recorder } from '../record.ts';
 import { followClusterFile } from './group-care.ts';
-import { raftStreams } from './identity.ts';
-import { decodeQuestion, encodeAnswer } from './questions.ts';
+import { logFolder, raftStreams } from './identity.ts';
+import { GroupLevel, type LeveledState } from './group-level.ts';
+import { askNode, decodeQuestion, encodeAnswer } from './questions.ts';
 import { Readable } from 'node:stream';
 import { text, whole, type Input } from '../api/route.ts';
 import { raftBackup, recoveryError } from './recovery.ts';
@@ -20,11 +23,14 @@ export type { HostedGroup } from './hosted-group.ts';
 
 const raftPort = 7_950;
 
+type Join = RaftNetwork['join'];
+
 /** The raft groups of one node, which share its port of raft, its HTTP API and its metrics. */
 export class RaftHost {
   readonly #parts: NodeContext;
   readonly #network: RaftNetwork;
   readonly #groups = new Map<string, HostedGroup>();
+  readonly #levels = new Map<string, GroupLevel>();
   readonly #cluster: ReturnType<typeof followClusterFile> | undefined;
   #isRouted = false;
   #isMeasured = false;
@@ -37,7 +43,10 @@ export class RaftHost {
     const { keyring } = options;
     const sealing = { keyring, folder: parts.dataDir?.folder, plaintext: options.given.raftPlaintext, clock, logger };
     const ports = { ...raftStreams({ ...sealing, streams: network.streams }), clock, logger, resolve };
-    this.#network = recorder === undefined ? new RaftNetwork(ports) : new RecordedRaftNetwork(ports, recorder);
+    this.#network = new HostNetwork(ports, (joining, join) => {
+      const recorded = recorder === undefined ? join : recordedJoin(join, recorder);
+      return this.levelOf(joining.group.replace(/\+.*$/, '')).join(joining, recorded);
+    });
     this.#network.requests.answer = (question) => this.#answer(question);
     const { clusterConfig: file } = options.given;
     this.#cluster = file === undefined ? undefined : followClusterFile(file, clock, logger);
@@ -52,17 +61,40 @@ export class RaftHost {
     return this.#network.droppedCount;
   }
 
-  /** Prepares a group. Its `start` opens the log. @throws GrpError NODE_DATA_DIR_NEEDED */
-  open(group: string, stateMachine: StateMachine, options: OpenOptions = {}): HostedGroup {
-    const { dataDir, recorder } = this.#parts;
+  /**
+   * Prepares a group. Its `start` opens the log.
+   * @param options.leveled for a state machine with features above format level 1
+   * @throws GrpError NODE_DATA_DIR_NEEDED
+   */
+  open(group: string, stateMachine: StateMachine, options: OpenOptions & { leveled?: LeveledState } = {}): HostedGroup {
+    const { dataDir, recorder, clock, logger } = this.#parts;
     // A server without a disk would forget its votes.
     if (dataDir === undefined) throw nodeError('NODE_DATA_DIR_NEEDED', { context: { group } });
     const machine =
       recorder === undefined ? stateMachine : tapStateMachine(group, stateMachine, recorder, options.describe);
     const parts = { ...this.#parts, ...options, cluster: this.#cluster, dataDir };
-    const hosted = new HostedGroup(parts, this.#network, group, machine);
+    const level: GroupLevel = new GroupLevel({
+      group: () => hosted,
+      state: options.leveled,
+      mark: levelMark(logFolder(dataDir.folder, group)),
+      ask: async (id, question, timeoutMs) => {
+        const address = this.#network.addressOf(question.group, id);
+        return address === undefined ? undefined : askNode(this.#network.requests, address, question, timeoutMs);
+      },
+      clock,
+      logger,
+    });
+    const hosted = new HostedGroup(parts, this.#network, group, level.watch(machine));
     this.#groups.set(group, hosted);
+    this.#levels.set(group, level);
     return hosted;
+  }
+
+  /** The format level of a group that was opened. */
+  levelOf(group: string): GroupLevel {
+    const level = this.#levels.get(group);
+    invariant(level !== undefined, 'the group was opened');
+    return level;
   }
 
   /** `/v1/raft/…`, once for all groups. */
@@ -91,7 +123,9 @@ export class RaftHost {
       const isSuperseded = this.#groups.get(name)?.formerServers.includes(question.id ?? '') === true;
       const nobody = { id: null, client: null, http: null, wantsIn: false, hasRemovedYou: false, isSuperseded };
       const own = { node: this.#parts.name, peer: this.#parts.network.self };
-      return encodeAnswer(group?.factsFor(question) ?? { ...own, ...nobody });
+      const isMarked = group === undefined || this.levelOf(group.name).follow(question.level ?? 1);
+      const facts = (isMarked ? group?.factsFor(question) : undefined) ?? { ...own, ...nobody };
+      return encodeAnswer({ ...facts, formatLevel: newestLevel });
     }
     if (group === undefined) throw new Error('this node is not in that group');
     if (question.ask === 'change') return encodeAnswer(await changeHere(group, question));
@@ -156,19 +190,28 @@ function raftMetrics(host: RaftHost, registry: Registry): void {
   });
 }
 
-/** A raft network that records each message. */
-class RecordedRaftNetwork extends RaftNetwork {
-  readonly #recorder: Recorder;
+/** A raft network whose groups send and receive through `through`. */
+class HostNetwork extends RaftNetwork {
+  readonly #through: (options: Parameters<Join>[0], join: Join) => ReturnType<Join>;
 
-  constructor(ports: ConstructorParameters<typeof RaftNetwork>[0], recorder: Recorder) {
+  constructor(
+    ports: ConstructorParameters<typeof RaftNetwork>[0],
+    through: (options: Parameters<Join>[0], join: Join) => ReturnType<Join>,
+  ) {
     super(ports);
-    this.#recorder = recorder;
+    this.#through = through;
   }
 
-  override join(options: Parameters<RaftNetwork['join']>[0]): ReturnType<RaftNetwork['join']> {
-    const recorder = this.#recorder;
+  override join(options: Parameters<Join>[0]): ReturnType<Join> {
+    return this.#through(options, (changed) => super.join(changed));
+  }
+}
+
+/** Joins a group and records each of its messages. */
+function recordedJoin(join: Join, recorder: Recorder): Join {
+  return (options) => {
     const { group } = options;
-    const peers = super.join({
+    const peers = join({
       ...options,
       receive: (from, message) => {
         recorder.arrival('raft', from, raftMessage(group, message));
@@ -176,14 +219,13 @@ class RecordedRaftNetwork extends RaftNetwork {
       },
     });
     return {
+      ...peers,
       send: (to, message) => {
         recorder.departure('raft', to, raftMessage(group, message));
         peers.send(to, message);
       },
-      configure: (configuration) => peers.configure(configuration),
-      close: () => peers.close(),
     };
-  }
+  };
 }
 
 function raftMessage(group: string, message: Message): RecordedMessage {

@@ -1,6 +1,7 @@
 import { GrpError, type Clock, sleep } from '@grp/core';
 import { MapStateMachine, decodeMapAnswer, encodeMapCommand, type MapCommand } from '@grp/raft';
 import type { FastifyInstance } from 'fastify';
+import type { GroupLevel } from './group-level.ts';
 import type { HostedGroup } from './hosted-group.ts';
 import type { RoleContext, RunningRole } from '../role.ts';
 import { httpError } from '../errors.ts';
@@ -31,9 +32,11 @@ export function replicatedLog<Leader extends string>(
     readonly leader: () => Leader | undefined;
     /** `majority`: the leader's copy counts as current only after a majority has confirmed this. */
     readonly reads?: 'lease' | 'majority' | undefined;
+    /** For a service with features above format level 1. */
+    readonly levels?: GroupLevel | undefined;
   },
 ) {
-  const { clock, leader, reads = 'lease' } = options;
+  const { clock, leader, reads = 'lease', levels } = options;
   return {
     propose: (command: Uint8Array, { signal, timeoutMs = answerMsMax }: Asking): Promise<Uint8Array> =>
       patiently(clock, signal, () => group.raft.propose(command, { timeoutMs: Math.min(timeoutMs, answerMsMax) })),
@@ -42,10 +45,9 @@ export function replicatedLog<Leader extends string>(
     /** Whether this server's copy contains everything that is committed now: true on a leader with a lease. */
     isCurrent: (): boolean => reads === 'lease' && group.isLeased,
     leader,
+    levels,
     /** The servers' addresses for clients of the service, the leader first. */
     servers: (): readonly string[] => group.clientAddresses(),
-    /** The newest version of commands that all servers understand. */
-    commandVersion: (): number => group.commandVersion,
     get leading(): boolean {
       return group.serving && group.raft.status().role === 'leader';
     },

@@ -1,0 +1,29 @@
+import { parseRecord } from '@grp/core';
+import type { MetaRequest } from '../messages.ts';
+import { ownPrefix } from '../names.ts';
+
+/** Releases of level 1 keep at most so many versions of a file. */
+const firstKeepMax = 1_000;
+
+/** The format level that the log must have before it takes this request. */
+export function levelOf(request: MetaRequest): number {
+  if (hasQuota(request)) return 3;
+  if (hasDetails(request)) return 2;
+  if (request.kind !== 'commit-put' && request.kind !== 'open-put') return 1;
+  // Releases of level 1 would show the store's own files, such as the keys of S3, to every client.
+  return request.name.startsWith(ownPrefix) || (request.keep ?? 1) > firstKeepMax ? 2 : 1;
+}
+
+/** Whether releases of level 1 would apply the request's command without some of its fields. */
+export function hasDetails(request: MetaRequest): boolean {
+  if (request.kind === 'annotate') return true;
+  if (request.kind === 'remove') return (request.attributes ?? request.keep ?? request.erase) !== undefined;
+  return request.kind === 'commit-put' && (request.attributes ?? request.parts ?? request.partsOf) !== undefined;
+}
+
+/** Releases of level 2 would ignore the quota of a bucket. */
+function hasQuota(request: MetaRequest): boolean {
+  if (request.kind !== 'commit-put' && request.kind !== 'annotate') return false;
+  const { name, attributes = '' } = request;
+  return name.startsWith(`${ownPrefix}bucket/`) && parseRecord(attributes)?.['quota'] !== undefined;
+}

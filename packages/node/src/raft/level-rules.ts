@@ -1,0 +1,84 @@
+// The format level of a raft group says which features its log may contain. These rules decide when it rises, who is kept
+// out of the group, and what the folder must contain. `docs/formats.md` lists the levels.
+import type { ServerFacts } from './questions.ts';
+
+/** Commit 508310f0 reads this level, but does not say so, and refuses a folder with a mark. */
+const unmarkedLevel = 2;
+
+/** The newest level that a server reads, from its answer. */
+export function levelReadBy({
+  formatLevel,
+  commandVersion,
+}: Pick<ServerFacts, 'formatLevel' | 'commandVersion'>): number {
+  return formatLevel ?? (commandVersion === undefined ? 1 : unmarkedLevel);
+}
+
+/** What one server of the group has just answered. */
+export interface LevelAnswer {
+  readonly id: string;
+  /** The newest level that it reads; undefined: it has not answered. */
+  readonly reads: number | undefined;
+}
+
+/** Why a level does not rise. */
+export interface LevelRefusal {
+  /** For people: names the servers, and says what to do. */
+  readonly problem: string;
+  /** A server has an older release. Otherwise, servers are silent, and may answer the next time. */
+  readonly isFinal: boolean;
+}
+
+/**
+ * A level rises only if all voters and learners have said that they read it. An earlier answer of a silent server does
+ * not count, because it may return with an older release. Undefined: the level may rise.
+ */
+export function refusalToRise(group: string, level: number, answers: readonly LevelAnswer[]): LevelRefusal | undefined {
+  const older = answers.filter(({ reads }) => reads !== undefined && reads < level).map(({ id }) => id);
+  const silent = answers.filter(({ reads }) => reads === undefined).map(({ id }) => id);
+  if (older.length + silent.length === 0) return undefined;
+  const parts = [
+    ...older.map((id) => `${id} has an older release: upgrade it`),
+    ...silent.map(
+      (id) =>
+        `${id} does not answer: start it with this release, or remove it with "grp raft remove ${id} --group ${group}"`,
+    ),
+  ];
+  return { problem: `all servers must read format level ${level}, but ${parts.join('; ')}`, isFinal: older.length > 0 };
+}
+
+/**
+ * What a server at `level` does with a raft message for a peer. `hold`: the peer must first answer on this connection,
+ * because a new connection may lead to another release.
+ * @param peer its answer, and the level that the question told it; undefined: there is no answer yet
+ */
+export function passage(
+  level: number,
+  peer: { readonly reads: number; readonly told: number } | undefined,
+): 'send' | 'hold' | 'refuse' {
+  if (level === 1) return 'send';
+  if (peer === undefined || peer.told < level) return 'hold';
+  return peer.reads >= level ? 'send' : 'refuse';
+}
+
+/**
+ * The mark that a server's folder needs; 1: none. A snapshot of level 2 replaces the mark, because exactly the releases
+ * that cannot read this level refuse it.
+ * @param snapshotLevel the level of the snapshot in the folder; 1 without one
+ */
+export function markFor(level: number, snapshotLevel: number): number {
+  return level === unmarkedLevel && snapshotLevel >= level ? 1 : level;
+}
+
+/** No state machine of any release reads a command that begins like this, so all of them skip it. */
+const entryHead = Uint8Array.from('\u00ffgrp-level', (letter) => letter.charCodeAt(0));
+
+/** The command that raises the level. */
+export function levelEntry(level: number): Uint8Array {
+  return Uint8Array.of(...entryHead, level);
+}
+
+/** Undefined: this is another command. */
+export function levelInEntry(command: Uint8Array): number | undefined {
+  const isEntry = command.length === entryHead.length + 1 && entryHead.every((byte, at) => command[at] === byte);
+  return isEntry ? command[entryHead.length] : undefined;
+}

@@ -1,0 +1,246 @@
+import { ChatMachine } from '@grp/chat';
+import { joined } from '@grp/core/wire';
+import { DfsMeta } from '@grp/dfs';
+import { KvMachine } from '@grp/kv';
+import { MapStateMachine, type Message, type Raft, type RaftNetwork } from '@grp/raft';
+import { describe, expect, test } from 'vitest';
+import { GroupLevel } from '../src/raft/group-level.ts';
+import { heldMax } from '../src/raft/level-gate.ts';
+import { levelEntry, levelInEntry, levelReadBy, markFor, refusalToRise } from '../src/raft/level-rules.ts';
+import type { ServerFacts } from '../src/raft/questions.ts';
+import { ManualClock } from './support/manual-clock.ts';
+import { recordingLogger } from './support/recording-logger.ts';
+
+/** What the servers of each release answer. */
+const releases = { b3ef1ef1: {}, '508310f0': { commandVersion: 1 }, today: { commandVersion: 1, formatLevel: 2 } };
+type Release = keyof typeof releases;
+type Joining = Parameters<RaftNetwork['join']>[0];
+
+describe('the rules', () => {
+  test('tell the releases apart by their answers', () => {
+    expect(Object.values(releases).map((facts) => levelReadBy(facts))).toEqual([1, 2, 2]);
+    expect(levelReadBy({ commandVersion: 2, formatLevel: 5 })).toBe(5);
+  });
+
+  test('let a level rise only if every server has said that it reads it', () => {
+    const [reads, old, silent] = [
+      { id: 'b', reads: 3 },
+      { id: 'c', reads: 1 },
+      { id: 'd', reads: undefined },
+    ];
+    expect(refusalToRise('chat', 2, [])).toBeUndefined();
+    expect(refusalToRise('chat', 3, [reads])).toBeUndefined();
+    expect(refusalToRise('chat', 2, [reads, silent])).toEqual({
+      problem: expect.stringMatching(/d does not answer.*"grp raft remove d --group chat"/),
+      isFinal: false,
+    });
+    expect(refusalToRise('chat', 2, [old, silent])).toEqual({
+      problem: expect.stringMatching(/c has an older release.*d does not answer/),
+      isFinal: true,
+    });
+  });
+
+  test('replace the mark by a snapshot only for the level that commit 508310f0 reads', () => {
+    expect([markFor(1, 1), markFor(2, 1), markFor(2, 2), markFor(3, 2), markFor(3, 3)]).toEqual([1, 2, 1, 3, 3]);
+  });
+});
+
+test('the entry of a level is what earlier releases got, and no state machine reads it as a command', () => {
+  const entry = levelEntry(2);
+  expect(Buffer.from(entry).toString('hex')).toBe('ff6772702d6c6576656c02');
+  expect([entry, entry.subarray(1), new Uint8Array(entry.length)].map(levelInEntry)).toEqual([2, undefined, undefined]);
+  const bytes = (pieces: Uint8Array | Iterable<Uint8Array>) =>
+    pieces instanceof Uint8Array ? pieces : joined([...pieces]);
+  for (const Machine of [ChatMachine, DfsMeta, KvMachine, MapStateMachine]) {
+    const machine = new Machine();
+    const before = bytes(machine.snapshot());
+    machine.apply(entry, 0);
+    expect(bytes(machine.snapshot())).toEqual(before);
+  }
+});
+
+test('the snapshots of the chat and the file store keep their level', () => {
+  const [chat, meta] = [new ChatMachine(), new DfsMeta()];
+  expect([chat.view.version, meta.level]).toEqual([1, 1]);
+  chat.raiseLevel(2);
+  meta.raiseLevel(2);
+  const [laterChat, laterMeta] = [new ChatMachine(), new DfsMeta()];
+  laterChat.restore(joined([...chat.snapshot()]), { isFirst: true, isLast: true });
+  laterMeta.restore(meta.snapshot());
+  expect([laterChat.view.version, laterMeta.level]).toEqual([2, 2]);
+});
+
+/** The server `a` with the peers `b` and `c`. `steps` is what it does, in order. */
+function serverWith(peers: Record<string, Release | undefined>, { marked = 1, role = 'leader' } = {}) {
+  const clock = new ManualClock();
+  const steps: string[] = [];
+  const world = { marked, stateLevel: 1, index: 0, snapshotIndex: 0, isDiskFull: false };
+  const raft = {
+    status: () => {
+      const configuration = { voters: ['a', 'b'], outgoing: [], learners: ['c'] };
+      return { id: 'a', role, configuration, snapshotIndex: world.snapshotIndex };
+    },
+    async propose(command: Uint8Array) {
+      if (role !== 'leader') throw new Error('not the leader');
+      steps.push(`propose ${levelInEntry(command)}`);
+      return machine.apply(command, ++world.index);
+    },
+    snapshot: () => void steps.push('snapshot'),
+  } as unknown as Raft;
+  const logger = recordingLogger();
+  const level = new GroupLevel({
+    group: () => ({ name: 'chat', wireName: 'chat', raft }),
+    state: { level: () => world.stateLevel, raise: (to) => void (world.stateLevel = to) },
+    mark: {
+      read: () => world.marked,
+      write(to) {
+        if (world.isDiskFull) throw new Error('no space');
+        steps.push(`mark ${(world.marked = to)}`);
+      },
+      remove: () => void steps.push(`mark ${(world.marked = 1)}`),
+    },
+    async ask(id, question) {
+      if (question.level !== undefined) steps.push(`tell ${id} ${question.level}`);
+      const release = peers[id];
+      if (release === undefined) throw new Error('no answer');
+      return { id, ...releases[release] } as ServerFacts;
+    },
+    clock,
+    logger,
+  });
+  const machine = level.watch({ apply: () => new Uint8Array(0), snapshot: () => new Uint8Array(0), restore: () => {} });
+  let network = {} as Joining;
+  const own = { receive: (from: string) => steps.push(`receive ${from}`), connected() {}, disconnected() {} };
+  const link = level.join(own as unknown as Joining, (options) => {
+    network = options;
+    return { send: (to) => void steps.push(`send ${to}`), configure() {}, close() {} };
+  });
+  const message = {} as Message;
+  /** Returns the steps since the last call. */
+  const after = async (ms = 0): Promise<readonly string[]> => {
+    await clock.advance(ms);
+    return steps.splice(0);
+  };
+  const send = (to: string): void => link.send(to, message);
+  return {
+    level,
+    machine,
+    world,
+    network,
+    link,
+    clock,
+    after,
+    send,
+    receive: (from: string) => network.receive(from, message),
+  };
+}
+
+describe('a leader', () => {
+  test('marks its folder before it proposes the level, once for all requests', async () => {
+    const { level, after } = serverWith({ b: 'today', c: '508310f0' });
+    expect(await Promise.all([level.raise(2), level.raise(2)])).toEqual([undefined, undefined]);
+    expect(await after()).toEqual(['mark 2', 'propose 2']);
+    expect(level.current).toBe(2);
+  });
+
+  test.each([
+    ['b3ef1ef1', /c has an older release/],
+    [undefined, /c does not answer/],
+  ] as const)('changes nothing while a learner has the release %s', async (release, words) => {
+    const { level, after } = serverWith({ b: 'today', c: release });
+    expect((await level.raise(2))?.problem).toMatch(words);
+    expect([await after(5_000), level.current]).toEqual([[], 1]);
+  });
+
+  test('proposes nothing while its folder cannot be marked', async () => {
+    const { level, world, after } = serverWith({ b: 'today', c: 'today' });
+    world.isDiskFull = true;
+    expect((await level.raise(2))?.problem).toMatch(/a cannot write/);
+    expect(await after(1_000)).toEqual([]);
+  });
+});
+
+describe('a server', () => {
+  test('that does not lead raises nothing', async () => {
+    const { level, after } = serverWith({ b: 'today', c: 'today' }, { role: 'follower' });
+    await expect(level.raise(2)).rejects.toThrow('not the leader');
+    expect(await after()).toEqual([]);
+  });
+
+  test('at level 1 asks nobody', async () => {
+    const { network, send, after } = serverWith({ b: 'b3ef1ef1' });
+    network.connected('b');
+    send('b');
+    expect(await after()).toEqual(['send b']);
+  });
+
+  test('tells its level on open connections before it sends anything more', async () => {
+    const { level, network, send, after } = serverWith({ b: 'today' });
+    network.connected('b');
+    expect(level.follow(2)).toBe(true);
+    for (let count = 0; count < heldMax + 5; count++) send('b');
+    expect(await after()).toEqual(['mark 2', 'tell b 2', ...Array<string>(heldMax).fill('send b')]);
+  });
+
+  test('does not answer a peer of a higher level before its folder is marked', () => {
+    const { level, world } = serverWith({});
+    world.isDiskFull = true;
+    expect(level.follow(2)).toBe(false);
+    world.isDiskFull = false;
+    expect([level.follow(2), world.marked]).toEqual([true, 2]);
+  });
+
+  test('asks again on each connection, and keeps out a peer that has returned with an older release', async () => {
+    const peers: Record<string, Release | undefined> = { b: '508310f0' };
+    const { network, link, clock, send, receive, after } = serverWith(peers, { marked: 2 });
+    const talk = async (): Promise<readonly string[]> => {
+      send('b');
+      const before = await after();
+      receive('b');
+      return [...before, ...(await after())];
+    };
+    network.connected('b');
+    expect(await talk()).toEqual(['tell b 2', 'send b', 'receive b']);
+    network.disconnected('b');
+    peers['b'] = 'b3ef1ef1';
+    network.connected('b');
+    expect(await talk()).toEqual(['tell b 2']);
+    expect(await talk()).toEqual([]);
+    network.disconnected('b');
+    peers['b'] = undefined;
+    network.connected('b');
+    expect(await talk()).toEqual(['tell b 2', 'receive b']);
+    peers['b'] = 'today';
+    expect(await after(100)).toEqual(['tell b 2']);
+    expect(await talk()).toEqual(['send b', 'receive b']);
+    link.close();
+    expect(clock.pendingCount).toBe(0);
+  });
+
+  test('takes the level of features that commit 508310f0 has used, and keeps its mark until a snapshot has them', async () => {
+    const { level, machine, world, after } = serverWith({});
+    world.stateLevel = 2;
+    machine.apply(Uint8Array.of(1), 7);
+    expect(level.current).toBe(2);
+    world.snapshotIndex = 6;
+    expect(await after(5_000)).toEqual(['mark 2', 'snapshot']);
+    world.snapshotIndex = 7;
+    expect(await after(5_000)).toEqual(['mark 1']);
+  });
+
+  test('marks its folder again if a snapshot of level 1 arrives', async () => {
+    const { machine, world, after } = serverWith({});
+    for (const stateLevel of [2, 1]) {
+      world.stateLevel = stateLevel;
+      machine.restore(new Uint8Array(0), { isFirst: true, isLast: true });
+      expect(await after(5_000)).toEqual(stateLevel === 2 ? [] : ['mark 2']);
+    }
+  });
+
+  test('ignores a level that this release does not read', async () => {
+    const { level, machine, after } = serverWith({});
+    machine.apply(levelEntry(99), 1);
+    level.follow(99);
+    expect([await after(), level.current]).toEqual([[], 1]);
+  });
+});
