@@ -170,6 +170,8 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   '508310f': [
+    ...values('dfs/src/meta/meta', 'export declare class DfsMeta {', ['level', 'raiseLevel']),
+    ...values('chat/src/chat-machine', 'export declare class ChatMachine {', ['raiseLevel']),
     // TypeScript cannot compare these types with themselves.
     { file: 'core/src/wire/fields', before: 'Field<CaseOf<Cases>>', after: 'any' },
     { file: 'kv/src/backend', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
