@@ -1,9 +1,9 @@
-import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
+import fs, { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { diskConformance } from '@grp/sim/conformance';
 import { systemClock } from '@grp/core';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { openLog } from '../src/index.ts';
 import { nodeDisk } from '../src/nodejs/index.ts';
 import { entries } from './world.ts';
@@ -107,3 +107,29 @@ test('a log on a real disk, twice', async () => {
     }
   });
 });
+
+test.skipIf(process.platform !== 'linux')(
+  'a file is closed before another replaces it, as Windows requires',
+  async () => {
+    const folder = fs.realpathSync(mkdtempSync(join(tmpdir(), 'grp-disk-')));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const disk = nodeDisk(folder);
+    await disk.append('journal', Uint8Array.of(1));
+    await disk.append('fresh', Uint8Array.of(2));
+    const openFiles = (): string[] =>
+      readdirSync('/proc/self/fd').flatMap((name) => {
+        const link = `/proc/self/fd/${name}`;
+        return fs.existsSync(link) ? fs.readlinkSync(link) : [];
+      });
+    expect(openFiles()).toContain(join(folder, 'journal'));
+    const { rename } = fs.promises;
+    const spy = vi.spyOn(fs.promises, 'rename').mockImplementation((from, to) => {
+      if (openFiles().includes(String(to))) throw Object.assign(new Error('it is open'), { code: 'EPERM' });
+      return rename(from, to);
+    });
+    onTestFinished(() => spy.mockRestore());
+    await disk.rename('fresh', 'journal');
+    expect([...(await disk.read('journal', 0, 1))]).toEqual([2]);
+    disk.close();
+  },
+);

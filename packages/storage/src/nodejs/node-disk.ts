@@ -81,6 +81,8 @@ export function nodeDisk(path: string, { sync = 'background' }: NodeDiskOptions 
         check(to);
         const target = join(folder, to);
         await makeFolder(dirname(target));
+        // Windows refuses to replace a file that is open.
+        await Promise.all([files.release(to), durable.release(to)]);
         await fs.promises.rename(join(folder, from), target);
         for (const opened of [files, durable]) {
           opened.drop(from);

@@ -58,6 +58,15 @@ export class OpenFiles {
     if (opened.users === 0) close(opened);
   }
 
+  /** Closes a file unless it is in use, and waits until it is closed. */
+  async release(file: string): Promise<void> {
+    const opened = this.#open.get(file);
+    if (opened === undefined || opened.users > 0) return;
+    this.#open.delete(file);
+    opened.isDropped = true;
+    await new Promise((resolve) => fs.close(opened.descriptor, resolve));
+  }
+
   closeAll(): void {
     for (const file of this.#open.keys()) this.drop(file);
   }
