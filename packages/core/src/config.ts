@@ -33,7 +33,8 @@ export type ConfigRule<Table extends ConfigTable> = readonly [
 
 /**
  * Defines a setting: the default, its unit and its bounds. Explain it in a comment, which editors show to users.
- * @example probeTimeoutMs: setting(300, 'ms', [5, 30_000])
+ * @example
+ * const probeTimeoutMs = setting(300, 'ms', [5, 30_000]);
  */
 export function setting(
   value: number,

@@ -82,8 +82,11 @@ export interface ErrorDetails {
 
 /**
  * Creates the function that creates a package's errors, from a table of its codes.
- * @example const swimError = defineErrors({ SWIM_NAME_TAKEN: { kind: 'conflict', message: '$name is already a member.'
- * } }); throw swimError('SWIM_NAME_TAKEN', { context: { name: 'ann' } });
+ * @example
+ * const swimError = defineErrors({
+ *   SWIM_NAME_TAKEN: { kind: 'conflict', message: '$name is already a member.' },
+ * });
+ * throw swimError('SWIM_NAME_TAKEN', { context: { name: 'ann' } });
  */
 export function defineErrors<Code extends string>(
   table: Readonly<Record<Code, ErrorText>>,

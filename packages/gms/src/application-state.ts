@@ -16,8 +16,13 @@ export interface ValueState<State> {
 /**
  * Gives new members a state that is one value. It is encoded at once, so it should not be larger than some megabytes.
  * For a larger state, write a `StateTransfer`.
- * @example const items = new Set<string>(); const state = valueState<string[]>({ capture: () => [...items], restore:
- * (list) => list.forEach((item) => items.add(item)) }); const group = createGroup(ports, { state });
+ * @example
+ * const items = new Set<string>();
+ * const state = valueState<string[]>({
+ *   capture: () => [...items],
+ *   restore: (list) => list.forEach((item) => items.add(item)),
+ * });
+ * const group = createGroup(ports, { state });
  */
 export function valueState<State>(state: ValueState<State>): StateTransfer {
   const { codec = jsonCodec } = state;

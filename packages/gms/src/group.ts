@@ -45,9 +45,11 @@ import type { Batch } from './row.ts';
 /**
  * Creates a member of a group. It does nothing before `join()`.
  * @throws GrpError CONFIG_INVALID
- * @example const group = createGroup({ links, detector, defer: setImmediate }, { name: 'ann' }); group.on('message', ({
- * sequence, payload }) => console.log(sequence, payload)); await group.join(['127.0.0.1:7947']); await
- * group.multicast(new TextEncoder().encode('hello'));
+ * @example
+ * const group = createGroup({ links, detector, defer: setImmediate }, { name: 'ann' });
+ * group.on('message', ({ sequence, payload }) => console.log(sequence, payload));
+ * await group.join(['127.0.0.1:7947']);
+ * await group.multicast(new TextEncoder().encode('hello'));
  */
 export function createGroup(ports: GroupPorts, options?: GroupOptions): GroupHandle;
 /** With a codec, messages are values: `createGroup<Item>(ports, { codec: jsonCodec })`. */

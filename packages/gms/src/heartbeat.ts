@@ -56,8 +56,9 @@ export interface HeartbeatDetector extends FailureDetector {
  * links of the group, whose messages count as heartbeats, too. It suspects every crashed member, and no living one as
  * long as none is silent for longer than `suspectMs` (Chandra and Toueg 1996: eventually perfect).
  * @throws GrpError CONFIG_INVALID
- * @example const detector = createHeartbeatDetector({ links, id }); const group = createGroup({ links: detector.links,
- * detector }, { id, name: 'ann' });
+ * @example
+ * const detector = createHeartbeatDetector({ links, id });
+ * const group = createGroup({ links: detector.links, detector }, { id, name: 'ann' });
  */
 export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDetector {
   const { links, clock = systemClock(), config } = options;

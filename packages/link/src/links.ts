@@ -69,8 +69,9 @@ export interface Links extends FifoTransport {
 /**
  * Creates links on a datagram transport. The README says what they guarantee.
  * @throws GrpError CONFIG_INVALID
- * @example const links = createLinks({ transport, defer: setImmediate }); links.onReceive((from, message) =>
- * links.send(from, message));
+ * @example
+ * const links = createLinks({ transport, defer: setImmediate });
+ * links.onReceive((from, message) => links.send(from, message));
  */
 export function createLinks(options: LinksOptions): Links {
   return new LinkDriver(options);

@@ -90,9 +90,12 @@ const seenEveryMs = 5_000;
 /**
  * Creates a messenger. It does nothing before `start()`.
  * @throws GrpError CONFIG_INVALID, TRACKER_NICK_INVALID
- * @example const ann = createMessenger({ ...network, tracker, nick: 'ann', crypto: nodeCrypto(), defer: setImmediate
- * }); ann.on((event) => event.type === 'message' && console.log(`${event.from}: ${event.text}`)); await ann.start();
- * await ann.join('tea', { order: 'total' }); ann.send('tea', 'hello');
+ * @example
+ * const ann = createMessenger({ ...network, tracker, nick: 'ann', crypto: nodeCrypto(), defer: setImmediate });
+ * ann.on((event) => event.type === 'message' && console.log(`${event.from}: ${event.text}`));
+ * await ann.start();
+ * await ann.join('tea', { order: 'total' });
+ * ann.send('tea', 'hello');
  */
 export function createMessenger(options: MessengerOptions): Messenger;
 /** With a codec, messages are values. */

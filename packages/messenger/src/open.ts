@@ -74,7 +74,8 @@ const crypto = nodeCrypto();
 /**
  * Opens a messenger on the network of this host.
  * @throws GrpError MESSENGER_TRACKER_UNKNOWN, CONFIG_INVALID, TRACKER_NICK_INVALID, NETWORK_*, KEY_*
- * @example const { messenger, close } = await openMessenger({ tracker: 'localhost:7949', nick: 'ann' });
+ * @example
+ * const { messenger, close } = await openMessenger({ tracker: 'localhost:7949', nick: 'ann' });
  */
 export async function openMessenger(options: OpenMessengerOptions): Promise<OpenedMessenger>;
 /** With a codec, messages are values: `openMessenger<Order>({ …, codec: jsonCodec })`. */

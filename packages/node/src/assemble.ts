@@ -58,7 +58,7 @@ interface ReloadParts {
 /**
  * Returns the function that reads the files with secrets and certificates again while the node runs. If a file is
  * invalid, nothing changes. A node that started without token, TLS or key stays without it.
- * @throws GrpError as \`createNode\` for these files
+ * @throws GrpError as `createNode` for these files
  */
 export function reloader({ options, roles, http, logger }: ReloadParts): () => Promise<void> {
   const { keyFile, tokenFile } = options.given;
@@ -643,8 +643,11 @@ async function openRecorder({ given, config, logger }: ResolvedOptions, { clock 
 /**
  * Creates a node: opens its sockets and the HTTP API, and builds its roles. Call `start()` to join the cluster.
  * @throws GrpError for an invalid option (kind `usage`), a port or folder in use (`conflict`), or an unreadable file
- * @example const node = await createNode({ roles: ['swim'], join: ['10.0.0.1:7946'] }); await node.start();
- * console.log(node.swim?.members().map(({ name }) => name)); await node.stop();
+ * @example
+ * const node = await createNode({ roles: ['swim'], join: ['10.0.0.1:7946'] });
+ * await node.start();
+ * console.log(node.swim?.members().map(({ name }) => name));
+ * await node.stop();
  */
 export async function createNode(options: NodeOptions): Promise<Node> {
   return assembleNode(options, realParts());

@@ -53,9 +53,11 @@ export interface OrderingOptions {
 /**
  * Creates a member of an ordered group. It is idle until `setView` names the members.
  * @throws GrpError CONFIG_INVALID
- * @example const group = createOrdering({ order: 'total', self: { id, address: links.self }, links });
+ * @example
+ * const group = createOrdering({ order: 'total', self: { id, address: links.self }, links });
  * group.on('deliver', (deliveries) => deliveries.forEach(({ sender, payload }) => show(sender, payload)));
- * group.setView({ number: 1, members }); group.send(new TextEncoder().encode('hello'));
+ * group.setView({ number: 1, members });
+ * group.send(new TextEncoder().encode('hello'));
  */
 export function createOrdering(options: OrderingOptions): Ordering {
   return new OrderingNode(options);

@@ -81,8 +81,12 @@ const noSession = { id: 0, sequence: 0, acknowledged: 0 };
 /**
  * Sends commands and queries to a group over one stream, many at the same time. It finds the leader, connects to each
  * new one, and repeats unanswered requests. Each command is carried out once.
- * @example const client = new RaftClient<{ add: number }, number>(ports, { servers: ['127.0.0.1:7950'], codec:
- * jsonCodec }); console.log(await client.propose({ add: 1 }));
+ * @example
+ * const client = new RaftClient<{ add: number }, number>(ports, {
+ *   servers: ['127.0.0.1:7950'],
+ *   codec: jsonCodec,
+ * });
+ * console.log(await client.propose({ add: 1 }));
  */
 export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Command> {
   readonly #ports: RaftClientPorts;

@@ -55,8 +55,11 @@ export interface Chaos {
 /**
  * Causes random faults, which follow from the world's seed. `world.calm()` ends them. Check safety before, and liveness
  * afterwards.
- * @example const storm = chaos(world, { durationMs: 60_000 }); await world.run(60_000); world.calm(); await
- * world.runUntil(() => world.everyNode((node) => node.isHealthy), { withinMs: 10_000 });
+ * @example
+ * const storm = chaos(world, { durationMs: 60_000 });
+ * await world.run(60_000);
+ * world.calm();
+ * await world.runUntil(() => world.everyNode((node) => node.isHealthy), { withinMs: 10_000 });
  */
 export function chaos(world: World<unknown>, options: ChaosOptions = {}): Chaos {
   return new Storm(world, options);

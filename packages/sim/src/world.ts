@@ -123,8 +123,10 @@ export interface World<App> {
 
 /**
  * Creates a simulated world.
- * @example const world = createWorld({ seed: 1, nodes: ['a', 'b', 'c'], start: (host) => startMyNode(host) });
- * world.network.partition(['a', 'b'], ['c']); await world.run(30_000);
+ * @example
+ * const world = createWorld({ seed: 1, nodes: ['a', 'b', 'c'], start: (host) => startMyNode(host) });
+ * world.network.partition(['a', 'b'], ['c']);
+ * await world.run(30_000);
  */
 export function createWorld<App = unknown>(options: WorldOptions<App>): World<App> {
   return new SimWorld<App>(options);

@@ -34,7 +34,7 @@ interface Exchange {
   readonly compares?: boolean;
 }
 
-/** One \`join\` of the application: the seeds without an answer, and the results of the others. */
+/** One `join` of the application: the seeds without an answer, and the results of the others. */
 interface Join {
   readonly ticket: number;
   /** By the ticket of the exchange. */

@@ -41,7 +41,8 @@ export class LatencyHistogram {
 
   /**
    * The latency in ms below which the share `quantile` (0 to 1) of all values is; undefined if there are none.
-   * @example histogram.quantile(0.99)
+   * @example
+   * const slowMs = histogram.quantile(0.99);
    */
   quantile(quantile: number): number | undefined {
     const wanted = Math.max(1, Math.ceil(quantile * this.#count));

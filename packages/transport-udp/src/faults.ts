@@ -77,8 +77,14 @@ export interface FaultyParts {
  * Returns the same network with simulated faults. Works with any `Transport` and `Streams`. Streams stay reliable: a
  * lost segment causes a retransmission after 200 ms, and after twice as long each further time.
  * @throws GrpError CONFIG_INVALID
- * @example const lossy = injectFaults(await openNetwork({ bind: '127.0.0.1:0' }), { clock, random, loss: 0.02, delayMs:
- * 20 }); lossy.faults.block(['10.0.0.2:7946' as Address]);
+ * @example
+ * const lossy = injectFaults(await openNetwork({ bind: '127.0.0.1:0' }), {
+ *   clock,
+ *   random,
+ *   loss: 0.02,
+ *   delayMs: 20,
+ * });
+ * lossy.faults.block(['10.0.0.2:7946' as Address]);
  */
 export function injectFaults<Parts extends FaultyParts>(
   network: Parts,

@@ -37,8 +37,10 @@ export interface Network {
  * @throws GrpError CONFIG_INVALID, ADDRESS_INVALID, NETWORK_CIDR_INVALID, NETWORK_HOST_UNKNOWN,
  * NETWORK_ADVERTISE_UNKNOWN, NETWORK_ADVERTISE_INVALID, NETWORK_PORT_IN_USE, NETWORK_PERMISSION,
  * NETWORK_ADDRESS_UNAVAILABLE, NETWORK_FAMILY_UNSUPPORTED, NETWORK_BIND_FAILED
- * @example const network = await openNetwork({ bind: '127.0.0.1:0' }); network.transport.onReceive((from, payload) =>
- * network.transport.send(from, payload)); await network.close();
+ * @example
+ * const network = await openNetwork({ bind: '127.0.0.1:0' });
+ * network.transport.onReceive((from, payload) => network.transport.send(from, payload));
+ * await network.close();
  */
 export async function openNetwork(options: NetworkOptions): Promise<Network> {
   const { bind, advertise, allow, clock = systemClock(), logger: anyLogger, ...given } = options;

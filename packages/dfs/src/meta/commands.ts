@@ -152,7 +152,7 @@ const namesMax = 8;
  * Describes an entry of the metadata log, with one sentence for each command. Invalid bytes give an empty list. Never
  * throws.
  * @param answer what `DfsMeta.apply` returned for the entry
- * @example ['put report.txt: version 3 on n1, n2, n4', 'copy of 5f3a91c0 on n5', 'n2 joined']
+ * @returns such as `put report.txt: version 3 on n1, n2, n4`, `copy of 5f3a91c0 on n5` or `n2 joined`
  */
 export function describeEntry(entry: Uint8Array, answer: Uint8Array): readonly string[] {
   const results = decodeResults(answer) ?? [];

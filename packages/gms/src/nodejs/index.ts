@@ -20,9 +20,12 @@ export interface OpenTypedGroupOptions extends Omit<OpenLinksOptions, 'config' |
  * Opens a socket and creates a member of a group on it, with a failure detector by heartbeats. Nothing is sent before
  * `join()`. `leave()` and `close()` release the socket, and the process can end.
  * @throws GrpError as `openLinks` and `createGroup`
- * @example const group = await openGroup<Item>({ name: 'ann', bind: '127.0.0.1:0', codec: jsonCodec });
- * group.on('message', ({ payload }) => console.log(payload)); await group.join(['127.0.0.1:7947']); await
- * group.multicast({ item: 'milk' }); await group.leave();
+ * @example
+ * const group = await openGroup<{ item: string }>({ name: 'ann', bind: '127.0.0.1:0', codec: jsonCodec });
+ * group.on('message', ({ payload }) => console.log(payload));
+ * await group.join(['127.0.0.1:7947']);
+ * await group.multicast({ item: 'milk' });
+ * await group.leave();
  */
 export async function openGroup(options: OpenGroupOptions): Promise<OpenedGroup>;
 /** With a codec, messages are values. */

@@ -150,7 +150,8 @@ export class Kv implements AsyncDisposable {
    * Returns the entries of these keys, and again after each change, until `signal` aborts or the store is closed. If
    * several changes follow each other quickly, some states are left out, but never the last one.
    * @throws GrpError KV_UNAVAILABLE at the beginning; later, it waits for a majority of the servers
-   * @example for await (const [entry] of kv.observe('limit')) limit = Number(entry?.value ?? 100);
+   * @example
+   * for await (const [entry] of kv.observe('limit')) limit = Number(entry?.value ?? 100);
    */
   async *observe(keys: KvKeys, { signal }: WatchOptions = {}): AsyncGenerator<readonly KvEntry[], void, void> {
     const range = rangeOfKeys(keys);

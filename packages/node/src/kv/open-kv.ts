@@ -30,8 +30,10 @@ function seedOf(address: string): string {
  * Starts one of the servers of a replicated store in this process. Resolves when the store answers. If this takes more
  * than 5 seconds, a warning of the process says which servers are missing, or a given logger does.
  * @throws GrpError as `createNode`; KV_UNAVAILABLE if the other servers did not start in time
- * @example const seeds = ['10.0.0.1:7946', '10.0.0.2:7946', '10.0.0.3:7946']; await using kv = await openKv({ bind:
- * '10.0.0.1:7946', join: seeds, expect: 3, dataDir: 'data' }); await kv.put('colour', 'blue');
+ * @example
+ * const seeds = ['10.0.0.1:7946', '10.0.0.2:7946', '10.0.0.3:7946'];
+ * await using kv = await openKv({ bind: '10.0.0.1:7946', join: seeds, expect: 3, dataDir: 'data' });
+ * await kv.put('colour', 'blue');
  */
 export async function openKv({ limits, timeoutMs = 60_000, join = [], ...options }: OpenKvOptions): Promise<Kv> {
   const parts = realParts();

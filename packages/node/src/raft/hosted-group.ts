@@ -398,8 +398,8 @@ export class HostedGroup {
   }
 
   /**
-   * An operator may have replaced the group of a cluster file by a new one with one of its servers: see \`grp raft
-   * recover\`. Then a server whose disk was emptied waits to be added to the new group. Otherwise, such servers would
+   * An operator may have replaced the group of a cluster file by a new one with one of its servers: see `grp raft
+   * recover`. Then a server whose disk was emptied waits to be added to the new group. Otherwise, such servers would
    * create the old group again, and both would accept writes. Undefined: no other server reports this.
    */
   async #joinSuccessor(): Promise<Kept | undefined> {

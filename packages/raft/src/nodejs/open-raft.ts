@@ -213,8 +213,10 @@ export interface ConnectRaftOptions extends RaftClientOptions {
 /**
  * Creates a client with its own connections. It connects at the first request; `close` ends all connections.
  * @throws GrpError ADDRESS_INVALID, RAFT_SERVERS_MISSING, KEY_SIZE
- * @example const client = connectRaft<{ add: number }, number>({ servers: ['127.0.0.1:7950'] }); console.log(await
- * client.propose({ add: 1 })); client.close();
+ * @example
+ * const client = connectRaft<{ add: number }, number>({ servers: ['127.0.0.1:7950'] });
+ * console.log(await client.propose({ add: 1 }));
+ * client.close();
  */
 export function connectRaft<Command = unknown, Answer = unknown, Query = Command>(
   options: ConnectRaftOptions,

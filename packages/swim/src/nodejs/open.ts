@@ -17,8 +17,11 @@ export interface OpenSwimOptions extends NetworkOptions, SwimOptions {
  * Opens sockets and starts one member of a swim cluster. `leave()`, `close()` and `stop()` release the sockets, and the
  * process can end.
  * @throws GrpError as `openNetwork` and `createSwim`, KEY_SIZE
- * @example const swim = await openSwim({ name: 'ann', bind: '127.0.0.1:0' }); swim.on((event) =>
- * console.log(event.type)); await swim.join(['127.0.0.1:7946']); await swim.leave();
+ * @example
+ * const swim = await openSwim({ name: 'ann', bind: '127.0.0.1:0' });
+ * swim.on((event) => console.log(event.type));
+ * await swim.join(['127.0.0.1:7946']);
+ * await swim.leave();
  */
 export async function openSwim(options: OpenSwimOptions): Promise<OpenedSwim> {
   const { name, tags, label, preset, config, keys, ...given } = options;

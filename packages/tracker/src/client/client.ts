@@ -100,8 +100,10 @@ export interface TrackerClient {
 /**
  * Creates a client. Call `start()` afterwards.
  * @throws GrpError CONFIG_INVALID, TRACKER_NICK_INVALID
- * @example const client = createTrackerClient({ streams, tracker, nick: 'ann', address, signer, crypto }); await
- * client.start(); const { view } = await client.join('tea', { create: true, order: 'total' });
+ * @example
+ * const client = createTrackerClient({ streams, tracker, nick: 'ann', address, signer, crypto });
+ * await client.start();
+ * const { view } = await client.join('tea', { create: true, order: 'total' });
  */
 export function createTrackerClient(options: TrackerClientOptions): TrackerClient {
   return new Client(options);

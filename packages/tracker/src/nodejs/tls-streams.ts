@@ -74,7 +74,8 @@ const defaultMs = 10_000;
  * Adds TLS 1.3 to other streams. Streams are reported as open after the handshake. If the server's certificate is not
  * trusted, the outgoing stream ends with `refused`. Closing these streams also closes those below.
  * @throws Error when a certificate or key cannot be read
- * @example const streams = tlsStreams({ streams: network.streams, server: { cert, key } });
+ * @example
+ * const streams = tlsStreams({ streams: network.streams, server: { cert, key } });
  */
 export function tlsStreams(options: TlsStreamsOptions): RenewableStreams {
   return new TlsStreams(options);

@@ -88,8 +88,10 @@ const keyFile = 'tracker.key';
 /**
  * Creates a tracker. Call `start()` afterwards.
  * @throws GrpError CONFIG_INVALID
- * @example const network = await openNetwork({ bind: '127.0.0.1:0', maxStreams: 12_000, maxStreamsPerPeer: 1_024 });
- * const tracker = createTracker({ streams: network.streams, crypto: nodeCrypto() }); await tracker.start();
+ * @example
+ * const network = await openNetwork({ bind: '127.0.0.1:0', maxStreams: 12_000, maxStreamsPerPeer: 1_024 });
+ * const tracker = createTracker({ streams: network.streams, crypto: nodeCrypto() });
+ * await tracker.start();
  */
 export function createTracker(ports: TrackerPorts, options: TrackerOptions = {}): Tracker {
   return new TrackerServer(ports, options);

@@ -1,0 +1,115 @@
+// The `@example` blocks of comments are what an editor shows, and what people copy. Each is compiled as a module that
+// imports the exported names that it uses.
+import { globSync, readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { TypeScript as ts } from 'typedoc';
+import { expect, test } from 'vitest';
+import { exportedNames } from '../surface/surface.ts';
+
+const root = resolve(import.meta.dirname, '../..');
+
+/** Name → the type of a variable that an example takes from the program around it. */
+const given: Readonly<Record<string, string>> = {
+  address: `import('@grp/core').Address`,
+  backup: '() => Promise<void>',
+  cert: 'string',
+  clock: `import('@grp/core').Clock`,
+  cron: `{ schedule(cron: string, task: () => unknown, options: object): void }`,
+  crypto: `import('@grp/tracker').TrackerCrypto`,
+  detector: `import('@grp/gms').FailureDetector`,
+  histogram: `import('./histogram.ts').LatencyHistogram`,
+  id: `import('@grp/core').NodeId`,
+  io: `import('socket.io').Server`,
+  key: 'string',
+  kv: `import('@grp/kv').Kv`,
+  limit: 'number',
+  links: `import('@grp/link').Links`,
+  makeReport: '(signal: AbortSignal) => Promise<void>',
+  members: `{ id: import('@grp/core').NodeId; address: import('@grp/core').Address }[]`,
+  network: `import('@grp/transport-udp').Network`,
+  ports: `import('@grp/gms').GroupPorts & import('@grp/raft').RaftClientPorts`,
+  random: `import('@grp/core').Random`,
+  show: '(...values: unknown[]) => void',
+  signer: `import('@grp/tracker').Signer`,
+  startMyNode: `(host: import('@grp/sim').Host) => { isHealthy: boolean }`,
+  streams: `import('@grp/core').Streams`,
+  tracker: `import('@grp/core').Address`,
+  transport: `import('@grp/core').Transport`,
+  world: `import('@grp/sim').World<{ isHealthy: boolean }>`,
+};
+
+interface Example {
+  /** Such as `packages/swim/src/nodejs/open.ts:20`. */
+  readonly place: string;
+  readonly file: string;
+  /** What follows the tag in its own line. */
+  readonly besideTag: string;
+  readonly code: string;
+}
+
+const examples = globSync('packages/*/src/**/*.ts', { cwd: root }).flatMap((file): Example[] => {
+  const text = readFileSync(join(root, file), 'utf8');
+  return [...text.matchAll(/\* @example\b(.*)\n((?: +\*(?: [^@\n].*)?\n)*)/g)].map((found) => ({
+    place: `${file}:${text.slice(0, found.index).split('\n').length}`,
+    file,
+    besideTag: found[1] ?? '',
+    code: (found[2] ?? '').replaceAll(/^ +\* ?/gm, ''),
+  }));
+});
+
+/** An example as a module. A name comes from its own package if that has it. */
+function moduleOf({ file, code }: Example, exported: readonly (readonly string[])[]): string {
+  const own = `@grp/${file.split('/')[1]}`;
+  const declare = (name: string): string => {
+    if (Object.hasOwn(given, name)) return `declare let ${name}: ${given[name]};`;
+    const entries = exported.filter((one) => one[3] === name).map(([, entry = '']) => entry);
+    const entry = entries.find((one) => `${one}/`.startsWith(`${own}/`)) ?? entries[0];
+    return entry === undefined ? '' : `import { ${name} } from '${entry}';`;
+  };
+  return `${[...new Set(code.match(/\w+/g))].map(declare).join('')}\nexport async function example() {\n${code}}\n`;
+}
+
+function compilerOptions(): ts.CompilerOptions {
+  const settings = ts.readConfigFile(join(root, 'tsconfig.base.json'), (file) => readFileSync(file, 'utf8'));
+  const paths = globSync('packages/*/package.json', { cwd: root }).flatMap((file) => {
+    const { name, exports = {} } = JSON.parse(readFileSync(join(root, file), 'utf8')) as {
+      readonly name: string;
+      readonly exports?: Readonly<Record<string, { readonly '@grp/source'?: string }>>;
+    };
+    return Object.entries(exports).flatMap(([path, { '@grp/source': source }]) =>
+      source === undefined ? [] : [[name + path.slice(1), [join(root, file, '..', source)]] as const],
+    );
+  });
+  return {
+    ...ts.convertCompilerOptionsFromJson((settings.config as { compilerOptions: object }).compilerOptions, root)
+      .options,
+    paths: Object.fromEntries(paths.map(([entry, [source]]) => [entry, [source]])),
+    typeRoots: [join(root, 'node_modules/@types')],
+    noUnusedLocals: false,
+    verbatimModuleSyntax: false,
+  };
+}
+
+test('an example begins below its tag, so that it is not wrapped like prose', () => {
+  expect(examples.length).toBeGreaterThan(25);
+  expect(examples.filter(({ besideTag }) => besideTag !== '').map(({ place }) => place)).toEqual([]);
+});
+
+test('every example compiles', () => {
+  const exported = exportedNames(root).map((line) => line.split(' '));
+  const modules = new Map(examples.map((one, index) => [join(root, `${one.file}.example-${index}.ts`), one]));
+  const options = compilerOptions();
+  const host = ts.createCompilerHost(options);
+  host.readFile = (file) => {
+    const example = modules.get(file);
+    return example === undefined ? ts.sys.readFile(file) : moduleOf(example, exported);
+  };
+  const program = ts.createProgram([...modules.keys()], options, host);
+  const problems = [...modules].flatMap(([file, { place }]) => {
+    const source = program.getSourceFile(file) as ts.SourceFile;
+    return [...program.getSyntacticDiagnostics(source), ...program.getSemanticDiagnostics(source)].map(
+      ({ messageText }) => `${place}: ${ts.flattenDiagnosticMessageText(messageText, ' ')}`,
+    );
+  });
+  expect(problems, 'If an example uses a variable of the program around it, add that to `given`').toEqual([]);
+}, 240_000);
