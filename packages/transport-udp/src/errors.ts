@@ -42,6 +42,12 @@ export const networkError = defineErrors({
     message: 'These address ranges are invalid: $ranges.',
     hint: 'Write 10.0.0.0/8, fd00::/8 or a single IP address.',
   },
+  NETWORK_DATAGRAM_TOO_LONG: {
+    kind: 'usage',
+    message: 'The message has $bytes bytes, but a datagram has at most $max.',
+    hint: 'Split it, raise `datagramBytesMax`, or use @grp/link for long messages.',
+  },
+  NETWORK_CLOSED: { kind: 'failure', message: 'This socket has been closed.', hint: 'Open a new one.' },
   NETWORK_BIND_FAILED: { kind: 'failure', message: 'Cannot bind $protocol on $host port $port: $reason.' },
 });
 

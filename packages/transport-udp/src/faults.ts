@@ -3,6 +3,8 @@ import {
   defineConfig,
   fraction,
   fractional,
+  systemClock,
+  systemRandom,
   tryParseAddress,
   type Address,
   type BandwidthMeter,
@@ -48,16 +50,17 @@ export interface Faults {
    * An incoming stream is recognised only by its host, because its port is random. Between nodes on one host, this is
    * not possible, so block on both sides.
    */
-  block(addresses: readonly Address[]): void;
+  block(addresses: readonly string[]): void;
   /** Ends all blocks. */
   unblock(): void;
 }
 
 /** The options of `injectFaults`. */
 export interface FaultOptions extends Partial<FaultSettings> {
-  /** The clock for delays, which can be virtual. */
-  readonly clock: Clock;
-  readonly random: Random;
+  /** The clock for delays, which can be virtual. Default: the system's. */
+  readonly clock?: Clock | undefined;
+  /** Decides which datagrams are hit. Default: the system's. */
+  readonly random?: Random | undefined;
   /** Delayed datagrams (default 4,096). More are dropped and counted. */
   readonly pendingMax?: number;
   /** Time in ms until a blocked stream ends (default 40,000, as with TCP keepalive). */
@@ -88,9 +91,10 @@ export interface FaultyParts {
  */
 export function injectFaults<Parts extends FaultyParts>(
   network: Parts,
-  options: FaultOptions,
+  options: FaultOptions = {},
 ): Parts & { readonly faults: Faults } {
-  const { clock, random, pendingMax = 4_096, stallTimeoutMs = 40_000, ...given } = options;
+  const { clock = systemClock(), random = systemRandom(), ...rest } = options;
+  const { pendingMax = 4_096, stallTimeoutMs = 40_000, ...given } = rest;
   const drop = (what: string): void => network.meter?.drop(`fault.${what}`);
   const blocked = new Set<Address>();
   const state: FaultState = { settings: faultConfig.resolve(given), blocked, clock, pendingMax, stallTimeoutMs, drop };
@@ -102,7 +106,7 @@ export function injectFaults<Parts extends FaultyParts>(
       state.settings = faultConfig.resolve({ ...state.settings, ...changes });
     },
     block(addresses) {
-      for (const address of addresses) blocked.add(address);
+      for (const address of addresses) blocked.add(address as Address);
       streams.review();
     },
     unblock() {

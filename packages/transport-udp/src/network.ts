@@ -115,6 +115,26 @@ export async function resolveAdvertised(
   return (port) => formatAddress(host, given.port === 0 ? port : given.port);
 }
 
+/** The options of `resolveAddress`. */
+export interface ResolveAddressOptions {
+  /** For a host without a port. Without it, the port is required. */
+  readonly defaultPort?: number | undefined;
+  /** Preferred if a name has addresses of both families (default 4). */
+  readonly family?: 4 | 6 | undefined;
+}
+
+/**
+ * Converts `host:port` to the `Address` that transports and streams take. Looks up a host name.
+ * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN
+ */
+export async function resolveAddress(
+  text: string,
+  { defaultPort, family }: ResolveAddressOptions = {},
+): Promise<Address> {
+  const { host, port } = parseAddress(text, defaultPort);
+  return formatAddress((await resolveHost(host, family)).host, port);
+}
+
 /** True for `0.0.0.0` and `::`. */
 function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || host === '::';

@@ -6,6 +6,7 @@ import { expect, test } from 'vitest';
 const pathOf = (file: string): string => fileURLToPath(new URL(`../${file}`, import.meta.url));
 
 test.each([
+  ['examples/ping.ts', 'ping-pong\n'],
   ['examples/hello.ts', 'listening, UDP and TCP: true\nanswer: hello\n'],
   ['examples/echo.ts', 'datagram: hello\nstream: a longer story (ended)\n'],
 ])('%s runs, and ends by itself', (file, expected) => {
@@ -14,6 +15,6 @@ test.each([
   expect([stdout, stderr, status]).toEqual([expected, '', 0]);
 });
 
-test('the README shows the example as it is', () => {
-  expect(readFileSync(pathOf('README.md'), 'utf8')).toContain(readFileSync(pathOf('examples/hello.ts'), 'utf8'));
+test.each(['examples/ping.ts', 'examples/hello.ts'])('the README shows %s as it is', (file) => {
+  expect(readFileSync(pathOf('README.md'), 'utf8')).toContain(readFileSync(pathOf(file), 'utf8'));
 });
