@@ -279,7 +279,7 @@ function checkView(view: OrderingViewInput): asserts view is OrderingView {
   if (reason !== undefined) throw orderingError('ORDERING_VIEW_INVALID', { context: { number, reason } });
 }
 
-const orderingError = defineErrors({
+export const orderingError = defineErrors({
   ORDERING_VIEW_INVALID: {
     kind: 'usage',
     message: 'The view $number is invalid: $reason.',
