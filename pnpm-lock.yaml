@@ -510,16 +510,16 @@ importers:
       '@grp/core':
         specifier: workspace:^
         version: link:../core
-    devDependencies:
       '@grp/link':
         specifier: workspace:^
         version: link:../link
-      '@grp/sim':
-        specifier: workspace:^
-        version: link:../sim
       '@grp/transport-udp':
         specifier: workspace:^
         version: link:../transport-udp
+    devDependencies:
+      '@grp/sim':
+        specifier: workspace:^
+        version: link:../sim
 
   packages/raft:
     dependencies:
@@ -586,13 +586,16 @@ importers:
       '@grp/core':
         specifier: workspace:^
         version: link:../core
+      '@grp/storage':
+        specifier: workspace:^
+        version: link:../storage
+      '@grp/transport-udp':
+        specifier: workspace:^
+        version: link:../transport-udp
     devDependencies:
       '@grp/sim':
         specifier: workspace:^
         version: link:../sim
-      '@grp/transport-udp':
-        specifier: workspace:^
-        version: link:../transport-udp
 
   packages/transport-udp:
     dependencies:

@@ -1,16 +1,12 @@
 // A tracker and two messengers in one process, over real sockets.
 import { openMessenger } from '@grp/messenger';
-import { createTracker } from '@grp/tracker';
-import { nodeCrypto } from '@grp/tracker/node';
-import { openNetwork } from '@grp/transport-udp';
+import { openTracker } from '@grp/tracker/node';
 
-const network = await openNetwork({ bind: '127.0.0.1:0' });
-const tracker = createTracker({ streams: network.streams, crypto: nodeCrypto() });
-await tracker.start();
+const tracker = await openTracker({ bind: '127.0.0.1:0' });
 
 const [ann, bob] = await Promise.all([
-  openMessenger({ tracker: network.self, nick: 'ann' }),
-  openMessenger({ tracker: network.self, nick: 'bob' }),
+  openMessenger({ tracker: tracker.address, nick: 'ann' }),
+  openMessenger({ tracker: tracker.address, nick: 'bob' }),
 ]);
 const heard = new Promise<void>((resolve) => {
   bob.messenger.on((event) => {
@@ -27,5 +23,4 @@ for (const { messenger } of [ann, bob]) {
 ann.messenger.send('tea', 'milk?');
 await heard;
 await Promise.all([ann.close({ reason: 'tea time is over' }), bob.close()]);
-await tracker.stop();
-await network.close();
+await tracker.close();

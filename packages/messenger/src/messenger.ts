@@ -84,6 +84,8 @@ const goodbyeMs = 100;
 const linkCloseMs = 50;
 const reportGroupsMax = 16;
 const pastMax = 256;
+/** The largest view of `@grp/ordering`. The tracker refuses further members of a group that a messenger has created. */
+const membersMax = 256;
 /** The address may differ for each peer, so changes are reported only this often. */
 const seenEveryMs = 5_000;
 
@@ -180,7 +182,12 @@ class MessengerNode implements Messenger<unknown> {
   async join(group: string, { create = true, key, order, ...options }: JoinOptions = {}): Promise<ShownGroup> {
     this.#checkRunning();
     if (this.#groups.has(foldName(group))) throw messengerError('MESSENGER_JOINED', { context: { group } });
-    const wishes = { create, ...(key !== undefined && { key }), ...(order !== undefined && { order }) };
+    const wishes = {
+      create,
+      limit: membersMax,
+      ...(key !== undefined && { key }),
+      ...(order !== undefined && { order }),
+    };
     await this.tracker.join(group, { ...wishes, ...options });
     this.#checkRunning();
     const joined = this.tracker.group(group);

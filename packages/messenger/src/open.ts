@@ -8,10 +8,9 @@ import {
   tryParseAddress,
   type Address,
   type AnyLogger,
-  type Streams,
 } from '@grp/core';
 import { sealTransport } from '@grp/link';
-import { nodeCrypto, tlsStreams, type TlsClientOptions } from '@grp/tracker/node';
+import { followName, nodeCrypto, tlsStreams, type TlsClientOptions } from '@grp/tracker/node';
 import { nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
 import type { Messenger } from './api.ts';
 import { messengerError } from './errors.ts';
@@ -99,7 +98,7 @@ export async function openMessenger(
   });
   try {
     const keyring = keys && new Keyring({ aead: nodeAead(), random: random.fork('nonces'), keys });
-    const plain = followTracker(network.streams, wanted);
+    const plain = followName(network.streams, () => resolveTracker(wanted));
     const streams = tls === undefined ? plain : tlsStreams({ streams: plain, client: tls });
     const messenger = createMessenger({
       ...given,
@@ -123,24 +122,6 @@ export async function openMessenger(
     await network.close();
     throw cause;
   }
-}
-
-/** Looks up the tracker's name at each connection, so that a tracker can move to another address. */
-function followTracker(streams: Streams, wanted: string): Streams {
-  let current: Address | undefined;
-  return {
-    self: streams.self,
-    dial(to, handlers, options) {
-      const stream = streams.dial(current ?? to, handlers, options);
-      resolveTracker(wanted).then(
-        (address) => (current = address),
-        () => {}, // if the lookup fails, the old address is used
-      );
-      return stream;
-    },
-    onAccept: (accept) => streams.onAccept(accept),
-    close: () => streams.close(),
-  };
 }
 
 async function resolveTracker(text: string): Promise<Address> {

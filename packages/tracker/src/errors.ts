@@ -143,6 +143,11 @@ const table = {
     hint: 'Use a separate key for each client.',
   },
   TRACKER_REGISTERED: { kind: 'conflict', message: 'This connection has already sent a hello.' },
+  TRACKER_SEED_INVALID: {
+    kind: 'usage',
+    message: 'The secret key of a member has $bytes bytes instead of 32.',
+    hint: 'Create it with randomBytes(32), and store it.',
+  },
   TRACKER_SESSION_UNKNOWN: {
     kind: 'not-found',
     message: 'This session has ended.',
@@ -169,6 +174,18 @@ const makeError = defineErrors<TrackerErrorCode>(table);
 /** Creates an error of this package. `context` has the values for its text. */
 export function trackerError(code: TrackerErrorCode, context: LogFields = {}, cause?: unknown): GrpError {
   return makeError(code, { context, cause });
+}
+
+/** The first connection has failed. Nothing was sent, and the client has stopped. `ending`: of its last connection. */
+export function unreachedError(address: string, timeoutMs: number, ending: string | undefined): GrpError {
+  const why = ending === undefined ? '' : ` (connection: ${ending})`;
+  return new GrpError({
+    code: 'TRACKER_LOST',
+    kind: 'unreachable',
+    message: `No tracker has answered at ${address} within ${timeoutMs} ms${why}.`,
+    hint: 'Check the address, and that both sides use TLS or neither. "grp node start --role tracker" runs a tracker, by default on port 7949.',
+    context: { address, timeoutMs },
+  });
 }
 
 /** An error in an answer of the tracker. */

@@ -17,7 +17,7 @@ import { withResolvers } from '@grp/core/compat';
 import { utf8 } from '@grp/core/wire';
 import { trackerClientConfig, type TrackerClientConfig } from '../config.ts';
 import { toBase64 } from '../encoding.ts';
-import { trackerError } from '../errors.ts';
+import { trackerError, unreachedError } from '../errors.ts';
 import { checkName } from '../names.ts';
 import type { Body, Caller } from '../ports.ts';
 import { checkSuccession, type Succession } from '../succession.ts';
@@ -130,6 +130,8 @@ class Client implements TrackerClient {
   /** The stream to the tracker. */
   #stream: ByteStream | undefined;
   #connection = 0;
+  /** Why the last connection has ended. */
+  #lastEnding: string | undefined;
   #onClosed: () => void = () => {};
 
   constructor(options: TrackerClientOptions) {
@@ -181,8 +183,8 @@ class Client implements TrackerClient {
   async start({ timeoutMs = this.#config.requestTimeoutMs, signal }: RequestOptions = {}): Promise<TrackerSession> {
     if (this.state !== 'new') throw trackerError('TRACKER_CLIENT_STOPPED');
     signal?.throwIfAborted();
-    const lost = trackerError('TRACKER_LOST', { address: this.#options.tracker });
-    const cancelTimer = this.#after(timeoutMs, () => this.#halt(lost));
+    const giveUp = (): void => this.#halt(unreachedError(this.#options.tracker, timeoutMs, this.#lastEnding));
+    const cancelTimer = this.#after(timeoutMs, giveUp);
     try {
       return (await this.#ask((caller) => ({ type: 'start', caller }), signal)) as unknown as TrackerSession;
     } catch (cause) {
@@ -310,6 +312,7 @@ class Client implements TrackerClient {
         },
         onEnd: () => stream.end(),
         onClose: (reason) => {
+          this.#lastEnding = reason;
           if (this.#stream === stream) {
             this.#stream = undefined;
             this.#onClosed();

@@ -117,8 +117,8 @@ export function joinOrCreate(tracker: TrackerState, actor: MemberActor, command:
   const group = tracker.groups.get(foldName(command.group));
   if (group === undefined) {
     if (command.create !== true) throw unknownGroup(command.group);
-    const { group: name, order, key, access = key === undefined ? 'open' : 'key' } = command;
-    const made = makeGroup(tracker, actor, { group: name, access, ...defined({ order, key }) });
+    const { group: name, order, key, limit, access = key === undefined ? 'open' : 'key' } = command;
+    const made = makeGroup(tracker, actor, { group: name, access, ...defined({ order, key, limit }) });
     const answer: Actor['answer'] = (body) => actor.answer({ ...body, ownerToken: made.ownerToken });
     return join(tracker, { ...actor, answer }, made.group, command);
   }

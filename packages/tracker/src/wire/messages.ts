@@ -106,6 +106,7 @@ export const commandShapes = {
     create: optional(flag),
     order: optional(orderField),
     access: optional(accessField),
+    limit: policyShape.limit,
     after: optional(numberField),
   },
   leave: { group: nameField, reason: optional(reasonField) },
