@@ -1,6 +1,7 @@
 // The interactive client on a pseudo-terminal, as somebody sits in front of it.
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { openMessenger } from '@grp/messenger';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { cliEntry } from '../src/entry.ts';
 import { ScreenModel } from './support/screen.ts';
@@ -14,9 +15,7 @@ const title = python === undefined ? ' (skipped: there is no python3 with the mo
 const tracker = new TrackerNode();
 const children: ChildProcess[] = [];
 
-beforeAll(async () => {
-  if (python !== undefined) await tracker.start();
-}, 60_000);
+beforeAll(() => tracker.start(), 60_000);
 afterAll(async () => {
   for (const child of children) child.kill('SIGKILL');
   await tracker.kill();
@@ -30,10 +29,10 @@ interface Sitter {
   sees(condition: () => boolean, what: string): Promise<void>;
 }
 
-function sitDown(nick: string, columns: number): Sitter {
+function sitDown(flags: readonly string[], columns: number): Sitter {
   const helper = fileURLToPath(new URL('./support/terminal.py', import.meta.url));
-  const command = [process.execPath, ...cliEntry(), 'messenger', '--tracker', tracker.address, '--nick', nick];
-  const child = spawn(python ?? '', [helper, `${columns}`, '24', ...command, '--group', 'tea'], {
+  const command = [process.execPath, ...cliEntry(), 'messenger', '--tracker', tracker.address, ...flags];
+  const child = spawn(python ?? '', [helper, `${columns}`, '24', ...command], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   children.push(child);
@@ -62,7 +61,7 @@ const lastRow = ({ screen }: Sitter): string => (screen.rows.at(-1) ?? '').trimE
 test.skipIf(python === undefined)(
   `on a real terminal no notice and no message breaks the line that is being typed${title}`,
   async () => {
-    const ann = sitDown('ann', 60);
+    const ann = sitDown(['--nick', 'ann', '--group', 'tea'], 60);
     const bob = talk('bob');
     await ann.sees(() => lastRow(ann) === 'tea>', 'ann sees her prompt');
     await until(() => membersOf(bob).length === 2, 'both are in');
@@ -95,3 +94,37 @@ test.skipIf(python === undefined)(
   },
   90_000,
 );
+
+test.skipIf(python === undefined)(
+  `without flags it asks for a free name, and greets with the groups and !h${title}`,
+  async () => {
+    await using host = await openMessenger({ tracker: tracker.address, nick: 'cid' });
+    await host.messenger.start();
+    await host.messenger.join('garden', { order: 'total' });
+    const eve = sitDown([], 100);
+    const shown = (): string => eve.screen.rows.join('\n');
+    await eve.sees(() => lastRow(eve).startsWith('Your name'), 'the question');
+    eve.type('cid\r');
+    await eve.sees(() => shown().split('Your name').length === 3, 'the question again, because the name is taken');
+    eve.type('eve\r');
+    await eve.sees(() => /garden +total +open +1 of 256/.test(shown()), 'the groups');
+    expect(shown()).toContain('Hello, eve. !j NAME joins or creates a group, and !h lists the commands.');
+    eve.type('!j garden\r!o\r');
+    await eve.sees(() => shown().includes('[garden] members: cid, eve') && shown().includes('gaps:'), 'the members');
+    expect(shown()).toContain('you are in; order total');
+    expect(shown()).not.toMatch(/view|not fifo/);
+    eve.type('!q\r');
+    expect(await eve.ended).toBe(0);
+  },
+  90_000,
+);
+
+test('in a pipe, stdout has only the messages, and the metrics go to stderr', () => {
+  const argv = ['messenger', '--tracker', tracker.address, '--nick', 'joe', '--group', 'pipe'];
+  const { stdout, stderr } = spawnSync(process.execPath, [...cliEntry(), ...argv], {
+    input: 'one\n',
+    encoding: 'utf8',
+  });
+  expect(stdout).toBe('[pipe] joe: one\n');
+  expect(stderr).toMatch(/GROUP +ORDER +SENT/);
+});

@@ -1,3 +1,5 @@
+import { GrpError } from '@grp/core';
+import type { OpenedMessenger } from '@grp/messenger';
 import { policyText, trackerApi } from '@grp/node/api';
 import { Flags } from '../frame/oclif.ts';
 import { command, GrpCommand } from '../frame/base.ts';
@@ -51,14 +53,15 @@ export const Messenger = command(GrpCommand, {
   description: `Lines go to everybody in the group. !h lists the commands: !g groups, !lm members, !j join, !w write to, !e exit, !q quit, !p peers, !o order, !s statistics, !t topic, !a away, !i ignore. / works like !.
 With --order total, everybody reads the same messages in the same order. With fifo, the messages of each person keep their order.
 
-Without a terminal, or with --plain or --json, the command reads lines from stdin and ends with them. Messages go to stdout and notices to stderr; with --json everything goes to stdout. Only lines that start with ! are commands, or none with --commands none. If a line is too long, nothing is sent. Exit code 1: a message did not reach the group.`,
+Without a terminal, or with --plain or --json, the command reads lines from stdin and ends with them. Messages go to stdout, notices and the final metrics to stderr; with --json everything goes to stdout. Only lines that start with ! are commands, or none with --commands none. If a line is too long, nothing is sent. Exit code 1: a message did not reach the group.`,
   examples: {
+    'Give a name, and see the groups': 'grp messenger',
     'Chat in a group with total order': 'grp messenger --tracker 127.0.0.1:7949 --nick ann --order total --group tea',
     'Send the lines of a file': 'grp messenger --tracker 127.0.0.1:7949 --nick ci --group tea --json < report.txt',
   },
   flags: {
     tracker: text('address of the tracker (default: that of the local cluster, or 127.0.0.1:7949)', 'HOST:PORT'),
-    nick: text('your name in the group', 'NAME'),
+    nick: text('your name in the group (default: the command asks for it)', 'NAME'),
     order: Flags.string({
       description: 'order of messages in groups that you create (default: fifo)',
       options: ['fifo', 'total'],
@@ -79,21 +82,30 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
     tls: toggle('use TLS for the tracker; checks its certificate with --tls-ca or the authorities known to Node.js'),
   },
   async run({ flags }) {
-    const { nick } = flags;
-    if (nick === undefined) {
-      const hint = 'Set it, for example: --nick ann';
-      throw usageError('Your name is missing.', hint);
-    }
+    const isTerminal = process.stdin.isTTY && process.stdout.isTTY && !flags.plain && !this.jsonEnabled();
+    if (flags.nick === undefined && !isTerminal)
+      throw usageError('Your name is missing.', 'Set it, for example: --nick ann');
     const [{ openMessenger }, run] = await Promise.all([import('@grp/messenger'), import('./run.ts')]);
-    const interruption = this.armSignals();
-    const { key, ...given } = await run.messengerInput({ ...flags, nick });
-    const opened = await openMessenger(given);
-    const { messenger } = opened;
+    const { signal } = this.armSignals();
+    const { key, ...given } = await run.messengerInput(flags);
+    const connect = async (nick: string): Promise<OpenedMessenger> => {
+      const opened = await openMessenger({ ...given, nick });
+      await opened.messenger.start({ timeoutMs: flags.timeout ?? 10_000, signal }).catch(async (cause: unknown) => {
+        await opened.close();
+        throw cause;
+      });
+      return opened;
+    };
+    let opened: OpenedMessenger | undefined;
     try {
-      await messenger.start({ timeoutMs: flags.timeout ?? 10_000, signal: interruption.signal });
-      const order: 'fifo' | 'total' = flags.order === 'total' ? 'total' : 'fifo';
-      const common = { messenger, order, key, groups: flags.group ?? [], signal: interruption.signal };
-      const isTerminal = process.stdin.isTTY && process.stdout.isTTY && !flags.plain && !this.jsonEnabled();
+      opened =
+        flags.nick === undefined
+          ? await connectAsking(this, () => run.askName(signal), connect)
+          : await connect(flags.nick);
+      if (opened === undefined) return;
+      const { messenger } = opened;
+      const order = flags.order as 'fifo' | 'total' | undefined;
+      const common = { messenger, order, key, groups: flags.group ?? [], signal };
       const options = this.terminal;
       const screen = await lineScreen(this, options);
       const { commands: signs = 'bang', stay } = flags;
@@ -103,16 +115,35 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       await opened.close(stop);
       const metrics = messenger.metrics();
       if (flags['metrics-out'] !== undefined) await run.writeMetrics(flags['metrics-out'], metrics);
-      screen.show({ type: 'metrics', ...metrics });
+      // In a pipe, stdout has only messages and the answers to commands.
+      if (isTerminal || this.jsonEnabled()) screen.show({ type: 'metrics', ...metrics });
+      else process.stderr.write(`${run.outputText({ type: 'metrics', ...metrics }, options)}\n`);
       if (unsaidCount > 0) throw cliError('MESSENGER_UNSAID', { context: { count: unsaidCount } });
     } catch (cause) {
-      if (!interruption.signal.aborted) throw cause; // the user has interrupted the start
+      if (!signal.aborted) throw cause; // the user has interrupted the start
     } finally {
-      await opened.close();
+      await opened?.close();
       process.stdin.destroy(); // an open pipe would keep this process alive
     }
   },
 });
+
+/** Asks for names until the tracker accepts one. Undefined: the person has given up. */
+async function connectAsking(
+  grp: GrpCommand,
+  ask: () => Promise<string | undefined>,
+  connect: (nick: string) => Promise<OpenedMessenger>,
+): Promise<OpenedMessenger | undefined> {
+  for (let nick = await ask(); nick !== undefined; nick = await ask()) {
+    try {
+      return await connect(nick);
+    } catch (cause) {
+      if (!(cause instanceof GrpError) || !cause.code.startsWith('TRACKER_NICK_')) throw cause;
+      grp.print(grp.colours.red(`${cause.message} ${cause.hint ?? ''}`));
+    }
+  }
+  return undefined;
+}
 
 async function lineScreen(grp: GrpCommand, options: GrpCommand['terminal']) {
   const { jsonScreen, plainScreen } = await import('./run.ts');

@@ -57,7 +57,8 @@ const membersPagesMax = 10;
 interface ConversationOptions {
   readonly messenger: Messenger;
   readonly screen: Screen;
-  readonly order: 'fifo' | 'total';
+  /** For groups that this person creates. Undefined: no order was asked for, so they get `fifo`. */
+  readonly order: 'fifo' | 'total' | undefined;
   /** The groups to join at the start. Lines go to the first one. */
   readonly groups: readonly string[];
   readonly key?: string | undefined;
@@ -87,6 +88,14 @@ export class Conversation {
       if (output !== undefined) this.#show(output);
       options.screen.refresh?.();
     });
+  }
+
+  /** Tells a person how to begin. If no group was named, also lists the groups. @throws GrpError TRACKER_* */
+  async greet(): Promise<void> {
+    const { messenger, groups } = this.#options;
+    const first = groups.length === 0 ? '!j NAME joins or creates a group, and ' : '';
+    this.#note('welcome', `Hello, ${messenger.nick}. ${first}!h lists the commands.`);
+    if (groups.length === 0) await this.#commands.groups();
   }
 
   /** @throws GrpError TRACKER_*, MESSENGER_* */
@@ -247,7 +256,7 @@ export class Conversation {
   async #join(group: string, key: string | undefined): Promise<void> {
     const { messenger, order: wanted } = this.#options;
     const { order, topic, group: name } = await messenger.join(group, { order: wanted, key });
-    const other = order === wanted ? '' : `, not ${wanted}: the group has its order already`;
+    const other = wanted === undefined || order === wanted ? '' : `, not ${wanted}: the group has its order already`;
     this.#note('you-joined', `you are in; order ${order}${other}${topic === '' ? '' : `; the topic: ${topic}`}`, name);
   }
 

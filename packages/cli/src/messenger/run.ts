@@ -36,8 +36,7 @@ const texts: {
   readonly [Type in Output['type']]: (output: Extract<Output, { readonly type: Type }>, printer: Printer) => string;
 } = {
   message: messageText,
-  view: ({ group, number, members }, { dim }) =>
-    dim(`[${safe(group)}] in view ${number}: ${members.map(safe).join(', ')}`),
+  view: ({ group, members }, { dim }) => dim(`[${safe(group)}] members: ${members.map(safe).join(', ')}`),
   notice: ({ group, text }, { colours }) =>
     colours.cyan(`* ${group === undefined ? '' : `[${safe(group)}] `}${safe(text)}`),
   error: ({ error: { message, hint } }, { red }) =>
@@ -119,10 +118,10 @@ function messageText({ group, from, text, isReplay, isOwn }: ChatMessage, { colo
 }
 
 function orderText({ group, ordering, nicks }: Extract<Output, { type: 'order' }>): string {
-  const { order, status, view, position, sent, delivered, outbox, holdBack, numbers, gaps, waitingFor } = ordering;
+  const { order, status, position, sent, delivered, outbox, holdBack, numbers, gaps, waitingFor } = ordering;
   const lines = [
     `[${safe(group)}] ${order === 'total' ? 'total order: everybody reads the same messages in the same order' : 'FIFO: the messages of each sender in its order'}`,
-    `view ${view}, ${status}; ${position} delivered in the group, ${delivered} here, ${sent} sent here`,
+    `${status}; ${position} delivered in the group, ${delivered} here, ${sent} sent here`,
     `waiting to be sent ${outbox.messages}; held back ${holdBack.messages} (${holdBack.undeliverableRounds} undeliverable rounds, at most ${holdBack.roundsMax} at any time)`,
     ...(order === 'total' ? [`last number proposed here ${numbers.proposed}, agreed ${numbers.agreed}`] : []),
     `gaps: ${gaps.open} open, ${gaps.filled} filled, ${gaps.unfilled} unfilled`,
@@ -235,7 +234,7 @@ export function plainScreen(out: (text: string) => void, talk: (text: string) =>
   };
 }
 
-type MessengerFlags = { readonly nick: string; readonly tls: boolean } & Partial<
+type MessengerFlags = { readonly tls: boolean } & Partial<
   Record<'tracker' | 'bind' | 'advertise' | 'key-file' | 'group-key-file' | 'tls-ca' | 'dir', string | undefined>
 >;
 
@@ -256,13 +255,13 @@ async function trackerOf(dir: string): Promise<string> {
  */
 export async function messengerInput(
   flags: MessengerFlags,
-): Promise<OpenMessengerOptions & { readonly key: string | undefined }> {
-  const { nick, bind, advertise, tracker = await trackerOf(dirOf({ dir: flags.dir })) } = flags;
+): Promise<Omit<OpenMessengerOptions, 'nick'> & { readonly key: string | undefined }> {
+  const { bind, advertise, tracker = await trackerOf(dirOf({ dir: flags.dir })) } = flags;
   const [keyFile, groupKeyFile, caFile] = [flags['key-file'], flags['group-key-file'], flags['tls-ca']];
   const keys = keyFile === undefined ? undefined : await readKeyFile(keyFile);
   const key = await secretOf(groupKeyFile);
   const tls = flags.tls || caFile !== undefined ? { ca: caFile && (await readTextFile(caFile)) } : undefined;
-  return { nick, tracker, bind, advertise, keys, tls, key };
+  return { tracker, bind, advertise, keys, tls, key };
 }
 
 /**
@@ -278,7 +277,7 @@ const linesWaitingMax = 1_000;
 interface RunOptions {
   readonly messenger: Messenger;
   readonly groups: readonly string[];
-  readonly order: 'fifo' | 'total';
+  readonly order: 'fifo' | 'total' | undefined;
   readonly key: string | undefined;
   readonly signal: AbortSignal;
 }
@@ -342,6 +341,19 @@ async function untilHeard(conversation: Conversation): Promise<void> {
   }
 }
 
+/** Asks for a name on the terminal. An empty answer takes the name of the account. Undefined: Ctrl-C or Ctrl-D. */
+export function askName(signal: AbortSignal): Promise<string | undefined> {
+  const usual = process.env['USER'] ?? process.env['USERNAME'] ?? '';
+  const editor = createInterface({ input: process.stdin, output: process.stdout, signal });
+  return new Promise((resolve) => {
+    editor.once('close', () => resolve(undefined));
+    editor.question(usual === '' ? 'Your name: ' : `Your name [${safe(usual)}]: `, (answer) => {
+      resolve(answer.trim() || usual);
+      editor.close();
+    });
+  });
+}
+
 /** Runs a conversation with a line editor, until `!q`, Ctrl-C, Ctrl-D or the signal. */
 export async function converseOnTerminal({
   messenger,
@@ -375,6 +387,7 @@ export async function converseOnTerminal({
   });
   conversation = new Conversation({ messenger, screen, ...rest });
   try {
+    await conversation.greet();
     await conversation.begin();
     isBusy = false;
     await work();
