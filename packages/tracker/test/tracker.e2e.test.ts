@@ -217,7 +217,7 @@ test('a tracker that is killed is back with groups and members within 5 s of its
 
 test('every example runs, prints what it should, and ends by itself', async () => {
   const outputs: Readonly<Record<string, string>> = {
-    'meet.ts': ["[ 'ann is owner', 'bob is member' ]", 'bob may come in', 'bob: quit', ''].join('\n'),
+    'meet.ts': "[ 'ann is owner at 10.0.0.1:7100', 'bob is member at 10.0.0.2:7100' ]\nann may come in: true\n",
   };
   const files = await readdir(join(packageFolder, 'examples'));
   expect(files.toSorted()).toEqual(Object.keys(outputs).toSorted());
