@@ -85,6 +85,34 @@ test('a condition that does not hold, a file that is not there, and one that is 
   expect(readdirSync(own)).toEqual(['big']);
 });
 
+test('people see the order of versions, get several at once, and learn that only a version is missing', async () => {
+  const clients = await clientsOf(cluster);
+  const numbers: number[] = [];
+  for (const text of ['one', 'two', 'three'])
+    numbers.push((await putBytes(clients, 'dir/v.txt', Buffer.from(text))).version);
+  expect((await grp('dfs', 'delete', 'dir/v.txt', ...here)).code).toBe(0);
+  writeFileSync(join(dir, 'four'), 'four');
+  expect((await grp('dfs', 'put', join(dir, 'four'), 'dir/v.txt', ...here)).stdout).toContain('It is the 4th of');
+  expect((await grp('dfs', 'versions', 'dir/v.txt', ...here)).stdout).toMatch(/4th[^]*removed[^]*3rd[^]*2nd[^]*1st/);
+  const folder = join(dir, 'versions');
+  expect((await json('get-versions', 'dir/v.txt', '3', folder)).code).toBe(0);
+  const saved = readdirSync(folder).toSorted();
+  expect(saved.slice(0, 2)).toEqual([`2-v${numbers[1]}-v.txt`, `3-v${numbers[2]}-v.txt`]);
+  expect(saved.map((file) => readFileSync(join(folder, file), 'utf8'))).toEqual(['two', 'three', 'four']);
+  expect((await grp('dfs', 'get-versions', 'dir/v.txt', '9', folder, ...here)).stdout).toContain(
+    'keeps only 4 versions',
+  );
+  expect((await json('get-versions', 'nothing', '2', folder)).code).toBe(3);
+  const hint = expect.stringContaining(numbers.join(', '));
+  expect(await json('cat', 'dir/v.txt', '--version', '1')).toMatchObject({
+    code: 3,
+    document: { error: { code: 'DFS_NOT_FOUND', message: 'Not found: version 1 of "dir/v.txt".', hint } },
+  });
+  expect((await json('cat', 'nothing', '--version', '1')).document).toMatchObject({
+    error: { message: 'Not found: "nothing".' },
+  });
+});
+
 test.each([
   ['a way up', ['put', 'SRC', '../x'], 2, 'DFS_NAME_INVALID'],
   ['an absolute name', ['put', 'SRC', '/etc/x'], 2, 'DFS_NAME_INVALID'],

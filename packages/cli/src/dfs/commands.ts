@@ -1,9 +1,12 @@
+import { mkdir } from 'node:fs/promises';
+import { join, posix } from 'node:path';
 import { fromUtf8 } from '@grp/core/wire';
-import { GrpError, plural, sanitizeText, shellWord } from '@grp/core';
+import { GrpError, plural, problemOf, sanitizeText, shellWord } from '@grp/core';
 import {
   bytesText,
   dfsApi,
   fileQuery,
+  ordinal,
   repairText,
   s3Api,
   type Fields,
@@ -20,6 +23,7 @@ import { isAlive, lookUp, readState } from '../cluster/state.ts';
 import { checkName, lookAlikes, fetchFile, sendFile, openSource, nameOfPut, filePath } from './files.ts';
 import { transfer, openBackupTarget, writeToStdout, openTarget } from '../frame/transfer.ts';
 import { argument, text, toggle, duration } from '../frame/flags.ts';
+import { parseWhole } from '../frame/values.ts';
 import { document } from '../frame/output.ts';
 import type { ExportReport } from './backup.ts';
 import { flagsOf, routeCommands } from '../frame/route-command.ts';
@@ -216,6 +220,64 @@ To save all files of a folder: grp dfs export DIR --prefix logs/`,
   },
 });
 
+/** One answer of a node lists no more. */
+const versionsMax = 1_000;
+
+const DfsGetVersions = command(DfsCommand, {
+  summary: 'Save the newest versions of a file into a folder',
+  description: `Each version becomes a file such as 2-v17-report.pdf: the 2nd of the versions that the store keeps, which has the number 17.
+If the store keeps fewer than N versions, the command saves all of them. It keeps 5, unless "dfs put --keep" says otherwise.`,
+  examples: {
+    'The last three': 'grp dfs get-versions reports/2026/report.pdf 3 old',
+    'For a program': 'grp dfs get-versions config.json 5 old --json',
+  },
+  args: {
+    name: argument('name in the store'),
+    n: argument(`how many versions: 1 to ${versionsMax}`),
+    folder: argument('folder to write to; created if it does not exist'),
+  },
+  flags: flagsOf({ local: fileQuery.get.local }),
+  async run({ args, flags }) {
+    const { folder } = args;
+    const { local } = flags;
+    const count = parseWhole(args.n, 1, versionsMax);
+    const { name, versions } = await this.request(dfsApi.versions, { name: args.name, local }, flags);
+    const kept = versions.filter(({ deleted }) => deleted !== true);
+    const clients = await this.clients(flags);
+    await mkdir(folder, { recursive: true }).catch((cause: unknown) => {
+      throw cliError('DFS_TARGET_UNWRITABLE', { context: { file: folder, problem: problemOf(cause) }, cause });
+    });
+    const leftover = () => ['some versions are not saved', `Those in ${folder} are whole. Get them again.`] as const;
+    const saved: { order: number; version: number; bytes: number; sha256: string; path: string }[] = [];
+    // The oldest one first, because a put deletes it first. Nodes of older releases do not say the order.
+    for (const [index, { version, order = kept.length - index }] of [...kept.slice(0, count).entries()].toReversed()) {
+      const file = `${order}-v${version}-${posix.basename(name)}`;
+      const { result, path } = await transfer(
+        this,
+        { label: file, open: () => openTarget(join(folder, file), name, { isNameGiven: false }), leftover },
+        ({ signal, progress, write }) =>
+          fetchFile({
+            clients,
+            name,
+            version,
+            local,
+            signal,
+            write,
+            onFound: ({ bytes }) => void (progress.total = bytes),
+          }),
+      );
+      saved.push({ order, ...result, path });
+    }
+    const lines = saved.map(
+      ({ order, version, bytes, path }) =>
+        `${sanitizeText(path, { lengthMax: 4_096 })}: ${ordinal(order)} version (number ${version}), ${bytesText(bytes)}`,
+    );
+    if (saved.length < count) lines.push(`The store keeps only ${plural(saved.length, 'version')} of this file.`);
+    const answer = document('grp.dfs.get-versions/1', { name, folder, versions: saved, ...(local && { local }) });
+    return this.show(answer, () => lines.join('\n'));
+  },
+});
+
 const DfsPut = command(DfsCommand, {
   summary: 'Store a file on several nodes',
   description:
@@ -261,14 +323,23 @@ const DfsPut = command(DfsCommand, {
           onSent: () => (isSent = true),
         }),
     ).finally(() => source.close());
-    return this.show(put, () => putText(put));
+    // The file is stored, so it is no error if its order cannot be found.
+    const listing = this.jsonEnabled()
+      ? undefined
+      : clients[0].ask(dfsApi.versions, { name, limit: 1 }, { timeoutMs: orderTimeoutMs });
+    const [newest] = (await listing?.catch(() => undefined))?.versions ?? [];
+    return this.show(put, () => putText(put, newest?.version === put.version ? newest.order : undefined));
   },
 });
 
+const orderTimeoutMs = 1_000;
+
 /** The new version, for people. */
-function putText({ name, version, bytes, sha256, replicas }: PutDocument): string {
+function putText({ name, version, bytes, sha256, replicas }: PutDocument, order: number | undefined): string {
+  const place =
+    order === undefined ? '' : `\nIt is the ${ordinal(order)} of the versions that the store keeps of this file.`;
   const where = replicas.length === 0 ? '' : `, on ${replicas.join(', ')}`;
-  return `${sanitizeText(name)}: version ${version}, ${bytesText(bytes)}${sanitizeText(where)}\nsha256 ${sanitizeText(sha256)}`;
+  return `${sanitizeText(name)}: version ${version}, ${bytesText(bytes)}${sanitizeText(where)}\nsha256 ${sanitizeText(sha256)}${place}`;
 }
 
 const DfsRestore = command(DfsCommand, {
@@ -320,6 +391,25 @@ Exit code 1: the store has another file with the same name, or the backup lacks 
   },
 });
 
+function removeCommand(verb: string, summary: string) {
+  return command(DfsCommand, {
+    summary,
+    description: 'You can read older versions with --version for an hour (default). Then they are deleted.',
+    examples: {
+      'A file': `grp dfs ${verb} reports/2026/report.pdf`,
+      'Only if nobody has changed it since version 42': `grp dfs ${verb} config.json --if-version 42 --json`,
+    },
+    args: { name: argument('name in the store') },
+    flags: flagsOf(fileQuery.delete),
+    async run({ args, flags }) {
+      const path = filePath(await this.storedName(flags, args.name), { 'if-version': flags['if-version'] });
+      const remove = (client: NodeClient) => client.delete<{ readonly name: string; readonly version: number }>(path);
+      const removed = await this.ask(flags, remove, false);
+      return this.show(removed, () => `Removed, as version ${removed.version}.`);
+    },
+  });
+}
+
 const watchMsDefault = 500;
 
 const jsonBytesMax = 8_388_608;
@@ -330,24 +420,11 @@ export const dfsCommands = {
   'dfs:backup': DfsBackup,
   'dfs:export': DfsExport,
   'dfs:get': DfsGet,
+  'dfs:get-versions': DfsGetVersions,
   'dfs:put': DfsPut,
   'dfs:restore': DfsRestore,
-  'dfs:rm': command(DfsCommand, {
-    summary: 'Remove a file from the store',
-    description: 'You can read older versions with --version for an hour (default). Then they are deleted.',
-    examples: {
-      'A file': 'grp dfs rm reports/2026/report.pdf',
-      'Only if nobody has changed it since version 42': 'grp dfs rm config.json --if-version 42 --json',
-    },
-    args: { name: argument('name in the store') },
-    flags: flagsOf(fileQuery.delete),
-    async run({ args, flags }) {
-      const path = filePath(await this.storedName(flags, args.name), { 'if-version': flags['if-version'] });
-      const remove = (client: NodeClient) => client.delete<{ readonly name: string; readonly version: number }>(path);
-      const removed = await this.ask(flags, remove, false);
-      return this.show(removed, () => `Removed, as version ${removed.version}.`);
-    },
-  }),
+  'dfs:rm': removeCommand('rm', 'Remove a file from the store'),
+  'dfs:delete': removeCommand('delete', 'The same as "dfs rm"'),
   'dfs:repair': command(DfsCommand, {
     summary: 'Check all stored files, or show the state of the repair',
     description: `The nodes read every copy and replace damaged and missing ones. They also do this by themselves, when a node fails and in regular checks.
