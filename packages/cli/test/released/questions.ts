@@ -1,12 +1,17 @@
 import { isDeepStrictEqual } from 'node:util';
+import { askS3, type S3Question } from './objects.ts';
 
 /** One JSON document, as the command line or the HTTP API gives it. */
 export type Document = Readonly<Record<string, unknown>>;
 
-/** What is asked of a cluster: by a command line, for `chat` as an account; or a key of the map that the role raft keeps. */
+/**
+ * What is asked of a cluster: by a command line, for `chat` as an account; a key of the map that the role raft keeps; or
+ * by an S3 client. `mustFail`: the answer is the code of the command's error.
+ */
 export type Question =
-  | { readonly argv: readonly string[]; readonly account?: string | undefined }
-  | { readonly mapKey: string };
+  | { readonly argv: readonly string[]; readonly account?: string | undefined; readonly mustFail?: boolean }
+  | { readonly mapKey: string }
+  | S3Question;
 
 /** A question with the answer that the release gave which wrote the data. */
 export type Recorded = Question & { readonly answer: Document };
@@ -22,7 +27,7 @@ export interface Asked {
 }
 
 /** These change with time, chance or place, not with what is stored. */
-const volatile: ReadonlySet<string> = new Set(['replicas', 'path', 'members', 'durationMs']);
+const volatile: ReadonlySet<string> = new Set(['replicas', 'path', 'members', 'durationMs', 'next']);
 
 export interface Account {
   readonly name: string;
@@ -32,8 +37,11 @@ export interface Account {
 /** Asks one question; fields that do not come from what is stored are left out. */
 export async function ask(cluster: Asked, question: Question, accounts: readonly Account[]): Promise<Document> {
   if ('mapKey' in question) return stable(await readMap(cluster.http, question.mapKey)) as Document;
-  const { argv, account } = question;
+  if ('s3' in question) return askS3(await s3Of(cluster.http), question);
+  const { argv, account, mustFail } = question;
   if (account !== undefined) await logIn(cluster, account, accounts);
+  if (mustFail === true)
+    return cluster.grp(argv).catch((cause: unknown) => ({ refused: /"code":"(\w+)"/.exec(String(cause))?.[1] }));
   // Its answer has the digest of the bytes that arrived.
   const isCopy = argv[0] === 'dfs' && argv[1] === 'get';
   return stable(await cluster.grp(isCopy ? [...argv, cluster.scratch] : argv)) as Document;
@@ -43,6 +51,11 @@ export async function ask(cluster: Asked, question: Question, accounts: readonly
 export async function logIn(cluster: Asked, name: string, accounts: readonly Account[]): Promise<void> {
   const password = accounts.find((account) => account.name === name)?.password;
   await cluster.grp(['chat', 'login', name, '--password-stdin'], password);
+}
+
+/** The address of a node for S3 clients. */
+export async function s3Of(http: string): Promise<string> {
+  return ((await (await fetch(`${http}/v1/node/status`)).json()) as { s3: { url: string } }).s3.url;
 }
 
 async function readMap(http: string, key: string): Promise<unknown> {

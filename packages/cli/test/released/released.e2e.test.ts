@@ -62,8 +62,7 @@ describe.each(releases)('the data folders of three nodes of release %s', (releas
     const found: string[] = [];
     for (const question of recorded) {
       const answer = await ask(asked, question, accounts).catch((cause: unknown) => ({ failed: String(cause) }));
-      const what =
-        'mapKey' in question ? `map ${question.mapKey}` : `${question.account ?? ''} ${question.argv.join(' ')}`;
+      const what = JSON.stringify({ ...question, answer: undefined, key: undefined });
       for (const difference of differences(question.answer, answer)) found.push(`${what}: ${difference}`);
     }
     expect(found).toEqual([]);

@@ -1,10 +1,11 @@
 // Writes the data that a release leaves on the disk, for the tests of later releases: three nodes with all roles that store
 // something, run by the code of a given checkout.
 //
-//   npm run soak -- released-data --from CHECKOUT --name NAME [--base-port N]
+//   npm run soak -- released-data --from CHECKOUT --name NAME [--objects] [--base-port N]
 //
 // CHECKOUT is a clone at the released commit in which `npm run grp -- --version` has run. The result is
-// packages/cli/test/released/NAME.tar.br, and NAME.json with what that release answers about it.
+// packages/cli/test/released/NAME.tar.br, and NAME.json with what that release answers about it. With --objects,
+// it is NAME-objects, with the data of S3 clients: a local cluster with a tracker has no port for them.
 import { spawn, type ChildProcess, type ChildProcessByStdio } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -14,13 +15,15 @@ import { join, resolve } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { parseArgs } from 'node:util';
+import { ChatClient } from '@grp/chat';
 import { httpOffset } from '@grp/node';
 import { killClusterNow } from '../../src/cluster/control.ts';
 import { portStep } from '../../src/cluster/up.ts';
 import { waitFor } from '../../src/frame/wait.ts';
 import { packFolder } from '../released/archive.ts';
 import { readFields } from '../released/fields.ts';
-import { logIn, ask, type Document, type Question, type Recorded } from '../released/questions.ts';
+import { writeObjects } from '../released/objects.ts';
+import { logIn, ask, s3Of, type Document, type Question, type Recorded } from '../released/questions.ts';
 
 /** Those of `ann`, `bob` and `eve` stay. */
 const accounts = [
@@ -28,6 +31,7 @@ const accounts = [
   { name: 'bob.o-neil_2', password: 'пароль из нескольких слов' },
   { name: 'eve', password: '密码 パスワード 🔑' },
 ];
+const chatOffset = 5;
 /** Writes, and is deleted at the end. */
 const gone = { name: 'gone', password: 'of somebody who leaves' };
 
@@ -127,18 +131,23 @@ const { values } = parseArgs({
   options: {
     from: { type: 'string' },
     name: { type: 'string' },
+    objects: { type: 'boolean', default: false },
     'base-port': { type: 'string', default: '21400' },
   },
 });
 if (values.from === undefined || values.name === undefined) {
-  process.stderr.write('usage: npm run soak -- released-data --from CHECKOUT --name NAME [--base-port N]\n');
+  process.stderr.write(
+    'usage: npm run soak -- released-data --from CHECKOUT --name NAME [--objects] [--base-port N]\n',
+  );
   process.exit(2);
 }
 const checkout = resolve(values.from);
-const target = `packages/cli/test/released/${values.name}`;
+const target = `packages/cli/test/released/${values.name}${values.objects ? '-objects' : ''}`;
 const basePort = Number(values['base-port']);
 /** All roles that store something, and those that they need. */
-const roles: readonly string[] = ['swim', 'gms', 'raft', 'chat', 'dfs', 'tracker', 'kv'];
+const roles: readonly string[] = values.objects
+  ? ['swim', 'dfs']
+  : ['swim', 'gms', 'raft', 'chat', 'dfs', 'tracker', 'kv'];
 const nodes = ['n1', 'n2', 'n3'];
 const urls = nodes.map((_, index) => `http://127.0.0.1:${basePort + index * portStep(roles) + httpOffset}`);
 const [http = ''] = urls;
@@ -149,7 +158,9 @@ const others: ChildProcess[] = [];
 
 try {
   await start();
-  await writeAll();
+  const snapshot = () => takeSnapshots('dfs-meta');
+  const aboutObjects = values.objects && (await writeObjects({ endpoint: await s3Of(http), grp, snapshot, patterned }));
+  if (!values.objects) await writeAll();
   killClusterNow(folder);
   await grp(['cluster', 'down']);
   // The locks name processes of this machine.
@@ -158,7 +169,7 @@ try {
   await packFolder(folder, `${target}.tar.br`);
   await start();
   const recorded: Recorded[] = [];
-  for (const question of await questions())
+  for (const question of aboutObjects ? [...aboutObjects, { argv: ['dfs', 'keys'] }] : await questions())
     recorded.push({ ...question, answer: await ask(cluster, question, accounts) });
   const fields = await readFields(http);
   writeFileSync(`${target}.json`, `${JSON.stringify({ roles, accounts, recorded, fields }, undefined, 2)}\n`);
@@ -212,10 +223,38 @@ async function inHalves<Item>(
   write: (item: Item) => Promise<unknown>,
 ): Promise<void> {
   for (const [index, item] of items.entries()) {
-    if (index === Math.floor(items.length / 2))
-      await Promise.all(nodes.map((node) => grp(['raft', 'snapshot', '--group', group, '--node', node])));
+    if (index === Math.floor(items.length / 2)) await takeSnapshots(group);
     await write(item);
   }
+}
+
+function takeSnapshots(group: string): Promise<unknown> {
+  return Promise.all(nodes.map((node) => grp(['raft', 'snapshot', '--group', group, '--node', node])));
+}
+
+/** A room of ann for invited people: bob is added, eve comes with an invitation and is removed again. */
+async function writePrivateRoom(room: string): Promise<void> {
+  const servers = [`127.0.0.1:${basePort + chatOffset}`];
+  const clients = accounts.map(() => new ChatClient({ servers }));
+  const [ann, bob, eve] = clients as [ChatClient, ChatClient, ChatClient];
+  for (const [index, { name, password }] of accounts.entries()) await clients[index]?.login(name, password);
+  await ann.createRoom(room);
+  await ann.addMember(room, await bob.whoAmI());
+  await eve.join(room, { invitation: await ann.invite(room, Date.now() + 86_400_000) });
+  await eve.send(room, 'thank you for the invitation');
+  await ann.removeMember(room, 'eve');
+  await bob.send(room, 'the salaries');
+  for (const client of clients) client.close();
+}
+
+/** One run of a job, which ends with this exit code. */
+async function runJob(name: string, code: number): Promise<void> {
+  const command = ['sh', '-c', `echo output of ${name}; exit ${code}`];
+  const child = run(['job', 'once', name, '--cron', '0 2 * * *', '--', ...command]);
+  child.stdin.end();
+  child.stdout.resume();
+  const [ended] = (await once(child, 'close')) as [number];
+  if (ended !== code) throw new Error(`the job ${name} ended with ${ended}`);
 }
 
 async function writeAll(): Promise<void> {
@@ -230,20 +269,25 @@ async function writeAll(): Promise<void> {
   });
   const everybody = [...accounts, gone];
   for (const { name, password } of everybody) await grp(['chat', 'register', name, '--password-stdin'], password);
+  await writePrivateRoom('in-snapshot');
   await inHalves('chat', messages, async ([from, room, text]) => {
     await logIn(cluster, from, everybody);
     await grp(['chat', 'send', room, text]);
   });
+  await writePrivateRoom('in-log');
   await logIn(cluster, gone.name, everybody);
   await grp(['chat', 'delete-account', '--password-stdin'], gone.password);
   await inHalves('dfs-meta', fileChanges, ([name, content]) =>
     content === undefined ? grp(['dfs', 'rm', name]) : grp(['dfs', 'put', '-', name], content),
   );
   let lease = '';
+  await runJob('fine', 0);
   await inHalves('kv', keyChanges, async (change) => {
     const { id } = await grp(['kv', ...change.map((word) => (word === 'LEASE' ? lease : word))]);
     if (change[0] === 'lease') lease = String(id);
   });
+  await runJob('failing', 3);
+  await grp(['job', 'pause', 'failing']);
   // Somebody who dies while he holds a lock.
   const holder = ['kv', 'lock', 'nightly', '--ttl', lasting.duration, '--', 'sh', '-c', 'echo held; cat'];
   const held = await stay(holder, '', 'held');
@@ -279,6 +323,8 @@ async function questions(): Promise<readonly Question[]> {
     { argv: ['kv', 'get', '', '--prefix'] },
     { argv: ['kv', 'lease', 'list'] },
     { argv: ['kv', 'elect', 'nightly', '--show'] },
+    { argv: ['job', 'ls'] },
+    ...['fine', 'failing'].map((name) => ({ argv: ['job', 'runs', name] })),
     { argv: ['chat', 'users'], account: 'ann' },
     // Before a room is looked at, which marks its messages as read.
     ...accounts.flatMap(({ name: account }) => [
@@ -288,6 +334,9 @@ async function questions(): Promise<readonly Question[]> {
     ...[...rooms.values()].map(({ from, room }) => {
       return { argv: ['chat', 'history', room], account: from === gone.name ? 'eve' : from };
     }),
+    ...['in-snapshot', 'in-log'].flatMap((room) =>
+      accounts.map(({ name: account }) => ({ argv: ['chat', 'history', room], account, mustFail: account === 'eve' })),
+    ),
     { argv: ['dfs', 'ls'] },
     ...contents,
   ];
