@@ -63,6 +63,12 @@ test.each([
   expect((await run('node', ['--input-type=module', '-e', program], options)).stdout).toBe('true\n');
 });
 
+test('the chat has its schema, for clients in other languages', () => {
+  expect(readFileSync(join(folder, 'node_modules/@grp/chat/proto/grp/chat/v1/chat.proto'), 'utf8')).toContain(
+    'service Chat',
+  );
+});
+
 test('every entry of every package compiles with the strictest settings', async () => {
   const entries = publicPackages(root).flatMap(({ manifest: { name, exports = {} } }) =>
     Object.entries(exports).flatMap(([path, target]) => (target instanceof Object ? [name + path.slice(1)] : [])),
