@@ -49,6 +49,36 @@ describe(`on Node ${version}`, () => {
     expect(files.length).toBeGreaterThan(30);
   });
 
+  // Later versions free the memory by themselves, at a time of their choice.
+  test.runIf(version.startsWith('20.'))('a shared signal neither warns nor grows', async () => {
+    const program = `
+      import { setImmediate } from 'node:timers/promises';
+      import { anySignal, sharedAbortController } from '@grp/core/compat';
+      const server = sharedAbortController();
+      const heapAfter = async (requests) => {
+        for (let count = 1; count <= requests; count++) {
+          anySignal([new AbortController().signal, server.signal]);
+          if (count % 2_000 === 0) await setImmediate().then(gc);
+        }
+        await setImmediate().then(gc).then(setImmediate).then(gc);
+        return process.memoryUsage().heapUsed;
+      };
+      for (let count = 0; count < 20; count++) server.signal.addEventListener('abort', () => {});
+      const running = anySignal([new AbortController().signal, server.signal]);
+      const before = await heapAfter(6_000);
+      const bytesEach = ((await heapAfter(20_000)) - before) / 20_000;
+      server.abort();
+      console.log(JSON.stringify({ bytesEach, isAborted: running.aborted }));`;
+    const cwd = join(root, 'packages/cli');
+    const { stdout, stderr } = await run(node, ['--expose-gc', '--input-type=module', '-e', program], {
+      ...options,
+      cwd,
+    });
+    const { bytesEach, isAborted } = JSON.parse(stdout) as { readonly bytesEach: number; readonly isAborted: boolean };
+    expect({ stderr, isAborted }).toEqual({ stderr: '', isAborted: true });
+    expect(bytesEach).toBeLessThan(30);
+  });
+
   test('a program starts every role, and uses HTTP, the store and the chat', async () => {
     const program = `
       import { ChatClient } from '@grp/chat';

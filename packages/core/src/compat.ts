@@ -1,4 +1,4 @@
-// Functions of ES2024 that Node.js 20 does not have. The packages of grp import them, so that no global is changed.
+// What Node.js 20 lacks or gets wrong. The packages of grp import these functions, so that no global is changed.
 
 /** A promise, and the functions that settle it. */
 export interface Resolvers<Value> {
@@ -29,4 +29,41 @@ export function groupBy<Key, Item>(items: Iterable<Item>, keyOf: (item: Item, in
     else group.push(item);
   }
   return groups;
+}
+
+/** Undefined in browsers. */
+function nodeProcess(): NodeJS.Process | undefined {
+  return (globalThis as { readonly process?: NodeJS.Process }).process;
+}
+
+/**
+ * A controller whose signal has a listener for each running request. Node.js 20 and 22.12 would print a warning at the
+ * eleventh.
+ */
+export function sharedAbortController(): AbortController {
+  const controller = new AbortController();
+  nodeProcess()?.getBuiltinModule?.('node:events').setMaxListeners(0, controller.signal);
+  return controller;
+}
+
+/**
+ * The same as `AbortSignal.any`. On Node.js 20, that leaves 70 bytes in each of `signals` for as long as it lives, so a
+ * server's signal would grow with each request. This removes what is left, as later versions do.
+ */
+export function anySignal(signals: AbortSignal[]): AbortSignal {
+  const any = AbortSignal.any(signals);
+  if (nodeProcess()?.versions?.node?.startsWith('20.') !== true) return any;
+  for (const source of linksOf(any, 'kSourceSignals')) {
+    const dependants = linksOf(source.deref(), 'kDependantSignals');
+    if (dependants.size === 0 || dependants.size % 1_024 !== 0) continue;
+    for (const link of dependants) if (link.deref() === undefined) dependants.delete(link);
+  }
+  return any;
+}
+
+/** One of the internal sets with which Node.js 20 connects signals. That version does not change any more. */
+function linksOf(signal: AbortSignal | undefined, name: string): Set<WeakRef<AbortSignal>> {
+  const key = Object.getOwnPropertySymbols(signal ?? {}).find(({ description }) => description === name);
+  const links = key && (signal as unknown as Record<symbol, Set<WeakRef<AbortSignal>> | undefined>)[key];
+  return links ?? new Set();
 }
