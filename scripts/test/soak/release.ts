@@ -1,10 +1,13 @@
 // Tests a release without publishing it: packs all packages, and installs them as somebody does who has only Node.js and npm, with an
 // empty home folder and no other tool of Node.js on the PATH. Then makes the versions and changelogs in a copy of the repository.
 //
-//   npm run soak -- release [--node VERSION,…] [--npm VERSION,…] [--only STEP,…] [--keep]
+//   npm run soak -- release [--node VERSION,…] [--npm VERSION,…] [--only STEP,…] [--release COMMIT] [--tests TEXT] [--keep]
 //
 // STEP: tarball, git, library, pnpm, examples, readmes, versions. Each Node runs with the first npm, and the first Node with each
-// further npm. One JSON document on stdout, progress on stderr. Exit code 0, or 8 when something does not work; 2: usage.
+// further npm.
+// These steps try the last release (or COMMIT) against today's packages, once: old-settings accepts every setting that it accepted,
+// old-readmes runs the programs of its READMEs, old-tests its tests that use only public names (with TEXT in their path).
+// One JSON document on stdout, progress on stderr. Exit code 0, or 8 when something does not work; 2: usage.
 import { execFileSync } from 'node:child_process';
 import {
   cpSync,
@@ -18,11 +21,13 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
 import { basename, delimiter, dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { publicPackages } from '../../packages.ts';
 import { installedBy, programsOf, withFreePorts } from '../../readme-programs.ts';
+import { checkSettings, checkTests, exportCommit, lastRelease } from './support/last-release.ts';
 import { runCommand } from './support/run-command.ts';
 
 interface Result {
@@ -30,6 +35,8 @@ interface Result {
   readonly npm: string;
   readonly step: string;
   readonly seconds: number;
+  /** What was tried, if the step counts it. */
+  readonly tried?: string;
   /** Undefined when all went well. */
   readonly problem?: string;
 }
@@ -37,9 +44,11 @@ interface Result {
 async function main(): Promise<number> {
   const { values } = parseArgs({
     options: {
-      node: { type: 'string', default: '22.12.0,24.21.0' },
+      node: { type: 'string', default: '20.19.0,24.21.0' },
       npm: { type: 'string', default: '11.19.1,12.2.3' },
       only: { type: 'string' },
+      release: { type: 'string', default: lastRelease(resolve('.')) },
+      tests: { type: 'string' },
       keep: { type: 'boolean' },
     },
   });
@@ -60,8 +69,9 @@ async function main(): Promise<number> {
     for (const node of nodes) {
       for (const npm of node === nodes[0] ? npms : npms.slice(0, 1)) {
         for (const step of steps.filter((one) => wanted.includes(one))) {
+          if (step.startsWith('old-') && results.some((one) => one.step === step)) continue;
           const machine = plainMachine(node, npm, join(folder, `${node}-${npm}-${step}`));
-          results.push(await runStep(step, machine));
+          results.push(await runStep(step, machine, { commit: values.release, only: values.tests }));
         }
       }
     }
@@ -74,16 +84,24 @@ async function main(): Promise<number> {
   return isOk ? 0 : 8;
 }
 
-async function runStep(step: Step, machine: Machine): Promise<Result> {
+/** The release that the steps `old-…` try, and which of its tests. */
+interface Earlier {
+  readonly commit: string;
+  readonly only: string | undefined;
+}
+
+async function runStep(step: Step, machine: Machine, earlier: Earlier): Promise<Result> {
   const { node, npm } = machine;
   const startedAt = performance.now();
-  const problem = await releaseSteps[step](machine, resolve('.')).then(
-    () => undefined,
-    (error: Error) => error.message,
+  const outcome: Pick<Result, 'tried' | 'problem'> = await releaseSteps[step](machine, resolve('.'), earlier).then(
+    (tried) => (typeof tried === 'string' ? { tried } : {}),
+    (error: Error) => ({ problem: error.message }),
   );
   const seconds = Math.round((performance.now() - startedAt) / 1_000);
-  process.stderr.write(`Node ${node}, npm ${npm}, ${step}: ${problem ?? 'works'} (${seconds} s)\n`);
-  return { node, npm, step, seconds, ...(problem === undefined ? {} : { problem }) };
+  process.stderr.write(
+    `Node ${node}, npm ${npm}, ${step}: ${outcome.problem ?? outcome.tried ?? 'works'} (${seconds} s)\n`,
+  );
+  return { node, npm, step, seconds, ...outcome };
 }
 
 /** Ways to install and to release grp, each with a proof that it works. They throw an Error that says what did not. */
@@ -118,21 +136,19 @@ const releaseSteps = {
       await machine.run('npm', ['test'], folder);
     }
   },
-  /** The programs of all READMEs, except that of the command line. */
-  async readmes(machine: Machine, root: string) {
-    writeFileSync(join(machine.work, 'package.json'), '{ "name": "app", "private": true, "type": "module" }\n');
-    const files = globSync(join(root, 'packages/*/README.md'));
-    const others = files
-      .flatMap((file) => installedBy(readFileSync(file, 'utf8')))
-      .filter((name) => /^[a-z]/.test(name));
-    await machine.run('npm', ['install', ...librariesIn(root), ...new Set(others)]);
-    for (const file of files)
-      for (const { line, code } of file.includes('/cli/') ? [] : programsOf(file)) {
-        const folder = join(machine.work, `${basename(dirname(file))}-${line}`); // programs may write files
-        mkdirSync(folder);
-        writeFileSync(join(folder, 'program.ts'), await withFreePorts(code));
-        await machine.run('node', ['--experimental-strip-types', 'program.ts'], folder);
-      }
+  readmes: (machine: Machine, root: string) => runReadmes(machine, root, root),
+  async 'old-settings'({ work }: Machine, root: string, { commit }: Earlier) {
+    exportCommit(root, commit, work);
+    return checkSettings(root, work);
+  },
+  async 'old-readmes'(machine: Machine, root: string, { commit }: Earlier) {
+    const release = join(machine.work, '../release');
+    exportCommit(root, commit, release);
+    return runReadmes(machine, root, release);
+  },
+  async 'old-tests'({ work }: Machine, root: string, earlier: Earlier) {
+    exportCommit(root, earlier.commit, work);
+    return checkTests(root, work, earlier);
   },
   async versions({ work, run }: Machine, root: string) {
     await run('git', ['clone', '--quiet', '--local', root, '.']);
@@ -149,6 +165,31 @@ const releaseSteps = {
   },
 };
 type Step = keyof typeof releaseSteps;
+
+/** Runs the programs of all READMEs below `source`, except that of the command line, with today's packed packages. */
+async function runReadmes(machine: Machine, root: string, source: string): Promise<string> {
+  writeFileSync(join(machine.work, 'package.json'), '{ "name": "app", "private": true, "type": "module" }\n');
+  const files = globSync(join(source, 'packages/*/README.md'));
+  const others = files.flatMap((file) => installedBy(readFileSync(file, 'utf8'))).filter((name) => /^[a-z]/.test(name));
+  await machine.run('npm', ['install', ...librariesIn(root), ...new Set(others)]);
+  const problems: string[] = [];
+  let count = 0;
+  for (const file of files)
+    for (const { line, code } of file.includes('/cli/') ? [] : programsOf(file)) {
+      const name = `${basename(dirname(file))}-${line}`;
+      const folder = join(machine.work, name); // programs may write files
+      mkdirSync(folder);
+      // Node.js 20 cannot read TypeScript.
+      const program = stripTypeScriptTypes(await withFreePorts(code));
+      writeFileSync(join(folder, 'program.js'), program);
+      await machine
+        .run('node', ['program.js'], folder)
+        .catch((error: Error) => problems.push(`${name}: ${error.message}`));
+      count++;
+    }
+  if (problems.length > 0) throw new Error(problems.join('\n'));
+  return `${count} programs`;
+}
 
 /** The packed packages, without the command line. */
 function librariesIn(root: string): readonly string[] {

@@ -1,0 +1,187 @@
+// The settings and the tests of an earlier release, against today's packages. The record of names and the check of types cannot see
+// behaviour that has changed under the same name.
+import { execFileSync } from 'node:child_process';
+import {
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { basename, dirname, join, relative, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { publicPackages } from '../../../packages.ts';
+import { meantDifferences } from './meant-differences.ts';
+import { runCommand } from './run-command.ts';
+
+/** The newest commit whose types are recorded as released. */
+export function lastRelease(root: string): string {
+  const commits = globSync(join(root, 'scripts/surface/released/*.br')).map((file) => basename(file, '.br'));
+  const age = (commit: string): number => Number(execFileSync('git', ['rev-list', '--count', commit], { cwd: root }));
+  return commits.toSorted((one, other) => age(one) - age(other)).at(-1) as string;
+}
+
+/** Writes the files of a commit into a folder. */
+export function exportCommit(root: string, commit: string, folder: string): void {
+  mkdirSync(folder, { recursive: true });
+  const archive = execFileSync('git', ['archive', commit], { cwd: root, maxBuffer: 2 ** 30 });
+  execFileSync('tar', ['-x', '-C', folder], { input: archive });
+}
+
+/** Gives an exported release the installed dependencies of this checkout, and the packages `@grp/…` of `ours`. */
+function linkDependencies(root: string, release: string, ours: string): void {
+  const target = join(release, 'node_modules');
+  const link = (name: string, source: string): void => {
+    if (existsSync(join(target, name))) return;
+    mkdirSync(dirname(join(target, name)), { recursive: true });
+    symlinkSync(realpathSync(source), join(target, name));
+  };
+  for (const name of readdirSync(join(ours, 'packages'))) link(`@grp/${name}`, join(ours, 'packages', name));
+  for (const folder of globSync(join(root, '{.,tools,packages/*}/node_modules')))
+    for (const name of globSync('{[a-z]*,@*/*}', { cwd: folder })) link(name, join(folder, name));
+}
+
+interface Entry {
+  /** Such as `@grp/dfs/node`. */
+  readonly name: string;
+  readonly source: string;
+  readonly built: string;
+}
+
+function entriesOf(root: string): readonly Entry[] {
+  return publicPackages(root).flatMap(({ folder, manifest: { name, exports = {} } }) =>
+    Object.entries(exports).flatMap(([path, target]) => {
+      const { '@grp/source': source, default: built } = target as Partial<Record<string, string>>;
+      if (source === undefined || built === undefined) return [];
+      return [{ name: name + path.slice(1), source: join(folder, source), built: join(folder, built) }];
+    }),
+  );
+}
+
+interface Settings {
+  readonly table: Readonly<Record<string, { readonly default: number | boolean; min?: number; max?: number }>>;
+  resolve(given: object): unknown;
+}
+
+/**
+ * Tries each setting alone, with its bounds and with values from a 32nd to 32 times its default: a new default can
+ * break a rule between two settings.
+ * @throws Error with the values that the release accepted and today's packages refuse
+ */
+export async function checkSettings(root: string, release: string): Promise<string> {
+  linkDependencies(root, release, release);
+  const today = new Map(entriesOf(root).map(({ name, source }) => [name, source]));
+  const load = (file = ''): Promise<Partial<Record<string, Settings>>> => import(pathToFileURL(file).href);
+  const problems: string[] = [];
+  let tried = 0;
+  for (const { name, source } of entriesOf(release)) {
+    const [before, now] = [await load(source), await load(today.get(name))];
+    for (const [exported, settings] of Object.entries(before)) {
+      if (settings?.table === undefined || typeof settings.resolve !== 'function') continue;
+      for (const [key, { default: usual, min, max }] of Object.entries(settings.table)) {
+        const near = Array.from({ length: 81 }, (_, at) => Number(usual) * 2 ** ((at - 40) / 8));
+        const values = typeof usual === 'number' ? [min, ...near, ...near.map(Math.round), max] : [true, false];
+        const accepted = [...new Set(values)].filter((value) => refusal(settings, { [key]: value }) === undefined);
+        const lost = accepted.filter((value) => refusal(now[exported], { [key]: value }) !== undefined);
+        tried += accepted.length;
+        if (lost.length === 0) continue;
+        const reason = refusal(now[exported], { [key]: lost[0] });
+        problems.push(`${name} refuses ${exported}.${key} from ${lost[0]} to ${lost.at(-1)}: ${reason}`);
+      }
+    }
+  }
+  if (tried === 0) problems.push('the release has no settings');
+  if (problems.length > 0) throw new Error(problems.join('\n'));
+  return `${tried} values`;
+}
+
+function refusal(settings: Settings | undefined, given: object): string | undefined {
+  try {
+    return settings === undefined ? 'it is not exported' : void settings.resolve(given);
+  } catch (cause) {
+    return (cause as Error).message;
+  }
+}
+
+/** Whether a test and its helpers reach the sources only through the entries of packages. */
+function usesOnlyPublicNames(test: string, entries: ReadonlySet<string>): boolean {
+  const files = new Set([test]);
+  for (const file of files) {
+    if (entries.has(file) || !existsSync(file)) continue;
+    if (!/\/(?:test|examples)\//.test(file)) return false;
+    const code = readFileSync(file, 'utf8').replaceAll(/^import type [^;]*;/gm, '');
+    for (const [, path = ''] of code.matchAll(/(?:from |import\()'(\.[^']+)'/g))
+      files.add(resolve(dirname(file), path));
+  }
+  return true;
+}
+
+interface TestReport {
+  readonly testResults: readonly {
+    readonly name: string;
+    readonly message: string;
+    readonly assertionResults: readonly {
+      readonly fullName: string;
+      readonly status: string;
+      readonly failureMessages: readonly string[];
+    }[];
+  }[];
+}
+
+/**
+ * Runs those tests of a release that use only public names. Each entry of its packages is replaced by today's built one.
+ * @param options.only runs the files whose path contains this text
+ * @throws Error with the tests that fail, except those of `meantDifferences`
+ */
+export async function checkTests(
+  root: string,
+  release: string,
+  { commit, only = '' }: { readonly commit: string; readonly only?: string | undefined },
+): Promise<string> {
+  linkDependencies(root, release, root);
+  const entries = entriesOf(release);
+  const sources = new Set(entries.map(({ source }) => source));
+  const tests = globSync(join(release, 'packages/*/test/**/*.test.ts'))
+    .filter((file) => file.includes(only) && usesOnlyPublicNames(file, sources))
+    .map((file) => relative(release, file));
+  const today = new Map(entriesOf(root).map(({ name, built }) => [name, built]));
+  for (const { name, source } of entries) writeFileSync(source, `export * from '${today.get(name)}';\n`);
+  // With these, a package would find itself by its name, and not today's.
+  for (const { folder, manifest } of publicPackages(release))
+    writeFileSync(join(folder, 'package.json'), JSON.stringify({ ...manifest, exports: undefined }));
+  const test = {
+    include: tests,
+    env: { TEST_BUILT: '1', TEST_GRP: JSON.stringify([join(root, 'packages/cli/bin/run.js')]) },
+    experimental: { viteModuleRunner: false, nodeLoader: false },
+    execArgv: ['--disable-warning=ExperimentalWarning'],
+    disableConsoleIntercept: true,
+    maxWorkers: 2,
+    retry: 1,
+    testTimeout: 120_000,
+    hookTimeout: 120_000,
+    expect: { poll: { timeout: 60_000, interval: 100 } },
+  };
+  writeFileSync(join(release, 'vitest.config.ts'), `export default ${JSON.stringify({ test })};\n`);
+  const reportFile = join(release, 'report.json');
+  const args = ['run', '--reporter', 'json', '--outputFile', reportFile];
+  const { output } = await runCommand('vitest', args, { cwd: release, timeoutMs: 3_600_000 });
+  if (tests.length === 0 || !existsSync(reportFile)) throw new Error(`No test has run: ${output.slice(-1_500)}`);
+  const { testResults } = JSON.parse(readFileSync(reportFile, 'utf8')) as TestReport;
+  const results = testResults.flatMap(({ name, message, assertionResults }) => {
+    const ofFile = message === '' ? [] : [{ fullName: '', status: 'failed', failureMessages: [message] }];
+    return [...ofFile, ...assertionResults].map(({ fullName, status, failureMessages: [problem = ''] }) => {
+      return { title: `${relative(join(release, 'packages'), name)}: ${fullName}`, status, problem };
+    });
+  });
+  const failed = results.filter(({ status }) => status === 'failed');
+  const meant = Object.keys(meantDifferences[commit.slice(0, 7)] ?? {});
+  const broken = failed.filter(({ title }) => !meant.some((start) => title.startsWith(start)));
+  const passed = results.filter(({ status }) => status === 'passed').length;
+  const summary = `${passed} tests of ${tests.length} files pass, ${failed.length - broken.length} differ on purpose`;
+  if (broken.length === 0) return summary;
+  const lines = broken.map(({ title, problem }) => `${title}\n    ${problem.split('\n', 1)[0]?.slice(0, 300)}`);
+  throw new Error([`${summary}, and ${broken.length} fail:`, ...lines].join('\n'));
+}
