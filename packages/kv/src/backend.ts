@@ -107,6 +107,8 @@ export interface ReplicatedLog {
   readonly serving: boolean;
   /** Why this server cannot serve now, as a clause for error texts. Undefined: it can, or the reason is not known. */
   notReady?(): string | undefined;
+  /** Makes sure that all servers read this format level. Only on the leader. Resolves with the reason if they do not. */
+  raiseLevel?(level: number): Promise<string | undefined>;
   /** The servers that have this log. */
   members?(): readonly KvMember[];
 }

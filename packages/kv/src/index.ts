@@ -32,6 +32,7 @@ export {
   type RunCoordinator,
 } from './client/kv.ts';
 export type { OnceOptions } from './client/once.ts';
+export { skipLostRevisions } from './clock-revisions.ts';
 export type { CommandRequest } from './codec.ts';
 export { kvConfig, type KvConfig, kvServiceConfig, type KvServiceConfig } from './config.ts';
 export type { EtcdCluster, EtcdLogStatus, EtcdMember } from './etcd/ports.ts';

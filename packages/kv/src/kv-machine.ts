@@ -1,6 +1,7 @@
 import { type Cancel, Events } from '@grp/core';
 import { chunksOf, decodeShape, encodeShape, frameOf, FrameReader } from '@grp/core/wire';
 import { bytesOf, keyOf } from './bytes.ts';
+import { applyClockCommand } from './clock-revisions.ts';
 import * as codec from './codec.ts';
 import { kvConfig, type KvConfig } from './config.ts';
 import { kvError } from './errors.ts';
@@ -44,7 +45,8 @@ export class KvMachine {
   }
 
   apply(command: Uint8Array): Uint8Array {
-    const { requests } = this.#whole;
+    const { state, requests } = this.#whole;
+    if (applyClockCommand(state.store, command)) return codec.encodeAnswer(state.store.revision, { case: undefined });
     const batch = codec.commandsOfBatch(command);
     if (batch === undefined) {
       const decoded = codec.decodeCommand(command);

@@ -1,3 +1,4 @@
+import type { Random } from '@grp/core';
 import type { KvConfig } from './config.ts';
 import { kvError } from './errors.ts';
 
@@ -68,6 +69,12 @@ export class Leases {
     this.#byId.get(from)?.keys.delete(key);
     this.#byId.get(to)?.keys.add(key);
   }
+}
+
+/** A positive safe integer, because some JavaScript clients lose digits of larger ones. */
+export function newLeaseId(random: Random): bigint {
+  const id = (BigInt(random.nextU32() >>> 11) << 32n) | BigInt(random.nextU32());
+  return id === 0n ? 1n : id;
 }
 
 /** The id of a lease in the form of etcd's tools. */

@@ -13,6 +13,7 @@ import type {
 } from './backend.ts';
 import { Batcher, carriedOf, hasLongAnswer, isReadOnly, operationsOf } from './batcher.ts';
 import { bytesOf, eventTypes } from './bytes.ts';
+import { ClockStart } from './clock-revisions.ts';
 import * as codec from './codec.ts';
 import type { CommandRequest, EncodedKind } from './codec.ts';
 import { kvError } from './errors.ts';
@@ -26,6 +27,7 @@ import {
   type TxnRequest,
 } from './messages.ts';
 import type { KvMachine } from './kv-machine.ts';
+import { newLeaseId } from './leases.ts';
 import { keyValueOf, readRange } from './reads.ts';
 import { kvServiceConfig, type KvServiceConfig } from './config.ts';
 import { sizeOf, type Store, type Version } from './store.ts';
@@ -38,6 +40,8 @@ export interface KvServiceOptions {
   readonly clock: Clock;
   readonly random?: Random;
   readonly config?: Partial<KvServiceConfig>;
+  /** The store takes its first revision from the leader's clock, so that it is greater than those of any earlier store. */
+  readonly clockRevisions?: boolean | undefined;
 }
 
 /** Space for the request id and the other bytes before the first command. */
@@ -54,11 +58,12 @@ export class KvService implements KvBackend {
   readonly #keeper: LeaseKeeper;
   readonly #watchers: Watchers;
   readonly #batcher: Batcher;
+  readonly #clockStart: ClockStart | undefined;
   readonly #over = new AbortController();
   /** A barrier that has not begun. */
   #nextBarrier: Promise<void> | undefined;
 
-  constructor({ machine, log, clock, random = systemRandom(), config }: KvServiceOptions) {
+  constructor({ machine, log, clock, random = systemRandom(), config, clockRevisions }: KvServiceOptions) {
     this.#machine = machine;
     this.#log = log;
     this.#clock = clock;
@@ -71,6 +76,8 @@ export class KvService implements KvBackend {
       entryBytesMax: this.#config.commandBytesMax - batchHeadBytes,
       waitingBytesMax: this.#config.waitingBytesMax,
     });
+    this.#clockStart = clockRevisions === true ? new ClockStart(log, () => this.store) : undefined;
+    void this.#clockStart?.run(clock, this.#over.signal);
     this.#watchers = new Watchers(machine, this.#config.watchersMax);
     this.#keeper = new LeaseKeeper({
       machine,
@@ -115,7 +122,7 @@ export class KvService implements KvBackend {
     if (asked.case === 'txn' && isReadOnly(asked.value))
       return (await this.#read(asked.value, { signal, timeoutMs })) as Carried<Request>;
     const isWithoutId = asked.case === 'leaseGrant' && asked.value.ID === 0n;
-    const request = isWithoutId ? { ...asked, value: { ...asked.value, ID: this.#newLeaseId() } } : asked;
+    const request = isWithoutId ? { ...asked, value: { ...asked.value, ID: newLeaseId(this.#random) } } : asked;
     const isAlone = requestId !== undefined || signal !== undefined || timeoutMs !== undefined;
     const bytes = isAlone
       ? await this.#propose(codec.encodeCommand(request, requestId ?? this.newRequestId()), signal, timeoutMs)
@@ -208,6 +215,9 @@ export class KvService implements KvBackend {
       await this.barrier(signal === undefined ? {} : { signal });
       fromRevision = this.revision + 1;
     }
+    // Before the first line, because HTTP cannot report an error after it: the client would only connect again.
+    const { compactedRevision: oldest } = this.store;
+    if (fromRevision < oldest) throw kvError('KV_COMPACTED', { context: { revision: fromRevision, oldest } });
     const watcher = this.openWatcher({ ...range, fromRevision });
     const over = signal === undefined ? this.#over.signal : AbortSignal.any([signal, this.#over.signal]);
     let wakeUp: () => void = () => {};
@@ -274,22 +284,17 @@ export class KvService implements KvBackend {
     this.#keeper.stop();
   }
 
-  /** A positive safe integer, because some JavaScript clients lose digits of larger ones. */
-  #newLeaseId(): bigint {
-    const id = (BigInt(this.#random.nextU32() >>> 11) << 32n) | BigInt(this.#random.nextU32());
-    return id === 0n ? 1n : id;
-  }
-
   #propose(command: Uint8Array, signal?: AbortSignal, timeoutMs?: number): Promise<Uint8Array> {
     const { commandBytesMax } = this.#config;
     if (command.length > commandBytesMax)
       throw kvError('KV_REQUEST_TOO_LARGE', { context: { bytes: command.length, max: commandBytesMax } });
     const options = signal === undefined ? {} : { signal };
-    return this.#patiently(
-      (leftMs) => this.#log.propose(command, { ...options, timeoutMs: leftMs }),
-      signal,
-      timeoutMs,
-    );
+    const propose = (leftMs: Millis): Promise<Uint8Array> => {
+      const problem = this.#clockStart?.obstacle;
+      if (problem !== undefined) throw new GrpError({ code: 'KV_UNAVAILABLE', kind: 'no-quorum', message: problem });
+      return this.#log.propose(command, { ...options, timeoutMs: leftMs });
+    };
+    return this.#patiently(propose, signal, timeoutMs);
   }
 
   async #mustServe(): Promise<void> {

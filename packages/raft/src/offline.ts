@@ -32,17 +32,22 @@ export async function beginFromSnapshot(
   const { storage, restored } = await openRaftStorage(log, { payloads: new PayloadCodec(), random });
   try {
     if (restored !== undefined) throw offlineError('RAFT_LOG_TAKEN', { context: { index: log.recovered.lastIndex } });
-    const { index: commit, term } = position;
-    await new Promise<void>((resolve, reject) =>
-      storage.saveSnapshot({ ...position, configuration: only(id) }, watched(content, reject), (saved, bug) => {
-        if (saved === undefined) reject(bug instanceof Error ? bug : offlineError('RAFT_SNAPSHOT_UNSAVED'));
-        else resolve();
-      }),
-    );
-    await persisted(storage, { number: 1, reset: position, entries: [], hardState: { term, vote: undefined }, commit });
+    await replaceBySnapshot(storage, { id, position, content }, 1);
   } finally {
     storage.close();
   }
+}
+
+/** @param number of the write to the storage, from 1 */
+async function replaceBySnapshot(storage: LogStorage, { id, position, content }: SnapshotBeginning, number: number) {
+  const { index: commit, term } = position;
+  await new Promise<void>((resolve, reject) =>
+    storage.saveSnapshot({ ...position, configuration: only(id) }, watched(content, reject), (saved, bug) => {
+      if (saved === undefined) reject(bug instanceof Error ? bug : offlineError('RAFT_SNAPSHOT_UNSAVED'));
+      else resolve();
+    }),
+  );
+  await persisted(storage, { number, reset: position, entries: [], hardState: { term, vote: undefined }, commit });
 }
 
 /** The remaining server, and its last commands. */
@@ -56,6 +61,11 @@ export interface Survivor {
    * the old log. If it throws, the log stays unchanged.
    */
   readonly prepare?: (found: Survival) => Promise<readonly Uint8Array[]>;
+  /**
+   * Called after `prepare`, to change the state machine in a way that no command can. Its state then replaces the whole
+   * log as a snapshot, so that other servers get it, too.
+   */
+  readonly rewrite?: (() => void) | undefined;
   readonly random?: Random;
 }
 
@@ -76,7 +86,7 @@ export interface Survival {
  * @throws GrpError RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE, and what the state machine throws
  */
 export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival> {
-  const { id, stateMachine, prepare, random = systemRandom() } = survivor;
+  const { id, stateMachine, prepare, rewrite, random = systemRandom() } = survivor;
   const { recovered } = log;
   const { storage, restored, snapshot } = await openRaftStorage(log, { payloads: new PayloadCodec(), random });
   try {
@@ -107,7 +117,16 @@ export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival>
     ];
     const entries = added.map((payload, at) => ({ index: last.index + 1 + at, term, payload }));
     const { commit } = restored;
-    await persisted(storage, { number: 1, entries, hardState: { term, vote: undefined }, commit });
+    if (rewrite === undefined) {
+      await persisted(storage, { number: 1, entries, hardState: { term, vote: undefined }, commit });
+      return survival;
+    }
+    for (const entry of entries) machine.apply(entry);
+    rewrite();
+    // Only the snapshot makes this server the only voter, so it never runs alone with the state as it was.
+    await persisted(storage, { number: 1, entries: [], hardState: { term, vote: undefined }, commit });
+    const position = { index: last.index + entries.length, term };
+    await replaceBySnapshot(storage, { id, position, content: machine.snapshot() }, 2);
     return survival;
   } finally {
     storage.close();

@@ -292,9 +292,23 @@ export async function restoreGroup(options: RestoreOptions): Promise<RestoredGro
   // Checks the file first, so that an invalid one creates no folder.
   const facts = raftFactsOf(file, await firstPart(parts));
   const { group, index, term, bytes: allBytes } = facts;
-  const content = contentOf(parts, (done) => onProgress(done, allBytes));
+  const saved = contentOf(parts, (done) => onProgress(done, allBytes));
+  const content = await restoredContent(group, saved);
   const lineage = await beginGroup({ dataDir, name, group, position: { index, term }, content });
   return { ...facts, lineage };
+}
+
+/** The first snapshot of the group that a backup becomes. */
+async function restoredContent(group: string, saved: AsyncIterable<Uint8Array>): Promise<SnapshotPieces> {
+  const { stateMachine, rewrite } = await offlineStateOf(group);
+  if (rewrite === undefined) return saved;
+  const { SessionedStateMachine } = await import('@grp/raft');
+  const machine = new SessionedStateMachine(stateMachine);
+  return (async function* rewritten() {
+    await machine.restore(saved);
+    rewrite();
+    yield* machine.snapshot();
+  })();
 }
 
 /** Opens the log in a folder while `use` runs. */
@@ -384,7 +398,7 @@ export interface ContinuedGroup extends SurvivorFacts {
 export async function goOnFromSurvivor({ dataDir: path, group: given, confirm }: GoOnOptions): Promise<ContinuedGroup> {
   const group = await groupIn(path, given);
   const { goOnAlone } = await import('@grp/raft/protocol');
-  const { stateMachine, lastCommands } = await offlineStateOf(group);
+  const { stateMachine, lastCommands, rewrite } = await offlineStateOf(group);
   await import('@grp/storage/node'); // the owner of the folder may not be able to read it
   const dataDir = await openDataDirAsOwner(path);
   try {
@@ -398,6 +412,7 @@ export async function goOnFromSurvivor({ dataDir: path, group: given, confirm }:
       goOnAlone(log, {
         id,
         stateMachine,
+        rewrite,
         async prepare({ configuration, last, isCut }) {
           const { voters = [id], learners = [] } = configuration ?? { voters: bootstrap?.voters };
           facts = { group, id, voters, learners, lastIndex: last.index, lastTerm: last.term, isCut };
@@ -444,8 +459,11 @@ async function offlineStateOf(group: string) {
     return { stateMachine: new ChatMachine(), lastCommands: nothing };
   }
   if (group === 'kv') {
-    const { KvMachine } = await import('@grp/kv');
-    return { stateMachine: new KvMachine(), lastCommands: nothing };
+    const { KvMachine, skipLostRevisions } = await import('@grp/kv');
+    const machine = new KvMachine();
+    // Holders of locks may have got fencing tokens that this state does not know.
+    const rewrite = (): void => skipLostRevisions(machine.state.store, Date.now());
+    return { stateMachine: machine, lastCommands: nothing, rewrite };
   }
   if (group === 'dfs-meta') {
     const { declareAllDown, DfsMeta } = await import('@grp/dfs');

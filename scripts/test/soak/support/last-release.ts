@@ -84,12 +84,16 @@ export async function checkSettings(root: string, release: string): Promise<stri
       for (const [key, { default: usual, min, max }] of Object.entries(settings.table)) {
         const near = Array.from({ length: 81 }, (_, at) => Number(usual) * 2 ** ((at - 40) / 8));
         const values = typeof usual === 'number' ? [min, ...near, ...near.map(Math.round), max] : [true, false];
-        const accepted = [...new Set(values)].filter((value) => refusal(settings, { [key]: value }) === undefined);
+        const accepted = [...new Set<unknown>(values)].filter(
+          (value) => refusal(settings, { [key]: value }) === undefined,
+        );
         const lost = accepted.filter((value) => refusal(now[exported], { [key]: value }) !== undefined);
         tried += accepted.length;
         if (lost.length === 0) continue;
         const reason = refusal(now[exported], { [key]: lost[0] });
-        problems.push(`${name} refuses ${exported}.${key} from ${lost[0]} to ${lost.at(-1)}: ${reason}`);
+        problems.push(
+          `${name} refuses ${exported}.${key} from ${String(lost[0])} to ${String(lost.at(-1))}: ${reason}`,
+        );
       }
     }
   }

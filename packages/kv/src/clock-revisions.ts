@@ -1,0 +1,75 @@
+// Revisions are fencing tokens, so they must also grow when a store loses its newest entries, or all of them. Only the
+// clock knows how far the lost ones can have come: no store makes a revision each microsecond.
+import { sleep, type Clock, type Millis } from '@grp/core';
+import { decodeShape, encodeShape, message, uint } from '@grp/core/wire';
+import type { ReplicatedLog } from './backend.ts';
+import type { Store } from './store.ts';
+
+/** Microseconds since 1970. They stay below 2⁵³ until the year 2255. */
+function revisionAt(wallMs: Millis): number {
+  return Math.floor(wallMs) * 1_000;
+}
+
+/** A store that counts from 1 never gets this far. The clock has passed it in 2001. */
+const clockRevisionMin = 1e15;
+/** If the clock is behind the revision that is left, the lost ones are assumed to be fewer than this. */
+const lostRevisionsMax = 1e9;
+
+/**
+ * Gives the store of a backup, or of the last server of a group, a revision that is greater than all that were lost.
+ * Its history ends, so that watchers learn that they have missed changes. Only for a state that is then written as the
+ * first snapshot of a new group.
+ */
+export function skipLostRevisions(store: Store, wallMs: Millis): void {
+  store.revision = Math.max(revisionAt(wallMs), store.revision + lostRevisionsMax);
+  store.compact(store.revision);
+}
+
+/** The `Command` of `log.proto` that has only `clock_revision`. */
+const ClockCommand = message({ revision: uint(11) });
+/** Older releases would skip this command. */
+const formatLevel = 3;
+
+/** Applies the command that sets the revision from the leader's clock. False: this is another command. */
+export function applyClockCommand(store: Store, command: Uint8Array): boolean {
+  if (command[0] !== 11 << 3) return false;
+  const { revision = 0 } = decodeShape(ClockCommand, command) ?? {};
+  if (store.revision < clockRevisionMin) store.revision = Math.max(store.revision, revision);
+  return true;
+}
+
+const lookMs: Millis = 100;
+const refusedMs: Millis = 2_000;
+
+/** Sets the revision of a store from the clock once, if this server leads before another one has done so. */
+export class ClockStart {
+  readonly #log: ReplicatedLog;
+  readonly #store: () => Store;
+  #problem = 'the leader has not set the first revision from its clock; all servers need this option';
+
+  constructor(log: ReplicatedLog, store: () => Store) {
+    this.#log = log;
+    this.#store = store;
+  }
+
+  /** Why commands must wait. A store that has counted from 1 so far goes on, so that servers can get the option in turn. */
+  get obstacle(): string | undefined {
+    return this.#store().revision === 1 ? this.#problem : undefined;
+  }
+
+  async run(clock: Clock, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted && this.#store().revision < clockRevisionMin) {
+      const isRefused = this.#log.leading && !(await this.#propose(clock).catch(() => true));
+      await sleep(clock, isRefused ? refusedMs : lookMs, signal);
+    }
+  }
+
+  async #propose(clock: Clock): Promise<boolean> {
+    const revision = revisionAt(clock.wallMs());
+    const refusal =
+      revision < clockRevisionMin ? "the leader's clock is not set" : await this.#log.raiseLevel?.(formatLevel);
+    if (refusal === undefined) await this.#log.propose(encodeShape(ClockCommand, { revision }), {});
+    else this.#problem = refusal;
+    return refusal === undefined;
+  }
+}

@@ -1,0 +1,85 @@
+// Revisions, and with them fencing tokens, grow also when a store has lost its newest entries or all of them.
+import { sleep, type Clock } from '@grp/core';
+import { createWorld } from '@grp/sim';
+import { expect, test } from 'vitest';
+import { Kv, KvMachine, KvService, skipLostRevisions } from '../src/index.ts';
+import { apply, clone, del, put } from './support.ts';
+
+const today = Date.UTC(2027, 0, 1);
+
+test('a restored store goes on above all lost revisions, keeps its keys, and tells watchers of the gap', () => {
+  const machine = new KvMachine();
+  for (const command of [put('a', '1'), put('a', '2'), put('b', ''), del('b')]) apply(machine, command);
+  skipLostRevisions(machine.state.store, today);
+  const restored = clone(machine, new KvMachine());
+  const { store } = restored.state;
+  expect(apply(restored, put('c', '')).revision).toBe(today * 1_000 + 1);
+  expect([store.get('a'), store.get('b')]).toMatchObject([{ content: '2', revision: 3 }, undefined]);
+  expect(() => store.changesWithin({ from: '', to: undefined }, 100, 10)).toThrow(/was deleted/);
+  skipLostRevisions(store, today - 3_600_000);
+  expect(store.revision, 'also if the clock is behind').toBeGreaterThan(today * 1_000 + 1e6);
+  expect(Number.isSafeInteger(Date.UTC(2250, 0) * 1_000)).toBe(true);
+});
+
+/** One server with the option, whose clock shows `wallMs` at first. */
+function open(wallMs: number, machine = new KvMachine()) {
+  const group: { leading: boolean; refusal: string | undefined } = { leading: true, refusal: undefined };
+  const world = createWorld<Kv>({
+    seed: 1,
+    start: ({ clock: simulated, random }) => {
+      const clock: Clock = {
+        now: () => simulated.now(),
+        wakeAt: (at, wake) => simulated.wakeAt(at, wake),
+        wallMs: () => wallMs + simulated.now(),
+      };
+      const log = {
+        propose: async (command: Uint8Array) => machine.apply(command),
+        readBarrier: async () => {},
+        raiseLevel: () => sleep(clock, 50).then(() => group.refusal),
+        get leading() {
+          return group.leading;
+        },
+        serving: true,
+      };
+      return new Kv(new KvService({ machine, log, clock, random, clockRevisions: true }), { clock });
+    },
+  });
+  world.addNode('a');
+  const put = async () => {
+    const outcome = world
+      .node('a')
+      .put('a', '')
+      .catch(({ message }: Error) => message);
+    await world.run(11_000);
+    return outcome;
+  };
+  return { group, put };
+}
+
+test('a store that begins anew takes its first revision from the clock, once', async () => {
+  const first = open(today);
+  const revision = (await first.put()) as number;
+  expect(revision).toBeGreaterThan(today * 1_000);
+  expect(await first.put()).toBe(revision + 1);
+  expect(await open(today + 30_000).put()).toBeGreaterThan(revision + 1);
+});
+
+test('a new store takes no write before that, and says why', async () => {
+  const { group, put } = open(today);
+  group.refusal = 'b has an older release';
+  expect(await put()).toMatch(/b has an older release/);
+  group.refusal = undefined;
+  expect(await put()).toBeGreaterThan(today * 1_000);
+  expect(await open(0).put()).toMatch(/clock is not set/);
+});
+
+test('a store that has counted from 1 goes on while its servers get the option', async () => {
+  const machine = new KvMachine();
+  apply(machine, put('a', ''));
+  const server = open(today, machine);
+  server.group.refusal = 'b has an older release';
+  expect(await server.put()).toBe(3);
+  server.group.refusal = undefined;
+  await server.put();
+  expect(await server.put()).toBeGreaterThan(today * 1_000);
+});

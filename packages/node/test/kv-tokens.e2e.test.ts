@@ -1,0 +1,59 @@
+// Fencing tokens grow, also when a store loses its newest entries.
+import { cp, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Kv } from '@grp/kv';
+import { expect, onTestFinished, test } from 'vitest';
+import { openKv, type OpenKvOptions } from '../src/kv/open-kv.ts';
+import { goOnFromSurvivor, readRaftLog, restoreGroup } from '../src/raft/recovery.ts';
+import { freePorts } from './support/free-ports.ts';
+import { temporaryFolder } from './support/temporary-folder.ts';
+
+async function open(port: number | undefined, dataDir: string, options: Partial<OpenKvOptions> = {}): Promise<Kv> {
+  const kv = await openKv({ name: 'a', bind: `127.0.0.1:${port}`, preset: 'local', dataDir, ...options });
+  onTestFinished(() => kv.close());
+  return kv;
+}
+
+async function tokenOf(kv: Kv, count = 1): Promise<number> {
+  const lock = await kv.lock('report');
+  await lock.release();
+  return count > 1 ? tokenOf(kv, count - 1) : lock.token;
+}
+
+test('after a restore and after a recovery, tokens are greater than the lost ones', async () => {
+  const folder = await temporaryFolder();
+  const [port = 0] = await freePorts(1, 10);
+  const [first, restored, survivor, file] = ['first', 'restored', 'survivor', 'backup'].map((name) =>
+    join(folder, name),
+  ) as [string, string, string, string];
+  let kv = await open(port, first);
+  await kv.put('colour', 'blue');
+  await expect
+    .poll(async () => {
+      const backup = await fetch(`http://127.0.0.1:${port + 7}/v1/raft/backup?group=kv`);
+      await writeFile(file, Buffer.from(await backup.arrayBuffer()));
+      return backup.status;
+    })
+    .toBe(200);
+  const lost = await tokenOf(kv, 5);
+  await kv.close();
+
+  await restoreGroup({ file, dataDir: restored, name: 'a' });
+  kv = await open(port, restored);
+  expect(await tokenOf(kv)).toBeGreaterThan(lost);
+  await expect(kv.watch('colour', { fromRevision: lost }).next()).rejects.toMatchObject({ code: 'KV_COMPACTED' });
+  await kv.put('size', 'large');
+  await kv.close();
+  await cp(restored, survivor, { recursive: true });
+  kv = await open(port, restored);
+  const lostAgain = await tokenOf(kv, 5);
+  await kv.close();
+
+  await goOnFromSurvivor({ dataDir: survivor, confirm: async () => {} });
+  const { firstIndex, lastIndex, snapshotIndex } = await readRaftLog(survivor);
+  expect([firstIndex, lastIndex], 'new servers get the snapshot').toEqual([snapshotIndex + 1, snapshotIndex]);
+  kv = await open(port, survivor);
+  const token = await tokenOf(kv);
+  expect([token > lostAgain, Number.isSafeInteger(token)]).toEqual([true, true]);
+  expect(await kv.list({ prefix: '' })).toMatchObject([{ value: 'blue', revision: 2 }, { value: 'large' }]);
+});
