@@ -135,7 +135,7 @@ export class GrpcServer {
     server.maxConnections = this.#options.connectionsMax ?? connectionsMaxDefault;
     // A client without TLS or without a valid certificate.
     server.on('tlsClientError', () => {});
-    server.listen({ host, port });
+    server.listen({ host, port, exclusive: true }); // a worker of node:cluster would otherwise share the port
     await once(server, 'listening');
     // A connection that the system could not accept must not end the process.
     server.on('error', () => {});

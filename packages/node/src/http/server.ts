@@ -250,7 +250,8 @@ const everywhere: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '
 /** Starts to listen. @throws GrpError NODE_PORT_IN_USE, NODE_ADDRESS_UNUSABLE */
 export async function listen(app: FastifyInstance, at: HostPort, scheme: 'http' | 'https'): Promise<Listening> {
   try {
-    await app.listen({ host: at.host, port: at.port });
+    // Without `exclusive`, a worker of node:cluster would share the port with the other workers.
+    await app.listen({ host: at.host, port: at.port, exclusive: true });
   } catch (cause) {
     throw listenError(cause, at);
   }

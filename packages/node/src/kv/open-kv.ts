@@ -1,14 +1,22 @@
+import cluster from 'node:cluster';
 import type { Kv, KvConfig, KvService } from '@grp/kv';
 import { invariant, loggerOf } from '@grp/core';
 import { assembleNode, realParts } from '../assemble.ts';
 import type { NodeOptions } from '../options.ts';
+import type { NodeParts } from '../ports.ts';
 import type { RoleTable } from '../role.ts';
 import { httpOffset, roles } from '../roles.ts';
+import type { OwnServer } from './shared-server.ts';
 
 /** The options of a server of the store. The others are those of `createNode`. */
 export interface OpenKvOptions extends Omit<NodeOptions, 'roles' | 'dataDir' | 'config'> {
-  /** The folder for this server's copy. Only one process can use it. */
+  /** The folder for this server's copy. Only one process can use it, unless they `share` it. */
   readonly dataDir: string;
+  /**
+   * Processes with the same `dataDir` share one server: one runs it, the others use it, and one of them takes it over when
+   * that process ends (default: true in a worker of `node:cluster`, as with the cluster mode of pm2).
+   */
+  readonly share?: boolean | undefined;
   /** Limits of the store, the same on all servers. */
   readonly limits?: Partial<KvConfig> | undefined;
   /** How long to wait for the other servers (default 60 s). */
@@ -17,6 +25,7 @@ export interface OpenKvOptions extends Omit<NodeOptions, 'roles' | 'dataDir' | '
 
 /** After this time, `openKv` says what it waits for. Usually it takes about a second. */
 const quietMs = 5_000;
+const timeoutMsDefault = 60_000;
 const defaultBind = '127.0.0.1:7946';
 
 /** The address for `join` of a node that prints the URL of its HTTP API. Other addresses stay as they are. */
@@ -35,41 +44,78 @@ function seedOf(address: string): string {
  * await using kv = await openKv({ bind: '10.0.0.1:7946', join: seeds, expect: 3, dataDir: 'data' });
  * await kv.put('colour', 'blue');
  */
-export async function openKv({ limits, timeoutMs = 60_000, join = [], ...options }: OpenKvOptions): Promise<Kv> {
+export async function openKv({ share, ...options }: OpenKvOptions): Promise<Kv> {
   const parts = realParts();
   const { clock } = parts;
-  let service: KvService | undefined;
+  const { timeoutMs = timeoutMsDefault } = options;
+  const build = (): Promise<OwnServer> => buildServer({ ...options, timeoutMs }, parts);
+  if (share ?? cluster.isWorker) {
+    const { openShared } = await import('./shared-server.ts');
+    const { dataDir, name, bind, join, expect, limits } = options;
+    const settings = JSON.stringify({ name, bind, join, expect, limits });
+    const warn = (code: string, text: string): void =>
+      warnOf(options, { code, text, event: 'kv.shared', reason: text });
+    return openShared({ dataDir, build, settings, timeoutMs, clock, warn });
+  }
+  const server = await build();
+  try {
+    await server.start();
+    const { Kv: Client } = await import('@grp/kv');
+    return new Client(server.service, { clock, onClose: () => server.stop({ leave: true }) });
+  } catch (cause) {
+    await server.stop({ leave: false });
+    throw cause;
+  }
+}
+
+/** Locks the data folder, and opens the ports. */
+async function buildServer(
+  { limits, timeoutMs, join = [], ...options }: Omit<OpenKvOptions, 'share'>,
+  parts: NodeParts,
+): Promise<OwnServer> {
+  const { clock } = parts;
+  let built: KvService | undefined;
   const table: RoleTable = {
     ...roles,
     kv: {
       ...roles.kv,
       async build(context) {
         const { buildKv } = await import('./role-kv.ts');
-        const built = await buildKv(context, limits);
-        ({ service } = built);
-        return built.role;
+        const { role, service } = await buildKv(context, limits);
+        built = service;
+        return role;
       },
     },
   };
   const node = await assembleNode({ ...options, join: join.map(seedOf), roles: ['swim', 'kv'] }, parts, table);
-  const cancel = clock.wakeAt(clock.now() + quietMs, () => {
+  const service = built;
+  invariant(service !== undefined, 'the role has been built');
+  const sayWhy = (): void => {
     const { notReady } = node.status();
     const { reason } = notReady.find(({ role }) => role === 'kv') ?? { reason: 'no majority of the servers answers' };
-    const { bind = defaultBind, logger } = options;
-    const text = `The store at ${bind} is not open yet, because ${reason}.`;
-    if (logger === undefined) process.emitWarning(text, { type: 'GrpWarning', code: 'KV_WAITING' });
-    else loggerOf(logger).log('warn', 'kv.waiting', { reason });
-  });
-  try {
-    await node.start();
-    invariant(service !== undefined, 'the role has been built');
-    await service.barrier({ timeoutMs });
-    const { Kv: Client } = await import('@grp/kv');
-    return new Client(service, { clock, onClose: () => node.stop() });
-  } catch (cause) {
-    await node.stop({ leave: false });
-    throw cause;
-  } finally {
-    cancel();
-  }
+    const text = `The store at ${options.bind ?? defaultBind} is not open yet, because ${reason}.`;
+    warnOf(options, { code: 'KV_WAITING', text, event: 'kv.waiting', reason });
+  };
+  return {
+    service,
+    async start() {
+      const cancel = clock.wakeAt(clock.now() + quietMs, sayWhy);
+      try {
+        await node.start();
+        await service.barrier({ timeoutMs });
+      } finally {
+        cancel();
+      }
+    },
+    stop: (how) => node.stop(how),
+  };
+}
+
+/** Writes a warning to the given logger, otherwise as one of the process. */
+function warnOf(
+  { logger }: Pick<OpenKvOptions, 'logger'>,
+  { code, text, event, reason }: Readonly<Record<'code' | 'text' | 'event' | 'reason', string>>,
+): void {
+  if (logger === undefined) process.emitWarning(text, { type: 'GrpWarning', code });
+  else loggerOf(logger).log('warn', event, { reason });
 }
