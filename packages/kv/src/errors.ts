@@ -127,6 +127,12 @@ const texts = {
     message: "The port for etcd's clients cannot be opened at $address: $problem.",
     hint: 'Free the port, or choose another base port.',
   },
+  KV_DENIED: {
+    kind: 'denied',
+    message: 'The store refuses this user.',
+    hint: 'Check user and password, and whether a role of this user may read and write these keys.',
+  },
+  KV_OPTION_INVALID: { kind: 'usage', message: 'The option $option is not valid: $problem.', hint: 'Correct it.' },
   KV_CLOSED: { kind: 'failure', message: 'The store was closed.', hint: 'Open it again.' },
 } satisfies Record<string, ErrorText>;
 

@@ -1,0 +1,2 @@
+export { connectEtcd } from './backend.ts';
+export type { EtcdClientOptions, EtcdClientTls } from './endpoints.ts';

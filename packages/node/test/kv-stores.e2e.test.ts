@@ -1,0 +1,237 @@
+// The same program on each way to get a `Kv`: an own server, that of another worker, and a real etcd with TLS and login.
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { withResolvers } from '@grp/core/compat';
+import { listRuns, openJobs } from '@grp/jobs';
+import type { Kv } from '@grp/kv';
+import { connectEtcd, type EtcdClientOptions } from '@grp/kv/etcd';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { openKv } from '../src/kv/open-kv.ts';
+import { testCertificate, testKey } from './support/certificate.ts';
+import { hasEtcd, startEtcd, type EtcdCluster } from './support/etcd.ts';
+
+const tls = { ca: testCertificate, cert: testCertificate, key: testKey };
+const root = { tls, user: 'root', password: 'secret', timeoutMs: 30_000 };
+let etcd: EtcdCluster;
+let dataDir: string;
+let server: Kv;
+const openShared = () => openKv({ bind: '127.0.0.1:0', preset: 'local', dataDir, share: true });
+
+beforeAll(async () => {
+  dataDir = await mkdtemp(join(tmpdir(), 'grp-stores-'));
+  server = await openShared();
+  if (!hasEtcd) return;
+  etcd = await startEtcd(1, { isSecure: true });
+  for (const command of [
+    'user add root:secret',
+    'user grant-role root root',
+    'user add app:apple',
+    'role add app',
+    'role grant-permission app readwrite app/ --prefix',
+    'user grant-role app app',
+    'auth enable',
+  ])
+    await etcd.etcdctl(...command.split(' '));
+});
+
+afterAll(async () => {
+  await server.close();
+  await rm(dataDir, { recursive: true });
+  if (hasEtcd) await etcd.stop();
+});
+
+function closing(kv: Kv): Kv {
+  onTestFinished(() => kv.close());
+  return kv;
+}
+
+const stores: Readonly<Record<string, () => Promise<Kv>>> = {
+  'a server of grp in this process': async () => server,
+  'the server of another worker': async () => closing(await openShared()),
+  etcd: async () => closing(connectEtcd({ endpoints: etcd.endpoints, ...root })),
+};
+
+for (const [index, [title, open]] of Object.entries(stores).entries()) {
+  const named = (name: string): string => `${index}${name}`;
+
+  describe.skipIf(title === 'etcd' && !hasEtcd)(`with ${title}`, () => {
+    test('keys have versions, and transactions compare them', async () => {
+      const kv = await open();
+      const [a, b, prefix] = [named('k/ä'), named('k/b'), named('k/')];
+      const revision = await kv.put(a, 'one');
+      await kv.put(b, Uint8Array.of(255, 0));
+      const txn = { if: [{ key: a, revision }], do: [{ put: a, value: 'two' }], else: [{ get: a }] };
+      expect(await kv.txn(txn)).toMatchObject({ succeeded: true, revision: revision + 2 });
+      expect(await kv.txn(txn)).toMatchObject({
+        succeeded: false,
+        results: [{ entries: [{ value: 'two', version: 2 }] }],
+      });
+      expect(await kv.get(a, { revision })).toMatchObject({ value: 'one', createdRevision: revision, lease: 0n });
+      expect([...((await kv.get(b, { local: true }))?.bytes ?? [])]).toEqual([255, 0]);
+      expect(await kv.list({ prefix }, { limit: 1, keysOnly: true })).toMatchObject([{ key: b, value: '' }]);
+      expect([await kv.delete({ prefix }), await kv.get(a)]).toEqual([2, undefined]);
+      expect(await kv.members()).toMatchObject([{ alive: true, leader: true }]);
+    });
+
+    test('refusals have the same codes', async () => {
+      const kv = await open();
+      const key = named('refused');
+      const revision = await kv.put(key, '');
+      await kv.compact(await kv.put(key, 'again'));
+      const twice = [
+        { put: key, value: '' },
+        { put: key, value: '' },
+      ];
+      const refused = {
+        KV_KEY_INVALID: () => kv.put('', ''),
+        KV_KEY_TWICE: () => kv.txn({ do: twice }),
+        KV_LEASE_NOT_FOUND: () => kv.renewLease(5n),
+        KV_LEASE_TTL_INVALID: () => kv.grantLease(0),
+        KV_REVISION_FUTURE: () => kv.get(key, { revision: revision + 1_000 }),
+        KV_COMPACTED: async () => kv.watch(key, { fromRevision: revision }).next(),
+      };
+      for (const [code, call] of Object.entries(refused)) await expect(call()).rejects.toMatchObject({ code });
+    });
+
+    test('a watch reports past and new changes once and in order, and a lease takes its keys along', async () => {
+      const kv = await open();
+      const prefix = named('w/');
+      const { id: lease } = await kv.grantLease(60);
+      const fromRevision = await kv.put(`${prefix}a`, '1', { lease });
+      const seen: string[] = [];
+      for await (const { changes } of kv.watch({ prefix }, { fromRevision, previous: true })) {
+        seen.push(changes.map(({ type, key, previous }) => `${type} ${key.at(-1)} ${previous?.value}`).join());
+        if (seen.length === 1) await kv.put(`${prefix}a`, '2', { lease });
+        if (seen.length === 2) await kv.revokeLease(lease);
+        if (seen.length === 3) break;
+      }
+      expect(seen).toEqual(['put a undefined', 'put a 1', 'delete a 2']);
+      expect(await kv.leases()).not.toContain(lease);
+      const observed = kv.observe(named('limit'));
+      expect((await observed.next()).value).toEqual([]);
+      await kv.put(named('limit'), '5');
+      expect((await observed.next()).value).toMatchObject([{ value: '5' }]);
+      await observed.return();
+    });
+
+    test('a lock has one holder at a time, with growing tokens, and a former holder cannot write', async () => {
+      const [a, b] = [await open(), await open()];
+      const name = named('lock');
+      const first = await a.lock(name, { ttl: 60 });
+      await expect(b.lock(name, { wait: 0 })).rejects.toMatchObject({ code: 'KV_LOCK_TAKEN' });
+      const waiting = b.lock(name, { ttl: 60 });
+      await b.delete(first.key);
+      const second = await waiting;
+      expect(second.token).toBeGreaterThan(first.token);
+      await expect.poll(() => first.signal.aborted).toBe(true);
+      expect(await a.txn({ if: [first.condition], do: [{ delete: second.key }] })).toMatchObject({ succeeded: false });
+      expect(await b.renewLease((await b.get(second.key))?.lease ?? 0n)).toBe(60);
+      await second.release();
+    });
+
+    test('an election, a barrier and once work', async () => {
+      const both = [await open(), await open()] as const;
+      const [a, b] = both.map((kv) => kv.election(named('election')));
+      const term = await a?.campaign('a', { ttl: 60 });
+      const next = b?.campaign('b', { ttl: 60 });
+      expect(await b?.leader()).toMatchObject({ value: 'a' });
+      await term?.release();
+      const last = await next;
+      expect(await a?.leader()).toMatchObject({ value: 'b' });
+      await last?.release();
+      await Promise.all(both.map((kv) => kv.barrier(named('barrier'), 2, { ttl: 60 })));
+      const ran = await Promise.all(both.map((kv) => kv.once(named('once'), { every: 60, ttl: 60 }, async () => {})));
+      expect(ran.filter(Boolean)).toHaveLength(1);
+    });
+
+    test('two hosts run a job once each time', async () => {
+      const both = [await open(), await open()] as const;
+      const hosts = both.map((kv) => openJobs(kv, { ttl: 60 }));
+      const numbers: number[] = [];
+      const { promise: twice, resolve } = withResolvers<void>();
+      for (const jobs of hosts)
+        jobs.schedule(named('job'), { cron: 'every 1 seconds' }, async ({ run }) => {
+          if (numbers.push(run.number) === 2) resolve();
+        });
+      await twice;
+      await Promise.all(hosts.map((jobs) => jobs.close()));
+      expect(numbers.slice(0, 2)).toEqual([1, 2]);
+      expect(await listRuns(both[0], named('job'))).toContainEqual(
+        expect.objectContaining({ number: 1, result: 'ok' }),
+      );
+    });
+  });
+}
+
+describe.skipIf(!hasEtcd)('a client of etcd', () => {
+  const connect = (options: Partial<EtcdClientOptions>) =>
+    closing(connectEtcd({ endpoints: etcd.endpoints, ...root, ...options }));
+
+  test('says when its login, its rights or a certificate are wrong', async () => {
+    await expect(connect({ password: 'wrong' }).get('a')).rejects.toMatchObject({ code: 'KV_DENIED', kind: 'denied' });
+    const app = connect({ user: 'app', password: 'apple' });
+    await (await app.lock('app/report')).release();
+    await expect(app.put('other', '')).rejects.toMatchObject({ code: 'KV_DENIED' });
+    await expect(app.watch('other').next()).rejects.toMatchObject({ code: 'KV_DENIED' });
+    const message = expect.stringMatching(/self.signed certificate/);
+    await expect(connect({ tls: true }).get('a')).rejects.toMatchObject({ code: 'KV_UNAVAILABLE', message });
+    const endpoints = etcd.endpoints.map((endpoint) => endpoint.replace('127.0.0.1', '127.0.0.2'));
+    await expect(connect({ endpoints }).get('a')).rejects.toThrow(/does not match certificate/);
+  });
+
+  test('logs in again when its token has ended', async () => {
+    const app = connect({ user: 'app', password: 'apple' });
+    await app.put('app/a', '1');
+    // This ends all tokens.
+    await etcd.etcdctl('--user', 'root:secret', 'auth', 'disable');
+    await etcd.etcdctl('auth', 'enable');
+    await app.put('app/a', '2');
+    expect(await app.get('app/a')).toMatchObject({ version: 2 });
+  });
+
+  test.each([
+    { endpoints: [] },
+    { endpoints: ['etcd'] },
+    { endpoints: ['http://127.0.0.1:1', 'https://127.0.0.1:2'], tls: undefined },
+    { password: undefined },
+    { tls: { ca: '/etc/ca.pem' } },
+    { tls: { cert: testCertificate } },
+  ])('refuses wrong options at once (%#)', (options) => {
+    expect(() => connect(options)).toThrow(expect.objectContaining({ code: 'KV_OPTION_INVALID' }));
+  });
+
+  test('goes on without a gap or a double write when a server freezes, and when one is killed', async () => {
+    const cluster = await startEtcd(3);
+    onTestFinished(() => cluster.stop());
+    const open = () => closing(connectEtcd({ endpoints: cluster.endpoints, timeoutMs: 3_000 }));
+    await expect.poll(() => open().leases()).toEqual([]);
+    // Each client begins at one server, and its watch stays there. Together, they nearly always use all three.
+    const clients = Array.from({ length: 8 }, open);
+    const [writer] = clients as [Kv];
+    const seen = clients.map((kv) => {
+      const values: string[] = [];
+      void (async () => {
+        for await (const { changes } of kv.watch('count', { fromRevision: 1 }))
+          for (const change of changes) values.push(change.type === 'put' ? change.entry.value : '');
+      })();
+      return values;
+    });
+    let count = 0;
+    const writeAndSee = async (): Promise<void> => {
+      await expect.poll(() => writer.put('count', `${++count}`)).toBeGreaterThan(0);
+      const last = `${count}`;
+      await expect.poll(() => seen.every((values) => values.includes(last))).toBe(true);
+    };
+    await writeAndSee();
+    cluster.processes[0]?.kill('SIGSTOP');
+    await writeAndSee();
+    cluster.processes[0]?.kill('SIGCONT');
+    await writeAndSee();
+    cluster.processes[1]?.kill('SIGKILL');
+    await writeAndSee();
+    await expect.poll(async () => (await writer.members()).filter(({ alive }) => alive)).toHaveLength(2);
+    const version = (await writer.get('count'))?.version;
+    for (const values of seen) expect([values.length, new Set(values).size]).toEqual([version, version]);
+  });
+});
