@@ -39,6 +39,9 @@ export const nodeFlags = {
     ['lease', 'majority'],
   ),
   'dfs-replicas': whole('role dfs: copies of each new file or object; 1 if the node stays alone (default: 3)', 1, 16),
+  'kv-clock-revisions': toggle(
+    'role kv: a new store takes its first revision from the clock, so that tokens still grow',
+  ),
   'key-file': text('file with the cluster key in base64 (mode 600); encrypts the traffic between nodes', 'FILE'),
   'raft-plaintext': choice(
     'with a key: accept unencrypted raft messages from servers of the oldest version (auto: until each server is upgraded)',
@@ -72,6 +75,7 @@ export function sharedOptions(
     ...(flags['keep-blocks'] && { keepBlocks: true }),
     dfsReads: flags['dfs-reads'],
     dfsReplicas: flags['dfs-replicas'],
+    ...(flags['kv-clock-revisions'] && { kvClockRevisions: true }),
     keyFile: flags['key-file'],
     raftPlaintext: flags['raft-plaintext'],
     loss: flags.loss,

@@ -118,6 +118,11 @@ export interface NodeOptions {
   /** Copies of the files and objects that clients put through this node without a number (default 3). */
   readonly dfsReplicas?: number | undefined;
   /**
+   * Whether the store of the role kv takes its first revision from the clock. Its fencing tokens are then greater than
+   * those of an earlier store whose folders are lost. Give it to all servers (default false).
+   */
+  readonly kvClockRevisions?: boolean | undefined;
+  /**
    * Whether this node accepts the unencrypted streams of raft servers of earlier versions, although it has a key
    * (default `auto`: until each has proved the key once).
    */

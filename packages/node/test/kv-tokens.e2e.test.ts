@@ -57,3 +57,20 @@ test('after a restore and after a recovery, tokens are greater than the lost one
   expect([token > lostAgain, Number.isSafeInteger(token)]).toEqual([true, true]);
   expect(await kv.list({ prefix: '' })).toMatchObject([{ value: 'blue', revision: 2 }, { value: 'large' }]);
 });
+
+test('with kvClockRevisions, tokens also grow when all servers begin with empty folders', async () => {
+  const ports = await freePorts(2, 10);
+  const options = { join: ports.map((port) => `127.0.0.1:${port}`), expect: 2, kvClockRevisions: true };
+  const tokens: number[] = [];
+  for (const size of [2, 1]) {
+    const given = size === 2 ? options : { kvClockRevisions: true };
+    const opening = ports
+      .slice(0, size)
+      .map(async (port) => open(port, await temporaryFolder(), { ...given, name: `n${port}` }));
+    const stores = await Promise.all(opening);
+    for (const kv of stores) tokens.push(await tokenOf(kv));
+    await Promise.all(stores.map((kv) => kv.close()));
+  }
+  expect(tokens[0]).toBeGreaterThan(1e15);
+  expect(tokens).toEqual([...new Set(tokens)].toSorted((a, b) => a - b));
+});

@@ -30,6 +30,7 @@ import { listJobs, listRuns, type JobStatus, type JobStore } from '@grp/jobs';
 import type { Swim } from '@grp/swim';
 import { sealStreams } from '@grp/transport-udp';
 import type { Registry, Sample } from '../metrics.ts';
+import type { GroupLevel } from '../raft/group-level.ts';
 import type { HostedGroup } from '../raft/hosted-group.ts';
 import { overloaded, replicatedLog } from '../raft/replicated-log.ts';
 import { raftBackup } from '../raft/recovery.ts';
@@ -57,6 +58,7 @@ interface KvLogOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly swim: Swim | undefined;
+  readonly level: GroupLevel;
 }
 
 /** Time for one attempt. The store then repeats the command itself. */
@@ -98,6 +100,10 @@ class KvLog implements ReplicatedLog {
 
   notReady(): string | undefined {
     return this.#options.group.notReady()?.reason;
+  }
+
+  async raiseLevel(level: number): Promise<string | undefined> {
+    return (await this.#options.level.raise(level))?.problem;
   }
 
   members(): readonly KvMember[] {
@@ -345,8 +351,15 @@ export async function buildKv(context: RoleContext, config: Partial<KvConfig> = 
   const group = host.open(kvGroup, machine, { servesClients: true, clientRole: 'kv' });
   const streams =
     keyring === undefined ? network.streams : sealStreams({ streams: network.streams, keyring, clock, logger });
-  const log = new KvLog({ group, streams, clock, random: random.fork('kv-log'), swim: context.swim });
-  const service = new KvService({ machine, log, clock, random: random.fork('kv') });
+  const level = host.levelOf(kvGroup);
+  const log = new KvLog({ group, level, streams, clock, random: random.fork('kv-log'), swim: context.swim });
+  const service = new KvService({
+    machine,
+    log,
+    clockRevisions: options.given.kvClockRevisions,
+    clock,
+    random: random.fork('kv'),
+  });
   const etcd = etcdServer(context, { group, service });
   const { port } = await etcd.start();
   const kv = new Kv(service, { clock });
