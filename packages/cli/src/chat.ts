@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { defined, GrpError, sanitizeText, isRecord, formatAddress, parseAddress } from '@grp/core';
 import type { ChatClient, ChatMessage, ChatRoom } from '@grp/chat';
+import { anySignal } from '@grp/core/compat';
 import { Args } from './frame/oclif.ts';
 import type { Interfaces } from '@oclif/core';
 import type { Terminal } from '@grp/node/api';
@@ -650,7 +651,7 @@ With --local, the server in --node answers from its own copy. This works without
         if (flags.talk) this.say(`You write as ${sanitizeText(name)}.`);
         const mark = readMark(client, args.room);
         const over = new AbortController();
-        const either = AbortSignal.any([signal, over.signal]);
+        const either = anySignal([signal, over.signal]);
         const onRefused = (error: unknown): void => this.say(sanitizeText((error as Error).message));
         let problem: unknown;
         if (flags.talk)

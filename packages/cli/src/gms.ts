@@ -1,5 +1,6 @@
 import { emitKeypressEvents, type Key } from 'node:readline';
 import { sanitizeText } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
 import { type ViewDocument, gmsApi, timeText } from '@grp/node/api';
 import { fnv1a } from '@grp/core/wire';
 import { NodeClient } from './client/http-client.ts';
@@ -349,7 +350,7 @@ On a terminal, keys crash, pause and restart the selected node. Without a termin
     const wall = new Wall(targets.map(({ id }) => id));
     const ended = new AbortController();
     const ends = flags.duration === undefined ? [] : [AbortSignal.timeout(flags.duration)];
-    const signal = AbortSignal.any([this.armSignals().signal, ended.signal, ...ends]);
+    const signal = anySignal([this.armSignals().signal, ended.signal, ...ends]);
     await Promise.all([
       ...targets.map((target) => feedWall(wall, target, signal)),
       paintAll(targets, flags.rate ?? 4, signal),

@@ -1,4 +1,5 @@
 import { GrpError, sanitizeText } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
 import {
   Answers,
   bytesText,
@@ -561,7 +562,7 @@ async function watchSamples(grp: GrpCommand, fetch: () => Promise<TopSample>, in
     : () => {};
   try {
     await watchLive({
-      signal: AbortSignal.any([signal, ended.signal]),
+      signal: anySignal([signal, ended.signal]),
       intervalMs,
       terminal: true,
       fetch: async () => (isHeld && shown) || fetch(),

@@ -51,6 +51,7 @@ export function sharedAbortController(): AbortController {
  * server's signal would grow with each request. This removes what is left, as later versions do.
  */
 export function anySignal(signals: AbortSignal[]): AbortSignal {
+  // oxlint-disable-next-line no-restricted-properties -- all others call this function
   const any = AbortSignal.any(signals);
   if (nodeProcess()?.versions?.node?.startsWith('20.') !== true) return any;
   for (const source of linksOf(any, 'kSourceSignals')) {

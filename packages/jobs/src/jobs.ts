@@ -1,5 +1,6 @@
 import { hostname } from 'node:os';
 import { GrpError, sleep, systemClock, type Cancel, type Clock, type Millis } from '@grp/core';
+import { anySignal, sharedAbortController } from '@grp/core/compat';
 import { jobError } from './errors.ts';
 import { JobsMachine, type HostTime, type JobNews, type JobsEffect, type JobsInput, type JobView } from './machine.ts';
 import type { JobStore, JobStoreLease } from './ports.ts';
@@ -93,7 +94,7 @@ export class Jobs implements AsyncDisposable {
   readonly #machine: JobsMachine;
   readonly #jobs = new Map<string, Scheduled>();
   readonly #inbox: JobsInput[] = [];
-  readonly #closed = new AbortController();
+  readonly #closed = sharedAbortController();
   #isStepping = false;
   #lease: JobStoreLease | undefined;
   #cancelTimer: Cancel = () => {};
@@ -311,7 +312,7 @@ export class Jobs implements AsyncDisposable {
     const session = lease.id.toString(16);
     this.#lease = lease;
     this.#isAway = false;
-    const over = AbortSignal.any([signal, lease.signal]);
+    const over = anySignal([signal, lease.signal]);
     const end = (): void => {
       if (!this.#endWith(lease.signal.reason)) this.#push({ type: 'session', session: undefined });
     };

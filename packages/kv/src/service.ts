@@ -1,4 +1,5 @@
 import { GrpError, systemRandom, type Clock, type Millis, type Random, sleep, Deadlines, type Cancel } from '@grp/core';
+import { anySignal, sharedAbortController } from '@grp/core/compat';
 import { encodeShape } from '@grp/core/wire';
 import type {
   AtRevision,
@@ -59,7 +60,7 @@ export class KvService implements KvBackend {
   readonly #watchers: Watchers;
   readonly #batcher: Batcher;
   readonly #clockStart: ClockStart | undefined;
-  readonly #over = new AbortController();
+  readonly #over = sharedAbortController();
   /** A barrier that has not begun. */
   #nextBarrier: Promise<void> | undefined;
 
@@ -219,7 +220,7 @@ export class KvService implements KvBackend {
     const { compactedRevision: oldest } = this.store;
     if (fromRevision < oldest) throw kvError('KV_COMPACTED', { context: { revision: fromRevision, oldest } });
     const watcher = this.openWatcher({ ...range, fromRevision });
-    const over = signal === undefined ? this.#over.signal : AbortSignal.any([signal, this.#over.signal]);
+    const over = signal === undefined ? this.#over.signal : anySignal([signal, this.#over.signal]);
     let wakeUp: () => void = () => {};
     const onAbort = (): void => wakeUp();
     watcher.onReady = onAbort;

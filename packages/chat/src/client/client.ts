@@ -13,6 +13,7 @@ import {
   type Random,
   type Setback,
 } from '@grp/core';
+import { sharedAbortController } from '@grp/core/compat';
 import type { MethodName, RequestOf, ResponseOf, ConverseResponse, Message } from '../messages.ts';
 import { Channels, type ConverseStream } from './channels.ts';
 import { chatError } from '../errors.ts';
@@ -433,7 +434,7 @@ interface DirectoryOptions {
 class Directory {
   readonly servers: FailoverServers;
   readonly #options: DirectoryOptions;
-  readonly #isOver = new AbortController();
+  readonly #isOver = sharedAbortController();
   #timer: ReturnType<typeof setInterval> | undefined;
   #refreshedAt = -Infinity;
 

@@ -8,6 +8,7 @@ import { type MembersDocument, bytesText, type RepairDocument, type ViewDocument
 import { ChatClient, parseClusterFile } from '@grp/chat';
 import { connectKv, httpTransport, type Kv, type KvTransport } from '@grp/kv';
 import { formatAddress } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
 import { NodeClient, type NodeEvent } from '../client/http-client.ts';
 import { bringUp, untilLed } from '../cluster/up.ts';
 import { killNode, restartNode, type ObservedNode } from '../cluster/control.ts';
@@ -130,8 +131,8 @@ async function groupAct(stage: Stage): Promise<Act> {
   const leader = await leaderAt(nodes[0] as ObservedNode);
   const record = new GroupRecord();
   const [listening, sending] = [new AbortController(), new AbortController()];
-  const followers = nodes.map((node) => follow(record, node, AbortSignal.any([signal, listening.signal])));
-  const senders = nodes.map((node) => multicastAlways(record, node, AbortSignal.any([signal, sending.signal]), 5));
+  const followers = nodes.map((node) => follow(record, node, anySignal([signal, listening.signal])));
+  const senders = nodes.map((node) => multicastAlways(record, node, anySignal([signal, sending.signal]), 5));
   try {
     await sleep(groupPhaseMs, undefined, { signal });
     tell.line(`The last ${coloursShown} colours of each node:`);
@@ -342,7 +343,7 @@ async function jobAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
   const over = new AbortController();
   const stores = hosts.map(({ http }) => storeOn(http));
   const running = hosts.map(({ id }, index) =>
-    runJob(stores[index] as Kv, id, ticks, AbortSignal.any([signal, over.signal])),
+    runJob(stores[index] as Kv, id, ticks, anySignal([signal, over.signal])),
   );
   const tickOf = async (isWanted: (tick: Tick) => boolean): Promise<Tick> => {
     const found = await waitFor(() => ticks.find(isWanted), { timeoutMs: patienceMs, signal });
@@ -469,7 +470,7 @@ async function chatAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
     for (let index = 0; index < writerCount; index++) {
       const client = await chatClient(dir, token);
       clients.push(client);
-      writing.push(write(client, room, `w${index}`, AbortSignal.any([signal, stop.signal])));
+      writing.push(write(client, room, `w${index}`, anySignal([signal, stop.signal])));
     }
     await sleep(chatPhaseMs, undefined, { signal });
     await Promise.all(dead.map((id) => killNode(dir, id)));

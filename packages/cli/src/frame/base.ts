@@ -1,4 +1,5 @@
 import { isRecord, type GrpError, foreignNotation, sanitizeText } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
 import type { YAMLError } from 'yaml';
 import type { Fields, Given, Route, Terminal } from '@grp/node/api';
 import type { Interfaces, Config } from '@oclif/core';
@@ -344,7 +345,7 @@ export abstract class GrpCommand extends Command {
   ): Promise<void> {
     const client = await this.client(flags);
     const ends = flags.duration === undefined ? [] : [AbortSignal.timeout(flags.duration)];
-    const signal = AbortSignal.any([this.armSignals().signal, ...ends]);
+    const signal = anySignal([this.armSignals().signal, ...ends]);
     let seen = 0;
     for await (const event of await client.events({ kinds, signal })) {
       write(event);

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { constants } from 'node:os';
 import { exitCodes, GrpError } from '@grp/core';
+import { sharedAbortController } from '@grp/core/compat';
 import { cliError, usageError } from './errors.ts';
 import { nearest } from './values.ts';
 
@@ -24,7 +25,7 @@ export interface Interruption {
  * the reader of that line may send a signal.
  */
 export function armSignals(onSecond: () => void = () => {}): Interruption {
-  const controller = new AbortController();
+  const controller = sharedAbortController();
   let first: NodeJS.Signals = 'SIGINT';
   const handle = (name: NodeJS.Signals): void => {
     if (!controller.signal.aborted) {

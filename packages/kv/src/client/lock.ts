@@ -1,5 +1,6 @@
 import { create } from '@grp/core/wire';
 import { GrpError, type Clock, type Millis, sleep, type Cancel } from '@grp/core';
+import { anySignal, sharedAbortController } from '@grp/core/compat';
 import type { KvBackend, ReadOptions, WatchedRange, WatchOptions } from '../backend.ts';
 import { keyOf, utf8, eventTypes, sortOrders, sortTargets } from '../bytes.ts';
 import { kvError } from '../errors.ts';
@@ -116,7 +117,7 @@ export async function takePlace(
 ): Promise<KvLock> {
   const lease = await KvLease.open(backend, clock, ttl, { signal });
   try {
-    const over = signal === undefined ? lease.signal : AbortSignal.any([signal, lease.signal]);
+    const over = signal === undefined ? lease.signal : anySignal([signal, lease.signal]);
     const until = wait === undefined ? Infinity : clock.now() + wait * 1_000;
     const key = `${name}/${leaseText(lease.id)}`;
     const put = create(PutRequest, { key: utf8(key), value: utf8(value), lease: lease.id });
@@ -126,7 +127,7 @@ export async function takePlace(
       before = await keysBefore(backend, { name, permits }, token, { signal: over });
       if (!before.isWaiting) throw kvError('KV_LOCK_LOST', { context: { name } });
       if (before.keys.length < permits) break;
-      if (!(await within(clock, until, (late) => oneDeleted(backend, before, AbortSignal.any([over, late])))))
+      if (!(await within(clock, until, (late) => oneDeleted(backend, before, anySignal([over, late])))))
         throw kvError('KV_LOCK_TAKEN', { context: { name } });
     }
     const lock = new KvLock(backend, lease, { name, key, token });
@@ -293,7 +294,7 @@ export class KvLease implements AsyncDisposable {
   readonly ttl: number;
   readonly #backend: KvBackend;
   readonly #clock: Clock;
-  readonly #lost = new AbortController();
+  readonly #lost = sharedAbortController();
   #validUntil: Millis;
   #cancelTimer: Cancel = () => {};
 
@@ -435,7 +436,7 @@ export class KvElection {
         await sleep(this.#clock, againMs, signal);
         continue;
       }
-      const over = signal === undefined ? term.signal : AbortSignal.any([signal, term.signal]);
+      const over = signal === undefined ? term.signal : anySignal([signal, term.signal]);
       try {
         await work({ signal: over, term });
       } catch (cause) {
@@ -492,7 +493,7 @@ export async function waitForAll(
 ): Promise<void> {
   const lease = await KvLease.open(backend, clock, ttl, { signal });
   try {
-    const over = signal === undefined ? lease.signal : AbortSignal.any([signal, lease.signal]);
+    const over = signal === undefined ? lease.signal : anySignal([signal, lease.signal]);
     const key = utf8(`${name}/${leaseText(lease.id)}`);
     const { revision } = await backend.execute(
       { case: 'put', value: create(PutRequest, { key, lease: lease.id }) },

@@ -8,6 +8,7 @@ import {
   type Millis,
   type Random,
 } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
 import { create, encodeShape, list, message, type Shape } from '@grp/core/wire';
 import type {
   AtRevision,
@@ -116,7 +117,7 @@ class EtcdBackend implements KvBackend {
   }
 
   async *watch(range: WatchedRange, { signal }: WatchOptions = {}): AsyncGenerator<WatchedEvents, void, void> {
-    const over = signal === undefined ? this.closed : AbortSignal.any([signal, this.closed]);
+    const over = signal === undefined ? this.closed : anySignal([signal, this.closed]);
     let next = range.fromRevision === 0 ? 1 : range.fromRevision; // for etcd, 0 means now
     while (!over.aborted) {
       try {

@@ -14,6 +14,7 @@ import {
   type Random,
   type Setback,
 } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
 import { create, decodeShape, encodeShape, message, nested, type Shape } from '@grp/core/wire';
 import {
   Client,
@@ -244,7 +245,7 @@ export class Endpoints {
       clock,
       isRepeatable,
       timeoutMs,
-      signal: signal === undefined ? this.#over.signal : AbortSignal.any([signal, this.#over.signal]),
+      signal: signal === undefined ? this.#over.signal : anySignal([signal, this.#over.signal]),
       errorOf: ({ problem }) => kvError('KV_UNAVAILABLE', { context: { problem } }),
     });
   }

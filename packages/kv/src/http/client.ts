@@ -15,6 +15,7 @@ import {
   type Random,
   type Setback,
 } from '@grp/core';
+import { anySignal, sharedAbortController } from '@grp/core/compat';
 import { create } from '@grp/core/wire';
 import type {
   Carried,
@@ -122,7 +123,7 @@ class KvHttpClient implements KvBackend {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #timeoutMs: number;
-  readonly #over = new AbortController();
+  readonly #over = sharedAbortController();
   readonly #batcher: Batcher;
   #learntAt = -Infinity;
   /** Until then, each command is sent alone. */
@@ -197,7 +198,7 @@ class KvHttpClient implements KvBackend {
     let next = fromRevision;
     while (!over.aborted) {
       const connection = new AbortController();
-      const end = AbortSignal.any([over, connection.signal]);
+      const end = anySignal([over, connection.signal]);
       const body = { ...range, ...(next !== undefined && { fromRevision: next }) };
       try {
         const [server, lines] = await this.#open(body, end);
@@ -279,7 +280,7 @@ class KvHttpClient implements KvBackend {
   }
 
   #untilClosed(signal: AbortSignal | undefined): AbortSignal {
-    return signal === undefined ? this.#over.signal : AbortSignal.any([signal, this.#over.signal]);
+    return signal === undefined ? this.#over.signal : anySignal([signal, this.#over.signal]);
   }
 
   /** Asks now and then where the servers are. */

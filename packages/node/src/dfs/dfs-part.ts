@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatAddress, sleep, type Address, type Cancel, type Streams } from '@grp/core';
+import { sharedAbortController } from '@grp/core/compat';
 import {
   type MetaReply,
   type MetaRequest,
@@ -79,7 +80,7 @@ export class DfsPart {
   /** Encrypted if the node has a key. */
   readonly #streams: Streams;
   readonly #transfers: Peers;
-  readonly #stopping = new AbortController();
+  readonly #stopping = sharedAbortController();
   /** Undefined: the port for S3 clients is open, or there is none. */
   #openS3: (() => Promise<number>) | undefined;
   #starting: Promise<void> | undefined;

@@ -1,4 +1,5 @@
 import { causeText, plural, sleep, type Clock, type Logger, type Millis, type Random } from '@grp/core';
+import { sharedAbortController } from '@grp/core/compat';
 import type { MetaReply, MetaRequest } from '@grp/dfs';
 import { scrub, type BlobStore, type StoredBlob } from '@grp/dfs/node';
 import { blobIdFrom } from '@grp/dfs/protocol';
@@ -42,7 +43,7 @@ const dayMs = 86_400_000;
  */
 export class ServerLife {
   readonly #options: ServerLifeOptions;
-  readonly #stop = new AbortController();
+  readonly #stop = sharedAbortController();
   readonly #rotten = new Set<string>();
   /** All damaged copies since the start. The same one can be found several times until it is replaced. */
   readonly #damaged = new Set<string>();

@@ -1,3 +1,4 @@
+import { anySignal } from '@grp/core/compat';
 import type { Delivery, GroupHandle, GroupMember, View, Worker, Group, Receipt } from '@grp/gms';
 import { asDocument, payloadFields, payloadBytes, payload, whole, get, post } from '../api/route.ts';
 import { jsonLines, type HubStyle, type NodeEventBody, type EventHub } from '../http/events.ts';
@@ -117,7 +118,7 @@ export const gmsApi = {
     bodyBytesMax: 8 * 1_048_576,
     answer: async ({ facts, multicastTimeoutMs }: GmsRouteOptions, input, { signal }) => {
       const { count = 1, timeoutMs = multicastTimeoutMs } = input;
-      const limit = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
+      const limit = anySignal([signal, AbortSignal.timeout(timeoutMs)]);
       const { first, last } = await multicastMany(facts.group, payloadBytes(input), count, limit);
       return asDocument('gms.mcast', { sender: facts.group.self.id, count, ...last, first });
     },

@@ -10,6 +10,7 @@ import {
   type Cancel,
   type HostPort,
 } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
 import {
   createGroup,
   createHeartbeatDetector,
@@ -109,7 +110,7 @@ class GroupJoiner {
         nodes,
         joinOnly: this.isJoinOnly,
         timeoutMs: patienceMs,
-        signal: AbortSignal.any([signal, this.#again.signal]),
+        signal: anySignal([signal, this.#again.signal]),
       });
       logger.log('info', 'gms.joined', { view: view.id, members: view.members.length, attempt });
       this.isJoined = true;

@@ -1,5 +1,6 @@
 import type { FastifyRequest, FastifyReply, FastifyInstance } from 'fastify';
 import type { Clock } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
 import { httpError } from '../errors.ts';
 import type { Field, Fields, Route } from '../api/route.ts';
 
@@ -81,7 +82,7 @@ export function patienceOf(request: FastifyRequest, reply: FastifyReply, clock: 
     () => late.abort(),
   );
   reply.raw.once('close', cancel);
-  return { signal: AbortSignal.any([gone, late.signal]), ranOut: () => late.signal.aborted, ms, end: cancel };
+  return { signal: anySignal([gone, late.signal]), ranOut: () => late.signal.aborted, ms, end: cancel };
 }
 
 /**

@@ -11,6 +11,7 @@ import {
   type Random,
   type Streams,
 } from '@grp/core';
+import { anySignal, sharedAbortController } from '@grp/core/compat';
 import { dialStreams } from '@grp/transport-udp';
 import { clientConfig, serviceConfig, type ClientConfig } from '../../config.ts';
 import { dfsError } from '../../errors.ts';
@@ -168,7 +169,7 @@ export class DfsClient {
   readonly #parts: PartTables;
   readonly #replicas: number;
   readonly #assertName: (name: string) => void;
-  readonly #runs = new AbortController();
+  readonly #runs = sharedAbortController();
   #late: { readonly blob: BlobId; readonly ack: Ack }[] = [];
   #cancelLate: Cancel | undefined;
   #refusedUntil = -Infinity;
@@ -352,7 +353,7 @@ export class DfsClient {
   #common(signal: AbortSignal | undefined) {
     return {
       meta: this.#meta,
-      signal: signal === undefined ? this.#runs.signal : AbortSignal.any([signal, this.#runs.signal]),
+      signal: signal === undefined ? this.#runs.signal : anySignal([signal, this.#runs.signal]),
       onFailed: (server: ServerId) => this.#views.failed(server),
       onStalled: (server: ServerId) => this.#views.stalled(server),
     };

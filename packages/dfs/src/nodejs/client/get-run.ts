@@ -1,7 +1,7 @@
 import { createHash, hash, type Hash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { drive, type Driver } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
+import { anySignal, withResolvers } from '@grp/core/compat';
 import {
   GetMachine,
   type GetEffect,
@@ -197,7 +197,7 @@ export class GetRun {
     const length = Math.max(0, Math.min(wanted, manifest.bytes - offset));
     this.#found = { manifest, offset, length };
     this.#partsOver = new AbortController();
-    const options = { ...this.#options, into: undefined, signal: AbortSignal.any([signal, this.#partsOver.signal]) };
+    const options = { ...this.#options, into: undefined, signal: anySignal([signal, this.#partsOver.signal]) };
     try {
       for await (const { name, version, range } of options.parts.within(parts, offset, length)) {
         const part = { ...get, name, version, range, known: undefined, isWhole: get.isWhole && range === undefined };

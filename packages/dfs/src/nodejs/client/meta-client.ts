@@ -9,6 +9,7 @@ import {
   type Setback,
   type GrpError,
 } from '@grp/core';
+import { anySignal, sharedAbortController } from '@grp/core/compat';
 import { decodeReply, encodeRequest } from '../../codec.ts';
 import type { ClientConfig } from '../../config.ts';
 import type { MetaReply, MetaRequest } from '../../messages.ts';
@@ -55,7 +56,7 @@ const noAnswer = new Error('no node answered');
 export class MetaClient {
   readonly #ground: ClientGround;
   readonly #servers: FailoverServers;
-  readonly #closed = new AbortController();
+  readonly #closed = sharedAbortController();
   /** The leader, according to another node. Forgotten when it does not answer. */
   #leader: string | undefined;
 
@@ -74,7 +75,7 @@ export class MetaClient {
   async ask(request: MetaRequest, signal?: AbortSignal): Promise<MetaReply | undefined> {
     const { clock, random, transfer } = this.#ground;
     if (this.#leader !== this.#servers.leader && this.#leader !== undefined) this.#servers.lead(this.#leader);
-    const over = signal === undefined ? this.#closed.signal : AbortSignal.any([signal, this.#closed.signal]);
+    const over = signal === undefined ? this.#closed.signal : anySignal([signal, this.#closed.signal]);
     const settings = { ...timings, clock, timeoutMs: transfer.requestMs, servers: this.#servers, random };
     try {
       return await callServers<MetaReply>((address) => this.#askAt(address, request), {
