@@ -9,7 +9,7 @@ const node = (name: string, figures: readonly (readonly [seconds: number, figure
   lines: figures.map(([seconds, one]) => ({ at: now + seconds * 1_000 + 4, figures: one })),
 });
 
-test('counters become rates; a counter that begins anew and a node that was away make no spike', () => {
+test('counters become rates without spikes, and a time without samples is a gap', () => {
   const figures = new Figures();
   const n1 = node('n1', [
     [-40, { cpu: 1, memory: 5 }],
@@ -21,13 +21,13 @@ test('counters become rates; a counter that begins anew and a node that was away
   figures.take({ charts: definitions, nodes: [n1, node('n2', [[0, { memory: 1 }]])] }, now);
   const shown = figures.charts().map(({ id, times, lines }) => [id, times.map((time) => time - now / 1_000), lines]);
   expect(shown).toEqual([
-    ['cpu', [-30, 0], [{ name: 'n1', values: [0.1, 0.05] }]],
+    ['cpu', [-30, -20, 0], [{ name: 'n1', values: [0.1, null, 0.05] }]],
     [
       'memory',
-      [-40, -30, -20, 0],
+      [-40, -30, -20, -10, 0],
       [
-        { name: 'n1', values: [5, 6, 7, 8] },
-        { name: 'n2', values: [null, null, null, 1] },
+        { name: 'n1', values: [5, 6, 7, null, 8] },
+        { name: 'n2', values: [null, null, null, null, 1] },
       ],
     ],
   ]);

@@ -99,6 +99,15 @@ test.each([
   expect([answer.statusCode, answer.json().error.code]).toEqual([404, 'NODE_ROUTE_UNKNOWN']);
 });
 
+test('the files of a page are sent compressed to a browser that accepts this', async () => {
+  const api = await consoleApi();
+  const script = 'console.log(1);'.repeat(100);
+  await writeFile(join(api.folder, 'assets', 'app-2.js'), script);
+  const answer = await api.get('/assets/app-2.js', { 'accept-encoding': 'gzip, br' });
+  expect([answer.headers['content-encoding'], gunzipSync(answer.rawPayload).toString()]).toEqual(['gzip', script]);
+  expect((await api.get('/assets/app-2.js')).body).toBe(script);
+});
+
 test('before it is built the page is 404 and says so; built anew it is read again', async () => {
   const api = await consoleApi();
   const index = join(api.folder, 'index.html');

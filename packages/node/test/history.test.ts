@@ -35,6 +35,21 @@ test('the history survives a restart, also if the last line is incomplete', asyn
   await next.close();
 });
 
+test.each(['stop', 'crash'])('after a %s, the history says for how long the node did not run', async (cause) => {
+  const folder = join(await temporaryFolder(), 'history');
+  const clock = new ManualClock();
+  const history = await History.open({ clock, bytesMax, folder });
+  history.watch();
+  history.note({ noun: 'node', type: cause === 'stop' ? 'stopping' : 'ready' });
+  await clock.advance(7_000);
+  await history.close();
+  await clock.advance(20_000);
+  const next = await History.open({ clock, bytesMax, folder });
+  next.watch();
+  expect(lines(next.since('events', 0, bytesMax)).at(-1)).toMatchObject({ type: 'absent', cause, forMs: 20_000 });
+  await next.close();
+});
+
 test('memory and disk have a limit, and the newest lines stay', async () => {
   const folder = join(await temporaryFolder(), 'history');
   const clock = new ManualClock();

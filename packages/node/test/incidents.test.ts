@@ -20,6 +20,7 @@ const role = (term: number, leader: string | null) => ({ noun: 'raft', type: 'ro
 
 test('a crash is one incident: who noticed, how long it took, and what writes had to wait for', () => {
   const log = logOf(
+    [0, 'n1', role(4, 'n3')],
     [900, 'n2', swim('suspect', 'n3')],
     [950, 'n1', swim('suspect', 'n3')],
     [1_000, 'n1', role(5, null)],
@@ -37,7 +38,7 @@ test('a crash is one incident: who noticed, how long it took, and what writes ha
     startedAt: start + 900,
     downAt: start + 3_000,
     backAt: undefined,
-    effects: ['Messages to the group waited for 0.2 s.', 'Writes to the chat waited for 0.4 s.'],
+    effects: ['Messages to the group waited for 0.2 s.', 'Writes to the chat waited for less than a second.'],
   });
 });
 
@@ -113,6 +114,7 @@ test('while a majority is missing, the card says that writes wait', () => {
     [0, 'n1', swim('down', 'n3')],
     [10, 'n3', { noun: 'gms', type: 'blocked', reason: 'minority' }],
     [10, 'n1', { noun: 'gms', type: 'blocked', reason: 'minority' }],
+    [-900, 'n1', role(7, 'n3')],
     [20, 'n1', role(7, null)],
   ).incidents();
   expect(incident?.effects).toEqual(['Messages to the group still wait at n1.', 'No writes to the chat: no leader.']);
@@ -173,7 +175,8 @@ const partition = `
 44:40.26 n2 down n3
 44:40.27 n1 down n3
 44:40.32 n1 down n5
-44:40.34 n1 down n4`;
+44:40.34 n1 down n4
+44:41.00 n5 down n2`;
 
 function eventsOf(history: string): readonly Event[] {
   return history
@@ -200,7 +203,7 @@ function cardsOf(history: string, leader: string, term: number): readonly (reado
 }
 
 test('the crash of a follower stops no writes, whatever happens afterwards', () => {
-  const took = 'Writes to the log raft went on.';
+  const took = 'Writes to the log raft waited for less than a second.';
   expect(cardsOf(failures, 'n5', 3)).toEqual([
     ['n4 is down', false, 'No writes to the log raft: no leader.'],
     ['n5 is down', false, took],
@@ -210,8 +213,8 @@ test('the crash of a follower stops no writes, whatever happens afterwards', () 
 
 test('when all nodes are back, each card says how long writes waited because of its failure', () => {
   expect(cardsOf(failures + returns, 'n5', 3)).toEqual([
-    ['n4 was down', true, 'Writes to the log raft waited for 26 s.'],
-    ['n5 was down', true, 'Writes to the log raft went on.'],
+    ['n4 was down', true, 'Writes to the log raft waited for 25 s.'],
+    ['n5 was down', true, 'Writes to the log raft waited for less than a second.'],
     ['n2 was down', true, 'Writes to the log raft went on.'],
   ]);
 });
@@ -229,7 +232,56 @@ test('an outage whose end the page has missed ends with the next state of the cl
   const status = { group: 'raft', role: 'leader', term: 6, voters: ['n1'], leader: 'n1' };
   const nodes = [{ name: 'n1', isSelf: true, reach: 'ok', documents: { 'raft.status raft': status } }];
   log.look(clusterModel({ nodes }, start), start + 90_000);
-  expect(log.incidents()[0]?.effects).toEqual(['Writes to the log raft waited for 30 s.']);
+  expect(log.incidents()[0]?.effects).toEqual(['Writes to the log raft waited for 29 s.']);
+});
+
+const servers = ['n1', 'n2', 'n3'];
+const absent = (cause: string, forMs: number) => ({ noun: 'node', type: 'absent', cause, forMs });
+const told = (afterMs: number, event: object, nodes = servers): readonly Event[] =>
+  nodes.map((node) => [afterMs, node, event]);
+const cards = (...events: readonly Event[]) =>
+  logOf(...told(0, role(1, 'n3')), ...events)
+    .incidents()
+    .map(({ title, effects }) => [title, ...effects]);
+
+test.each([
+  ['crash', 'down'],
+  ['pause', 'down'],
+  ['stop', 'stopped'],
+])('a %s of all nodes is an outage for as long as they did not run', (cause, word) => {
+  expect(cards(...told(42_000, absent(cause, 32_000)), ...told(42_300, role(2, 'n3')))).toEqual([
+    [`n1, n2 and n3 were ${word}`, 'Writes to the chat waited for 32 s.'],
+  ]);
+});
+
+test('a node that is stopped has a card only if writes stop, and an earlier card stays as it is', () => {
+  const frozen: readonly Event[] = [
+    [10_000, 'n2', swim('down', 'n1')],
+    [14_000, 'n1', absent('pause', 6_000)],
+    [30_000, 'n3', swim('leave', 'n1')],
+  ];
+  const earlier = ['n1 was down', 'Writes to the chat went on.'];
+  expect(cards(...frozen)).toEqual([earlier]);
+  expect(cards(...frozen, [40_000, 'n3', swim('leave', 'n2')], [40_400, 'n3', role(1, null)])).toEqual([
+    ['n2 is stopped', 'No writes to the chat: no leader.'],
+    earlier,
+  ]);
+});
+
+test('a leader on the smaller side of a partition goes on if it has the majority of the servers', () => {
+  const [near, far] = [
+    ['n2', 'n3'],
+    ['n1', 'n4', 'n5'],
+  ];
+  const blames = (from: string[], to: string[]) => to.flatMap((node) => told(13_000, swim('down', node), from));
+  expect(cards([10_000, 'n1', role(1, null)], ...blames(near, far), ...blames(far, near))).toEqual([
+    ['n2 and n3 are cut off from n1, n4 and n5', 'Writes to the chat went on.'],
+  ]);
+});
+
+test('an outage in which no node fails has its own card, and a normal election has none', () => {
+  const outage = (forMs: number) => cards(...told(10_000, role(1, null)), ...told(10_000 + forMs, role(2, 'n1')));
+  expect([outage(300), outage(5_000)]).toEqual([[], [['No writes to the chat', 'No server knew a leader.']]]);
 });
 
 test('events that are no events change nothing, and old ones are forgotten', () => {

@@ -47,8 +47,9 @@ export class Figures {
   charts(): readonly Chart[] {
     return this.#definitions.flatMap((definition) => {
       const lines = this.#linesOf(definition);
-      const times = [...new Set([...lines.values()].flatMap((line) => [...line.keys()]))].toSorted((a, b) => a - b);
-      if (times.length < 2) return [];
+      const known = [...new Set([...lines.values()].flatMap((line) => [...line.keys()]))].toSorted((a, b) => a - b);
+      if (known.length < 2) return [];
+      const times = withGaps(known);
       const names = [...lines.keys()].toSorted(byName).slice(0, linesMax);
       const valuesOf = (name: string) => times.map((time) => lines.get(name)?.get(time) ?? null);
       return [{ ...definition, times, lines: names.map((name) => ({ name, values: valuesOf(name) })) }];
@@ -74,6 +75,16 @@ export class Figures {
     }
     return lines;
   }
+}
+
+/** Adds a time without values wherever samples are missing, so that no line is drawn through it. */
+function withGaps(times: readonly number[]): readonly number[] {
+  return times.flatMap((time, index) => {
+    // Of older samples, the nodes send one per minute.
+    const isFine = time % 60 !== 0 || times[index - 1] === time - stepSeconds;
+    const isGap = (times[index + 1] ?? time) - time > (isFine ? stepSeconds : 60);
+    return isGap ? [time, time + stepSeconds] : [time];
+  });
 }
 
 const byName = new Intl.Collator('en', { numeric: true }).compare;

@@ -1,4 +1,3 @@
-import type { IncomingHttpHeaders } from 'node:http';
 import { promisify } from 'node:util';
 import { constants, gzip } from 'node:zlib';
 import { parseRecord, type Clock, type Cancel } from '@grp/core';
@@ -16,6 +15,7 @@ import {
 } from './peers.ts';
 import { settlesWithin } from '../waiting.ts';
 import { documentsOneByOne } from './documents.ts';
+import { takesGzip } from './page-files.ts';
 import type { PeerChannel } from './peer-channel.ts';
 import type { NodeConfig } from '../config.ts';
 import { type EventSink, EventHub, type Subscription } from '../http/events.ts';
@@ -174,11 +174,6 @@ function credentialsFor(
 }
 
 const gzipAsync = promisify(gzip);
-
-/** Whether a client accepts gzip. */
-export function takesGzip({ 'accept-encoding': accepted }: IncomingHttpHeaders): boolean {
-  return /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(accepted ?? '');
-}
 
 /** Compresses a document if the client accepts this. It saves much, because the data of the nodes is similar. */
 export async function compressed(reply: FastifyReply, document: object): Promise<Buffer | object> {

@@ -1,4 +1,4 @@
-import { appendFile, mkdir, readFile, rename } from 'node:fs/promises';
+import { appendFile, mkdir, readFile, rename, stat, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Cancel, Clock, Logger } from '@grp/core';
 import type { NodeEventBody } from '../http/events.ts';
@@ -21,6 +21,10 @@ export const figuresMs = 10_000;
 const fineMs = 600_000;
 /** Lines reach the disk this late, so that many of them are one write. */
 const writeMs = 1_000;
+/** A node notes this often that it runs. */
+const pulseMs = 1_000;
+/** If it does so this much too late, it was frozen. */
+const frozenMs = 3_000;
 const lineMax = 4_096;
 const unwrittenMax = 1_000;
 /** What a line takes in memory in addition to its text. */
@@ -41,10 +45,16 @@ interface HistoryParts {
 export class History {
   readonly #clock: Clock;
   readonly #parts: Readonly<Record<HistoryKind, Part>>;
+  /** The time of this file says when the node last ran. */
+  readonly #pulseFile: string | undefined;
+  #ranAt = 0;
+  #pulsing: Promise<void> | undefined;
+  #cancelPulse: Cancel | undefined;
   #cancelSample: Cancel = () => {};
 
   private constructor({ clock, bytesMax, folder }: HistoryParts) {
     this.#clock = clock;
+    this.#pulseFile = folder === undefined ? undefined : join(folder, 'running');
     const part = (kind: HistoryKind): Part =>
       new Part(clock, (shares[kind] * bytesMax) / 2, folder === undefined ? undefined : join(folder, `${kind}.jsonl`));
     this.#parts = { events: part('events'), log: part('log'), figures: part('figures') };
@@ -55,6 +65,9 @@ export class History {
     if (parts.folder !== undefined) {
       await mkdir(parts.folder, { recursive: true, mode: 0o700 }).catch(() => {}); // then it is only in memory
       await Promise.all(Object.values(history.#parts).map((part) => part.load()));
+      const pulse = await stat(history.#pulseFile as string).catch(() => undefined);
+      // Older releases have no such file, but store figures every ten seconds.
+      history.#ranAt = Math.max(pulse?.mtimeMs ?? 0, ...Object.values(history.#parts).map(({ newestAt }) => newestAt));
     }
     return history;
   }
@@ -97,6 +110,41 @@ export class History {
     };
   }
 
+  /** Notes for how long the node did not run before this start, and until `close` whether it is frozen. */
+  watch(): void {
+    if (this.#ranAt > 0) {
+      const own = Array.from(this.#parts.events.newestFirst()).filter(({ at }) => at <= this.#ranAt);
+      const last = own.find(({ json }) => /"noun":"node","type":"(?:stopping|absent|ready)"/.test(json));
+      this.#noteAbsence(
+        last?.json.includes('"type":"stopping"') === true ? 'stop' : 'crash',
+        this.#clock.wallMs() - this.#ranAt,
+      );
+    }
+    this.#pulse();
+  }
+
+  #noteAbsence(cause: 'stop' | 'crash' | 'pause', forMs: number): void {
+    if (forMs > 0) this.add('events', { noun: 'node', type: 'absent', cause, forMs: Math.round(forMs) });
+  }
+
+  #pulse(): void {
+    const at = this.#clock.now();
+    // A disk that hangs gets no second write.
+    this.#pulsing ??= this.#touch().finally(() => (this.#pulsing = undefined));
+    this.#cancelPulse = this.#clock.wakeAt(at + pulseMs, () => {
+      const sinceMs = this.#clock.now() - at;
+      if (sinceMs > pulseMs + frozenMs) this.#noteAbsence('pause', sinceMs - pulseMs);
+      this.#pulse();
+    });
+  }
+
+  async #touch(): Promise<void> {
+    const [file, time] = [this.#pulseFile, this.#clock.wallMs() / 1_000];
+    if (file === undefined) return;
+    // If the disk is full or fails, that is in the status of the node.
+    await utimes(file, time, time).catch(() => writeFile(file, '', { mode: 0o600 }).catch(() => {}));
+  }
+
   /** Stores the figures of the charts regularly, until `close`. */
   sample(registry: Registry): void {
     const { now, wait } = { now: this.#clock.now(), wait: figuresMs - (this.#clock.wallMs() % figuresMs) };
@@ -122,6 +170,9 @@ export class History {
 
   async close(): Promise<void> {
     this.#cancelSample();
+    this.#cancelPulse?.();
+    await this.#pulsing;
+    if (this.#cancelPulse !== undefined) await this.#touch();
     await Promise.all(Object.values(this.#parts).map((part) => part.close()));
   }
 }

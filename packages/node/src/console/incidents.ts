@@ -3,6 +3,7 @@ import { groupBy } from '@grp/core/compat';
 import { nodeOfServer } from '../ports.ts';
 import type { ClusterModel } from './cluster-state.ts';
 import { logName } from './health.ts';
+import { outagesOf, type Downtime, type LeaderReport, type Outage } from './outages.ts';
 import { type Json, number, record, records, text } from './read.ts';
 
 /** A failure, and what followed from it. Times are wall-clock ms. */
@@ -27,6 +28,8 @@ type Fact =
       readonly at: number;
       readonly by: string;
       readonly node: string;
+      /** The node was stopped on purpose. */
+      readonly isStop?: boolean;
     }
   | { readonly kind: 'blocked' | 'unblocked'; readonly at: number; readonly by: string }
   /** Without reasons, the node is ready. */
@@ -34,13 +37,9 @@ type Fact =
   | RoleFact;
 
 /** A node tells who leads a log. */
-interface RoleFact {
+interface RoleFact extends LeaderReport {
   readonly kind: 'role';
-  readonly at: number;
-  readonly by: string;
   readonly group: string;
-  readonly term: number;
-  readonly leader: string | undefined;
 }
 
 /** One member that is away or was. */
@@ -49,6 +48,7 @@ interface Absence {
   readonly startedAt: number;
   /** The members that have declared it down. */
   readonly declaredBy: Set<string>;
+  readonly isStop: boolean;
   downAt: number | undefined;
   backAt: number | undefined;
 }
@@ -56,12 +56,10 @@ interface Absence {
 /** Members that failed together, the first one first. */
 type Failure = [Absence, ...Absence[]];
 
-/** A time in which a log had no leader. */
-interface Outage {
+/** An outage of a log, and the failure with which it began. */
+interface LogOutage extends Outage {
   readonly group: string;
-  readonly from: number;
   readonly cause: Failure | undefined;
-  to: number | undefined;
 }
 
 /** Nodes that fail within this time fail together, for instance because one switch does. */
@@ -70,7 +68,10 @@ const togetherMs = 3_000;
 const suspectedMs = 30_000;
 /** A log can have a new leader before the membership suspects the old one. */
 const beforeMs = 5_000;
-const afterMs = 60_000;
+/** The last answer of a node is the start of a failure that others notice within this time. */
+const lostMs = 30_000;
+/** The servers record a shorter wait too roughly to give a number. It is a normal election. */
+const electionMs = 1_000;
 /** An answer can be older than an event by less than this. */
 const staleMs = 5_000;
 
@@ -86,6 +87,10 @@ export class IncidentLog {
   readonly #silent = new Set<string>();
   /** Members whose messages to the group wait, and since when. */
   readonly #waiting = new Map<string, number>();
+  /** The times in which nodes say that they did not run. */
+  #downtimes: Downtime[] = [];
+  /** For each node, the last time up to which its own history is known. */
+  readonly #heardAt = new Map<string, number>();
 
   constructor(factsMax = 5_000) {
     this.#factsMax = factsMax;
@@ -93,6 +98,13 @@ export class IncidentLog {
 
   /** Takes an event from the history of a node. */
   take(by: string, event: Json, { at, now }: { readonly at: number; readonly now: number }): void {
+    this.#heardAt.set(by, Math.max(at, this.#heardAt.get(by) ?? 0));
+    if (event['noun'] === 'node' && event['type'] === 'absent') {
+      const [from, isPause] = [at - number(event['forMs']), event['cause'] === 'pause'];
+      this.#downtimes = [...this.#downtimes.slice(1 - this.#factsMax), { node: by, from, to: at, isPause }];
+      this.#note({ kind: 'down', at: from, by: '', node: by, isStop: event['cause'] === 'stop' }, now);
+      this.#note({ kind: 'back', at, by: '', node: by }, now);
+    }
     const fact = factOf(by, event, at);
     if (fact !== undefined) this.#note(fact, now);
   }
@@ -102,6 +114,7 @@ export class IncidentLog {
     const by = rows.find(({ isSelf }) => isSelf)?.name ?? '';
     const missed: Fact[] = [];
     for (const { name, state, changedAt, group, reach, silentSince } of rows) {
+      if (reach === 'ok') this.#heardAt.set(name, now);
       if (reach === 'ok') this.#silent.delete(name);
       else if (silentSince !== undefined && !this.#silent.has(name)) {
         this.#silent.add(name);
@@ -154,24 +167,57 @@ export class IncidentLog {
       facts.filter((fact) => fact.kind === 'role'),
       ({ group }) => group,
     );
-    const outages = [...roles.values()].flatMap((changes) => outagesIn(changes, sides));
-    const incidents = failures.map((members, index): Incident => {
+    // What others say about a node counts only as long as the node has not told its own history.
+    const unheard = failures.flat().filter(({ node, downAt = 0 }) => (this.#heardAt.get(node) ?? 0) < downAt);
+    const downtimes = [
+      ...this.#downtimes,
+      ...unheard.map(({ node, startedAt: from, backAt: to }) => ({ node, from, to, isPause: false })),
+    ];
+    const outages = [...roles].flatMap(([group, reports]) =>
+      outagesOf(reports, downtimes).map((outage) => ({ ...outage, group, cause: causeOf(outage, failures) })),
+    );
+    const incidents = failures.flatMap((members, index): Incident | [] => {
       const [{ startedAt }] = members;
+      const isStop = members.every((member) => member.isStop);
+      if (isStop && !outages.some((outage) => outage.cause === members && isLong(outage))) return [];
       const { failed, others } = sides.get(members) ?? { failed: [], others: [] };
       const backAt = Math.max(...members.map((member) => member.backAt ?? Infinity));
       const until = failures[index + 1]?.[0].startedAt ?? Infinity;
       const waits = groupSentence(facts, failed, { from: startedAt - beforeMs, until: until - beforeMs });
       return {
-        title: titleOf(failed.toSorted(byName), others.toSorted(byName), backAt < Infinity),
+        title: titleOf(failed.toSorted(byName), others.toSorted(byName), { isOver: backAt < Infinity, isStop }),
         nodes: failed.toSorted(byName),
         startedAt,
-        downAt: Math.max(...members.map(({ downAt }) => downAt ?? 0)),
+        downAt: downAtOf(members),
         backAt: backAt === Infinity ? undefined : backAt,
         effects: [...waits, ...logSentences([...roles.keys()], outages, members)],
       };
     });
-    return [...incidents, ...troublesIn(facts)].toSorted((a, b) => b.startedAt - a.startedAt);
+    const alone = outages.filter((outage) => outage.cause === undefined && isLong(outage)).map(outageIncident);
+    return [...incidents, ...alone, ...troublesIn(facts)].toSorted((a, b) => b.startedAt - a.startedAt);
   }
+}
+
+function downAtOf(failure: Failure): number {
+  return Math.max(...failure.map(({ downAt }) => downAt ?? 0));
+}
+
+function isLong({ from, to = Infinity }: Outage): boolean {
+  return to - from >= electionMs;
+}
+
+/** The failure that began nearest to an outage, if they began at about the same time. */
+function causeOf({ from }: Outage, failures: readonly Failure[]): Failure | undefined {
+  const distance = (failure: Failure): number =>
+    Math.min(...failure.map(({ startedAt }) => Math.abs(startedAt - from)));
+  const near = failures.filter((one) => from > one[0].startedAt - beforeMs && from < downAtOf(one) + beforeMs);
+  return near.toSorted((a, b) => distance(a) - distance(b))[0];
+}
+
+/** An outage that began while no node failed. */
+function outageIncident({ group, from, to }: LogOutage): Incident {
+  const title = `No writes to ${logName(group)}`;
+  return { title, nodes: [], startedAt: from, downAt: from, backAt: to, effects: ['No server knew a leader.'] };
 }
 
 const byName = new Intl.Collator('en', { numeric: true }).compare;
@@ -183,6 +229,7 @@ function factOf(by: string, event: Json, at: number): Fact | undefined {
       const node = text(record(event['member'])['name']);
       if (node === '') return undefined;
       if (type === 'suspect' || type === 'down') return { kind: type, at, by, node };
+      if (type === 'leave') return { kind: 'down', at, by: '', node, isStop: true };
       return type === 'alive' || type === 'join' ? { kind: 'back', at, by, node } : undefined;
     }
     case 'gms':
@@ -205,7 +252,16 @@ function factOf(by: string, event: Json, at: number): Fact | undefined {
 }
 
 /** Reasons that are normal at a start, or follow from the failure of another node. */
-const passing: ReadonlySet<string> = new Set(['starting', 'stopping', 'recovering', 'behind', 'no-leader', 'group']);
+const passing: ReadonlySet<string> = new Set([
+  'starting',
+  'stopping',
+  'recovering',
+  'behind',
+  'no-leader',
+  'group',
+  'unfounded',
+  'no-seed',
+]);
 
 function lastingReasons(event: Json): readonly string[] {
   const lasting = records(event['reasons']).filter(({ code }) => !passing.has(text(code)));
@@ -258,9 +314,9 @@ function failuresIn(facts: readonly Fact[]): readonly Failure[] {
       continue;
     }
     const lost = lostAt.get(node) ?? at;
-    const startedAt = at - lost < afterMs / 2 ? lost : at;
+    const startedAt = at - lost < lostMs ? lost : at;
     const declaredBy = new Set(kind === 'down' ? [by] : []);
-    const absence: Absence = { node, startedAt, declaredBy, downAt, backAt: undefined };
+    const absence: Absence = { node, startedAt, declaredBy, isStop: fact.isStop === true, downAt, backAt: undefined };
     latest.set(node, absence);
     const last = failures.at(-1);
     if (last !== undefined && isUnderWay(last, startedAt) && !last.some((absent) => absent.node === node))
@@ -300,41 +356,6 @@ function sidesOf(failure: Failure): Sides {
   return near.length < far.length ? { failed: near, others: far } : { failed: far, others: near };
 }
 
-/** When a log had no leader, from what its servers have told, in the order of time. */
-function outagesIn(changes: readonly RoleFact[], sides: ReadonlyMap<Failure, Sides>): readonly Outage[] {
-  const losses = [...sides].flatMap(([cause, { failed }]) =>
-    cause.filter(({ node }) => failed.includes(node)).map(({ node, startedAt: at }) => ({ at, node, cause })),
-  );
-  const outages: Outage[] = [];
-  let led: RoleFact | undefined;
-  let former: string | undefined;
-  for (const step of [...changes, ...losses].toSorted((a, b) => a.at - b.at)) {
-    const last = outages.at(-1);
-    const isOpen = last !== undefined && last.to === undefined;
-    if ('node' in step) {
-      const { at: from, node, cause } = step;
-      const { group } = changes[0] as RoleFact;
-      if (led?.leader === node && !isOpen) outages.push({ group, from, cause, to: undefined });
-      // The others have replaced this leader before the membership suspected it.
-      else if (led !== undefined && former === node && from - led.at < beforeMs)
-        outages.push({ group, from, cause, to: from });
-      continue;
-    }
-    const { at, by, group, term, leader } = step;
-    if (leader === undefined) {
-      // Servers that are cut off from a leader say so, too, while the others still follow it.
-      if (isOpen || (led !== undefined && (by !== led.leader || term < led.term))) continue;
-      const cause = losses.findLast((loss) => loss.at <= at && at - loss.at < afterMs)?.cause;
-      outages.push({ group, from: at, cause, to: undefined });
-    } else if (term > (led?.term ?? -1) || (isOpen && term === led?.term && by === leader)) {
-      if (isOpen) last.to = at;
-      if (leader !== led?.leader) former = led?.leader;
-      led = step;
-    }
-  }
-  return outages;
-}
-
 /** The longest time for which a surviving member took no messages, if it began in this time. */
 function groupSentence(
   facts: readonly Fact[],
@@ -360,7 +381,7 @@ function groupSentence(
 }
 
 /** What a failure meant for writes, in a sentence for all logs with the same fate. */
-function logSentences(groups: readonly string[], outages: readonly Outage[], failure: Failure): readonly string[] {
+function logSentences(groups: readonly string[], outages: readonly LogOutage[], failure: Failure): readonly string[] {
   const [{ startedAt }] = failure;
   const fates = { open: [] as string[], waited: [] as string[], before: [] as string[], wentOn: [] as string[] };
   let longest = 0;
@@ -371,16 +392,16 @@ function logSentences(groups: readonly string[], outages: readonly Outage[], fai
       (one) => one.group === group && one.from < startedAt && (one.to ?? Infinity) > startedAt,
     );
     const isOpen = own.some(({ to }) => to === undefined);
-    const fate = isOpen ? 'open' : waitedMs > 0 ? 'waited' : own.length === 0 && hadStopped ? 'before' : 'wentOn';
+    const fate = isOpen ? 'open' : own.length > 0 ? 'waited' : hadStopped ? 'before' : 'wentOn';
     if (fate === 'waited') longest = Math.max(longest, waitedMs);
     fates[fate].push(logName(group));
   }
   const { open, waited, before, wentOn } = fates;
+  const wait =
+    longest < electionMs ? 'less than a second' : `${waited.length === 1 ? '' : 'up to '}${spanText(longest)}`;
   return [
     ...(open.length === 0 ? [] : [`No writes to ${listText(open)}: no leader.`]),
-    ...(waited.length === 0
-      ? []
-      : [`Writes to ${listText(waited)} waited for ${waited.length === 1 ? '' : 'up to '}${spanText(longest)}.`]),
+    ...(waited.length === 0 ? [] : [`Writes to ${listText(waited)} waited for ${wait}.`]),
     ...(before.length === 0 ? [] : [`Writes to ${listText(before)} had stopped before.`]),
     ...(wentOn.length === 0 ? [] : [`Writes to ${listText(wentOn)} went on.`]),
   ];
@@ -392,9 +413,13 @@ function spanText(ms: number): string {
   return ms < 120_000 ? `${Math.round(ms / 1_000)} s` : `${Math.round(ms / 60_000)} min`;
 }
 
-function titleOf(nodes: readonly string[], cutOffFrom: readonly string[], isOver: boolean): string {
+function titleOf(
+  nodes: readonly string[],
+  cutOffFrom: readonly string[],
+  { isOver, isStop }: { readonly isOver: boolean; readonly isStop: boolean },
+): string {
   const [are, were] = nodes.length === 1 ? ['is', 'was'] : ['are', 'were'];
-  if (cutOffFrom.length === 0) return `${namesText(nodes)} ${isOver ? were : are} down`;
+  if (cutOffFrom.length === 0) return `${namesText(nodes)} ${isOver ? were : are} ${isStop ? 'stopped' : 'down'}`;
   return `${namesText(nodes)} ${isOver ? were : are} cut off from ${namesText(cutOffFrom)}`;
 }
 
@@ -439,6 +464,9 @@ export function eventLines(events: readonly Json[]): readonly EventLine[] {
       if (leader === '' || leaders.get(group) === leader) continue;
       leaders.set(group, leader);
       line(`${leader} leads ${logName(group)}`);
+    } else if (noun === 'node' && type === 'absent') {
+      const what = event['cause'] === 'pause' ? 'was frozen' : 'did not run';
+      line(`This node ${what} for ${spanText(number(event['forMs']))}`, event['cause'] === 'stop' ? 'plain' : 'bad');
     } else if (noun === 'node') {
       const reasons = lastingReasons(event);
       if (type === 'stopping') line('This node stops');

@@ -9,7 +9,7 @@ import type { Swim } from '@grp/swim';
 import { asDocument } from '../api/route.ts';
 import { type EventHub, streamEvents } from '../http/events.ts';
 import { settlesWithin } from '../waiting.ts';
-import { compressed, takesGzip, ClusterView, ClusterEvents, askedMax } from './cluster.ts';
+import { compressed, ClusterView, ClusterEvents, askedMax } from './cluster.ts';
 import {
   isProvenPeer,
   peerClient,
@@ -23,7 +23,7 @@ import {
 } from './peers.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { RaftHost } from '../raft/raft-host.ts';
-import { PageFiles, pageRoutes } from './page-files.ts';
+import { PageFiles, pageRoutes, takesGzip } from './page-files.ts';
 import type { History } from './history.ts';
 import { ownPaths } from './documents.ts';
 import { openPeerChannel } from './peer-channel.ts';
@@ -272,6 +272,7 @@ interface ConsoleParts {
  */
 export function openConsole(parts: ConsoleParts): () => void {
   const { app, options, clock, hub, self, history, token = () => options.token } = parts;
+  history.watch();
   const gone = watchGone(clock, parts.gms());
   const peers = (): readonly PeerPlace[] => peersOf(parts, gone.recent());
   const isSealed = options.tls !== undefined;

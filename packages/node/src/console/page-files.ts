@@ -1,5 +1,8 @@
 import { readFile, readdir, stat } from 'node:fs/promises';
+import type { IncomingHttpHeaders } from 'node:http';
 import { extname, join, relative, sep } from 'node:path';
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { httpError } from '../errors.ts';
 
@@ -7,6 +10,7 @@ import { httpError } from '../errors.ts';
 interface PageFile {
   readonly type: string;
   readonly bytes: Buffer;
+  readonly gzipped: Buffer;
   /** Whether its name changes with its content, so that browsers can cache it. */
   readonly isNamedByContent: boolean;
 }
@@ -65,7 +69,12 @@ async function readAll(folder: string): Promise<ReadonlyMap<string, PageFile>> {
     size += bytes.length;
     if (size > bytesMax) break;
     const name = relative(folder, path).replaceAll(sep, '/');
-    files.set(name, { type, bytes, isNamedByContent: name.startsWith('assets/') });
+    files.set(name, {
+      type,
+      bytes,
+      gzipped: await promisify(gzip)(bytes, { level: 9 }),
+      isNamedByContent: name.startsWith('assets/'),
+    });
   }
   return files;
 }
@@ -133,8 +142,15 @@ export function pageRoutes(
   });
 }
 
-function send(reply: FastifyReply, { type, bytes, isNamedByContent }: PageFile, policy: string): FastifyReply {
+/** Whether a client accepts gzip. */
+export function takesGzip({ 'accept-encoding': accepted }: IncomingHttpHeaders): boolean {
+  return /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(accepted ?? '');
+}
+
+function send(reply: FastifyReply, { type, bytes, gzipped, isNamedByContent }: PageFile, policy: string): FastifyReply {
   reply.headers({ ...pageHeaders, 'content-security-policy': policy });
   if (isNamedByContent) reply.header('cache-control', 'private, max-age=31536000, immutable');
-  return reply.type(type).send(bytes);
+  const isGzipped = takesGzip(reply.request.headers) && gzipped.length < bytes.length;
+  reply.headers({ vary: 'accept-encoding', ...(isGzipped && { 'content-encoding': 'gzip' }) });
+  return reply.type(type).send(isGzipped ? gzipped : bytes);
 }
