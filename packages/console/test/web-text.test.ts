@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { joinDraft, mentions, nameBefore, partsOf, splitDraft, type Part } from '../src/web/text.ts';
+import { fileLine, joinDraft, mentions, nameBefore, partsOf, splitDraft, type Part } from '../src/web/text.ts';
 import { hashOf, parsePlace } from '../src/web/place.ts';
 
 const options = { people: ['ann', 'Bob', 'c.d'], folder: '.rooms/general/' };
@@ -24,6 +24,21 @@ test.each([
   ['look\n.rooms/general/a b.png 8x6', 'look\n[file .rooms/general/a b.png 8x6]'],
   ['.rooms/salaries/a.png 8x6', '.rooms/salaries/a.png 8x6'],
 ])('%j', (text, expected) => expect(partsOf(text, options).map(brief).join('')).toBe(expected));
+
+test.each([
+  { path: '.rooms/general/a.png', version: 85, size: { width: 80, height: 60 } },
+  { path: '.rooms/general/wallpaper 1920x1080', version: 7, size: undefined },
+  { path: '.rooms/general/a (version 3)', version: 7, size: undefined },
+])('a message names the version of $path that was sent', (file) => {
+  expect(partsOf(fileLine(file), options)).toMatchObject([file]);
+});
+
+test('a link keeps only the brackets that it has opened', () => {
+  expect(partsOf('(see https://a.org/Raft_(b)).', options)[1]).toEqual({
+    kind: 'link',
+    text: 'https://a.org/Raft_(b)',
+  });
+});
 
 test('a picture has its size, and other files have none', () => {
   expect(partsOf('.rooms/general/a.png 80x60', options)).toMatchObject([

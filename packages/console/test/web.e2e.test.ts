@@ -250,6 +250,9 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
       await client.send('Input.dispatchDragEvent', { type, x: 500, y: 300, data });
     await page.getByRole('button', { name: 'Remove' }).waitFor();
     await page.getByLabel('Message to general').press('Enter');
+    // The message keeps the version that was sent.
+    const other = { data: 'changed', headers: { 'content-type': 'application/octet-stream' } };
+    expect((await page.request.put('/v1/dfs/files/.rooms/general/dropped.txt', other)).ok()).toBe(true);
     const [download] = await Promise.all([
       page.waitForEvent('download'),
       page.getByRole('article').getByRole('link', { name: 'dropped.txt' }).click(),
@@ -284,6 +287,9 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
       await ann.getByLabel('a new room for invited people').check();
       await ann.getByRole('button', { name: 'Open' }).click();
       await ann.getByRole('button', { name: 'People' }).click();
+      // Choosing a name adds nobody: Bob stays outside.
+      await ann.getByLabel('Add somebody who has an account').selectOption('Bob');
+      await ann.getByRole('button', { name: 'Let Bob read this room' }).waitFor();
       await ann.getByRole('button', { name: 'Create link' }).click();
       const link = ann.getByLabel('Send this link to the people');
       await link.waitFor();

@@ -282,7 +282,9 @@ function Log({ chat, room, self, at }: ChatPanelProps & { readonly room: string 
     <>
       <div class="messages" role="log" aria-label="Messages" tabIndex={0} ref={log} onScroll={noteScroll}>
         {first > 1 && <button onClick={() => void chat.earlier()}>Show earlier messages</button>}
-        {messages.length === 0 && waiting.length === 0 && <p class="empty">No messages yet.</p>}
+        {messages.length === 0 && waiting.length === 0 && (
+          <p class="empty">{chat.isLoaded.value ? 'No messages yet.' : 'Waiting for the messages …'}</p>
+        )}
         {messages.map((message, index) => (
           <OneMessage
             key={message.sequence}
@@ -408,9 +410,11 @@ function OnePart({ part, self }: { readonly part: Part; readonly self: string })
 const pictureName = /\.(?:png|jpe?g|gif|webp|avif)$/i;
 
 /** A file in a message. The place for a picture has its size before the picture is there, so that nothing jumps. */
-function Shared({ file: { path, name, size } }: { readonly file: SharedFile }): JSX.Element {
+function Shared({ file: { path, name, version, size } }: { readonly file: SharedFile }): JSX.Element {
   const [isLarge, setLarge] = useState(false);
-  const url = fileUrl(path);
+  const [isMissing, setMissing] = useState(false);
+  const url = fileUrl(path, version);
+  if (isMissing) return <span class="faint">The picture {name} cannot be loaded.</span>;
   if (size === undefined || !pictureName.test(name))
     return (
       <a class="shared" href={url} download={name}>
@@ -421,7 +425,7 @@ function Shared({ file: { path, name, size } }: { readonly file: SharedFile }): 
   const [width, height] = [size.width, size.height].map((pixels) => Math.max(1, Math.round(pixels * scale)));
   return (
     <button class="picture" aria-label={`${isLarge ? 'Shrink' : 'Enlarge'} ${name}`} onClick={() => setLarge(!isLarge)}>
-      <img src={url} alt={name} {...{ width, height }} loading="lazy" />
+      <img src={url} alt={name} {...{ width, height }} loading="lazy" onError={() => setMissing(true)} />
     </button>
   );
 }

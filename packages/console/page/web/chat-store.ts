@@ -2,7 +2,7 @@ import { effect, signal } from '@preact/signals';
 import { isSameRoom, merged, peopleUrl, type Message, type Room, type RoomDetails } from '../../src/web/messages.ts';
 import { hashOf, type Unsent } from '../../src/web/place.ts';
 import { mentions } from '../../src/web/text.ts';
-import { type ApiError, requestId, type SessionStore } from './session.ts';
+import { type ApiError, away, requestId, type SessionStore } from './session.ts';
 import type { Outbox } from './outbox.ts';
 
 const pageSize = 100;
@@ -25,6 +25,8 @@ export class ChatStore {
   readonly rooms = signal<readonly Room[]>([]);
   /** Of the open room, oldest first. */
   readonly messages = signal<readonly Message[]>([]);
+  /** Whether a server has said which messages the open room has. */
+  readonly isLoaded = signal(false);
   /** Whether the open room shows old messages that somebody looks for, and not the newest ones. */
   readonly isInPast = signal(false);
   /** The names of all accounts. */
@@ -45,6 +47,7 @@ export class ChatStore {
   #at: number | undefined;
   #stream: EventSource | undefined;
   #isLoading = false;
+  #isLooking = false;
 
   constructor(sessions: SessionStore, outbox: Outbox) {
     this.#sessions = sessions;
@@ -56,7 +59,9 @@ export class ChatStore {
       wasIn = isIn;
     });
     setInterval(() => {
-      if (!document.hidden || this.notifier.isOn) void this.#lookAtRooms();
+      if (this.#isLooking || (document.hidden && !this.notifier.isOn)) return;
+      this.#isLooking = true;
+      void this.#lookAtRooms().finally(() => (this.#isLooking = false));
     }, roomsEveryMs);
     addEventListener('focus', () => void this.#markRead());
     this.isAtEnd.subscribe(() => void this.#markRead());
@@ -69,6 +74,7 @@ export class ChatStore {
     this.#room = room;
     this.#at = at;
     this.messages.value = [];
+    this.isLoaded.value = false;
     this.details.value = undefined;
     this.isInPast.value = at !== undefined;
     this.isAtEnd.value = at === undefined;
@@ -194,8 +200,13 @@ export class ChatStore {
 
   async #lookAtRooms(): Promise<void> {
     if (!this.#isIn) return;
-    const answer = await this.#sessions.ask<{ readonly rooms: readonly Room[] }>('/api/rooms').catch(() => undefined);
+    const { ask, stalledSince } = this.#sessions;
+    const askedAt = Date.now();
+    const answer = await ask<{ readonly rooms: readonly Room[] }>('/api/rooms').catch((cause: ApiError) => {
+      if (cause.isPassing && cause.code !== away) stalledSince.value ??= askedAt;
+    });
     if (answer === undefined) return;
+    stalledSince.value = undefined;
     const before = this.rooms.value;
     this.rooms.value = answer.rooms;
     if (before.length > 0 && this.notifier.isOn) await this.#notify(before, answer.rooms);
@@ -220,6 +231,7 @@ export class ChatStore {
   /** Adds a page after old messages. If it is short, it ends with the newest one. */
   #takeOld(room: string, messages: readonly Message[]): void {
     if (room !== this.#room) return;
+    this.isLoaded.value = true;
     this.messages.value = merged(this.messages.value, messages);
     this.isInPast.value = messages.length === pageSize;
     if (!this.isInPast.value) void this.#follow(room);
@@ -247,6 +259,7 @@ export class ChatStore {
         // After a long interruption, messages are missing in between. "Show earlier messages" loads them.
         if ((messages[0]?.sequence ?? 0) > last + 1) this.messages.value = [];
         this.#take(messages);
+        this.isLoaded.value = true;
         await this.#listen(room);
       } catch (cause) {
         if (!(cause as ApiError).isPassing) {

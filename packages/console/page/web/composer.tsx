@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { folderOf } from '../../src/web/messages.ts';
-import { joinDraft, nameBefore, splitDraft } from '../../src/web/text.ts';
+import { fileIn, fileLine, joinDraft, nameBefore, splitDraft, type SharedFile } from '../../src/web/text.ts';
 import type { ChatStore } from './chat-store.ts';
 import { Progress } from './file-panel.tsx';
 import type { FileStore } from './file-store.ts';
@@ -35,7 +35,7 @@ export async function attach(
       const [size, stored] = await Promise.all([sizeOf(file), files.attach(file, folderOf(details))]);
       if (stored === undefined) return;
       const draft = splitDraft(chat.outbox.draft(room));
-      chat.outbox.setDraft(room, joinDraft({ ...draft, files: [...draft.files, stored + size] }));
+      chat.outbox.setDraft(room, joinDraft({ ...draft, files: [...draft.files, fileLine({ ...stored, size })] }));
     } catch (cause) {
       chat.problem.value = `${file.name} is not stored: ${(cause as ApiError).message}`;
     }
@@ -43,11 +43,10 @@ export async function attach(
   await Promise.all(chosen.map(add));
 }
 
-/** The size of a picture in pixels, such as ` 800x600`, so that pages can leave room for it. */
-async function sizeOf(file: File): Promise<string> {
-  if (!file.type.startsWith('image/')) return '';
-  const picture = await createImageBitmap(file).catch(() => undefined);
-  const size = picture === undefined ? '' : ` ${picture.width}x${picture.height}`;
+/** The size of a picture in pixels, so that pages can leave room for it. */
+async function sizeOf(file: File): Promise<SharedFile['size']> {
+  const picture = file.type.startsWith('image/') ? await createImageBitmap(file).catch(() => undefined) : undefined;
+  const size = picture && { width: picture.width, height: picture.height };
   picture?.close();
   return size;
 }
@@ -57,7 +56,8 @@ export function Composer(props: ComposerProps): JSX.Element {
   const { chat, files, room } = props;
   const draft = chat.outbox.draft(room);
   const tooMany = new TextEncoder().encode(draft).length - textBytesMax;
-  const uploads = files?.uploads.value.filter(({ isAttached }) => isAttached) ?? [];
+  const folder = folderOf(chat.details.value ?? { id: room });
+  const uploads = files?.uploads.value.filter(({ isAttached, name }) => isAttached && name.startsWith(folder)) ?? [];
   const submit = (event: Event): void => {
     event.preventDefault();
     if (draft.trim() === '' || tooMany > 0 || uploads.length > 0) return;
@@ -110,7 +110,7 @@ function Attached({ chat, files, room }: ComposerProps): JSX.Element {
     <>
       {draft.files.map((line) => (
         <p key={line} class="attached">
-          {pathIn(line) !== line && <img src={fileUrl(pathIn(line))} alt="" />}
+          {fileIn(line, '').size !== undefined && <img src={fileUrl(pathIn(line))} alt="" />}
           <span dir="auto">{pathIn(line).split('/').at(-1)}</span>
           <button type="button" onClick={() => drop(line)}>
             Remove
@@ -216,7 +216,7 @@ function Names({ names, chosen, choose }: NamesProps): JSX.Element {
 }
 
 function pathIn(line: string): string {
-  return line.replace(/ \d+x\d+$/, '');
+  return fileIn(line, '').path;
 }
 
 /** Other people whose names begin with a text, those in the room first. */

@@ -35,6 +35,12 @@ export interface Upload {
   readonly cancel: () => void;
 }
 
+/** The name and the version that an upload has got. */
+interface Uploaded {
+  readonly path: string;
+  readonly version: number;
+}
+
 export interface Taken {
   readonly author: string | undefined;
   readonly answer: (answer: 'replace' | 'keep both') => void;
@@ -102,7 +108,9 @@ export class FileStore {
     const send = async (file: File, name: string): Promise<string> => {
       const folder = await opened;
       const stored = await this.#send(file, folder + name);
-      return stored === undefined ? `The upload of ${name} is cancelled.` : `${stored.slice(folder.length)} is stored.`;
+      return stored === undefined
+        ? `The upload of ${name} is cancelled.`
+        : `${stored.path.slice(folder.length)} is stored.`;
     };
     for (const file of chosen) {
       const name = file.name.normalize();
@@ -116,8 +124,8 @@ export class FileStore {
     }
   }
 
-  /** Stores a file for a message. Resolves with its full name. Undefined: it was cancelled. @throws ApiError */
-  attach(file: File, folder: string): Promise<string | undefined> {
+  /** Stores a file for a message. Undefined: it was cancelled. @throws ApiError */
+  attach(file: File, folder: string): Promise<Uploaded | undefined> {
     // Each picture from the clipboard has the same name.
     const name =
       file.name === 'image.png' ? `Picture ${new Date().toLocaleString('sv').replaceAll(':', '.')}.png` : file.name;
@@ -150,8 +158,8 @@ export class FileStore {
     });
   }
 
-  /** Resolves with the name under which the file is stored. Undefined: it was cancelled. @throws ApiError */
-  async #send(file: File, name: string, isAttached = false): Promise<string | undefined> {
+  /** Undefined: it was cancelled. @throws ApiError */
+  async #send(file: File, name: string, isAttached = false): Promise<Uploaded | undefined> {
     const id = requestId();
     const stop = new AbortController();
     const finish = (): void => void (this.uploads.value = this.uploads.value.filter((one) => one.id !== id));
@@ -171,8 +179,8 @@ export class FileStore {
     }
   }
 
-  /** Returns the name under which the file is stored. @throws ApiError */
-  async #store(file: File, upload: Upload, signal: AbortSignal): Promise<string> {
+  /** Undefined: it was cancelled. @throws ApiError */
+  async #store(file: File, upload: Upload, signal: AbortSignal): Promise<Uploaded | undefined> {
     const { id, isAttached } = upload;
     let { name } = upload;
     for (let copy = 2; !signal.aborted;) {
@@ -190,8 +198,8 @@ export class FileStore {
       const onProgress = (sent: number): void => this.#change(id, { sent });
       await this.#turn();
       try {
-        await this.#repeated(upload, signal, () => put(file, url, signal, onProgress));
-        break;
+        const version = await this.#repeated(upload, signal, () => put(file, url, signal, onProgress));
+        return version === undefined ? undefined : { path: name, version };
       } catch (cause) {
         if ((cause as ApiError).code !== 'DFS_CONFLICT') throw cause;
       } finally {
@@ -199,7 +207,7 @@ export class FileStore {
         this.#waiting.shift()?.();
       }
     }
-    return name;
+    return undefined;
   }
 
   /** Waits until fewer uploads are running than the browser may have. */
@@ -286,16 +294,21 @@ function copyName(name: string, copy: number): string {
   return name.replace(/(?=\.[^.]+$)|$/, ` (${copy})`);
 }
 
-/** `fetch` does not tell how far an upload is. @throws ApiError */
-function put(file: File, url: string, signal: AbortSignal, onProgress: (sent: number) => void): Promise<void> {
+/** Resolves with the new version, unless it is cancelled. `fetch` does not tell how far an upload is. @throws ApiError */
+function put(
+  file: File,
+  url: string,
+  signal: AbortSignal,
+  onProgress: (sent: number) => void,
+): Promise<number | undefined> {
   return new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
     request.upload.addEventListener('progress', ({ loaded }) => onProgress(loaded));
     request.addEventListener('load', () => {
-      if (request.status < 300) resolve();
+      if (request.status < 300) resolve((JSON.parse(request.responseText) as FileVersion).version);
       else reject(errorIn(request.status, request.responseText));
     });
-    request.addEventListener('abort', () => resolve());
+    request.addEventListener('abort', () => resolve(undefined));
     signal.addEventListener('abort', () => request.abort(), { once: true });
     request.addEventListener('error', () => {
       // A folder, or a file that was moved, fails in the same way as the connection.

@@ -25,6 +25,7 @@ const notificationTexts = {
 function WebApp(): JSX.Element {
   const session = sessions.session.value;
   const since = sessions.awaySince.value;
+  const stalled = since === undefined ? sessions.stalledSince.value : undefined;
   const permission = chat.notifier.permission.value;
   const showsFiles = place.value.part === 'files';
   return (
@@ -61,6 +62,12 @@ function WebApp(): JSX.Element {
         {session && <button onClick={logOut}>Log out</button>}
       </header>
       <div role="status">
+        {stalled !== undefined && (
+          <p class="away">
+            The chat has not answered since {new Date(stalled).toLocaleTimeString()}: it needs a majority of its
+            servers. You stay logged in, and your messages are sent when it is back.
+          </p>
+        )}
         {since !== undefined && (
           <p class="away">
             No connection since {new Date(since).toLocaleTimeString()}.{' '}

@@ -13,6 +13,13 @@ export function PeoplePanel({ chat, room, self, details }: PeopleProps): JSX.Ele
   const { members, invitedOnly } = details;
   const isOwner = invitedOnly && members[0] === self;
   const others = chat.people.value.filter((name) => !members.includes(name));
+  const [chosen, setChosen] = useState('');
+  // Arrow keys change the choice of a closed list, so choosing must not add anybody.
+  const add = (event: Event): void => {
+    event.preventDefault();
+    setChosen('');
+    void chat.change('/api/rooms/add', { room, name: chosen });
+  };
   const leave = async (): Promise<void> => {
     const isDone = (await chat.change('/api/rooms/leave', { room })) !== undefined;
     if (isDone) location.hash = hashOf({ part: 'chat', room: undefined });
@@ -40,20 +47,20 @@ export function PeoplePanel({ chat, room, self, details }: PeopleProps): JSX.Ele
         ))}
       </ul>
       {isOwner && others.length > 0 && (
-        <label>
-          Add somebody who has an account
-          <select
-            value=""
-            onChange={(event) => void chat.change('/api/rooms/add', { room, name: event.currentTarget.value })}
-          >
-            <option value="">Choose …</option>
-            {others.map((name) => (
-              <option key={name}>{name}</option>
-            ))}
-          </select>
-        </label>
+        <form class="row" onSubmit={add}>
+          <label>
+            Add somebody who has an account
+            <select value={chosen} onChange={(event) => setChosen(event.currentTarget.value)}>
+              <option value="">Choose …</option>
+              {others.map((name) => (
+                <option key={name}>{name}</option>
+              ))}
+            </select>
+          </label>
+          {chosen !== '' && <button type="submit">Let {chosen} read this room</button>}
+        </form>
       )}
-      {(isOwner || !invitedOnly) && <Invitations chat={chat} room={room} details={details} />}
+      {(isOwner || !invitedOnly) && <Invitations chat={chat} room={room} self={self} details={details} />}
       {members.includes(self) && <button onClick={() => void leave()}>Leave this room</button>}
     </section>
   );
@@ -62,7 +69,7 @@ export function PeoplePanel({ chat, room, self, details }: PeopleProps): JSX.Ele
 const periods = [1, 7, 30];
 
 /** Links with which people get an account and enter a room. */
-function Invitations({ chat, room, details }: Omit<PeopleProps, 'self'>): JSX.Element {
+function Invitations({ chat, room, self, details }: PeopleProps): JSX.Element {
   const [days, setDays] = useState(7);
   const [link, setLink] = useState<string>();
   const invite = async (): Promise<void> => {
@@ -103,14 +110,16 @@ function Invitations({ chat, room, details }: Omit<PeopleProps, 'self'>): JSX.El
             <span>
               from {from}, until {timeText('date', expiresAt)}
             </span>
-            <button
-              onClick={() => {
-                setLink(undefined);
-                void chat.change('/api/invitations/end', { id });
-              }}
-            >
-              Take back
-            </button>
+            {(details.invitedOnly || from === self) && (
+              <button
+                onClick={() => {
+                  setLink(undefined);
+                  void chat.change('/api/invitations/end', { id });
+                }}
+              >
+                Take back
+              </button>
+            )}
           </li>
         ))}
       </ul>

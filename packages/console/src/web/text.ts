@@ -5,10 +5,12 @@ export type Part =
   | { readonly kind: 'mention'; readonly text: string; readonly name: string }
   | ({ readonly kind: 'file'; readonly text: string } & SharedFile);
 
-/** A file in a message. It is a line such as `.rooms/general/plan.png 800x600`, so other clients show it as text. */
+/** A file in a message. It is a line such as `.rooms/general/a.png (version 8, 80x60)`, which other clients show. */
 export interface SharedFile {
   readonly path: string;
   readonly name: string;
+  /** The version that was sent. Undefined: an older release has written the message, which means the newest one. */
+  readonly version: number | undefined;
   /** In pixels; undefined: it is no picture. */
   readonly size: { readonly width: number; readonly height: number } | undefined;
 }
@@ -73,14 +75,24 @@ function isIn(people: readonly string[], name: string): boolean {
 /** Removes punctuation after a link. A closing bracket stays if the link also has the opening one. */
 function withoutEnd(link: string): string {
   let text = link;
-  while (/[.,;:!?'\]}*]$/.test(text) || (text.endsWith(')') && !text.includes('('))) text = text.slice(0, -1);
+  let unopened = link.split(')').length - link.split('(').length;
+  while (/[.,;:!?'\]}*]$/.test(text) || (text.endsWith(')') && unopened-- > 0)) text = text.slice(0, -1);
   return text;
 }
 
-function fileIn(line: string, folder: string): SharedFile {
-  const [, path = line, width, height] = /^(.+) (\d{1,5})x(\d{1,5})$/.exec(line) ?? [];
-  const size = Number(width) > 0 && Number(height) > 0 ? { width: Number(width), height: Number(height) } : undefined;
-  return { path, name: path.slice(folder.length), size };
+/** Reads the line of a file. */
+export function fileIn(line: string, folder: string): SharedFile {
+  const [, versioned, version, ...pixels] = /^(.+) \(version (\d{1,15})(?:, (\d{1,5})x(\d{1,5}))?\)$/.exec(line) ?? [];
+  const [, older = line, ...olderPixels] = /^(.+) (\d{1,5})x(\d{1,5})$/.exec(line) ?? [];
+  const path = versioned ?? older;
+  const [width = 0, height = 0] = (versioned === undefined ? olderPixels : pixels).map(Number);
+  const size = width > 0 && height > 0 ? { width, height } : undefined;
+  return { path, name: path.slice(folder.length), version: version === undefined ? undefined : Number(version), size };
+}
+
+/** The line with which a message names a file. */
+export function fileLine({ path, version, size }: Omit<SharedFile, 'name'> & { readonly version: number }): string {
+  return `${path} (version ${version}${size === undefined ? '' : `, ${size.width}x${size.height}`})`;
 }
 
 /** Whether a message mentions a person. */

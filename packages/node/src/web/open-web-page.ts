@@ -116,7 +116,7 @@ function createChatAccess({ servers, tls, clock }: ChatAccessOptions) {
       const name = await client.whoAmI({ timeoutMs: whoAmITimeoutMs }).catch(async (cause: unknown) => {
         if ((cause as { readonly code?: unknown }).code !== 'CHAT_UNREACHABLE') throw cause;
         // During an upgrade, there may be only servers of older releases, which do not know this question.
-        await client.users(session.name);
+        await client.users(session.name, changeOptions);
         return session.name;
       });
       trusted.delete(session.token);
@@ -427,7 +427,9 @@ function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
   };
   const app = { get, post };
 
-  app.get('/api/rooms', [], async (client, _query, options) => ({ rooms: await client.rooms(options) }));
+  app.get('/api/rooms', [], async (client, _query, options) => ({
+    rooms: await client.rooms({ ...options, ...changeOptions }),
+  }));
   app.get('/api/rooms/people', ['room'], (client, query, options) =>
     client.describeRoom(neededRoom(query), { ...options, ...changeOptions }),
   );
@@ -473,7 +475,7 @@ function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
 }
 
 const searchedMax = 200;
-/** During an upgrade, the chat refuses new kinds of changes. Then people should not wait for half a minute. */
+/** Without a majority, or for a new kind of change during an upgrade, people should not wait for half a minute. */
 const changeOptions = { timeoutMs: 5_000 };
 
 /** @throws GrpError NODE_REQUEST_INVALID */
