@@ -38,6 +38,7 @@ const Room = message({
   joined: bool(4),
   unread: uint(5),
   invitedOnly: bool(6),
+  deletedMessages: uint(7),
 });
 const Invitation = message({ id: text(1), room, from: text(3), expiresAtMs: uint(4) });
 

@@ -150,6 +150,8 @@ export class MessageList {
   readonly #roomBytes: ByteRange;
   readonly #pages: MessagePage[] = [];
   length = 0;
+  /** How many of the messages are deleted. */
+  deletedCount = 0;
 
   /** @param room its canonical name, which is in each record */
   constructor(room: string) {
@@ -163,6 +165,7 @@ export class MessageList {
     const page = this.#pageFor(messageRecordSize(this.#roomBytes, message));
     page.ends.push(writeMessageRecord(page.bytes, page.size, this.#roomBytes, message));
     this.length++;
+    if (message.deleted) this.deletedCount++;
     if (page.ends.length === pageMessages && page.bytes.length - page.size > page.size * slackShare)
       page.bytes = page.bytes.slice(0, page.size);
     return page;
@@ -196,6 +199,7 @@ export class MessageList {
     const place = (sequence - 1) % pageMessages;
     const record = this.record(sequence);
     if (page === undefined || record === undefined) return 0;
+    if (!record.deleted) this.deletedCount++;
     const { size, bytes } = page;
     const next = { ...record, text: new ByteRange(new Uint8Array(0)), deleted: true };
     const [start, end] = [page.start(place), page.ends[place] ?? 0];

@@ -520,6 +520,26 @@ export const chatCommands = {
       );
     },
   }),
+  'chat:close-account': command(RaftCommand, {
+    summary: "Close somebody's account, with its sessions and invitation links",
+    description:
+      'For the operator: asks a node over its HTTP API. The messages stay, and nobody can register the name again.',
+    examples: {
+      'Of the chat on this host': 'grp chat close-account cleo',
+      'Of a node elsewhere': 'grp chat close-account cleo --node 10.0.0.1:7953 --token-file token --json',
+    },
+    args: { name: argument('name of the account') },
+    async run({ args: { name }, flags }) {
+      const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
+      const { timeout: timeoutMs = timeoutMsDefault } = flags;
+      const options = { isRepeatable: false, timeoutMs, group: 'chat' };
+      await servers.ask((client) => client.post('/v1/chat/close-account', { name }, timeoutMs), options);
+      return this.show(
+        document('grp.chat.close-account/1', { name }),
+        () => `The account ${sanitizeText(name)} is closed.`,
+      );
+    },
+  }),
   'chat:delete-account': command(ChatCommand, {
     summary: 'Delete your account',
     description: 'All your sessions end. Your messages keep your name, and nobody else can register it.',

@@ -106,6 +106,19 @@ describe('a chat of five processes', () => {
     expect((await runGrp('chat', 'reset-password', 'nobody', ...here)).code).toBe(3);
   });
 
+  test('an operator closes an account, and its sessions and links end', async ({ task }) => {
+    const name = `cleo${task.result?.retryCount ?? 0}`;
+    const cleo = await chatClient(dir);
+    await cleo.register(name, 'a long password');
+    await cleo.login(name, 'a long password');
+    const link = await cleo.invite('general', Date.now() + 3_600_000);
+    expect((await runGrp('chat', 'close-account', name, '--node', 'n1', ...here)).code).toBe(0);
+    await expect(cleo.rooms()).rejects.toMatchObject({ code: 'CHAT_NOT_LOGGED_IN' });
+    await expect(cleo.login(name, 'a long password')).rejects.toMatchObject({ code: 'CHAT_LOGIN_REFUSED' });
+    await expect(cleo.findInvitation(link)).rejects.toMatchObject({ code: 'CHAT_INVITATION_ENDED' });
+    cleo.close();
+  });
+
   test('every server gives the same documents over HTTP, to whoever is logged in', async () => {
     const [history] = (await runGrp('chat', 'history', 'general', ...here)).documents;
     for (const { http } of (await readState(dir))?.nodes ?? []) {

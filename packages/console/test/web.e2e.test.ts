@@ -206,6 +206,17 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await page.context().close();
   });
 
+  test('a deleted message leaves the pages of the others', async () => {
+    const bob = await openAs('Bob', `${nodes[1]?.url}/#/chat/oops`);
+    const ann = await openAs('ann', `${nodes[0]?.url}/#/chat`);
+    await say(ann, 'oops', ['pasted by mistake', 'ignore that']);
+    await bob.getByText('pasted by mistake').waitFor();
+    await ann.request.post('/api/messages/delete', { data: { room: 'oops', sequence: 1 } });
+    await bob.getByText('This message was deleted.').waitFor();
+    expect(await bob.content()).not.toContain('pasted by mistake');
+    await Promise.all([ann.context().close(), bob.context().close()]);
+  });
+
   test('a refused message can be changed and sent, and a refused room says which name it can have', async () => {
     const page = await openAs('ann', `${nodes[0]?.url}/#/chat`);
     await page.getByLabel('Open or create a room').fill('Team Büro');

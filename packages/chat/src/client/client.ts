@@ -613,6 +613,8 @@ export interface ChatRoom {
   readonly unread: number;
   /** Whether only invited people can read it. */
   readonly invitedOnly?: boolean;
+  /** How many of its messages are deleted. If this has grown, read the messages that you show again. */
+  readonly deletedMessages?: number;
 }
 
 /** The people in a room. */

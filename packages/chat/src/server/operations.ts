@@ -1,4 +1,4 @@
-import { isGranted } from '@grp/core';
+import { isGranted, type GrpError } from '@grp/core';
 import { encodeShape } from '@grp/core/wire';
 import { createHash, randomBytes } from 'node:crypto';
 import { deletedHash, foldName, formerName, isDeleted, matchesPattern, nameProblem } from '../names.ts';
@@ -51,6 +51,8 @@ export interface RoomFacts {
   readonly unread: number;
   /** Whether only invited people can read it. */
   readonly invitedOnly?: boolean;
+  /** How many of its messages are deleted. */
+  readonly deletedMessages?: number;
 }
 
 /** A message, with the caller's name for its room. */
@@ -175,17 +177,52 @@ export class ChatOperations {
    * operators may use it. The log entries are ones that servers of all releases know.
    */
   async resetPassword(name: string, password: string, signal: AbortSignal): Promise<void> {
-    const { log, view, hasher, nowMs } = this.#options;
     this.#checkPassword(password);
-    const passwordHash = await hasher.hash(normalised(password));
+    const passwordHash = await this.#options.hasher.hash(normalised(password));
+    const { account, caller } = await this.#actAs(name, signal);
+    const value = { tokenHash: hashOf(caller.token), passwordHash, passwordIndex: account.passwordIndex };
+    await this.#propose(randomBytes(16), { case: 'changePassword', value }, caller);
+    await this.logout(caller);
+  }
+
+  /** Deletes somebody's account with its sessions and invitations. It asks for no password, so only operators may use it. */
+  async closeAccount(name: string, signal: AbortSignal): Promise<void> {
+    const { account, caller } = await this.#actAs(name, signal);
+    await this.#delete(account, randomBytes(16), caller);
+    await this.logout(caller);
+  }
+
+  /** Opens a short session of an account for an operator. */
+  async #actAs(name: string, signal: AbortSignal) {
+    const { log, view, nowMs } = this.#options;
     const caller = { token: newToken(), signal };
     await log.readBarrier(caller);
     const account = view().account(name);
     if (account === undefined || isDeleted(account)) throw chatError('CHAT_USER_UNKNOWN');
     await this.#openSession(account, { token: caller.token, expiresAtMs: nowMs() + resetMs }, caller);
-    const value = { tokenHash: hashOf(caller.token), passwordHash, passwordIndex: account.passwordIndex };
-    await this.#propose(randomBytes(16), { case: 'changePassword', value }, caller);
-    await this.logout(caller);
+    return { account, caller };
+  }
+
+  /** Invitations end first, because an interrupted deletion cannot be repeated. Other sessions may add some meanwhile. */
+  async #delete(account: Account, requestId: Uint8Array, caller: Caller): Promise<void> {
+    const value = {
+      tokenHash: hashOf(tokenOf(caller)),
+      passwordHash: deletedHash,
+      passwordIndex: account.passwordIndex,
+    };
+    await this.#endInvitations(account, caller);
+    await this.#propose(requestId, { case: 'changePassword', value }, caller);
+    await this.#endInvitations(account, caller);
+  }
+
+  async #endInvitations({ index }: Account, caller: Caller): Promise<void> {
+    const own = Array.from(this.#options.view().invitations()).filter(({ from }) => from === index);
+    for (const { hash } of own) {
+      const value = { tokenHash: hashOf(tokenOf(caller)), invitation: Buffer.from(hex(hash), 'hex') };
+      await this.#propose(randomBytes(16), { case: 'uninvite', value }, caller).catch((cause: GrpError) => {
+        if (cause.code !== 'CHAT_INVITATION_ENDED') throw cause;
+      });
+    }
   }
 
   async logout(caller: Caller): Promise<void> {
@@ -217,12 +254,11 @@ export class ChatOperations {
     await this.#options.log.readBarrier(caller);
     // The request is a repetition and has already succeeded, because its session has ended.
     if (this.#options.view().hasTakenEffect(keyOf(new ByteRange(requestId))) && !this.#hasSession(caller)) return;
-    const { account, tokenHash } = await this.#current(caller);
+    const { account } = await this.#current(caller);
     if (!isDeleted(account)) {
       const isRight = await isRightPassword(this.#options.hasher, password, account.passwordHash);
       if (!isRight) throw chatError('CHAT_LOGIN_REFUSED');
-      const value = { tokenHash, passwordHash: deletedHash, passwordIndex: account.passwordIndex };
-      await this.#propose(requestId, { case: 'changePassword', value }, caller);
+      await this.#delete(account, requestId, caller);
     }
     await this.logout(caller);
   }
@@ -441,7 +477,8 @@ export class ChatOperations {
     // In a conversation with a removed account, messages cannot be marked as read.
     const unread = read === undefined || isFormer(view, account, room) ? 0 : lastSequence - read;
     const count = members.size - view.deletedAmong(members);
-    return { label, lastSequence, members: count, joined: read !== undefined, unread, invitedOnly };
+    const deletedMessages = messages.deletedCount;
+    return { label, lastSequence, members: count, joined: read !== undefined, unread, invitedOnly, deletedMessages };
   }
 
   #invitationFacts({ hash, room, from, expiresAtMs }: Invitation) {

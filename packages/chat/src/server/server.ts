@@ -61,6 +61,11 @@ export interface ChatServer {
    * operators may use it. @throws GrpError CHAT_USER_UNKNOWN, CHAT_PASSWORD_SIZE, and errors of the log
    */
   resetPassword(name: string, password: string, signal: AbortSignal): Promise<void>;
+  /**
+   * Deletes an account with its sessions and invitations. It asks for no password, so only operators may use it.
+   * @throws GrpError CHAT_USER_UNKNOWN, and errors of the log
+   */
+  closeAccount(name: string, signal: AbortSignal): Promise<void>;
   /** @throws GrpError CHAT_PORT_IN_USE */
   start(): Promise<{ readonly port: number }>;
   /** Call this when `log.serving` may have changed, to update the health service. */
@@ -104,6 +109,7 @@ export function createChatServer(options: ChatServerOptions): ChatServer {
   return {
     reads: operations,
     resetPassword: (name, password, signal) => operations.resetPassword(name, password, signal),
+    closeAccount: (name, signal) => operations.closeAccount(name, signal),
     noteServing,
     setTls: (tls) => server.setTls(tls),
     async start() {
@@ -224,7 +230,12 @@ function unaryHandlers(operations: ChatOperations, config: ServerConfig, now: ()
   const roomPage = async ({ limit, from }: RequestOf<'listRooms'>, unread: boolean, caller: Caller) => {
     const { rooms, next } = await operations.roomPage({ limit, from: Number(from), unread }, caller);
     return {
-      rooms: rooms.map(({ label: name, invitedOnly = false, ...facts }) => ({ name, ...facts, invitedOnly })),
+      rooms: rooms.map(({ label: name, invitedOnly = false, deletedMessages = 0, ...facts }) => ({
+        name,
+        ...facts,
+        invitedOnly,
+        deletedMessages,
+      })),
       next,
     };
   };

@@ -48,6 +48,9 @@ export class ChatStore {
   #stream: EventSource | undefined;
   #isLoading = false;
   #isLooking = false;
+  /** What the list of rooms said when the messages, the people and the results were last read. */
+  #seen = { deleted: 0, members: 0, deletedAnywhere: 0 };
+  #searched = '';
 
   constructor(sessions: SessionStore, outbox: Outbox) {
     this.#sessions = sessions;
@@ -75,6 +78,7 @@ export class ChatStore {
     this.#at = at;
     this.messages.value = [];
     this.isLoaded.value = false;
+    this.#seen = { ...this.#seen, deleted: 0, members: 0 };
     this.details.value = undefined;
     this.isInPast.value = at !== undefined;
     this.isAtEnd.value = at === undefined;
@@ -118,10 +122,14 @@ export class ChatStore {
 
   async search(text: string): Promise<void> {
     this.results.value = undefined;
-    await this.#attempt(async () => {
-      const found = await this.#sessions.ask<SearchResults>(`/api/search?${new URLSearchParams({ text })}`);
-      this.results.value = found;
-    });
+    this.#searched = text;
+    await this.#attempt(() => this.#find());
+  }
+
+  async #find(): Promise<void> {
+    const text = this.#searched;
+    const found = await this.#sessions.ask<SearchResults>(`/api/search?${new URLSearchParams({ text })}`);
+    if (text === this.#searched) this.results.value = found;
   }
 
   /** Asks again who is in the open room, and who has an account. */
@@ -209,7 +217,36 @@ export class ChatStore {
     stalledSince.value = undefined;
     const before = this.rooms.value;
     this.rooms.value = answer.rooms;
+    await this.#followChanges(answer.rooms);
     if (before.length > 0 && this.notifier.isOn) await this.#notify(before, answer.rooms);
+  }
+
+  /** The stream of a room has only new messages. Deletions and other people show in the list of rooms. */
+  async #followChanges(rooms: readonly Room[]): Promise<void> {
+    const [room, seen] = [this.#room, this.#seen];
+    const { deletedMessages: deleted = 0, members = 0 } = rooms.find(({ name }) => isSameRoom(name, room)) ?? {};
+    const deletedAnywhere = rooms.reduce((sum, { deletedMessages = 0 }) => sum + deletedMessages, 0);
+    if (room !== undefined && !this.isLoaded.value) return;
+    try {
+      if (room !== undefined && deleted !== seen.deleted) await this.#findDeleted(room);
+      if (members !== seen.members) await this.lookAtPeople();
+      if (deletedAnywhere !== seen.deletedAnywhere && this.results.value !== undefined) await this.#find();
+      if (this.#seen === seen) this.#seen = { deleted, members, deletedAnywhere };
+    } catch {
+      // The next look at the rooms tries again.
+    }
+  }
+
+  /** Reads the shown messages again. */
+  async #findDeleted(room: string): Promise<void> {
+    const last = this.messages.value.at(-1)?.sequence ?? 0;
+    for (let from = this.messages.value[0]?.sequence ?? 1; from <= last;) {
+      const { messages } = await this.#page({ room, from: String(from) });
+      if (room !== this.#room || messages.length === 0) return;
+      const deleted = new Map(messages.filter((one) => one.deleted).map((one) => [one.sequence, one]));
+      this.messages.value = this.messages.value.map((one) => deleted.get(one.sequence) ?? one);
+      from += messages.length;
+    }
   }
 
   /** Tells about direct messages and mentions that have arrived since the last look. */

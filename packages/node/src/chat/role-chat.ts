@@ -53,7 +53,8 @@ export async function buildChatRole(context: RoleContext): Promise<RunningRole> 
     routes(app) {
       host.routes(app);
       const resetPassword: ChatServer['resetPassword'] = (...given) => server.resetPassword(...given);
-      chatRoutes(app, { reads: server.reads, resetPassword, serving: () => group.serving });
+      const closeAccount: ChatServer['closeAccount'] = (...given) => server.closeAccount(...given);
+      chatRoutes(app, { reads: server.reads, resetPassword, closeAccount, serving: () => group.serving });
     },
     metrics(registry) {
       host.metrics(registry);
@@ -99,6 +100,7 @@ const sequenceMax = Number.MAX_SAFE_INTEGER;
 export interface ChatRouteOptions {
   readonly reads: ChatReads;
   readonly resetPassword: ChatServer['resetPassword'];
+  readonly closeAccount: ChatServer['closeAccount'];
   /** Whether this server's copy can be read. */
   readonly serving: () => boolean;
 }
@@ -116,10 +118,23 @@ const passwordSchema = {
 };
 
 /**
- * `/v1/chat/…`: the data that a session can read, and new passwords for people who have forgotten theirs. For all other changes,
+ * `/v1/chat/…`: the data that a session can read, and what operators can do to accounts. For all other changes,
  * use gRPC.
  */
-export function chatRoutes(app: FastifyInstance, { reads, resetPassword, serving }: ChatRouteOptions): void {
+export function chatRoutes(
+  app: FastifyInstance,
+  { reads, resetPassword, closeAccount, serving }: ChatRouteOptions,
+): void {
+  const schema = { body: { ...passwordSchema.body, properties: { name: text }, required: ['name'] } };
+  app.post<{ Body: { readonly name: string } }>(
+    '/v1/chat/close-account',
+    { schema },
+    async ({ body: { name } }, reply) => {
+      if (!serving()) throw chatError('CHAT_RECOVERING');
+      await closeAccount(name, goneSignal(reply));
+      return asDocument('chat.close-account', { name });
+    },
+  );
   app.post<{ Body: { readonly name: string; readonly password: string } }>(
     '/v1/chat/password',
     { schema: passwordSchema },
