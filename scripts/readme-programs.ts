@@ -43,13 +43,16 @@ export function importsOf(code: string): readonly string[] {
   return [...new Set(names)];
 }
 
-/** The packages in the README's install commands; `./tarballs/grp-cli-0.0.0.tgz` is `@grp/cli`. */
+/** The packages in the README's install commands; `./tarballs/grp-{gms,core}-0.0.0.tgz` is `@grp/gms` and `@grp/core`. */
 export function installedBy(readme: string): readonly string[] {
   return [...readme.matchAll(/npm (?:i|install) ([^\n`#]+)/g)].flatMap(([, names = '']) =>
     names
       .trim()
       .split(/\s+/)
-      .map((name) => name.replace(/^.*\/grp-([a-z-]+)-[\d.]+\.tgz$/, '@grp/$1')),
+      .flatMap((word) => {
+        const own = /\/grp-\{?([a-z\d,-]+?)\}?-[\d.]+\.tgz$/.exec(word)?.[1];
+        return own === undefined ? word : own.split(',').map((name) => `@grp/${name}`);
+      }),
   );
 }
 
