@@ -66,6 +66,14 @@ export interface KvMember {
   readonly leader: boolean;
 }
 
+/** How another thread reaches the servers, to renew a lease while this one is blocked. */
+export interface LeaseRoute {
+  /** The URL of a module whose export `route` has a function `connect(target)`, which returns a backend. */
+  readonly module: string;
+  /** The servers, as plain data. Undefined: the others have no majority without the server in this process. */
+  target(): unknown;
+}
+
 /** The backend of `Kv`: a server in this process, or a client of other servers. */
 export interface KvBackend {
   execute<Request extends CommandRequest>(request: Request, options?: ExecuteOptions): Promise<Carried<Request>>;
@@ -77,6 +85,8 @@ export interface KvBackend {
   leases(options?: ReadOptions): Promise<readonly bigint[]>;
   /** The servers of the store, as far as the backend knows them. */
   members?(options?: ReadOptions): Promise<readonly KvMember[]>;
+  /** Undefined: no other thread can reach the servers. */
+  leaseRoute?(): Promise<LeaseRoute | undefined>;
   /** Aborts when the backend is closed. Leases are then no longer renewed. */
   readonly closed?: AbortSignal;
   close(): void | Promise<void>;

@@ -4,6 +4,7 @@ export type {
   ExecuteOptions,
   KvBackend,
   KvMember,
+  LeaseRoute,
   ReadOptions,
   WatchedEvents,
   WatchedRange,

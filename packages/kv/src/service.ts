@@ -7,6 +7,7 @@ import type {
   ExecuteOptions,
   KvBackend,
   KvMember,
+  LeaseRoute,
   ReadOptions,
   ReplicatedLog,
   WatchedRange,
@@ -43,6 +44,8 @@ export interface KvServiceOptions {
   readonly config?: Partial<KvServiceConfig>;
   /** The store takes its first revision from the leader's clock, so that it is greater than those of any earlier store. */
   readonly clockRevisions?: boolean | undefined;
+  /** Without it, a lease of this process ends when the process is blocked. */
+  readonly leaseRoute?: () => Promise<LeaseRoute>;
 }
 
 /** Space for the request id and the other bytes before the first command. */
@@ -51,6 +54,7 @@ const smallestEntryBytes = sizeOf({ key: '', content: '' });
 
 /** One server of the store. Every server accepts all requests. */
 export class KvService implements KvBackend {
+  readonly leaseRoute: () => Promise<LeaseRoute | undefined>;
   readonly #machine: KvMachine;
   readonly #log: ReplicatedLog;
   readonly #clock: Clock;
@@ -64,7 +68,8 @@ export class KvService implements KvBackend {
   /** A barrier that has not begun. */
   #nextBarrier: Promise<void> | undefined;
 
-  constructor({ machine, log, clock, random = systemRandom(), config, clockRevisions }: KvServiceOptions) {
+  constructor({ machine, log, clock, random = systemRandom(), config, clockRevisions, leaseRoute }: KvServiceOptions) {
+    this.leaseRoute = leaseRoute ?? (async () => undefined);
     this.#machine = machine;
     this.#log = log;
     this.#clock = clock;

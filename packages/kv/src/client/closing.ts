@@ -47,6 +47,10 @@ export class FinishingBackend implements KvBackend {
     return this.#backend.watch(range, options);
   }
 
+  async leaseRoute() {
+    return this.#backend.leaseRoute?.();
+  }
+
   async close(): Promise<void> {
     if (this.#begun > 0) {
       this.#finishing ??= new AbortController();

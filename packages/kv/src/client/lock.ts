@@ -13,6 +13,7 @@ import {
   LeaseRevokeRequest,
 } from '../messages.ts';
 import { leaseText } from '../leases.ts';
+import type { LeaseThread } from './lease-thread.ts';
 import { rangeOfKeys, entryOf, type KvEntry, txnRequestOf, type KvCondition, whole } from './transactions.ts';
 
 /** The options of locks, elections and semaphores. */
@@ -297,6 +298,7 @@ export class KvLease implements AsyncDisposable {
   readonly #lost = sharedAbortController();
   #validUntil: Millis;
   #cancelTimer: Cancel = () => {};
+  #thread: LeaseThread | undefined;
 
   private constructor(backend: KvBackend, clock: Clock, granted: { id: bigint; ttl: number; askedAt: Millis }) {
     this.#backend = backend;
@@ -323,8 +325,25 @@ export class KvLease implements AsyncDisposable {
 
   /** Also correct right after a pause of the process, before timers run. */
   get isLost(): boolean {
-    if (this.#clock.now() >= this.#validUntil) this.lose();
+    const now = this.#clock.now();
+    if (this.#thread !== undefined)
+      this.#validUntil = Math.max(this.#validUntil, this.#endOf(now - this.#thread.ageMs));
+    if (now >= this.#validUntil) this.lose();
     return this.#lost.signal.aborted;
+  }
+
+  /**
+   * Until the result is called, a thread renews the lease while the event loop is blocked for up to `limitMs`. After
+   * that, it writes a warning with `name` to stderr. Does nothing if `connectKv` was given a transport or a clock.
+   */
+  async keepWhileBlocked(work: { readonly name: string; readonly limitMs: Millis }): Promise<Cancel> {
+    const route = await this.#backend.leaseRoute?.();
+    if (route === undefined) return () => {};
+    const { LeaseThread } = await import('./lease-thread.ts');
+    if (this.isLost) return () => {};
+    const ageMs = (): Millis => this.#endOf(this.#clock.now()) - this.#validUntil;
+    this.#thread ??= new LeaseThread({ route, id: this.id, ttlMs: this.ttl * 1_000, ageMs, signal: this.signal });
+    return this.#thread.keep({ ...work });
   }
 
   /** Gives up the lease, and stops its renewal. */

@@ -22,6 +22,7 @@ import type {
   ExecuteOptions,
   KvBackend,
   KvMember,
+  LeaseRoute,
   ReadOptions,
   WatchedEvents,
   WatchedRange,
@@ -125,12 +126,14 @@ class KvHttpClient implements KvBackend {
   readonly #timeoutMs: number;
   readonly #over = sharedAbortController();
   readonly #batcher: Batcher;
+  readonly #options: KvClientOptions;
   #learntAt = -Infinity;
   /** Until then, each command is sent alone. */
   #aloneUntil = -Infinity;
 
   constructor(options: KvClientOptions) {
     const { servers, clock = systemClock(), random = systemRandom(), timeoutMs = timeoutMsDefault } = options;
+    this.#options = options;
     this.#servers = new FailoverServers({ servers, random });
     this.#transport = options.transport ?? httpTransport(options);
     this.#clock = clock;
@@ -218,6 +221,14 @@ class KvHttpClient implements KvBackend {
         connection.abort();
       }
     }
+  }
+
+  /** A transport or a clock of the program cannot be passed to another thread. */
+  async leaseRoute(): Promise<LeaseRoute | undefined> {
+    const { transport, clock, token, tls } = this.#options;
+    if (transport !== undefined || clock !== undefined) return undefined;
+    const { route } = await import('./lease-route.ts');
+    return { module: route.module, target: () => ({ servers: this.#servers.all, token, tls }) };
   }
 
   get closed(): AbortSignal {

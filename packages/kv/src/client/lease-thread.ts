@@ -1,0 +1,197 @@
+// A thread that renews a lease while the event loop of its process is blocked, for example by `execSync`. The process
+// loads this file when it needs the thread, and the thread loads it again.
+import { writeSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { MessageChannel, receiveMessageOnPort, Worker, type MessagePort } from 'node:worker_threads';
+import { causeText, type Cancel, type Millis } from '@grp/core';
+import { create } from '@grp/core/wire';
+import type { KvBackend, LeaseRoute } from '../backend.ts';
+import { LeaseKeepAliveRequest } from '../messages.ts';
+
+/** Work during which the lease is kept. */
+interface BlockingWork {
+  /** For the warning, such as `the job report`. */
+  readonly name: string;
+  /** The thread gives up if the event loop is blocked for longer. */
+  readonly limitMs: Millis;
+}
+
+interface LeaseThreadOptions {
+  readonly route: LeaseRoute;
+  readonly id: bigint;
+  readonly ttlMs: Millis;
+  /** How long ago the last renewal that the process knows of was sent. */
+  readonly ageMs: () => Millis;
+  /** Ends the thread. */
+  readonly signal: AbortSignal;
+}
+
+/** What the thread gets at its start. */
+interface ThreadData {
+  readonly self: string;
+  readonly module: string;
+  readonly id: bigint;
+  readonly ttlMs: Millis;
+  /** Heartbeats go to the thread, and the times of its renewals come back. */
+  readonly port: MessagePort;
+}
+
+/** Tells the thread that the event loop turns. */
+interface Heartbeat {
+  readonly renewedAt: Millis;
+  /** Empty: the thread has nothing to do. */
+  readonly works: readonly BlockingWork[];
+  readonly target: unknown;
+}
+
+/** The export `route` of the module that a `LeaseRoute` names. */
+interface RouteModule {
+  readonly route: { connect(target: unknown): Pick<KvBackend, 'execute' | 'close'> };
+}
+
+// These are shares of the time to live.
+const heartbeatShare = 0.1;
+/** The process renews after a third, so the thread acts only if that renewal is late. */
+const lateShare = 0.4;
+/** A blocked leader accepts connections but never answers, so one attempt must not take all the time. */
+const attemptShare = 0.2;
+
+const start = `import('node:worker_threads').then(async ({ workerData }) =>
+  (await import(workerData.self)).LeaseThread.run(workerData))`;
+
+/** A monotonic time that is the same in all threads. */
+const sharedNow = (): Millis => Number(process.hrtime.bigint() / 1_000n) / 1_000;
+
+/** The process's end of the thread. */
+export class LeaseThread {
+  readonly #options: LeaseThreadOptions;
+  readonly #port: MessagePort;
+  readonly #works = new Set<BlockingWork>();
+  #timer: NodeJS.Timeout | undefined;
+  #renewedAt = -Infinity;
+
+  constructor(options: LeaseThreadOptions) {
+    const { route, id, ttlMs, signal } = options;
+    const { port1, port2 } = new MessageChannel();
+    this.#options = options;
+    this.#port = port1;
+    signal.addEventListener('abort', () => clearInterval(this.#timer), { once: true });
+    try {
+      const workerData: ThreadData = { self: import.meta.url, module: route.module, id, ttlMs, port: port2 };
+      // In a bundle of one file, the thread would run the whole program again.
+      if (![workerData.self, workerData.module].every((url) => /\/lease-[\w-]+\.[jt]s$/.test(url)))
+        throw new Error('the packages of grp are bundled with the program');
+      const worker = new Worker(start, { eval: true, execArgv: loaderFlags(), workerData, transferList: [port2] });
+      worker.on('error', warnOfFailure).unref();
+      signal.addEventListener('abort', () => void worker.terminate(), { once: true });
+    } catch (cause) {
+      warnOfFailure(cause);
+      port1.close();
+    }
+  }
+
+  /** How long ago the thread's last successful renewal was sent. This needs no turn of the event loop. */
+  get ageMs(): Millis {
+    for (let got = receiveMessageOnPort(this.#port); got !== undefined; got = receiveMessageOnPort(this.#port))
+      this.#renewedAt = got.message as Millis;
+    return Math.max(0, sharedNow() - this.#renewedAt);
+  }
+
+  /** Keeps the lease until the result is called. */
+  keep(work: BlockingWork): Cancel {
+    this.#works.add(work);
+    this.#timer ??= setInterval(() => this.#beat(), this.#options.ttlMs * heartbeatShare).unref();
+    this.#beat();
+    return () => {
+      if (this.#works.delete(work)) this.#beat();
+    };
+  }
+
+  #beat(): void {
+    const { route, ageMs } = this.#options;
+    const works = [...this.#works];
+    const heartbeat: Heartbeat = { renewedAt: sharedNow() - ageMs(), works, target: route.target() };
+    // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port of a thread has no origin
+    this.#port.postMessage(heartbeat);
+    if (works.length > 0) return;
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+  }
+
+  /** Runs in the thread, until the process ends it. */
+  static async run({ module, id, ttlMs, port }: ThreadData): Promise<never> {
+    const { route } = (await import(module)) as RouteModule;
+    let last: Heartbeat | undefined;
+    let heardAt = sharedNow();
+    let renewedAt = -Infinity;
+    let wake: (() => void) | undefined;
+    port.on('message', (heartbeat: Heartbeat) => {
+      last = heartbeat;
+      heardAt = sharedNow();
+      renewedAt = Math.max(renewedAt, heartbeat.renewedAt);
+      wake?.();
+    });
+    const nextHeartbeat = (): Promise<void> => new Promise((resolve) => (wake = resolve));
+    for (;;) {
+      await sleep((ttlMs * heartbeatShare) / 2);
+      const askedAt = sharedNow();
+      const blockedMs = askedAt - heardAt - ttlMs * heartbeatShare;
+      if (last === undefined || last.works.length === 0) await nextHeartbeat();
+      else if (last.works.every(({ limitMs }) => blockedMs > limitMs)) {
+        warnOfBlock(last.works, blockedMs);
+        await nextHeartbeat();
+      } else if (askedAt - renewedAt >= ttlMs * lateShare) {
+        // Without a target, no majority can end the lease while this process is blocked.
+        const isKept =
+          last.target === undefined
+            ? blockedMs > ttlMs * heartbeatShare
+            : await renew(route, last.target, { id, timeoutMs: ttlMs * attemptShare });
+        if (!isKept) continue;
+        renewedAt = Math.max(renewedAt, askedAt);
+        // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port of a thread has no origin
+        port.postMessage(askedAt);
+      }
+    }
+  }
+}
+
+/** False: the lease has ended, or no majority of the servers has answered in time. */
+async function renew(
+  route: RouteModule['route'],
+  target: unknown,
+  { id, timeoutMs }: { readonly id: bigint; readonly timeoutMs: Millis },
+): Promise<boolean> {
+  let backend: Pick<KvBackend, 'execute' | 'close'> | undefined;
+  try {
+    backend = route.connect(target);
+    const value = create(LeaseKeepAliveRequest, { ID: id });
+    return (await backend.execute({ case: 'leaseKeepAlive', value }, { timeoutMs })).value.TTL > 0n;
+  } catch {
+    return false;
+  } finally {
+    await backend?.close();
+  }
+}
+
+/** The flags that say how modules are found. Others, such as `--import` and `--inspect`, are for the program. */
+function loaderFlags(): string[] {
+  const isWanted = /^(?:--conditions|-C|--disable-warning|--no-warnings|--preserve-symlinks)(?:=|$)/;
+  const takesValue = /^(?:--conditions|-C|--disable-warning)$/;
+  return process.execArgv.filter((flag, index, all) => isWanted.test(flag) || takesValue.test(all[index - 1] ?? ''));
+}
+
+function warnOfFailure(cause: unknown): void {
+  const text = `No thread can renew the lease of this process, so work that blocks it for long loses the lease: ${causeText(cause)}.`;
+  process.emitWarning(text, { type: 'GrpWarning', code: 'KV_THREAD_FAILED' });
+}
+
+/** Writes to the descriptor, because `process.stderr` of a thread needs the event loop that is blocked. */
+function warnOfBlock(works: readonly BlockingWork[], blockedMs: Millis): void {
+  const names = works.map(({ name }) => name).join(' and ');
+  const text = `This process has been blocked for ${Math.round(blockedMs / 1_000)} s during ${names}. Another process may now take over.`;
+  try {
+    writeSync(2, `(node:${process.pid}) [KV_PROCESS_BLOCKED] GrpWarning: ${text}\n`);
+  } catch {
+    // stderr is closed or full.
+  }
+}
