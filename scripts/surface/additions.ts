@@ -9,6 +9,7 @@ interface Addition {
 
 const annotate = `{ readonly kind: 'annotate'; readonly name: any; readonly version: any; readonly attributes: any } |`;
 const newRequests = `${annotate} { readonly kind: 'browse'; readonly prefix: any; readonly limit: any } |`;
+const keepBlobs = `{ readonly kind: 'keep-blobs'; readonly reader: any; readonly blobs: any } |`;
 const newReplies = `{ readonly kind: 'browsed'; readonly versions: any; readonly prefixes: any; readonly more: any } |`;
 
 /**
@@ -68,6 +69,8 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       after: 'addBlob(record: BlobRecord): any',
     },
     ...values('dfs/src/node/net/session', 'export declare class Session {', ['receivedBytes', 'sentBytes']),
+    // Commands that are made from routes have no name in this type. The record has every command with its flags.
+    { file: 'cli/src/commands', before: 'const COMMANDS: {', after: 'const COMMANDS: object; declare const named: {' },
     { file: 'gms/src/api', before: "'minority' |", after: "'minority' | 'too-few' |" },
     { file: 'gms/src/effects', before: "'minority' |", after: "'minority' | 'too-few' |" },
     ...values('gms/src/options', 'export interface GroupHandle extends Group {', ['learn', 'foundingId', 'trouble']),
@@ -101,6 +104,10 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
   ],
   b3ef1ef: [
     ...values('chat/src/server/server', 'export interface ChatServer {', ['resetPassword']),
+    ...values('gms/src/options', 'export interface GroupHandle<Message = Uint8Array> extends Group<Message> {', [
+      'isGroupFound',
+    ]),
+    ...values('chat/src/message-list', 'export declare class MessageList {', ['deletedCount']),
     ...values('chat/src/model', 'export interface Room {', ['invitedOnly']),
     ...values('chat/src/view', 'export interface ChatView {', ['version', 'invitation', 'invitations']),
     ...values('node/src/raft/hosted-group', 'export declare class HostedGroup {', ['commandVersion']),
@@ -172,6 +179,26 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
   '508310f': [
     ...values('dfs/src/meta/meta', 'export declare class DfsMeta {', ['level', 'raiseLevel']),
     ...values('chat/src/chat-machine', 'export declare class ChatMachine {', ['raiseLevel']),
+    ...values('gms/src/api', 'export interface GroupHandle<Message = Uint8Array> extends Group<Message> {', [
+      'isGroupFound',
+    ]),
+    ...values('node/src/console/cluster-state', 'export interface ClusterModel {', ['files', 'dfsReplicas']),
+    ...values('node/src/raft/raft-host', 'export declare class RaftHost {', ['levelOf']),
+    ...values('chat/src/model', 'export declare class MessageList {', ['deletedCount']),
+    ...values('s3/src/access', 'export declare class Access {', ['withinQuota']),
+    { file: 'dfs/src/messages', before: 'type MetaRequest =', after: `type MetaRequest = ${keepBlobs}` },
+    // Further flags, and further fields of documents. The record has the earlier ones.
+    {
+      file: 'node/src/dfs/s3-api',
+      before: 'const s3Api: {',
+      after: `const s3Api: Record<'keys' | 'key' | 'revoke' | 'buckets' | 'bucket', object>; declare const typed: {`,
+    },
+    // An optional field. TypeScript cannot compare the generic types of commands unless they are the same.
+    {
+      file: 'tracker/src/wire/messages',
+      before: '<GroupAccess>;\n        readonly after:',
+      after: '<GroupAccess>; readonly limit: import("./fields.ts").OptionalField<number>; readonly after:',
+    },
     // TypeScript cannot compare these types with themselves.
     { file: 'core/src/wire/fields', before: 'Field<CaseOf<Cases>>', after: 'any' },
     { file: 'kv/src/backend', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
