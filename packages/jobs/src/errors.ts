@@ -16,6 +16,11 @@ const texts = {
     message: 'The option $option of the job $name is not valid: $problem.',
     hint: 'Nothing was scheduled.',
   },
+  JOB_TIME_INVALID: {
+    kind: 'usage',
+    message: 'The option $option is $value, which is not a number of seconds.',
+    hint: 'Use 0 or more.',
+  },
   JOB_NAME_INVALID: {
     kind: 'usage',
     message: 'The name $name cannot be used for a job.',
@@ -50,6 +55,36 @@ const texts = {
     kind: 'conflict',
     message: 'The job $name was stopped, because its next run is due or this program is closing.',
     hint: 'Stop the work.',
+  },
+  JOB_STUCK: {
+    kind: 'failure',
+    message: 'The function of the job $name has not returned $seconds s after its signal aborted.',
+    hint: 'The job does not run here again until it returns. Pass the signal on, or restart the program.',
+  },
+  JOB_NO_HOST: {
+    kind: 'failure',
+    message: 'The job $name cannot run, because $problem.',
+    hint: 'Start such a host, or change the option on of the job.',
+  },
+  JOB_TAKEN_OVER: {
+    kind: 'failure',
+    message: 'The host $host has lost a run of the job $name, because it crashed, hung or was cut off.',
+    hint: 'This host begins the run again.',
+  },
+  JOB_OVERDUE: {
+    kind: 'failure',
+    message: 'The job $name still works, and its next run has been waiting for a minute.',
+    hint: 'If it can hang, give it a time limit.',
+  },
+  JOB_TIMES_CHANGED: {
+    kind: 'conflict',
+    message: 'The job $name now runs at the times of cron: $change.',
+    hint: 'Check its next run with "grp job ls". This is said once.',
+  },
+  JOB_CLOCK_UNSET: {
+    kind: 'failure',
+    message: 'No job begins here, because the clock shows $time, so it has not been set.',
+    hint: 'Set the clock, also that of a test, to 2026 or later.',
   },
 } satisfies Record<string, ErrorText>;
 

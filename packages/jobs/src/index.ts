@@ -7,8 +7,16 @@ export type {
   JobStoreOptions,
 } from './ports.ts';
 export { jobError, type JobErrorCode } from './errors.ts';
-export { Jobs, openJobs, type JobContext, type JobFunction, type JobOptions, type JobsOptions } from './jobs.ts';
+export { Jobs, openJobs } from './jobs.ts';
 export type { JobNews } from './machine.ts';
+export {
+  checkJob,
+  type CloseOptions,
+  type JobContext,
+  type JobFunction,
+  type JobOptions,
+  type JobsOptions,
+} from './options.ts';
 export { changeJob, listJobs, listRuns, type JobStatus } from './records.ts';
-export type { JobPolicy, JobRecord, JobRun, RunResult } from './rules.ts';
 export { parseSchedule, type Schedule, type ScheduleText } from './schedule.ts';
+export type { JobPolicy, JobRecord, JobRun, RunResult } from './state.ts';

@@ -1,75 +1,38 @@
 import { hostname } from 'node:os';
 import { GrpError, sleep, systemClock, type Cancel, type Clock, type Millis } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
+import { zoneOfStart } from './crontab.ts';
 import { jobError } from './errors.ts';
-import { JobsMachine, type HostTime, type JobNews, type JobsEffect, type JobsInput, type JobView } from './machine.ts';
+import { hostZones } from './host-zones.ts';
+import { JobsMachine, type HostTime, type JobsEffect, type JobsInput, type JobView } from './machine.ts';
+import {
+  checkJob,
+  millisOf,
+  policyOf,
+  type CloseOptions,
+  type JobFunction,
+  type JobOptions,
+  type JobsOptions,
+} from './options.ts';
 import type { JobStore, JobStoreLease } from './ports.ts';
 import * as records from './records.ts';
-import { lastDue, type AttemptEnd, type JobPolicy, type JobRun } from './rules.ts';
-import { parseSchedule, type ScheduleText } from './schedule.ts';
-
-/** The options of `openJobs`. */
-export interface JobsOptions {
-  /** The name of this host in lists (default: the name of the computer). */
-  readonly host?: string | undefined;
-  /** Properties of this host, for the job option `on`. */
-  readonly tags?: Readonly<Record<string, string>> | undefined;
-  /** Seconds after which another host takes over if this one crashes (default 10). */
-  readonly ttl?: number | undefined;
-  /** Called when a job fails or is lost, or the store cannot be reached (default: a warning of the process). */
-  readonly onError?: ((error: unknown, job: string | undefined) => void) | undefined;
-  /**
-   * Called when a job begins to fail, after all its retries, and when it works again. Only the host that notes the end
-   * of the run calls it.
-   */
-  readonly onChange?: ((news: JobNews) => void) | undefined;
-  readonly clock?: Clock | undefined;
-}
-
-/** The options of a job. Times are in seconds. */
-export interface JobOptions extends ScheduleText {
-  /**
-   * A run is due while the last one still works. `wait` (default): it begins after that one; if several are due, only
-   * the last. `skip`: it is left out. `stop`: the old one is stopped.
-   */
-  readonly overlap?: JobPolicy['overlap'] | undefined;
-  /** Runs that were due while no host was running: do the `last` one (default), `all` of them in order, or `none`. */
-  readonly missed?: JobPolicy['missed'] | undefined;
-  /** Leave out a run that is later than this (default: no limit). */
-  readonly notLaterThan?: number | undefined;
-  /** How often a run that fails is tried again, on any host (default 0). */
-  readonly retries?: number | undefined;
-  /** The pause before the first retry (default 10). It doubles each time, up to an hour. */
-  readonly retryPause?: number | undefined;
-  /** The host crashes during a run. `again` (default): another host begins it anew. `report`: it counts as crashed. */
-  readonly afterCrash?: JobPolicy['afterCrash'] | undefined;
-  /** `signal` aborts after this time, and the run has failed (default: no limit). */
-  readonly timeLimit?: number | undefined;
-  /** Run the job only on hosts with all these tags. */
-  readonly on?: Readonly<Record<string, string>> | undefined;
-}
-
-/** What a job's function gets. */
-export interface JobContext {
-  /** Aborts when this host may no longer run the job. Stop the work then. */
-  readonly signal: AbortSignal;
-  readonly run: JobRun & {
-    readonly name: string;
-    /** Greater for each attempt. Send it to other systems, so that they can refuse an older attempt. */
-    readonly token: number;
-  };
-}
-
-/** A job's function. A text that it returns is kept as the output of the run. */
-export type JobFunction = (context: JobContext) => unknown;
+import { Reporter } from './reporter.ts';
+import type { AttemptEnd } from './rules.ts';
+import { lastDue, parseSchedule } from './schedule.ts';
+import type { JobRecord, JobRun } from './state.ts';
 
 interface Scheduled {
   readonly work: JobFunction;
   readonly timeLimit: number | undefined;
   abort?: AbortController;
+  /** Ends the renewal of the lease by the thread. */
+  release?: Cancel | undefined;
 }
 
 const ttlDefault = 10;
+const blockLimitDefault = 120;
+/** A function is reported if it has not returned so long after its signal aborted. Commands are killed after 10 s. */
+const stuckSeconds = 12;
 /** The machine looks at the clock at least this often, because the clock may be changed. */
 const lookMs = 5_000;
 const clockMs = 10_000;
@@ -77,14 +40,6 @@ const retryMs = 1_000;
 /** How long `close` waits until the store knows how the last runs have ended. */
 const closeMs = 3_000;
 const outputMax = 4_000;
-const choices = {
-  overlap: ['wait', 'skip', 'stop'],
-  missed: ['last', 'all', 'none'],
-  afterCrash: ['again', 'report'],
-} as const;
-const amounts = ['notLaterThan', 'retries', 'retryPause', 'timeLimit'] as const;
-/** All options of a job. With a misspelled `timeZone`, it would run at a wrong time. */
-const known: ReadonlySet<string> = new Set(['cron', 'timeZone', ...Object.keys(choices), ...amounts, 'on']);
 
 /** The jobs of this process. */
 export class Jobs implements AsyncDisposable {
@@ -92,6 +47,8 @@ export class Jobs implements AsyncDisposable {
   readonly #clock: Clock;
   readonly #options: JobsOptions;
   readonly #machine: JobsMachine;
+  readonly #reporter: Reporter;
+  readonly #blockLimitMs: Millis;
   readonly #jobs = new Map<string, Scheduled>();
   readonly #inbox: JobsInput[] = [];
   readonly #closed = sharedAbortController();
@@ -104,11 +61,15 @@ export class Jobs implements AsyncDisposable {
   /** The program has closed the store before the jobs, so nothing more can be written. */
   #isStoreClosed = false;
   #closing: Promise<void> | undefined;
+  /** Cancel the timers that stop the jobs at the end of `wait`. */
+  readonly #cancelWaits: Cancel[] = [];
 
   constructor(store: JobStore, options: JobsOptions = {}) {
     this.#store = store;
     this.#options = options;
     this.#clock = options.clock ?? systemClock();
+    this.#reporter = new Reporter(options);
+    this.#blockLimitMs = millisOf('blockLimit', options.blockLimit ?? blockLimitDefault);
     this.#machine = new JobsMachine(options.host ?? hostname());
     void this.#keep(() => this.#holdLease());
     void this.#keep(() => this.#follow());
@@ -126,12 +87,18 @@ export class Jobs implements AsyncDisposable {
   /**
    * For a program that cron starts on each host at the scheduled time. Runs the function if the run of this time is
    * still to be done, and otherwise waits until another host has ended it. So this host takes over if that one crashes.
+   * Without `timeZone`, the schedule counts in the zone of the host, as for cron.
    * Returns the last run; undefined: the job is paused and has never run.
    * @throws GrpError as `schedule`; JOB_STOPPED if the jobs are closed meanwhile
    */
   async once(name: string, options: JobOptions, work: JobFunction): Promise<JobRun | undefined> {
-    const due = lastDue(parseSchedule(options), this.#clock.wallMs()) ?? 0;
-    this.#define(name, options, work, due);
+    checkJob(name, options);
+    const now = this.#clock.wallMs();
+    const { cron } = options;
+    const timeZone =
+      options.timeZone ?? zoneOfStart({ cron, now, hostZones: hostZones(), record: await this.#readRecord(name) });
+    const due = lastDue(parseSchedule({ cron, timeZone }), now) ?? 0;
+    this.#define(name, { ...options, timeZone }, work, due);
     while (!this.#machine.isOver(name, due, this.#time())) {
       if (this.#closed.signal.aborted) throw jobError('JOB_STOPPED', { context: { name } });
       await this.#nextStep();
@@ -139,15 +106,22 @@ export class Jobs implements AsyncDisposable {
     return this.#machine.lastRun(name);
   }
 
+  /**
+   * Resolves when the store has all jobs that were scheduled here, so that `listJobs` and `changeJob` find them. It also
+   * resolves if the jobs are closed before.
+   */
+  async ready(): Promise<void> {
+    while (!this.#machine.isRegistered && !this.#closed.signal.aborted) await this.#nextStep();
+  }
+
   #define(name: string, options: JobOptions, work: JobFunction, only?: Millis): void {
-    records.checkName(name);
+    checkJob(name, options);
     if (this.#jobs.has(name)) throw jobError('JOB_NAME_TWICE', { context: { name } });
     const policy = policyOf(name, options);
     const { cron, timeZone = 'UTC', timeLimit, on = {} } = options;
-    parseSchedule({ cron, timeZone });
     const mayRun = Object.entries(on).every(([tag, value]) => this.#options.tags?.[tag] === value);
     this.#jobs.set(name, { work, timeLimit });
-    this.#push({ type: 'define', job: { name, cron, timeZone, mayRun, only, ...policy } });
+    this.#push({ type: 'define', job: { name, cron, timeZone, mayRun, on, only, ...policy } });
     void this.#read(name, 'view');
   }
 
@@ -156,16 +130,26 @@ export class Jobs implements AsyncDisposable {
   }
 
   /**
-   * Stops the jobs that run here, and waits until their functions have returned. Other hosts then start these runs
-   * again, at the latest when the lease of this host ends. The store stays open.
+   * Begins no further runs. Aborts the signals of the jobs that run here, at once or after `wait`, and waits until their
+   * functions have returned. Other hosts then start the aborted runs again, at the latest when the lease of this host
+   * ends. The store stays open. A second call can shorten the wait.
+   * @throws GrpError JOB_TIME_INVALID
+   * @example process.once('SIGTERM', () => jobs.close({ wait: 25 }).then(() => kv.close()));
    */
-  close(): Promise<void> {
+  close(options?: CloseOptions): Promise<void> {
+    const waitMs = millisOf('wait', options?.wait ?? 0);
+    const stop = (): void => this.#push({ type: 'close' });
+    if (waitMs === 0) stop();
+    else {
+      this.#push({ type: 'drain' });
+      if (this.#machine.isWorking) this.#cancelWaits.push(this.#clock.wakeAt(this.#clock.now() + waitMs, stop));
+    }
     return (this.#closing ??= this.#close());
   }
 
   async #close(): Promise<void> {
-    this.#push({ type: 'close' });
     while (this.#machine.isWorking) await this.#nextStep();
+    for (const cancel of this.#cancelWaits.splice(0)) cancel();
     // Without a majority, the store does not answer. This program must end all the same.
     const isDone = new AbortController();
     const late = sleep(this.#clock, closeMs, isDone.signal);
@@ -203,6 +187,11 @@ export class Jobs implements AsyncDisposable {
     } finally {
       this.#isStepping = false;
     }
+    for (const [name, job] of this.#jobs) {
+      if (job.release === undefined || this.#machine.hasAttempt(name)) continue;
+      job.release();
+      job.release = undefined;
+    }
     const time = this.#time();
     this.#cancelTimer();
     const idleMs = Math.min(this.#machine.idleMs(time), lookMs);
@@ -212,18 +201,21 @@ export class Jobs implements AsyncDisposable {
 
   #perform(effect: JobsEffect): void {
     if (effect.type === 'run') void this.#run(effect.name, effect.run, effect.token);
+    else if (effect.type === 'notice') this.#reporter.notice(effect.notice);
     else if (effect.type === 'abort') {
       const { name } = effect;
       const error = jobError(effect.reason === 'lost' ? 'JOB_LOST' : 'JOB_STOPPED', { context: { name } });
-      if (effect.reason === 'lost') this.#report(error, name);
+      if (effect.reason === 'lost') this.#reporter.error(error, name);
       this.#jobs.get(name)?.abort?.abort(error);
     } else {
       const { write } = effect;
       records.writeJob(this.#store, write, { signal: this.#closed.signal }).then(
         (view) => {
-          const { news: state, name, record } = write;
-          const hasTakenEffect = view.record?.value === record;
-          if (hasTakenEffect && state !== undefined) this.#tell({ name, state, run: record.run as JobRun });
+          const hasTakenEffect = view.record?.value === write.record;
+          if (hasTakenEffect) {
+            for (const notice of write.notices) this.#reporter.notice(notice);
+            if (write.news !== undefined) this.#reporter.news(write.news);
+          }
           this.#isAway = false;
           this.#push({ type: 'written', view });
         },
@@ -243,36 +235,73 @@ export class Jobs implements AsyncDisposable {
     });
   }
 
+  /** Undefined: there is none, or the jobs were closed. */
+  async #readRecord(name: string): Promise<JobRecord | undefined> {
+    let record: JobRecord | undefined;
+    await this.#keep(async () => {
+      record = (await records.readJob(this.#store, name, { signal: this.#closed.signal })).record?.value;
+      return true;
+    });
+    return record;
+  }
+
   async #run(name: string, run: JobRun, token: number): Promise<void> {
     const job = this.#jobs.get(name) as Scheduled;
     const abort = new AbortController();
+    const { signal } = abort;
     job.abort = abort;
-    const { timeLimit: seconds } = job;
-    const stop = (): void => abort.abort(jobError('JOB_TIMEOUT', { context: { name, seconds: seconds ?? 0 } }));
-    const cancel = seconds === undefined ? () => {} : this.#clock.wakeAt(this.#clock.now() + seconds * 1_000, stop);
+    const cancelLimits = this.#limit(name, job.timeLimit, abort);
     let end: AttemptEnd = { result: 'ok' };
-    // Right after a pause of the process, the lease may be over before its timer runs.
-    if (this.#lease?.isLost !== false) abort.abort(jobError('JOB_LOST', { context: { name } }));
     try {
-      abort.signal.throwIfAborted();
+      job.release?.();
+      job.release = await this.#keepWhileBlocked(name);
+      // Right after a pause of the process, the lease may be over before its timer runs.
+      if (this.#lease?.isLost !== false) abort.abort(jobError('JOB_LOST', { context: { name } }));
+      signal.throwIfAborted();
+      this.#reporter.started(name, run);
       let hasSignal = false;
       const output = await job.work({
         get signal() {
           hasSignal = true;
-          return abort.signal;
+          return signal;
         },
         run: { ...run, name, token },
       });
       // A function that has the signal may have returned early. One that never took it has done all its work.
-      if (hasSignal || abort.signal.reason?.code === 'JOB_TIMEOUT') abort.signal.throwIfAborted();
+      if (hasSignal || codeOf(signal.reason) === 'JOB_TIMEOUT') signal.throwIfAborted();
       if (typeof output === 'string') end = { result: 'ok', output: output.slice(-outputMax) };
     } catch (error) {
-      end = endOf(error, abort.signal);
-      if (end.result !== 'stopped') this.#report(error, name);
+      end = endOf(error, signal);
+      if (end.result !== 'stopped') this.#reporter.error(error, name);
     } finally {
-      cancel();
+      cancelLimits();
     }
+    this.#reporter.ended(name, run, end.result);
     this.#push({ type: 'ended', name, end });
+  }
+
+  async #keepWhileBlocked(name: string): Promise<Cancel | undefined> {
+    const limitMs = this.#blockLimitMs;
+    return limitMs === 0 ? undefined : this.#lease?.keepWhileBlocked?.({ name: `the job ${name}`, limitMs });
+  }
+
+  /** Aborts an attempt at its time limit, and reports it if it does not end after any abort. */
+  #limit(name: string, seconds: number | undefined, abort: AbortController): Cancel {
+    const after = (delay: number, action: () => void): Cancel =>
+      this.#clock.wakeAt(this.#clock.now() + delay * 1_000, action);
+    const reportStuck = (): void => {
+      this.#reporter.error(jobError('JOB_STUCK', { context: { name, seconds: stuckSeconds } }), name);
+      this.#push({ type: 'stuck', name, problem: 'its function does not return, although its signal has aborted' });
+    };
+    const cancels: Cancel[] = [];
+    const onAbort = (): void => void cancels.push(after(stuckSeconds, reportStuck));
+    abort.signal.addEventListener('abort', onAbort, { once: true });
+    if (seconds !== undefined)
+      cancels.push(after(seconds, () => abort.abort(jobError('JOB_TIMEOUT', { context: { name, seconds } }))));
+    return () => {
+      abort.signal.removeEventListener('abort', onAbort);
+      for (const cancel of cancels) cancel();
+    };
   }
 
   /** Repeats the work until it returns true or the jobs are closed. */
@@ -291,14 +320,14 @@ export class Jobs implements AsyncDisposable {
   /** The store has refused a request or does not answer. This is reported once. */
   async #pause(error: unknown): Promise<void> {
     const { signal } = this.#closed;
-    if (!this.#endWith(error) && !signal.aborted && !this.#isAway) this.#report(error, undefined);
+    if (!this.#endWith(error) && !signal.aborted && !this.#isAway) this.#reporter.error(error, undefined);
     this.#isAway = true;
     await sleep(this.#clock, retryMs, signal);
   }
 
   /** If the program has closed its store, this process may be about to end. */
   #endWith(reason: unknown): boolean {
-    if (!(reason instanceof GrpError && reason.code === 'KV_CLOSED')) return false;
+    if (codeOf(reason) !== 'KV_CLOSED') return false;
     this.#isStoreClosed = true;
     void this.close();
     this.#step();
@@ -347,38 +376,12 @@ export class Jobs implements AsyncDisposable {
     }
     return signal.aborted;
   }
-
-  #tell(news: JobNews): void {
-    try {
-      this.#options.onChange?.(news);
-    } catch (error) {
-      this.#report(error, news.name);
-    }
-  }
-
-  #report(error: unknown, job: string | undefined): void {
-    try {
-      if (this.#options.onError !== undefined) this.#options.onError(error, job);
-      else {
-        const { code, message, hint = '', stack = String(error) } = error as Partial<GrpError>;
-        const isLost = code === 'JOB_LOST';
-        const text = isLost
-          ? `${message} ${hint}`
-          : job === undefined
-            ? `No job can start here now. ${message}`
-            : stack;
-        const told = job === undefined || isLost ? text : `The job ${job} has failed: ${text}`;
-        process.emitWarning(told, { type: 'GrpWarning', ...(code !== undefined && { code }) });
-      }
-    } catch (cause) {
-      process.emitWarning(`onError has failed: ${String(cause)}`, { type: 'GrpWarning' });
-    }
-  }
 }
 
+const codeOf = (reason: unknown): string | undefined => (reason instanceof GrpError ? reason.code : undefined);
+
 function endOf(error: unknown, signal: AbortSignal): AttemptEnd {
-  const reason: unknown = signal.reason;
-  const code = reason instanceof GrpError ? reason.code : undefined;
+  const code = codeOf(signal.reason);
   const message = error instanceof Error ? error.message : String(error);
   const output = (error as { readonly output?: unknown } | undefined)?.output;
   const rest = {
@@ -387,26 +390,6 @@ function endOf(error: unknown, signal: AbortSignal): AttemptEnd {
   };
   if (code === 'JOB_TIMEOUT') return { result: 'timeout', ...rest };
   return { result: code === undefined ? 'failed' : 'stopped', ...rest };
-}
-
-function policyOf(name: string, options: JobOptions): JobPolicy {
-  const wrong = (option: string, problem: string): Error =>
-    jobError('JOB_OPTION_INVALID', { context: { option, name, problem } });
-  for (const [option, allowed] of Object.entries(choices)) {
-    const value = options[option as keyof typeof choices];
-    if (value !== undefined && !(allowed as readonly string[]).includes(value))
-      throw wrong(option, `use ${allowed.join(', ')}`);
-  }
-  const unknown = Object.keys(options).find((option) => !known.has(option));
-  if (unknown !== undefined) throw wrong(unknown, `there is no such option; use ${[...known].join(', ')}`);
-  for (const option of amounts) {
-    const value = options[option];
-    if (value !== undefined && !(value >= 0 && value <= 2_000_000))
-      throw wrong(option, 'use a number from 0 to 2000000');
-  }
-  const { overlap = 'wait', missed = 'last', afterCrash = 'again', retries = 0, retryPause = 10 } = options;
-  const notLaterThan: Millis = (options.notLaterThan ?? Infinity) * 1_000;
-  return { overlap, missed, afterCrash, retries, retryPause: retryPause * 1_000, notLaterThan };
 }
 
 /**

@@ -1,22 +1,27 @@
-import type { Millis } from '@grp/core';
+import { invariant, type Millis } from '@grp/core';
+import { isRunOfStart } from './crontab.ts';
+import { changeOfTimes } from './earlier-rules.ts';
 import {
   dueRun,
-  isOpen,
+  giveUp,
   nextStep,
   recordEnd,
+  recordProblem,
+  replaceWith,
   type AttemptEnd,
-  type JobPolicy,
-  type JobRecord,
-  type JobRun,
+  type JobSituation,
   type JobStep,
 } from './rules.ts';
 import { parseSchedule, type Schedule, type ScheduleText } from './schedule.ts';
+import { isOpen, overdueMs, throughOf, type JobPolicy, type JobRecord, type JobRun } from './state.ts';
 
 /** A job as its program defines it. */
 export interface JobDefinition extends JobPolicy, Required<ScheduleText> {
   readonly name: string;
   /** Whether this host may run it. */
   readonly mayRun: boolean;
+  /** The tags that a host needs for it. */
+  readonly on?: Readonly<Record<string, string>> | undefined;
   /** This host is only there for the run of this time (default: for all runs from now on). */
   readonly only?: Millis | undefined;
 }
@@ -44,10 +49,15 @@ export type JobsInput =
   /** The answer to a write: the state after it, whether or not it took effect. */
   | { readonly type: 'written'; readonly view: JobView }
   | { readonly type: 'ended'; readonly name: string; readonly end: AttemptEnd }
+  /** The function does not return, although its signal has aborted. */
+  | { readonly type: 'stuck'; readonly name: string; readonly problem: string }
   /** The clocks of all hosts, as the store has them. Before the first ones arrive, no run begins here. */
   | { readonly type: 'clocks'; readonly walls: readonly (readonly [session: string, wall: Millis])[] }
   /** Another host's clock at this moment. Undefined: the host has gone. */
   | { readonly type: 'clock'; readonly session: string; readonly wall: Millis | undefined }
+  /** No further attempt begins here. */
+  | { readonly type: 'drain' }
+  /** The same, and those that work are stopped. */
   | { readonly type: 'close' };
 
 /** A change of a job's record. It takes effect only if nothing of the job has changed since. */
@@ -61,22 +71,36 @@ export interface JobWrite {
   readonly hold: 'take' | 'release' | 'keep';
   readonly session: string;
   readonly record: JobRecord;
-  /** What people have to know once this has taken effect: the job begins to fail, or works again. */
-  readonly news?: JobNews['state'] | undefined;
+  /** Whether `record.run` is new or has changed, so that the history needs it. */
+  readonly changesRun: boolean;
+  /** What people have to know once this has taken effect. */
+  readonly news: JobNews | undefined;
+  readonly notices: readonly JobNotice[];
 }
+
+/** Something that no job's function reports. */
+export type JobNotice =
+  | { readonly type: 'times-changed'; readonly name: string; readonly change: string }
+  | { readonly type: 'no-host'; readonly name: string; readonly problem: string }
+  /** This host continues a run that `host` has lost. */
+  | { readonly type: 'taken-over'; readonly name: string; readonly host: string }
+  /** The run of this host still works, and the next one has been waiting for long. */
+  | { readonly type: 'overdue'; readonly name: string }
+  | { readonly type: 'clock-unset'; readonly wall: Millis };
 
 /** A job begins to fail, or works again. */
 export interface JobNews {
   readonly name: string;
   readonly state: 'failing' | 'working';
-  /** The run that has ended. */
+  /** The run that has ended. Without `endedAt`, it cannot begin or does not end, and `error` says why. */
   readonly run: JobRun;
 }
 
 export type JobsEffect =
   | { readonly type: 'write'; readonly write: JobWrite }
   | { readonly type: 'run'; readonly name: string; readonly run: JobRun; readonly token: number }
-  | { readonly type: 'abort'; readonly name: string; readonly reason: 'lost' | 'stopped' };
+  | { readonly type: 'abort'; readonly name: string; readonly reason: 'lost' | 'stopped' }
+  | { readonly type: 'notice'; readonly notice: JobNotice };
 
 /** A clock that shows an earlier time has not been set since the host started. */
 const clockMinMs = Date.UTC(2026, 0);
@@ -84,16 +108,28 @@ const clockMinMs = Date.UTC(2026, 0);
 const clockErrorMaxMs = 3_600_000;
 /** A stored clock shows when it was written, which is at most this long ago. */
 const storedMs = 30_000;
+/** A job fails if no host has begun its run after this time. A host that restarts is back sooner. */
+const noHostMs = 30_000;
+/** The hosts that wait for a run begin its next attempt at once. If none has after this time, they have all gone. */
+const abandonedMs = 5_000;
+/** The value of `rules` in a record. */
+const rulesVersion = 2;
 
 interface Attempt {
   readonly token: number;
+  readonly run: JobRun;
   aborted?: 'lost' | 'stopped';
+  /** Why it does not end. */
+  problem?: string;
+  isOverdue?: true;
   end?: AttemptEnd;
 }
 
 interface Job {
   readonly definition: JobDefinition;
   readonly schedule: Schedule;
+  /** How its times differ from those of an earlier release. Calculated when it is first needed. */
+  change: { readonly text: string | undefined } | undefined;
   /** Whether the store has had this program's schedule. */
   isTold: boolean;
   isWriting: boolean;
@@ -103,6 +139,12 @@ interface Job {
   stored: { readonly text: string; readonly schedule: Schedule } | undefined;
   /** What this host runs now. */
   attempt: Attempt | undefined;
+  /** When its last attempt on this host began. */
+  lastStart: Millis | undefined;
+  /** Since when this host has seen that an attempt could begin, but no host begins it. */
+  needsHostSince: Millis | undefined;
+  /** Whether the last attempt on this host was overdue. A job that is always slow warns once. */
+  wasOverdue: boolean;
   /** When to look again, in wall-clock time. */
   until: Millis;
 }
@@ -111,6 +153,12 @@ interface Job {
 export interface HostTime {
   readonly now: Millis;
   readonly wall: Millis;
+}
+
+/** The time of the cluster, and the later one of this and the host's own. */
+interface ClusterTime {
+  readonly now: Millis;
+  readonly latest: Millis;
 }
 
 /**
@@ -123,7 +171,8 @@ export class JobsMachine {
   /** Session → by how much that host's wall clock is ahead of this host's monotonic one. */
   #clocks: Map<string, Millis> | undefined;
   #session: string | undefined;
-  #isClosing = false;
+  #phase: 'open' | 'draining' | 'closing' = 'open';
+  #hasToldOfClock = false;
 
   constructor(host: string) {
     this.#host = host;
@@ -139,11 +188,26 @@ export class JobsMachine {
     return [...this.#jobs.values()].every((job) => job.attempt === undefined && !job.isWriting);
   }
 
+  /** Whether this host runs the job, or has not yet recorded how its attempt has ended. */
+  hasAttempt(name: string): boolean {
+    return this.#jobs.get(name)?.attempt !== undefined;
+  }
+
+  /** Whether the store has all jobs of this host. */
+  get isRegistered(): boolean {
+    return [...this.#jobs.values()].every(({ record }) => record?.value !== undefined);
+  }
+
   step(inputs: readonly JobsInput[], time: HostTime): readonly JobsEffect[] {
     for (const input of inputs) this.#take(input, time);
     const effects: JobsEffect[] = [];
     const wall = this.clusterTime(time);
-    for (const job of this.#jobs.values()) this.#settle(job, { wall, latest: Math.max(wall, time.wall) }, effects);
+    if (this.#clocks !== undefined && wall < clockMinMs && !this.#hasToldOfClock) {
+      this.#hasToldOfClock = true;
+      effects.push({ type: 'notice', notice: { type: 'clock-unset', wall } });
+    }
+    for (const job of this.#jobs.values())
+      effects.push(...this.#settle(job, { now: wall, latest: Math.max(wall, time.wall) }));
     return effects;
   }
 
@@ -155,9 +219,9 @@ export class JobsMachine {
     const record = job?.record?.value;
     if (job === undefined || record === undefined || job.isWriting || job.attempt !== undefined) return false;
     if (isOpen(record.run) && record.run.at <= at) return false;
-    if (record.paused === true || record.through >= at) return true;
+    if (record.paused === true || throughOf(record) >= at) return true;
     const now = this.clusterTime(time);
-    return now >= at && dueRun(timesOf(job, record), record, now, job.definition).at === undefined;
+    return now >= at && dueRun(job.schedule, withSchedule(record, job, at - 1), now, job.definition).at === undefined;
   }
 
   /** The last run of a job, as the store has it. */
@@ -182,18 +246,10 @@ export class JobsMachine {
 
   #take(input: JobsInput, { now, wall }: HostTime): void {
     if (input.type === 'define') {
-      const { job: definition } = input;
-      const fresh = { isTold: false, isWriting: false, record: undefined, stored: undefined, attempt: undefined };
-      const schedule = parseSchedule(definition);
-      this.#jobs.set(definition.name, {
-        ...fresh,
-        definition,
-        schedule,
-        hold: { value: undefined, seenAt: 0 },
-        until: 0,
-      });
+      this.#jobs.set(input.job.name, newJob(input.job));
     } else if (input.type === 'session') this.#session = input.session;
-    else if (input.type === 'close') this.#isClosing = true;
+    else if (input.type === 'close') this.#phase = 'closing';
+    else if (input.type === 'drain') this.#phase = this.#phase === 'open' ? 'draining' : this.#phase;
     else if (input.type === 'clocks') {
       const others = input.walls.filter(([session]) => session !== this.#session);
       // If this host's clock may be right, it counts, because it is newer.
@@ -205,6 +261,9 @@ export class JobsMachine {
     } else if (input.type === 'ended') {
       const attempt = this.#jobs.get(input.name)?.attempt;
       if (attempt !== undefined) attempt.end = input.end;
+    } else if (input.type === 'stuck') {
+      const attempt = this.#jobs.get(input.name)?.attempt;
+      if (attempt !== undefined) attempt.problem = input.problem;
     } else {
       const job = this.#jobs.get(input.view.name);
       if (job === undefined) return;
@@ -213,81 +272,224 @@ export class JobsMachine {
     }
   }
 
-  #settle(job: Job, { wall, latest }: { readonly wall: Millis; readonly latest: Millis }, effects: JobsEffect[]): void {
-    const { attempt, definition, hold } = job;
-    const { name } = definition;
-    const session = this.#session;
-    const record = job.record?.value;
+  #settle(job: Job, time: ClusterTime): readonly JobsEffect[] {
+    const { attempt, hold } = job;
+    const { now } = time;
     job.until = Infinity;
-    const abort = (reason: 'lost' | 'stopped'): void => {
-      if (attempt === undefined || attempt.end !== undefined || attempt.aborted === reason) return;
-      attempt.aborted = reason;
-      effects.push({ type: 'abort', name, reason });
-    };
-    const isHolder = hold.value !== undefined && hold.value.session === session;
-    if (attempt !== undefined) {
-      const isOurs = isHolder && hold.value?.token === attempt.token;
-      if (!isOurs) abort('lost');
-      else if (this.#isClosing || record?.run?.stop === true) abort('stopped');
-      // No other attempt begins here before the function has returned, even if it ignores the signal.
-      if (attempt.end === undefined) return;
-      if (!isOurs) job.attempt = undefined;
-    }
-    if (job.record === undefined || job.isWriting || session === undefined) return;
-    if (this.#clocks === undefined || wall < clockMinMs) return;
-    const write = (next: JobRecord, change: JobWrite['hold']): void => {
-      job.isWriting = true;
-      const { revision } = job.record as { readonly revision: number };
-      const isFailing = next.failingSince !== undefined;
-      const news = isFailing === (record?.failingSince !== undefined) ? undefined : isFailing ? 'failing' : 'working';
-      const held = hold.value;
-      effects.push({ type: 'write', write: { name, revision, held, hold: change, session, record: next, news } });
-    };
-    if (record !== undefined && isHolder) {
+    // No other attempt begins here before the function has returned, even if it ignores the signal.
+    if (attempt !== undefined && attempt.end === undefined) return this.#whileWorking(job, attempt, now);
+    if (attempt !== undefined && !this.#canRecord(job, attempt)) job.attempt = undefined;
+    if (!this.#canWrite(job, now)) return [];
+    const record = job.record?.value;
+    if (record !== undefined && (job.attempt !== undefined || this.#isHolder(job))) {
+      const { run } = record;
       // Somebody has removed the job during its run.
-      if (record.run === undefined) return write(record, 'release');
-      const end = job.attempt?.end ?? (this.#isClosing ? { result: 'stopped' as const } : undefined);
-      if (end !== undefined) {
-        const rules = { schedule: timesOf(job, record), now: wall, policy: definition };
-        write(recordEnd(record, record.run, end, rules), 'release');
-        return;
-      }
-      job.attempt = { token: hold.value.token };
-      effects.push({ type: 'run', name, run: record.run, token: hold.value.token });
-      return;
+      if (run === undefined) return [this.#write(job, record, 'release')];
+      const end = job.attempt?.end ?? (this.#phase === 'open' ? undefined : { result: 'stopped' as const });
+      const rules = { schedule: timesOf(job, record), now, policy: job.definition };
+      if (end !== undefined) return [this.#write(job, recordEnd(record, run, end, rules), 'release')];
+      invariant(hold.value !== undefined && job.attempt === undefined, 'a host runs only what it holds, and once');
+      job.attempt = { token: hold.value.token, run };
+      job.lastStart = run.startedAt;
+      return [{ type: 'run', name: job.definition.name, run, token: hold.value.token }];
     }
-    if (this.#isClosing) return;
-    const step = this.#next(job, record, { now: wall, latest });
-    if (step.type === 'wait') job.until = step.until;
-    else write(step.record, step.takes ? 'take' : 'keep');
+    if (this.#phase !== 'open') return [];
+    const step = this.#next(job, record, time);
+    if (step.type === 'write') return [this.#write(job, step.record, step.takes ? 'take' : 'keep')];
+    job.until = step.until;
+    return [];
   }
 
-  /** The next step for a job that this host does not run. The schedule of the program that started last counts. */
-  #next(
-    job: Job,
-    record: JobRecord | undefined,
-    { now, latest }: { readonly now: Millis; readonly latest: Millis },
-  ): JobStep {
-    const { cron, timeZone, only } = job.definition;
-    const since = only === undefined ? now : only - 1;
-    if (record === undefined)
-      return { type: 'write', record: { cron, timeZone, through: since, number: 0 }, takes: false };
-    const schedule = timesOf(job, record);
-    // A clock was far ahead when this was stored. Without this, the job would pause until then.
-    if (record.through > latest + clockErrorMaxMs)
-      return { type: 'write', record: { ...record, through: now }, takes: false };
-    const isWanted = only === undefined || (isOpen(record.run) ? record.run.at <= only : record.through < only);
-    const mayRun = job.definition.mayRun && isWanted;
-    const situation = { record, schedule, isHeld: job.hold.value !== undefined, now, host: this.#host, mayRun };
-    const step = nextStep(job.definition, situation);
-    if (record.cron === cron && record.timeZone === timeZone) job.isTold = true;
-    if (job.isTold) return step;
-    // The new schedule counts from now on. A run that is due by the old one begins first.
-    const tell = (old: JobRecord): JobRecord => ({ ...old, cron, timeZone, through: Math.max(old.through, since) });
-    if (step.type === 'write') return step.takes ? { ...step, record: tell(step.record) } : step;
-    const isDue = record.paused !== true && dueRun(schedule, record, now, job.definition).at !== undefined;
-    return isDue ? step : { type: 'write', record: tell(record), takes: false };
+  #isHolder({ hold }: Job): boolean {
+    return hold.value !== undefined && hold.value.session === this.#session;
   }
+
+  #holds(job: Job, attempt: Attempt): boolean {
+    return this.#isHolder(job) && job.hold.value?.token === attempt.token;
+  }
+
+  #canWrite(job: Job, now: Millis): boolean {
+    const isReady = this.#session !== undefined && this.#clocks !== undefined && now >= clockMinMs;
+    return isReady && job.record !== undefined && !job.isWriting;
+  }
+
+  /** Work that was done to its end counts even after the lease has ended, unless another attempt has begun. */
+  #canRecord(job: Job, attempt: Attempt): boolean {
+    if (this.#holds(job, attempt)) return true;
+    const run = job.record?.value?.run;
+    const isCurrent = run?.startedAt === attempt.run.startedAt && run.attempt === attempt.run.attempt;
+    const isFree = job.hold.value === undefined || job.hold.value.token === attempt.token;
+    return attempt.end?.result === 'ok' && isCurrent && run.result === undefined && isFree;
+  }
+
+  /** The function of this host has not returned yet. */
+  #whileWorking(job: Job, attempt: Attempt, now: Millis): readonly JobsEffect[] {
+    const { name, only } = job.definition;
+    const record = job.record?.value;
+    const mustStop = this.#phase === 'closing' || record?.run?.stop === true;
+    const reason = this.#holds(job, attempt) ? (mustStop ? 'stopped' : undefined) : 'lost';
+    if (reason !== undefined && attempt.aborted !== reason) {
+      attempt.aborted = reason;
+      return [{ type: 'abort', name, reason }];
+    }
+    if (reason === 'lost' || record === undefined || this.#phase === 'closing') return [];
+    if (attempt.problem !== undefined) {
+      const isNew = record.problem === undefined && this.#canWrite(job, now);
+      return isNew ? [this.#write(job, recordProblem(record, attempt.problem, now), 'keep')] : [];
+    }
+    if (attempt.isOverdue === true || only !== undefined || record.paused === true) return [];
+    const next = timesOf(job, record).next(throughOf(record)) ?? Infinity;
+    job.until = Math.max(next, attempt.run.startedAt) + overdueMs;
+    if (now < job.until) return [];
+    job.until = Infinity;
+    attempt.isOverdue = true;
+    return job.wasOverdue ? [] : [{ type: 'notice', notice: { type: 'overdue', name } }];
+  }
+
+  #write(job: Job, wanted: JobRecord, hold: JobWrite['hold']): JobsEffect {
+    const { name } = job.definition;
+    const session = this.#session;
+    invariant(session !== undefined && job.record !== undefined && !job.isWriting, 'a job has one write at a time');
+    invariant(hold !== 'take' || job.hold.value === undefined, 'a run has one holder');
+    const { value: old, revision } = job.record;
+    const change = old && unannouncedChange(job, old, wanted);
+    const record = change === undefined ? wanted : { ...wanted, rules: rulesVersion };
+    const notices: JobNotice[] = change === undefined ? [] : [{ type: 'times-changed', name, change }];
+    if (hold === 'take' && isOpen(old?.run) && old.run.result === undefined && old.run.startedAt !== job.lastStart)
+      notices.push({ type: 'taken-over', name, host: old.run.host });
+    if (job.attempt === undefined && record.problem !== undefined && old?.problem === undefined)
+      notices.push({ type: 'no-host', name, problem: record.problem });
+    if (hold === 'release') job.wasOverdue = job.attempt?.isOverdue === true;
+    job.isWriting = true;
+    job.needsHostSince = undefined;
+    const news = this.#newsOf(job, old, record);
+    const changesRun = record.run !== old?.run;
+    return {
+      type: 'write',
+      write: { name, revision, held: job.hold.value, hold, session, record, changesRun, news, notices },
+    };
+  }
+
+  #newsOf(job: Job, old: JobRecord | undefined, record: JobRecord): JobNews | undefined {
+    const { failingSince, problem, run } = record;
+    if ((failingSince === undefined) === (old?.failingSince === undefined)) return undefined;
+    const { name } = job.definition;
+    if (failingSince === undefined) return { name, state: 'working', run: run as JobRun };
+    if (problem === undefined) return { name, state: 'failing', run: run as JobRun };
+    const unbegun: JobRun = {
+      at: record.asked ?? timesOf(job, record).next(throughOf(record)) ?? failingSince,
+      by: record.asked === undefined ? 'schedule' : 'hand',
+      number: record.number + 1,
+      attempt: 0,
+      host: this.#host,
+      startedAt: failingSince,
+      failures: 0,
+    };
+    return { name, state: 'failing', run: { ...(isOpen(run) ? run : unbegun), error: problem } };
+  }
+
+  /** The next step for a job that this host does not run. */
+  #next(job: Job, record: JobRecord | undefined, { now, latest }: ClusterTime): JobStep {
+    const { cron, timeZone, only, mayRun, on = {} } = job.definition;
+    if (record === undefined)
+      return replaceWith({
+        cron,
+        timeZone,
+        through: only === undefined ? now : only - 1,
+        number: 0,
+        rules: rulesVersion,
+      });
+    // A clock was far ahead when this was stored. Without this, the job would pause until then.
+    if (record.through > latest + clockErrorMaxMs) return replaceWith({ ...record, through: now });
+    if (hasSchedule(record, job)) job.isTold = true;
+    const step =
+      only === undefined ? this.#nextOfSchedule(job, record, now) : this.#nextOfStart(job, record, only, now);
+    if (step.type === 'write') return step;
+    if (unannouncedChange(job, record, record) !== undefined) return replaceWith(record);
+    job.needsHostSince = step.needsHost === true ? (job.needsHostSince ?? now) : undefined;
+    if (job.needsHostSince === undefined) return step;
+    const deadline = job.needsHostSince + (mayRun ? abandonedMs : noHostMs);
+    if (now < deadline) return { type: 'wait', until: Math.min(step.until, deadline) };
+    // This host may run the job, but the open run is that of an earlier start.
+    if (mayRun) return isOpen(record.run) ? giveUp(record, record.run, now) : step;
+    const tags = Object.entries(on).map(([tag, value]) => `${tag}=${value}`);
+    const problem = `no host with ${tags.length === 1 ? 'the tag' : 'the tags'} ${tags.join(', ')} begins its run`;
+    return record.problem === undefined ? replaceWith(recordProblem(record, problem, now)) : step;
+  }
+
+  /** The schedule of the program that started last counts from now on. A run that is due by the old one begins first. */
+  #nextOfSchedule(job: Job, record: JobRecord, now: Millis): JobStep {
+    const schedule = timesOf(job, record);
+    const step = this.#apply(job, { record, schedule, now, mayRun: job.definition.mayRun });
+    if (job.isTold) return step;
+    if (step.type === 'write') return step.takes ? { ...step, record: withSchedule(step.record, job, now) } : step;
+    const isDue = record.paused !== true && dueRun(schedule, record, now, job.definition).at !== undefined;
+    return isDue ? step : replaceWith(withSchedule(record, job, now));
+  }
+
+  /** This host was started for the run of `at`, and does no other. So its own schedule counts at once. */
+  #nextOfStart(job: Job, stored: JobRecord, at: Millis, now: Millis): JobStep {
+    const { definition, schedule } = job;
+    const { run } = stored;
+    if (isRunOfStart(stored, definition, schedule, at) && throughOf(stored) < at) {
+      if (!isOpen(run)) return replaceWith(withSchedule(stored, job, at));
+      return this.#apply(job, { record: stored, schedule, now, mayRun: definition.mayRun });
+    }
+    const own = withSchedule(stored, job, at - 1);
+    const isPending = throughOf(own) < at;
+    const isDue = isPending && own.paused !== true;
+    // The scheduled run also fulfils a request for one.
+    const record = isDue && !isOpen(run) ? { ...own, asked: undefined } : own;
+    const takesOlder = !isDue || definition.missed === 'all';
+    const isWanted = isOpen(run) ? run.at === at || (run.at < at && takesOlder) : isPending;
+    const step = this.#apply(job, { record, schedule, now, mayRun: definition.mayRun && isWanted });
+    if (step.type === 'write') return step;
+    if (!job.isTold && !isPending) return replaceWith(own);
+    // A later run is for the hosts that cron starts later.
+    return isPending || isWanted ? step : { type: 'wait', until: step.until };
+  }
+
+  #apply(job: Job, situation: Pick<JobSituation, 'record' | 'schedule' | 'now' | 'mayRun'>): JobStep {
+    return nextStep(job.definition, { ...situation, isHeld: job.hold.value !== undefined, host: this.#host });
+  }
+}
+
+function newJob(definition: JobDefinition): Job {
+  return {
+    definition,
+    schedule: parseSchedule(definition),
+    change: undefined,
+    isTold: false,
+    isWriting: false,
+    record: undefined,
+    hold: { value: undefined, seenAt: 0 },
+    stored: undefined,
+    attempt: undefined,
+    lastStart: undefined,
+    needsHostSince: undefined,
+    wasOverdue: false,
+    until: 0,
+  };
+}
+
+function hasSchedule(record: JobRecord, { definition }: Job): boolean {
+  return record.cron === definition.cron && record.timeZone === definition.timeZone;
+}
+
+/** The record with the schedule of this host, whose runs begin after `since`. */
+function withSchedule(record: JobRecord, job: Job, since: Millis): JobRecord {
+  if (hasSchedule(record, job)) return record;
+  const { cron, timeZone } = job.definition;
+  return { ...record, cron, timeZone, through: Math.max(record.through, since) };
+}
+
+/** How the times of a job that an earlier release has stored are different now, unless people have been warned. */
+function unannouncedChange(job: Job, old: JobRecord, next: JobRecord): string | undefined {
+  if (old.rules !== undefined || old.cron !== next.cron || !hasSchedule(next, job)) return undefined;
+  if (job.definition.only !== undefined && old.timeZone !== next.timeZone)
+    return `its schedule counts in ${next.timeZone} instead of ${old.timeZone}`;
+  job.change ??= { text: changeOfTimes(job.definition, next.through) };
+  return job.change.text;
 }
 
 function see(job: Job, { revision, record, hold }: JobView): void {
@@ -296,8 +498,7 @@ function see(job: Job, { revision, record, hold }: JobView): void {
 }
 
 function timesOf(job: Job, record: JobRecord): Schedule {
-  const { cron, timeZone } = job.definition;
-  if (record.cron === cron && record.timeZone === timeZone) return job.schedule;
+  if (hasSchedule(record, job)) return job.schedule;
   const text = `${record.timeZone} ${record.cron}`;
   if (job.stored?.text !== text) {
     let schedule = job.schedule;

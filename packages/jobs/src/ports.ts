@@ -12,6 +12,8 @@ export interface JobStoreLease {
   /** Aborts before the store ends the lease. */
   readonly signal: AbortSignal;
   readonly isLost: boolean;
+  /** Keeps the lease while the event loop is blocked for up to `limitMs`, until the result is called. */
+  keepWhileBlocked?(work: { readonly name: string; readonly limitMs: number }): Promise<() => void>;
   revoke(): Promise<void>;
 }
 

@@ -2,8 +2,8 @@ import { isRecord, type Millis } from '@grp/core';
 import { jobError } from './errors.ts';
 import type { JobView, JobWrite } from './machine.ts';
 import type { JobStore, JobStoreEntry, JobStoreOperation, JobStoreOptions } from './ports.ts';
-import { isOpen, type JobRecord, type JobRun } from './rules.ts';
 import { parseSchedule } from './schedule.ts';
+import { isOpen, overdueMs, throughOf, type JobRecord, type JobRun } from './state.ts';
 
 /** All keys of jobs begin with this. */
 const root = 'grp.jobs/';
@@ -91,7 +91,7 @@ export async function readJob(store: JobStore, name: string, options?: JobStoreO
 /** Carries out a write, unless the job has changed. Returns the state after it. @throws as the store */
 export async function writeJob(
   store: JobStore,
-  { name, revision, held, hold, session, record }: JobWrite,
+  { name, revision, held, hold, session, record, changesRun }: JobWrite,
   options?: JobStoreOptions,
 ): Promise<JobView> {
   const { run } = record;
@@ -99,7 +99,7 @@ export async function writeJob(
   // The output is only in the history, because every host reads the record after each change.
   const stored = run === undefined ? record : { ...record, run: { ...run, output: undefined } };
   const steps: JobStoreOperation[] = [{ put: stateKey(name), value: JSON.stringify(stored) }];
-  if (run !== undefined) steps.push({ put: runKey(name, run.number), value: JSON.stringify(run) });
+  if (run !== undefined && changesRun) steps.push({ put: runKey(name, run.number), value: JSON.stringify(run) });
   if (hold === 'take') steps.push({ put: heldKey(name), value: session, lease });
   if (hold === 'release') steps.push({ delete: heldKey(name) });
   const transaction = {
@@ -123,10 +123,15 @@ export interface JobStatus extends JobRecord {
   /** The next scheduled time; undefined: there is none, or the job is paused. */
   readonly next?: Millis | undefined;
   readonly isRunning: boolean;
+  /** True: `next` is more than a minute ago. No host begins that run, or the run before it has not ended. */
+  readonly isOverdue?: boolean | undefined;
 }
 
 /** Lists all jobs that a host has ever scheduled, sorted by name. @throws as the store */
-export async function listJobs(store: Pick<JobStore, 'txn'>, options?: JobStoreOptions): Promise<readonly JobStatus[]> {
+export async function listJobs(
+  store: Pick<JobStore, 'txn'>,
+  { now = Date.now(), ...options }: JobStoreOptions & { readonly now?: Millis | undefined } = {},
+): Promise<readonly JobStatus[]> {
   const { results } = await store.txn({ do: [{ get: { prefix: statePrefix } }] }, options);
   const entries = results[0]?.entries ?? [];
   const held = new Set(
@@ -135,14 +140,18 @@ export async function listJobs(store: Pick<JobStore, 'txn'>, options?: JobStoreO
   return entries.flatMap(({ key, value }) => {
     const name = key.slice(stateKey('').length);
     const record = key.startsWith(stateKey('')) ? recordOf(value) : undefined;
-    return record === undefined ? [] : [{ ...record, name, next: nextOf(record), isRunning: held.has(name) }];
+    if (record === undefined) return [];
+    const { shifted: _, rules: __, ...shown } = record;
+    const next = nextOf(record);
+    const isOverdue = next !== undefined && next < now - overdueMs;
+    return [{ ...shown, through: throughOf(record), name, next, isRunning: held.has(name), isOverdue }];
   });
 }
 
 function nextOf(record: JobRecord): Millis | undefined {
   if (record.paused === true) return undefined;
   try {
-    return parseSchedule(record).next(record.through);
+    return parseSchedule(record).next(throughOf(record));
   } catch {
     return undefined;
   }

@@ -1,66 +1,25 @@
-import type { Millis } from '@grp/core';
-import type { Schedule, ScheduleText } from './schedule.ts';
+// The life of a run. Every host applies these rules to the same record, and the store accepts the first write.
+//
+//            due, or asked for             ok; failed without retries
+//   (none) ---------------------> working -----------------------------> ended
+//                                  |   ^                                   ^
+//          failed, stopped,        v   | another attempt                   | given up
+//          or its host has crashed  waiting -------------------------------+
+//
+// A run is open while it works or waits. A job has at most one open run, and a host holds it while it works.
+import { invariant, type Millis } from '@grp/core';
+import { lastTime, type Schedule } from './schedule.ts';
+import {
+  isOpen,
+  throughOf,
+  withThrough,
+  type JobPolicy,
+  type JobRecord,
+  type JobRun,
+  type RunResult,
+} from './state.ts';
 
-/** How an attempt ended. `stopped`: its host was closed, or the next run was due. `crashed`: its host lost the run. */
-export type RunResult = 'ok' | 'failed' | 'timeout' | 'stopped' | 'crashed';
-
-/** One run of a job. The name of the job and `at` identify it. All times are in ms since 1970. */
-export interface JobRun {
-  /** The scheduled time, or the time at which somebody asked for the run. */
-  readonly at: Millis;
-  readonly by: 'schedule' | 'hand';
-  /** Counts the runs of the job, from 1. */
-  readonly number: number;
-  /** Counts the attempts of this run, from 1. */
-  readonly attempt: number;
-  /** The host of the last attempt. */
-  readonly host: string;
-  readonly startedAt: Millis;
-  /** When the last attempt ended; undefined: it is still running. */
-  readonly endedAt?: Millis | undefined;
-  readonly result?: RunResult | undefined;
-  /** When the next attempt can begin; undefined: there will be none. */
-  readonly retryAt?: Millis | undefined;
-  /** The attempts that failed, without those whose host was closed or crashed. */
-  readonly failures: number;
-  /** The attempts whose host crashed. */
-  readonly crashes?: number | undefined;
-  readonly error?: string | undefined;
-  /** The end of what the command printed. */
-  readonly output?: string | undefined;
-  /** How many scheduled runs before this one were left out (at most 100 are counted). */
-  readonly missed?: number | undefined;
-  /** True: the holder has to stop, because the next run is due. */
-  readonly stop?: boolean | undefined;
-}
-
-/** What the store keeps about a job. */
-export interface JobRecord extends Required<ScheduleText> {
-  /** Every run that was scheduled until then has been started or left out. */
-  readonly through: Millis;
-  /** The number of runs so far. */
-  readonly number: number;
-  readonly paused?: boolean | undefined;
-  /** When somebody asked for a run. */
-  readonly asked?: Millis | undefined;
-  /** The last run. */
-  readonly run?: JobRun | undefined;
-  readonly succeededAt?: Millis | undefined;
-  /** When the first run failed after the last one that succeeded. */
-  readonly failingSince?: Millis | undefined;
-}
-
-/** What a host does in special cases. Times are in ms. */
-export interface JobPolicy {
-  readonly overlap: 'wait' | 'skip' | 'stop';
-  readonly missed: 'last' | 'all' | 'none';
-  readonly notLaterThan: Millis;
-  readonly retries: number;
-  readonly retryPause: Millis;
-  readonly afterCrash: 'again' | 'report';
-}
-
-/** Without `missed`, a run may still be this late. A take-over takes up to 10 s, and clocks differ. */
+/** With `missed: none`, a run may still be this late. A take-over takes up to 10 s, and clocks differ. */
 const onTimeMs = 60_000;
 const retryPauseMaxMs = 3_600_000;
 /** A later retry was planned by a clock that was far ahead. Without this, the job would pause until then. */
@@ -69,52 +28,11 @@ const retryWaitMaxMs = 2 * retryPauseMaxMs;
 const crashesMax = 3;
 const missedCountMax = 100;
 
-/** Whether the run works, or will have another attempt. */
-export function isOpen(run: JobRun | undefined): run is JobRun {
-  return run !== undefined && (run.result === undefined || run.retryAt !== undefined);
-}
-
-/** The run that is due now, or the time of the next one. */
-export function dueRun(
-  schedule: Schedule,
-  { through }: Pick<JobRecord, 'through'>,
-  now: Millis,
-  { missed, notLaterThan }: Pick<JobPolicy, 'missed' | 'notLaterThan'>,
-): { readonly at?: Millis; readonly next: Millis } {
-  const lateMax = missed === 'none' ? Math.min(notLaterThan, onTimeMs) : notLaterThan;
-  const first = schedule.next(Math.max(through, now - lateMax - 1)) ?? Infinity;
-  if (first > now) return { next: first };
-  return { at: missed === 'all' ? first : lastTime(schedule, first, now), next: first };
-}
-
-/** The last scheduled time until `now`; undefined: there was none. */
-export function lastDue(schedule: Schedule, now: Millis): Millis | undefined {
-  return dueRun(schedule, { through: 0 }, now, { missed: 'last', notLaterThan: Infinity }).at;
-}
-
-/** The last scheduled time until `now`. `first` is one of them. */
-function lastTime(schedule: Schedule, first: Millis, now: Millis): Millis {
-  for (let back = 1_000; now - back > first; back *= 4) {
-    let last = schedule.next(now - back) ?? Infinity;
-    if (last > now) continue;
-    for (let at = last; at <= now; at = schedule.next(at) ?? Infinity) last = at;
-    return last;
-  }
-  let last = first;
-  for (let at = first; at <= now; at = schedule.next(at) ?? Infinity) last = at;
-  return last;
-}
-
-function countBetween(schedule: Schedule, after: Millis, before: Millis): number {
-  let count = 0;
-  for (let at = schedule.next(after); at !== undefined && at < before && count < missedCountMax; at = schedule.next(at))
-    count++;
-  return count;
-}
-
-/** What to do for a job now: wait, or replace its record. `takes`: this host then begins the attempt `record.run`. */
+/** What to do for a job now. */
 export type JobStep =
-  | { readonly type: 'wait'; readonly until: Millis }
+  /** `needsHost`: an attempt could begin, but not on this host. */
+  | { readonly type: 'wait'; readonly until: Millis; readonly needsHost?: true }
+  /** Replace the record. `takes`: this host then begins the attempt `record.run`. */
   | { readonly type: 'write'; readonly record: JobRecord; readonly takes: boolean };
 
 /** The current situation of a job, as one host sees it. */
@@ -130,64 +48,121 @@ export interface JobSituation {
   readonly mayRun: boolean;
 }
 
+const waitUntil = (until: Millis): JobStep => ({ type: 'wait', until });
+const waitForChange = waitUntil(Infinity);
+/** The step that writes a record, and begins no attempt. */
+export const replaceWith = (record: JobRecord): JobStep => ({ type: 'write', record, takes: false });
+
 /** Decides what a host does for a job that it is not running itself. */
 export function nextStep(policy: JobPolicy, situation: JobSituation): JobStep {
-  const { record, schedule, isHeld, now, mayRun } = situation;
-  const due = record.paused === true ? { next: Infinity } : dueRun(schedule, record, now, policy);
+  const { record, schedule, isHeld, now } = situation;
   const { run } = record;
-  if (isOpen(run)) return stepOfOpenRun(run, due, policy, situation);
+  const due = record.paused === true ? { next: Infinity } : dueRun(schedule, record, now, policy);
+  if (isOpen(run)) {
+    const stopAt = policy.overlap === 'stop' ? due.next : Infinity;
+    return isHeld ? whileWorking(run, stopAt, situation) : whileWaiting(run, stopAt, policy, situation);
+  }
   // The job was removed during a run, which still works.
-  if (isHeld) return { type: 'wait', until: Infinity };
-  if (record.asked !== undefined) {
-    if (!mayRun) return { type: 'wait', until: Infinity };
-    return start({ ...record, asked: undefined }, { at: record.asked, by: 'hand', failures: 0 }, situation);
-  }
-  if (due.at === undefined) return { type: 'wait', until: due.next };
-  if (!mayRun) return { type: 'wait', until: Infinity };
-  const missed = countBetween(schedule, record.through, due.at);
-  const fresh = { at: due.at, by: 'schedule', failures: 0, ...(missed > 0 && { missed }) } as const;
-  return start({ ...record, through: due.at }, fresh, situation);
+  if (isHeld) return waitForChange;
+  if (record.asked !== undefined) return beginRequestedRun(record.asked, situation);
+  return due.at === undefined ? waitUntil(due.next) : beginScheduledRun(due.at, situation);
 }
 
-function stepOfOpenRun(
-  run: JobRun,
-  due: { readonly at?: Millis; readonly next: Millis },
-  { overlap, afterCrash }: JobPolicy,
-  situation: JobSituation,
-): JobStep {
-  const { record, isHeld, now, mayRun } = situation;
-  const mustStop = overlap === 'stop' && due.at !== undefined;
-  const replace = (changed: JobRun, failingSince = record.failingSince): JobStep => ({
-    type: 'write',
-    record: { ...record, run: changed, failingSince },
-    takes: false,
-  });
-  const untilDue = overlap === 'stop' ? due.next : Infinity;
-  if (isHeld) {
-    if (mustStop && run.stop !== true) return replace({ ...run, stop: true });
-    return { type: 'wait', until: run.stop === true ? Infinity : untilDue };
-  }
-  const hasCrashed = run.result === undefined;
-  const isGivenUp = hasCrashed && (afterCrash === 'report' || (run.crashes ?? 0) + 1 >= crashesMax);
-  if (mustStop || run.stop === true || isGivenUp) {
-    const result = run.result ?? 'crashed';
-    const ended = { ...run, result, endedAt: run.endedAt ?? now, retryAt: undefined };
-    return replace(ended, record.failingSince ?? (result === 'stopped' ? undefined : now));
-  }
-  if (record.paused === true || !mayRun) return { type: 'wait', until: untilDue };
-  const retryAt = hasCrashed ? now : (run.retryAt ?? now);
-  if (retryAt > now && retryAt <= now + retryWaitMaxMs) return { type: 'wait', until: Math.min(retryAt, untilDue) };
-  return start(record, hasCrashed ? { ...run, crashes: (run.crashes ?? 0) + 1 } : run, situation);
+/** `next` is the first scheduled time that is neither done nor too late. If it has come, `at` is the run to begin. */
+interface Due {
+  readonly next: Millis;
+  readonly at?: Millis;
 }
 
-function start(
+/** The run that is due now, or the time of the next one. */
+export function dueRun(
+  schedule: Schedule,
   record: JobRecord,
-  run: Pick<JobRun, 'at' | 'by' | 'failures' | 'missed'> & Partial<JobRun>,
-  { now, host }: JobSituation,
-): JobStep {
-  const { at, by, failures, crashes, missed, number = record.number + 1, attempt = 0 } = run;
-  const begun = { at, by, number, attempt: attempt + 1, host, startedAt: now, failures, crashes, missed };
-  return { type: 'write', record: { ...record, number, run: begun }, takes: true };
+  now: Millis,
+  { missed, notLaterThan }: Pick<JobPolicy, 'missed' | 'notLaterThan'>,
+): Due {
+  const lateMaxMs = missed === 'none' ? Math.min(notLaterThan, onTimeMs) : notLaterThan;
+  const next = schedule.next(Math.max(throughOf(record), now - lateMaxMs - 1)) ?? Infinity;
+  if (next > now) return { next };
+  return { next, at: missed === 'all' ? next : lastTime(schedule, next, now) };
+}
+
+/** Another host works on the run. It is asked to stop at `stopAt`, when the next run is due. */
+function whileWorking(run: JobRun, stopAt: Millis, { record, now }: JobSituation): JobStep {
+  if (run.stop === true) return waitForChange;
+  if (stopAt <= now) return replaceWith({ ...record, run: { ...run, stop: true } });
+  return waitUntil(stopAt);
+}
+
+/** Nobody works on the run. Its last attempt has failed, was stopped, or has no result because its host has crashed. */
+function whileWaiting(run: JobRun, stopAt: Millis, { afterCrash }: JobPolicy, situation: JobSituation): JobStep {
+  const { record, now, mayRun } = situation;
+  const hasCrashed = run.result === undefined;
+  const crashes = hasCrashed ? (run.crashes ?? 0) + 1 : run.crashes;
+  const isTooDangerous = hasCrashed && (afterCrash === 'report' || (crashes ?? 0) >= crashesMax);
+  const isSuperseded = stopAt <= now || run.stop === true;
+  if (isTooDangerous || isSuperseded) return giveUp(record, run, now);
+  if (record.paused === true) return waitForChange;
+  const { retryAt = now } = run;
+  if (retryAt > now && retryAt <= now + retryWaitMaxMs) return waitUntil(Math.min(retryAt, stopAt));
+  if (!mayRun) return { type: 'wait', until: stopAt, needsHost: true };
+  return beginAttempt(record, { ...run, attempt: run.attempt + 1, crashes }, situation);
+}
+
+/** Ends a run that nobody works on, without another attempt. */
+export function giveUp(record: JobRecord, run: JobRun, now: Millis): JobStep {
+  invariant(isOpen(run), 'only an open run is given up');
+  const result = run.result ?? 'crashed';
+  const failingSince = record.failingSince ?? (result === 'stopped' ? undefined : now);
+  const ended = { ...run, result, endedAt: run.endedAt ?? now, retryAt: undefined };
+  return replaceWith({ ...record, run: ended, failingSince, problem: undefined });
+}
+
+function beginRequestedRun(at: Millis, situation: JobSituation): JobStep {
+  return beginRun({ ...situation.record, asked: undefined }, { at, by: 'hand' }, situation);
+}
+
+function beginScheduledRun(at: Millis, situation: JobSituation): JobStep {
+  const { record, schedule, now } = situation;
+  invariant(at > throughOf(record), 'a scheduled run begins once');
+  invariant(at <= now, 'no run begins before its time');
+  const missed = countBetween(schedule, throughOf(record), at);
+  return beginRun(withThrough(record, at), { at, by: 'schedule', missed: missed > 0 ? missed : undefined }, situation);
+}
+
+function beginRun(record: JobRecord, run: Pick<JobRun, 'at' | 'by' | 'missed'>, situation: JobSituation): JobStep {
+  invariant(!isOpen(record.run), 'a job has at most one open run');
+  if (!situation.mayRun) return { type: 'wait', until: Infinity, needsHost: true };
+  const number = record.number + 1;
+  return beginAttempt({ ...record, number }, { ...run, number, attempt: 1, failures: 0 }, situation);
+}
+
+function beginAttempt(record: JobRecord, run: Omit<JobRun, 'host' | 'startedAt'>, situation: JobSituation): JobStep {
+  invariant(!situation.isHeld, 'attempts do not overlap');
+  // The end of the attempt before is left behind.
+  const attempt: JobRun = {
+    at: run.at,
+    by: run.by,
+    number: run.number,
+    attempt: run.attempt,
+    host: situation.host,
+    startedAt: situation.now,
+    failures: run.failures,
+    crashes: run.crashes,
+    missed: run.missed,
+  };
+  return { type: 'write', record: { ...record, run: attempt, problem: undefined }, takes: true };
+}
+
+/** The number of scheduled times between two times, up to `missedCountMax`. */
+function countBetween(schedule: Schedule, after: Millis, before: Millis): number {
+  let count = 0;
+  let at = schedule.next(after) ?? Infinity;
+  while (at < before && count < missedCountMax) {
+    count++;
+    at = schedule.next(at) ?? Infinity;
+  }
+  return count;
 }
 
 /** The end of an attempt. */
@@ -206,20 +181,37 @@ export function recordEnd(
 ): JobRecord {
   const hasFailed = result === 'failed' || result === 'timeout';
   const failures = run.failures + (hasFailed ? 1 : 0);
-  const isRepeated = result === 'stopped' ? run.stop !== true : hasFailed && failures <= policy.retries;
-  const pause = hasFailed ? Math.min(policy.retryPause * 2 ** (failures - 1), retryPauseMaxMs) : 0;
-  const ended: JobRun = {
-    ...run,
-    endedAt: now,
-    result,
-    error,
-    output,
-    failures,
-    retryAt: isRepeated ? now + pause : undefined,
+  const retryAt = retryTime({ ...run, result, failures }, now, policy);
+  const ended: JobRecord = {
+    ...record,
+    run: { ...run, endedAt: now, result, error, output, failures, retryAt },
+    problem: undefined,
   };
-  const first = policy.overlap === 'skip' && !isRepeated ? schedule.next(record.through) : undefined;
-  const through = first !== undefined && first <= now ? lastTime(schedule, first, now) : record.through;
-  const isFailure = hasFailed && !isRepeated;
-  const failingSince = result === 'ok' ? undefined : (record.failingSince ?? (isFailure ? now : undefined));
-  return { ...record, run: ended, through, failingSince, ...(result === 'ok' && { succeededAt: now }) };
+  if (retryAt !== undefined) {
+    invariant(result !== 'ok', 'a run that has succeeded is not repeated');
+    return ended;
+  }
+  const next = policy.overlap === 'skip' ? withoutDueRuns(ended, schedule, now) : ended;
+  if (result === 'ok') return { ...next, succeededAt: now, failingSince: undefined };
+  return hasFailed ? { ...next, failingSince: record.failingSince ?? now } : next;
+}
+
+/** When the next attempt of a run may begin; undefined: the run has ended. */
+function retryTime({ result, failures, stop }: JobRun, now: Millis, policy: JobPolicy): Millis | undefined {
+  if (result === 'ok') return undefined;
+  // Its host was closed, or the next run takes its place.
+  if (result === 'stopped') return stop === true ? undefined : now;
+  if (failures > policy.retries) return undefined;
+  return now + Math.min(policy.retryPause * 2 ** (failures - 1), retryPauseMaxMs);
+}
+
+/** Leaves out the runs that have become due. */
+function withoutDueRuns(record: JobRecord, schedule: Schedule, now: Millis): JobRecord {
+  const first = schedule.next(throughOf(record)) ?? Infinity;
+  return first > now ? record : withThrough(record, lastTime(schedule, first, now));
+}
+
+/** The record of a job that fails although no run has ended. */
+export function recordProblem(record: JobRecord, problem: string, now: Millis): JobRecord {
+  return { ...record, problem, failingSince: record.failingSince ?? now };
 }

@@ -20,45 +20,65 @@ const unitsMs: Readonly<Record<string, Millis>> = { second: 1e3, minute: 6e4, ho
 const dayMs = 864e5;
 
 /**
- * Reads a schedule. The library calculates only with calendar dates, and this package converts them to points in time.
- * So the rules for daylight saving time are in one place.
+ * Reads a schedule. Its times are those at which Debian's cron starts a line with the same five fields.
  * @throws GrpError JOB_SCHEDULE_INVALID, JOB_TIME_ZONE_INVALID
  */
-export function parseSchedule({ cron, timeZone = 'UTC' }: ScheduleText): Schedule {
-  const offsetOf = zoneOffsets(timeZone);
+export function parseSchedule(text: ScheduleText): Schedule {
+  const offsetOf = zoneOffsets(text.timeZone ?? 'UTC');
+  const periodMs = periodOf(text.cron);
+  if (periodMs !== undefined) return { next: (after) => (Math.floor(after / periodMs) + 1) * periodMs };
+  return inZone(readCalendar(text.cron), offsetOf);
+}
+
+/** The period of `every 10 minutes`; undefined: the text has another form. @throws GrpError JOB_SCHEDULE_INVALID */
+export function periodOf(cron: string): Millis | undefined {
+  const every = /^every (?:(\d{1,6}) )?(second|minute|hour|day)s?$/.exec(cron.trim().toLowerCase());
+  if (every === null) return undefined;
+  const periodMs = Number(every[1] ?? 1) * (unitsMs[every[2] as string] as Millis);
+  if (periodMs === 0) throw wrong(cron, 'the time between two runs is 0');
+  return periodMs;
+}
+
+/** The dates of a cron expression. A date is what the clocks of a zone show, counted as if it were UTC. */
+export interface Calendar {
+  /** The first date after this one; Infinity: there is none. */
+  readonly nextDate: (after: Millis) => Millis;
+  /** Whether the job runs at fixed times of the day. For cron, it does unless its minute or hour begins with `*`. */
+  readonly isFixed: boolean;
+  /** The fields, the weekday last. Empty for a name such as `@daily`. */
+  readonly fields: readonly string[];
+}
+
+/**
+ * The library calculates only with dates, and `inZone` converts them to points in time. So the rules for daylight saving
+ * time are in one place.
+ * @throws GrpError JOB_SCHEDULE_INVALID
+ */
+export function readCalendar(cron: string): Calendar {
   const text = cron.trim().toLowerCase();
-  const every = /^every (?:(\d{1,6}) )?(second|minute|hour|day)s?$/.exec(text);
-  if (every !== null) {
-    const period = Number(every[1] ?? 1) * (unitsMs[every[2] as string] as Millis);
-    if (period === 0) throw wrong(cron, 'the time between two runs is 0');
-    return { next: (after) => (Math.floor(after / period) + 1) * period };
-  }
   if (!/^@[a-z]+$|^\S+(\s+\S+){4,5}$/.test(text)) throw wrong(cron, 'it does not have five fields');
+  const fields = text.startsWith('@') ? [] : text.split(/\s+/);
+  const [minute = '', hour = '', day = '', , weekday = ''] = fields.slice(-5);
+  // crontab(5): one of the two fields for days is enough, unless one of them begins with `*`.
+  const domAndDow = day.startsWith('*') || weekday.startsWith('*');
   let dates: Cron;
   try {
-    dates = new Cron(text, { utcOffset: 0, paused: true });
+    dates = new Cron(text, { utcOffset: 0, paused: true, domAndDow });
   } catch (cause) {
     throw wrong(cron, (cause as Error).message.replace(/^CronPattern: /, '').replace(/\.$/, ''), cause);
   }
   const nextDate = (after: Millis): Millis =>
     dates.nextRun(new Date(Math.floor(after / 1e3) * 1e3))?.getTime() ?? Infinity;
   if (nextDate(0) === Infinity) throw wrong(cron, 'there is no such date');
-  return inZone(nextDate, offsetOf, isFrequent(text));
+  return { nextDate, isFixed: text !== '@hourly' && !minute.startsWith('*') && !hour.startsWith('*'), fields };
 }
 
 function wrong(schedule: string, problem: string, cause?: unknown): Error {
   return jobError('JOB_SCHEDULE_INVALID', { context: { schedule: JSON.stringify(schedule), problem }, cause });
 }
 
-/** Whether a job runs every hour or several times an hour. Such a job also runs in an hour that the clocks repeat. */
-function isFrequent(text: string): boolean {
-  if (text.startsWith('@')) return text === '@hourly';
-  const [hour = '', ...shorter] = text.split(/\s+/).slice(0, -3).toReversed();
-  return hour.startsWith('*') || shorter.some((field) => !/^\d+$/.test(field));
-}
-
 /** A time during which the clocks of a zone are not changed. */
-interface Span {
+export interface Span {
   readonly from: Millis;
   readonly to: Millis;
   readonly offset: Millis;
@@ -67,10 +87,10 @@ interface Span {
 }
 
 /**
- * Converts calendar dates to points in time. A date that the clocks skip counts as much later as they are advanced, so
- * 02:30 becomes 03:30. Of a date that comes twice, the first one counts, or both if the job is frequent.
+ * Converts dates to points in time, as cron(8) does. If the clocks skip a fixed time, the job runs at the moment of the
+ * change. If they show it twice, the first one counts. Other jobs follow the clocks.
  */
-function inZone(nextDate: (after: Millis) => Millis, offsetOf: (at: Millis) => Millis, frequent: boolean): Schedule {
+function inZone({ nextDate, isFixed }: Calendar, offsetOf: (at: Millis) => Millis): Schedule {
   let span = spanAt(0, offsetOf);
   return {
     next(after) {
@@ -79,11 +99,10 @@ function inZone(nextDate: (after: Millis) => Millis, offsetOf: (at: Millis) => M
       // The Gregorian calendar repeats after 400 years, but a date such as 29 February comes at least every 8 years.
       for (const end = after + 30 * 366 * dayMs; since < end; since = span.to - 1, span = spanAt(span.to, offsetOf)) {
         const { from, to, offset, before } = span;
-        const start = Math.max(since, from - 1);
-        const isRepeated = offset < before && !frequent;
-        const usual = nextDate(Math.max(start + offset, isRepeated ? from + before - 1 : -Infinity)) - offset;
-        const skipped = offset > before ? nextDate(start + before) : Infinity;
-        const first = Math.min(usual, skipped < from + offset ? skipped - before : Infinity);
+        const isSkipped = isFixed && since < from && offset > before && nextDate(from + before - 1) < from + offset;
+        if (isSkipped) return from;
+        const repeatedUntil = isFixed && offset < before ? from + before - 1 : -Infinity;
+        const first = nextDate(Math.max(Math.max(since, from - 1) + offset, repeatedUntil)) - offset;
         if (first < to) return first;
       }
       return undefined;
@@ -96,7 +115,8 @@ const stepMs = 2 * dayMs;
 /** Without a change for so long, the span ends here, and the next one has the same offset. */
 const spanMaxMs = 400 * dayMs;
 
-function spanAt(at: Millis, offsetOf: (at: Millis) => Millis): Span {
+/** The span around a time. */
+export function spanAt(at: Millis, offsetOf: (at: Millis) => Millis): Span {
   const offset = offsetOf(at);
   const edge = (direction: 1 | -1, max: Millis): Millis => {
     let near = at;
@@ -120,8 +140,8 @@ function spanAt(at: Millis, offsetOf: (at: Millis) => Millis): Span {
   return { from, to: edge(1, spanMaxMs), offset, before: offsetOf(from - 1) };
 }
 
-/** @throws GrpError JOB_TIME_ZONE_INVALID */
-function zoneOffsets(timeZone: string): (at: Millis) => Millis {
+/** By how much the clocks of a zone are ahead of UTC. @throws GrpError JOB_TIME_ZONE_INVALID */
+export function zoneOffsets(timeZone: string): (at: Millis) => Millis {
   if (timeZone === 'UTC') return () => 0;
   const numeric = { year: 'numeric', month: 'numeric', day: 'numeric' } as const;
   const time = { hour: 'numeric', minute: 'numeric', second: 'numeric', hourCycle: 'h23' } as const;
@@ -136,4 +156,24 @@ function zoneOffsets(timeZone: string): (at: Millis) => Millis {
     const [month = 1, day, year = 0, hour, minute, second] = (format.format(whole).match(/\d+/g) ?? []).map(Number);
     return Date.UTC(year, month - 1, day, hour, minute, second) - whole;
   };
+}
+
+/** The last scheduled time from `first` until `now`. `first` is a scheduled time. */
+export function lastTime(schedule: Schedule, first: Millis, now: Millis): Millis {
+  // Looks back in growing steps, because there may be years of runs since `first`.
+  let last = first;
+  for (let backMs = 1_000; now - backMs > first; backMs *= 4) {
+    const found = schedule.next(now - backMs) ?? Infinity;
+    if (found > now) continue;
+    last = found;
+    break;
+  }
+  for (let at = last; at <= now; at = schedule.next(at) ?? Infinity) last = at;
+  return last;
+}
+
+/** The last scheduled time until `now`; undefined: there was none. */
+export function lastDue(schedule: Schedule, now: Millis): Millis | undefined {
+  const first = schedule.next(0) ?? Infinity;
+  return first > now ? undefined : lastTime(schedule, first, now);
 }

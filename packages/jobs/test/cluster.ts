@@ -199,7 +199,7 @@ export class SimulatedCluster {
     for (const effect of host.machine.step(host.inbox.splice(0), time)) {
       if (effect.type === 'run') this.#begin(host, effect.run);
       else if (effect.type === 'abort') this.#abort(host, effect.reason);
-      else this.#write(host, effect.write);
+      else if (effect.type === 'write') this.#write(host, effect.write);
     }
     const wake = ++host.wakes;
     const idleMs = host.machine.idleMs(time);

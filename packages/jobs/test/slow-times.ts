@@ -10,7 +10,7 @@ export function slowTimes(
 ): number[] {
   const fields = cron.split(' ').map((field, index) => valuesOf(field, [60, 24, 32, 13, 7][index] as number));
   const [minute, hour] = cron.split(' ') as [string, string];
-  const isFrequent = hour.startsWith('*') || !/^\d+$/.test(minute);
+  const isFixed = !hour.startsWith('*') && !minute.startsWith('*');
   const parts = { year: 'numeric', month: 'numeric', day: 'numeric', hour: 'numeric', minute: 'numeric' } as const;
   const format = new Intl.DateTimeFormat('en-US', { timeZone, ...parts, hourCycle: 'h23' });
   const shownAt = (at: number): number => {
@@ -28,8 +28,8 @@ export function slowTimes(
     ];
     const isDay = days.has(date.getUTCDate());
     const isWeekday = weekdays.has(date.getUTCDay());
-    const [, , dayField, , weekdayField] = cron.split(' ');
-    const fits = dayField === '*' || weekdayField === '*' ? isDay && isWeekday : isDay || isWeekday;
+    const [, , dayField = '', , weekdayField = ''] = cron.split(' ');
+    const fits = dayField.startsWith('*') || weekdayField.startsWith('*') ? isDay && isWeekday : isDay || isWeekday;
     return (
       minutes.has(date.getUTCMinutes()) && hours.has(date.getUTCHours()) && months.has(date.getUTCMonth() + 1) && fits
     );
@@ -39,10 +39,10 @@ export function slowTimes(
   let before = latest;
   for (let at = from; at <= to + 864e5; at += stepMs) {
     const shown = shownAt(at);
-    // The clocks have skipped these minutes: each counts as much later as they were advanced.
+    // The clocks have skipped these minutes: cron makes up for fixed times at once.
     for (let skipped = before + stepMs; skipped < shown; skipped += stepMs)
-      if (matches(skipped)) times.add(at + skipped - before - stepMs);
-    if (matches(shown) && (isFrequent || shown > latest)) times.add(at);
+      if (isFixed && matches(skipped)) times.add(at);
+    if (matches(shown) && (!isFixed || shown > latest)) times.add(at);
     latest = Math.max(latest, shown);
     before = shown;
   }
@@ -53,7 +53,8 @@ function valuesOf(field: string, end: number): Set<number> {
   const values = new Set<number>();
   for (const part of field.split(',')) {
     const [range = '', step = '1'] = part.split('/');
-    const [first, last = first] = range === '*' ? [0, end - 1] : range.split('-').map(Number);
+    const [first, last = first] =
+      range === '*' ? [end === 32 || end === 13 ? 1 : 0, end - 1] : range.split('-').map(Number);
     for (let value = first as number; value <= (last as number); value += Number(step)) values.add(value);
   }
   return values;

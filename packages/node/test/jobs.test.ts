@@ -1,8 +1,9 @@
 import { once } from 'node:events';
-import { GrpError } from '@grp/core';
-import { changeJob, listJobs, openJobs, type JobContext, type JobsOptions, type JobStore } from '@grp/jobs';
+import { GrpError, sleep } from '@grp/core';
+import { changeJob, listJobs, listRuns, openJobs, type JobContext, type JobsOptions, type JobStore } from '@grp/jobs';
 import { Kv, kvError, type KvLease, KvMachine, KvService } from '@grp/kv';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { pino } from 'pino';
 import { ManualClock, settle } from './support/manual-clock.ts';
 
 const dayMs = 864e5;
@@ -20,13 +21,26 @@ function start() {
   const service = new KvService({ machine, log, clock });
   const kv = new Kv(service, { clock });
   const errors: unknown[] = [];
+  const news: string[] = [];
+  const warnings: string[] = [];
   /** `wrongMs`: by how much the wall clock of the host is ahead. */
-  const open = (host: string, { wrongMs = 0, store = kv }: { wrongMs?: number; store?: JobStore } = {}) => {
+  const open = (host: string, { wrongMs = 0, store = kv, ...more }: HostOptions = {}) => {
     const own = { now: () => clock.now(), wallMs: () => clock.wallMs() + wrongMs, wakeAt: clock.wakeAt.bind(clock) };
-    const options: JobsOptions = { host, clock: own, onError: (error) => errors.push(error) };
-    return openJobs(store, options);
+    return openJobs(store, {
+      host,
+      clock: own,
+      onError: (error) => errors.push(error),
+      onChange: ({ state, run }) => news.push([state, run.error].join(' ').trim()),
+      logger: { log: (level, event) => void (level === 'warn' && warnings.push(event)) },
+      ...more,
+    });
   };
-  return { clock, kv, service, errors, open };
+  return { clock, kv, service, errors, news, warnings, open };
+}
+
+interface HostOptions extends JobsOptions {
+  readonly wrongMs?: number;
+  readonly store?: JobStore;
 }
 
 /** The first run is due six minutes after the start of the clock. */
@@ -186,4 +200,161 @@ test('a lease that the store grants while the jobs are closed is given back', as
   await clock.advance(30_000);
   expect(await service.leases()).toEqual([]);
   expect(clock.pendingCount).toBe(0);
+});
+
+const codesOf = (errors: readonly unknown[]) => errors.map((error) => (error as GrpError).code);
+const never = (): Promise<never> => new Promise(() => {});
+
+describe('a job that sends 20 invoices, one a second, and returns when its signal aborts', () => {
+  async function begin(options: { readonly timeLimit?: number } = {}) {
+    const store = start();
+    const { clock, open } = store;
+    const sent: string[] = [];
+    const work = async ({ signal, run }: JobContext): Promise<void> => {
+      for (let invoice = 1; invoice <= 20 && !signal.aborted; invoice++) {
+        await sleep(clock, 1_000);
+        sent.push(run.host);
+      }
+    };
+    const old = open('old');
+    old.schedule('invoices', { ...daily, ...options }, work);
+    await until(clock, 10);
+    await clock.advance(3_500);
+    open('new').schedule('invoices', { ...daily, ...options }, work);
+    const countOf = (host: string): number => sent.filter((one) => one === host).length;
+    return { ...store, old, countOf };
+  }
+
+  test.each([
+    ['is repeated elsewhere after close', undefined, [4, 20], 2],
+    ['is repeated elsewhere after a wait that is too short', { wait: 5 }, [9, 20], 2],
+    ['may finish within the wait of close', { wait: 25 }, [20, 0], 1],
+  ])('%s', async (_, options, counts, attempt) => {
+    const { clock, kv, old, countOf, errors } = await begin();
+    await Promise.all([old.close(options), clock.advance(60_000)]);
+    expect([countOf('old'), countOf('new')]).toEqual(counts);
+    expect(await listRuns(kv, 'invoices')).toMatchObject([{ result: 'ok', attempt }]);
+    expect(errors).toEqual([]);
+  });
+
+  test('is stopped at once by a second close without a wait', async () => {
+    const { clock, old, countOf } = await begin();
+    await Promise.all([old.close({ wait: 25 }), old.close(), clock.advance(60_000)]);
+    expect(countOf('old')).toBe(4);
+  });
+
+  test('has failed at its time limit', async () => {
+    const { clock, kv, errors, news } = await begin({ timeLimit: 5 });
+    await clock.advance(60_000);
+    expect(await listRuns(kv, 'invoices')).toMatchObject([{ result: 'timeout' }]);
+    expect([codesOf(errors), news]).toEqual([['JOB_TIMEOUT'], [expect.stringMatching(/^failing .* time limit/)]]);
+  });
+});
+
+test('a function that never takes its signal and finishes during close is not repeated, and no new run begins', async () => {
+  const { clock, kv, open } = start();
+  const jobs = open('a');
+  jobs.schedule('report', { cron: 'every 10 seconds' }, () => sleep(clock, 8_000));
+  jobs.schedule('other', { cron: 'every 1 second' }, () => {});
+  await clock.advance(6_500);
+  const { length } = await listRuns(kv, 'other');
+  await Promise.all([jobs.close({ wait: 2 }), clock.advance(60_000)]);
+  expect(await listRuns(kv, 'report')).toMatchObject([{ result: 'ok', attempt: 1 }]);
+  expect(await listRuns(kv, 'other')).toHaveLength(length);
+});
+
+test('work that has ended after its lease counts, if no other attempt has begun', async () => {
+  const { clock, kv, open } = start();
+  let lease: KvLease | undefined;
+  const store: JobStore = {
+    txn: (...given) => kv.txn(...given),
+    watch: (...given) => kv.watch(...given),
+    lease: async (...given) => (lease = await kv.lease(...given)),
+  };
+  open('a', { store }).schedule('report', daily, () => sleep(clock, 75_000));
+  await until(clock, 11);
+  lease?.lose();
+  await until(clock, 15);
+  expect(await listRuns(kv, 'report')).toMatchObject([{ result: 'ok', attempt: 1 }]);
+});
+
+describe('a job that has stopped working is reported:', () => {
+  test('a function that does not return at its time limit, and no other attempt begins beside it', async () => {
+    const { clock, kv, errors, news, open } = start();
+    let began = 0;
+    const work = () => (++began === 1 ? sleep(clock, 100_000) : undefined);
+    for (const host of ['a', 'b']) open(host).schedule('sync', { cron: 'every 2 seconds', timeLimit: 2 }, work);
+    await clock.advance(20_000);
+    expect([began, codesOf(errors), news]).toEqual([
+      1,
+      ['JOB_STUCK'],
+      [expect.stringMatching(/^failing its function/)],
+    ]);
+    expect(await listJobs(kv)).toMatchObject([{ isRunning: true, problem: expect.stringContaining('not return') }]);
+    await clock.advance(90_000);
+    expect(news.slice(1)).toEqual(['working']);
+    expect((await listJobs(kv))[0]?.problem).toBeUndefined();
+  });
+
+  test('a function without a time limit that holds up the next run', async () => {
+    const { clock, kv, warnings, open } = start();
+    open('a').schedule('sync', { cron: 'every 10 seconds' }, never);
+    const status = async () => (await listJobs(kv, { now: clock.wallMs() }))[0];
+    await clock.advance(60_000);
+    expect([warnings, (await status())?.isOverdue]).toEqual([[], false]);
+    await clock.advance(600_000);
+    expect([warnings, (await status())?.isOverdue]).toEqual([['job.overdue'], true]);
+  });
+
+  test('a tag that no host has, until such a host starts', async () => {
+    const { clock, errors, news, open } = start();
+    const runs: string[] = [];
+    const options = { ...daily, on: { disk: 'large' } };
+    for (const host of ['a', 'b']) open(host).schedule('cleanup', options, ({ run }) => runs.push(run.host));
+    await until(clock, 10);
+    await clock.advance(25_000);
+    expect(news).toEqual([]);
+    await until(clock, 20);
+    expect([codesOf(errors), news]).toEqual([
+      ['JOB_NO_HOST'],
+      ['failing no host with the tag disk=large begins its run'],
+    ]);
+    open('c', { tags: { disk: 'large' } }).schedule('cleanup', options, ({ run }) => runs.push(run.host));
+    await until(clock, 21);
+    expect([runs, news.slice(1)]).toEqual([['c'], ['working']]);
+  });
+
+  test('a clock that has not been set', async () => {
+    const { clock, warnings, open } = start();
+    open('a', { wrongMs: -365 * dayMs }).schedule('report', daily, () => {});
+    await clock.advance(30_000);
+    expect(warnings).toEqual(['job.clock-unset']);
+  });
+});
+
+test('a logger of pino gets the runs and their errors, and callbacks that reject do no harm', async () => {
+  const { clock, open } = start();
+  const lines: unknown[] = [];
+  const logger = pino({ base: null }, { write: (line) => void lines.push(JSON.parse(line)) });
+  const jobs = open('a', { logger, onError: undefined, onChange: () => Promise.reject(new Error('no mail')) });
+  jobs.schedule('report', daily, () => Promise.reject(new Error('no paper')));
+  await until(clock, 11);
+  expect(lines).toMatchObject([
+    { level: 30, msg: 'job.started', job: 'report', run: 1 },
+    { level: 40, msg: 'job.failed', error: 'no paper' },
+    { level: 30, msg: 'job.attempt-ended', result: 'failed' },
+    { level: 50, msg: 'job.failing' },
+    { level: 40, msg: 'job.failed', error: 'no mail' },
+  ]);
+});
+
+test('after ready, a job that was just scheduled can be changed', async () => {
+  const { clock, kv, open } = start();
+  const jobs = open('a');
+  jobs.schedule('report', daily, () => {});
+  await Promise.all([
+    jobs.ready().then(() => changeJob(kv, 'report', 'run', { now: clock.wallMs() })),
+    clock.advance(100),
+  ]);
+  expect(await listRuns(kv, 'report')).toMatchObject([{ by: 'hand', result: 'ok' }]);
 });
