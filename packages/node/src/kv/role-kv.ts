@@ -12,16 +12,18 @@ import {
   type JsonObject,
   type KvConfig,
   type KvMember,
+  type LeaseRoute,
   type ReplicatedLog,
 } from '@grp/kv';
 import {
+  formatAddress,
   GrpError,
+  tryParseAddress,
   type Address,
   type Clock,
+  type Keyring,
   type Random,
   type Streams,
-  formatAddress,
-  tryParseAddress,
 } from '@grp/core';
 import { RaftClient } from '@grp/raft';
 import { BackupEncoder } from '@grp/storage';
@@ -39,6 +41,7 @@ import { nodeOfServer } from '../ports.ts';
 import type { RoleContext, RunningRole } from '../role.ts';
 import { asDocument } from '../api/route.ts';
 import { goneSignal, patienceOf } from '../http/serve.ts';
+import type { LeaseTarget } from './lease-route.ts';
 
 /** The metrics of this server's copy of the store. */
 function kvMetrics(service: KvService, machine: KvMachine, registry: Registry): void {
@@ -322,8 +325,12 @@ function jobMetrics(registry: Registry, kv: Kv): void {
   // The store may not be open yet.
   registry.add(() => listJobs(copyOf(kv)).catch(() => undefined), {
     grp_job_failing: [
-      '1 if the last run of the job failed.',
+      '1 if the last run of the job failed, its function hangs, or no host has its tags.',
       each(({ failingSince }) => (failingSince === undefined ? 0 : 1)),
+    ],
+    grp_job_overdue: [
+      '1 if the next run of the job should have begun more than a minute ago.',
+      each(({ isOverdue }) => Number(isOverdue === true)),
     ],
     grp_job_running: ['1 while the job runs.', each(({ isRunning }) => Number(isRunning))],
     grp_job_succeeded_timestamp_seconds: [
@@ -332,6 +339,15 @@ function jobMetrics(registry: Registry, kv: Kv): void {
     ],
     grp_job_next_timestamp_seconds: ['When the job is due next.', each(({ next }) => seconds(next))],
   });
+}
+
+/** Undefined: the other servers have no majority without this one. */
+function leaseTarget(group: HostedGroup, keyring: Keyring | undefined): LeaseTarget | undefined {
+  const servers = group.servers();
+  const others = servers.filter(({ id }) => nodeOfServer(id) !== group.nodeName);
+  const voterCount = servers.filter(({ voter }) => voter).length;
+  if (voterCount > 0 && others.filter(({ voter }) => voter).length <= voterCount / 2) return undefined;
+  return { servers: others.map(({ peer }) => peer), group: group.wireName, keys: keyring?.keys() };
 }
 
 const kvGroup = 'kv';
@@ -353,12 +369,17 @@ export async function buildKv(context: RoleContext, config: Partial<KvConfig> = 
     keyring === undefined ? network.streams : sealStreams({ streams: network.streams, keyring, clock, logger });
   const level = host.levelOf(kvGroup);
   const log = new KvLog({ group, level, streams, clock, random: random.fork('kv-log'), swim: context.swim });
+  const leaseRoute = async (): Promise<LeaseRoute> => {
+    const { route } = await import('./lease-route.ts');
+    return { module: route.module, target: () => leaseTarget(group, keyring) };
+  };
   const service = new KvService({
     machine,
     log,
     clockRevisions: options.given.kvClockRevisions,
     clock,
     random: random.fork('kv'),
+    leaseRoute,
   });
   const etcd = etcdServer(context, { group, service });
   const { port } = await etcd.start();

@@ -1,0 +1,51 @@
+// A host whose four jobs work at the same time, while one of them blocks the process. Arguments: a JSON document.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { withResolvers } from '@grp/core/compat';
+import { openJobs, type JobContext } from '@grp/jobs';
+import { connectKv } from '@grp/kv';
+import { openKv } from '../../src/index.ts';
+
+/** What the test tells the host. */
+export interface BlockingHostPlan {
+  readonly dir: string;
+  readonly keyFile: string;
+  readonly join: readonly string[];
+  readonly http: string;
+  readonly ttl: number;
+  readonly blockMs: number;
+}
+
+const { dir, keyFile, join, http, ttl, blockMs } = JSON.parse(process.argv[2] ?? '') as BlockingHostPlan;
+const bind = '127.0.0.1:0';
+const embedded = await openKv({ bind, name: 'c', join, expect: 3, keyFile, dataDir: `${dir}/c` });
+const stores = {
+  embedded,
+  connected: connectKv({ servers: [http] }),
+  alone: await openKv({ bind, dataDir: `${dir}/alone` }),
+  hanging: embedded,
+};
+const allBegun = withResolvers<void>();
+const block = allBegun.promise
+  // The threads load their modules meanwhile.
+  .then(() => sleep(ttl * 500))
+  .then(() => {
+    process.stdout.write('blocking\n');
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, blockMs);
+    return sleep(500);
+  });
+let begun = 0;
+
+async function work({ signal }: JobContext): Promise<void> {
+  if (++begun === Object.keys(stores).length) allBegun.resolve();
+  await block;
+  signal.throwIfAborted();
+}
+
+const ends = Object.entries(stores).map(async ([name, kv]) => {
+  const jobs = openJobs(kv, { host: 'blocked', ttl, blockLimit: name === 'hanging' ? 0.5 : undefined });
+  const run = await jobs.once(name, { cron: '0 0 1 1 *', timeZone: 'UTC' }, work);
+  await jobs.close();
+  return [name, `attempt ${run?.attempt} on ${run?.host}: ${run?.result}`] as const;
+});
+process.stdout.write(`${JSON.stringify(Object.fromEntries(await Promise.all(ends)))}\n`);
+await Promise.all(Object.values(stores).map((kv) => kv.close()));
