@@ -90,6 +90,9 @@ export function startGuarded(
   };
 }
 
+/** The command that runs a line of the system's shell. */
+export const shell = (line: string): readonly string[] => (isPosix ? ['/bin/sh', '-c', line] : ['cmd', '/c', line]);
+
 function sendSignal(pid: number, signal: NodeJS.Signals): void {
   if (pid === 0) return; // this would be our own group
   try {

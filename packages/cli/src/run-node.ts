@@ -28,6 +28,8 @@ export interface NodeSpec {
   readonly readyFile?: string | undefined;
   /** A file of jobs that this node runs. It needs the role kv. */
   readonly jobsFile?: string | undefined;
+  /** How long running jobs may continue when the node is asked to stop (default 0). */
+  readonly shutdownWaitMs?: number | undefined;
   /** The node ends if no seed answers within this time. 0: it never ends. */
   readonly joinTimeoutMs: number;
 }
@@ -93,7 +95,7 @@ export async function runNode(spec: NodeSpec, { onReady, readLogLevel }: RunHook
         onReady(ready);
         const running = jobs && scheduled?.startJobs(jobs, { node, logger, tags: spec.options.tags });
         await Promise.race([asked, stopped]);
-        await running?.close();
+        await running?.close(spec.shutdownWaitMs);
       }
     } finally {
       await node.stop();

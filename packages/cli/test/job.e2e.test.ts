@@ -1,9 +1,12 @@
+import { execFile } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { shellWord } from '@grp/core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { readJobsFile } from '../src/job/node-jobs.ts';
-import { runGrp, startGrp, type GrpProcess } from './support/process.ts';
+import { grpCommand, runGrp, startGrp, type GrpProcess } from './support/process.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-job-'));
 const log = join(dir, 'runs');
@@ -17,6 +20,8 @@ const once = (name: string, ...command: string[]) => [
   name,
   '--cron',
   '0 2 * * *',
+  '--time-zone',
+  'UTC',
   '--node',
   http,
   '--',
@@ -77,23 +82,76 @@ test('a command does not outlive its wrapper that is killed, and another host be
   expect(readFileSync(file, 'utf8'), 'the first one has ended').toBe(beats);
 });
 
-test('mistakes in a file of jobs are named, all at once', async () => {
-  const file = join(dir, 'wrong.yaml');
-  writeFileSync(
-    file,
-    'a:\n  cron: 0 2 * * *\n  timeZone: UTC\nb: often\nc:\n  command: x\n  retries: lots\n  missed: some\n',
+/** Runs a line of a crontab in `dir`, in which `job NAME` stands for `grp job once NAME --cron …`. Returns its stdout. */
+async function crontab(line: string): Promise<string> {
+  const job = `job() { ${grpCommand.map(shellWord).join(' ')} job once --cron '0 2 * * *' --node ${http} "$@"; }`;
+  return (await promisify(execFile)('/bin/sh', ['-c', `${job}; ${line}`], { cwd: dir })).stdout;
+}
+
+const read = (file: string): Buffer => readFileSync(join(dir, file));
+
+async function lastRun(name: string): Promise<unknown> {
+  const { documents } = await runGrp('job', 'runs', name, '--node', http);
+  return (documents[0] as { readonly runs: readonly unknown[] }).runs[0];
+}
+
+test('bytes pass through a job unchanged, from and to files and pipes, and each retry gets the whole input', async () => {
+  const bytes = randomBytes(3_000_000);
+  writeFileSync(join(dir, 'in'), bytes);
+  const twice = `--retries 1 --retry-pause 0s -- sh -c 'cat /dev/stdin >> /dev/stdout; [ $GRP_JOB_ATTEMPT = 2 ]'`;
+  await crontab(`job files ${twice} < in >> file.out`);
+  await crontab(`cat in | job pipes ${twice} | cat > pipe.out`);
+  for (const file of ['file.out', 'pipe.out']) expect(read(file).equals(Buffer.concat([bytes, bytes]))).toBe(true);
+  expect(await lastRun('pipes')).toMatchObject({ result: 'ok', attempt: 2, output: '' });
+});
+
+test('a command waits for its reader, and fails if the reader goes away', async () => {
+  const command = `sh -c 'touch began; head -c 50000000 /dev/zero && touch printed'`;
+  const reader = `until [ -e began ]; do sleep 0.1; done; sleep 1; ls printed 2> /dev/null`;
+  expect(await crontab(`{ job slow -- ${command}; echo $? > code; } | { ${reader}; }; cat code`)).toBe('141\n');
+  expect(await lastRun('slow')).toMatchObject({ result: 'failed' });
+});
+
+test('both outputs keep their order, a process in the background lives on, and 255 is an exit code', async () => {
+  const worker = `(until [ -e ended ]; do sleep 0.1; done; echo worker) &`;
+  const command = `sh -c '${worker} echo 1; echo 2 >&2; echo 3; exit 255'`;
+  expect(await crontab(`{ job worker -- ${command} 2>&1; echo $?; touch ended; } | cat`)).toBe(
+    '1\n2\n3\n255\nworker\n',
   );
-  await expect(readJobsFile(file)).rejects.toMatchObject({
-    code: 'CLI_JOBS_INVALID',
-    context: {
-      problems: [
-        'a.command must be a command line, or a list of words',
-        'a.timeZone is not an option; did you mean time-zone?',
-        'b must be a table with cron and command',
-        'c.retries: "lots" is not a whole number from 0 to 1000.',
-        'c.missed must be one of last, all, none',
-        'c.cron is missing',
-      ].join('; '),
-    },
-  });
+  expect(await lastRun('worker')).toMatchObject({ output: '1\n2\n3\n', error: 'exit code 255' });
+});
+
+test('a command that ends with 0 at its time limit has failed, until the job is removed', async () => {
+  const command = `sh -c 'trap "exit 0" TERM; echo begun; sleep 60 & wait'`;
+  expect(
+    await crontab(`job late --time-limit 2s --hook 'echo told' -- ${command} > late.out 2> late.err; echo $?`),
+  ).toBe('124\n');
+  expect([String(read('late.out')), String(read('late.err'))]).toEqual([
+    'begun\n',
+    expect.stringMatching(/^told\n.*time limit/),
+  ]);
+  expect(await lastRun('late')).toMatchObject({ result: 'timeout', output: 'begun\n' });
+  const metrics = async () => (await fetch(`${http}/metrics`)).text();
+  expect(await metrics()).toContain('grp_job_failing{job="late"} 1');
+  expect(await runGrp('job', 'rm', 'late', '--node', http)).toMatchObject({ code: 0 });
+  expect(await metrics()).not.toContain('"late"');
+});
+
+test('with --shutdown-wait, a command may finish after SIGTERM', async () => {
+  const argv = once('deployed', 'sh', '-c', 'echo begun; sleep 1; echo done');
+  const job = startGrp(argv.toSpliced(3, 0, '--shutdown-wait', '1m'));
+  await job.line(/begun/);
+  job.child.kill('SIGTERM');
+  expect([await job.ended, job.stdout()]).toEqual([0, 'begun\ndone\n']);
+  expect(await lastRun('deployed')).toMatchObject({ result: 'ok', attempt: 1 });
+});
+
+test('a command of kv lock --once that ends with 0 at SIGTERM has not done the job', async () => {
+  const lock = ['kv', 'lock', 'nightly', '--once', '1h', '--node', http, '--', 'sh', '-c'];
+  const first = startGrp([...lock, 'trap "exit 0" TERM; echo begun; sleep 60 & wait']);
+  await first.line(/begun/);
+  first.child.kill('SIGTERM');
+  await first.ended;
+  expect(await runGrp(...lock, `touch ${dir}/again`)).toMatchObject({ code: 0 });
+  expect(existsSync(join(dir, 'again'))).toBe(true);
 });

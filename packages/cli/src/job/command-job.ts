@@ -1,5 +1,5 @@
 import type { GrpError } from '@grp/core';
-import type { JobContext, JobNews, JobOptions } from '@grp/jobs';
+import type { JobContext, JobOptions } from '@grp/jobs';
 import type { Interfaces } from '@oclif/core';
 import { usageError } from '../frame/errors.ts';
 import { exitCodeOfSignal } from '../frame/exit.ts';
@@ -10,7 +10,10 @@ import type { CommandStreams } from './command-streams.ts';
 /** The options of a job that runs a command: flags of `job once`, and keys in a file of jobs. */
 export const jobFlags = {
   cron: text('when it runs: "0 2 * * *", or "every 10 minutes"', 'TEXT'),
-  'time-zone': text('time zone of --cron, such as Europe/Berlin (default: UTC)', 'ZONE'),
+  'time-zone': text(
+    'time zone of --cron, such as Europe/Berlin (default: that of the host, as for cron; in a file of jobs: UTC)',
+    'ZONE',
+  ),
   overlap: choice(
     'a run is due while the last one works: wait, skip the new one, or stop the old one (default: wait)',
     ['wait', 'skip', 'stop'],
@@ -27,7 +30,7 @@ export const jobFlags = {
     'again',
     'report',
   ]),
-  'time-limit': duration('stop the command after this time'),
+  'time-limit': duration('stop the command after this time; the run has then failed (default: no limit)'),
   hook: text('command or http(s) URL to call when the job begins to fail, and when it works again', 'TEXT'),
 };
 
@@ -65,11 +68,17 @@ export class CommandFailure extends Error {
   readonly exitCode: number;
   /** The end of what it has printed. `@grp/jobs` keeps this with the run. */
   readonly output: string;
+  /** Whether grp has stopped it. */
+  readonly isStopped: boolean;
 
-  constructor(message: string, exitCode: number, output: string) {
+  constructor(
+    message: string,
+    { exitCode, output, isStopped }: Pick<CommandFailure, 'exitCode' | 'output' | 'isStopped'>,
+  ) {
     super(message);
     this.exitCode = exitCode;
     this.output = output;
+    this.isStopped = isStopped;
   }
 }
 
@@ -109,35 +118,13 @@ export async function runJobCommand(
   const output = (await Promise.all([stdout.finish(signal), stderr?.finish(signal)])).join('');
   const code = await exitCode;
   const end = child.signalCode === null ? `exit code ${code}` : `${child.signalCode} has ended the command`;
-  if (stoppedBy === 'JOB_TIMEOUT')
-    throw new CommandFailure(`the time limit was reached (${end})`, code || timeLimitExitCode, output);
-  // Many programs tidy up at SIGTERM and end with 0. Their work is not done.
-  if (stoppedBy !== undefined)
-    throw new CommandFailure(`the command was stopped (${end})`, code || exitCodeOfSignal('SIGTERM'), output);
-  if (code !== 0) throw new CommandFailure(end, code, output);
-  return output;
-}
-
-const hookMs = 10_000;
-
-/**
- * Tells a command or a URL that a job begins to fail or works again.
- * @throws an Error if the hook fails
- */
-export async function callHook(hook: string, { name, state, run }: JobNews): Promise<void> {
-  if (/^https?:\/\//i.test(hook)) {
-    const body = JSON.stringify({ job: name, state, run });
-    const headers = { 'content-type': 'application/json' };
-    const answer = await fetch(hook, { method: 'POST', body, headers, signal: AbortSignal.timeout(hookMs) });
-    if (!answer.ok) throw new Error(`the hook of the job ${name} answered with status ${answer.status}`);
-    return;
+  if (stoppedBy === undefined) {
+    if (code === 0) return output;
+    throw new CommandFailure(end, { exitCode: code, output, isStopped: false });
   }
-  const env = { GRP_JOB_NAME: name, GRP_JOB_STATE: state, GRP_JOB_ERROR: run.error ?? run.result ?? '' };
-  const started = startGuarded(shell(hook), { env, keepsTerminal: false, stdio: ['ignore', 'inherit', 'inherit'] });
-  const timer = setTimeout(() => started.kill('SIGKILL'), hookMs);
-  const code = await started.exitCode.finally(() => clearTimeout(timer));
-  if (code !== 0) throw new Error(`the hook of the job ${name} ended with exit code ${code}`);
+  // Many programs tidy up at SIGTERM and end with 0. Their work is not done.
+  const isLate = stoppedBy === 'JOB_TIMEOUT';
+  const instead = isLate ? timeLimitExitCode : exitCodeOfSignal('SIGTERM');
+  const message = `${isLate ? 'the time limit was reached' : 'the command was stopped'} (${end})`;
+  throw new CommandFailure(message, { exitCode: code === 0 ? instead : code, output, isStopped: true });
 }
-
-export const shell = (line: string): readonly string[] =>
-  process.platform === 'win32' ? ['cmd', '/c', line] : ['/bin/sh', '-c', line];

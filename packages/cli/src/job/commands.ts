@@ -1,8 +1,10 @@
 import { usageError } from '../frame/errors.ts';
-import type { JobRun } from '@grp/jobs';
+import type { GrpError } from '@grp/core';
+import type { JobContext, JobRun, JobStatus } from '@grp/jobs';
 import { command } from '../frame/base.ts';
-import { CommandFailure, callHook, jobFlags, jobOptions, runJobCommand } from './command-job.ts';
+import { CommandFailure, jobFlags, jobOptions, runJobCommand } from './command-job.ts';
 import { OwnStreams } from './command-streams.ts';
+import { Hook, hookProblem } from './hook.ts';
 import { argument, duration, toggle } from '../frame/flags.ts';
 import { KvCommand, kvFlags, shownText } from '../kv/commands.ts';
 import { document, localTime } from '../frame/output.ts';
@@ -21,14 +23,33 @@ function endedText(name: string, run: JobRun | undefined): string {
   return `${name} ran on ${host} at ${timeOf(startedAt)}: ${result ?? 'not ended'}.`;
 }
 
+/** What `job ls` says about the state of a job. */
+function resultText({ run, isRunning, isOverdue, problem }: JobStatus): string {
+  if (problem !== undefined) return isRunning ? 'hangs' : 'no host';
+  const state = isRunning ? 'running' : (run?.result ?? '');
+  return isOverdue === true ? `${state}, overdue`.replace(/^, /, '') : state;
+}
+
+/** Why a job does not run; undefined: its runs tell. */
+function problemText({ name, isRunning, isOverdue, problem, next }: JobStatus): string | undefined {
+  if (problem !== undefined) return `${name} fails: ${shownText(problem)}.`;
+  if (isOverdue !== true) return undefined;
+  const why = isRunning ? 'the run before it has not ended' : 'no host has begun it';
+  return `${name} was due at ${timeOf(next)}, but ${why}.`;
+}
+
+/** cron waits for `job once`, so its hook is tried only for a short time. */
+const hookPausesMs = [1_000, 2_000, 4_000, 8_000];
+
 /** A command that changes a job for all hosts. */
-function changing(action: 'run' | 'pause' | 'resume', summary: string, description: string, done: string) {
+function changing(action: 'run' | 'pause' | 'resume' | 'remove', summary: string, description: string, done: string) {
+  const verb = action === 'remove' ? 'rm' : action;
   return command(KvCommand, {
     summary,
     description,
     examples: {
-      'The job report': `grp job ${action} report`,
-      'Through another node': `grp job ${action} report --node http://10.0.0.2:7953`,
+      'The job report': `grp job ${verb} report`,
+      'Through another node': `grp job ${verb} report --node http://10.0.0.2:7953`,
     },
     args: { name: argument('name of the job') },
     flags: kvFlags,
@@ -45,6 +66,8 @@ export const jobCommands = {
     summary: 'In the crontab of every host: run a command on one of them',
     description: `Cron starts this on each host at the scheduled time. One of them runs COMMAND. The others wait until it has ended, and begin it again if its host crashes. The exit code is that of COMMAND, or 0 if another host ran it. --cron repeats the schedule of the crontab, because the scheduled time identifies the run: a host whose clock is slow does not run it a second time.
 
+COMMAND reads the input and writes the output of this command, byte for byte. The shell of cron runs what follows && or | on every host, so put such a line into sh -c '…'. A COMMAND that is stopped has not done its run: if it ends with 0 after --time-limit, the exit code is 124.
+
 If this host loses the run, COMMAND and all that it has started get SIGTERM and then SIGKILL. COMMAND finds GRP_JOB_NAME, GRP_JOB_AT (the scheduled time), GRP_JOB_ATTEMPT and GRP_JOB_TOKEN (greater for each attempt) in its environment.`,
     examples: {
       'In the crontab, behind the same five fields': `grp job once report --cron '0 2 * * *' -- /srv/report.sh`,
@@ -57,6 +80,7 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
       ...kvFlags,
       ...jobFlags,
       ttl: duration('after this time, another host takes over if this one crashes (default: 10s)'),
+      'shutdown-wait': duration('after SIGTERM or SIGINT, let the command continue for this time (default: 0s)'),
     },
     async run({ args: { name }, flags, argv }) {
       const words = argv.slice(1).map(String);
@@ -65,64 +89,84 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
         throw usageError('There is no command to run.', hint);
       }
       const options = jobOptions(flags);
-      const { listJobs, openJobs } = await import('@grp/jobs');
+      const wrongHook = flags.hook === undefined ? undefined : hookProblem(flags.hook);
+      if (wrongHook !== undefined)
+        throw usageError(`--hook cannot be used: ${wrongHook}.`, 'Give a command, or a URL with http or https.');
+      const { checkJob, listJobs, openJobs } = await import('@grp/jobs');
+      checkJob(name, options);
       const interruption = this.armSignals();
       const { signal } = interruption;
-      let attempt: { failure?: unknown } | undefined;
+      // Also with --json, because stdout belongs to the command.
+      const warn = (text: string): void => void process.stderr.write(`grp: ${text}\n`);
+      const hook =
+        flags.hook === undefined ? undefined : new Hook(flags.hook, { pausesMs: hookPausesMs, onFailure: warn });
       const streams = new OwnStreams({ hasRetries: (flags.retries ?? 0) > 0 });
-      let hook: Promise<void> | undefined;
+      /** The last attempt on this host. */
+      let attempt: { readonly failure?: unknown } | undefined;
+      const work = async (context: JobContext): Promise<string> => {
+        attempt = {};
+        try {
+          return await runJobCommand(words, context, await streams.open(context.signal));
+        } catch (failure) {
+          const isLost = (context.signal.reason as Partial<GrpError> | undefined)?.code === 'JOB_LOST';
+          attempt = { failure: isLost ? context.signal.reason : failure };
+          throw failure;
+        }
+      };
       const run = await this.withKv(flags, async (kv) => {
         await listJobs(kv, { signal }); // if no server answers, this says so at once
         const jobs = openJobs(kv, {
           ttl: flags.ttl === undefined ? undefined : flags.ttl / 1_000,
-          onError: (failure, job) => void (attempt = job === undefined ? attempt : { failure }),
-          onChange: (news) => void (hook = flags.hook === undefined ? undefined : callHook(flags.hook, news)),
+          blockLimit: 0, // the command runs in a process of its own
+          logger: { log: (_, __, { text } = {}) => typeof text === 'string' && warn(text) },
+          onError() {}, // `work` notes its failure
+          onChange: (news) => hook?.tell(news),
         });
-        signal.addEventListener('abort', () => void jobs.close());
+        signal.addEventListener('abort', () => void jobs.close({ wait: (flags['shutdown-wait'] ?? 0) / 1_000 }));
         try {
-          return await jobs.once(name, options, async (context) => {
-            attempt = {};
-            return runJobCommand(words, context, await streams.open(context.signal));
-          });
+          return await jobs.once(name, options, work);
         } finally {
           await jobs.close();
         }
-      }).catch((cause: unknown) => {
-        throw signal.aborted
-          ? interruption.cutShort('the job has not ended', 'Another host can begin it again.')
-          : cause;
-      });
-      await hook;
+      })
+        .catch((cause: unknown) => {
+          throw signal.aborted
+            ? interruption.cutShort('the job has not ended', 'Another host can begin it again.')
+            : cause;
+        })
+        .finally(() => hook?.settle(signal));
       const failure = attempt?.failure;
-      if (failure instanceof CommandFailure) process.exitCode = failure.exitCode;
-      else if (failure !== undefined) throw failure;
+      if (failure instanceof CommandFailure) {
+        if (failure.isStopped) warn(`${name}: ${failure.message}.`);
+        process.exitCode = failure.exitCode;
+      } else if (failure !== undefined) throw failure;
       else if (attempt === undefined) this.say(endedText(name, run));
     },
   }),
   'job:ls': command(KvCommand, {
     summary: 'List the jobs that programs schedule with @grp/jobs',
-    description: 'Shows the next run of each job, and when, where and how the last one ended.',
+    description:
+      'Shows the next run of each job, and when, where and how the last one ended. A job is overdue if its next run should have begun more than a minute ago.',
     examples: { 'All jobs': 'grp job ls', 'Those that fail': 'grp job ls --failed' },
-    flags: { ...kvFlags, failed: toggle('only jobs whose last run failed') },
+    flags: { ...kvFlags, failed: toggle('only jobs that fail or are overdue') },
     async run({ flags }) {
       const { listJobs } = await import('@grp/jobs');
       const all = await this.withKv(flags, (kv) => listJobs(kv));
-      const jobs = flags.failed ? all.filter(({ failingSince }) => failingSince !== undefined) : all;
-      return this.show(document('grp.job.ls/1', { jobs }), () =>
-        jobs.length === 0
-          ? all.length === 0
-            ? 'No program has scheduled a job yet.'
-            : 'No job fails.'
-          : this.terminal.table(jobs, [
-              { title: 'JOB', text: ({ name }) => name },
-              { title: 'SCHEDULE', text: ({ cron, timeZone }) => `${cron} ${timeZone ?? 'UTC'}` },
-              { title: 'NEXT RUN', text: ({ next, paused }) => (paused === true ? 'paused' : timeOf(next)) },
-              { title: 'LAST RUN', text: ({ run }) => timeOf(run?.startedAt) },
-              { title: 'HOST', text: ({ run }) => run?.host ?? '' },
-              { title: 'TOOK', text: ({ run }) => (run === undefined ? '' : tookText(run)), align: 'right' },
-              { title: 'RESULT', text: ({ run, isRunning }) => (isRunning ? 'running' : (run?.result ?? '')) },
-            ]),
-      );
+      const jobs = flags.failed ? all.filter((job) => job.failingSince !== undefined || job.isOverdue === true) : all;
+      return this.show(document('grp.job.ls/1', { jobs }), () => {
+        if (jobs.length === 0) return all.length === 0 ? 'No program has scheduled a job yet.' : 'No job fails.';
+        const lines = this.terminal.table(jobs, [
+          { title: 'JOB', text: ({ name }) => name },
+          { title: 'SCHEDULE', text: ({ cron, timeZone }) => `${cron} ${timeZone ?? 'UTC'}` },
+          { title: 'NEXT RUN', text: ({ next, paused }) => (paused === true ? 'paused' : timeOf(next)) },
+          { title: 'LAST RUN', text: ({ run }) => timeOf(run?.startedAt) },
+          { title: 'HOST', text: ({ run }) => run?.host ?? '' },
+          { title: 'TOOK', text: ({ run }) => (run === undefined ? '' : tookText(run)), align: 'right' },
+          { title: 'RESULT', text: resultText },
+        ]);
+        const problems = jobs.flatMap((job) => problemText(job) ?? []);
+        return problems.length === 0 ? lines : [lines, '', ...problems].join('\n');
+      });
     },
   }),
   'job:runs': command(KvCommand, {
@@ -173,5 +217,11 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
     'End the pause of a job',
     'Runs that were due during the pause are left out.',
     'runs at its next scheduled time',
+  ),
+  'job:rm': changing(
+    'remove',
+    'Forget a job and its runs, which ends its alerts',
+    'Take the job out of all crontabs, files and programs first. A host that still has it creates it again.',
+    'is removed',
   ),
 };
