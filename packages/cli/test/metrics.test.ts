@@ -1,11 +1,11 @@
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { alerts, charts } from '@grp/node/api';
 import { expect, onTestFinished, test } from 'vitest';
-import { stringify } from 'yaml';
+import { parse, stringify } from 'yaml';
 import { chartQuery, grafanaDashboard, prometheusRules } from '../src/metrics.ts';
 
 const run = promisify(execFile);
@@ -57,5 +57,41 @@ test.skipIf(!hasPromtool)('promtool accepts all rules and queries, and a full di
   };
   const tests = join(dir, 'tests.yml');
   await writeFile(tests, stringify({ rule_files: [file], tests: [full] }));
+  expect((await run('promtool', ['test', 'rules', tests])).stdout).toContain('SUCCESS');
+});
+
+test.skipIf(!hasPromtool)('the alerts for jobs, that of the tutorial, and that for a wrong key fire', async () => {
+  const dir = await mkdtemp(join(tmpdir(), 'grp-rules-'));
+  onTestFinished(() => rm(dir, { recursive: true, force: true }));
+  const tutorial = await readFile(new URL('../../../docs/tutorials/cron.md', import.meta.url), 'utf8');
+  const rules = parse(/```yaml\n(- alert:[^`]+)```/.exec(tutorial)?.[1] ?? '') as unknown;
+  const { groups } = prometheusRules() as { groups: object[] };
+  const file = join(dir, 'rules.yml');
+  await writeFile(file, stringify({ groups: [...groups, { name: 'tutorial', rules }] }));
+  // As Prometheus stores them: it renames the label `job` of a metric.
+  const job = '{job="grp",instance="n1:7953",exported_job="invoices"}';
+  const series = {
+    [`grp_job_succeeded_timestamp_seconds${job}`]: '0x1600',
+    [`grp_job_failing${job}`]: '1x30',
+    [`grp_job_overdue${job}`]: '1x30',
+    // A node that tries to join every 10 seconds.
+    'grp_swim_dropped_total{job="grp",instance="n1:7953",reason="stream: sealed"}': '0+6x30',
+  };
+  const firing = (time: string, names: readonly string[]) => ({
+    expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+    eval_time: time,
+    exp_samples: names.map((name) => ({ labels: `{alertname="${name}"}`, value: 1 })),
+  });
+  const plan = {
+    interval: '1m',
+    input_series: Object.entries(series).map(([name, values]) => ({ series: name, values })),
+    promql_expr_test: [
+      firing('20m', ['GrpJobFails', 'GrpJobOverdue', 'GrpForeignMessages']),
+      firing('24h', []),
+      firing('26h', ['InvoicesNotSent']),
+    ],
+  };
+  const tests = join(dir, 'tests.yml');
+  await writeFile(tests, stringify({ rule_files: [file], tests: [plan] }));
   expect((await run('promtool', ['test', 'rules', tests])).stdout).toContain('SUCCESS');
 });

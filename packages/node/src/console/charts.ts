@@ -122,7 +122,7 @@ export const alerts: readonly AlertDefinition[] = [
     name: 'GrpForeignMessages',
     for: '10m',
     severity: 'warning',
-    expr: 'rate(grp_swim_dropped_total{reason=~"decrypt|plaintext|sealed|label"}[5m]) > 0.1',
+    expr: 'rate(grp_swim_dropped_total{reason=~"(stream: )?(decrypt|plaintext|sealed|label)"}[5m]) > 0',
     summary: `The node ${node} receives messages with another key or label.`,
     action: 'Compare the key files and labels of the nodes: grp swim keys',
   },
@@ -141,6 +141,14 @@ export const alerts: readonly AlertDefinition[] = [
     severity: 'warning',
     // Prometheus renames the label, because `job` is the name of the scrape job.
     summary: 'The job {{ or $labels.exported_job $labels.job }} fails.',
-    action: 'See its output: grp job runs NAME',
+    action: 'See the cause with grp job ls --failed, and its output with grp job runs NAME',
+  },
+  {
+    name: 'GrpJobOverdue',
+    expr: 'grp_job_overdue == 1',
+    for: '15m',
+    severity: 'warning',
+    summary: 'The job {{ or $labels.exported_job $labels.job }} is due, but its run does not begin.',
+    action: 'grp job ls says whether the last run has not ended, or no host begins it. grp job rm removes an old job.',
   },
 ];
