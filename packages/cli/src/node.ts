@@ -6,10 +6,10 @@ import { bytesText, nodeApi, timeText } from '@grp/node/api';
 import { parseTags } from './frame/values.ts';
 import { type ProtocolSettings, command, GrpCommand } from './frame/base.ts';
 import { type NodeSpec, type NodeTemplate, runNode, type ReadyDocument } from './run-node.ts';
-import { choice, duration, share, whole, text, list, toggle } from './frame/flags.ts';
+import { choice, duration, list, share, text, toggle, whole } from './frame/flags.ts';
 import { document, statusText } from './frame/output.ts';
 import type { NodeStatusDocument, NodeClient } from './client/http-client.ts';
-import { cliError } from './frame/errors.ts';
+import { cliError, usageError } from './frame/errors.ts';
 import { waitFor } from './frame/wait.ts';
 import { routeCommands } from './frame/route-command.ts';
 
@@ -131,6 +131,7 @@ With --join, the node tries the seeds until one answers, and gives up after --ti
       'COMMAND',
     ),
     jobs: text('file with jobs that run on a schedule, on one node at a time (adds the role kv)', 'FILE'),
+    'shutdown-wait': duration('with --jobs: after SIGTERM, let running commands continue for this time (default: 0s)'),
     'log-file': text('append the log to this file (mode 600) instead of stderr', 'FILE'),
     'log-level': choice('lowest level that is logged (default: info)', ['debug', 'info', 'warn', 'error']),
     'tls-cert': text('certificate of this node for HTTP, chat and tracker, in PEM', 'FILE'),
@@ -145,6 +146,8 @@ With --join, the node tries the seeds until one answers, and gives up after --ti
     const isChatFile = this.argv.some((word) => /^--config-file(?:=|$)/.test(word));
     const role = flags.role ?? (isChatFile ? ['chat'] : undefined);
     const shared = sharedOptions({ ...flags, role }, this.swimSettings);
+    if (flags['shutdown-wait'] !== undefined && flags.jobs === undefined)
+      throw usageError('--shutdown-wait is only for the jobs of a file.', 'Add --jobs FILE, or leave it out.');
     const spec: NodeSpec = {
       options: {
         ...shared,
@@ -177,6 +180,7 @@ With --join, the node tries the seeds until one answers, and gives up after --ti
       logFile: flags['log-file'],
       readyFile: flags['ready-file'],
       jobsFile: flags.jobs,
+      shutdownWaitMs: flags['shutdown-wait'],
       joinTimeoutMs: flags.timeout ?? joinTimeoutMsDefault,
     };
     if (flags.web !== undefined) await buildPage(this);
