@@ -108,6 +108,8 @@ export interface ScheduledJob {
   /** How the last run ended. */
   readonly result: string;
   readonly error: string;
+  /** Why it fails although no run has ended. */
+  readonly problem?: string | undefined;
   /** Since when its runs have failed. */
   readonly failingSince: number | undefined;
 }
@@ -371,6 +373,7 @@ function jobsOf(nodes: readonly Json[]): readonly ScheduledJob[] {
           : { host: text(run['host'], '?'), startedAt, tookMs: endedAt && endedAt - startedAt },
       result: text(run['result']),
       error: text(run['error']),
+      ...(typeof job['problem'] === 'string' && { problem: job['problem'] }),
       failingSince: optional(job['failingSince']),
     };
   });

@@ -579,7 +579,18 @@ function lengthText(ms: number): string {
 }
 
 function jobFindings({ jobs }: ClusterModel): readonly Finding[] {
-  return jobs.flatMap(({ name, failingSince: since, result, error, last }) => {
+  return jobs.flatMap(({ name, failingSince: since, result, error, last, problem }): readonly Finding[] => {
+    if (problem !== undefined)
+      return [
+        {
+          level: 'notice',
+          what: `The job ${name} does not run`,
+          since,
+          why: problem,
+          todo: 'See all jobs:',
+          commands: ['grp job ls'],
+        },
+      ];
     const why = `${error === '' ? result : error} on ${last?.host ?? '?'}`;
     const advice = { todo: 'See its output:', commands: [`grp job runs ${name}`] };
     return since === undefined ? [] : [{ level: 'notice', what: `The job ${name} fails`, since, why, ...advice }];
