@@ -13,7 +13,7 @@ import {
   type RaftStatusDocument,
   type ViewDocument,
 } from '@grp/node/api';
-import { readKeys } from './gms.ts';
+import { readKeys } from './wall/terminal.ts';
 import { secretOf } from './frame/input.ts';
 import { readRunningState, requireState } from './cluster/state.ts';
 import { type NodeStatusDocument, NodeClient } from './client/http-client.ts';

@@ -40,7 +40,7 @@ import { cliError, invocation, unreadable } from '../frame/errors.ts';
 import { document, type Colours, table, wrap } from '../frame/output.ts';
 import { recordingsOf } from '../cluster/state.ts';
 import { builtConsole } from '../console/page.ts';
-import { swatch } from '../gms.ts';
+import { swatch } from '../wall/terminal.ts';
 
 /**
  * `kept`: no check was violated. `expected`: a check was violated, as the lesson says. `unshown`: this level breaks a
