@@ -21,6 +21,11 @@ export function nodeEntry(): readonly string[] {
   return built ? [pathOf(`${built}/node-main.js`)] : [...sourceFlags, pathOf('./node-main.ts')];
 }
 
+/** The arguments with which Node runs one worker of `grp gms workers --level`. */
+export function workerEntry(): readonly string[] {
+  return built ? [pathOf(`${built}/wall/worker-main.js`)] : [...sourceFlags, pathOf('./wall/worker-main.ts')];
+}
+
 /** The arguments with which Node runs the command line itself. */
 export function cliEntry(): readonly string[] {
   return built ? [pathOf('../bin/run.js')] : [...sourceFlags, pathOf('../bin/dev.ts')];

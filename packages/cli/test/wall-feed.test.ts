@@ -1,10 +1,12 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { feedWall, Wall } from '../src/gms.ts';
+import { NodeClient } from '../src/client/http-client.ts';
+import { askingEach } from '../src/wall/nodes.ts';
+import { Wall } from '../src/wall/wall.ts';
 
 /** A node whose worker is as given. */
-async function nodeWith(worker: object): Promise<string> {
+async function nodeWith(worker: object): Promise<NodeClient> {
   const server = createServer((request, response) => {
     if (request.url !== '/v1/gms/workers') {
       response.writeHead(404).end('{}');
@@ -15,18 +17,18 @@ async function nodeWith(worker: object): Promise<string> {
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => void server.close());
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return NodeClient.local(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, 10_000);
 }
 
 test('a worker that comes back is not compared before it has the state of the group', async () => {
   const wall = new Wall(['n1', 'n2']);
   const delivered = { sequence: 40, orderHash: '0' };
   const targets = [
-    { id: 'n1', http: await nodeWith({ status: 'joined', colour: '#123456', delivered }) },
-    { id: 'n2', http: await nodeWith({ status: 'joining', colour: '#000000', delivered }) },
+    { id: 'n1', client: await nodeWith({ status: 'joined', colour: '#123456', delivered }) },
+    { id: 'n2', client: await nodeWith({ status: 'joining', colour: '#000000', delivered }) },
   ];
   const abort = new AbortController();
-  const feeding = Promise.all(targets.map((target) => feedWall(wall, target, abort.signal)));
+  const feeding = askingEach(wall, targets, undefined).feed(abort.signal);
   await expect.poll(() => wall.state.workers.map(({ status }) => status)).toEqual(['joined', 'joining']);
   expect(wall.state).toMatchObject({ equal: undefined, divergedAt: undefined });
   abort.abort();

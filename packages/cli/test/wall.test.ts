@@ -1,7 +1,8 @@
 import picocolors from 'picocolors';
 import { stripVTControlCharacters } from 'node:util';
 import { describe, expect, test } from 'vitest';
-import { depthOf, swatch, drawWall, Wall } from '../src/gms.ts';
+import { depthOf, swatch } from '../src/wall/terminal.ts';
+import { drawWall, Wall } from '../src/wall/wall.ts';
 
 const colours = picocolors.createColors(false);
 const at = (sequence: number, colour: string, view = 3, founding = 'one') => ({ sequence, colour, view, founding });
@@ -16,6 +17,22 @@ describe('the wall', () => {
     expect(wall.state.equal).toBeUndefined();
     wall.show('n2', at(1, '#000001'));
     expect(wall.state).toMatchObject({ equal: true, divergedAt: undefined });
+  });
+
+  test('does not compare a worker with itself', () => {
+    const wall = new Wall(['n1', 'n2']);
+    wall.show('n1', at(1, '#000001'));
+    wall.show('n1', at(1, '#000001'));
+    expect(wall.state.equal).toBeUndefined();
+  });
+
+  test('shows the names of nodes, and for one that cannot be seen the reason in place of its colours', () => {
+    const wall = new Wall(['10.144.100.101:7953', '10.144.100.102:7953']);
+    wall.update('10.144.100.101:7953', { name: 'server1', status: 'joined' });
+    wall.update('10.144.100.102:7953', { reason: 'no answer in time' });
+    const [, first = '', second = ''] = drawWall(wall, plain).split('\n');
+    expect(first).toMatch(/^ {2}server1 +joined/);
+    expect(second).toBe('  10.144.100.102:7953 unknown   no answer in time');
   });
 
   test('keeps the first difference, and never says equal again', () => {
@@ -52,7 +69,7 @@ describe('the wall', () => {
     const [, first = '', second = ''] = drawWall(wall, { ...plain, selected: 'n2' }).split('\n');
     expect(first).toMatch(/^ ★n1 +joined +v3 +3 [A-Z]{6} {2}[A-Z]{2} [A-Z]{2} [A-Z]{2}/);
     expect(second).toMatch(/^› n2 +joined +v3 +2 [A-Z]{6}/);
-    expect(second.indexOf(swatch('#000002', 2, 1), 50)).toBe(first.indexOf(swatch('#000002', 2, 1), 50));
+    expect(second.indexOf(swatch('#000002', 2, 1), 42)).toBe(first.indexOf(swatch('#000002', 2, 1), 42));
   });
 
   test('fits the terminal', () => {

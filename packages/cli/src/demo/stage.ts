@@ -1,7 +1,7 @@
 import { membersText, timeText, type MembersDocument } from '@grp/node/api';
 import type { GrpCommand } from '../frame/base.ts';
 import type { Progress } from '../frame/output.ts';
-import { depthOf, swatch } from '../gms.ts';
+import { depthOf, swatch } from '../wall/terminal.ts';
 
 /** A measured value without a promise. */
 export interface Fact {

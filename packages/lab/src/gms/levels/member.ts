@@ -2,7 +2,7 @@ import { drive, type Address } from '@grp/core';
 import type { Host, TypedMessages } from '@grp/sim';
 import type { GroupDelivery } from '@grp/sim/checkers';
 import type { TraceTap } from '../../trace/tap.ts';
-import { Gms1, Gms2, Gms3, Gms4 } from './members.ts';
+import { createLevelMachine, type ClassicLevel } from './machines.ts';
 import { labelOf, type ColourChange, type LevelEffect, type LevelInput, type Told, type Wire } from './messages.ts';
 
 export const levelPort = 7_947;
@@ -39,15 +39,13 @@ export interface LevelMember {
 
 export type StartMember = (environment: MemberEnvironment) => LevelMember;
 
-const machines = { gms1: Gms1, gms2: Gms2, gms3: Gms3, gms4: Gms4 };
-
 /** Starts members of one of the classical levels. */
-export function classicLevel(level: keyof typeof machines): StartMember {
+export function classicLevel(level: ClassicLevel): StartMember {
   return ({ host, founders, messages, addressOf, nameOf, tap, tell, sent, isAlive }) => {
     const { name, clock } = host;
     const isFounder = founders.includes(name);
     const view = { id: 1, members: founders };
-    const machine = new machines[level](name, isFounder ? view : undefined);
+    const machine = createLevelMachine(level, name, isFounder ? view : undefined);
     const transport = tap.messages(name, messages.over(host.transport(levelPort)), (wire) => ({
       kind: wire.type,
       label: labelOf(wire),
