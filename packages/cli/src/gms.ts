@@ -8,8 +8,6 @@ import { command, dirOf, GrpCommand } from './frame/base.ts';
 import { duration, whole, argument, toggle } from './frame/flags.ts';
 import { GmsWorkers } from './wall/command.ts';
 
-export { readKeys, swatch } from './wall/terminal.ts';
-
 /** A view for people: one line about the group, one per member. */
 function viewText(document: ViewDocument, colours: Colours): string {
   const { group, delivery, self, status, waitingFor, view, delivered } = document;
