@@ -148,8 +148,11 @@ export async function checkTests(
   linkDependencies(root, release, root);
   const entries = entriesOf(release);
   const sources = new Set(entries.map(({ source }) => source));
+  const meant = meantDifferences[commit.slice(0, 7)] ?? [];
+  const titles = meant.flatMap(({ title }) => title?.replaceAll(/[^\w ]/g, '\\$&') ?? []);
   const tests = globSync(join(release, 'packages/*/test/**/*.test.ts'))
     .filter((file) => file.includes(only) && usesOnlyPublicNames(file, sources))
+    .filter((file) => !meant.some((one) => one.title === undefined && file.endsWith(one.file)))
     .map((file) => relative(release, file));
   const today = new Map(entriesOf(root).map(({ name, built }) => [name, built]));
   for (const { name, source } of entries) writeFileSync(source, `export * from '${today.get(name)}';\n`);
@@ -158,13 +161,14 @@ export async function checkTests(
     writeFileSync(join(folder, 'package.json'), JSON.stringify({ ...manifest, exports: undefined }));
   const test = {
     include: tests,
+    ...(titles.length > 0 && { testNamePattern: `^(?!.*(?:${titles.join('|')}))` }),
     env: { TEST_BUILT: '1', TEST_GRP: JSON.stringify([join(root, 'packages/cli/bin/run.js')]) },
     experimental: { viteModuleRunner: false, nodeLoader: false },
     execArgv: ['--disable-warning=ExperimentalWarning'],
     disableConsoleIntercept: true,
     maxWorkers: 2,
     retry: 1,
-    testTimeout: 120_000,
+    testTimeout: 90_000,
     hookTimeout: 120_000,
     expect: { poll: { timeout: 60_000, interval: 100 } },
   };
@@ -180,11 +184,9 @@ export async function checkTests(
       return { title: `${relative(join(release, 'packages'), name)}: ${fullName}`, status, problem };
     });
   });
-  const failed = results.filter(({ status }) => status === 'failed');
-  const meant = Object.keys(meantDifferences[commit.slice(0, 7)] ?? {});
-  const broken = failed.filter(({ title }) => !meant.some((start) => title.startsWith(start)));
+  const broken = results.filter(({ status }) => status === 'failed');
   const passed = results.filter(({ status }) => status === 'passed').length;
-  const summary = `${passed} tests of ${tests.length} files pass, ${failed.length - broken.length} differ on purpose`;
+  const summary = `${passed} tests of ${tests.length} files pass, ${meant.length} differences are meant`;
   if (broken.length === 0) return summary;
   const lines = broken.map(({ title, problem }) => `${title}\n    ${problem.split('\n', 1)[0]?.slice(0, 300)}`);
   throw new Error([`${summary}, and ${broken.length} fail:`, ...lines].join('\n'));

@@ -1,5 +1,20 @@
-/**
- * By release, its tests that may fail with today's packages: the beginning of `PACKAGE/test/FILE: TITLE`, and why no
- * program is broken. A correction of a wrong result is such a reason, and so is a test that compares texts or seeded runs.
- */
-export const meantDifferences: Readonly<Record<string, Readonly<Record<string, string>>>> = {};
+/** A test of a release that fails with today's packages, although no program is broken. */
+interface MeantDifference {
+  /** Below `packages/`. */
+  readonly file: string;
+  /** A part of its title. Undefined: the whole file. */
+  readonly title?: string;
+  /** For example, a wrong result was corrected, or the test compares texts or seeded runs. */
+  readonly why: string;
+}
+
+/** By release, the tests that `soak -- release` leaves out. */
+export const meantDifferences: Readonly<Record<string, readonly MeantDifference[]>> = {
+  '508310f': [
+    {
+      file: 'kv/test/recipes.test.ts',
+      title: 'a job says at once that its own process holds its name',
+      why: 'This refusal broke programs of b3ef1ef1, whose locks end. The job waits again, and warns.',
+    },
+  ],
+};
