@@ -35,10 +35,14 @@ test('workers of node:cluster go on writing when the one with the server is kill
   });
   const counts = new Map<number, number>();
   const wrong: unknown[] = [];
+  const kept: boolean[] = [];
   createInterface({ input: primary.stdout }).on('line', (line) => {
-    const said = JSON.parse(line) as { readonly pid: number; readonly count: number; readonly isRight: boolean };
+    const said = JSON.parse(line) as
+      | { readonly pid: number; readonly count: number; readonly isRight: boolean }
+      | { readonly isKept: boolean };
+    if ('isKept' in said) return void kept.push(said.isKept);
     counts.set(said.pid, said.count);
-    if (!said.isRight) wrong.push(said);
+    return void (said.isRight || wrong.push(said));
   });
   const start = async (): Promise<number> => {
     const { size } = counts;
@@ -54,7 +58,14 @@ test('workers of node:cluster go on writing when the one with the server is kill
   };
   const first = await start();
   const second = await start();
+  const block = async (pid: number): Promise<void> => {
+    process.kill(pid, 'SIGUSR2');
+    await expect.poll(() => kept).toHaveLength(1);
+    expect(kept.pop(), 'a blocked worker keeps its lease').toBe(true);
+  };
+  await block(second);
   await end(first, 'SIGKILL', second);
+  await block(second);
   const third = await start();
   await end(second, 'SIGINT', third);
   expect(wrong).toEqual([]);

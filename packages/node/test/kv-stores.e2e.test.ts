@@ -180,6 +180,14 @@ describe.skipIf(!hasEtcd)('a client of etcd', () => {
     await expect(connect({ endpoints }).get('a')).rejects.toThrow(/does not match certificate/);
   });
 
+  test('keeps a lease while its process is blocked', { retry: 2 }, async () => {
+    const kv = connect({});
+    const lease = await kv.lease(5);
+    await lease.keepWhileBlocked({ name: 'the test', limitMs: 60_000 });
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 7_000);
+    expect([lease.isLost, await kv.renewLease(lease.id)]).toEqual([false, 5]);
+  });
+
   test('logs in again when its token has ended', async () => {
     const app = connect({ user: 'app', password: 'apple' });
     await app.put('app/a', '1');
@@ -206,9 +214,10 @@ describe.skipIf(!hasEtcd)('a client of etcd', () => {
     onTestFinished(() => cluster.stop());
     const open = () => closing(connectEtcd({ endpoints: cluster.endpoints, timeoutMs: 3_000 }));
     await expect.poll(() => open().leases()).toEqual([]);
-    // Each client begins at one server, and its watch stays there. Together, they nearly always use all three.
+    // Each client begins at one server, and stays there. Together, they nearly always use all three.
     const clients = Array.from({ length: 8 }, open);
-    const [writer] = clients as [Kv];
+    const writers = Array.from({ length: 8 }, open);
+    const [writer] = writers as [Kv];
     const seen = clients.map((kv) => {
       const values: string[] = [];
       void (async () => {
@@ -219,6 +228,9 @@ describe.skipIf(!hasEtcd)('a client of etcd', () => {
     });
     let count = 0;
     const writeAndSee = async (): Promise<void> => {
+      await Promise.all(
+        writers.map(async (kv) => await expect.poll(() => kv.put('count', `${++count}`)).toBeGreaterThan(0)),
+      );
       await expect.poll(() => writer.put('count', `${++count}`)).toBeGreaterThan(0);
       const last = `${count}`;
       await expect.poll(() => seen.every((values) => values.includes(last))).toBe(true);

@@ -16,6 +16,7 @@ import type {
   ExecuteOptions,
   KvBackend,
   KvMember,
+  LeaseRoute,
   ReadOptions,
   WatchedEvents,
   WatchedRange,
@@ -35,8 +36,9 @@ import { decodeResponse, Endpoints, headerOf, refusalOf, type EtcdCall, type Etc
  * @throws GrpError KV_OPTION_INVALID; at the first request KV_UNAVAILABLE or KV_DENIED
  * @example await using kv = connectEtcd({ endpoints: ['https://etcd1:2379'], tls: { ca }, user: 'app', password });
  */
-export function connectEtcd({ clock = systemClock(), random = systemRandom(), ...options }: EtcdClientOptions): Kv {
-  return new Kv(new EtcdBackend(new Endpoints({ ...options, clock, random }), clock, random), { clock });
+export function connectEtcd(options: EtcdClientOptions): Kv {
+  const { clock = systemClock() } = options;
+  return new Kv(new EtcdBackend(options, clock), { clock });
 }
 
 type Method = readonly [name: string, request: Shape<object>, response: Shape<object>];
@@ -56,12 +58,15 @@ const noBytes = new Uint8Array(0);
 const statusMs: Millis = 2_000;
 
 class EtcdBackend implements KvBackend {
+  readonly #options: EtcdClientOptions;
   readonly #endpoints: Endpoints;
   readonly #clock: Clock;
   readonly #random: Random;
 
-  constructor(endpoints: Endpoints, clock: Clock, random: Random) {
-    this.#endpoints = endpoints;
+  constructor(options: EtcdClientOptions, clock: Clock) {
+    const { random = systemRandom() } = options;
+    this.#options = options;
+    this.#endpoints = new Endpoints({ ...options, clock, random });
     this.#clock = clock;
     this.#random = random;
   }
@@ -130,6 +135,14 @@ class EtcdBackend implements KvBackend {
       }
       await sleep(this.#clock, failoverDefaults.backoffMaxMs, over);
     }
+  }
+
+  /** A clock of the program cannot be passed to another thread. */
+  async leaseRoute(): Promise<LeaseRoute | undefined> {
+    const { clock, endpoints, tls, user, password } = this.#options;
+    if (clock !== undefined) return undefined;
+    const { route } = await import('./lease-etcd.ts');
+    return { module: route.module, target: () => ({ endpoints, tls, user, password }) };
   }
 
   get closed(): AbortSignal {

@@ -171,7 +171,15 @@ export class Endpoints {
 
   /** Returns the response of the first server that has one. @throws GrpError KV_UNAVAILABLE, and as etcd refuses it */
   ask(call: EtcdCall, options: ReadOptions = {}): Promise<Buffer> {
-    return this.#failOver((server, signal) => this.askOne(server, call, signal), call.isRepeatable, options);
+    const { clock } = this.#options;
+    const attempt = (server: string, signal: AbortSignal): Promise<Buffer | Setback> => {
+      const askedAt = clock.now();
+      // A write waits at a frozen server until its time is over. The next one must go elsewhere.
+      const blame = (): void => void (clock.now() - askedAt >= hedgeMs && this.#servers.failed(server));
+      signal.addEventListener('abort', blame, { once: true });
+      return this.askOne(server, call, signal).finally(() => signal.removeEventListener('abort', blame));
+    };
+    return this.#failOver(attempt, call.isRepeatable, options);
   }
 
   /** @throws GrpError as etcd refuses it */

@@ -17,9 +17,11 @@ import {
   watchLines,
   type KvService,
   type KvTransport,
+  type LeaseRoute,
 } from '@grp/kv';
 import { readOwnText, writeAtomically } from '../data-dir.ts';
 import { readWhole } from '../http/client.ts';
+import type { SharedTarget } from './lease-shared.ts';
 
 /** A server in this process that holds the data folder. */
 export interface OwnServer {
@@ -78,7 +80,7 @@ export async function openShared(options: SharedOptions): Promise<Kv> {
   if ('service' in found) return new Kv(found.service, { clock, onClose });
   share.follow(found.ended);
   const { backend } = connectKv({ servers: ['localhost:1'], transport: share.transport, clock });
-  const kv = new Kv(backend, { clock, onClose });
+  const kv = new Kv(Object.assign(backend, { leaseRoute: () => share.leaseRoute() }), { clock, onClose });
   try {
     await kv.leases({ timeoutMs });
     return kv;
@@ -94,6 +96,8 @@ class Share {
   readonly #file: string;
   readonly #closed = new AbortController();
   #door: Door | undefined;
+  /** Defined while this process runs the server. */
+  #ownRoute: LeaseRoute | undefined;
   #stopOwn: (() => Promise<void>) | undefined;
   #following: Promise<void> | undefined;
 
@@ -155,6 +159,19 @@ class Share {
     this.#following = follow();
   }
 
+  async leaseRoute(): Promise<LeaseRoute> {
+    const { route } = await import('./lease-shared.ts');
+    const target = (): SharedTarget | undefined => {
+      if (this.#ownRoute === undefined) {
+        const servers = this.#door === undefined ? [] : [`127.0.0.1:${this.#door.port}`];
+        return { other: { servers, token: this.#door?.secret } };
+      }
+      const own = this.#ownRoute.target();
+      return own === undefined ? undefined : { module: this.#ownRoute.module, own };
+    };
+    return { module: route.module, target };
+  }
+
   async close(): Promise<void> {
     this.#closed.abort();
     await this.#following;
@@ -184,8 +201,10 @@ class Share {
       await once(server.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
       this.#door = { port: (server.address() as AddressInfo).port, secret, settings };
       await writeAtomically(this.#file, JSON.stringify(this.#door));
+      this.#ownRoute = await own.service.leaseRoute();
       await own.start();
     } catch (cause) {
+      this.#ownRoute = undefined;
       await stop(false);
       throw cause;
     } finally {

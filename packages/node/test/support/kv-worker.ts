@@ -15,6 +15,13 @@ if (cluster.isPrimary) {
   const { pid } = process;
   const stop = new AbortController();
   process.once('SIGINT', () => stop.abort());
+  const block = async (): Promise<void> => {
+    const lease = await kv.lease(5);
+    await lease.keepWhileBlocked({ name: 'the test', limitMs: 60_000 });
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 7_000);
+    process.send?.({ pid, isKept: !lease.isLost && (await kv.leases()).includes(lease.id) });
+  };
+  process.on('SIGUSR2', () => void block());
   const lock = await kv.lock(`lock-${pid}`, { ttl: 60 });
   for (let count = 1; !stop.signal.aborted; count++) {
     await kv.put(`count-${pid}`, `${count}`, { timeoutMs: 60_000 });
