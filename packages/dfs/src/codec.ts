@@ -73,6 +73,8 @@ function wrongIn(request: MetaRequest): string | undefined {
       return inRange('limit', request.limit, listLimitMax);
     case 'hold-report':
       return tooMany(request.blobs.length, itemsMax) ?? first(request.blobs, ({ blob }) => wrongBlob(blob));
+    case 'keep-blobs':
+      return 'only a file server keeps blobs';
     case 'rot-report':
       return wrongBlob(request.blob);
     case 'join':

@@ -107,7 +107,7 @@ export const clientConfig = defineConfig({
   lagBytesMax: setting(16_777_216, 'bytes', [65_536, 1_073_741_824]),
   /** Content read from the source before the servers have received it. */
   windowBytes: setting(8_388_608, 'bytes', [65_536, 1_073_741_824]),
-  /** The last copy may take this long after the put is confirmed. Then the repair makes it. */
+  /** After the put is confirmed, the last copy may make no progress for this time. Then the repair makes it. */
   lateMs: setting(5_000, 'ms', [0, 3_600_000]),
 });
 

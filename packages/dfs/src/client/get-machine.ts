@@ -26,6 +26,8 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #read: { readonly number: number; readonly from: FileServer; readonly startedAt: number } | undefined;
   #check: { readonly number: number; readonly at: FileServer } | undefined;
   readonly #sources = new Set<ServerId>();
+  /** Servers that have no copy, or a bad one. */
+  readonly #lacking = new Set<ServerId>();
   #offset = 0;
   #length = 0;
   #given = 0;
@@ -84,6 +86,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       case 'paused':
         this.#isPaused = input.paused;
         this.#movedAt = this.#progressAt = this.#now;
+        if (!input.paused && this.#phase === 'reading' && this.#read === undefined) this.#next();
         return;
       case 'taken':
         return this.#onTaken(input.isGood);
@@ -145,6 +148,13 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     this.#awaited = 0;
     if (reply.kind === 'found') return this.#onFound(reply);
     const failure = finalFailure(reply, this.#options.version);
+    // The version was deleted, but its servers may keep the content for this reader.
+    const { kept, keptAboveBytes = Infinity } = this.#options;
+    const manifest = this.#given > 0 && this.#length > keptAboveBytes ? this.#manifest : kept?.manifest;
+    const known = this.#manifest === undefined ? (kept?.holders ?? []) : this.#holders;
+    const holders = known.filter(({ id }) => !this.#lacking.has(id));
+    if (reply.kind === 'not-found' && manifest !== undefined && holders.length > 0)
+      return this.#onFound({ kind: 'found', manifest, holders });
     if (failure !== undefined && this.#given > 0)
       return this.#fail(this.#unreadable('it was collected while it was read'));
     if (failure !== undefined) return this.#fail(failure);
@@ -230,8 +240,12 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     this.#effects.push({ type: 'cancel', read: read.number, hasStalled });
     this.#read = undefined;
     this.#lastProblem = `${read.from.id} was ${problem}`;
-    if (problem !== 'unreachable') this.#report(read.from);
-    this.#next();
+    if (problem !== 'unreachable') {
+      this.#lacking.add(read.from.id);
+      this.#report(read.from);
+    }
+    // Each new read would bring another window of content, which the consumer does not want yet.
+    if (!this.#isPaused) this.#next();
   }
 
   /** Reports a bad copy, so that the master replaces it. Nobody waits for the answer. */
@@ -301,6 +315,10 @@ export interface GetOptions {
   readonly version?: number | undefined;
   /** The answer to an earlier lookup of this version. The get then starts without a lookup of its own. */
   readonly known?: FoundReply | undefined;
+  /** This version and its servers, which keep the content for the caller. They are asked if the lookup finds nothing. */
+  readonly kept?: FoundReply | undefined;
+  /** The servers also keep the content of each get that is longer than this (default: of none). */
+  readonly keptAboveBytes?: number | undefined;
   /** In bytes. Without `length`: to the end. Without a range: the whole file. */
   readonly range?: { readonly offset: number; readonly length?: number | undefined } | undefined;
   /** Checks the SHA-256 of the whole file. Not possible for a range. */

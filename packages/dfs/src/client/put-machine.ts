@@ -85,7 +85,9 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
         if (input.call !== this.#awaited) return;
         return this.#phase === 'settling' ? this.#onSettled(undefined) : this.#askAgain('no node answered');
       case 'moved':
-        if (this.#streams.moved(input.stream, input.bytes, this.#now)) this.#progressAt = this.#now;
+        if (!this.#streams.moved(input.stream, input.bytes, this.#now)) return;
+        this.#progressAt = this.#now;
+        this.#trailUntil = this.#now + this.#options.config.lateMs;
         return;
       case 'stored':
         return this.#onStored(input.stream, input.ack);
@@ -93,9 +95,11 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
         this.#lastProblem = `a server was ${input.problem}`;
         return this.#streams.failed(input.stream, input.problem);
       case 'source':
+        this.#onSource();
         this.#source.bytes = input.bytes;
         return;
       case 'source-ended':
+        this.#onSource();
         this.#source = { bytes: input.bytes, sha256: input.sha256, ended: true };
         return this.#compare(input.sha256);
       case 'source-failed':
@@ -104,6 +108,12 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
         return this.#fail({ code: 'DFS_ABORTED', context: {} });
       case 'wake':
     }
+  }
+
+  /** The time in which the servers have waited for the source is no stall of theirs. */
+  #onSource(): void {
+    if (this.#streams.isCaughtUp(this.#source)) this.#progressAt = this.#now;
+    this.#streams.resumed(this.#source, this.#now);
   }
 
   #advance(): void {
@@ -248,7 +258,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
 
   #sendCommit(): void {
     const { name, requestId, replicas, keep, ifVersion, ifAbsent, inline, author, attributes } = this.#options;
-    const { parts, partsOf, partsAt } = this.#options;
+    const { parts, partsOf, partsAt, at } = this.#options;
     const content = this.#phase === 'inline' ? inline?.content : undefined;
     const { bytes, sha256 } =
       content === undefined ? this.#source : { bytes: content.length, sha256: inline?.sha256 ?? '' };
@@ -261,6 +271,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       parts,
       partsOf,
       partsAt,
+      at,
       attributes: typeof attributes === 'function' ? attributes() : attributes,
       blob: this.#blob,
       epoch: this.#epoch,
@@ -433,6 +444,11 @@ class PutStreams {
     return true;
   }
 
+  /** Streams that have everything so far get more now. */
+  resumed(source: Source, now: Millis): void {
+    for (const stream of this.#streams.values()) if (stream.moved >= source.bytes) stream.movedAt = now;
+  }
+
   stored(number: number, ack: Ack, now: Millis): boolean {
     const stream = this.#streams.get(number);
     if (stream === undefined || stream.to.id !== ack.node) return false;
@@ -562,6 +578,8 @@ export interface PutOptions extends Conditions, Omit<Details, 'attributes'> {
   readonly partsOf?: string | undefined;
   /** No part may be newer than this version. */
   readonly partsAt?: number | undefined;
+  /** The time of the version in Unix ms, for a restore (default: now). */
+  readonly at?: number | undefined;
   readonly bytesHint?: number | undefined;
   /** The SHA-256 of the content, in hexadecimal digits, if it is known. Other content is not stored. */
   readonly sha256?: string | undefined;

@@ -26,6 +26,11 @@ const partsPerCommand = 100;
 /** Its files are deletion markers with the parts that are left. */
 const leftPrefix = `${ownPrefix}left/`;
 
+/** The first folder of a name; for the store's own files, the whole folder. */
+function folderOf(name: string): string {
+  return name.slice(0, 1 + (name.startsWith(ownPrefix) ? name.lastIndexOf('/') : name.indexOf('/')));
+}
+
 /** The replicated state and its indexes. The methods keep both consistent; `apply.ts` decides what is allowed. */
 export class MetaState {
   readonly config: MetaConfig;
@@ -46,6 +51,8 @@ export class MetaState {
   /** The total size of all versions. */
   bytes = 0;
   versionCount = 0;
+  /** The length of the content of all versions, by `folderOf` their names. */
+  readonly #folders = new Map<string, number>();
   deletionCount = 0;
   readonly inline = new InlineContent();
   /** Files that the master has to purge: see `FileTable.isPurged`. */
@@ -75,6 +82,11 @@ export class MetaState {
     return server !== undefined && server.up && server.incarnation === incarnation;
   }
 
+  /** The length of all versions in a folder at the top, such as `photos/`, or with the prefix of some parts. */
+  bytesIn(folder: string): number {
+    return this.#folders.get(folder) ?? 0;
+  }
+
   newest(name: string): VersionRecord | undefined {
     return this.files.newest(name);
   }
@@ -90,21 +102,23 @@ export class MetaState {
   addVersion(name: string, record: VersionRecord, keep: number | undefined): void {
     this.versionCount++;
     this.bytes += record.bytes;
+    this.#countInFolder(name, record, 1);
     if ((record.attributes ?? record.parts) !== undefined) this.hasDetails = true;
-    for (const version of this.files.add(name, record, keep)) this.#drop(version);
+    for (const version of this.files.add(name, record, keep)) this.#drop(name, version);
     this.#noteRemoval(name);
   }
 
   /** Deletes a removed file, or versions beyond the limit. */
   purge(name: string): void {
     if (this.newest(name)?.blob === undefined) return this.forgetFile(name);
-    for (const version of this.files.trim(name)) this.#drop(version);
+    for (const version of this.files.trim(name)) this.#drop(name, version);
     this.#noteRemoval(name);
   }
 
   /** Adds a file from a snapshot, or further versions of one. */
   extendFile(file: FileRecord): void {
     this.files.extend(file);
+    for (const version of file.versions) this.#countInFolder(file.name, version, 1);
     this.#noteRemoval(file.name);
   }
 
@@ -113,7 +127,7 @@ export class MetaState {
     if (this.files.countOf(name) > versionsPerCommand) return this.#leave(name);
     const file = this.files.get(name);
     if (file === undefined) return;
-    for (const version of file.versions) this.#drop(version, isEmptied);
+    for (const version of file.versions) this.#drop(name, version, isEmptied);
     this.files.delete(name);
     this.removed.delete(name);
   }
@@ -123,7 +137,7 @@ export class MetaState {
     const dropped = this.files.version(name, version);
     if (dropped === undefined) return;
     if (!this.files.removeVersion(name, version)) return this.forgetFile(name);
-    this.#drop(dropped);
+    this.#drop(name, dropped);
     this.#noteRemoval(name);
   }
 
@@ -255,7 +269,18 @@ export class MetaState {
     else this.removed.delete(name);
   }
 
-  #drop({ blob, bytes, parts }: VersionRecord, isEmptied = false): void {
+  #countInFolder(name: string, { blob, bytes, parts }: VersionRecord, sign: 1 | -1): void {
+    const folder = folderOf(name);
+    const length = blob === undefined ? 0 : (parts?.bytes ?? bytes);
+    if (folder === '' || length === 0) return;
+    const sum = this.bytesIn(folder) + sign * length;
+    if (sum === 0) this.#folders.delete(folder);
+    else this.#folders.set(folder, sum);
+  }
+
+  #drop(file: string, record: VersionRecord, isEmptied = false): void {
+    const { blob, bytes, parts } = record;
+    this.#countInFolder(file, record, -1);
     this.versionCount--;
     this.bytes -= bytes;
     if (blob !== undefined) this.bury(blob, []);

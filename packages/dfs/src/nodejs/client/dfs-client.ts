@@ -71,7 +71,7 @@ export interface DfsClientOptions {
 
 /** Options of `put`. */
 export interface PutFileOptions
-  extends Conditions, Pick<PutOptions, 'author' | 'attributes' | 'parts' | 'partsOf' | 'partsAt' | 'sha256'> {
+  extends Conditions, Pick<PutOptions, 'author' | 'attributes' | 'parts' | 'partsOf' | 'partsAt' | 'sha256' | 'at'> {
   /** Number of copies (default: that of the client). */
   readonly replicas?: number | undefined;
   /** How many versions to keep from now on, including this one. */
@@ -137,6 +137,8 @@ export interface RemoveFileOptions {
   readonly keep?: number;
   /** Adds no deletion marker, but deletes this version at once; 0: all versions. */
   readonly erase?: number;
+  /** The time of the deletion marker in Unix ms, for a restore (default: now). */
+  readonly at?: number;
 }
 
 /** A file that is being read. The stream ends only if all content was correct. Otherwise, it fails. */
@@ -345,7 +347,8 @@ export class DfsClient {
     const isWhole = range === undefined && verify !== 'frames';
     const { config } = this.#ground;
     const get = { name, version, known, range, isWhole, prefer: this.#views.preferred(), config };
-    const run = new GetRun(this.#ground, { get, into, parts: this.#parts, ...this.#common(signal) });
+    const servers = (): Promise<readonly FileServer[]> => this.#views.running();
+    const run = new GetRun(this.#ground, { get, into, servers, parts: this.#parts, ...this.#common(signal) });
     this.#views.keepCurrent();
     return run;
   }
@@ -426,6 +429,12 @@ class ServerViews {
       await sleep(this.#clock, patienceMs, renewed.signal);
     }
     return this.#withoutGrey();
+  }
+
+  /** The servers that are up, also those that have just failed for this client. */
+  async running(): Promise<readonly FileServer[]> {
+    await this.current();
+    return this.#view?.servers.filter(({ up }) => up) ?? [];
   }
 
   /** Requests the servers in the background if the view is old, and from now on at intervals. */

@@ -10,7 +10,10 @@ import {
   type ReadProblem,
 } from '../../client/get-machine.ts';
 import { failureOf, type ClientGround, type MetaClient } from './meta-client.ts';
-import type { Manifest, Parts, ServerId } from '../../model.ts';
+import { keepBlobs } from './keep-blobs.ts';
+import type { FoundReply } from '../../messages.ts';
+import { inlineBytesMax } from '../../meta/inline-content.ts';
+import type { FileServer, Manifest, Parts, ServerId } from '../../model.ts';
 import {
   getHere,
   IncomingGet,
@@ -31,6 +34,8 @@ export interface GetRunOptions {
   readonly get: GetOptions;
   readonly meta: MetaClient;
   readonly parts: PartTables;
+  /** The file servers that run, as far as the client knows. */
+  readonly servers: () => Promise<readonly FileServer[]>;
   readonly signal: AbortSignal;
   /** Returns the memory for content of this length. The stream then has views of it. */
   readonly into?: ((length: number) => Uint8Array) | undefined;
@@ -48,6 +53,14 @@ const deepCheckBytesMax = 1_048_576;
 const tablesMax = 32;
 const partsPerRequest = 1_000;
 
+type Range = Pick<GetFound, 'offset' | 'length'>;
+
+/** A part of a file, and which of its bytes are read. Undefined: all. */
+interface Piece {
+  readonly manifest: Manifest;
+  readonly range: Range | undefined;
+}
+
 /** The parts of files. They never change, so a client that reads many ranges asks for them once. */
 export class PartTables {
   readonly #meta: MetaClient;
@@ -57,20 +70,32 @@ export class PartTables {
     this.#meta = meta;
   }
 
-  /** The parts with some of these bytes, and which of their bytes. Undefined: all. */
-  async *within({ prefix }: Parts, offset: number, length: number) {
-    const known = this.#known.get(prefix) ?? this.#ask(prefix);
+  /**
+   * The parts with some of these bytes. Undefined: the file was deleted.
+   * @param isFresh with their present holders
+   */
+  async within(
+    { prefix, bytes: all }: Parts,
+    { offset, length }: Range,
+    isFresh: boolean,
+  ): Promise<readonly Piece[] | undefined> {
+    const known = (isFresh ? undefined : this.#known.get(prefix)) ?? this.#ask(prefix);
     this.#known.delete(prefix);
     this.#known.set(prefix, known);
     if (this.#known.size > tablesMax) this.#known.delete(this.#known.keys().next().value as string);
     known.catch(() => this.#known.delete(prefix));
+    const pieces: Piece[] = [];
     let at = 0;
-    for (const { name, version, bytes } of await known) {
+    for (const manifest of await known) {
+      const { bytes } = manifest;
       const [first, last] = [Math.max(0, offset - at), Math.min(bytes, offset + length - at)];
       const range = first === 0 && last === bytes ? undefined : { offset: first, length: last - first };
-      if (last > first) yield { name, version, range };
+      if (last > first) pieces.push({ manifest, range });
       at += bytes;
     }
+    if (at === all) return pieces;
+    this.#known.delete(prefix);
+    return undefined;
   }
 
   async #ask(prefix: string): Promise<readonly Manifest[]> {
@@ -106,8 +131,10 @@ export class GetRun {
   #pushedBytes = 0;
   #isFull = false;
   #isOver = false;
-  /** For a file in parts: ends the reading of the present part, and continues with it. */
-  #partsOver: AbortController | undefined;
+  /** Ends the reading of parts, and lets the servers free what they keep for this get. Most gets need neither. */
+  #over: AbortController | undefined;
+  /** The last answer to a lookup. */
+  #lookedUp: FoundReply | undefined;
   #onRoom: () => void = () => {};
 
   constructor(ground: ClientGround, options: GetRunOptions) {
@@ -119,13 +146,18 @@ export class GetRun {
       read: () => queueMicrotask(() => this.#wanted()),
       destroy: (cause, done) => {
         if (!this.#isOver) this.#onAbort();
-        this.#partsOver?.abort();
+        this.#over?.abort();
         this.#onRoom();
         done(cause);
       },
     });
     this.#driver = drive({
-      machine: new GetMachine({ ...options.get, takesContent: true, readsParts: true }),
+      machine: new GetMachine({
+        ...options.get,
+        takesContent: true,
+        readsParts: true,
+        keptAboveBytes: ground.transfer.windowBytes,
+      }),
       clock: ground.clock,
       perform: (effect) => this.#perform(effect),
       onFatal: (cause) => {
@@ -134,6 +166,7 @@ export class GetRun {
       },
     });
     const { signal, get } = options;
+    this.#lookedUp = get.known;
     const known = get.known?.manifest;
     if (known?.parts !== undefined) {
       void this.#join(known, known.parts);
@@ -150,7 +183,7 @@ export class GetRun {
         return void this.#ask(effect);
       case 'found':
         this.#found = { manifest: effect.manifest, offset: effect.offset, length: effect.length };
-        return undefined;
+        return this.#keepLong(effect.length);
       case 'take': {
         const { content, sha256 } = effect;
         const { offset = 0, length = 0 } = this.#found ?? {};
@@ -169,10 +202,7 @@ export class GetRun {
         this.#driver.push({ type: 'whole', sha256: (this.#digest ?? createHash('sha256')).digest('hex') });
         return;
       case 'done':
-        this.#isOver = true;
-        this.#tellFound();
-        this.stream.push(null);
-        return;
+        return this.#end();
       case 'failed':
         return this.#fail(failureOf(effect.failure, this.#options.get.name, this.#options.signal));
       case 'closed':
@@ -184,8 +214,19 @@ export class GetRun {
   async #ask({ call, request }: Extract<GetEffect, { type: 'request' }>): Promise<void> {
     const reply = await this.#options.meta.ask(request);
     const manifest = reply?.kind === 'found' ? reply.manifest : undefined;
+    if (reply?.kind === 'found') this.#lookedUp = reply;
     if (manifest?.parts !== undefined) return this.#join(manifest, manifest.parts);
     this.#driver.push(reply === undefined ? { type: 'unanswered', call } : { type: 'reply', call, reply });
+  }
+
+  /** A server sends one window without waiting for the consumer. A longer get may need the content much later. */
+  #keepLong(length: number): void {
+    const found = this.#lookedUp;
+    if (found === undefined || this.#options.get.kept !== undefined || length <= this.#ground.transfer.windowBytes)
+      return;
+    this.#over?.abort();
+    this.#over = new AbortController();
+    void keepBlobs(this.#ground, [found], this.#over.signal);
   }
 
   /** Reads a file in parts: one get after the other. */
@@ -196,24 +237,70 @@ export class GetRun {
     const { offset = 0, length: wanted = Infinity } = get.range ?? {};
     const length = Math.max(0, Math.min(wanted, manifest.bytes - offset));
     this.#found = { manifest, offset, length };
-    this.#partsOver = new AbortController();
-    const options = { ...this.#options, into: undefined, signal: anySignal([signal, this.#partsOver.signal]) };
+    this.#over?.abort();
+    this.#over = new AbortController();
+    const over = anySignal([signal, this.#over.signal]);
     try {
-      for await (const { name, version, range } of options.parts.within(parts, offset, length)) {
-        const part = { ...get, name, version, range, known: undefined, isWhole: get.isWhole && range === undefined };
-        const run = new GetRun(this.#ground, { ...options, get: part });
-        for await (const piece of run.stream) {
+      for (const content of await this.#openParts(manifest, parts, { offset, length }, over))
+        for await (const piece of content()) {
           this.#tellFound();
           const room = new Promise<void>((resolve) => (this.#onRoom = resolve));
           if (!this.#push(piece as Uint8Array)) await room;
         }
-      }
-      this.#isOver = true;
-      this.#tellFound();
-      this.stream.push(null);
+      this.#end();
     } catch (cause) {
       this.#fail(cause);
     }
+  }
+
+  /** Makes sure that all parts stay readable. Returns a function for each, which begins to read it. @throws GrpError */
+  async #openParts(
+    { name, version }: Manifest,
+    parts: Parts,
+    wanted: Range,
+    over: AbortSignal,
+  ): Promise<(() => Readable)[]> {
+    const { get, meta, parts: tables } = this.#options;
+    const isLong = wanted.length > this.#ground.transfer.windowBytes;
+    const pieces = await tables.within(parts, wanted, isLong);
+    if (pieces === undefined) throw failureOf({ code: 'DFS_NOT_FOUND', context: { version } }, name);
+    const isKept = isLong || pieces.length > 1;
+    const servers = isKept ? await this.#options.servers() : [];
+    const kept = pieces.map(({ manifest }): FoundReply => ({
+      kind: 'found',
+      manifest,
+      holders: servers.filter(({ id }) => manifest.holders.includes(id)),
+    }));
+    const reads = pieces.map(({ manifest, range }, index) => (): Readable => {
+      const isWhole = get.isWhole && range === undefined;
+      const part = {
+        ...get,
+        name: manifest.name,
+        version: manifest.version,
+        range,
+        isWhole,
+        known: undefined,
+        kept: kept[index],
+      };
+      return new GetRun(this.#ground, { ...this.#options, into: undefined, signal: over, get: part }).stream;
+    });
+    if (!isKept) return reads;
+    await keepBlobs(this.#ground, kept, over);
+    // Perhaps only the log has a short last part yet, so no server can keep it.
+    if ((pieces.at(-1)?.manifest.bytes ?? Infinity) <= inlineBytesMax) {
+      const content = await reads.pop()?.().toArray();
+      reads.push(() => Readable.from(content ?? []));
+    }
+    // If the version still exists now, no server was told to delete a part before it began to keep it.
+    await meta.expect('found', { kind: 'lookup', name, version, readsParts: true }, over);
+    return reads;
+  }
+
+  #end(): void {
+    this.#isOver = true;
+    this.#over?.abort();
+    this.#tellFound();
+    this.stream.push(null);
   }
 
   #begin({ read: number, from, blob, offset, length }: Extract<GetEffect, { type: 'read' }>): void {

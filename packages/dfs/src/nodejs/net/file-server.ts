@@ -6,6 +6,7 @@ import type { BlobStore } from '../store/blob-store.ts';
 import { FrameBuffers } from '../store/frame-buffers.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
 import { Peers } from './peer.ts';
+import { Readers } from './readers.ts';
 import { Budget, ServerConnection, type ServerParts } from './server-connection.ts';
 
 /** Options of `createFileServer`. */
@@ -63,8 +64,9 @@ export function createFileServer(options: FileServerOptions): FileServer {
     logger.log('warn', 'dfs.blob-damaged', { blob });
     options.onDamaged?.(blob);
   };
+  const readers = new Readers(store, clock, config.keptBlobsMax);
   const answer = (request: MetaRequest): Promise<MetaReply> =>
-    answerInline({ store, onDamaged }, request, options.answer);
+    answerHere({ store, onDamaged, readers }, request, options.answer);
   const parts: ServerParts = {
     node,
     store,
@@ -83,26 +85,13 @@ export function createFileServer(options: FileServerOptions): FileServer {
       return encodeReply(request === undefined ? notUnderstood : await answer(request));
     },
   };
-  const stopAccepting = streams.onAccept((stream) => {
-    if (connections.size >= config.connectionsMax) {
-      count('connection-refused');
-      return undefined;
-    }
-    const connection = new ServerConnection(parts, (why) => {
-      connections.delete(connection);
-      if (why === undefined) return;
-      count(`cut-${why}`);
-      logger.log('info', 'dfs.peer-cut-off', { peer: stream.peer, why });
-    });
-    connections.add(connection);
-    connection.session.attach(stream);
-    return connection.session.handlers;
-  });
+  const stopAccepting = acceptPeers(streams, parts, connections, logger);
   const stopWatching = watchStalls(connections, clock, config.stallMs);
   const close = async (): Promise<void> => {
     stopWatching();
     stopAccepting();
     peers.close();
+    readers.close();
     for (const { session } of connections) session.close();
     await Promise.all([...connections].map(({ gone }) => gone));
   };
@@ -118,6 +107,26 @@ export function createFileServer(options: FileServerOptions): FileServer {
     close,
     [Symbol.asyncDispose]: close,
   };
+}
+
+/** Adds new connections, until it is cancelled. */
+function acceptPeers(streams: Streams, parts: ServerParts, connections: Set<ServerConnection>, logger: Logger): Cancel {
+  const { config, count } = parts;
+  return streams.onAccept((stream) => {
+    if (connections.size >= config.connectionsMax) {
+      count('connection-refused');
+      return undefined;
+    }
+    const connection = new ServerConnection(parts, (why) => {
+      connections.delete(connection);
+      if (why === undefined) return;
+      count(`cut-${why}`);
+      logger.log('info', 'dfs.peer-cut-off', { peer: stream.peer, why });
+    });
+    connections.add(connection);
+    connection.session.attach(stream);
+    return connection.session.handlers;
+  });
 }
 
 /** Ends transfers that make no progress, until it is cancelled. */
@@ -138,11 +147,12 @@ const altered = failed('DFS_CORRUPT', 'the content does not fit its SHA-256');
  * Answers metadata requests. Also refuses small files that were changed on their way, and adds the content of a small
  * file to the answer of a lookup if this server has a copy.
  */
-async function answerInline(
-  { store, onDamaged }: Pick<ServerParts, 'store' | 'onDamaged'>,
+async function answerHere(
+  { store, onDamaged, readers }: Pick<ServerParts, 'store' | 'onDamaged'> & { readonly readers: Readers },
   request: MetaRequest,
   answer: (request: MetaRequest) => Promise<MetaReply>,
 ): Promise<MetaReply> {
+  if (request.kind === 'keep-blobs') return readers.keep(request);
   if (request.kind === 'commit-put' && request.content !== undefined) {
     const isGood = hash('sha256', request.content, 'hex') === request.sha256;
     return isGood ? answer(request) : altered;

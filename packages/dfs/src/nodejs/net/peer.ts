@@ -111,6 +111,8 @@ export interface PeersOptions {
 export class Peers {
   readonly #options: PeersOptions;
   readonly #peers = new Map<string, Peer>();
+  /** Whether `close` was called. */
+  isClosed = false;
 
   constructor(options: PeersOptions) {
     this.#options = options;
@@ -123,6 +125,7 @@ export class Peers {
   }
 
   close(): void {
+    this.isClosed = true;
     for (const peer of this.#peers.values()) peer.close();
     this.#peers.clear();
   }

@@ -111,6 +111,8 @@ export class ServerConnection {
   #requests = 0;
   #isPaused = false;
   readonly #openedAt: Millis;
+  /** When the peer last asked for a list. A client that has nothing else to send does this twice a second. */
+  #heardAt: Millis = -Infinity;
 
   constructor(parts: ServerParts, onGone: (why: string | undefined) => void) {
     const { promise: gone, resolve: tellGone } = withResolvers<void>();
@@ -148,11 +150,14 @@ export class ServerConnection {
   /** Disconnects a peer whose next frame, or hello, has been expected since before `time`. */
   endStalled(time: Millis): void {
     if (this.session.peer === undefined && this.#openedAt < time) return this.session.cut('no-greeting');
-    for (const transfer of this.transfers.values())
-      if (transfer.owes && transfer.movedAt < time) {
-        transfer.end('stalled');
-        return this.session.cut('stalled');
-      }
+    for (const transfer of this.transfers.values()) {
+      // A client that is alive may wait for its source. A get must not wait, because it holds memory.
+      const mayWait = transfer instanceof PutTransfer && this.#heardAt >= time;
+      const since = mayWait ? time - (sourceStalls - 1) * this.parts.config.stallMs : time;
+      if (!transfer.owes || transfer.movedAt >= since) continue;
+      transfer.end('stalled');
+      return this.session.cut('stalled');
+    }
   }
 
   tell(request: number, { code, message }: { readonly code: string; readonly message: string }): void {
@@ -161,6 +166,7 @@ export class ServerConnection {
 
   #heard(frame: WireFrame): void {
     const { request, kind } = frame;
+    if (kind === kinds.list) this.#heardAt = this.parts.clock.now();
     const transfer = this.transfers.get(request);
     if (transfer !== undefined) transfer.heard(frame);
     else if (kind === kinds.put || kind === kinds.get) this.#begin(frame);
@@ -235,7 +241,9 @@ export class ServerConnection {
     let fetched = fetching.get(key);
     // If an order is repeated because the copy takes long, it waits for the copy in progress.
     if (fetched === undefined) {
-      fetched = fetchBlob(this.parts, order).finally(() => fetching.delete(key));
+      const isFirst = ![...fetching.keys()].some((other) => other.startsWith(order.blob));
+      const put = isFirst ? awaitPut(this.parts, order) : Promise.resolve(undefined);
+      fetched = put.then((epoch) => epoch ?? fetchBlob(this.parts, order)).finally(() => fetching.delete(key));
       fetching.set(key, fetched);
     }
     const epoch = await fetched;
@@ -259,6 +267,9 @@ export class ServerConnection {
     if (incarnation !== this.parts.incarnation()) throw dfsError('DFS_SERVER_EXPELLED', { context: { node } });
   }
 }
+
+/** The source of a put may take so many times `stallMs` for one frame: an hour by default. */
+const sourceStalls = 120;
 
 const busy = { code: 'DFS_BUSY', message: 'The server is busy.' };
 
@@ -571,6 +582,24 @@ export const copyError = defineErrors({
   DFS_COPY_SOURCE_BAD: { kind: 'violated', message: 'The copy at the source is damaged: $problem.' },
   DFS_COPY_SOURCE_UNREACHABLE: { kind: 'unreachable', message: 'The source cannot be read: $problem.' },
 });
+
+/**
+ * The master also orders a copy that the client is still sending, if this server is slower than the others. Resolves with the
+ * epoch of that put when the blob is on disk. Undefined: there is no such put, or it has failed.
+ */
+async function awaitPut(
+  { store, clock, config }: ServerParts,
+  { blob, sha256 }: WireCopy,
+): Promise<number | undefined> {
+  const writing = store.writing(blob);
+  if (writing === undefined) return undefined;
+  const over = new AbortController();
+  void writing.then(() => over.abort());
+  await sleep(clock, config.stallMs, over.signal);
+  const reader = over.signal.aborted && (await writing) ? await store.open(blob).catch(() => undefined) : undefined;
+  reader?.close();
+  return reader?.sha256 === sha256 ? reader.epoch : undefined;
+}
 
 /**
  * Fetches a blob from another server into this store. Each frame keeps the CRC from its writer. Resolves with the epoch of

@@ -5,7 +5,16 @@ import { frameBytes } from './config.ts';
 import { isTransient, storeError } from './errors.ts';
 import type { StoreFile } from './files.ts';
 import { frameCount, frameCrc, frameLength } from './frame-buffers.ts';
-import { decodeHeader, headerBytesMax, largeName, payloadOffset, readCrcs, type FoundHeader } from './record.ts';
+import type { RemovedBlob } from './kept-blobs.ts';
+import {
+  decodeHeader,
+  headerBytesMax,
+  largeName,
+  payloadOffset,
+  readCrcs,
+  recordKinds,
+  type FoundHeader,
+} from './record.ts';
 import type { StoreState } from './segments.ts';
 
 /** A frame as it is on the disk. The last reader must compare its content with the CRC. */
@@ -23,6 +32,7 @@ export class BlobReader {
   readonly bytes: number;
   readonly epoch: number;
   readonly sha256: string;
+  readonly #header: FoundHeader;
   readonly #content: Content;
   #isClosed = false;
 
@@ -31,6 +41,7 @@ export class BlobReader {
     this.bytes = header.bytes;
     this.epoch = header.epoch;
     this.sha256 = header.sha256;
+    this.#header = header;
     this.#content = content;
   }
 
@@ -89,6 +100,33 @@ export class BlobReader {
     const frame = await this.stored(index, into);
     if (frameCrc(this.blob, index, [frame.bytes]) !== frame.crc) throw this.#damaged(index);
     return frame;
+  }
+
+  /**
+   * Closes this reader, and returns a way to the same content that needs no record. A large blob holds no open file meanwhile,
+   * because an object can have 10,000 of them.
+   * @param onFree deletes the file of a large blob
+   */
+  outlive(state: StoreState, onFree: () => Promise<void>): RemovedBlob {
+    const header = this.#header;
+    const content = this.#content;
+    const isLarge = header.kind === recordKinds.large;
+    if (isLarge) this.close();
+    return {
+      open: async () => {
+        if (!isLarge) {
+          content.file.retain();
+          return new BlobReader(header, content);
+        }
+        return openLarge(state, header, header.of).catch((cause: unknown) => {
+          throw storeError('DFS_BLOB_NOT_FOUND', { context: { blob: this.blob }, cause });
+        });
+      },
+      free: () => {
+        this.close();
+        return onFree();
+      },
+    };
   }
 
   close(): void {

@@ -8,6 +8,7 @@ import { BlobWriter } from './blob-writer.ts';
 import { storeConfig, type StoreConfig } from './config.ts';
 import { codeOf, storeError } from './errors.ts';
 import { systemFolder, type StoreFile } from './files.ts';
+import { KeptBlobs } from './kept-blobs.ts';
 import {
   decodeHeader,
   headerBytesMax,
@@ -94,6 +95,7 @@ export class BlobStore {
   readonly #unlock: () => Promise<void>;
   readonly #compaction: Compaction;
   readonly #writers = new Set<BlobWriter>();
+  readonly #kept = new KeptBlobs();
   #free = { bytes: 0, at: -Infinity };
   #measuring: Promise<void> | undefined;
   #wiping: Promise<void> | undefined;
@@ -161,6 +163,20 @@ export class BlobStore {
     return writer;
   }
 
+  /** Resolves when the writing of this blob has ended: with true if it is stored. Undefined: nobody writes it. */
+  writing(blob: string): Promise<boolean> | undefined {
+    for (const writer of this.#writers) if (writer.blob === blob) return writer.ended;
+    return undefined;
+  }
+
+  /**
+   * If these blobs are removed, `open` still finds them, and their space stays in use, until the returned function is called or
+   * the store is closed. Call it once.
+   */
+  keep(blobs: readonly string[]): () => void {
+    return this.#kept.keep(blobs);
+  }
+
   has(blob: string): boolean {
     return this.#state.index.has(blob);
   }
@@ -178,6 +194,8 @@ export class BlobStore {
     for (let tries = 1; ; tries++) {
       this.#state.openLanes();
       const located = this.#state.index.get(blob);
+      const removed = located === undefined ? this.#kept.removed(blob) : undefined;
+      if (removed !== undefined) return removed.open();
       if (located === undefined) throw storeError('DFS_BLOB_NOT_FOUND', { context: { blob } });
       try {
         return await BlobReader.open(this.#state, blob, located);
@@ -213,8 +231,22 @@ export class BlobStore {
   async remove(blob: string, upToEpoch: number = Number.MAX_SAFE_INTEGER): Promise<boolean> {
     const state = this.#state;
     state.openLanes();
+    const reader = this.#kept.has(blob) && this.has(blob) ? await this.open(blob).catch(() => undefined) : undefined;
     const located = state.index.get(blob);
-    if (located === undefined || located.epoch > upToEpoch) return false;
+    if (located === undefined || located.epoch > upToEpoch) {
+      reader?.close();
+      return false;
+    }
+    // The file of a large blob is deleted when its removal is on disk, and no reader needs it.
+    let users = 1;
+    const freeFile = async (): Promise<void> => {
+      if (--users === 0 && located.file !== undefined)
+        await state.folder.remove(largeName(located.file)).catch(() => {});
+    };
+    if (reader !== undefined) {
+      users++;
+      this.#kept.add(blob, reader.outlive(state, freeFile));
+    }
     state.index.delete(blob);
     state.segments.account(located.segment, { live: -located.recordBytes });
     const others = state.index.takeShadows(blob).filter((segment) => state.segments.get(segment) !== undefined);
@@ -231,7 +263,7 @@ export class BlobStore {
       }
       throw state.told(cause);
     }
-    if (located.file !== undefined) await state.folder.remove(largeName(located.file)).catch(() => {});
+    await freeFile();
     this.#compaction.start();
     return true;
   }
@@ -260,6 +292,7 @@ export class BlobStore {
     const { lanes } = this.#state;
     if (lanes === undefined) return;
     await Promise.all([...this.#writers].map((writer) => writer.abort()));
+    await this.#kept.clear();
     await this.#compaction.stop();
     this.#state.lanes = undefined;
     if (this.#state.failure === undefined) await Promise.all([lanes.small.close(), lanes.bulk.close()]);
@@ -287,6 +320,7 @@ export class BlobStore {
     const lanes = state.openLanes();
     state.generation++;
     await Promise.all([...this.#writers].map((writer) => writer.abort()));
+    await this.#kept.clear();
     await this.#compaction.stop();
     state.lanes = undefined;
     try {

@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib';
+import { withResolvers } from '@grp/core/compat';
 import type { Place } from './blob-index.ts';
 import { frameBytes } from './config.ts';
 import { storeError } from './errors.ts';
@@ -22,6 +23,9 @@ export class BlobWriter {
   /** The number of bytes so far. */
   bytes = 0;
   #phase: 'open' | 'finishing' | 'done' = 'open';
+  readonly #end = withResolvers<boolean>();
+  /** Resolves with true when the blob is stored, and with false when it is given up. */
+  readonly ended = this.#end.promise;
 
   constructor(state: StoreState, blob: string, epoch: number, onDone: (writer: BlobWriter) => void) {
     this.blob = blob;
@@ -75,6 +79,7 @@ export class BlobWriter {
     try {
       if (this.#large === undefined) await this.#finishInLog(sha256);
       else await this.#finishFile(this.#large, sha256);
+      this.#end.resolve(true);
     } catch (cause) {
       // After a disk failure, it is not known whether the record exists. If it does, its file must exist as well.
       if (this.#state.failure === undefined) await this.#large?.abort();
@@ -83,6 +88,7 @@ export class BlobWriter {
       this.#phase = 'done';
       this.#freeFrames();
       this.#onDone(this);
+      this.#end.resolve(false);
     }
   }
 
@@ -92,6 +98,7 @@ export class BlobWriter {
     this.#phase = 'done';
     this.#freeFrames();
     this.#onDone(this);
+    this.#end.resolve(false);
     await this.#large?.abort();
   }
 
@@ -141,7 +148,8 @@ export class BlobWriter {
       throw this.#state.told(cause);
     }
     this.#check('finishing'); // if the store was wiped meanwhile, the record is gone, too
-    noteStored(this.#state, header, place);
+    const replaced = noteStored(this.#state, header, place);
+    if (replaced !== undefined) await this.#state.folder.remove(largeName(replaced)).catch(() => {});
   }
 
   #check(phase: 'open' | 'finishing'): void {
@@ -153,16 +161,21 @@ export class BlobWriter {
   }
 }
 
-/** The record of a blob is on disk. Adds it to the index, and counts the replaced record as garbage. */
-function noteStored({ index, segments }: StoreState, header: RecordHeader, place: Place): void {
+/**
+ * The record of a blob is on disk. Adds it to the index, and counts the replaced record as garbage. Returns the number of a file
+ * that is no longer needed.
+ */
+function noteStored({ index, segments }: StoreState, header: RecordHeader, place: Place): number | undefined {
   const { kind, blob, sequence, epoch, bytes, of } = header;
   const file = kind === recordKinds.large ? of : undefined;
   segments.account(place.segment, { total: place.recordBytes, live: place.recordBytes });
   const newest = Math.max(epoch, index.get(blob)?.epoch ?? 0); // two writes may have run at the same time
   const before = index.set(blob, { ...place, sequence, epoch: newest, bytes, file });
-  if (before === undefined) return;
+  if (before === undefined) return undefined;
   segments.account(before.segment, { live: -before.recordBytes });
   if (before.segment !== place.segment) index.shadow(blob, before.segment);
+  // The next start takes the record with the highest sequence.
+  return before.sequence < sequence ? before.file : undefined;
 }
 
 /** Writes a large blob to its file. The blob exists only when a record names the file. */
@@ -176,6 +189,8 @@ class LargeFileWriter {
   #bytes = 0;
   #unsyncedBytes = 0;
   readonly #crcs: number[] = [];
+  /** Frames that wait for the write before them. */
+  readonly #waiting: Frame[] = [];
 
   constructor(state: StoreState) {
     this.number = ++state.number;
@@ -185,20 +200,38 @@ class LargeFileWriter {
   }
 
   /** Resolves when the memory of the frame is free. @throws the error of the system. Call `abort` then */
-  write({ crc, parts, bytes, buffer }: Frame): Promise<void> {
-    const offset = this.#bytes;
-    this.#bytes += bytes;
-    this.#crcs.push(crc);
-    this.#chain = this.#chain.then(async () => {
-      const file = await this.#opening;
-      if (buffer !== undefined && bytes === frameBytes && (await file.writeDirect([buffer.content], offset))) return;
-      await file.write(parts, offset);
-      this.#unsyncedBytes += bytes;
-      if (this.#unsyncedBytes >= this.#state.config.syncBytes && this.#syncing === undefined)
-        this.#syncInBackground(file);
-    });
-    this.#chain.catch(() => {});
+  write(frame: Frame): Promise<void> {
+    this.#crcs.push(frame.crc);
+    // Each call of the system takes a turn of the event loop. With one frame in each, a busy process would write to its own disk
+    // much more slowly than it sends to other servers.
+    if (this.#waiting.push(frame) === 1) {
+      this.#chain = this.#chain.then(() => this.#flush());
+      this.#chain.catch(() => {});
+    }
     return this.#chain;
+  }
+
+  async #flush(): Promise<void> {
+    const file = await this.#opening;
+    const frames = this.#waiting.splice(0);
+    const whole: Uint8Array[] = [];
+    for (const { buffer, bytes } of frames) {
+      if (buffer === undefined || bytes < frameBytes) break;
+      whole.push(buffer.content);
+    }
+    const count = whole.length > 0 && (await file.writeDirect(whole, this.#bytes)) ? whole.length : 0;
+    this.#bytes += count * frameBytes;
+    const rest = frames.slice(count);
+    if (rest.length === 0) return;
+    await file.write(
+      rest.flatMap(({ parts }) => parts),
+      this.#bytes,
+    );
+    const bytes = rest.reduce((sum, frame) => sum + frame.bytes, 0);
+    this.#bytes += bytes;
+    this.#unsyncedBytes += bytes;
+    if (this.#unsyncedBytes >= this.#state.config.syncBytes && this.#syncing === undefined)
+      this.#syncInBackground(file);
   }
 
   /** Resolves with the CRC of the table when the whole file is on disk. */

@@ -1,0 +1,184 @@
+// Real file servers and a real client with their default settings, in virtual time.
+import { randomBytes } from 'node:crypto';
+import { sleep, type Clock } from '@grp/core';
+import { createWorld } from '@grp/sim';
+import { expect, test } from 'vitest';
+import { createMetaService, DfsMeta, type MetaService } from '../../src/index.ts';
+import {
+  createFileServer,
+  DfsClient,
+  fileServerOrders,
+  Peers,
+  transferConfig,
+  type BlobStore,
+} from '../../src/nodejs/index.ts';
+import { keptMs, Readers } from '../../src/nodejs/net/readers.ts';
+import { blobId } from '../support.ts';
+import { memoryLog } from './cluster.ts';
+import { openSimulated } from './simulated-folder.ts';
+
+const port = 7_952;
+const mebibyte = 1_048_576;
+const names = ['n1', 'n2'];
+
+interface Scene {
+  readonly client: DfsClient;
+  readonly clock: Clock;
+  readonly stores: readonly BlobStore[];
+  /** How many of these blobs can be read on all servers together. */
+  readonly readable: (blobs: readonly string[]) => Promise<number>;
+}
+
+async function inStore(story: (scene: Scene) => Promise<void>): Promise<void> {
+  const world = createWorld({ seed: 1 });
+  const meta = new DfsMeta();
+  const stores: BlobStore[] = [];
+  let service: MetaService;
+  world.addNode('meta', ({ streams, clock, random }) => {
+    const orders = fileServerOrders(new Peers({ streams: streams(port), config: transferConfig.defaults, clock }));
+    const membership = { up: () => names, onChange: () => () => {} };
+    service = createMetaService({
+      meta,
+      log: memoryLog(meta),
+      membership,
+      orders,
+      clock,
+      random,
+      onFatal: (cause) => expect.unreachable(String(cause)),
+    });
+  });
+  await world.run(10);
+  for (const node of names)
+    world.addNode(node, async (host) => {
+      const store = await openSimulated(host);
+      const streams = host.streams(port);
+      const joined = await service.answer({
+        kind: 'join',
+        node,
+        life: node,
+        address: streams.self,
+        zone: '',
+        freeBytes: 1e12,
+      });
+      const incarnation = (): number => (joined.kind === 'joined' ? joined.incarnation : 0);
+      createFileServer({
+        node,
+        store,
+        streams,
+        clock: host.clock,
+        incarnation,
+        answer: (request) => service.answer(request),
+      });
+      await service.answer({
+        kind: 'heartbeat',
+        node,
+        incarnation: incarnation(),
+        freeBytes: 1e12,
+        keepsDetails: true,
+      });
+      stores.push(store);
+    });
+  await world.runUntil(() => stores.length === names.length);
+  const readable = async (blobs: readonly string[]): Promise<number> => {
+    const opened = await Promise.allSettled(stores.flatMap((store) => blobs.map((blob) => store.open(blob))));
+    return opened.flatMap((one) => (one.status === 'fulfilled' ? [one.value.close()] : [])).length;
+  };
+  let told: Promise<void> | undefined;
+  let isOver = false;
+  world.addNode('client', ({ streams, clock, random }) => {
+    const servers = names.map((name) => world.address(name, port));
+    const client = new DfsClient({ servers, streams: streams(0), clock, random, replicas: 2, anyNames: true });
+    told = story({ client, clock, stores, readable }).finally(() => (isOver = true));
+    told.catch(() => {});
+  });
+  await world.runUntil(() => isOver, { withinMs: 7_200_000 });
+  await told;
+}
+
+test('a put succeeds at 10 KiB a second, with a pause of five minutes', () =>
+  inStore(async ({ client, clock }) => {
+    const content = randomBytes(2 * mebibyte + 5);
+    const slowly = async function* (): AsyncGenerator<Buffer> {
+      for (let at = 0; at < content.length; at += 102_400) {
+        await sleep(clock, at === 12 * 102_400 ? 300_000 : 10_000);
+        yield content.subarray(at, at + 102_400);
+      }
+    };
+    await client.put('a', slowly());
+    expect(content.equals(await client.read('a'))).toBe(true);
+  }));
+
+test('a put whose source sends nothing for an hour fails', () =>
+  inStore(async ({ client, clock, stores }) => {
+    const silent = async function* (): AsyncGenerator<Buffer> {
+      yield randomBytes(mebibyte);
+      await sleep(clock, 5_000_000);
+    };
+    await expect(client.put('a', silent())).rejects.toMatchObject({ code: 'DFS_NO_QUORUM' });
+    expect(stores.map((store) => store.status().writing)).toEqual([0, 0]);
+  }));
+
+/** Stores the pieces as one file, or as its parts. Returns their blobs. */
+async function stored(client: DfsClient, pieces: readonly Buffer[]): Promise<readonly string[]> {
+  const prefix = '/s3/part/1/';
+  const files = pieces.length === 1 ? ['a'] : pieces.map((_, index) => prefix + index);
+  for (const [index, name] of files.entries()) await client.put(name, pieces[index] as Buffer);
+  const parts = { prefix, bytes: Buffer.concat(pieces).length };
+  if (pieces.length > 1) await client.put('a', Buffer.from('digest'), { parts });
+  return Promise.all(files.map(async (name) => (await client.stat(name)).manifest.blob ?? ''));
+}
+
+test.each([
+  ['one piece', [11 * mebibyte]],
+  ['parts', [3 * mebibyte, 30_000, mebibyte, 9]],
+])('a get of %s ends with its version after a replacement and a long pause; then the content is freed', (_, lengths) =>
+  inStore(async ({ client, clock, stores, readable }) => {
+    const pieces = lengths.map((bytes) => randomBytes(bytes));
+    const blobs = await stored(client, pieces);
+    const { stream, found } = client.get('a');
+    await found;
+    await client.put('a', Buffer.from('newer'), { keep: 1 });
+    await sleep(clock, 200_000);
+    expect(stores.flatMap((store) => blobs.filter((blob) => store.has(blob)))).toEqual([]);
+    expect(stream.readableLength).toBeLessThanOrEqual(9 * mebibyte);
+    expect(Buffer.concat(pieces).equals(Buffer.concat(await stream.toArray()))).toBe(true);
+    await sleep(clock, 1_000);
+    expect(await readable(blobs)).toBe(0);
+  }),
+);
+
+test('the content of a reader that has vanished is freed after a minute', () =>
+  inStore(async ({ client, clock, readable }) => {
+    const blobs = await stored(client, [randomBytes(2 * mebibyte), randomBytes(mebibyte)]);
+    const { stream, found } = client.get('a');
+    stream.on('error', () => {});
+    await found;
+    await client.remove('a', { erase: 0 });
+    await client.close();
+    await sleep(clock, keptMs / 2);
+    expect(await readable(blobs)).toBe(4);
+    await sleep(clock, keptMs);
+    expect(await readable(blobs)).toBe(0);
+  }));
+
+test('a get of a deleted file in parts fails, instead of ending without its content', () =>
+  inStore(async ({ client }) => {
+    await stored(client, [randomBytes(20_000), randomBytes(20_000)]);
+    const known = await client.stat('a');
+    await client.remove('a', { erase: 0 });
+    await expect(client.get('a', { known }).stream.toArray()).rejects.toMatchObject({ code: 'DFS_NOT_FOUND' });
+  }));
+
+test('a server keeps a limited number of blobs for readers', () =>
+  inStore(async ({ clock, stores }) => {
+    const readers = new Readers(stores[0] as BlobStore, clock, 2);
+    const keep = (reader: number, ...blobs: number[]): string =>
+      readers.keep({ kind: 'keep-blobs', reader: blobId(reader), blobs: blobs.map(blobId) }).kind;
+    expect([keep(1, 7, 8), keep(1, 7, 8), keep(2, 9), keep(1), keep(2, 9)]).toEqual([
+      'done',
+      'done',
+      'failed',
+      'done',
+      'done',
+    ]);
+  }));
