@@ -121,7 +121,7 @@ export function checksumHeaders({ c }: Notes): Record<string, string> {
 }
 
 /** Files without notes have no MD5. The hyphen says so to clients. */
-export function etagOf(version: StoredVersion): string {
+export function etagOf(version: Pick<StoredVersion, 'attributes' | 'sha256'>): string {
   return notesOf(version).e ?? `${version.sha256.slice(0, 32)}-1`;
 }
 

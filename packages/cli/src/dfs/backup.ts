@@ -10,7 +10,7 @@ import type { NodeClient } from '../client/http-client.ts';
 import { fetchFile, type FetchOptions, filePath, hashed, objectHeaders, sendFile, type Found } from './files.ts';
 import { openTarget, type Target } from '../frame/transfer.ts';
 
-/** A version in the list of a store. */
+/** A version in the list of a store. A restore hands all its fields back to the node, also those that are not named here. */
 interface VersionFacts {
   readonly version: number;
   readonly bytes: number;
@@ -124,8 +124,9 @@ async function copyNewest(
   const { replicas = 3 } = versions.at(-1) ?? {};
   return copy(options, write, {
     name,
-    async onFound({ version, bytes, sha256 }) {
-      const newest = { version, bytes, sha256, replicas, at: null };
+    wantsFacts: true,
+    async onFound({ version, bytes, sha256 }, facts) {
+      const newest = { version, bytes, sha256, replicas, at: null, ...facts };
       await tell({ type: 'file', name, keep, versions: [newest], continues: true });
       await tell({ type: 'version', index: 0 });
     },
@@ -156,7 +157,10 @@ async function* readAhead(lines: AsyncIterable<object>, options: StoreBackupOpti
 async function copy(
   { clients, signal }: StoreBackupOptions,
   write: FetchOptions['write'],
-  { onFound = () => {}, ...file }: Pick<FetchOptions, 'name' | 'version'> & Partial<Pick<FetchOptions, 'onFound'>>,
+  {
+    onFound = () => {},
+    ...file
+  }: Pick<FetchOptions, 'name' | 'version' | 'wantsFacts'> & Partial<Pick<FetchOptions, 'onFound'>>,
 ): Promise<GrpError | undefined> {
   try {
     await fetchFile({
@@ -302,7 +306,7 @@ export async function restoreStore(options: StoreRestoreOptions) {
       const restore = async (count: number, source: typeof content | readonly Buffer[]): Promise<number> => {
         const isThere = versions.indexOf(facts) < count;
         if (isThere) for await (const bytes of source) onBytes(bytes.length);
-        else if (facts.deleted === true) await removeAgain(first as NodeClient, name);
+        else if (facts.deleted === true) await removeAgain(first as NodeClient, { name, keep }, facts);
         else await putVersion(options, { name, keep }, facts, source);
         if (!isThere) put++;
         else if (count !== Infinity) present++;
@@ -320,9 +324,26 @@ export async function restoreStore(options: StoreRestoreOptions) {
   return { put, present, conflicts, missing };
 }
 
-/** An object can have a deletion marker as its first version. Nobody misses it. */
-async function removeAgain(client: NodeClient, name: string): Promise<void> {
-  await client.delete(filePath(name), objectHeaders).catch((cause: unknown) => {
+/** The headers with which a node stores a version as it was: with its time, and for an object with its id. */
+function restoreHeaders({ attributes, ...facts }: VersionFacts): Record<string, string> {
+  return {
+    ...objectHeaders,
+    'grp-restored': encodeURIComponent(JSON.stringify(facts)),
+    ...(attributes !== undefined && { 'grp-attributes': encodeURIComponent(attributes) }),
+  };
+}
+
+/** A file that keeps so many versions keeps its deletion markers, too. */
+const keepsAll = 100_000;
+
+/** Nodes of older releases store no deletion marker as the first version of an object. */
+async function removeAgain(
+  client: NodeClient,
+  { name, keep }: Pick<FileFacts, 'name' | 'keep'>,
+  facts: VersionFacts,
+): Promise<void> {
+  const headers = { ...restoreHeaders(facts), 'grp-keeps-all': String(keep >= keepsAll) };
+  await client.delete(filePath(name), headers).catch((cause: unknown) => {
     if (!(cause instanceof GrpError) || cause.kind !== 'not-found') throw cause;
   });
 }
@@ -330,7 +351,7 @@ async function removeAgain(client: NodeClient, name: string): Promise<void> {
 async function putVersion(
   { clients, signal, onBytes }: StoreRestoreOptions,
   { name, keep }: Pick<FileFacts, 'name' | 'keep'>,
-  { bytes: length, replicas, attributes }: VersionFacts,
+  facts: VersionFacts,
   content: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
 ): Promise<void> {
   let failure: unknown;
@@ -343,12 +364,21 @@ async function putVersion(
     }
   };
   const source = {
-    bytes: length,
+    bytes: facts.bytes,
     again: false,
     read: (onRead: (bytes: number) => void) => hashed(read(), onRead),
     close: async () => {},
   };
-  await sendFile({ clients, name, source, keep, replicas, attributes, signal, onBytes }).catch((cause: unknown) => {
+  await sendFile({
+    clients,
+    name,
+    source,
+    keep,
+    replicas: facts.replicas,
+    headers: restoreHeaders(facts),
+    signal,
+    onBytes,
+  }).catch((cause: unknown) => {
     throw failure ?? cause;
   });
 }

@@ -345,7 +345,7 @@ function putText({ name, version, bytes, sha256, replicas }: PutDocument, order:
 const DfsRestore = command(DfsCommand, {
   summary: 'Restore a backup into a running file store, or check it',
   description: `Start a new store first: grp node start --role dfs …
-Every version is stored again, with a new number and the current time. Other files of the store do not change. If the command is interrupted, repeat it: it continues.
+Every version is stored again, with its time and a new number. S3 clients see the same version ids and ETags as before. Other files of the store do not change. If the command is interrupted, repeat it: it continues.
 Exit code 1: the store has another file with the same name, or the backup lacks files. The command lists them.`,
   examples: {
     'Check the backup': 'grp dfs restore files.backup --check',

@@ -155,8 +155,8 @@ interface SendOptions {
   readonly ifAbsent?: boolean | undefined;
   readonly replicas?: number | undefined;
   readonly keep?: number | undefined;
-  /** The attributes of an object. */
-  readonly attributes?: string | undefined;
+  /** Further headers of the request. */
+  readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly onBytes?: ((bytes: number) => void) | undefined;
   readonly onRestart?: (() => void) | undefined;
@@ -169,14 +169,14 @@ interface SendOptions {
  * @throws GrpError DFS_SOURCE_CHANGED, DFS_ALTERED, and errors of the node
  */
 export async function sendFile(options: SendOptions): Promise<PutDocument> {
-  const { clients, name, source, signal, ifVersion, ifAbsent, replicas, keep, attributes } = options;
+  const { clients, name, source, signal, ifVersion, ifAbsent, replicas, keep } = options;
   // The same id for every attempt. If an earlier one has succeeded, the answer is its version.
   const conditions = { 'if-version': ifVersion, 'if-absent': ifAbsent, 'request-id': randomUUID() };
   const path = filePath(name, { ...conditions, replicas, keep });
   const headers = {
     'content-type': 'application/octet-stream',
     ...(source.bytes !== undefined && { 'content-length': String(source.bytes) }),
-    ...(attributes !== undefined && { ...objectHeaders, 'grp-attributes': encodeURIComponent(attributes) }),
+    ...options.headers,
   };
   for (const [index, client] of clients.entries()) {
     const { stream, sha256 } = source.read((bytes) => options.onBytes?.(bytes));
@@ -205,8 +205,10 @@ export interface FetchOptions {
   /** In the format of HTTP: `bytes=0-99`. */
   readonly range?: string | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** Called once, before the content. */
-  readonly onFound: (found: Found) => Promise<void> | void;
+  /** Asks for the description of the version that the inventory has. */
+  readonly wantsFacts?: boolean | undefined;
+  /** Called once, before the content. Nodes of older releases send no `facts`. */
+  readonly onFound: (found: Found, facts: object | undefined) => Promise<void> | void;
   /** Writes the next bytes. Later ones wait for its promise. */
   readonly write: (bytes: Buffer) => Promise<void>;
 }
@@ -242,12 +244,18 @@ export async function fetchFile(options: FetchOptions): Promise<Found> {
       const query = { version: begun?.version ?? options.version, local: options.local || undefined };
       const answer = await client.download(filePath(options.name, query), {
         // The node need not compute the SHA-256, because it is compared here.
-        headers: { 'grp-verify': 'frames', ...objectHeaders, ...rangeHeader(options, begun, received) },
+        headers: {
+          'grp-verify': 'frames',
+          'grp-facts': String(options.wantsFacts === true),
+          ...objectHeaders,
+          ...rangeHeader(options, begun, received),
+        },
         ...(options.signal && { signal: options.signal }),
       });
       if (begun === undefined) {
         begun = begunOf(answer, options.range === undefined);
-        await onFound(begun);
+        const facts = answer.headers['grp-facts'];
+        await onFound(begun, typeof facts === 'string' ? (JSON.parse(decodeURIComponent(facts)) as object) : undefined);
       }
       for await (const bytes of answer as AsyncIterable<Buffer>) {
         received += bytes.length;

@@ -6,11 +6,11 @@ import { createHash } from 'node:crypto';
 import { type Cancel, type Clock, defined, GrpError, type Logger, causeText } from '@grp/core';
 import { dfsError, type Manifest } from '@grp/dfs';
 import type { FastifyReply, FastifyRequest, FastifyInstance } from 'fastify';
-import { inlineBytesMax, type FoundReply, nameFromBytes } from '@grp/dfs/protocol';
+import { inlineBytesMax, keepsAll, type FoundReply, nameFromBytes } from '@grp/dfs/protocol';
 import { headerOf, inQuery, patienceOf, type Patience, type Query } from '../http/serve.ts';
 import { refuseSlow } from '../http/server.ts';
 import { fileQuery } from './api.ts';
-import { type Input, asDocument } from '../api/route.ts';
+import { type Input, asDocument, bytesText } from '../api/route.ts';
 import type { RecordedRequest, Recorder } from '../record.ts';
 import type { DfsPart } from './dfs-part.ts';
 import { asked, hasLeader, orUndefined, type DfsSource } from './asked.ts';
@@ -24,6 +24,7 @@ import {
   type Validators,
 } from './http-conditions.ts';
 import { putDocument } from './dfs-requests.ts';
+import { bucketNameOf, detailsIn, wholeFactsOf } from './version-facts.ts';
 
 /** The mean over `transferStallMs`. Even the slowest mobile networks are ten times as fast. */
 const uploadBytesPerSecondMin = 500;
@@ -204,15 +205,14 @@ async function putFile(ask: Ask<'put'>): Promise<object> {
   try {
     const isRepeatable = (bytesHint ?? Infinity) <= gatheredBytesMax;
     const content = isRepeatable ? await gathered(source) : source;
-    const details = {
-      author: userOf?.(request),
-      ...(ask.takesObjects && defined({ attributes: attributesOf(request) })),
-    };
+    const details = { author: userOf?.(request), ...detailsOf(ask) };
     const options = { replicas, keep, requestId, bytesHint, signal: patience.signal, ...details };
     const { client } = ask.takesObjects ? part.objects : part;
     const run = (when: LogCondition) =>
       client.put(name, content, { ...options, ...when, ifAbsent: ifAbsent || when.ifAbsent === true });
-    const done = await changed(ask, { f: 'put', value: sha256 ?? null, isRepeatable, run });
+    const done = await withinQuota(ask, bytesHint, () =>
+      changed(ask, { f: 'put', value: sha256 ?? null, isRepeatable, run }),
+    );
     reply.code(201).headers({ etag: `"${done.sha256}"`, 'grp-version': String(done.version) });
     return putDocument(done);
   } catch (cause) {
@@ -222,20 +222,34 @@ async function putFile(ask: Ask<'put'>): Promise<object> {
   }
 }
 
-/** @throws DfsError */
-function attributesOf(request: FastifyRequest): string | undefined {
-  const text = headerOf(request, 'grp-attributes');
-  try {
-    return text && decodeURIComponent(text);
-  } catch {
-    const problem = 'the header grp-attributes is not encoded as in a URL';
-    throw dfsError('DFS_REQUEST_INVALID', { context: { problem } });
-  }
+/** The quota of a bucket limits people with an account, as it limits S3 clients. @throws GrpError DFS_FULL */
+async function withinQuota<Result>(
+  { part, name, userOf }: Ask<'put'>,
+  bytes: number | undefined,
+  put: () => Promise<Result>,
+): Promise<Result> {
+  const bucket = userOf === undefined ? undefined : await part.access.bucket(bucketNameOf(name));
+  if (bucket?.quota === undefined) return put();
+  return part.access.withinQuota(bucket, { bytes, replaced: undefined }, put).catch((cause: unknown) => {
+    if ((cause as Error).name !== 'S3Error') throw cause;
+    const problem = `the bucket ${bucket.name} has a quota of ${bytesText(bucket.quota ?? 0)}`;
+    throw dfsError('DFS_FULL', { cause, context: { problem }, hint: (cause as Error).message });
+  });
+}
+
+/** Only operators can set them. @throws GrpError DFS_REQUEST_INVALID */
+function detailsOf({ request, name, takesObjects }: Ask<'put'> | Ask<'delete'>): ReturnType<typeof detailsIn> {
+  return takesObjects ? detailsIn(name, (header) => headerOf(request, header)) : {};
 }
 
 async function removeFile(ask: Ask<'delete'>): Promise<object> {
   const { part, request, name, patience } = ask;
-  const options = defined({ signal: patience.signal, requestId: request.query['request-id'] });
+  // The marker of an object stays for ever. That of another file gets the present time: with an old one, the master would delete
+  // the file before its later versions are restored.
+  const { attributes, at } = detailsOf(ask);
+  const isKept = ask.takesObjects && headerOf(request, 'grp-keeps-all') === 'true';
+  const marker = isKept ? { attributes, at, keep: keepsAll } : {};
+  const options = defined({ signal: patience.signal, requestId: request.query['request-id'], ...marker });
   // If the file does not exist, the log answers this, unless the file was created meanwhile.
   const { client } = ask.takesObjects ? part.objects : part;
   const run = (when: LogCondition) => client.remove(name, { ...options, ...(when.ifAbsent ? { ifVersion: 0 } : when) });
@@ -317,10 +331,21 @@ async function getFile(ask: Ask<'get'>): Promise<unknown> {
       throw noQuorumOr(part, isReplaced || isLate(cause, patience) ? late : cause);
     }
     patience.end();
+    if (ask.takesObjects && headerOf(request, 'grp-facts') === 'true') await addFacts(ask, manifest);
     describe(reply, manifest, range);
     if (source !== part) reply.header('grp-local', 'true');
     return reply.send(stream);
   }
+}
+
+/** Node.js accepts 16 KiB of headers. */
+const factsLengthMax = 15_000;
+
+/** A backup needs them for a version that is newer than its inventory. */
+async function addFacts({ part, name, reply }: Ask<'get'>, manifest: Manifest): Promise<void> {
+  const bucket = await part.access.bucket(bucketNameOf(name)).catch(() => undefined);
+  const facts = encodeURIComponent(JSON.stringify(wholeFactsOf(manifest, bucket, part.meta)));
+  if (facts.length <= factsLengthMax) reply.header('grp-facts', facts);
 }
 
 /** Returns the newest version; undefined: the file does not exist. */

@@ -63,6 +63,7 @@ export function objectStore(options: StoreOptions): ObjectStore {
     read: (found, range, signal) => read(client, found, { known: answers.get(found), range, signal }),
     put: (name, content, { keepsAll: isAll, length, ...put }) =>
       client.put(name, content, { ...put, keep: isAll === true ? keepsAll : 1, bytesHint: length, freesPieces: true }),
+    bytesIn: (folder) => options.group.raft.read(() => options.meta.state.bytesIn(folder)),
     async annotate({ name, version }, attributes) {
       const request = { kind: 'annotate', name, version, attributes } as const;
       await asked(options, { request, kind: 'committed', clock });

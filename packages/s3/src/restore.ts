@@ -1,0 +1,33 @@
+import { randomBytes } from 'node:crypto';
+import { defined } from '@grp/core';
+import { bucketPrefix } from './access.ts';
+import { etagOf, notesOf, type Notes } from './notes.ts';
+import type { StoredVersion } from './ports.ts';
+
+/** A version in a backup. */
+export interface BackedUpVersion extends Pick<StoredVersion, 'name' | 'version' | 'sha256' | 'attributes'> {
+  /** The result of `versionIdOf`, if the file is in a bucket. */
+  readonly id?: string | undefined;
+  /** The lengths of its parts, each with the number of parts of this length that follow each other. */
+  readonly partBytes?: readonly (readonly [bytes: number, count: number])[] | undefined;
+}
+
+/**
+ * The attributes with which a version is stored again, in one piece and with a new number. Clients then find it by its old id, and
+ * no later version gets an id that they know.
+ */
+export function restoredAttributes(backedUp: BackedUpVersion): string | undefined {
+  const { name, version, sha256, attributes, id, partBytes } = backedUp;
+  if (name.startsWith(bucketPrefix))
+    return JSON.stringify({ ...notesOf(backedUp), restored: randomBytes(4).toString('hex') });
+  // A file that no S3 client has stored.
+  if (attributes === undefined)
+    return id && JSON.stringify(defined({ v: 1, i: id, e: sha256 === '' ? undefined : etagOf(backedUp) }));
+  const notes: Notes = notesOf(backedUp);
+  // Older backups have no ids, and other programs can give their files other attributes.
+  const isObject = id !== undefined || notes.e !== undefined || attributes === '{"v":1}';
+  const i = notes.v === 1 ? (id ?? notes.i ?? String(version)) : undefined;
+  return isObject && (i ?? partBytes) !== undefined
+    ? JSON.stringify({ ...notes, ...defined({ i, z: partBytes }) })
+    : attributes;
+}
