@@ -112,8 +112,11 @@ export class Repair {
     context.propose(`holder ${blob} ${ack.node}`, { kind: 'add-holders', items: [{ blob, ack }] }, (result) => {
       if (result === undefined || !this.#end(copy)) return;
       this.#attempts.delete(blob);
-      this.copiesDone++;
-      this.copyBytesDone += bytes;
+      // With an earlier epoch, the server was still writing the copy from its client, and has fetched nothing.
+      if (ack.epoch >= active.order.epoch) {
+        this.copiesDone++;
+        this.copyBytesDone += bytes;
+      }
       if (active.relieves !== undefined) this.#relieve(context, blob, active.relieves);
     });
   }

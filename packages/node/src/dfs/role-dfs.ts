@@ -1,21 +1,18 @@
-import { defined, invariant } from '@grp/core';
+import { invariant } from '@grp/core';
 import { openBlobStore } from '@grp/dfs/node';
-import { ownPrefix } from '@grp/dfs/protocol';
 import { httpError, nodeError } from '../errors.ts';
 import type { RoleContext, RunningRole } from '../role.ts';
 import { DfsPart } from './dfs-part.ts';
-import type { RepairStatus, DfsMeta } from '@grp/dfs';
+import type { RepairStatus } from '@grp/dfs';
 import { hasRight, type Access } from '@grp/s3';
 import { byLabel, type Registry } from '../metrics.ts';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { dfsApi } from './api.ts';
 import { s3Api } from './s3-api.ts';
-import { serve, inQuery } from '../http/serve.ts';
+import { serve } from '../http/serve.ts';
 import { DfsRequests, type ListDocument } from './dfs-requests.ts';
-import { fileIn, fileRoutes, takesObjects, Transfers } from './file-routes.ts';
-import { Readable } from 'node:stream';
-import { setImmediate as turn } from 'node:timers/promises';
-import { asDocument, isoTime } from '../api/route.ts';
+import { fileIn, fileRoutes, Transfers } from './file-routes.ts';
+import { inventoryRoute } from './inventory.ts';
 
 const folder = 'dfs';
 
@@ -38,6 +35,7 @@ export async function buildDfsRole(context: RoleContext): Promise<RunningRole> {
       part.start();
     },
     stop: (how) => part.stop(how),
+    reload: (tls) => part.s3?.setTls(tls),
     started: () => part.hasStarted,
     ready: () => part.notReady() === undefined,
     notReady: () => part.notReady(),
@@ -154,66 +152,4 @@ function followRights(app: FastifyInstance, access: Access, accountOf: (request:
     const shown = files.filter(({ name }) => !folders.has(folderOf(name)));
     return { ...(payload as object), files: shown, ...(folders.has(last) && { next: `${last}\u{10ffff}` }) };
   });
-}
-
-/**
- * `GET /v1/dfs/inventory`: all versions of all files at one moment after the request. The answer is one document and
- * then one line for each file, so it is never in memory as a whole.
- */
-function inventoryRoute(app: FastifyInstance, { group, meta }: DfsPart): void {
-  app.get('/v1/dfs/inventory', inQuery({}), async (request, reply) => {
-    const { files, count, ...totals } = await group.raft.read(() => {
-      const { state } = meta;
-      return {
-        files: state.files.capture(versionsPerRecord),
-        count: state.files.size,
-        position: state.position,
-        bytes: state.bytes,
-      };
-    });
-    const hasObjects = takesObjects(request);
-    const head = asDocument('dfs.inventory', { ...totals, files: count, at: new Date().toISOString() });
-    reply.header('content-type', 'application/x-ndjson');
-    return reply.send(Readable.from(linesOf(head, files, hasObjects), { objectMode: false }));
-  });
-}
-
-const flushLength = 65_536;
-/** A file can have 100,000 versions. To write its whole line at once would take too long. */
-const versionsPerRecord = 1_000;
-
-/** @param hasObjects also what S3 clients need: keys, buckets, and the attributes of objects */
-async function* linesOf(
-  head: object,
-  files: ReturnType<DfsMeta['state']['files']['capture']>,
-  hasObjects: boolean,
-): AsyncGenerator<string> {
-  let held = JSON.stringify(head);
-  let [last, end] = ['', ''];
-  for (const { name, keep, versions } of files) {
-    if (name.startsWith(ownPrefix) && !(hasObjects && /^\/s3\/(?:key|bucket)\//.test(name))) continue;
-    const listed = versions.map(({ version, sha256, replicas, at, blob, attributes, parts, ...record }) => {
-      const { bytes } = parts ?? record;
-      const details = hasObjects && defined({ attributes, parts: parts && true });
-      return {
-        version,
-        bytes,
-        sha256,
-        replicas,
-        at: isoTime(at),
-        ...(blob === undefined && { deleted: true }),
-        ...details,
-      };
-    });
-    held +=
-      name === last
-        ? `,${JSON.stringify(listed).slice(1, -1)}`
-        : `${end}\n${JSON.stringify({ name, keep, versions: listed }).slice(0, -2)}`;
-    [last, end] = [name, ']}'];
-    if (held.length < flushLength) continue;
-    yield held;
-    held = '';
-    await turn(); // a fast reader would keep the node busy
-  }
-  yield `${held}${end}\n`;
 }
