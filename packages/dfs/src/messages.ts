@@ -16,7 +16,7 @@ import {
   type Shape,
   type ValueOf,
 } from '@grp/core/wire';
-import type { Ack, FileServer, FileSummary, Manifest, Parts, RepairStatus, ServerView } from './model.ts';
+import type { Ack, Departure, FileServer, FileSummary, Manifest, Parts, RepairStatus, ServerView } from './model.ts';
 
 // Requests and replies of the metadata service, in the wire format of `proto/grp/dfs/v1/service.proto`.
 
@@ -132,7 +132,8 @@ export const requestShape = union({
   ],
   stat: [9, message({ name: text(1) })],
   servers: [10, nothing],
-  'repair-status': [11, nothing],
+  /** With `node`, the answer also says what its leaving means for the files. `intent`: `stop`, `discard-disk` or `retire`. */
+  'repair-status': [11, message({ node: optional(text(1)), intent: optional(text(2)) })],
   /**
    * The blobs of a server, after a join and every few minutes. The answer names blobs that it may delete. The report
    * contains all blobs with `after` < id ≤ `through`. If a blob is missing that the server should have according to the
@@ -174,6 +175,10 @@ export const requestShape = union({
       storesInline: optional(bool(4)),
       /** Its copy of the metadata keeps attributes and parts. */
       keepsDetails: optional(bool(5)),
+      /** Its copies are to move to other servers. */
+      isRetiring: optional(bool(6)),
+      /** It retires, has reported its copies, and expects no more puts. Its further acknowledgements do not count. */
+      isClosed: optional(bool(7)),
     }),
   ],
   /**
@@ -215,7 +220,11 @@ const serverShape = message<FileServer>({
   up: bool(6),
 });
 
-const viewShape = message<ServerView>({ epoch: uint(1), servers: list(2, serverShape) });
+const viewShape = message<ServerView>({
+  epoch: uint(1),
+  servers: list(2, serverShape),
+  replicasDefault: optional(uint(3)),
+});
 
 const manifestShape = message<Manifest>({
   name: text(1),
@@ -252,6 +261,16 @@ const statusShape = message<RepairStatus>({
   deletionsPending: uint(10),
   rotReported: uint(11),
   servers: list(12, serverShape),
+});
+
+const departureShape = message<Departure>({
+  versions: uint(1),
+  lastCopies: uint(2),
+  bytes: uint(3),
+  names: texts(4),
+  waitMs: optional(uint(5)),
+  serversMissing: uint(6),
+  isClosed: bool(7),
 });
 
 export const replyShape = union({
@@ -296,7 +315,10 @@ export const replyShape = union({
   'versions-listed': [11, message({ versions: list(1, manifestShape) })],
   /** `leader`: the node that answers reads fastest, because it does not have to ask others. */
   'servers-listed': [12, message({ view: nested(1, viewShape), leader: optional(text(2)) })],
-  'repair-status-reply': [13, message({ status: nested(1, statusShape) })],
+  'repair-status-reply': [
+    13,
+    message({ status: nested(1, statusShape), departure: optional(nested(2, departureShape)) }),
+  ],
   /** The request has succeeded. */
   done: [14, nothing],
   /**
@@ -307,8 +329,8 @@ export const replyShape = union({
   joined: [16, message({ incarnation: uint(1) })],
   /** The server was declared lost. It must join again, and then report its blobs or delete them. */
   expelled: [17, nothing],
-  /** The answer to a heartbeat. `epoch`: the last log index that the leader has applied. */
-  alive: [18, message({ epoch: uint(1) })],
+  /** The answer to a heartbeat. `epoch`: the last log index that the leader has applied. `retiring`: servers that are to get no new copies. */
+  alive: [18, message({ epoch: uint(1), retiring: optional(nested(2, message({ ids: texts(1) }))) })],
   browsed: [19, message({ versions: list(1, manifestShape), prefixes: texts(2), more: bool(3) })],
 });
 

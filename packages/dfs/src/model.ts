@@ -78,6 +78,8 @@ export interface ServerView {
   /** The last applied log index. It is the epoch of every order that is based on this view. */
   readonly epoch: number;
   readonly servers: readonly FileServer[];
+  /** The replicas of files that are put without a number. Servers of older releases do not send it. */
+  readonly replicasDefault?: number | undefined;
 }
 
 /** How many replicas the store still has to make or delete. */
@@ -97,6 +99,24 @@ export interface RepairStatus {
   readonly deletionsPending: number;
   readonly rotReported: number;
   readonly servers: readonly FileServer[];
+}
+
+/** The versions that would have too few copies without one server. */
+export interface Departure {
+  /** Their number. */
+  readonly versions: number;
+  /** Those of them that have no copy on another running server. */
+  readonly lastCopies: number;
+  /** Their size; an estimate if they are many. */
+  readonly bytes: number;
+  /** The names of some of them. */
+  readonly names: readonly string[];
+  /** About how long it takes to make the missing copies. Undefined: the repair cannot make them all. */
+  readonly waitMs?: number | undefined;
+  /** For a server that retires: how many more servers the store needs, so that every file keeps a majority. */
+  readonly serversMissing: number;
+  /** The server retires, and the log counts no further copies on it. With no versions left, it can go. */
+  readonly isClosed: boolean;
 }
 
 /** A new id of 128 random bits. In production, use `systemRandom`. */

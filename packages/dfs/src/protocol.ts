@@ -1,6 +1,6 @@
 // For your own drivers, simulators and tools, and for other packages of grp: the encoding of requests and replies, and
 // the machines of the master, of puts and of gets. These names change more often than those of the main entry.
-export { blobIdFrom } from './model.ts';
+export { blobIdFrom, type Departure } from './model.ts';
 export { decodeReply, decodeRequest, encodeReply, encodeRequest, messageBytesMax } from './codec.ts';
 export type { Failure } from './client/failure.ts';
 export { GetMachine, type GetEffect, type GetInput, type GetOptions, type ReadProblem } from './client/get-machine.ts';
@@ -11,6 +11,7 @@ export {
   type PutOptions,
   type StreamProblem,
 } from './client/put-machine.ts';
+export { missingCopies, type Intent, type MissingCopies } from './master/departure.ts';
 export { MasterMachine } from './master/machine.ts';
 export type { CopyFinding, CopyOrder, CopyProblem, DeletionOrder, VerifyOrder } from './master/context.ts';
 export type { MasterEffect, MasterInput, MasterOptions } from './master/context.ts';
@@ -22,6 +23,7 @@ export { answerLocally, inlineFor, type InlineBlob } from './meta/reads.ts';
 export { keepsAll, safeRules, writeQuorumOf, type MetaRules } from './meta/records.ts';
 export { assertStoredName, nameBytesMax, nameFromBytes, nameProblem, ownPrefix } from './names.ts';
 export { placeReplicas, type PlacementOptions } from './placement.ts';
+export { hasQuota, quotaLevel } from './service/levels.ts';
 export { RequestMachine, type RequestMachineOptions } from './service/request-machine.ts';
 export { MetaMachines, type MetaPorts } from './service/service.ts';
 export type { LogFailure, MasterRequest, RequestEffect, RequestInput } from './service/requests.ts';

@@ -3,7 +3,7 @@ import { masterConfig, type MasterConfig } from '../src/config.ts';
 import { MasterMachine } from '../src/master/machine.ts';
 import type { CopyFinding, MasterEffect, MasterInput } from '../src/master/context.ts';
 import type { MetaReply } from '../src/messages.ts';
-import { blobId, Log, sha256 } from './support.ts';
+import { blobId, joinOf, Log, sha256 } from './support.ts';
 
 type Of<Type extends MasterEffect['type']> = Extract<MasterEffect, { type: Type }>;
 
@@ -365,4 +365,78 @@ test('a master that is no longer one does nothing more', () => {
   expect(master.machine.nextDeadline()).toBeUndefined();
   master.wait(60_000);
   expect(master.of('propose')).toEqual([]);
+});
+
+function departureOf(master: Master, node: string, intent: string) {
+  const reply = master.ask({ kind: 'repair-status', node, intent });
+  return reply?.kind === 'repair-status-reply' ? reply.departure : reply;
+}
+
+function retire(master: Master, node: string, isClosed = false): MetaReply | undefined {
+  const incarnation = master.log.meta.state.servers.get(node)?.incarnation ?? 0;
+  return master.ask({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12, isRetiring: true, isClosed });
+}
+
+describe('a server that is to go', () => {
+  test('is told which versions would lose their last copy or their majority, and for how long', () => {
+    const master = new Master(4);
+    master.put(1, 1, 2, 3);
+    master.put(2, 1, 2);
+    master.put(3, 1, 4);
+    master.log.do({ kind: 'down', node: 'n4', incarnation: 4 });
+    const some = { versions: 2, lastCopies: 1, bytes: 200, names: ['f3', 'f2'], waitMs: expect.any(Number) };
+    expect(departureOf(master, 'n1', 'stop')).toMatchObject(some);
+    expect(departureOf(master, 'n3', 'stop')).toMatchObject({ versions: 0 });
+    // The log counts no copy of a server that is down, but its disk may have one.
+    expect(departureOf(master, 'n4', 'stop')).toMatchObject({ versions: 0 });
+    expect(departureOf(master, 'n4', 'discard-disk')).toMatchObject({ versions: 1, names: ['f3'] });
+    expect(departureOf(master, 'n1', 'vanish')).toMatchObject({ code: 'DFS_REQUEST_INVALID' });
+  });
+
+  test('cannot rely on a server that is away, and gets no time if no repair can help', () => {
+    const master = new Master(3);
+    master.put(1, 1, 2, 3);
+    master.up(1, 2);
+    expect(departureOf(master, 'n1', 'stop')).toEqual(expect.not.objectContaining({ waitMs: expect.anything() }));
+    expect(departureOf(master, 'n1', 'stop')).toMatchObject({ versions: 1, lastCopies: 0 });
+    expect(departureOf(master, 'n1', 'retire')).toMatchObject({ serversMissing: 1 });
+  });
+
+  test('may lose its disk only after the log has confirmed the answer', () => {
+    const master = new Master(3);
+    master.put(1, 1, 2, 3);
+    master.isLogBusy = true;
+    expect(departureOf(master, 'n1', 'stop')).toMatchObject({ versions: 0 });
+    expect(departureOf(master, 'n1', 'discard-disk')).toMatchObject({ code: 'DFS_META_NO_QUORUM' });
+  });
+});
+
+describe('a server that retires', () => {
+  test('has its copies made elsewhere, and is the one that then deletes them', () => {
+    const master = new Master(4);
+    master.put(1, 1, 2, 3);
+    expect(retire(master, 'n2')).toMatchObject({ retiring: { ids: ['n2'] } });
+    master.wait(1_100);
+    expect(departureOf(master, 'n2', 'retire')).toMatchObject({ versions: 1, bytes: 100, isClosed: false });
+    expect(master.of('copy')).toMatchObject([{ order: { to: { id: 'n4' } } }]);
+    master.copied(master.of('copy')[0] as Of<'copy'>);
+    master.wait(100);
+    expect(master.log.meta.state.blobs.get(blobId(1))?.holders).toEqual(['n1', 'n3', 'n4']);
+    retire(master, 'n2', true);
+    expect(departureOf(master, 'n2', 'retire')).toMatchObject({ versions: 0, isClosed: true });
+    // After a restart, its copies do not count until it has reported them.
+    master.log.do(joinOf('n2', 'next'));
+    expect(departureOf(master, 'n2', 'retire')).toMatchObject({ isClosed: false });
+  });
+
+  test('gets no copy, and no other server relies on it', () => {
+    const master = new Master(4);
+    retire(master, 'n3');
+    retire(master, 'n4');
+    master.put(1, 1, 2);
+    master.put(2, 1, 2, 3, 4);
+    master.wait(5_000);
+    expect([master.of('copy'), master.of('delete')]).toEqual([[], []]);
+    expect(departureOf(master, 'n1', 'discard-disk')).toMatchObject({ versions: 2 });
+  });
 });

@@ -14,6 +14,21 @@ export interface RoleContext extends NodeContext {
   readonly raft: () => RaftHost;
 }
 
+/** A reason why a node may not go. */
+export interface Obstacle {
+  readonly reason: string;
+  /** About how long it lasts. Absent: it does not pass without help. */
+  readonly waitMs?: number;
+}
+
+/** What a node that retires still has to move. It is done when both numbers are 0. */
+export interface RetireProgress {
+  readonly filesLeft: number;
+  readonly bytesLeft: number;
+  /** Why it cannot finish without help. */
+  readonly obstacle?: string;
+}
+
 /** A role that was built but does not contact other nodes before `start`. */
 export interface RunningRole {
   readonly swim?: Swim;
@@ -38,6 +53,13 @@ export interface RunningRole {
   notReady?(): Unready | undefined;
   /** A problem with which the role still works. */
   warning?(): Impaired | undefined;
+  /** Why this role on the node `name` may not be stopped now, or lose its disk; empty: it may. Works on every node. */
+  obstacles?(name: string, intent: 'stop' | 'discard-disk'): Promise<readonly Obstacle[]>;
+  /**
+   * Begins or continues to move the data of this node away, or with `isCancelled` ends that. Call it each second, on the
+   * node `name` itself.
+   */
+  retire?(name: string, how: { readonly isCancelled: boolean }): Promise<RetireProgress>;
   /** Uses new TLS files for new connections. */
   reload?(tls: TlsFiles): void;
   /** Adds the role's routes to the HTTP API, below `/v1/<role>/`. */

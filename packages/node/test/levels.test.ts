@@ -12,13 +12,13 @@ import { ManualClock } from './support/manual-clock.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
 /** What the servers of each release answer. */
-const releases = { b3ef1ef1: {}, '508310f0': { commandVersion: 1 }, today: { commandVersion: 1, formatLevel: 2 } };
+const releases = { b3ef1ef1: {}, '508310f0': { commandVersion: 1 }, today: { commandVersion: 1, formatLevel: 3 } };
 type Release = keyof typeof releases;
 type Joining = Parameters<RaftNetwork['join']>[0];
 
 describe('the rules', () => {
   test('tell the releases apart by their answers', () => {
-    expect(Object.values(releases).map((facts) => levelReadBy(facts))).toEqual([1, 2, 2]);
+    expect(Object.values(releases).map((facts) => levelReadBy(facts))).toEqual([1, 2, 3]);
     expect(levelReadBy({ commandVersion: 2, formatLevel: 5 })).toBe(5);
   });
 
@@ -165,6 +165,11 @@ describe('a server', () => {
     const { level, after } = serverWith({ b: 'today', c: 'today' }, { role: 'follower' });
     await expect(level.raise(2)).rejects.toThrow('not the leader');
     expect(await after()).toEqual([]);
+  });
+
+  test('that does not lead still names an older server, which may be its leader', async () => {
+    const { level } = serverWith({ b: '508310f0', c: 'today' }, { role: 'follower' });
+    expect((await level.raise(3))?.problem).toMatch(/b has an older release/);
   });
 
   test('at level 1 asks nobody', async () => {

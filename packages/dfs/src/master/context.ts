@@ -71,7 +71,7 @@ export type MasterEffect =
 export interface MasterOptions {
   readonly meta: DfsMeta;
   readonly config: MasterConfig;
-  readonly service: Pick<ServiceConfig, 'reserveBytes'>;
+  readonly service: Pick<ServiceConfig, 'reserveBytes'> & Partial<Pick<ServiceConfig, 'replicasDefault'>>;
 }
 
 const restMs = 10;
@@ -84,6 +84,8 @@ export class MasterContext {
   readonly verify: (copy: { readonly blob: BlobId; readonly node: ServerId; readonly incarnation: number }) => void;
   /** Free space of the servers, as last reported. */
   readonly free = new Map<ServerId, number>();
+  /** Servers whose copies are to move away, as they have said to this master. Their free space counts as 0. */
+  readonly retiring = new Set<ServerId>();
   /** Servers that have joined and are reporting their copies, and until when their next page is expected. */
   readonly reporting = new Map<ServerId, Millis>();
   /** The servers that run according to the failure detector. */
@@ -173,6 +175,11 @@ export class MasterContext {
   server(id: ServerId): FileServer | undefined {
     const server = this.state.servers.get(id);
     return server?.up === true && this.up?.has(id) !== false ? serverOf(server, this.free) : undefined;
+  }
+
+  /** The holders that do not retire. */
+  staying(holders: readonly ServerId[]): readonly ServerId[] {
+    return this.retiring.size === 0 ? holders : holders.filter((id) => !this.retiring.has(id));
   }
 
   /** Up according to both the failure detector and the log. */

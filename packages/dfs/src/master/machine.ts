@@ -1,8 +1,9 @@
 import type { Machine, Millis, Wake } from '@grp/core';
+import { serviceConfig } from '../config.ts';
 import type { CommandOf, Deletion } from '../meta/commands.ts';
 import { viewOf, type FreeBytes } from '../meta/reads.ts';
 import { failed, type MetaReply, type RequestOf, type HeldBlob } from '../messages.ts';
-import type { FileServer, RepairStatus, ServerId, BlobId } from '../model.ts';
+import type { Departure, FileServer, RepairStatus, ServerId, BlobId } from '../model.ts';
 import type { MasterRequest } from '../service/requests.ts';
 import {
   MasterContext,
@@ -13,8 +14,8 @@ import {
   type MasterOptions,
   type VerifyOrder,
 } from './context.ts';
+import { departureOf, intents } from './departure.ts';
 import { Repair, dropCopy, isSurplus } from './repair.ts';
-import type { BlobCopies } from '../meta/blob-table.ts';
 import type { BlobRecord, ServerRecord } from '../meta/records.ts';
 
 /**
@@ -27,6 +28,11 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   readonly free: FreeBytes;
   readonly #storingInline = new Set<ServerId>();
   readonly #keepingDetails = new Set<ServerId>();
+  /** The incarnations of servers that retire and expect no more puts. */
+  readonly #closed = new Map<ServerId, number>();
+  /** Requests whose answer waits for the log. */
+  readonly #flushing = new Set<number>();
+  readonly #replicasDefault: number;
   readonly #absentSince = new Map<ServerId, Millis>();
   #isLeading = false;
   #wallOffset = 0;
@@ -39,6 +45,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   constructor(options: MasterOptions) {
     this.#context = new MasterContext(options, (copy) => void this.#verifications.onReport(this.#context, copy));
     this.free = this.#context.free;
+    this.#replicasDefault = options.service.replicasDefault ?? serviceConfig.defaults.replicasDefault;
     this.#repair = new Repair(options.config.repairBurstBytes);
   }
 
@@ -50,6 +57,11 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   /** Whether the server's metadata has attributes and parts. Undefined: it has not said it to this master yet. */
   keepsDetails(server: ServerId): boolean | undefined {
     return this.free.has(server) ? this.#keepingDetails.has(server) : undefined;
+  }
+
+  /** Whether this life of a server retires and expects no more puts, so that its acknowledgements must not count. */
+  isClosed(server: ServerId, incarnation: number): boolean {
+    return this.#closed.get(server) === incarnation;
   }
 
   step(inputs: readonly (MasterInput | Wake)[], now: Millis): readonly MasterEffect[] {
@@ -124,6 +136,10 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     if (leading === this.#isLeading) return;
     this.#isLeading = leading;
     this.#context.free.clear();
+    this.#context.retiring.clear();
+    this.#closed.clear();
+    for (const ticket of this.#flushing) this.#reply(ticket, { kind: 'not-leader' });
+    this.#flushing.clear();
     this.#storingInline.clear();
     this.#absentSince.clear();
     this.#reports.end(this.#context);
@@ -137,7 +153,44 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   #onRequest(ticket: number, request: MasterRequest): void {
     if (this.#isLeading && request.kind === 'hold-report')
       return this.#reports.onHoldReport(this.#context, ticket, request);
-    this.#context.effects.push({ type: 'reply', ticket, reply: this.#answer(request) });
+    if (this.#isLeading && request.kind === 'repair-status' && request.node !== undefined)
+      return this.#onDeparture(ticket, request.node, request.intent);
+    this.#reply(ticket, this.#answer(request));
+  }
+
+  #reply(ticket: number, reply: MetaReply): void {
+    this.#context.effects.push({ type: 'reply', ticket, reply });
+  }
+
+  #onDeparture(ticket: number, node: ServerId, asked = 'stop'): void {
+    const context = this.#context;
+    const intent = intents.find((one) => one === asked);
+    if (intent === undefined)
+      return this.#reply(ticket, failed('DFS_REQUEST_INVALID', `the intent is not one of ${intents.join(', ')}`));
+    const judge = (): Departure => {
+      const running = context.liveServers().map(({ id, freeBytes }) => ({
+        id,
+        isHeard: context.isHeard(id),
+        isRetiring: context.retiring.has(id),
+        hasRoom: freeBytes > context.reserveBytes,
+      }));
+      const question = { node, intent, running, replicasDefault: this.#replicasDefault };
+      const isClosed = context.state.isCurrent(node, this.#closed.get(node) ?? 0);
+      return { ...departureOf(context.state, { ...question, speed: this.#repair.speed(context) }), isClosed };
+    };
+    const give = (departure: Departure): void =>
+      this.#reply(ticket, { kind: 'repair-status-reply', status: this.status(), departure });
+    const first = judge();
+    if (intent === 'stop' || first.versions > 0 || (intent === 'retire' && !first.isClosed)) return give(first);
+    // A disk is about to go. An empty command shows that this node still leads, and that earlier puts and deletions of
+    // copies are applied.
+    this.#flushing.add(ticket);
+    context.propose(`flush ${ticket}`, { kind: 'add-holders', items: [] }, (result) => {
+      this.#flushing.delete(ticket);
+      if (result === undefined) return this.#reply(ticket, logBusy);
+      const second = judge();
+      give({ ...second, isClosed: first.isClosed && second.isClosed });
+    });
   }
 
   #answer(request: MasterRequest): MetaReply {
@@ -152,12 +205,17 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     // A master that lost its role, but does not know it yet, may not know that the server restarted.
     if (incarnation > state.position) return { kind: 'not-leader' };
     if (!state.isCurrent(node, incarnation)) return { kind: 'expelled' };
-    this.#context.free.set(node, freeBytes);
+    const { free, retiring } = this.#context;
+    free.set(node, can.isRetiring === true ? 0 : freeBytes);
+    if (can.isRetiring === true) retiring.add(node);
+    else retiring.delete(node);
+    if (can.isRetiring === true && can.isClosed === true) this.#closed.set(node, incarnation);
+    else this.#closed.delete(node);
     if (can.storesInline === true) this.#storingInline.add(node);
     else this.#storingInline.delete(node);
     if (can.keepsDetails === true) this.#keepingDetails.add(node);
     else this.#keepingDetails.delete(node);
-    return { kind: 'alive', epoch: state.position };
+    return { kind: 'alive', epoch: state.position, ...(retiring.size > 0 && { retiring: { ids: [...retiring] } }) };
   }
 
   #work(): void {
@@ -182,6 +240,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     const { now, config, state, up: running } = this.#context;
     if (running === undefined) return;
     for (const { id, up, incarnation } of state.servers.values()) {
+      if (!up) this.#context.retiring.delete(id);
       if (!up || running.has(id)) {
         this.#absentSince.delete(id);
         continue;
@@ -364,26 +423,28 @@ class Deletions {
 }
 
 /**
- * If a blob has surplus copies, the server with the most bytes deletes its copy. Servers in a zone with two copies come
- * first.
+ * If a blob has surplus copies, the server with the most bytes deletes its copy. Servers that retire come first, then
+ * those in a zone with two copies.
  */
 function dropExcess(context: MasterContext): void {
   const { blobs } = context.state;
   if (blobs.excessCount === 0) return;
   let seen = 0;
-  for (const group of blobs.groups().filter(({ holders, replicas }) => holders.length > replicas))
-    for (const record of blobs.blobsOf(group)) {
+  for (const group of blobs.groups().filter(({ holders, replicas }) => holders.length > replicas)) {
+    const server = fullestHolder(context, group.holders);
+    if (server === undefined || !isSurplus(context, group, server.id)) continue;
+    const { id: node, incarnation } = server;
+    for (const { blob } of blobs.blobsOf(group)) {
       if (++seen > excessPerPass) return;
-      const { blob } = record;
-      const server = fullestHolder(context, record);
-      if (server === undefined || !isSurplus(context, record, server.id)) continue;
-      const { id: node, incarnation } = server;
       context.propose(`drop ${blob}`, { kind: 'drop-holder', blob, node, incarnation, onlyExcess: true, asOf: 0 });
     }
+  }
 }
 
-function fullestHolder({ state }: MasterContext, { holders }: BlobCopies): ServerRecord | undefined {
+function fullestHolder({ state, retiring }: MasterContext, holders: readonly ServerId[]): ServerRecord | undefined {
   const servers = holders.flatMap((id) => state.servers.get(id) ?? []);
+  const leaving = servers.find(({ id }) => retiring.has(id));
+  if (leaving !== undefined) return leaving;
   const isDoubled = ({ zone }: ServerRecord): boolean => servers.filter((other) => other.zone === zone).length > 1;
   return servers.toSorted(
     (a, b) => Number(isDoubled(b)) - Number(isDoubled(a)) || b.heldBytes - a.heldBytes || (a.id < b.id ? -1 : 1),

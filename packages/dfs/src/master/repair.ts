@@ -30,9 +30,12 @@ const doublingsMax = 2;
  * remembered.
  */
 const lateMax = 1_024;
+/** The speed of copies counts when it was measured for this time. Before, a small copy is assumed to take `copyMs`. */
+const measuredMs = 1_000;
+const copyMs = 20;
 
 /**
- * Copies blobs that miss replicas, those with the fewest holders first. Copies run between many servers at the same
+ * Copies blobs that miss replicas or have one on a server that retires, those with the fewest holders first. Copies run between many servers at the same
  * time, up to a limit of bytes per second.
  */
 export class Repair {
@@ -52,6 +55,9 @@ export class Repair {
   #serversSeen = '';
   #tokens: number;
   #tokensAt: Millis = 0;
+  /** How long copies were in progress, and the time of the last step if some were. */
+  #busyMs: Millis = 0;
+  #busyAt: Millis | undefined;
   copiesDone = 0;
   copyBytesDone = 0;
 
@@ -67,13 +73,25 @@ export class Repair {
     return this.#targets.has(blob);
   }
 
+  /** The measured speed. Before the first copies, it is estimated from the settings. */
+  speed({ config }: MasterContext): { readonly bytesPerMs: number; readonly copiesPerMs: number } {
+    const settings = {
+      bytesPerMs: config.repairBytesPerSecond / 1_000,
+      copiesPerMs: config.copiesPerServerMax / copyMs,
+    };
+    if (this.#busyMs < measuredMs || this.copyBytesDone === 0) return settings;
+    return { bytesPerMs: this.copyBytesDone / this.#busyMs, copiesPerMs: this.copiesDone / this.#busyMs };
+  }
+
   work(context: MasterContext): void {
+    this.#busyMs += context.now - (this.#busyAt ?? context.now);
     this.#tellAll(context);
     this.#expire(context);
     this.#refill(context);
     this.#rebuild(context);
     this.#start(context);
     for (const { deadline, ack } of this.#copies.values()) if (ack === undefined) context.wakeAt(deadline);
+    this.#busyAt = this.#copies.size > 0 ? context.now : undefined;
   }
 
   /**
@@ -178,7 +196,7 @@ export class Repair {
 
   #rebuild(context: MasterContext): void {
     const { state, now, config } = context;
-    if (state.blobs.deficientCount === 0) {
+    if (state.blobs.deficientCount === 0 && context.retiring.size === 0) {
       this.#queue = [];
       this.#seenAt.clear();
       this.#retryAt.clear();
@@ -186,7 +204,7 @@ export class Repair {
       return;
     }
     for (const until of context.reporting.values()) context.wakeAt(until);
-    const servers = [state.serversChangedAt, ...context.reporting.keys()].join(' ');
+    const servers = [state.serversChangedAt, ...context.reporting.keys(), '-', ...context.retiring].join(' ');
     if (this.#queue.length > 0 && servers === this.#serversSeen) return;
     if (now - this.#rebuiltAt < rebuildMs && servers === this.#serversSeen) {
       context.wakeAt(this.#rebuiltAt + rebuildMs);
@@ -209,7 +227,7 @@ export class Repair {
     for (const known of [this.#retryAt, this.#attempts])
       for (const blob of known.keys()) {
         const copies = state.blobs.copiesOf(blob);
-        if (copies === undefined || copies.holders.length >= copies.replicas) known.delete(blob);
+        if (copies === undefined || !isShort(context, copies)) known.delete(blob);
       }
     this.#queue = due
       .toSorted((a, b) => a.holders.length - b.holders.length || a.version - b.version)
@@ -222,10 +240,10 @@ export class Repair {
    */
   *#deficient(context: MasterContext): Generator<BlobCopies> {
     const { blobs } = context.state;
-    const live = context.liveServers().filter(({ id }) => !context.reporting.has(id));
+    const live = context.liveServers().filter(({ id }) => !context.reporting.has(id) && !context.retiring.has(id));
     const groups = blobs
       .groups()
-      .filter(({ holders, replicas }) => holders.length < replicas && live.some(({ id }) => !holders.includes(id)));
+      .filter((group) => isShort(context, group) && live.some(({ id }) => !group.holders.includes(id)));
     for (const group of groups.toSorted((a, b) => a.holders.length - b.holders.length)) yield* blobs.blobsOf(group);
   }
 
@@ -242,12 +260,12 @@ export class Repair {
       }
       const blob = this.#queue[position] as BlobId;
       const record = state.blobs.get(blob);
-      if (record === undefined || record.holders.length >= record.replicas) continue;
+      if (record === undefined || !isShort(context, record)) continue;
       const retryAt = this.#retryAt.get(blob) ?? 0;
       if (retryAt > now) context.wakeAt(retryAt);
       const isStarted = retryAt <= now && this.#startCopy(context, record);
       if (!isStarted) later.push(blob);
-      else if (this.#missing(record) > 0) again.push(blob);
+      else if (this.#missing(context, record) > 0) again.push(blob);
     }
     if (position > 0) this.#queue.splice(0, position, ...later);
     this.#queue.push(...again);
@@ -255,13 +273,13 @@ export class Repair {
     if (again.length > 0) context.wakeAt(now + 1);
   }
 
-  #missing({ blob, replicas, holders }: BlobRecord): number {
-    return replicas - holders.length - (this.#targets.get(blob)?.size ?? 0);
+  #missing(context: MasterContext, { blob, replicas, holders }: BlobRecord): number {
+    return replicas - context.staying(holders).length - (this.#targets.get(blob)?.size ?? 0);
   }
 
   /** Starts a copy of the blob if one is missing. False: not possible now. */
   #startCopy(context: MasterContext, record: BlobRecord): boolean {
-    if (this.#missing(record) <= 0) return true;
+    if (this.#missing(context, record) <= 0) return true;
     const from = this.#sourceOf(context, record);
     const to = from === undefined ? undefined : this.#targetFor(context, record);
     if (from === undefined || to === undefined) return false;
@@ -284,11 +302,11 @@ export class Repair {
 
   #targetFor(context: MasterContext, { blob, bytes, holders }: BlobRecord): FileServer | undefined {
     const { state, reserveBytes } = context;
-    const taken = new Set([...holders, ...(this.#targets.get(blob) ?? [])]);
+    const taken = new Set([...context.staying(holders), ...(this.#targets.get(blob) ?? [])]);
     const servers = context.liveServers().map((server) => {
       const isDeleting = state.servers.get(server.id)?.deletions.has(blob) === true;
       const isBusy = context.reporting.has(server.id) || this.#isLoaded(context, server.id);
-      const isOut = isDeleting || this.#isShunned(context, server.id) || isBusy;
+      const isOut = isDeleting || context.retiring.has(server.id) || this.#isShunned(context, server.id) || isBusy;
       return isOut && !taken.has(server.id) ? { ...server, up: false } : server;
     });
     const avoid = [...this.#late.values()].flatMap(({ order }) => (order.blob === blob ? order.to.id : []));
@@ -354,9 +372,15 @@ export class Repair {
   }
 }
 
-/** Whether enough other servers are known to have the blob, so that this one can delete its copy. */
-export function isSurplus(context: MasterContext, { holders, replicas }: BlobCopies, node: ServerId): boolean {
-  return holders.filter((id) => id !== node && context.isHeard(id)).length >= replicas;
+type Holders = Pick<BlobCopies, 'holders' | 'replicas'>;
+
+function isShort(context: MasterContext, { holders, replicas }: Holders): boolean {
+  return context.staying(holders).length < replicas;
+}
+
+/** Whether enough other servers are known to keep the blob, so that this one can delete its copy. */
+export function isSurplus(context: MasterContext, { holders, replicas }: Holders, node: ServerId): boolean {
+  return context.staying(holders).filter((id) => id !== node && context.isHeard(id)).length >= replicas;
 }
 
 /** Drops a bad, missing or surplus copy: it no longer counts, and the server deletes it. */

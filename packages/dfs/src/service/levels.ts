@@ -4,10 +4,11 @@ import { ownPrefix } from '../names.ts';
 
 /** Releases of level 1 keep at most so many versions of a file. */
 const firstKeepMax = 1_000;
+const bucketPrefix = `${ownPrefix}bucket/`;
 
 /** The format level that the log must have before it takes this request. */
 export function levelOf(request: MetaRequest): number {
-  if (hasQuota(request)) return 3;
+  if ((request.kind === 'commit-put' || request.kind === 'annotate') && hasQuota(request)) return quotaLevel;
   if (hasDetails(request)) return 2;
   if (request.kind !== 'commit-put' && request.kind !== 'open-put') return 1;
   // Releases of level 1 would show the store's own files, such as the keys of S3, to every client.
@@ -21,9 +22,11 @@ export function hasDetails(request: MetaRequest): boolean {
   return request.kind === 'commit-put' && (request.attributes ?? request.parts ?? request.partsOf) !== undefined;
 }
 
-/** Releases of level 2 would ignore the quota of a bucket. */
-function hasQuota(request: MetaRequest): boolean {
-  if (request.kind !== 'commit-put' && request.kind !== 'annotate') return false;
-  const { name, attributes = '' } = request;
-  return name.startsWith(`${ownPrefix}bucket/`) && parseRecord(attributes)?.['quota'] !== undefined;
+/** Releases before this level would ignore the quota of a bucket. */
+export const quotaLevel = 3;
+
+/** Whether a file is a bucket with a quota. */
+export function hasQuota({ name, attributes }: { readonly name: string; readonly attributes?: unknown }): boolean {
+  if (!name.startsWith(bucketPrefix) || typeof attributes !== 'string') return false;
+  return parseRecord(attributes)?.['quota'] !== undefined;
 }

@@ -23,6 +23,8 @@ export interface RequestMachineOptions {
   readonly storesInline?: (server: ServerId) => boolean;
   /** Whether this server keeps attributes and parts (default: all do). Undefined: it has not said it yet. */
   readonly keepsDetails?: (server: ServerId) => boolean | undefined;
+  /** Whether this life of a server retires and expects no more puts (default: none does). */
+  readonly isClosed?: (server: ServerId, incarnation: number) => boolean;
 }
 
 /** What one of many copies in a command counts, compared with content. */
@@ -109,17 +111,30 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
       else this.#give(ticket, failureReply('not-leader', this.#leadership.leader));
       return;
     }
-    if (request.kind === 'servers')
-      return this.#give(ticket, { kind: 'servers-listed', view: this.#view(), leader: this.#leadership.leader });
+    if (request.kind === 'servers') {
+      const view = { ...this.#view(), replicasDefault: this.#options.config.replicasDefault };
+      return this.#give(ticket, { kind: 'servers-listed', view, leader: this.#leadership.leader });
+    }
     const refusal = hasDetails(request) && this.#leadership.leading ? this.#olderServer() : undefined;
     if (refusal !== undefined) return this.#give(ticket, refusal);
     if (request.kind === 'open-put' && request.ifVersion === undefined && request.ifAbsent !== true)
       return this.#give(ticket, this.#place(request));
     if (request.kind === 'commit-put' && request.content !== undefined)
       return this.#onInlinePut(ticket, request, wallMs);
-    const command = commandOf(request, this.#options.config.replicasDefault, wallMs);
+    const command = commandOf(this.#withoutClosed(request), this.#options.config.replicasDefault, wallMs);
     if (command === undefined && isCurrent === true) this.#give(ticket, this.#read(request));
     else this.#queue(ticket, request, command);
+  }
+
+  /** A server that has retired may be gone at any time, so no put may rely on it. */
+  #withoutClosed(request: MetaRequest): MetaRequest {
+    const { isClosed } = this.#options;
+    const counts = ({ node, incarnation }: Ack): boolean => isClosed?.(node, incarnation) !== true;
+    if (request.kind === 'commit-put') return { ...request, acks: request.acks.filter(counts) };
+    if (request.kind !== 'add-holders') return request;
+    // For a small file, a holder also reports that it has stored the content.
+    const isHolder = (blob: string, { node }: Ack) => this.#state.blobs.copiesOf(blob)?.holders.includes(node) === true;
+    return { ...request, items: request.items.filter(({ blob, ack }) => counts(ack) || isHolder(blob, ack)) };
   }
 
   /** Older releases would apply the command without its details, and their metadata would differ from then on. */

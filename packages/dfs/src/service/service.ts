@@ -46,6 +46,8 @@ export interface MetaServiceOptions {
   readonly onFatal: (cause: unknown) => void;
   readonly config?: Partial<ServiceConfig>;
   readonly master?: Partial<MasterConfig>;
+  /** The servers that retire, from the answers to heartbeats. Then also a follower places no copies on them. */
+  readonly retiring?: () => readonly ServerId[];
   /** Calls back at the end of this turn (`setImmediate`): requests that arrive in one turn then share a log entry. */
   readonly defer?: (callback: () => void) => void;
 }
@@ -145,7 +147,10 @@ export class MetaMachines {
 
   /** @throws GrpError CONFIG_INVALID */
   constructor(
-    options: Pick<MetaServiceOptions, 'meta' | 'clock' | 'random' | 'onFatal' | 'config' | 'master' | 'defer'>,
+    options: Pick<
+      MetaServiceOptions,
+      'meta' | 'clock' | 'random' | 'onFatal' | 'config' | 'master' | 'defer' | 'retiring'
+    >,
     ports: MetaPorts,
   ) {
     const { meta, clock, random, onFatal, defer } = options;
@@ -157,7 +162,13 @@ export class MetaMachines {
       meta,
       config,
       random: random.fork('requests'),
-      free: () => master.free,
+      free() {
+        const retiring = options.retiring?.() ?? [];
+        return retiring.length === 0
+          ? master.free
+          : new Map([...master.free, ...retiring.map((id) => [id, 0] as const)]);
+      },
+      isClosed: (server, incarnation) => master.isClosed(server, incarnation),
       storesInline: (server) => master.storesInline(server),
       keepsDetails: (server) => ports.hasLevels === true || master.keepsDetails(server),
     });

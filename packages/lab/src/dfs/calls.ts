@@ -67,6 +67,8 @@ export interface StoreSettings {
   /** Replicas of every file (default 3). */
   readonly replicas: number;
   readonly master: Partial<MasterConfig>;
+  /** How far a server is with its retirement (default: none retires). `closed`: it expects no more puts. */
+  readonly retirement?: ((name: string) => 'moving' | 'closed' | undefined) | undefined;
   /** Rules that a deliberately broken store follows. */
   readonly rules: Partial<MetaRules>;
   /**

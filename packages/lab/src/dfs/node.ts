@@ -1,6 +1,6 @@
 import { below, chance, type Millis } from '@grp/core';
 import { fromUtf8 } from '@grp/core/wire';
-import { DfsMeta, type Ack, type BlobId, type MetaReply, type RepairStatus } from '@grp/dfs';
+import { DfsMeta, type Ack, type BlobId, type MetaReply, type MetaRequest, type RepairStatus } from '@grp/dfs';
 import {
   decodeRequest,
   encodeReply,
@@ -61,6 +61,11 @@ export class DfsNode {
 
   status(): RepairStatus {
     return this.#machines.status();
+  }
+
+  /** Answers a request of an operator on this node. */
+  answer(request: MetaRequest, done: (reply: MetaReply) => void): void {
+    this.#machines.answer(request, false, done);
   }
 
   #stateMachine(): StateMachine {
@@ -172,6 +177,8 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
   /** The last epoch that the master has sent. */
   let masterEpoch = 0;
   let lives = 0;
+  /** The incarnation in which the master has answered a report. */
+  let reportedIn = 0;
 
   function join(): void {
     server.incarnation = undefined;
@@ -195,7 +202,9 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
   function beat(): void {
     const { incarnation } = server;
     if (incarnation === undefined) return;
-    const request = { node: name, incarnation, freeBytes: 1e9, storesInline: true };
+    const stage = store.settings.retirement?.(name);
+    const retirement = stage && { isRetiring: true, isClosed: stage === 'closed' && reportedIn === incarnation };
+    const request = { node: name, incarnation, freeBytes: 1e9, storesInline: true, ...retirement };
     calls.request({ kind: 'heartbeat', ...request }, (reply) => take(incarnation, reply));
   }
 
@@ -212,8 +221,10 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
     else if (reply.kind === 'expelled') {
       count('expelled');
       join();
-    } else if (reply.kind === 'unwanted')
+    } else if (reply.kind === 'unwanted') {
+      reportedIn = incarnation;
       for (const blob of reply.blobs) if (disk.delete(blob, reply.epoch)) count('orphans-deleted');
+    }
   }
 
   function scrub(): void {

@@ -122,10 +122,11 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
       reads = 'lease',
       rules = {},
       master,
+      retirement,
     } = this.#options;
     const bus = new TypedMessages<DfsMessage>();
     return {
-      settings: { files, pauseMs, replicas, reports, reads, rules, master: { ...quickMaster, ...master } },
+      settings: { files, pauseMs, replicas, reports, reads, rules, retirement, master: { ...quickMaster, ...master } },
       servers,
       history: this.#history,
       // A leader is known by its address, which is how it announces itself.

@@ -3,18 +3,27 @@ import { addressOfRole, livingMembers } from '../swim/swim-requests.ts';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { formatAddress, sleep, type Address, type Cancel, type Streams } from '@grp/core';
+import { defined, formatAddress, sleep, type Address, type Cancel, type Streams } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
 import {
   type MetaReply,
   type MetaRequest,
   createMetaService,
+  dfsError,
   DfsMeta,
   type MetaService,
   type FileServer as KnownServer,
   type Membership,
 } from '@grp/dfs';
-import { decodeReply, describeEntry, encodeRequest, answerLocally } from '@grp/dfs/protocol';
+import {
+  decodeReply,
+  describeEntry,
+  encodeRequest,
+  answerLocally,
+  hasQuota,
+  missingCopies,
+  quotaLevel,
+} from '@grp/dfs/protocol';
 import {
   createFileServer,
   DfsClient,
@@ -25,10 +34,11 @@ import {
   type BlobStore,
   type FileServer,
 } from '@grp/dfs/node';
-import { Access, S3Server } from '@grp/s3';
+import { Access, S3Server, type ObjectStore } from '@grp/s3';
 import type { StateMachine } from '@grp/raft';
 import type { Swim, Member } from '@grp/swim';
 import { sealStreams } from '@grp/transport-udp';
+import type { GroupLevel } from '../raft/group-level.ts';
 import type { HostedGroup } from '../raft/hosted-group.ts';
 import { replicatedLog } from '../raft/replicated-log.ts';
 import { newcomer, type Beginning } from '../raft/identity.ts';
@@ -38,6 +48,7 @@ import type { RoleContext, RunningRole } from '../role.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { RunningServer } from '../raft/group-care.ts';
 import type { DfsSource } from './asked.ts';
+import { NewDisk } from './new-disk.ts';
 import { objectStore } from './object-store.ts';
 import { createScrubber, ServerLife } from './server-life.ts';
 
@@ -76,6 +87,7 @@ export class DfsPart {
   /** Accepts the names of all objects. */
   readonly objects: DfsSource;
   readonly #inline: InlineWriter;
+  readonly #newDisk: NewDisk;
   readonly #context: RoleContext;
   /** Encrypted if the node has a key. */
   readonly #streams: Streams;
@@ -87,7 +99,8 @@ export class DfsPart {
   /** It may still wait for other nodes. */
   hasStarted = false;
 
-  constructor(context: RoleContext, swim: Swim, store: BlobStore) {
+  /** @param newDiskFile exists while the store's disk is new: see `markNewDisk` */
+  constructor(context: RoleContext, swim: Swim, store: BlobStore, newDiskFile: string) {
     const { name, clock, random, logger, options, recorder } = context;
     this.#context = context;
     const streams = streamsOf(context);
@@ -110,6 +123,8 @@ export class DfsPart {
       log: replicatedLog(this.group, { clock, reads, levels, leader: () => this.#leaderAddress() }),
       meta: this.meta,
       membership: this.peers,
+      retiring: () => this.life.retiring(),
+      config: defined({ replicasDefault: options.given.dfsReplicas }),
       orders: recorder === undefined ? orders : tapOrders(orders, recorder),
       clock,
       random: random.fork('dfs'),
@@ -128,7 +143,7 @@ export class DfsPart {
     });
     this.client = this.#openClient();
     this.objects = { client: this.#openClient({ anyNames: true }), group: this.group };
-    const objects = objectStore({ ...this.objects, meta: this.meta, clock });
+    const objects = guardingQuotas(objectStore({ ...this.objects, meta: this.meta, clock }), levels);
     this.s3 = options.s3 && new S3Server({ store: objects, clock, logger, domains, tls: options.tls });
     // The S3 server at once knows the changes that are made here.
     this.access = this.s3?.access ?? new Access(objects, clock);
@@ -144,6 +159,13 @@ export class DfsPart {
       logger,
       incarnation: () => this.life.incarnation,
       ask: (request) => this.client.request(request, this.#stopping.signal),
+    });
+    this.#newDisk = new NewDisk({
+      file: newDiskFile,
+      missing: () => missingCopies(this.meta.state, name, this.life.incarnation),
+      onFilled: context.noteReady,
+      clock,
+      logger,
     });
     store.onFailed = (cause) => context.fail(cause);
   }
@@ -174,13 +196,13 @@ export class DfsPart {
     return { port, summary };
   }
 
-  /** Why this node cannot read the metadata, or why its file server is not running; undefined: both work. */
+  /** Why this node cannot read the metadata, why its file server is not running, or what its new disk lacks. */
   notReady(): Unready | undefined {
     const found = this.group.notReady();
     if (found !== undefined) return { ...found, reason: `metadata: ${found.reason}` };
     if (this.life.incarnation === 0)
       return { code: 'no-store', reason: 'its file server has not joined the store yet' };
-    if (this.#openS3 === undefined) return undefined;
+    if (this.#openS3 === undefined) return this.#newDisk.notReady();
     return { code: 'starting', reason: 'its port for S3 clients is not open yet' };
   }
 
@@ -201,6 +223,7 @@ export class DfsPart {
       if (!this.#stopping.signal.aborted) this.#context.fail(cause);
     });
     this.life.start();
+    this.#newDisk.start();
     this.scrubber.start();
     this.hasStarted = true;
     this.#context.noteReady();
@@ -218,6 +241,7 @@ export class DfsPart {
   async stop(how: RoleStop): Promise<void> {
     this.hasStarted = false;
     this.#stopping.abort();
+    this.#newDisk.stop();
     const closing = this.s3?.close(how.leave ? how.timeoutMs / 2 : 0);
     if (how.leave) await this.group.handOver().catch(() => {});
     await closing;
@@ -339,6 +363,22 @@ export class DfsPart {
     ]);
     return answers.some((answer) => answer.status === 'fulfilled' && answer.value);
   }
+}
+
+/** A leader of commit 508310f0 would store a quota that it ignores, so this node checks the level before it asks the leader. */
+function guardingQuotas(store: ObjectStore, levels: GroupLevel): ObjectStore {
+  const requireLevel = async (): Promise<void> => {
+    // An error says that this node does not lead. Then all servers can read the level, and the leader raises it.
+    const refusal = await levels.raise(quotaLevel).catch(() => undefined);
+    if (refusal !== undefined) throw dfsError('DFS_REQUEST_INVALID', { context: { problem: refusal.problem } });
+  };
+  return {
+    ...store,
+    put: (name, content, how) =>
+      hasQuota({ name, attributes: how.attributes })
+        ? requireLevel().then(() => store.put(name, content, how))
+        : store.put(name, content, how),
+  };
 }
 
 /** The metadata as a state machine with snapshots in pieces, so that they do not block the process. */

@@ -2,6 +2,8 @@ import { invariant } from '@grp/core';
 import { openBlobStore } from '@grp/dfs/node';
 import { httpError, nodeError } from '../errors.ts';
 import type { RoleContext, RunningRole } from '../role.ts';
+import { obstaclesTo, retire } from './departure.ts';
+import { markNewDisk } from './new-disk.ts';
 import { DfsPart } from './dfs-part.ts';
 import type { RepairStatus } from '@grp/dfs';
 import { hasRight, type Access } from '@grp/s3';
@@ -26,7 +28,9 @@ export async function buildDfsRole(context: RoleContext): Promise<RunningRole> {
   invariant(swim !== undefined, 'swim is built before the roles that need it');
   // The data folder is locked already.
   const store = await openBlobStore({ dir: dataDir.file(folder), exclusive: false, logger });
-  const part = new DfsPart(context, swim, store);
+  const newDiskFile = dataDir.file('dfs-new-disk');
+  if (store.status().blobs === 0) await markNewDisk(newDiskFile);
+  const part = new DfsPart(context, swim, store, newDiskFile);
   const s3 = await part.checkS3();
   const host = context.raft();
   return {
@@ -40,6 +44,8 @@ export async function buildDfsRole(context: RoleContext): Promise<RunningRole> {
     ready: () => part.notReady() === undefined,
     notReady: () => part.notReady(),
     warning: () => part.life.warning(),
+    obstacles: (name, intent) => obstaclesTo(part.client, name, intent),
+    retire: (name, how) => retire({ client: part.client, life: part.life, node: context.name }, name, how),
     routes(app) {
       host.routes(app);
       dfsRoutes(app, part, context);

@@ -34,6 +34,13 @@ const trustedBytesMax = 65_536;
 const removalsAtOnce = 64;
 const rotReportsMax = 1_000;
 const dayMs = 86_400_000;
+/**
+ * Clients may send new content to a server for this long after it has begun to retire: two heartbeats until all nodes
+ * know it, and 5 s until a client renews its view.
+ */
+const drainMs = 8_000;
+/** A new master hears of a server that retires with its next heartbeat. Until then, its answers do not name it. */
+const retiringKnownMs = 3 * heartbeatMs;
 
 /**
  * Registers a file server in the metadata. When it joins, the log gives it an incarnation, which it uses in
@@ -50,6 +57,12 @@ export class ServerLife {
   #damagedAt: Millis = -Infinity;
   #incarnation = 0;
   #epoch = 0;
+  /** The incarnation in which all content was reported. */
+  #reportedIn = 0;
+  /** `idleBeats`: heartbeats in a row at which nothing was written. Undefined: this server does not retire. */
+  #retirement: { readonly since: Millis; idleBeats: number } | undefined;
+  /** When the master last named each server that retires. */
+  readonly #retiringAt = new Map<string, Millis>();
   /** How often the server has joined since the process started. */
   livesBegun = 0;
   #living: Promise<void> | undefined;
@@ -71,6 +84,21 @@ export class ServerLife {
     this.#stop.abort();
     await this.#living;
     this.#incarnation = 0;
+  }
+
+  /** Has the copies of this server moved to others, or ends that. A restart ends it, too. */
+  setRetiring(isRetiring: boolean): void {
+    if (isRetiring === (this.#retirement !== undefined)) return;
+    const { clock, logger } = this.#options;
+    this.#retirement = isRetiring ? { since: clock.now(), idleBeats: 0 } : undefined;
+    logger.log('info', isRetiring ? 'dfs.retiring' : 'dfs.retiring-ended');
+  }
+
+  /** All servers that retire. */
+  retiring(): readonly string[] {
+    const now = this.#options.clock.now();
+    for (const [id, at] of this.#retiringAt) if (now - at > retiringKnownMs) this.#retiringAt.delete(id);
+    return [...this.#retiringAt.keys()];
   }
 
   /** Reports a damaged copy on this server to the metadata, which then creates a new copy. */
@@ -110,6 +138,7 @@ export class ServerLife {
       if (isLast || last === undefined) break;
       after = last;
     }
+    this.#reportedIn = incarnation;
     logger.log('debug', 'dfs.reported', { blobs: reported });
   }
 
@@ -167,11 +196,24 @@ export class ServerLife {
     const { signal } = this.#stop;
     while (!signal.aborted) {
       const { freeBytes } = store.status();
-      const reply = await ask({ kind: 'heartbeat', node, incarnation, freeBytes, ...abilities });
-      if (reply.kind === 'alive') this.#epoch = Math.max(this.#epoch, reply.epoch);
+      const reply = await ask({ kind: 'heartbeat', node, incarnation, freeBytes, ...abilities, ...this.#stage() });
+      if (reply.kind === 'alive') {
+        this.#epoch = Math.max(this.#epoch, reply.epoch);
+        for (const id of reply.retiring?.ids ?? []) this.#retiringAt.set(id, clock.now());
+      }
       if (reply.kind === 'expelled') return logger.log('warn', 'dfs.expelled', { incarnation });
       await sleep(clock, heartbeatMs, signal);
     }
+  }
+
+  /** What a heartbeat says about the retirement. Puts that have begun can finish before the server is closed. */
+  #stage(): { readonly isRetiring?: boolean; readonly isClosed?: boolean } {
+    const { store, clock } = this.#options;
+    const retirement = this.#retirement;
+    if (retirement === undefined) return {};
+    const isDrained = clock.now() - retirement.since >= drainMs && retirement.idleBeats >= 2;
+    if (!isDrained) retirement.idleBeats = store.status().writing === 0 ? retirement.idleBeats + 1 : 0;
+    return { isRetiring: true, isClosed: isDrained && this.#reportedIn === this.#incarnation };
   }
 
   async #reportRot(blob: string): Promise<void> {

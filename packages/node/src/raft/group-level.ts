@@ -167,8 +167,8 @@ export class GroupLevel {
   async #raise(level: number): Promise<LevelRefusal | undefined> {
     const { raft, name } = this.#ports.group();
     const { role, id: self, configuration } = raft.status();
-    // On other servers, the proposal fails with the name of the leader. If this server has the level, all have agreed.
-    if (role === 'leader' && this.#level < level) {
+    // If this server has the level, all have agreed. A follower asks, too, because its leader may be the older server.
+    if (this.#level < level) {
       const ids = new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners]);
       ids.delete(self);
       const ask = async (id: ServerId) => ({ id, reads: await this.#levelReadBy(id, {}, answerTimeoutMs) });
@@ -177,7 +177,7 @@ export class GroupLevel {
     }
     if (role === 'leader' && !this.#reach(level))
       return { problem: `${self} cannot write to its data folder; its log says why`, isFinal: false };
-    // The entry of level 1 changes nothing, also if this server has just become the leader.
+    // A follower's proposal fails with the name of the leader. If it has just become the leader, level 1 changes nothing.
     await raft.propose(levelEntry(role === 'leader' ? level : 1));
     return undefined;
   }

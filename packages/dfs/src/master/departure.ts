@@ -1,0 +1,119 @@
+// What it means for the files if a server leaves or has lost its disk. These rules only read the metadata.
+import type { BlobGroup } from '../meta/blob-table.ts';
+import { writeQuorumOf } from '../meta/records.ts';
+import type { MetaState } from '../meta/state.ts';
+import type { Departure, ServerId } from '../model.ts';
+
+/** `stop`: the server returns with its disk. `retire`: its copies are being moved, and then its disk is given up. */
+export const intents = ['stop', 'discard-disk', 'retire'] as const;
+
+/** What is planned for a server. */
+export type Intent = (typeof intents)[number];
+
+/** A running file server, as the master knows it. */
+export interface RunningServer {
+  readonly id: ServerId;
+  /** It has sent a heartbeat to this master, so the copies that the log counts are there. */
+  readonly isHeard: boolean;
+  readonly isRetiring: boolean;
+  readonly hasRoom: boolean;
+}
+
+export interface DepartureQuestion {
+  readonly node: ServerId;
+  readonly intent: Intent;
+  readonly running: readonly RunningServer[];
+  /** The replicas of new files. */
+  readonly replicasDefault: number;
+  /** The speed of the repair. */
+  readonly speed: { readonly bytesPerMs: number; readonly copiesPerMs: number };
+}
+
+/** The size of a group is estimated from so many of its blobs, because a group can have millions. */
+const sampleBlobs = 256;
+const namesMax = 3;
+
+/** The versions that have too few copies without a server. */
+export function departureOf(state: MetaState, question: DepartureQuestion): Omit<Departure, 'isClosed'> {
+  const { node, intent, running, speed } = question;
+  const others = running.filter(({ id, isRetiring }) => id !== node && (intent === 'stop' || !isRetiring));
+  const total = { versions: 0, lastCopies: 0, bytes: 0, copies: 0, copyBytes: 0 };
+  const names = new Set<string>();
+  let serversNeeded = intent === 'retire' ? writeQuorumOf(question.replicasDefault) : 0;
+  let isRepairable = true;
+  for (const group of state.blobs.groups().toSorted((a, b) => a.holders.length - b.holders.length)) {
+    const { holders, replicas, count } = group;
+    const isHolder = holders.includes(node);
+    // A disk can have copies that the log does not count, for example while its server is down.
+    if (!isHolder && intent !== 'discard-disk') continue;
+    // The master may soon delete a surplus copy, and then keeps that of a server that does not retire.
+    const othersMax = isHolder && intent !== 'retire' ? replicas - 1 : replicas;
+    const kept = Math.min(othersMax, others.filter(({ id, isHeard }) => isHeard && holders.includes(id)).length);
+    const needed = copiesNeeded(intent, replicas, others.length);
+    if (intent === 'retire') serversNeeded = Math.max(serversNeeded, writeQuorumOf(replicas));
+    if (kept >= needed) continue;
+    const bytes = bytesOf(state, group, names);
+    total.versions += count;
+    total.lastCopies += kept === 0 ? count : 0;
+    total.bytes += bytes;
+    total.copies += count * (needed - kept);
+    total.copyBytes += bytes * (needed - kept);
+    const possible = others.filter(({ id, hasRoom }) => hasRoom || holders.includes(id)).length;
+    if (holders.length === 0 || Math.min(othersMax, possible) < needed) isRepairable = false;
+  }
+  const waitMs = Math.ceil(Math.max(total.copyBytes / speed.bytesPerMs, total.copies / speed.copiesPerMs));
+  const { versions, lastCopies, bytes } = total;
+  const serversMissing = Math.max(0, serversNeeded - others.length);
+  return { versions, lastCopies, bytes, names: [...names], serversMissing, ...(isRepairable && { waitMs }) };
+}
+
+/**
+ * The copies that a version needs on other servers: a majority of its replicas, as for a put. With two replicas, one is
+ * enough, or no server could ever stop. A server that retires waits for all that the others can store.
+ */
+function copiesNeeded(intent: Intent, replicas: number, otherCount: number): number {
+  if (intent === 'retire') return Math.max(writeQuorumOf(replicas), Math.min(replicas, otherCount));
+  return Math.max(1, Math.min(writeQuorumOf(replicas), replicas - 1));
+}
+
+/** Also adds the first names of the group to `names`. */
+function bytesOf({ blobs }: MetaState, group: BlobGroup, names: Set<string>): number {
+  let [count, bytes] = [0, 0];
+  for (const copies of blobs.blobsOf(group)) {
+    if (names.size < namesMax) names.add(blobs.get(copies.blob)?.name ?? '');
+    bytes += copies.bytes;
+    if (++count === sampleBlobs) break;
+  }
+  return Math.ceil((bytes * group.count) / count);
+}
+
+/** The versions that wait for a server with a new disk. */
+export interface MissingCopies {
+  /** They have too few copies, and this server could store one. */
+  readonly versions: number;
+  /** No running server has reported a copy. */
+  readonly lost: number;
+}
+
+/**
+ * The versions that miss a copy on a server that has joined with an empty disk. The log does not say which disk a copy
+ * was on, so every version from before the join counts that misses a copy and has none on this server.
+ * Undefined: this copy of the metadata does not have the join yet, and may still count the copies of the old disk.
+ */
+export function missingCopies(state: MetaState, node: ServerId, incarnation: number): MissingCopies | undefined {
+  if (!state.isCurrent(node, incarnation)) return undefined;
+  let [versions, lost] = [0, 0];
+  for (const group of state.blobs.groups()) {
+    const { holders, replicas, count } = group;
+    if (holders.length >= replicas || holders.includes(node) || !hasOlder(state, group, incarnation)) continue;
+    if (holders.length === 0) lost += count;
+    else versions += count;
+  }
+  return { versions, lost };
+}
+
+/** Newer versions do not count, because some always miss a copy while clients write. */
+function hasOlder({ blobs }: MetaState, group: BlobGroup, position: number): boolean {
+  for (const { version } of blobs.blobsOf(group)) if (version <= position) return true;
+  return false;
+}
