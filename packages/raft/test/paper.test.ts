@@ -267,3 +267,22 @@ test('a server that lacks many entries does not become a voter', () => {
   script.ask('a', (ticket) => ({ type: 'change', ticket, steps: [{ type: 'promote', id: 'd' }] }));
   expect(script.take('a', 'refused')).toMatchObject([{ reason: 'not-caught-up' }]);
 });
+
+test('a follower that has lost entries counts for no commit until it has recovered', () => {
+  const script = new Script({ voters: ['a', 'b', 'c'], config: bare });
+  script.elect('a');
+  script.deliver();
+  script.propose('a');
+  script.lose();
+  const { term, lastIndex: match, commitIndex: before } = script.status('a');
+  const commitAfter = (recovering: { readonly recoveringLife?: number }): number => {
+    const answer = { type: 'append-response', term, match, round: 0, priority: 0, isLowOnSpace: false } as const;
+    script.receive('a', 'b', { ...answer, ...recovering });
+    script.propose('a'); // the leader counts again when its disk has an entry
+    return script.status('a').commitIndex;
+  };
+  expect(before).toBe(match - 1);
+  expect(commitAfter({ recoveringLife: 7 })).toBe(before); // the leader learns of the loss
+  expect(commitAfter({ recoveringLife: 7 })).toBe(before); // b has the entry, but may not vote yet
+  expect(commitAfter({})).toBe(match);
+});
