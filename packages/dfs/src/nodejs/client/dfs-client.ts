@@ -59,7 +59,7 @@ export interface DfsClientOptions {
    * false).
    */
   readonly anyNames?: boolean;
-  /** Number of copies of files that are put without one (default 3). */
+  /** Number of copies of files that are put without one (default: that of the nodes, `--dfs-replicas`, or 3). */
   readonly replicas?: number | undefined;
   readonly config?: Partial<ClientConfig>;
   readonly transfer?: Partial<TransferConfig>;
@@ -152,7 +152,6 @@ export interface FileStream {
 
 const lateMs = 20;
 const lateMax = 500;
-const serversDefault = 3;
 /** After the leader has refused content, small files go to the file servers first for this time. */
 const refusedMs = 2_000;
 
@@ -169,7 +168,7 @@ export class DfsClient {
   readonly #meta: MetaClient;
   readonly #views: ServerViews;
   readonly #parts: PartTables;
-  readonly #replicas: number;
+  readonly #replicas: number | undefined;
   readonly #assertName: (name: string) => void;
   readonly #runs = sharedAbortController();
   #late: { readonly blob: BlobId; readonly ack: Ack }[] = [];
@@ -192,7 +191,7 @@ export class DfsClient {
     this.#closeStreams = options.streams === undefined ? () => streams.close() : async () => {};
     this.#meta = new MetaClient(this.#ground);
     this.#parts = new PartTables(this.#meta);
-    this.#replicas = options.replicas ?? serversDefault;
+    this.#replicas = options.replicas;
     this.#assertName = options.anyNames === true ? assertStoredName : assertName;
     // An idle client must not keep the process alive.
     const viewClock = options.clock ?? systemClock({ keepsAlive: false });
@@ -220,12 +219,16 @@ export class DfsClient {
     const source = sourceOf(from, name, freesPieces);
     const isInline = isBytes && from.length <= inlineBytesMax && clock.now() >= this.#refusedUntil;
     const inline = isInline ? { content: Buffer.from(from), sha256: hash('sha256', from, 'hex') } : undefined;
-    const view = await this.#views.current();
+    const common = this.#common(signal);
+    const view = await this.#viewFor(name, replicas, common.signal).catch((cause: unknown) => {
+      source.stop();
+      throw cause;
+    });
     const put = {
       ...asked,
       name,
       requestId,
-      replicas,
+      replicas: replicas ?? view?.replicasDefault ?? serviceConfig.defaults.replicasDefault,
       bytesHint,
       view,
       inline,
@@ -235,7 +238,7 @@ export class DfsClient {
       reserveBytes: serviceConfig.defaults.reserveBytes,
     };
     const onLate = (blob: BlobId, ack: Ack): void => this.#tellLate(blob, ack);
-    const run = new PutRun(this.#ground, { put, source, onProgress, onLate, ...this.#common(signal) });
+    const run = new PutRun(this.#ground, { put, source, onProgress, onLate, ...common });
     const { serversChangedAt, holders, hasStreamed, ...done } = await run.done;
     if (isInline && hasStreamed) this.#refusedUntil = clock.now() + refusedMs;
     this.#views.heard(serversChangedAt);
@@ -351,6 +354,21 @@ export class DfsClient {
     const run = new GetRun(this.#ground, { get, into, servers, parts: this.#parts, ...this.#common(signal) });
     this.#views.keepCurrent();
     return run;
+  }
+
+  /** A put without a number of replicas waits for the view, which has the number. @throws GrpError DFS_META_UNREACHABLE */
+  async #viewFor(name: string, replicas: number | undefined, signal: AbortSignal) {
+    const { clock, config } = this.#ground;
+    const deadline = clock.now() + config.putTimeoutMs;
+    for (;;) {
+      const view = await this.#views.current();
+      if (view !== undefined || replicas !== undefined || signal.aborted) return view;
+      if (clock.now() >= deadline) {
+        const context = { timeoutMs: config.putTimeoutMs, problem: 'no answer' };
+        throw failureOf({ code: 'DFS_META_UNREACHABLE', context }, name);
+      }
+      await sleep(clock, config.retryMs, signal);
+    }
   }
 
   #common(signal: AbortSignal | undefined) {
