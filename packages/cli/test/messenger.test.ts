@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { PassThrough } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import { outputOf, commandTable, parseLine, parsePipedLine } from '../src/messenger/conversation.ts';
@@ -164,4 +165,13 @@ describe('on a terminal', () => {
     await expect.poll(() => lines).toEqual([`${long.slice(0, -3)}!${long.slice(-3)}`]);
     screen.close();
   });
+});
+
+test('the page of the messenger lists every command, with the text of !h', () => {
+  const page = readFileSync(new URL('../../../docs/systems/messenger.md', import.meta.url), 'utf8');
+  const rows = Object.entries(commandTable).map(
+    ([name, { short, takes, does }]) => `| \`${`!${short} ${takes}`.trim()}\` | \`/${name}\` | ${does} |`,
+  );
+  const found = page.split('\n').filter((line) => line.startsWith('| `!'));
+  expect(found.map((line) => line.replaceAll(/ +/g, ' ').replaceAll('\\|', '|'))).toEqual(rows);
 });

@@ -27,7 +27,7 @@ const wallKeys: Readonly<Record<string, WallAction>> = {
   up: 'previous',
 };
 
-const wallHelp = '↑↓ choose · c crash · k crash in mid-multicast · p pause or resume · r rejoin · q quit';
+const wallHelp = '↑↓ choose · c crash · k crash in mid-multicast · p pause · r rejoin · q quit';
 
 /** The textbook protocols, each with the reason why its workers can differ. */
 const weaknesses = {
