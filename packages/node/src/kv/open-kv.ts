@@ -50,12 +50,14 @@ export async function openKv({ share, ...options }: OpenKvOptions): Promise<Kv> 
   const { timeoutMs = timeoutMsDefault } = options;
   const build = (): Promise<OwnServer> => buildServer({ ...options, timeoutMs }, parts);
   if (share ?? cluster.isWorker) {
+    // All workers wait during a takeover, so the code of the server is loaded now.
+    await Promise.all([import('./role-kv.ts'), import('../raft/raft-host.ts'), import('@grp/swim')]);
     const { openShared } = await import('./shared-server.ts');
     const { dataDir, name, bind, join, expect, limits } = options;
     const settings = JSON.stringify({ name, bind, join, expect, limits });
     const warn = (code: string, text: string): void =>
       warnOf(options, { code, text, event: 'kv.shared', reason: text });
-    return openShared({ dataDir, build, settings, timeoutMs, clock, warn });
+    return openShared({ dataDir, address: bind ?? defaultBind, build, settings, timeoutMs, clock, warn });
   }
   const server = await build();
   try {

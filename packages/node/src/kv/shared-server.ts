@@ -33,6 +33,8 @@ export interface OwnServer {
 
 interface SharedOptions {
   readonly dataDir: string;
+  /** The name of the server in errors. */
+  readonly address: string;
   /** @throws GrpError NODE_DATA_DIR_LOCKED if another process has the folder */
   readonly build: () => Promise<OwnServer>;
   /** The options that all processes should agree on, as text. */
@@ -79,7 +81,7 @@ export async function openShared(options: SharedOptions): Promise<Kv> {
   const onClose = (): Promise<void> => share.close();
   if ('service' in found) return new Kv(found.service, { clock, onClose });
   share.follow(found.ended);
-  const { backend } = connectKv({ servers: ['localhost:1'], transport: share.transport, clock });
+  const { backend } = connectKv({ servers: [options.address], transport: share.transport, clock });
   const kv = new Kv(Object.assign(backend, { leaseRoute: () => share.leaseRoute() }), { clock, onClose });
   try {
     await kv.leases({ timeoutMs });
