@@ -19,6 +19,9 @@ const newReplies = `{ readonly kind: 'browsed'; readonly versions: any; readonly
  */
 const additions: Readonly<Record<string, readonly Addition[]>> = {
   ea23c49: [
+    ...values('dfs/src/node/store/blob-writer', 'export declare class BlobWriter {', ['ended']),
+    ...values('dfs/src/node/net/peers', 'export declare class Peers {', ['isClosed']),
+    ...values('dfs/src/node/store/blob-store', 'export declare class BlobStore {', ['writing', 'keep']),
     ...values('chat/src/message-list', 'export declare class MessagePage {', ['number']),
     ...values('chat/src/state', 'export interface ChatView {', [
       'appliedIndex',
@@ -103,6 +106,10 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   b3ef1ef: [
+    ...values('dfs/src/nodejs/net/peers', 'export declare class Peers {', ['isClosed']),
+    ...values('kv/src/client/live-lease', 'export declare class KvLease implements AsyncDisposable {', [
+      'keepWhileBlocked',
+    ]),
     ...values('chat/src/server/server', 'export interface ChatServer {', ['resetPassword']),
     ...values('gms/src/options', 'export interface GroupHandle<Message = Uint8Array> extends Group<Message> {', [
       'isGroupFound',
@@ -177,6 +184,11 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   '508310f': [
+    ...values('dfs/src/nodejs/store/blob-writer', 'export declare class BlobWriter {', ['ended']),
+    ...values('dfs/src/nodejs/net/peer', 'export declare class Peers {', ['isClosed']),
+    ...values('dfs/src/nodejs/store/blob-store', 'export declare class BlobStore {', ['writing', 'keep']),
+    ...values('dfs/src/meta/state', 'export declare class MetaState {', ['bytesIn']),
+    ...values('kv/src/client/lock', 'export declare class KvLease implements AsyncDisposable {', ['keepWhileBlocked']),
     ...values('dfs/src/meta/meta', 'export declare class DfsMeta {', ['level', 'raiseLevel']),
     ...values('chat/src/chat-machine', 'export declare class ChatMachine {', ['raiseLevel']),
     ...values('gms/src/api', 'export interface GroupHandle<Message = Uint8Array> extends Group<Message> {', [

@@ -12,6 +12,7 @@ const root = resolve(import.meta.dirname, '../..');
 const given: Readonly<Record<string, string>> = {
   address: `import('@grp/core').Address`,
   backup: '() => Promise<void>',
+  ca: 'string',
   cert: 'string',
   clock: `import('@grp/core').Clock`,
   cron: `{ schedule(cron: string, task: () => unknown, options: object): void }`,
@@ -20,6 +21,7 @@ const given: Readonly<Record<string, string>> = {
   histogram: `import('./histogram.ts').LatencyHistogram`,
   id: `import('@grp/core').NodeId`,
   io: `import('socket.io').Server`,
+  jobs: `import('@grp/jobs').Jobs`,
   key: 'string',
   kv: `import('@grp/kv').Kv`,
   limit: 'number',
@@ -27,6 +29,7 @@ const given: Readonly<Record<string, string>> = {
   makeReport: '(signal: AbortSignal) => Promise<void>',
   members: `{ id: import('@grp/core').NodeId; address: import('@grp/core').Address }[]`,
   network: `import('@grp/transport-udp').Network`,
+  password: 'string',
   ports: `import('@grp/gms').GroupPorts & import('@grp/raft').RaftClientPorts`,
   random: `import('@grp/core').Random`,
   show: '(...values: unknown[]) => void',
