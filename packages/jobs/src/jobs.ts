@@ -134,7 +134,8 @@ export class Jobs implements AsyncDisposable {
    * functions have returned. Other hosts then start the aborted runs again, at the latest when the lease of this host
    * ends. The store stays open. A second call can shorten the wait.
    * @throws GrpError JOB_TIME_INVALID
-   * @example process.once('SIGTERM', () => jobs.close({ wait: 25 }).then(() => kv.close()));
+   * @example
+   * process.once('SIGTERM', () => jobs.close({ wait: 25 }).then(() => kv.close()));
    */
   close(options?: CloseOptions): Promise<void> {
     const waitMs = millisOf('wait', options?.wait ?? 0);

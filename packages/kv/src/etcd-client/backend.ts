@@ -34,7 +34,8 @@ import { decodeResponse, Endpoints, headerOf, refusalOf, type EtcdCall, type Etc
 /**
  * Gives the same `Kv` as `openKv` and `connectKv` on a cluster of etcd 3.4 or later. Needs the package `@grpc/grpc-js`.
  * @throws GrpError KV_OPTION_INVALID; at the first request KV_UNAVAILABLE or KV_DENIED
- * @example await using kv = connectEtcd({ endpoints: ['https://etcd1:2379'], tls: { ca }, user: 'app', password });
+ * @example
+ * await using kv = connectEtcd({ endpoints: ['https://etcd1:2379'], tls: { ca }, user: 'app', password });
  */
 export function connectEtcd(options: EtcdClientOptions): Kv {
   const { clock = systemClock() } = options;

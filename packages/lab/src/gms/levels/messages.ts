@@ -52,6 +52,7 @@ export type Numbered =
   /** `state` is for a joiner: that of the leader's worker when it made the view. */
   | { readonly type: 'view'; readonly number: number; readonly view: LevelView; readonly state: WorkerState };
 
+/** What happens to a member. */
 export type LevelInput =
   | { readonly type: 'multicast'; readonly message: ColourChange }
   | { readonly type: 'receive'; readonly from: string; readonly wire: Wire }
@@ -74,6 +75,7 @@ export type Told =
   | { readonly type: 'state'; readonly view: number; readonly sequence?: number; readonly worker: WorkerState }
   | { readonly type: 'exclude' };
 
+/** What a member does: it sends a message, or tells its program something. */
 export type LevelEffect =
   | Exclude<Told, { readonly type: 'send' }>
   /** `inMulticast`: one of several, and the leader may be made to crash after it. */
