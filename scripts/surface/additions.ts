@@ -19,6 +19,7 @@ const newReplies = `{ readonly kind: 'browsed'; readonly versions: any; readonly
  */
 const additions: Readonly<Record<string, readonly Addition[]>> = {
   ea23c49: [
+    ...values('dfs/src/node/store/blob-reader', 'export declare class BlobReader {', ['outlive']),
     ...values('dfs/src/node/store/blob-writer', 'export declare class BlobWriter {', ['ended']),
     ...values('dfs/src/node/net/peers', 'export declare class Peers {', ['isClosed']),
     ...values('dfs/src/node/store/blob-store', 'export declare class BlobStore {', ['writing', 'keep']),
@@ -184,6 +185,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   '508310f': [
+    ...values('dfs/src/nodejs/store/blob-reader', 'export declare class BlobReader {', ['outlive']),
     ...values('dfs/src/nodejs/store/blob-writer', 'export declare class BlobWriter {', ['ended']),
     ...values('dfs/src/nodejs/net/peer', 'export declare class Peers {', ['isClosed']),
     ...values('dfs/src/nodejs/store/blob-store', 'export declare class BlobStore {', ['writing', 'keep']),
