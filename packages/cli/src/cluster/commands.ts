@@ -124,6 +124,8 @@ Logs, data and recordings are in --dir. "lab replay" and "lab export" read the r
   async run({ flags }) {
     const dir = dirOf(flags);
     const interruption = this.armSignals(() => killClusterNow(dir));
+    if (flags['token-file'] !== undefined)
+      this.say('The nodes of a local cluster listen on loopback and ask for no token, so --token-file is not used.');
     if (flags.role?.includes('chat') === true) await buildPage(this);
     const progress = await openProgress(!this.jsonEnabled());
     try {
