@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { clusterModel } from '../src/console/cluster-state.ts';
 import { eventLines, IncidentLog } from '../src/console/incidents.ts';
+import { JobIncidents } from '../src/console/job-incidents.ts';
 
 const start = Date.parse('2026-01-02T03:04:05.000Z');
 
@@ -282,6 +283,24 @@ test('a leader on the smaller side of a partition goes on if it has the majority
 test('an outage in which no node fails has its own card, and a normal election has none', () => {
   const outage = (forMs: number) => cards(...told(10_000, role(1, null)), ...told(10_000 + forMs, role(2, 'n1')));
   expect([outage(300), outage(5_000)]).toEqual([[], [['No writes to the chat', 'No server knew a leader.']]]);
+});
+
+test('a job that has failed for a while has a card after it works again', async () => {
+  const runs = ['ok', 'failed', 'timeout', 'ok'].map((result, index) => {
+    return { result, host: 'n2', startedAt: start + index * 60_000, endedAt: start + index * 60_000 + 50 };
+  });
+  const { jobs } = clusterModel(
+    { nodes: [{ name: 'n1', documents: { 'job.ls': { jobs: [{ name: 'bills' }] } } }] },
+    start,
+  );
+  expect(await new JobIncidents(async () => runs.toReversed()).of(jobs, start + 600_000)).toMatchObject([
+    {
+      title: 'The job bills failed',
+      startedAt: start + 60_000,
+      backAt: start + 180_050,
+      effects: ['2 runs failed: timeout on n2.'],
+    },
+  ]);
 });
 
 test('events that are no events change nothing, and old ones are forgotten', () => {

@@ -116,6 +116,9 @@ describe('three servers with files and jobs', () => {
           `^The job invoices fails ${time}: no paper on b\\. .*:\n {2}grp job runs invoices --node 127.0.0.1:\\d+$`,
         ),
       );
+    await expect
+      .poll(async () => (await get(nodes[0], '/v1/cluster/overview')).body['incidents'])
+      .toContainEqual(expect.objectContaining({ title: 'The job invoices fails' }));
     await jobs.close();
     await post(nodes[0], '/v1/jobs/invoices', { action: 'remove' });
   });

@@ -180,7 +180,7 @@ function Past({ state: { incidents, events, nodes } }: { readonly state: Cluster
     <Panel id="past" title="The last hours">
       <ul class="incidents">
         {incidents.slice(0, incidentsShown).map(({ title, nodes: failed, startedAt, downAt, backAt, effects }) => (
-          <li key={`${startedAt} ${failed[0]}`} data-incident={failed.join(' ')} data-open={backAt === undefined}>
+          <li key={`${startedAt} ${title}`} data-incident={failed.join(' ')} data-open={backAt === undefined}>
             <StateSign state={backAt === undefined ? 'down' : 'alive'} />
             <span>
               <b>{title}</b> {whenText(startedAt)}

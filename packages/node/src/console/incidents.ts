@@ -87,6 +87,8 @@ export class IncidentLog {
   readonly #silent = new Set<string>();
   /** Members whose messages to the group wait, and since when. */
   readonly #waiting = new Map<string, number>();
+  /** The logs of the cluster. A history can also have those of roles that no node has any more. */
+  #logs: readonly string[] | undefined;
   /** The times in which nodes say that they did not run. */
   #downtimes: Downtime[] = [];
   /** For each node, the last time up to which its own history is known. */
@@ -112,6 +114,7 @@ export class IncidentLog {
   /** Takes the state of the cluster, because a node that has ended tells nothing, and without swim nobody reports it. */
   look({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, now: number): void {
     const by = rows.find(({ isSelf }) => isSelf)?.name ?? '';
+    if (raft.length > 0) this.#logs = raft.map(({ name }) => name);
     const missed: Fact[] = [];
     for (const { name, state, changedAt, group, reach, silentSince } of rows) {
       if (reach === 'ok') this.#heardAt.set(name, now);
@@ -164,7 +167,7 @@ export class IncidentLog {
     });
     const sides = new Map(failures.map((failure) => [failure, sidesOf(failure)]));
     const roles = groupBy(
-      facts.filter((fact) => fact.kind === 'role'),
+      facts.filter((fact) => fact.kind === 'role').filter(({ group }) => this.#logs?.includes(group) !== false),
       ({ group }) => group,
     );
     // What others say about a node counts only as long as the node has not told its own history.
@@ -182,6 +185,7 @@ export class IncidentLog {
       if (isStop && !outages.some((outage) => outage.cause === members && isLong(outage))) return [];
       const { failed, others } = sides.get(members) ?? { failed: [], others: [] };
       const backAt = Math.max(...members.map((member) => member.backAt ?? Infinity));
+      const logs = [...roles].flatMap(([group, [first]]) => ((first?.at ?? 0) < downAtOf(members) ? group : []));
       const until = failures[index + 1]?.[0].startedAt ?? Infinity;
       const waits = groupSentence(facts, failed, { from: startedAt - beforeMs, until: until - beforeMs });
       return {
@@ -190,7 +194,7 @@ export class IncidentLog {
         startedAt,
         downAt: downAtOf(members),
         backAt: backAt === Infinity ? undefined : backAt,
-        effects: [...waits, ...logSentences([...roles.keys()], outages, members)],
+        effects: [...waits, ...logSentences(logs, outages, members)],
       };
     });
     const alone = outages.filter((outage) => outage.cause === undefined && isLong(outage)).map(outageIncident);

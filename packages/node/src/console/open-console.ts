@@ -301,7 +301,15 @@ export function openConsole(parts: ConsoleParts): () => void {
   clusterRoutes(app, { cluster: view, clock, token, name, hub, eventClientsMax, recording });
   clusterEventRoutes(app, events, eventClientsMax);
   const admits = peerAdmission({ token, name, clock });
-  overviewRoutes(app, { cluster: view, clock, history, name, admits, tokenOf: (header) => tokenOf(header) ?? token() });
+  overviewRoutes(app, {
+    cluster: view,
+    clock,
+    history,
+    name,
+    get,
+    admits,
+    tokenOf: (header) => tokenOf(header) ?? token(),
+  });
   // If this node stops, the page continues at another one.
   const others = (): readonly string[] =>
     peers()

@@ -1,12 +1,14 @@
 import { parseRecord, type Clock } from '@grp/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { asDocument } from '../api/route.ts';
+import { settlesWithin } from '../waiting.ts';
 import { charts } from './charts.ts';
 import { Answers, type NodeRow } from './cluster-state.ts';
 import { compressed, type ClusterView } from './cluster.ts';
 import { summarize, type ClusterSummary } from './health.ts';
 import type { History, HistoryKind } from './history.ts';
 import { eventLines, type EventLine, type Incident, IncidentLog } from './incidents.ts';
+import { JobIncidents } from './job-incidents.ts';
 import { number, type Json } from './read.ts';
 
 /** The state of a cluster, as `/v1/cluster/overview` tells it. */
@@ -19,21 +21,30 @@ export interface ClusterOverview extends ClusterSummary {
 
 const incidentsMax = 20;
 const eventsMax = 200;
+const runsMs = 500;
 
 interface OverviewParts {
   readonly cluster: ClusterView;
   readonly clock: Clock;
   readonly history: History;
   readonly name: () => string;
+  /** Answers a GET of this node's HTTP API. */
+  readonly get: (path: string) => Promise<{ readonly body: string }>;
   readonly tokenOf: (header: string | undefined) => string | undefined;
   /** Whether a request comes from another node. */
   readonly admits: (request: FastifyRequest) => boolean;
 }
 
 /** Puts the reports of all nodes together, with what has happened in the last hours. */
-function createOverview({ cluster, clock, history, name: ownName }: OverviewParts) {
+function createOverview({ cluster, clock, history, get, name: ownName }: OverviewParts) {
   const answers = new Answers();
   const incidents = new IncidentLog();
+  const jobIncidents = new JobIncidents(async (job) => {
+    const answer = get(`/v1/jobs/${encodeURIComponent(job)}`);
+    return (await settlesWithin(clock, answer, { ms: runsMs }))
+      ? parseRecord((await answer).body)?.['runs']
+      : undefined;
+  });
   /** For each node: the time of its newest event that is known here. */
   const known = new Map<string, number>();
 
@@ -82,9 +93,12 @@ function createOverview({ cluster, clock, history, name: ownName }: OverviewPart
       const model = answers.take({ nodes }, now);
       await readEvents(model.rows, token);
       incidents.look(model, now);
+      const failedJobs = await jobIncidents.of(model.jobs, now);
       return {
         ...summarize(model),
-        incidents: incidents.incidents().slice(0, incidentsMax),
+        incidents: [...incidents.incidents(), ...failedJobs]
+          .toSorted((a, b) => b.startedAt - a.startedAt)
+          .slice(0, incidentsMax),
         events: eventLines(linesOf(history.since('events', 0, ownBytesMax))).slice(0, eventsMax),
       };
     },
