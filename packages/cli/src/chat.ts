@@ -1,16 +1,14 @@
 import { randomBytes } from 'node:crypto';
-import { mkdir, rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { defined, GrpError, sanitizeText, isRecord, formatAddress, parseAddress } from '@grp/core';
+import { GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
 import type { ChatClient, ChatMessage, ChatRoom } from '@grp/chat';
 import { anySignal } from '@grp/core/compat';
 import { Args } from './frame/oclif.ts';
 import type { Interfaces } from '@oclif/core';
 import type { Terminal } from '@grp/node/api';
 import { cliError, usageError } from './frame/errors.ts';
-import { readStdin, readSecret, pipedLines, readTextFile } from './frame/input.ts';
-import { writeAtomically, isAlive, readRunningState, type ClusterNode } from './cluster/state.ts';
+import { readStdin, pipedLines, readTextFile } from './frame/input.ts';
+import { isAlive, readRunningState, type ClusterNode } from './cluster/state.ts';
 import { type Colours, localTime, document, jsonText } from './frame/output.ts';
 import { dirOf, GrpCommand, type GlobalFlags, command } from './frame/base.ts';
 import {
@@ -26,6 +24,7 @@ import { GroupClient } from './client/group-client.ts';
 import { list, text, argument, toggle, optionalArgument, whole } from './frame/flags.ts';
 import { RaftCommand } from './frame/route-command.ts';
 import { openBackupTarget, transfer } from './frame/transfer.ts';
+import { forgetLogin, keepLogin, readLogin, type Login } from './chat-logins.ts';
 import { nextStepsText } from './raft.ts';
 
 interface PasswordQuestion {
@@ -55,70 +54,6 @@ async function readPasswords(fromStdin: boolean, questions: readonly PasswordQue
     passwords.push(password);
   }
   return passwords;
-}
-
-/** An account that is logged in from this folder. */
-interface Login {
-  readonly name: string;
-  readonly token: string;
-  /** The servers that the login has named. Later commands use them if they name none. */
-  readonly servers?: readonly string[] | undefined;
-}
-
-/** The last login, which is used without `--as`. */
-const lastFile = 'chat-login.json';
-const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,31}$/;
-
-/** Each account has its own file, so that several people can use one folder. */
-function fileOf(dir: string, name: string): string {
-  return join(dir, `chat-login-${name.toLowerCase()}.json`);
-}
-
-/**
- * The login of an account in a folder, or the last login there. Undefined: nobody is logged in.
- * @throws GrpError CHAT_NOT_LOGGED_IN if this account is not logged in, CLI_KEY_FILE_OPEN if others may read the file
- */
-export async function readLogin(dir: string, name?: string): Promise<Login | undefined> {
-  const last = await readLoginFile(join(dir, lastFile));
-  if (name === undefined || isSame(last, name)) return last;
-  const own = namePattern.test(name) ? await readLoginFile(fileOf(dir, name)) : undefined;
-  if (own !== undefined) return own;
-  throw new GrpError({
-    code: 'CHAT_NOT_LOGGED_IN',
-    kind: 'denied',
-    message: `${sanitizeText(name)} is not logged in from ${dir}.`,
-    hint: 'Log in first: grp chat login NAME. Several accounts can be logged in at once.',
-  });
-}
-
-export async function keepLogin(dir: string, login: Login): Promise<void> {
-  await mkdir(dir, { recursive: true });
-  if (namePattern.test(login.name)) await writeAtomically(fileOf(dir, login.name), login, 0o600);
-  await writeAtomically(join(dir, lastFile), login, 0o600);
-}
-
-/** Deletes one login. Those of other accounts stay. */
-export async function forgetLogin(dir: string, { name }: Pick<Login, 'name'>): Promise<void> {
-  if (namePattern.test(name)) await rm(fileOf(dir, name), { force: true });
-  if (isSame(await readLoginFile(join(dir, lastFile)), name)) await rm(join(dir, lastFile), { force: true });
-}
-
-function isSame(login: Login | undefined, name: string): boolean {
-  return login?.name.toLowerCase() === name.toLowerCase();
-}
-
-async function readLoginFile(file: string): Promise<Login | undefined> {
-  let text: string;
-  try {
-    text = await readSecret(file);
-  } catch (cause) {
-    if ((cause as { readonly code?: unknown }).code === 'CLI_FILE_UNREADABLE') return undefined;
-    throw cause;
-  }
-  const value: unknown = JSON.parse(text);
-  if (!isRecord(value) || typeof value['name'] !== 'string' || typeof value['token'] !== 'string') return undefined;
-  const servers = Array.isArray(value['servers']) ? value['servers'].map(String) : undefined;
-  return { name: value['name'], token: value['token'], ...defined({ servers }) };
 }
 
 const pauseMs = 1_000;

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { forgetLogin, keepLogin, readLogin } from '../src/chat.ts';
+import { forgetLogin, keepLogin, readLogin } from '../src/chat-logins.ts';
 
 function folder(): string {
   const dir = mkdtempSync(join(tmpdir(), 'grp-logins-'));

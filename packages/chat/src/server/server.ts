@@ -29,7 +29,7 @@ import { schema } from '../gen/schema.ts';
 import { AttemptWindows, addressKey, LoginLimits } from './login-limits.ts';
 import { serverConfig, type ServerConfig } from '../config.ts';
 import { Conversation } from './conversation.ts';
-import { ChatOperations, type Caller, type LabelledMessage } from './operations.ts';
+import { ChatOperations, type Caller, type RoomFacts, type LabelledMessage } from './operations.ts';
 import { createPasswordHasher } from './passwords.ts';
 import { grpcError } from './status.ts';
 
@@ -229,15 +229,7 @@ function unaryHandlers(operations: ChatOperations, config: ServerConfig, now: ()
   const registrations = new AttemptWindows(registrationWindowMs, now);
   const roomPage = async ({ limit, from }: RequestOf<'listRooms'>, unread: boolean, caller: Caller) => {
     const { rooms, next } = await operations.roomPage({ limit, from: Number(from), unread }, caller);
-    return {
-      rooms: rooms.map(({ label: name, invitedOnly = false, deletedMessages = 0, ...facts }) => ({
-        name,
-        ...facts,
-        invitedOnly,
-        deletedMessages,
-      })),
-      next,
-    };
+    return { rooms: rooms.map(roomOf), next };
   };
   return {
     register: async ({ request, caller, peer }) => {
@@ -306,4 +298,8 @@ function sessionOf({ token = '' }: Caller): string {
 /** Converts a message for clients. */
 export function messageOf({ room, message }: LabelledMessage): Message {
   return { ...message, room };
+}
+
+function roomOf({ label: name, invitedOnly = false, deletedMessages = 0, ...facts }: RoomFacts) {
+  return { name, ...facts, invitedOnly, deletedMessages };
 }

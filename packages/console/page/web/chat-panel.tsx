@@ -282,9 +282,7 @@ function Log({ chat, room, self, at }: ChatPanelProps & { readonly room: string 
     <>
       <div class="messages" role="log" aria-label="Messages" tabIndex={0} ref={log} onScroll={noteScroll}>
         {first > 1 && <button onClick={() => void chat.earlier()}>Show earlier messages</button>}
-        {messages.length === 0 && waiting.length === 0 && (
-          <p class="empty">{chat.isLoaded.value ? 'No messages yet.' : 'Waiting for the messages …'}</p>
-        )}
+        {messages.length === 0 && waiting.length === 0 && <NoMessages chat={chat} />}
         {messages.map((message, index) => (
           <OneMessage
             key={message.sequence}
@@ -305,6 +303,10 @@ function Log({ chat, room, self, at }: ChatPanelProps & { readonly room: string 
       )}
     </>
   );
+}
+
+function NoMessages({ chat }: { readonly chat: ChatStore }): JSX.Element {
+  return <p class="empty">{chat.isLoaded.value ? 'No messages yet.' : 'Waiting for the messages …'}</p>;
 }
 
 /** A message that no server has confirmed. */

@@ -33,15 +33,12 @@ interface SessionPage {
 }
 
 /** Who is logged in, and whether the node is there. When it has gone for good, the page goes on at another node. */
-export function createSession({ move, isBound, restart }: SessionPage) {
+export function createSession(page: SessionPage) {
   /** `undefined` until the node has said who is logged in, and after the end of the session; `null`: nobody. */
   const session = signal<Session | null | undefined>(undefined);
-  /** Since when the node behind the page does not answer. */
-  const awaySince = signal<number | undefined>(undefined);
+  const { awaySince, others, moveOn } = watchNode(page, look);
   /** Since when the node answers, but the chat does not. */
   const stalledSince = signal<number | undefined>(undefined);
-  /** Kept while the node is away. */
-  let others: readonly string[] = [];
   let hasEnded = false;
 
   /** Asks, and notes whether the node answers and whether the session still holds. @throws ApiError */
@@ -70,7 +67,7 @@ export function createSession({ move, isBound, restart }: SessionPage) {
   function end(): void {
     if (hasEnded) return;
     hide();
-    restart();
+    page.restart();
   }
 
   function take(found: Session | null): void {
@@ -78,21 +75,13 @@ export function createSession({ move, isBound, restart }: SessionPage) {
     if (known && (known.name !== found?.name || known.proof !== found.proof)) end();
     if (hasEnded) return;
     session.value = found;
-    if (found !== null) ({ others } = found);
-  }
-
-  /** Ends the session at the node. @throws ApiError the node does not answer, so the cookie is still there */
-  async function deleteSession(): Promise<void> {
-    await watched('/api/session', { method: 'DELETE' }).catch((cause: ApiError) => {
-      if (cause.code === away || cause.code === 'HTTP') throw cause;
-    });
-    forgetOrRemember(logoutKey, undefined);
+    if (found !== null) others.value = found.others;
   }
 
   /** Asks who is logged in. An error says nothing about that. */
   async function look(): Promise<void> {
     try {
-      if (remembered(logoutKey) !== undefined) await deleteSession();
+      if (remembered(logoutKey) !== undefined) await deleteSession(watched);
       const found = await watched<Session | { readonly name: null }>('/api/session');
       stalledSince.value = undefined;
       take(found.name === null ? null : found);
@@ -103,29 +92,10 @@ export function createSession({ move, isBound, restart }: SessionPage) {
     }
   }
 
-  async function lookElsewhere(): Promise<void> {
-    await look();
-    if (awaySince.value === undefined) return;
-    if (Date.now() - awaySince.value > patienceMs && !isBound()) await moveOn();
-    setTimeout(() => void lookElsewhere(), lookAgainMs);
-  }
-
-  /** Goes on at another node at once, if one answers. */
-  async function moveOn(): Promise<void> {
-    const found = await firstThere(others);
-    if (found !== undefined) move(found);
-  }
-
   async function enter(path: string, body: object): Promise<void> {
     take(await watched<Session>(path, { method: 'POST', body }));
   }
 
-  let isAway = false;
-  effect(() => {
-    const wasAway = isAway;
-    isAway = awaySince.value !== undefined;
-    if (isAway && !wasAway) setTimeout(() => void lookElsewhere(), lookAgainMs);
-  });
   void look();
 
   return {
@@ -143,10 +113,47 @@ export function createSession({ move, isBound, restart }: SessionPage) {
     async logOut() {
       hide();
       forgetOrRemember(logoutKey, 'wanted');
-      await deleteSession().catch(() => {});
-      restart();
+      await deleteSession(watched).catch(() => {});
+      page.restart();
     },
   };
+}
+
+/** While the node is away, looks for it again and again, and goes on at another one if that lasts. */
+function watchNode({ move, isBound }: SessionPage, look: () => Promise<void>) {
+  /** Since when the node behind the page does not answer. */
+  const awaySince = signal<number | undefined>(undefined);
+  /** Where other nodes serve the page. */
+  const others = signal<readonly string[]>([]);
+
+  /** Goes on at another node at once, if one answers. */
+  async function moveOn(): Promise<void> {
+    const found = await firstThere(others.value);
+    if (found !== undefined) move(found);
+  }
+
+  async function lookElsewhere(): Promise<void> {
+    await look();
+    if (awaySince.value === undefined) return;
+    if (Date.now() - awaySince.value > patienceMs && !isBound()) await moveOn();
+    setTimeout(() => void lookElsewhere(), lookAgainMs);
+  }
+
+  let isAway = false;
+  effect(() => {
+    const wasAway = isAway;
+    isAway = awaySince.value !== undefined;
+    if (isAway && !wasAway) setTimeout(() => void lookElsewhere(), lookAgainMs);
+  });
+  return { awaySince, others, moveOn };
+}
+
+/** Ends the session at the node. @throws ApiError the node does not answer, so the cookie is still there */
+async function deleteSession(send: (path: string, question: Question) => Promise<unknown>): Promise<void> {
+  await send('/api/session', { method: 'DELETE' }).catch((cause: ApiError) => {
+    if (cause.code === away || cause.code === 'HTTP') throw cause;
+  });
+  forgetOrRemember(logoutKey, undefined);
 }
 
 /** Why a request failed, as the node says it, or `AWAY`: the node did not answer. */
