@@ -43,7 +43,8 @@ function problemOf(words: readonly string[]): string | undefined {
     if (word === '--') return undefined;
     const flag = /^--?[a-z]/.test(word) ? word.split('=', 1)[0] : undefined;
     const found = known.find(
-      ([name, { char, aliases = [] }]) => flag === `-${char}` || [name, ...aliases].includes(flag?.slice(2) ?? ''),
+      ([name, { char, aliases = [] }]) =>
+        flag === `-${char}` || [name, `no-${name}`, ...aliases].includes(flag?.slice(2) ?? ''),
     )?.[1];
     if (flag === undefined) given++;
     else if (found === undefined && !['--help', '-h'].includes(flag)) return `no flag ${flag}`;
