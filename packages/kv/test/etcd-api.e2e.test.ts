@@ -333,7 +333,7 @@ test('an unknown field of a request is skipped, also a negative number', async (
     const error = await new Promise((done) =>
       client.makeUnaryRequest(`/etcdserverpb.KV/${name}`, same, same, later, done),
     );
-    expect(error, name).toBeNull();
+    expect({ name, error }).toEqual({ name, error: null });
   }
 });
 
