@@ -1,9 +1,11 @@
 import { execFile, spawnSync } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
+import { randomBytes, X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { connect } from 'node:tls';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 // @boundaries-ignore the same small client as in the server's own tests
@@ -98,6 +100,38 @@ test('a node refuses S3 clients until it has joined the store, so that they use 
   await late.stop();
 });
 
+test('after a reload, S3 clients get the new certificate', async () => {
+  const files = { tlsCert: join(dir, 'cert.pem'), tlsKey: join(dir, 'key.pem') };
+  const issue = async (prefix: string): Promise<string> => {
+    const read = (name: string) => readFile(new URL(`../../tracker/test/fixtures/${prefix}${name}`, import.meta.url));
+    await writeFile(files.tlsCert, await read('cert.pem'));
+    await writeFile(files.tlsKey, await read('key.pem'), { mode: 0o600 });
+    return new X509Certificate(await read('cert.pem')).fingerprint256;
+  };
+  const old = await issue('');
+  const node = await createNode({
+    roles: ['dfs'],
+    bind: '127.0.0.1:0',
+    s3: '127.0.0.1:0',
+    dataDir: join(dir, 'tls'),
+    ...files,
+  });
+  onTestFinished(() => node.stop());
+  await node.start();
+  while (!node.status().ready) await pause(50);
+  const served = async (): Promise<string> => {
+    const socket = connect({ host: '127.0.0.1', port: node.status().ports.s3, rejectUnauthorized: false });
+    await once(socket, 'secureConnect');
+    const { fingerprint256 } = socket.getPeerCertificate();
+    socket.destroy();
+    return fingerprint256;
+  };
+  expect(await served()).toBe(old);
+  const renewed = await issue('renewed-');
+  await node.reload();
+  expect(await served()).toBe(renewed);
+});
+
 test('a port that another program uses is named, with what to do', async () => {
   const options = { name: 'taken', roles: ['dfs'], dataDir: join(dir, 'taken'), bind: '127.0.0.1:0' } as const;
   await expect(createNode({ ...options, http: '127.0.0.1:0', s3: `127.0.0.1:${portOf(0)}` })).rejects.toMatchObject({
@@ -177,6 +211,22 @@ test('operators see how much each bucket contains, also of more files than are c
     { name: 'space', objects: 1_000, bytes: 4_000, olderBytes: 8, uploadBytes: 9 },
     { name: 'space-2', ...none },
   ]);
+});
+
+test('each node counts all objects and parts for the quota of a bucket', async () => {
+  const clients = nodes.map((_, index) => new TestClient(portOf(index), key));
+  const put = async (index: number, name: string, bytes: number) =>
+    (await clients[index]?.send('PUT', `/limited/${name}`, { body: new Uint8Array(bytes) }))?.status;
+  expect(await post('bucket', { name: 'limited', owner: 'ann', quota: '1kB' })).toMatchObject({ quota: 1_000 });
+  await upload(clients[0] as TestClient, '/limited/a', [Buffer.alloc(600)]);
+  expect([await put(1, 'b', 401), await put(2, 'b', 400), await put(0, 'c', 1)]).toEqual([403, 200, 403]);
+  await clients[1]?.send('DELETE', '/limited/a');
+  expect(await put(2, 'c', 600)).toBe(200);
+  expect(await post('bucket', { name: 'limited', quota: 'lots' })).toMatchObject({
+    error: { code: 'NODE_REQUEST_INVALID' },
+  });
+  expect(await post('bucket', { name: 'limited', quota: 'none' })).toMatchObject({ quota: null });
+  expect(await put(0, 'd', 1)).toBe(200);
 });
 
 test('a node that crashes is not needed', async () => {

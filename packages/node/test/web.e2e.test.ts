@@ -182,8 +182,8 @@ test('an invitation makes an account that is in the room, and the files of a roo
 test('the rights to a bucket are those of S3 clients', async () => {
   const { cookie } = await logIn();
   // As `grp dfs restore` stores it, because one node cannot keep three copies.
-  const share = async (rights: object) => {
-    const record = encodeURIComponent(JSON.stringify({ owner: 'bob', createdAt: 0, rights }));
+  const share = async (rights: object, quota?: number) => {
+    const record = encodeURIComponent(JSON.stringify({ owner: 'bob', createdAt: 0, rights, quota }));
     const headers = { 'grp-objects': 'true', 'grp-attributes': record };
     const url = `${node.status().http}/v1/dfs/files/%2Fs3%2Fbucket%2Fbackup?replicas=1`;
     expect((await fetch(url, { method: 'PUT', headers, body: '' })).status).toBe(201);
@@ -215,6 +215,9 @@ test('the rights to a bucket are those of S3 clients', async () => {
   expect(await listed()).toEqual([['backup/a', 'backup/b'], 'backup/b']);
   await share({ '@Ann': 'write' });
   expect(await all()).toEqual([200, 200, 201, 200]);
+  await share({ '@Ann': 'write' }, 10);
+  const put = async (body: string) => (await send('PUT', 'files/backup/d?replicas=1', body)) === 201;
+  expect([await put('too much for it'), await put('fits')]).toEqual([false, true]);
 });
 
 test('a new password needs the old one', async () => {

@@ -82,6 +82,11 @@ export function s3ErrorOf(cause: unknown): S3Error {
   const isFull = cause.code === 'DFS_NO_SERVERS' && Number(running) >= Number(needed);
   if (isFull)
     return new S3Error('QuotaExceeded', 'The disks of the nodes are full. Delete objects, or add disks or nodes.');
+  if (cause.code === 'DFS_NO_SERVERS')
+    return new S3Error(
+      'ServiceUnavailable',
+      `${cause.message} Start more nodes, or start a node that stays alone with --dfs-replicas 1.`,
+    );
   if (cause.code === 'DFS_FULL') return new S3Error('QuotaExceeded', cause.message);
   if (cause.code === 'DFS_BUSY') return new S3Error('SlowDown', cause.message);
   return new S3Error(codesOfKinds[cause.kind] ?? 'InternalError', cause.message);

@@ -42,6 +42,7 @@ export const withoutEffect = {
     'x-amz-api-version',
     'x-amz-te',
     'x-amz-cf-id',
+    'x-amz-tagging-count',
   ],
   parameters: ['bucket-region', 'metadata'],
 } as const;
@@ -49,7 +50,15 @@ export const withoutEffect = {
 const owner = 'x-amz-expected-bucket-owner';
 const metadata = 'x-amz-meta-*';
 /** They describe a new object. Some clients repeat them in all their requests. */
-const description = ['x-amz-acl', 'x-amz-tagging', metadata, 'x-amz-checksum-algorithm', 'x-amz-checksum-type'];
+const description = [
+  'x-amz-metadata-directive',
+  'x-amz-tagging-directive',
+  'x-amz-acl',
+  'x-amz-tagging',
+  metadata,
+  'x-amz-checksum-algorithm',
+  'x-amz-checksum-type',
+];
 const ofSignature = ['x-amz-date', 'x-amz-content-sha256'];
 const ofContent = [
   'x-amz-decoded-content-length',
@@ -168,7 +177,7 @@ export const operations: readonly Operation[] = [
     method: 'PUT',
     about: 'object',
     isCopy: true,
-    headers: [...ofNewObject, ...ofSource, 'x-amz-metadata-directive', 'x-amz-tagging-directive'],
+    headers: [...ofNewObject, ...ofSource],
     run: copyObject,
   },
   {

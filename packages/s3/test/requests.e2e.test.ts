@@ -93,6 +93,21 @@ describe('a request that the server does not know', () => {
   });
 });
 
+test('the headers that s3cmd repeats when it copies an object are accepted', async () => {
+  const bucket = await newBucket();
+  await ann.send('PUT', `${bucket}/a`, { body: 'x' });
+  const headers = {
+    'x-amz-metadata-directive': 'REPLACE',
+    'x-amz-tagging-count': '1',
+    'x-amz-storage-class': 'STANDARD',
+  };
+  const requests = [
+    ann.send('POST', `${bucket}/b`, { query: { uploads: '' }, headers }),
+    ann.send('PUT', `${bucket}/b`, { headers: { ...headers, 'x-amz-copy-source': `${bucket}/a` } }),
+  ];
+  expect(await Promise.all(requests.map(codeOf))).toEqual(['200', '200']);
+});
+
 describe('a checksum', () => {
   test.each(checksumAlgorithms)('%s is checked in a header and in a link', async (algorithm) => {
     const path = `${await newBucket()}/a`;

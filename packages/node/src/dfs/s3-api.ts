@@ -1,4 +1,4 @@
-import type { Right } from '@grp/core';
+import { GrpError, type Right } from '@grp/core';
 import type { Access, Bucket, BucketSpace, KeyLimits } from '@grp/s3';
 import { asDocument, bytesText, choice, get, isoTime, pairs, post, text, toggle, type Terminal } from '../api/route.ts';
 
@@ -20,12 +20,17 @@ function limitsDocument({ readOnly = false, createsBuckets = true }: KeyLimits) 
   return { readOnly, createsBuckets };
 }
 
-const sizePattern = '^(?:none|([0-9]{1,15}(?:[.][0-9]{1,3})?) ?(?:([kKMGTP])(i)?)?B?)$';
-
-/** `500MB`, `1.5GiB` or a number of bytes. Undefined: `none`. */
+/** `500MB`, `1.5GiB` or a number of bytes. Undefined: `none`. @throws GrpError NODE_REQUEST_INVALID */
 function bytesOf(size: string): number | undefined {
-  const [, digits, unit = ' ', binary] = new RegExp(sizePattern).exec(size) ?? [];
-  if (digits === undefined) return undefined;
+  if (size === 'none') return undefined;
+  const [, digits, unit = ' ', binary] = /^(\d{1,15}(?:\.\d{1,3})?) ?(?:([KMGTP])(i)?)?B?$/i.exec(size) ?? [];
+  if (digits === undefined)
+    throw new GrpError({
+      code: 'NODE_REQUEST_INVALID',
+      kind: 'usage',
+      message: `The quota ${JSON.stringify(size)} is not a size.`,
+      hint: 'Write a number and a unit, such as 500MB or 2GiB, or none.',
+    });
   const factor = (binary === undefined ? 1_000 : 1_024) ** ' KMGTP'.indexOf(unit.toUpperCase());
   return Math.min(Number.MAX_SAFE_INTEGER, Math.round(Number(digits) * factor));
 }
@@ -153,12 +158,10 @@ People and programs are those that have keys. "*" is everybody, also without a k
       owner: text('who owns it; needed for a new bucket', 64, 'USER'),
       allow: { ...pairs('rights of others: read, write, owner or none'), shown: 'USER=RIGHT', schema: rightsSchema },
       versions: choice('on: keep all versions; off: keep no more versions from now on', ['on', 'off']),
-      quota: {
-        ...text('limit for all its versions and unfinished uploads: 500MB, 2GiB, or none', 32, 'SIZE'),
-        schema: { type: 'string', pattern: sizePattern },
-      },
+      quota: text('limit for all its versions and unfinished uploads: 500MB, 2GiB, or none', 32, 'SIZE'),
     },
     answer: async (access: Access, { name, owner, allow = {}, versions, quota }) => {
+      const limit = quota === undefined ? {} : { quota: bytesOf(quota) };
       if (owner !== undefined) await access.createBucket({ name, owner }, true);
       const bucket = await access.changeBucket(name, (known) => {
         const rights = Object.entries({ ...known.rights, ...allow }).filter(([, right]) => right !== 'none');
@@ -167,7 +170,7 @@ People and programs are those that have keys. "*" is everybody, also without a k
         return {
           ...(owner !== undefined && { owner }),
           ...(versioning !== undefined && { versioning }),
-          ...(quota !== undefined && { quota: bytesOf(quota) }),
+          ...limit,
           rights: Object.fromEntries(rights) as Record<string, Right>,
         };
       });
