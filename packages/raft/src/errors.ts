@@ -91,6 +91,11 @@ export const raftError = defineErrors({
     message: 'The folder $folder belongs to the server $owner of the group $ownerGroup, not to $id.',
     hint: 'Give each server a folder of its own.',
   },
+  RAFT_OTHER_GROUP: {
+    kind: 'conflict',
+    message: 'The folder $folder has another group $group than the server $other.',
+    hint: 'To join that group, stop this server, move its folder away, start it with a new id, and add it with raft.change. Nothing was deleted.',
+  },
   RAFT_STOPPED: {
     kind: 'failure',
     message: '$id has stopped: $reason.',

@@ -212,6 +212,8 @@ export interface FoundingOptions {
 const lookMs = 200;
 /** A node that has not answered for this time does not count. */
 const forgetMs = 1_500;
+/** How long a running node that has never answered delays the founding. It may belong to the group. */
+const silentPeerMs = 10_000;
 const roundTimeoutMs = 3_000;
 const pauseMsMax = 1_000;
 
@@ -231,6 +233,8 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
   readonly #rules: FoundingRules;
   readonly #deadlines = new Deadlines<'look' | 'round'>();
   readonly #seen = new Map<string, Seen>();
+  /** The peers that have not answered yet, with the time of the first question. Null: it has answered. */
+  readonly #silentSince = new Map<string, Millis | null>();
   readonly #granted = new Set<string>();
   readonly #saving = new Map<number, () => void>();
   #peers: readonly FoundingPeer[] = [];
@@ -305,7 +309,10 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     const memory = this.#memory;
     this.#deadlines.set('look', this.#now + lookMs);
     if (memory === undefined) {
-      for (const peer of this.#peers) this.#ask(peer, { kind: 'look', from });
+      for (const peer of this.#peers) {
+        if (!this.#silentSince.has(peer.name)) this.#silentSince.set(peer.name, this.#now);
+        this.#ask(peer, { kind: 'look', from });
+      }
       return this.#decide();
     }
     const { round } = memory;
@@ -331,8 +338,12 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     const unanswered = this.#peers.filter(({ name }) => !this.#seen.has(name)).length;
     const situation = { self: self.name, candidates, expect, unanswered };
     const decision = decideFounding({ ...situation, searchingSince: this.#searchingSince, now: this.#now });
+    const silent = this.#peers.find(
+      ({ name }) => this.#now - (this.#silentSince.get(name) ?? -Infinity) < silentPeerMs,
+    );
     if (decision.action === 'wait') this.waitsFor = decision.reason;
     else if (decision.action === 'follow') this.waitsFor = `${decision.name} creates the group`;
+    else if (silent !== undefined) this.waitsFor = `${silent.name} has not said yet whether it has the group`;
     else this.#propose(candidates);
   }
 
@@ -380,6 +391,7 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
   #hear(from: string, question: FoundingQuestion, answer: FoundingAnswer): void {
     const memory = this.#memory;
     if (question.kind === 'look') {
+      this.#silentSince.set(from, null);
       if (memory !== undefined) return;
       if (answer.kind === 'member') return this.#finish({ type: 'found-group', through: from });
       const peer = this.#peers.find(({ name }) => name === from);

@@ -16,10 +16,13 @@ export interface Hello {
   readonly to: string;
   /** The address of `from`, for receivers that do not know it yet. */
   readonly address: string;
+  /** The id of the sender's group. Older releases do not send it, and ignore it. */
+  readonly groupId?: string | undefined;
 }
 
-export function encodeHello({ group, from, to, address }: Hello): Uint8Array {
-  return new ByteWriter(64).varint(magic).varint(wireVersion).text(group).text(from).text(to).text(address).finish();
+export function encodeHello({ group, from, to, address, groupId = '' }: Hello): Uint8Array {
+  const writer = new ByteWriter(64).varint(magic).varint(wireVersion).text(group).text(from).text(to).text(address);
+  return (groupId === '' ? writer : writer.text(groupId)).finish();
 }
 
 /** Undefined: this is not a hello of this protocol and version. */
@@ -27,7 +30,8 @@ export function decodeHello(bytes: Uint8Array): Hello | undefined {
   const reader = new ByteReader(bytes);
   if (reader.varint() !== magic || reader.varint() !== wireVersion) return undefined;
   const hello = { group: reader.text(), from: reader.text(), to: reader.text(), address: reader.text() };
-  return reader.isBroken ? undefined : hello;
+  const rest = reader.remaining > 0 ? { groupId: reader.text() } : {};
+  return reader.isBroken ? undefined : { ...hello, ...rest };
 }
 
 /** The body of a keep-alive. Only for streams whose other side has sent one before. */

@@ -27,7 +27,7 @@ interface LinkOptions {
   readonly logger: Logger;
   readonly addresses: PeerAddresses;
   /** The first frame of each stream. */
-  readonly hello: Uint8Array;
+  readonly hello: () => Uint8Array;
   /** `isPlain`: without encryption, so the peer has not proved that it has the key. */
   readonly onOpen: (isPlain: boolean) => void;
   readonly onBroken: () => void;
@@ -171,7 +171,7 @@ export class Link {
       silentTicks: 0,
     };
     this.#connection = connection;
-    stream.write(frameOf(hello));
+    stream.write(frameOf(hello()));
   }
 
   /** Every byte on this stream shows that the peer reads it. */

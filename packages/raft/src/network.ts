@@ -123,6 +123,7 @@ export class RaftNetwork {
   learn(group: string, id: ServerId, addresses: readonly string[]): void {
     const learned = this.#learned.get(group) ?? new Map<ServerId, readonly string[]>();
     this.#learned.set(group, learned.set(id, addresses));
+    if (addresses.length === 0) learned.delete(id);
     this.#groups.get(group)?.learn(id, addresses);
   }
 
@@ -246,8 +247,19 @@ const addressBooksMax = 256;
 /** Accepted streams are closed after this many ticks of silence: 3 s. */
 const silentTicksMax = 6;
 
+/** Keeps apart two groups with the same name. */
+export interface GroupGreeting {
+  /** The text with which this server opens a stream to another one. */
+  greeting(): string;
+  /** Whether a stream with this text is accepted. It is empty if the sender has none. */
+  admits(from: ServerId, greeting: string): boolean;
+  /** False: the clients may mean another group, so their requests are refused. */
+  mayServe(): boolean;
+}
+
 interface GroupOptions {
   readonly group: string;
+  readonly groupId?: GroupGreeting | undefined;
   readonly self: ServerId;
   /** The address for other servers (default: where it listens). */
   readonly address?: string | undefined;
@@ -323,7 +335,7 @@ class Group {
 
   learn(id: ServerId, addresses: readonly string[]): void {
     if (id === this.self) return;
-    if (!this.#addresses.has(id) && this.#addresses.size >= addressBooksMax) return;
+    if (!this.#addresses.has(id) && (addresses.length === 0 || this.#addresses.size >= addressBooksMax)) return;
     this.#book(id).learn(addresses);
     this.#links.get(id)?.hurry(false);
   }
@@ -340,9 +352,10 @@ class Group {
 
   /**
    * `isPlain`: the port is encrypted, but this stream is not. Undefined: the stream is refused, because its sender must
-   * use the key.
+   * use the key, or belongs to another group.
    */
-  accepted(stream: ByteStream, { from, address }: Hello, isPlain: boolean): Joined | undefined {
+  accepted(stream: ByteStream, { from, address, groupId = '' }: Hello, isPlain: boolean): Joined | undefined {
+    if (this.#options.groupId?.admits(from, groupId) === false) return undefined;
     if (isPlain && this.#unproven?.has(from) !== true) return undefined;
     const accepted: Accepted = { from, address, isPlain, givesSigns: false, silentTicks: 0 };
     this.#accepted.set(stream, accepted);
@@ -455,7 +468,7 @@ class Group {
   #link(id: ServerId): Link {
     const known = this.#links.get(id);
     if (known !== undefined) return known;
-    const { group, address = this.#ports.self, connected, disconnected } = this.#options;
+    const { group, address = this.#ports.self, connected, disconnected, groupId } = this.#options;
     const { plaintext, dial, clock, logger } = this.#ports;
     const link = new Link({
       group,
@@ -465,7 +478,7 @@ class Group {
       clock,
       logger,
       addresses: this.#book(id),
-      hello: frames.encodeHello({ group, from: this.self, to: id, address }),
+      hello: () => frames.encodeHello({ group, from: this.self, to: id, address, groupId: groupId?.greeting() }),
       onOpen: (isPlain) => {
         if (!isPlain) this.#proved(id);
         connected(id);

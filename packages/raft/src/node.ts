@@ -16,7 +16,7 @@ import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from './con
 import type { MembershipStep } from './effects.ts';
 import { raftError } from './errors.ts';
 import { openRaftStorage, type LogStorage } from './log-storage.ts';
-import type { RaftNetwork } from './network.ts';
+import type { GroupGreeting, RaftNetwork } from './network.ts';
 import { RaftMachine, type RaftStatus } from './protocol/machine.ts';
 import { Replica, type Ended, type ReadEnded } from './replica.ts';
 import { SessionedStateMachine, type StateMachine } from './state-machine.ts';
@@ -46,6 +46,8 @@ export interface RaftOptions {
   readonly id: ServerId;
   /** Groups of one process share its port (default `raft`). */
   readonly group?: string;
+  /** Refuses servers of other groups with the same name (default: only the name counts). */
+  readonly groupId?: GroupGreeting;
   readonly stateMachine: StateMachine;
   /** The address for other servers (default: that of the network). */
   readonly address?: string;
@@ -183,6 +185,7 @@ class RaftNode implements Raft {
     });
     const peers = network.join({
       group,
+      groupId: this.#options.groupId,
       self: id,
       address,
       payloads,
@@ -297,12 +300,12 @@ class RaftNode implements Raft {
 
   /** Carries out a request of a client. */
   #serve(replica: Replica, payload: ClientRequest['payload'], answer: (response: ClientResponse) => void): void {
-    const { id, clients, stateMachine } = this.#options;
+    const { id, clients, stateMachine, groupId } = this.#options;
     const refuse = (reason: string, leader?: ServerId): ClientResponse => {
       const address = leader && replica.status().configuration.addresses[leader];
       return { type: 'not-done', reason: isClientRefusal(reason) ? reason : 'refused', leader: address ?? '' };
     };
-    if (this.#endedFor !== undefined) return answer(refuse('stopped'));
+    if (this.#endedFor !== undefined || groupId?.mayServe() === false) return answer(refuse('stopped'));
     if (clients !== true) {
       const { role, leader } = replica.status();
       // The leader decides whether clients are served.

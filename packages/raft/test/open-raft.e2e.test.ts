@@ -189,3 +189,20 @@ test('a group that serves no clients says so, and so does a state machine withou
     disk.close();
   }
 });
+
+test('a server whose folder has another group is refused, and keeps its data', async () => {
+  const addresses = await freeAddresses(['a', 'b', 'c']);
+  const alone = await open('a', { a: addresses['a'] as string });
+  await alone.propose({ name: 'visits', add: 5 });
+  await alone.close();
+  const [b] = await Promise.all([open('b', addresses), open('c', addresses)]);
+  await b.propose({ name: 'visits', add: 1 });
+  const a = await open('a', addresses);
+  const refusal = () => a.read({ name: 'visits' }, { isStale: true }).catch((cause: unknown) => cause);
+  await expect
+    .poll(refusal)
+    .toMatchObject({ code: 'RAFT_OTHER_GROUP', message: expect.stringContaining(join(folder, 'a')) });
+  expect(await connect(addresses).propose({ name: 'visits', add: 1 })).toBe(2);
+  await a.close();
+  expect(await (await open('a', await freeAddresses(['a']))).read({ name: 'visits' })).toBe(5);
+});

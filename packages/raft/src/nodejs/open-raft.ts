@@ -7,7 +7,6 @@ import {
   type Address,
   type AnyLogger,
   type Codec,
-  type Disk,
   type GrpError,
   type Millis,
   type Streams,
@@ -21,6 +20,7 @@ import { raftError } from '../errors.ts';
 import { RaftNetwork } from '../network.ts';
 import { createRaft, type Raft } from '../node.ts';
 import { typedStateMachine, type TypedStateMachine } from '../state-machine.ts';
+import { claimFolder, identify, openKeeper, otherGroupError } from './server-folder.ts';
 
 /** The options of a server. */
 export interface OpenRaftOptions<Command, Answer, Query> {
@@ -65,7 +65,7 @@ export interface RaftServer<Command, Answer, Query> {
   /**
    * Returns the state machine's answer. Works on every server, because followers forward to the leader. Each command is
    * carried out once.
-   * @throws as `propose` of `RaftClient`
+   * @throws as `propose` of `RaftClient`; RAFT_OTHER_GROUP
    */
   propose(command: Command, options?: { readonly signal?: AbortSignal }): Promise<Answer>;
   /**
@@ -80,7 +80,8 @@ export interface RaftServer<Command, Answer, Query> {
 }
 
 /**
- * Starts one server of a group. It does not wait for the other servers, but `propose` and `read` do.
+ * Starts one server of a group. With an empty folder, it asks the other servers for at most 3 s whether the group exists.
+ * It does not wait for a majority, but `propose` and `read` do.
  * @throws GrpError RAFT_SERVER_UNNAMED, RAFT_FOLDER_TAKEN, DISK_LOCKED, NETWORK_PORT_IN_USE, ADDRESS_INVALID, CONFIG_INVALID
  * @example
  * let total = 0;
@@ -115,7 +116,7 @@ export async function openRaft<Command, Answer, Query = Command>(
     ends.push(() => disk.close());
     const log = await openLog({ disk, clock, logger });
     ends.push(() => log.close());
-    await claimFolder(disk, { id, group });
+    const owner = await claimFolder(disk, { id, group });
     const port = await openNetwork({ bind: options.bind ?? address, logger });
     ends.push(() => port.close());
     const streams = protectedStreams(port.streams, key);
@@ -123,14 +124,24 @@ export async function openRaft<Command, Answer, Query = Command>(
     ends.push(() => network.close());
     const { priority = 0, preset = 'lan', config = {} } = options;
     const stateMachine = typedStateMachine(options.stateMachine, codec);
-    const bootstrap = { voters: Object.keys(servers), addresses: servers };
+    let opened: Raft | undefined;
+    const onFault = options.onFault ?? endProcess;
+    const keeper = openKeeper({ id, group, servers, disk, network, clock, logger, onFault, raft: () => opened });
+    ends.push(() => keeper.stop());
+    const isNew = log.recovered.hardState === undefined;
+    const first = await identify(keeper, { disk, owner, servers, isNew });
     const raft = createRaft(
       { log, network, clock, logger, defer: setImmediate },
-      { id, group, address, priority, preset, config, clients: true, stateMachine, bootstrap },
+      { id, group, groupId: keeper.groupId, address, priority, preset, config, clients: true, stateMachine, ...first },
     );
-    raft.on((event) => event.type === 'fault' && (options.onFault ?? endProcess)(event.error));
+    raft.on((event) => {
+      if (event.type === 'fault') onFault(event.error);
+      else if (event.type === 'role') keeper.notice();
+    });
     await raft.start();
     ends.push(() => raft.stop());
+    opened = raft;
+    keeper.notice();
     const asked = { servers: Object.values(servers), group, codec, ...(timeoutMs !== undefined && { timeoutMs }) };
     const client = new RaftClient<Command, Answer, Query>({ streams, clock, resolve }, asked);
     ends.push(() => client.close());
@@ -138,11 +149,7 @@ export async function openRaft<Command, Answer, Query = Command>(
     const closeOnce = (): Promise<void> => (closing ??= close());
     return {
       raft,
-      propose: (command, given = {}) => client.propose(command, given),
-      async read(query, { isStale = false, signal } = {}) {
-        if (options.stateMachine.query === undefined) throw raftError('RAFT_QUERIES_REFUSED', { context: { group } });
-        return isStale ? options.stateMachine.query(query) : client.read(query, signal && { signal });
-      },
+      ...requestsOf(client, { options, group, otherGroup: () => otherGroupError(keeper, disk, group) }),
       close: closeOnce,
       [Symbol.asyncDispose]: closeOnce,
     };
@@ -152,42 +159,34 @@ export async function openRaft<Command, Answer, Query = Command>(
   }
 }
 
+/** `propose` and `read` of a server. `otherGroup` returns the error for a server that must not serve. */
+function requestsOf<Command, Answer, Query>(
+  client: RaftClient<Command, Answer, Query>,
+  {
+    options: { stateMachine },
+    group,
+    otherGroup,
+  }: { options: OpenRaftOptions<Command, Answer, Query>; group: string; otherGroup: () => GrpError | undefined },
+): Pick<RaftServer<Command, Answer, Query>, 'propose' | 'read'> {
+  return {
+    propose(command, given = {}) {
+      const refusal = otherGroup();
+      return refusal === undefined ? client.propose(command, given) : Promise.reject(refusal);
+    },
+    async read(query, { isStale = false, signal } = {}) {
+      if (stateMachine.query === undefined) throw raftError('RAFT_QUERIES_REFUSED', { context: { group } });
+      const refusal = otherGroup();
+      if (refusal !== undefined) throw refusal;
+      return isStale ? stateMachine.query(query) : client.read(query, signal && { signal });
+    },
+  };
+}
+
 /** Ends the process, because a stopped server should not look like a working one. */
 function endProcess(error: GrpError): void {
   queueMicrotask(() => {
     throw error;
   });
-}
-
-const file = 'server.json';
-const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
-
-interface Owner {
-  readonly id: string;
-  readonly group: string;
-}
-
-/**
- * Stores in a folder to which server its log belongs. A server with the log of another one could vote twice.
- * @throws GrpError RAFT_FOLDER_TAKEN
- */
-async function claimFolder(disk: Disk & { readonly folder: string }, { id, group }: Owner): Promise<void> {
-  const owner = await readOwner(disk);
-  if (owner !== undefined) {
-    if (owner.id === id && owner.group === group) return;
-    const context = { folder: disk.folder, owner: owner.id, ownerGroup: owner.group, id };
-    throw raftError('RAFT_FOLDER_TAKEN', { context });
-  }
-  const draft = `${file}.new`;
-  await disk.write(draft, 0, encoder.encode(JSON.stringify({ id, group })));
-  await disk.sync(draft);
-  await disk.rename(draft, file);
-  await disk.syncDirectory('');
-}
-
-async function readOwner(disk: Disk): Promise<Owner | undefined> {
-  if (!(await disk.list('')).includes(file)) return undefined;
-  return JSON.parse(decoder.decode(await disk.read(file, 0, await disk.size(file)))) as Owner;
 }
 
 /** The port of addresses without one. */

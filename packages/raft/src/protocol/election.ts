@@ -59,7 +59,8 @@ export function onElectionTimeout(state: RaftState): void {
   const { election, leader, role } = state;
   if (role === 'leader') return;
   if (!isElectable(state)) {
-    if (role !== 'follower') stepDown(state);
+    // A learner starts no election, but must not report a leader that it no longer hears.
+    if (role !== 'follower' || !state.isVoter) stepDown(state);
     return waitForElection(state, state.now + electionTimeoutMs(state));
   }
   if (role !== 'follower') election.failedRounds++;

@@ -23,3 +23,9 @@ export type { Command, Configuration, Entry, HardState, LogIndex, LogPosition } 
 export type { Payload, RoleName, ServerId, SnapshotInfo, Term } from '../types.ts';
 export { decodeMessage, encodeMessage } from '../messages.ts';
 export { PayloadCodec } from '../payload.ts';
+export { isGroupMemory, isPeerFacts, isPeerQuestion } from '../group/facts.ts';
+export type { GroupMemory, PeerAnswer, PeerFacts, PeerQuestion, Verdict } from '../group/facts.ts';
+export { GroupKeeper, type KeeperPorts, type Origin } from '../group/keeper.ts';
+export type { RunningServer, Surroundings } from '../group/state.ts';
+export { votersMax, votersMin, type Obstacle } from '../group/votes.ts';
+export { allVoters } from './configurations.ts';

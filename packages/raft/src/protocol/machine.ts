@@ -50,6 +50,8 @@ export interface FollowerStatus {
   readonly match: LogIndex;
   readonly next: LogIndex;
   readonly mode: 'probe' | 'replicate' | 'snapshot';
+  /** The time since its last answer. */
+  readonly silentMs?: Millis;
 }
 
 /**
@@ -121,7 +123,10 @@ export class RaftMachine implements Machine<Input, Effect> {
       isRecovering: state.recovery.isNeeded,
       stoppedFor: state.stoppedFor,
       followers: Object.fromEntries(
-        [...leading.followers].map(([id, { match, next, mode }]) => [id, { match, next, mode }]),
+        [...leading.followers].map(([id, { match, next, mode, heardAt }]) => [
+          id,
+          { match, next, mode, silentMs: state.now - heardAt },
+        ]),
       ),
       votes: state.role === 'leader' ? [] : [...election.votes].flatMap(([id, isGranted]) => (isGranted ? id : [])),
     };

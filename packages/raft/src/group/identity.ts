@@ -1,0 +1,191 @@
+// Which group a server belongs to: how a group gets its id, and what happens when servers of two groups meet.
+//
+// The id is not in the log, because older releases must be able to apply every entry. Instead, each voter proposes one,
+// and takes the smallest that it hears from another voter. When all voters have stored the same id, it is final.
+import { foundingPatienceMs, type Millis } from '@grp/core';
+import { allVoters, majority } from '../protocol/configurations.ts';
+import type { ServerId } from '../types.ts';
+import type { GroupFacts, GroupId, GroupMemory } from './facts.ts';
+import { hasServer, knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
+
+/** How long a majority of the listed servers waits for the others, one of which may have a group already. */
+const listPatienceMs: Millis = 3_000;
+
+export function newGroupId({ random, now, wallOffsetMs }: GroupState, state: GroupId['state']): GroupId {
+  const time = Math.max(0, Math.floor(now + wallOffsetMs));
+  const digits = (value: number, count: number): string => value.toString(16).padStart(count, '0');
+  return { value: `${digits(time, 12)}${digits(random.nextU32(), 8)}`, state };
+}
+
+/** The group's id in the greeting of a stream; empty: this server has none. */
+export function greetingOf({ groupId }: GroupMemory): string {
+  return groupId === undefined ? '' : `${groupId.state === 'final' ? '=' : '?'}${groupId.value}`;
+}
+
+/** Whether a server may send the messages of raft to this one. Older releases, and new servers, greet without an id. */
+export function admits(state: GroupState, from: ServerId, greeting: string): boolean {
+  const { status, memory } = state;
+  if (status === undefined) return false;
+  // Nobody can lead a group without its only voter. This holds even before the group has an id.
+  const isOnlyVoter = allVoters(status.configuration).join(' ') === status.id;
+  if (isOnlyVoter && !hasServer(state, from)) return false;
+  const own = greetingOf(memory);
+  if (own === '' || greeting === '' || own.slice(1) === greeting.slice(1)) return true;
+  return own.startsWith('?') && greeting.startsWith('?');
+}
+
+/** Whether a peer is known to hold the log of another group with the same name. */
+function isOfOtherGroup(state: GroupState, { facts, verdict }: KnownPeer): boolean {
+  const { memory, identity, status } = state;
+  const { view } = facts;
+  const [own, other] = [memory.groupId, view?.groupId];
+  if (view?.phase !== 'member' || own === undefined || other === undefined) return false;
+  if (status === undefined || status.lastIndex === 0 || view.lastIndex === 0) return false;
+  if (view.lineage !== identity?.lineage) return true;
+  if (own.value === other.value || (own.state !== 'final' && other.state !== 'final')) return false;
+  // A server with an assigned id may belong to the group with the final one, or may have been removed from it.
+  if (own.state === 'assigned') return verdict?.hasYou === false && !verdict.hasRemovedYou;
+  if (other.state === 'assigned') return !hasServer(state, facts.id) && status.configurationIndex === 0;
+  return true;
+}
+
+/** The newest news of a server of this group, from whichever address. */
+export function peerOf(state: GroupState, id: ServerId): KnownPeer | undefined {
+  const all = knownPeers(state).filter((peer) => peer.facts.id === id && !isOfOtherGroup(state, peer));
+  const newestFirst = all.toSorted((a, b) => b.heardAt - a.heardAt);
+  return newestFirst.find(({ reach }) => reach === 'answers') ?? newestFirst[0];
+}
+
+/** The servers of other groups that claim to belong to this cluster. */
+export function strangersOf(state: GroupState): readonly KnownPeer[] {
+  const former = state.identity?.former ?? [];
+  // The servers of a former group stop by themselves.
+  return knownPeers(state).filter(
+    (peer) => peer.isInvited && isOfOtherGroup(state, peer) && !former.includes(peer.facts.id ?? ''),
+  );
+}
+
+/**
+ * Negative: when two groups meet, `a` goes on and `b` refuses to serve. So one stray server cannot stop a cluster. The
+ * group with more running servers wins, then the one with more voters, then the one that was joined, then the older one.
+ */
+function compareGroups(a: GroupFacts, b: GroupFacts): number {
+  const [one = '', other = ''] = [a.groupId?.value, b.groupId?.value];
+  return (
+    b.runningCount - a.runningCount ||
+    b.voters.length - a.voters.length ||
+    Number(a.hasSeeds) - Number(b.hasSeeds) ||
+    (one < other ? -1 : Number(one > other))
+  );
+}
+
+/** The server of the strongest group among these. */
+function strongest(peers: readonly KnownPeer[]): KnownPeer | undefined {
+  return peers.toSorted((a, b) => compareGroups(a.facts.view as GroupFacts, b.facts.view as GroupFacts))[0];
+}
+
+/** A server of the group to which this one gives way; undefined: this server's group goes on. */
+export function rivalOf(state: GroupState, own: GroupFacts): KnownPeer | undefined {
+  const best = strongest(strangersOf(state));
+  return best?.facts.view !== undefined && compareGroups(best.facts.view, own) < 0 ? best : undefined;
+}
+
+/** The servers of this cluster that belong to some group and answer. */
+export function invitedMembers(state: GroupState): readonly KnownPeer[] {
+  return knownPeers(state).filter(
+    ({ isInvited, reach, facts }) => isInvited && reach === 'answers' && facts.view?.phase === 'member',
+  );
+}
+
+/** The id that this server should store next. It equals the stored one if there is nothing to do. */
+export function nextGroupId(state: GroupState): GroupId | undefined {
+  const { groupId: own } = state.memory;
+  const phase = phaseOf(state);
+  if (phase === 'new') {
+    // A new server chooses its group before it is added, so that two groups cannot both add it.
+    const offered = strongest(invitedMembers(state))?.facts.view;
+    if (offered === undefined) return own;
+    return offered.groupId?.state === 'final' ? offered.groupId : undefined;
+  }
+  if (phase !== 'member' || own?.state === 'final') return own;
+  if (own === undefined) return newGroupId(state, 'assigned');
+  return agreedId(state, own);
+}
+
+function agreedId(state: GroupState, own: GroupId): GroupId {
+  const { identity, status } = state;
+  const fellows = knownPeers(state).filter(
+    ({ facts, verdict }) =>
+      facts.view?.phase === 'member' && facts.view.lineage === identity?.lineage && verdict?.hasYou === true,
+  );
+  // A server that has founded the group has helped to make its id final. So another final id is that of another group.
+  const final = fellows
+    .map(({ facts }) => facts.view?.groupId)
+    .find((id) => id?.state === 'final' && (id.value === own.value || own.state === 'assigned'));
+  if (final !== undefined) return final;
+  const voters = status === undefined ? [] : allVoters(status.configuration).filter((id) => id !== status.id);
+  const proposals = voters.map((id) => fellows.find(({ facts }) => facts.id === id)?.facts.view?.groupId);
+  if (hasServer(state, status?.id) && proposals.every((id) => id?.value === own.value))
+    return { value: own.value, state: 'final' };
+  return proposals.reduce<GroupId>(
+    (least, id) => (id !== undefined && id.state !== 'final' && id.value < least.value ? id : least),
+    own,
+  );
+}
+
+/**
+ * Whether this server has begun as a first voter although the group exists: no other server answered when it started.
+ * It has stored nothing, so it can still become a new server.
+ */
+export function mustStartOver(state: GroupState): boolean {
+  const { groupId: own } = state.memory;
+  if (own?.state !== 'founded' || state.status?.lastIndex !== 0) return false;
+  return invitedMembers(state).some(
+    ({ facts: { view } }) => view?.groupId?.state === 'final' && view.groupId.value !== own.value,
+  );
+}
+
+/** Whether a contact has not said yet which group it has. */
+function isUndecided(state: GroupState, address: string): boolean {
+  const peer = state.peers.get(address);
+  return peer?.reach !== 'answers' || peer.facts?.view?.phase === 'starting';
+}
+
+/**
+ * What a server with an empty folder becomes if a list names it as a first voter; undefined: it must wait. If the group
+ * exists, this server may have lost its disk, and must not vote again with the same id (Ongaro 2014, §11.7.2).
+ */
+export function listedBeginning(state: GroupState): 'first-voter' | 'new-server' | undefined {
+  const { surroundings, peers, now, startedAt, looking } = state;
+  const hasGroup = knownPeers(state).some(
+    ({ isInvited, facts: { view }, verdict }) =>
+      isInvited &&
+      (verdict?.isSuperseded === true ||
+        view?.groupId?.state === 'final' ||
+        (view?.phase === 'member' && verdict?.hasYou === false)),
+  );
+  if (hasGroup) return 'new-server';
+  const contacts = surroundings.contacts.map((address) => peers.get(address));
+  if (contacts.some((peer) => peer === undefined || peer.reach === 'unknown')) return undefined;
+  const presentCount = 1 + contacts.filter((peer) => peer?.reach === 'answers' && peer.facts !== undefined).length;
+  // A minority cannot elect a leader, so it can still start over.
+  if (presentCount < majority(looking?.listedCount ?? 1)) return 'first-voter';
+  const isMissing = surroundings.contacts.some((address) => isUndecided(state, address));
+  return isMissing && now - startedAt < listPatienceMs ? undefined : 'first-voter';
+}
+
+/**
+ * Whether a single voter still waits for the answers of its contacts. It needs nobody to serve, but its folder may be
+ * left from a trial, while the other nodes have the real group.
+ */
+export function isChecking(state: GroupState): boolean {
+  const { hasChecked, status, surroundings, now, startedAt, memory } = state;
+  if (hasChecked || now - startedAt >= foundingPatienceMs) return false;
+  if (status === undefined) return true;
+  if (allVoters(status.configuration).length !== 1 || surroundings.contacts.length === 0) return false;
+  return (
+    memory.groupId?.state !== 'final' ||
+    status.lastIndex === 0 ||
+    surroundings.contacts.some((address) => isUndecided(state, address))
+  );
+}

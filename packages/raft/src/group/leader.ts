@@ -1,0 +1,153 @@
+// The leader's care for its group: it adds new servers, moves the votes, forgets dead learners, and tells a server that
+// stops when it may go.
+import type { Millis } from '@grp/core';
+import type { MembershipStep } from '../effects.ts';
+import { allServers, allVoters } from '../protocol/configurations.ts';
+import type { RaftStatus } from '../protocol/machine.ts';
+import type { ServerId } from '../types.ts';
+import { nodeOfServer } from './facts.ts';
+import { peerOf } from './identity.ts';
+import { hasServer, knownPeers, type GroupState, type KnownPeer, type RunningServer } from './state.ts';
+import { isForgotten, voteSteps, type ServerHealth, type VoteSituation } from './votes.ts';
+
+/** A server that lacks more entries cannot take a vote yet. */
+const entriesBehindMax = 256;
+/** A follower that has not answered the leader for this time, and answers no questions, is missing. */
+const silenceMs: Millis = 1_500;
+/** Most servers in the configuration to which the leader adds more by itself. */
+const serversMax = 256;
+
+function isRunning(state: GroupState, status: RaftStatus, id: ServerId): boolean {
+  if (id === status.id || peerOf(state, id)?.reach === 'answers') return true;
+  // The oldest release answers no questions.
+  const follower = status.followers[id];
+  return follower !== undefined && follower.mode !== 'probe' && (follower.silentMs ?? 0) < silenceMs;
+}
+
+/** Notes since when each server has been missing. */
+export function noteAbsences(state: GroupState, status: RaftStatus): void {
+  const { absentSince, now } = state;
+  const missing = allServers(status.configuration).filter((id) => !isRunning(state, status, id));
+  for (const id of absentSince.keys()) if (!missing.includes(id)) absentSince.delete(id);
+  for (const id of missing) if (!absentSince.has(id)) absentSince.set(id, now);
+}
+
+/** The health of each server. The leader knows the progress of its followers; other servers go by their answers. */
+export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) => ServerHealth {
+  const servers = allServers(status.configuration);
+  const running = servers.filter((id) => isRunning(state, status, id));
+  const healths = new Map(
+    servers.map((id): [ServerId, ServerHealth] => {
+      const facts = peerOf(state, id)?.facts;
+      const follower = status.followers[id];
+      const hasLog =
+        follower === undefined ||
+        (follower.mode === 'replicate' && follower.match >= status.commitIndex - entriesBehindMax);
+      const isSelf = id === status.id;
+      return [
+        id,
+        {
+          absentMs: running.includes(id) ? undefined : state.now - (state.absentSince.get(id) ?? state.now),
+          isCaughtUp: isSelf ? status.isCaughtUp : hasLog && facts?.view?.isCaughtUp !== false,
+          isLeaving: isSelf ? state.leavingSince !== undefined : facts?.view?.isLeaving === true,
+          isReplaced: running.some((other) => other !== id && nodeOfServer(other) === nodeOfServer(id)),
+        },
+      ];
+    }),
+  );
+  return (id) => healths.get(id) ?? { absentMs: 0, isCaughtUp: false, isLeaving: false, isReplaced: false };
+}
+
+/** Undefined: only an operator changes the servers of this group. */
+function voteSituation(state: GroupState, status: RaftStatus): VoteSituation | undefined {
+  const { voters: own } = state.options;
+  if (own === undefined) return undefined;
+  const { configuration, configurationIndex } = status;
+  const minima = allServers(configuration).map((id) => peerOf(state, id)?.facts.view?.votersMin ?? 0);
+  const bounds = { min: Math.max(own.min, ...minima), max: own.max };
+  return { configuration, isFirst: configurationIndex === 0, healthOf: healthIn(state, status), bounds };
+}
+
+/** Whether a server outside the configuration is new and asks to be added, or was dropped and has returned. */
+function asksToJoin(state: GroupState, { facts, isInvited }: KnownPeer): boolean {
+  const { groupId: own } = state.memory;
+  const { view, wantsIn } = facts;
+  if (view === undefined) return wantsIn && isInvited;
+  if (view.isLeaving) return false;
+  const chosen = view.groupId?.state === 'final' ? view.groupId.value : undefined;
+  if (wantsIn) return isInvited && chosen === (own?.state === 'final' ? own.value : undefined);
+  return (
+    view.phase === 'member' && view.lineage === state.identity?.lineage && chosen !== undefined && chosen === own?.value
+  );
+}
+
+/** The running servers that the leader should add. */
+function newServers(state: GroupState, status: RaftStatus): readonly RunningServer[] {
+  const peers = knownPeers(state).filter(({ reach }) => reach === 'answers');
+  const asking = peers
+    .filter((peer) => asksToJoin(state, peer))
+    .map(({ facts: { node, id, peer } }) => ({ name: node, id: id ?? '', address: peer }));
+  const isOld = ({ address }: RunningServer): boolean => {
+    const peer = state.peers.get(address);
+    return peer !== undefined && (peer.refusals > 0 || (peer.reach === 'answers' && peer.facts?.view === undefined));
+  };
+  const removed = state.memory.removals?.ids ?? [];
+  const wanted = [...asking, ...state.surroundings.announced.filter(isOld)].filter(
+    ({ id }) => id !== '' && !hasServer(state, id) && !removed.includes(id),
+  );
+  const room = Math.max(0, serversMax - allServers(status.configuration).length);
+  return [...new Map(wanted.map((server) => [server.id, server])).values()].slice(0, room);
+}
+
+/** The steps that store new addresses, so that servers that were not running find the others. */
+function addressSteps(state: GroupState, { configuration, id: self }: RaftStatus): readonly MembershipStep[] {
+  return allServers(configuration).flatMap((id): MembershipStep[] => {
+    const peer = peerOf(state, id);
+    const address = id === self ? state.options.address : peer?.reach === 'answers' ? peer.facts.peer : undefined;
+    // For a server that the group has, this step changes only the address.
+    return address === undefined || address === configuration.addresses[id]
+      ? []
+      : [{ type: 'add-learner', id, address }];
+  });
+}
+
+function isChangePending({ configuration, configurationIndex, commitIndex }: RaftStatus): boolean {
+  return configuration.outgoing.length > 0 || configurationIndex > commitIndex;
+}
+
+/** The next change of the configuration; no steps: the group is in order, or another change is under way. */
+export function nextSteps(state: GroupState, status: RaftStatus): readonly MembershipStep[] {
+  const situation = voteSituation(state, status);
+  if (situation === undefined || !status.isCaughtUp || isChangePending(status)) return [];
+  const votes = voteSteps(situation);
+  if (votes.length > 0) return votes;
+  // Without a final id, a learner that returns could not prove that it belongs to this group.
+  const mayForget = state.memory.groupId?.state === 'final';
+  const forgotten = status.configuration.learners.filter((id) => {
+    const health = situation.healthOf(id);
+    return isForgotten(health) && (mayForget || health.isReplaced);
+  });
+  return [
+    ...addressSteps(state, status),
+    ...forgotten.map((id): MembershipStep => ({ type: 'remove', id })),
+    ...newServers(state, status).map(({ id, address }): MembershipStep => ({ type: 'add-learner', id, address })),
+  ];
+}
+
+/**
+ * Whether a server that stops need not wait any longer: the group has committed a configuration without its vote, or
+ * there is no successor for it.
+ */
+export function mayLeave(state: GroupState, status: RaftStatus, id: ServerId): boolean {
+  const situation = voteSituation(state, status);
+  if (situation === undefined) return true;
+  // A change that is under way may be the one that gives it a vote.
+  if (state.isChanging || !status.isCaughtUp || isChangePending(status)) return false;
+  if (!allVoters(status.configuration).includes(id)) return true;
+  if (voteSteps(situation).length > 0) return false;
+  const isComing = (learner: ServerId): boolean => {
+    const { absentMs, isLeaving, isCaughtUp } = situation.healthOf(learner);
+    return absentMs === undefined && !isLeaving && !isCaughtUp;
+  };
+  return !status.configuration.learners.some(isComing) && newServers(state, status).length === 0;
+}

@@ -1,0 +1,145 @@
+// To which server and which group the folder of `openRaft` belongs.
+import { parseRecord, systemRandom, type Clock, type Disk, type GrpError, type Logger } from '@grp/core';
+import { raftError } from '../errors.ts';
+import { isGroupMemory, isPeerFacts, isPeerQuestion, type GroupMemory, type PeerAnswer } from '../group/facts.ts';
+import { GroupKeeper } from '../group/keeper.ts';
+import type { RaftNetwork } from '../network.ts';
+import type { Raft, RaftOptions } from '../node.ts';
+
+type Folder = Disk & { readonly folder: string };
+
+const ownerFile = 'server.json';
+const groupFile = 'group.json';
+const answerTimeoutMs = 1_000;
+
+interface Owner {
+  readonly id: string;
+  readonly group: string;
+  /** The first voters; empty: this server was added later. Absent until that is decided, and in folders of older releases. */
+  readonly voters?: readonly string[];
+}
+
+const encode = (value: object): Uint8Array => new TextEncoder().encode(JSON.stringify(value));
+
+async function writeJson(disk: Disk, file: string, value: object): Promise<void> {
+  const [draft, bytes] = [`${file}.new`, encode(value)];
+  await disk.write(draft, 0, bytes);
+  await disk.truncate(draft, bytes.length);
+  await disk.sync(draft);
+  await disk.rename(draft, file);
+  await disk.syncDirectory('');
+}
+
+async function readFile(disk: Disk, file: string): Promise<Uint8Array | undefined> {
+  return (await disk.list('')).includes(file) ? disk.read(file, 0, await disk.size(file)) : undefined;
+}
+
+/**
+ * Stores in a folder to which server its log belongs. A server with the log of another one could vote twice.
+ * @throws GrpError RAFT_FOLDER_TAKEN
+ */
+export async function claimFolder(disk: Folder, { id, group }: Owner): Promise<Owner> {
+  const bytes = await readFile(disk, ownerFile);
+  if (bytes === undefined) {
+    await writeJson(disk, ownerFile, { id, group });
+    return { id, group };
+  }
+  const owner = JSON.parse(new TextDecoder().decode(bytes)) as Owner;
+  if (owner.id === id && owner.group === group) return owner;
+  const context = { folder: disk.folder, owner: owner.id, ownerGroup: owner.group, id };
+  throw raftError('RAFT_FOLDER_TAKEN', { context });
+}
+
+/** A damaged file counts as none, because the other servers have the same data. */
+async function readGroupMemory(disk: Disk): Promise<GroupMemory> {
+  const memory = parseRecord((await readFile(disk, groupFile)) ?? '');
+  return isGroupMemory(memory) ? memory : {};
+}
+
+interface Beginning {
+  readonly disk: Disk;
+  readonly owner: Owner;
+  readonly servers: Readonly<Record<string, string>>;
+  /** Whether the log has never been used. */
+  readonly isNew: boolean;
+}
+
+/** Tells the keeper who this server is, and returns its first voters: none if it is new and the group exists. */
+export async function identify(keeper: GroupKeeper, beginning: Beginning): Promise<Pick<RaftOptions, 'bootstrap'>> {
+  const { disk, owner, servers, isNew } = beginning;
+  const names = Object.keys(servers);
+  const voters = owner.voters ?? (!isNew || (await keeper.mayBeFirstVoter(names.length)) ? names : []);
+  await keeper.identify({ id: owner.id }, 'stored', await readGroupMemory(disk));
+  if (owner.voters === undefined) await writeJson(disk, ownerFile, { ...owner, voters });
+  const addresses = Object.fromEntries(Object.entries(servers).filter(([name]) => voters.includes(name)));
+  return voters.length === 0 ? {} : { bootstrap: { voters, addresses } };
+}
+
+/** The error for requests to a server that gives way to another group; undefined: it does not. */
+export function otherGroupError(keeper: GroupKeeper, { folder }: Folder, group: string): GrpError | undefined {
+  const other = keeper.groupId.mayServe() ? undefined : keeper.rival()?.node;
+  return other === undefined ? undefined : raftError('RAFT_OTHER_GROUP', { context: { folder, group, other } });
+}
+
+interface KeeperParts {
+  readonly id: string;
+  readonly group: string;
+  readonly servers: Readonly<Record<string, string>>;
+  readonly disk: Folder;
+  readonly network: RaftNetwork;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly raft: () => Raft | undefined;
+  readonly onFault: (error: GrpError) => void;
+}
+
+/** A keeper that only keeps groups apart. The program changes the servers itself. */
+export function openKeeper({
+  id,
+  group,
+  servers,
+  disk,
+  network,
+  clock,
+  logger,
+  raft,
+  onFault,
+}: KeeperParts): GroupKeeper {
+  const contacts = Object.entries(servers).flatMap(([name, address]) => (name === id ? [] : address));
+  let members: readonly string[] = [];
+  const told = new Set<string>();
+  const keeper: GroupKeeper = new GroupKeeper(
+    {
+      clock,
+      random: systemRandom(),
+      logger,
+      raft,
+      surroundings: () => ({ contacts, members, announced: [] }),
+      async ask(to, question) {
+        const answer = parseRecord(await network.requests.ask(to, encode({ group, question }), answerTimeoutMs));
+        if (!isPeerFacts(answer)) throw new Error('the answer is not understood');
+        return answer as unknown as PeerAnswer;
+      },
+      save: (memory) => writeJson(disk, groupFile, memory),
+      learn: () => {}, // the servers tell each other their addresses when they connect
+      startOver: () => {}, // only servers whose origin is `founded` do
+      onLook() {
+        members = keeper.servers().flatMap((server) => (server === id ? [] : (network.addressOf(group, server) ?? [])));
+        for (const { node } of keeper.strangers().filter((one) => !told.has(one.node))) {
+          told.add(node);
+          const refusal = otherGroupError(keeper, disk, group);
+          const hint = refusal?.hint ?? `${node} has another group than the folder ${disk.folder}, so it is refused.`;
+          logger.log('warn', 'raft.other-group', { group, server: node, hint });
+        }
+      },
+      onFatal: (cause) => onFault(raftError('RAFT_STOPPED', { context: { id, reason: String(cause) }, cause })),
+    },
+    { group, name: id, address: servers[id] ?? '', label: '', hasSeeds: false, voters: undefined },
+  );
+  network.requests.answer = (bytes) => {
+    const { group: asked, question } = parseRecord(bytes) ?? {};
+    if (asked !== group || !isPeerQuestion(question)) throw new Error('that is no question for this server');
+    return encode(keeper.answer(question));
+  };
+  return keeper;
+}

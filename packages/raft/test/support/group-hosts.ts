@@ -1,0 +1,269 @@
+// Simulated hosts that run one group as nodes do: the real log, network, founding and keeper on the simulator's ports.
+import { sleep } from '@grp/core';
+import { createWorld, type Host, type World } from '@grp/sim';
+import { openLog } from '@grp/storage';
+import { createRaft, RaftNetwork, type Raft, type RaftOptions, type RaftStatus } from '../../src/index.ts';
+import { answerAsMember, Founding, GroupKeeper, votersMax, votersMin } from '../../src/protocol/index.ts';
+
+const port = 7_950;
+const group = 'g';
+
+/** How a node is started. */
+export interface Flags {
+  /** Nodes with the same cluster find each other, as by one DNS name. */
+  cluster: string;
+  join?: boolean;
+  expect?: number;
+  /** The first voters of a cluster file. */
+  listed?: readonly string[];
+  /** A release without ids and questions. */
+  isOld?: boolean;
+}
+
+/** Mistakes that a test plants in the hosts. */
+export interface Mistakes {
+  admitsAll?: boolean;
+  ignoresRival?: boolean;
+  stopsAtOnce?: boolean;
+  votersMax?: number;
+  alwaysFirstVoter?: boolean;
+}
+
+export interface GroupHost {
+  readonly keeper: GroupKeeper;
+  /** The applied commands. */
+  commands: string[];
+  raft: Raft | undefined;
+  status(): RaftStatus | undefined;
+  isReady(): boolean;
+  /** Ends as on SIGTERM. */
+  stop(): Promise<void>;
+}
+
+const encode = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value ?? null));
+const decode = (bytes: Uint8Array): never => JSON.parse(new TextDecoder().decode(bytes)) as never;
+
+async function save({ disk }: Host, file: string, value: unknown): Promise<void> {
+  const [draft, bytes] = [`${file}.part`, encode(value)];
+  await disk.write(draft, 0, bytes);
+  await disk.truncate(draft, bytes.length);
+  await disk.sync(draft);
+  await disk.rename(draft, file);
+  await disk.syncDirectory('');
+}
+
+async function load({ disk }: Host, file: string): Promise<undefined> {
+  if (!(await disk.list('')).includes(file)) return undefined;
+  return decode(await disk.read(file, 0, await disk.size(file))) ?? undefined;
+}
+
+type Kept = { readonly id: string; readonly bootstrap?: RaftOptions['bootstrap'] };
+
+/** A platform that starts and stops nodes. */
+export class Platform {
+  readonly world: World<GroupHost>;
+  readonly flags = new Map<string, Flags>();
+  /** Errors that would end a node, such as a broken invariant. */
+  readonly faults: string[] = [];
+  readonly mistakes: Mistakes;
+  readonly #hosts = new Map<string, GroupHost>();
+
+  constructor(seed: number, mistakes: Mistakes = {}) {
+    this.mistakes = mistakes;
+    this.world = createWorld<GroupHost>({ seed, nodes: [], start: (host) => this.#start(host) });
+  }
+
+  /** Starts a node, on a new host or again on its old one. */
+  start(name: string, flags?: Flags, restart: { disk?: 'empty'; address?: 'new' } = {}): void {
+    if (flags !== undefined) this.flags.set(name, flags);
+    if (this.world.names.includes(name)) this.world.restart(name, restart);
+    else this.world.addNode(name);
+  }
+
+  /** Stops nodes properly, all at the same moment. */
+  async stop(...names: readonly string[]): Promise<void> {
+    const left = new Set(names.filter((name) => this.isRunning(name)));
+    const ended: string[] = [];
+    for (const name of left)
+      void this.host(name)
+        .stop()
+        .then(() => ended.push(name));
+    const deadline = this.world.now + 6_000;
+    while (left.size > 0) {
+      await this.world.runUntil(() => ended.length > 0 || this.world.now >= deadline, { withinMs: 7_000 });
+      for (const name of ended.length > 0 ? ended.splice(0) : [...left]) {
+        if (left.delete(name) && this.isRunning(name)) this.world.crash(name);
+      }
+    }
+  }
+
+  isRunning(name: string): boolean {
+    return this.world.names.includes(name) && this.world.state(name) !== 'crashed';
+  }
+
+  get running(): readonly string[] {
+    return this.world.names.filter((name) => this.isRunning(name));
+  }
+
+  host(name: string): GroupHost {
+    return this.#hosts.get(name) as GroupHost;
+  }
+
+  #start(host: Host): GroupHost {
+    const { name, clock, random, logger } = host;
+    const { world, mistakes } = this;
+    const flags = { ...(this.flags.get(name) as Flags) };
+    const streams = host.streams(port);
+    const address = streams.self;
+    const network = new RaftNetwork({ streams, clock, logger });
+    const fail = (cause: unknown): void => void this.faults.push(`${name}: ${String(cause)}`);
+    const ask = async (to: string, question: object) => decode(await network.requests.ask(to, encode(question), 1_000));
+    const others = (): readonly string[] =>
+      (flags.listed ?? this.running.filter((other) => this.flags.get(other)?.cluster === flags.cluster)).filter(
+        (other) => other !== name && world.names.includes(other),
+      );
+    const newcomer = (): Kept => ({ id: `${name}.${random.nextU32().toString(16).padStart(8, '0')}` });
+    const firstVoters = (names: readonly string[]): Kept => {
+      const addresses = Object.fromEntries(names.map((one) => [one, world.address(one, port)]));
+      return { id: name, bootstrap: { voters: names, addresses } };
+    };
+    let closeLog = async (): Promise<void> => {};
+    const open = async (kept: Kept, origin: 'founded' | 'stored' | 'new'): Promise<void> => {
+      if (flags.isOld !== true) await keeper.identify(kept, origin, await load(host, 'group.json'));
+      await save(host, 'server.json', kept);
+      const log = await openLog({ disk: host.disk, clock, exclusive: false });
+      closeLog = () => log.close();
+      const stateMachine = {
+        apply: (command: Uint8Array) => (app.commands.push(decode(command)), new Uint8Array(0)),
+        snapshot: () => encode(app.commands),
+        restore: (bytes: Uint8Array) => void (app.commands = decode(bytes)),
+      };
+      const groupId = flags.isOld === true || mistakes.admitsAll === true ? {} : { groupId: keeper.groupId };
+      const raft = createRaft({ log, network, clock, random }, {
+        ...kept,
+        ...groupId,
+        group,
+        stateMachine,
+      } as RaftOptions);
+      raft.on((event) => {
+        if (event.type === 'fault') fail(event.error);
+        if (event.type === 'role' || event.type === 'configuration') keeper.notice();
+      });
+      await raft.start();
+      app.raft = raft;
+      keeper.notice();
+    };
+    const keeper: GroupKeeper = new GroupKeeper(
+      {
+        clock,
+        random: random.fork('keeper'),
+        logger,
+        raft: () => app.raft,
+        surroundings: () => ({
+          contacts: others().map((other) => world.address(other, port)),
+          members: Object.keys(app.status()?.configuration.addresses ?? {}).flatMap(
+            (id) => network.addressOf(group, id) ?? [],
+          ),
+          announced: [],
+        }),
+        ask,
+        save: (memory) => save(host, 'group.json', memory),
+        learn: (id, learned) => network.learn(group, id, [learned]),
+        startOver: () => {
+          const { raft } = app;
+          app.raft = undefined;
+          raft
+            ?.stop()
+            .then(closeLog)
+            .then(() => open(newcomer(), 'new'))
+            .catch(fail);
+        },
+        onLook: () => {},
+        onFatal: fail,
+      },
+      {
+        group,
+        name,
+        address,
+        label: '',
+        hasSeeds: flags.join === true,
+        voters: {
+          min: Math.max(votersMin, flags.expect ?? 0, flags.listed?.length ?? 0),
+          max: mistakes.votersMax ?? votersMax,
+        },
+      },
+    );
+    const app: GroupHost = {
+      keeper,
+      commands: [],
+      raft: undefined,
+      status() {
+        try {
+          return app.raft?.status();
+        } catch {
+          return undefined;
+        }
+      },
+      isReady() {
+        const status = app.status();
+        if (status?.isCaughtUp !== true || keeper.isRemoved) return false;
+        if (flags.isOld === true || mistakes.ignoresRival === true) return true;
+        return !keeper.isChecking && keeper.rival() === undefined;
+      },
+      async stop() {
+        if (mistakes.stopsAtOnce !== true) await Promise.race([keeper.leave(), sleep(clock, 3_000)]);
+        await keeper.stop();
+        await app.raft?.stop();
+      },
+    };
+    this.#hosts.set(name, app);
+
+    let founding: Founding | undefined;
+    let pledge: Parameters<typeof answerAsMember>[1];
+    if (flags.isOld !== true)
+      network.requests.answer = async (bytes) => {
+        const question: { founding?: Parameters<Founding['answer']>[0] } = decode(bytes);
+        if (question.founding === undefined) return encode(keeper.answer(question as never));
+        const status = app.status();
+        if (status === undefined) return encode(await founding?.answer(question.founding));
+        const knowsGroup = status.configuration.voters.length > 0 || keeper.finalId !== undefined;
+        return encode(knowsGroup ? answerAsMember(question.founding, pledge) : { kind: 'none' });
+      };
+    const found = async (expect: number): Promise<Kept> => {
+      founding = new Founding(
+        {
+          clock,
+          peers: () => others().map((other) => ({ name: other, address: world.address(other, port) })),
+          save: (memory) => save(host, 'founding.json', memory).then(() => void (pledge = memory)),
+          ask: (to, question) =>
+            ask(to.address, { founding: question }).then(
+              (answer) => answer ?? undefined,
+              () => undefined,
+            ),
+        },
+        { self: { name, address }, expect, random: random.fork('founding'), memory: pledge },
+      );
+      keeper.look();
+      founding.start();
+      const result = await founding.result;
+      return result.type === 'founded' ? firstVoters(result.round.members.map((member) => member.name)) : newcomer();
+    };
+    const begin = async (): Promise<Kept> => {
+      const { listed, expect, join, isOld } = flags;
+      if (listed === undefined)
+        return expect !== undefined ? found(expect) : join === true ? newcomer() : firstVoters([name]);
+      const isFirst =
+        isOld === true || mistakes.alwaysFirstVoter === true || (await keeper.mayBeFirstVoter(listed.length));
+      return isFirst ? firstVoters(listed) : newcomer();
+    };
+    (async () => {
+      pledge = await load(host, 'founding.json');
+      const stored = await load(host, 'server.json');
+      if (stored !== undefined) return open(stored, 'stored');
+      const kept = await begin();
+      if (mistakes.alwaysFirstVoter === true) return open(kept, 'stored');
+      return open(kept, kept.bootstrap === undefined ? 'new' : 'founded');
+    })().catch(fail);
+    return app;
+  }
+}

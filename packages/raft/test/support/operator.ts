@@ -1,0 +1,313 @@
+// An operator and a platform that do ordinary things to a cluster while a client writes, and the checks of the result.
+import { below } from '@grp/core';
+import { Platform, type Flags, type Mistakes } from './group-hosts.ts';
+
+const joining: Flags = { cluster: 'main', join: true };
+const writeEveryMs = 250;
+
+export class Operator {
+  readonly platform: Platform;
+  readonly acknowledged: string[] = [];
+  readonly violations: { checker: string; message: string; at: number }[] = [];
+  readonly counts: Record<string, number> = {};
+  /** The nodes that belong to the cluster now. */
+  nodes: string[] = [];
+  /** The flags of new nodes. */
+  flags: Flags = joining;
+  longestPauseMs = 0;
+  #ackedAt: number | undefined;
+  #nameCount = 0;
+  #writeCount = 0;
+
+  constructor(seed: number, mistakes?: Mistakes) {
+    this.platform = new Platform(seed, mistakes);
+    const write = (): void => {
+      this.#write();
+      this.world.at(this.world.now + writeEveryMs, write);
+    };
+    this.world.at(0, write);
+  }
+
+  get world() {
+    return this.platform.world;
+  }
+
+  below(count: number): number {
+    return below(this.world.random, count);
+  }
+
+  shuffled<Item>(items: readonly Item[]): Item[] {
+    const rest = [...items];
+    return items.map(() => rest.splice(this.below(rest.length), 1)[0] as Item);
+  }
+
+  /** Writes through each ready leader of the cluster. */
+  #write(): void {
+    for (const name of this.platform.running) {
+      const host = this.platform.host(name);
+      if (host.status()?.role !== 'leader' || !host.isReady()) continue;
+      const { cluster } = this.platform.flags.get(name) as Flags;
+      const command = `${cluster} ${this.#writeCount++}`;
+      host.raft?.propose(new TextEncoder().encode(JSON.stringify(command))).then(
+        () => {
+          if (cluster !== 'main') return;
+          this.acknowledged.push(command);
+          this.longestPauseMs = Math.max(this.longestPauseMs, this.world.now - (this.#ackedAt ?? this.world.now));
+          this.#ackedAt = this.world.now;
+        },
+        () => {},
+      );
+    }
+  }
+
+  violate(checker: string, message: string): void {
+    this.violations.push({ checker, message, at: this.world.now });
+  }
+
+  /** @throws Error if the condition does not come true */
+  async until(what: string, holds: () => boolean, withinMs = 30_000): Promise<void> {
+    await this.world.runUntil(holds, { withinMs, everyMs: 50, what });
+  }
+
+  untilReady(names: readonly string[] = this.nodes): Promise<void> {
+    const isReady = (name: string): boolean => this.platform.isRunning(name) && this.platform.host(name).isReady();
+    return this.until(`${names.join(', ')} ready`, () => names.every(isReady));
+  }
+
+  async untilWritten(): Promise<void> {
+    const count = this.acknowledged.length;
+    await this.until('two more writes', () => this.acknowledged.length > count + 1);
+  }
+
+  /** The configuration of the newest leader. */
+  get configuration() {
+    const statuses = this.nodes.flatMap((name) =>
+      this.platform.isRunning(name) ? (this.platform.host(name).status() ?? []) : [],
+    );
+    return statuses.filter(({ role }) => role === 'leader').toSorted((a, b) => b.term - a.term)[0]?.configuration;
+  }
+
+  /** The nodes that vote. */
+  get voters(): readonly string[] {
+    return (this.configuration?.voters ?? []).map((id) => id.replace(/\..*/, '')).toSorted();
+  }
+
+  add(flags: Flags = this.flags): string {
+    const name = `n${++this.#nameCount}`;
+    this.nodes.push(name);
+    this.platform.start(name, flags);
+    return name;
+  }
+
+  /** Stops nodes properly, for ever. */
+  async remove(...names: readonly string[]): Promise<void> {
+    await this.platform.stop(...names);
+    this.nodes = this.nodes.filter((name) => !names.includes(name));
+  }
+
+  /** Starts three nodes in one of the three ways, in any order. */
+  async found(way = ['join', 'expect', 'file'][this.below(3)]): Promise<void> {
+    if (way === 'expect') this.flags = { ...joining, expect: 3 };
+    const names = [1, 2, 3].map(() => this.add({ ...joining, cluster: 'not started' }));
+    for (const name of names) this.world.crash(name);
+    for (const name of this.shuffled(names)) {
+      const listed = way === 'file' ? { listed: names } : {};
+      const isFirst = way === 'join' && name === names[0];
+      this.platform.start(name, isFirst ? { cluster: 'main' } : { ...this.flags, ...listed }, { disk: 'empty' });
+      await this.world.run(this.below(2) * this.below(2_000));
+    }
+    await this.untilReady();
+    // From now on, each node finds all others, and none creates a group when its disk is empty.
+    for (const name of names) this.platform.flags.set(name, this.flags);
+    if (way === 'file') for (const name of names) await this.restart(name);
+  }
+
+  /** Asks a node, as `grp node check-stop` does, until it says that it may go. */
+  async untilSafe(name: string): Promise<void> {
+    let [isSafe, isAsking] = [false, false];
+    await this.until(`${name} safe to stop`, () => {
+      const host = this.platform.host(name);
+      if (isAsking || isSafe || !host.isReady()) return isSafe;
+      isAsking = true;
+      void host.keeper.survey().then(() => {
+        isSafe = host.keeper.obstacleToStop(host.status()?.id ?? '') === undefined;
+        isAsking = false;
+      });
+      return false;
+    });
+  }
+
+  async restart(name: string, how: Parameters<Platform['start']>[2] = {}): Promise<void> {
+    await this.platform.stop(name);
+    await this.world.run(this.below(2_000));
+    this.platform.start(name, undefined, how);
+    await this.untilReady([name]);
+  }
+
+  /** Plans a crash or a partition of one of these nodes for the next moments. It ends by itself. */
+  planFault(among: readonly string[]): void {
+    const { world, platform } = this;
+    const victim = among[this.below(among.length)] as string;
+    const kind = ['crash', 'power cut', 'partition'][this.below(3)] as string;
+    const [beginsAt, lastsMs] = [world.now + this.below(1_000), 200 + this.below(5_000)];
+    this.counts[kind] = (this.counts[kind] ?? 0) + 1;
+    world.at(beginsAt, () => {
+      if (kind === 'partition')
+        world.network.partition(
+          [victim],
+          world.names.filter((name) => name !== victim),
+        );
+      else if (platform.isRunning(victim)) world.crash(victim, kind === 'crash' ? 'process' : 'host');
+    });
+    this.faultEndsAt = beginsAt + lastsMs;
+    world.at(this.faultEndsAt, () => {
+      world.network.heal();
+      if (this.nodes.includes(victim) && !platform.isRunning(victim)) platform.start(victim);
+    });
+  }
+
+  faultEndsAt = 0;
+
+  /** Waits until the last fault has ended, and all nodes are ready. */
+  async calm(): Promise<void> {
+    await this.world.run(Math.max(0, this.faultEndsAt + 1 - this.world.now));
+    await this.untilReady();
+  }
+
+  /** The checks after things have calmed down. */
+  async judge(): Promise<void> {
+    const { platform, nodes, world } = this;
+    await this.calm();
+    const wanted = Math.min(7, nodes.length - 1 + (nodes.length % 2));
+    const isInOrder = (): boolean =>
+      this.configuration?.outgoing.length === 0 &&
+      this.voters.length === wanted &&
+      this.voters.every((name) => nodes.includes(name));
+    await this.until('the voters', isInOrder, 45_000).catch(() =>
+      this.violate('tolerance', `${nodes.length} hosts have the voters ${this.voters.join(', ')}`),
+    );
+    await world.run(500);
+    const leaders = nodes.filter((name) => platform.host(name).status()?.role === 'leader');
+    if (leaders.length > 1) this.violate('one group', `${leaders.join(' and ')} both lead`);
+    for (const name of this.shuffled(this.voters).slice(0, (wanted - 1) / 2)) world.crash(name, 'host');
+    await this.untilWritten().catch(() => this.violate('tolerance', `no writes after ${(wanted - 1) / 2} crashes`));
+    const acknowledged = [...this.acknowledged];
+    await world.run(3_000);
+    this.checkWrites(acknowledged);
+  }
+
+  /** Each ready node must have these writes, and none of another cluster. */
+  checkWrites(acknowledged: readonly string[]): void {
+    const { platform, nodes } = this;
+    for (const name of nodes.filter((one) => platform.isRunning(one) && platform.host(one).isReady())) {
+      const commands = new Set(platform.host(name).commands);
+      const lost = acknowledged.filter((command) => !commands.has(command));
+      if (lost.length > 0) this.violate('no loss', `${name} lacks ${lost.length} acknowledged writes`);
+      if ([...commands].some((command) => !command.startsWith('main')))
+        this.violate('one group', `${name} has commands of another group`);
+    }
+  }
+}
+
+/** What operators and platforms do. Each leaves all nodes of `operator.nodes` running. */
+export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boolean) => Promise<void>>> = {
+  async grow(operator, hasFault) {
+    if (operator.nodes.length > 6) return;
+    if (hasFault) operator.planFault(operator.nodes);
+    for (let count = 1 + operator.below(2); count > 0; count--) operator.add();
+  },
+  async shrink(operator, hasFault) {
+    const [first, second] = operator.shuffled(operator.nodes) as [string, string];
+    const gone = [first, second].slice(0, Math.min(hasFault ? 1 : 2, operator.nodes.length - 3));
+    if (hasFault) operator.planFault(operator.nodes.filter((name) => !gone.includes(name)));
+    await operator.remove(...gone);
+  },
+  /** A rolling deployment of containers: the platform knows only whether a node is ready. */
+  async surge(operator, hasFault) {
+    for (const old of operator.shuffled(operator.nodes)) {
+      await operator.untilReady([operator.add()]);
+      if (hasFault) operator.planFault(operator.nodes.filter((name) => name !== old));
+      await operator.remove(old);
+      if (!hasFault) continue;
+      await operator.calm();
+      await operator.untilSafe(operator.nodes[0] as string);
+    }
+  },
+  async 'all at once'(operator) {
+    const old = [...operator.nodes];
+    await operator.untilReady(old.map(() => operator.add()));
+    await operator.remove(...old);
+  },
+  async 'new disk'(operator, hasFault) {
+    const [name, ...others] = operator.shuffled(operator.nodes) as [string, ...string[]];
+    await operator.untilSafe(name);
+    if (hasFault) operator.planFault(others);
+    await operator.restart(name, { disk: 'empty', ...(operator.below(2) === 0 && { address: 'new' }) });
+  },
+  async 'lost host'(operator) {
+    const [name] = operator.shuffled(operator.nodes) as [string];
+    await operator.untilSafe(name);
+    operator.world.crash(name, 'host');
+    operator.nodes = operator.nodes.filter((other) => other !== name);
+    await operator.untilReady([operator.add()]);
+  },
+  /** All stop, together or in any order, and return at new addresses. */
+  async 'whole stop'(operator) {
+    const { platform, nodes } = operator;
+    if (operator.below(2) === 0) await platform.stop(...nodes);
+    for (const name of operator.shuffled(nodes)) await platform.stop(name);
+    for (const name of operator.shuffled(nodes)) {
+      platform.start(name, undefined, { address: 'new' });
+      await operator.world.run(operator.below(1_000));
+    }
+  },
+  /** A node that has run alone is joined to the cluster. It may have the name of a server. Then it is emptied. */
+  async stray(operator) {
+    const { platform, world } = operator;
+    if (operator.nodes.length > 6) return;
+    const [former] = operator.shuffled(operator.nodes) as [string];
+    const isNamesake = operator.below(2) === 0;
+    if (isNamesake) await operator.untilSafe(former);
+    const name = isNamesake ? former : operator.add({ cluster: 'trial' });
+    if (isNamesake) platform.start(name, { cluster: 'trial' }, { disk: 'empty' });
+    await world.run(2_000);
+    // The cluster may have found the empty folder at once, and taken it in.
+    if (platform.host(name).commands.every((command) => !command.startsWith('trial'))) {
+      platform.flags.set(name, operator.flags);
+      return;
+    }
+    await platform.stop(name);
+    platform.start(name, operator.flags);
+    await world.run(3_000);
+    const { commands } = platform.host(name);
+    if (platform.host(name).isReady()) operator.violate('one group', `${name} is ready with a group of its own`);
+    if (commands.length === 0 || commands.some((command) => command.startsWith('main')))
+      operator.violate('one group', `the folder of ${name} was changed`);
+    await operator.restart(name, { disk: 'empty' });
+  },
+};
+
+/** One seed: a cluster is founded, some things are done to it, and the result is judged. */
+export async function playOperator(
+  seed: number,
+  options: { mistakes?: Mistakes; names?: readonly string[]; count?: number } = {},
+) {
+  const operator = new Operator(seed, options.mistakes);
+  const names = options.names ?? Object.keys(deeds);
+  try {
+    await operator.found();
+    for (let count = options.count ?? 3; count > 0; count--) {
+      const name = names[operator.below(names.length)] as string;
+      operator.counts[name] = (operator.counts[name] ?? 0) + 1;
+      operator.world.note(name);
+      await deeds[name]?.(operator, options.mistakes === undefined && operator.below(2) === 0);
+      await operator.calm();
+      await operator.untilWritten();
+    }
+    await operator.judge();
+  } catch (cause) {
+    operator.violate('progress', `after ${Object.keys(operator.counts).join(', ')}: ${String(cause)}`);
+  }
+  for (const fault of operator.platform.faults) operator.violate('one group', fault);
+  return { traceHash: operator.world.traceHash(), violations: operator.violations, counts: operator.counts };
+}

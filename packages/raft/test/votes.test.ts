@@ -1,0 +1,81 @@
+// The rules by which the leader gives the votes to the hosts, and says who may stop.
+import { describe, expect, test } from 'vitest';
+import { isForgotten, obstacleToStop, voteSteps, type ServerHealth } from '../src/group/votes.ts';
+
+const running: ServerHealth = { absentMs: undefined, isCaughtUp: true, isLeaving: false, isReplaced: false };
+const states: Readonly<Record<string, Partial<ServerHealth>>> = {
+  behind: { isCaughtUp: false },
+  leaving: { isLeaving: true },
+  left: { isLeaving: true, absentMs: 0 },
+  replaced: { isReplaced: true, absentMs: 0 },
+};
+
+/** `a b:leaving c:5 | d`: three voters, of which c has been missing for 5 s, and a learner. */
+function situation(text: string, { min = 3, max = 7, isFirst = false } = {}) {
+  const healths = new Map<string, ServerHealth>();
+  const [voters = [], learners = []] = text.split('|').map((side) =>
+    (side.match(/\S+/g) ?? []).map((word) => {
+      const [id = '', state] = word.split(':');
+      healths.set(id, { ...running, ...(state && (states[state] ?? { absentMs: Number(state) * 1_000 })) });
+      return id;
+    }),
+  );
+  const configuration = { voters, learners, outgoing: [], addresses: {} };
+  return { configuration, isFirst, bounds: { min, max }, healthOf: (id: string) => healths.get(id) as ServerHealth };
+}
+
+describe('the leader', () => {
+  test.each<[claim: string, servers: string, steps: string, options?: Parameters<typeof situation>[1]]>([
+    ['keeps three voters for four hosts', 'a b c | d', ''],
+    ['keeps one voter for two hosts', 'a | b', ''],
+    ['grows from one voter to three', 'a | b c', '+b +c'],
+    ['grows to five voters', 'a b c | d e', '+d +e'],
+    ['grows to at most seven voters', 'a b c d e | f g h i', '+f +g'],
+    ['keeps the number that an operator has set', 'a b c | d e', '', { min: 3, max: 3 }],
+    ['keeps an even number that an operator has made', 'a b c d |', ''],
+    ['makes the first voters odd', 'a b c d |', '-d', { isFirst: true }],
+    ['keeps as many first voters as were expected', 'a b c d |', '', { isFirst: true, min: 4 }],
+    ['gives no vote to a learner that is behind', 'a b c | d e:behind', ''],
+    ['gives no vote to a learner that stops', 'a b c:9 | d:leaving', ''],
+    ['waits for a voter that is away for a moment', 'a b c:2.9 | d', ''],
+    ['replaces a voter after three seconds', 'a b c:3 | d', '-c +d'],
+    ['replaces a voter before it grows', 'a b c:3 | d e', '-c +d'],
+    ['replaces a voter whose node has a new disk at once', 'a b c:replaced | c2', '-c +c2'],
+    ['replaces a voter that stops at once', 'a b c:leaving | d', '-c +d'],
+    ['replaces the only voter when it stops', 'a:leaving | b', '-a +b'],
+    ['replaces three voters that stop together', 'a:leaving b:leaving c:leaving d e | f', '-a -b -c +f'],
+    ['replaces a lost voter before one that stops', 'a b:leaving c:30 | d', '-c +d'],
+    ['does not wait for a missing voter if another one stops', 'a b:leaving c:1 | d e', '-b -c +d +e'],
+    ['shrinks at once when one of five stops', 'a b c d e:leaving |', '-d -e'],
+    ['does not shrink in the first 30 s after a crash', 'a b c d:29 e:29 |', ''],
+    ['shrinks 30 s after a crash', 'a b c d:30 e:30 |', '-d -e'],
+    ['never shrinks below three voters', 'a b:left c:leaving |', ''],
+    ['never shrinks below the expected number', 'a b c d e:leaving |', '', { min: 5 }],
+    ['chooses no voters of which most are missing', 'a b:1 c:1 d:1 e:30 |', ''],
+  ])('%s', (_claim, servers, steps, options) => {
+    const found = voteSteps(situation(servers, options)).map(
+      ({ type, id }) => `${type === 'promote' ? '+' : '-'}${id}`,
+    );
+    expect(found.join(' ')).toBe(steps);
+  });
+
+  test('forgets a learner ten minutes after a crash, and at once after a proper stop', () => {
+    const forgets = (health: Partial<ServerHealth>): boolean => isForgotten({ ...running, ...health });
+    expect([forgets({ absentMs: 599_999 }), forgets({ absentMs: 600_000 })]).toEqual([false, true]);
+    expect([forgets({ isLeaving: true }), forgets({ isLeaving: true, absentMs: 0 })]).toEqual([false, true]);
+  });
+});
+
+test.each<[servers: string, reason: string | undefined, waitMs?: number]>([
+  ['a b c |', undefined],
+  ['b c d:9 | a', undefined],
+  ['a b c d e:9 |', undefined],
+  ['a | b', undefined],
+  ['a |', 'writes need 1 of 1 voters, and 0 would be left: start another node first'],
+  ['a b c:9 |', 'writes need 2 of 3 voters, and 1 would be left: c does not run'],
+  ['a b c:behind |', 'writes need 2 of 3 voters, and 1 would be left: c has not caught up yet'],
+  ['a b c:leaving |', 'writes need 2 of 3 voters, and 1 would be left: c is stopping'],
+  ['a b c:1 | d', 'writes need 2 of 3 voters, and 1 would be left: c does not run', 3_000],
+])('with the servers %s, the obstacle to stopping a is: %s', (servers, reason, waitMs) => {
+  expect(obstacleToStop(situation(servers), 'a')).toEqual(reason && { reason, waitMs });
+});
