@@ -197,7 +197,11 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       'isGroupFound',
     ]),
     ...values('node/src/console/cluster-state', 'export interface ClusterModel {', ['files', 'dfsReplicas']),
-    ...values('node/src/raft/raft-host', 'export declare class RaftHost {', ['levelOf']),
+    // Only a node makes and uses its raft groups.
+    { file: 'node/src/role', before: 'raft: () => RaftHost', after: 'raft: () => any' },
+    { file: 'node/src/raft/raft-requests', before: 'undefined): HostedGroup', after: 'undefined): any' },
+    { file: 'node/src/api/node', before: 'interface NodeHandle {', after: 'interface NodeHandle { departure: any;' },
+    { file: 'node/src/ports', before: "'no-store'", after: "'no-store', 'other-group'" },
     ...values('chat/src/model', 'export declare class MessageList {', ['deletedCount']),
     ...values('s3/src/access', 'export declare class Access {', ['withinQuota']),
     { file: 'dfs/src/messages', before: 'type MetaRequest =', after: `type MetaRequest = ${keepBlobs}` },

@@ -202,6 +202,9 @@ const local: Kinds = [...always, 'not-found'];
 const table: Readonly<Record<string, Kinds>> = {
   'node:start': [...asks, 'conflict'],
   'node:status': [...asks, 'no-quorum'],
+  'node:check-stop': [...asks, 'no-quorum'],
+  'node:retire': [...asks, 'no-quorum'],
+  'node:set-aside': [...local, 'conflict'],
   node: asks,
   'cluster:up': [...local, 'unreachable', 'conflict'],
   'cluster:partition': [...local, 'unreachable'],

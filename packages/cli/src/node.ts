@@ -10,6 +10,7 @@ import { choice, duration, list, share, text, toggle, whole } from './frame/flag
 import { document, statusText } from './frame/output.ts';
 import type { NodeStatusDocument, NodeClient } from './client/http-client.ts';
 import { cliError, usageError } from './frame/errors.ts';
+import { departureCommands } from './node-departure.ts';
 import { waitFor } from './frame/wait.ts';
 import { routeCommands } from './frame/route-command.ts';
 
@@ -267,6 +268,7 @@ export const nodeCommands = {
   ...routeCommands(nodeApi),
   'node:start': NodeStart,
   'node:status': NodeStatus,
+  ...departureCommands,
   'node:stop': command(GrpCommand, {
     summary: nodeApi.stop.summary,
     description:

@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline/promises';
 import { shellWord, sanitizeText } from '@grp/core';
-import { bytesText, raftApi, raftStatusText } from '@grp/node/api';
+import { bytesText, nodeOfServer, raftApi, raftStatusText } from '@grp/node/api';
 import type { SurvivorFacts, LoggedEntry } from '@grp/node';
 import { invocation, cliError, usageError } from './frame/errors.ts';
 import { withQuery } from './client/http-client.ts';
@@ -119,7 +119,9 @@ Then delete the folder DATA/raft/GROUP on the other servers, and start them: the
     });
     const recovered = { dataDir, group, id, lastIndex, lastTerm, formerVoters: voters, lineage };
     return this.show(document('grp.raft.recover/1', recovered), () =>
-      [`The group ${group} now has one server, ${id}.`, nextStepsText({ group, name: id, dataDir })].join('\n'),
+      [`The group ${group} now has one server, ${id}.`, nextStepsText({ group, name: nodeOfServer(id), dataDir })].join(
+        '\n',
+      ),
     );
   },
 });
@@ -209,9 +211,9 @@ export const raftCommands = {
   'raft:add': command(RaftCommand, {
     summary: raftApi.add.summary,
     description:
-      'The server receives the log, but does not vote until "raft promote". It must be running and waiting: started with --join and not in the cluster file, or restarted with --empty. If the server already votes, only its address changes.',
+      'A server that is started with --join is added by itself. Use this command to take back "raft remove", or if the leader has an older release. If the group has the server already, only its address changes.',
     examples: {
-      'A node of the local cluster whose disk was emptied': 'grp raft add n3',
+      'A node of the local cluster that was removed': 'grp raft add n3',
       'A server on another host, through any server of the group':
         'grp raft add server6 --address 10.0.0.6:7950 --node 10.0.0.1:7953',
     },

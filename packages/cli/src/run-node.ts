@@ -148,7 +148,9 @@ async function untilReady(node: Node, { options, joinTimeoutMs }: NodeSpec): Pro
 function readyDocument(node: Node): ReadyDocument {
   const { ports, web, notReady } = node.status();
   // Other reasons end by themselves within about a second, such as an election.
-  const waitsFor = notReady.find(({ code }) => code === 'unfounded' || code === 'not-added')?.reason;
+  const waitsFor = notReady.find(
+    ({ code }) => code === 'unfounded' || code === 'not-added' || code === 'other-group',
+  )?.reason;
   return { pid: process.pid, name: node.name, http: node.http, ports, ...defined({ web, waitsFor }) };
 }
 

@@ -30,7 +30,7 @@ import type { RunningRole, RoleTable, RoleContext } from './role.ts';
 import { keyFingerprint, readKeyFile, readTokenFile, readTls, readTrust, type TlsFiles } from './secrets.ts';
 import { nodeConfig } from './config.ts';
 import { nodeError } from './errors.ts';
-import type { NodeParts, RoleName } from './ports.ts';
+import type { NodeParts, RoleName, RoleStop } from './ports.ts';
 import { isSeed } from './swim/swim-requests.ts';
 import { checkRoles, httpOffset, roles, roles as allRoles } from './roles.ts';
 import { announcePorts, openConsole } from './console/open-console.ts';
@@ -42,6 +42,7 @@ import { createMetrics, Readiness, serviceCommand, type NodeStatus } from './sta
 import { History } from './console/history.ts';
 import { defaultName, openNetworks, type Networks } from './networks.ts';
 import type { Node } from './node.ts';
+import type { Departure } from './raft/departure.ts';
 import type { RaftHost } from './raft/raft-host.ts';
 import { tapLogger, noteEvent, Recorder } from './record.ts';
 import type { WebPage } from './web/open-web-page.ts';
@@ -308,13 +309,15 @@ export function unprotectedPorts(
 type Opened = { readonly what: string; readonly run: () => Promise<void> }[];
 
 const httpGraceMs = 1_000;
+/** The share of the time for leaving in which a node waits until others have taken its votes. */
+const votesShare = 0.7;
 
 /**
  * Like `createNode`, with its parts as parameters. Opens the data folder, the sockets and the HTTP API. If one of them
  * fails, closes everything that was opened before.
  */
 export async function assembleNode(given: NodeOptions, parts: NodeParts, table: RoleTable = allRoles): Promise<Node> {
-  const options = await resolveOptions(given, parts, table);
+  const options = await resolveOptions(await withStoredName(given, table), parts, table);
   const opened: Opened = [];
   let node: Assembly | undefined;
   try {
@@ -340,6 +343,15 @@ export async function assembleNode(given: NodeOptions, parts: NodeParts, table: 
     for (const { run } of opened.toReversed()) await run().catch(() => {});
     throw forbiddenIn(given.dataDir, cause) ?? cause;
   }
+}
+
+/** A node with a raft log keeps the name under which the others know it, also at a new address. */
+async function withStoredName(given: NodeOptions, table: RoleTable): Promise<NodeOptions> {
+  const { name, dataDir } = given;
+  const hasLog = checkRoles(given.roles, table).some((role) => table[role].peers === true);
+  if (name !== undefined || dataDir === undefined || !hasLog) return given;
+  const { storedName } = await import('./raft/identity.ts');
+  return { ...given, name: await storedName(dataDir) };
 }
 
 interface AssemblyParts {
@@ -402,12 +414,11 @@ class Assembly {
         started: () => this.#roles().every((role) => role.started?.() ?? role.ready()),
         joined: () => {
           if (this.#roles().some((role) => role.lacksGroup?.())) return false;
+          if (this.#raft?.groups.some(({ lacksGroup }) => lacksGroup) === true) return false;
           const answers = this.#roles().flatMap((role) => role.joined?.() ?? []);
           return options.seeds.length === 0 || answers.length === 0 || answers.includes(true);
         },
-        leave: async (how) => {
-          for (const role of this.#roles().toReversed()) await role.stop(how);
-        },
+        leave: (how) => this.#leave(how),
         closing: () => opened.toReversed(),
       },
     });
@@ -442,6 +453,7 @@ class Assembly {
       stop: (how) => void this.#lifecycle.stop(how),
       faults: networks.faults,
       registry: this.#registry,
+      departure: () => this.#departure(),
       isTrusted: (request) => this.#server.isTrusted(request),
     });
     eventRoutes(app, this.#hub, options.config.eventClientsMax);
@@ -512,6 +524,25 @@ class Assembly {
     };
   }
 
+  /** The roles serve until the votes have moved, because the node's own programs and clients still use them. */
+  async #leave(how: RoleStop): Promise<void> {
+    const { clock } = this.#given.parts;
+    const deadline = clock.now() + how.timeoutMs;
+    if (how.leave) await this.#raft?.giveUpVotes({ ...how, timeoutMs: how.timeoutMs * votesShare });
+    const rest = { ...how, timeoutMs: Math.max(0, Math.round(deadline - clock.now())) };
+    for (const role of this.#roles().toReversed()) await role.stop(rest);
+  }
+
+  async #departure(): Promise<Departure> {
+    const { Departure: Requests } = await import('./raft/departure.ts');
+    return new Requests({
+      name: this.#name,
+      groups: () => this.#raft?.groups ?? [],
+      roles: this.#running,
+      members: () => this.#swim?.members().map(({ name }) => name) ?? [],
+    });
+  }
+
   async #openWeb(): Promise<WebPage | undefined> {
     const { options, opened, parts } = this.#given;
     if (options.web === undefined) return undefined;
@@ -555,6 +586,8 @@ class Assembly {
       publish: (event: NodeEventBody) => this.#publish(event),
       fail: (cause: unknown) => this.#lifecycle.fail(cause),
       noteReady: () => {
+        if (this.#raft?.groups.some(({ needsNoSeed }) => needsNoSeed) === true)
+          this.#running.get('swim')?.noteJoined?.();
         this.#lifecycle.noteStarted();
         this.#readiness.note();
       },

@@ -86,6 +86,16 @@ export const nodeError = defineErrors({
     message: 'This node does not belong to the raft group $group.',
     hint: 'Its groups: $groups.',
   },
+  NODE_UNKNOWN: {
+    kind: 'not-found',
+    message: 'This cluster has no node $name.',
+    hint: 'Its nodes are: $nodes.',
+  },
+  NODE_NOT_THIS_ONE: {
+    kind: 'usage',
+    message: 'Only $name itself can retire, and this node is $self.',
+    hint: 'Run the command on the host of $name, or give its HTTP address with --node and its token with --token-file.',
+  },
   RAFT_STARTING: {
     kind: 'no-quorum',
     message: 'The server of the group $group is not ready, because $reason.',

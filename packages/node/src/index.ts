@@ -12,6 +12,7 @@ export { backupParts, chatLines, checkBackup, checkedBackup, goOnFromSurvivor, i
 export { raftFactsOf, readBackup, readRaftLog, recoveryError, restoreGroup } from './raft/recovery.ts';
 export type { ContinuedGroup, GoOnOptions, ImportedChat, LoggedEntry, LoggedGroup } from './raft/recovery.ts';
 export type { RaftBackupFacts, RestoredGroup, RestoreOptions, SurvivorFacts } from './raft/recovery.ts';
+export { setAside } from './raft/set-aside.ts';
 export type { RoleDefinition, RoleTable } from './role.ts';
 export type { RoleName } from './ports.ts';
 export { httpOffset, roles } from './roles.ts';

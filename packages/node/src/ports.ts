@@ -74,6 +74,8 @@ export const notReadyCodes = [
   'behind',
   /** The file server has not joined the file store. */
   'no-store',
+  /** The data folder belongs to another group than that of the other nodes. */
+  'other-group',
 ] as const;
 
 /** Why a role is not ready, for programs. */

@@ -47,6 +47,8 @@ export interface RunningRole {
   started?(): boolean;
   /** Whether another node has answered. Absent: the role does not ask the seeds. */
   joined?(): boolean;
+  /** The node has found its cluster in another way than through a seed. */
+  noteJoined?(): void;
   /** It may not create its group, and has found none. Then the node has not joined, even if a seed has answered. */
   lacksGroup?(): boolean;
   /** Why `ready` is false; undefined while it is true. */

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock } from '@grp/core';
 import { expect, test } from 'vitest';
-import { followClusterFile } from '../src/raft/group-care.ts';
+import { followClusterFile } from '../src/raft/contacts.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 import { temporaryFolder } from './support/temporary-folder.ts';
 

@@ -15,7 +15,6 @@ import { findingText, summarize } from '../src/console/health.ts';
 import type { ClusterOverview } from '../src/console/overview.ts';
 import type { Node, NodeOptions } from '../src/index.ts';
 import { get, post } from './support/http-client.ts';
-import { freePorts } from './support/free-ports.ts';
 import { seedOf } from './support/real-nodes.ts';
 import { temporaryFolder } from './support/temporary-folder.ts';
 
@@ -211,20 +210,15 @@ test('a node with another key', async () => {
   await expect.poll(() => firstLine(a)).toMatch(line);
 });
 
-test('a server that waits to be added', async () => {
+test('a server whose folder has another group', async () => {
   const dir = await temporaryFolder();
   onTestFinished(async () => void (await stopAll())); // before their folder is removed
-  const [port = 0] = await freePorts(1);
-  const clusterConfig = join(dir, 'cluster.json');
-  await writeFile(clusterConfig, JSON.stringify({ servers: { a: `127.0.0.1:${port}` } }));
-  const options = { roles: ['swim', 'raft'], clusterConfig } as const;
-  const a = await start({ ...options, name: 'a', dataDir: join(dir, 'a') });
-  await start({ ...options, name: 'd', dataDir: join(dir, 'd'), join: [seedOf(a)] });
-  await expect
-    .poll(() => firstLine(a))
-    .toMatch(
-      new RegExp(
-        `^d is not ready \\(raft\\) ${time}: it waits to be added to the group raft\\. Add it:\n {2}grp raft add d\\S* --address \\S+ --group raft --node 127`,
-      ),
-    );
+  const roles = ['swim', 'raft'] as const;
+  const a = await start({ roles, name: 'a', dataDir: join(dir, 'a') });
+  const alone = await start({ roles, name: 'd', dataDir: join(dir, 'd') });
+  await expect.poll(() => alone.status().ready).toBe(true);
+  await alone.stop();
+  await start({ roles, name: 'd', dataDir: join(dir, 'd'), join: [seedOf(a)] });
+  const advice = `has another group raft than a; .*\\n {2}grp node set-aside --data-dir ${dir}/d --group raft$`;
+  await expect.poll(() => firstLine(a)).toMatch(new RegExp(`^d is not ready \\(raft\\) ${time}: \\S+ ${advice}`));
 });

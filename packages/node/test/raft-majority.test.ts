@@ -1,7 +1,7 @@
 import type { Logger } from '@grp/core';
 import type { RaftStatus } from '@grp/raft';
 import { expect, test } from 'vitest';
-import { majorityWatch } from '../src/raft/group-care.ts';
+import { majorityWatch } from '../src/raft/group-reports.ts';
 
 const voters = ['a', 'b', 'c'];
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { Node } from '../src/node.ts';
 import { post } from './support/http-client.ts';
-import { isReady, leaderOf, raftStatusOf, read, startNode, untilReady, write } from './support/raft-nodes.ts';
+import { isReady, leaderOf, raftStatusOf, read, startNode, untilReady, writeAtLeader } from './support/raft-nodes.ts';
 import { seedOf } from './support/real-nodes.ts';
 import { temporaryFolder } from './support/temporary-folder.ts';
 
@@ -23,7 +23,7 @@ test('three nodes found one group of three voters, and go on when all come back 
   const folder = await temporaryFolder();
   const nodes = await foundedByThree(folder);
   for (const node of nodes) expect(await raftStatusOf(node)).toMatchObject({ voters: ['a', 'b', 'c'], caughtUp: true });
-  expect((await write(await leaderOf(nodes), 'k')).status).toBe(200);
+  await writeAtLeader(nodes, 'k');
   await Promise.all(nodes.map((node) => node.stop()));
 
   const options = { roles: ['raft'], expect: 3 } as const;

@@ -1,6 +1,6 @@
 import type { RaftStatus } from '@grp/raft';
 import { expect, test } from 'vitest';
-import { reasonNotReady, roleNews } from '../src/raft/hosted-group.ts';
+import { reasonNotReady, roleNews } from '../src/raft/group-reports.ts';
 
 const voters = ['a', 'b', 'c'];
 
@@ -20,7 +20,7 @@ test('a voter or a learner is ready when it has a leader and has caught up', () 
 
 test('a server that is no member is not ready, and says what to do', () => {
   expect(reason({ id: 'e' })).toBe(
-    'it waits to be added to the group chat: grp raft add e --address h:7950 --group chat',
+    'it waits to be added to the group chat; if its leader has an older release, run this on another server: grp raft add e --address h:7950 --group chat',
   );
   expect(reason({}, true)).toMatch(/removed from the group chat; .* empty folder and a new name/);
 });

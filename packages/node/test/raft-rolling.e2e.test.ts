@@ -81,7 +81,7 @@ test.each([3, 5])(
       // While leadership moves, a read is refused and may be repeated.
       await expect.poll(async () => (await read(first, key)).body).toMatchObject({ key, value: 'x' });
     }
-    expect(await raftStatusOf(first)).toMatchObject({ voters: nodes.map(({ name }) => name) });
+    await expect.poll(() => raftStatusOf(first)).toMatchObject({ voters: nodes.map(({ name }) => name) });
     expect(writer.longestPauseMs).toBeLessThan(30_000);
   },
 );

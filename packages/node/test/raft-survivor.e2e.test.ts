@@ -6,11 +6,10 @@ import { expect, onTestFinished, test } from 'vitest';
 import { createNode } from '../src/assemble.ts';
 import type { Node } from '../src/node.ts';
 import { goOnFromSurvivor } from '../src/raft/recovery.ts';
-import { post } from './support/http-client.ts';
-import { leaderOf, raftStatusOf, read, untilReady, write } from './support/raft-nodes.ts';
+import { raftStatusOf, read, untilReady, writeAtLeader } from './support/raft-nodes.ts';
 import { temporaryFolder } from './support/temporary-folder.ts';
 
-test('emptied servers of a cluster file do not found the old group again: they wait to be added to the new one', async () => {
+test('emptied servers of a cluster file do not found the old group again: they join the new one', async () => {
   const folder = await temporaryFolder();
   const names = ['a', 'b', 'c'];
   const probes = await Promise.all(names.flatMap(() => [0, 1]).map(() => openNetwork({ bind: '127.0.0.1:0' })));
@@ -33,7 +32,7 @@ test('emptied servers of a cluster file do not found the old group again: they w
   };
   const nodes = await Promise.all(names.map(startOne));
   await untilReady(nodes);
-  expect((await write(await leaderOf(nodes), 'k')).status).toBe(200);
+  await writeAtLeader(nodes, 'k');
   await Promise.all(nodes.map((node) => node.stop()));
 
   await goOnFromSurvivor({ dataDir: join(folder, 'a'), confirm: () => Promise.resolve() });
@@ -42,14 +41,9 @@ test('emptied servers of a cluster file do not found the old group again: they w
   await untilReady([survivor]);
   for (const name of ['b', 'c']) {
     const node = await startOne(name);
-    const status = await raftStatusOf(node);
-    expect(status).toMatchObject({ voters: [], notReady: expect.stringMatching(/^it waits to be added/) as unknown });
-    const id = status['id'] as string;
-    expect(id).toMatch(/^[bc]\.[0-9a-f]{8}$/);
-    const address = addresses[names.indexOf(name) * 2 + 1];
-    expect((await post(survivor, '/v1/raft/add', { id, address })).status).toBe(200);
     await untilReady([node]);
+    expect((await raftStatusOf(node))['id']).toMatch(/^[bc]\.[0-9a-f]{8}$/);
     expect((await read(node, 'k')).body).toMatchObject({ value: 'x' });
   }
-  await expect.poll(async () => (await raftStatusOf(survivor))['learners']).toHaveLength(2);
+  await expect.poll(async () => (await raftStatusOf(survivor))['voters']).toHaveLength(3);
 });

@@ -3,20 +3,23 @@ import { join } from 'node:path';
 import type { Address } from '@grp/core';
 import { expect, test } from 'vitest';
 import type { ResolvedOptions } from '../src/options.ts';
-import { identify } from '../src/raft/identity.ts';
+import { firstIdentity, readIdentity, writeIdentity } from '../src/raft/identity.ts';
 import { temporaryFolder } from './support/temporary-folder.ts';
 
 const address = '127.0.0.1:7950' as Address;
 const alone = { cluster: [], seeds: [], given: {} } as unknown as ResolvedOptions;
 
+/** What a server does with its folder at the start. */
 async function identityIn(folder: string, name: string) {
-  return identify(folder, { name, options: alone, address });
+  const identity = (await readIdentity(folder)) ?? firstIdentity({ name, address }, alone);
+  await writeIdentity(folder, identity);
+  return identity;
 }
 
 test('a server stays who it was, whatever it is called now', async () => {
   const folder = await temporaryFolder();
   const first = await identityIn(folder, 'n1');
-  expect(first).toEqual({ id: 'n1', address, bootstrap: { voters: ['n1'], addresses: { n1: address } } });
+  expect(first).toEqual({ id: 'n1', bootstrap: { voters: ['n1'], addresses: { n1: address } } });
   expect(await identityIn(folder, 'other')).toEqual(first);
 });
 

@@ -317,7 +317,7 @@ export const cliError = defineErrors({
   },
   RECOVERY_DATA_DIR_NEEDED: {
     kind: 'usage',
-    message: 'The data folder of the remaining server is missing.',
+    message: 'The data folder of the server is missing.',
     hint: 'Set --data-dir.',
   },
   RECOVERY_FIRST_SERVER_NEEDED: {

@@ -1,11 +1,13 @@
-import { asDocument, number, texts, toggle, whole, get, post } from './route.ts';
+import { asDocument, number, optional, text, texts, toggle, whole, get, post } from './route.ts';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import type { Registry } from '../metrics.ts';
 import type { FaultSet } from '../networks.ts';
+import type { Departure } from '../raft/departure.ts';
 import type { NodeStatus } from '../status.ts';
 import { serve } from '../http/serve.ts';
 
 const timeoutMs = whole('', 0, 120_000);
+const name = optional(text('name of the node (default: the one that is asked)', 256));
 const delay = number(0, 60_000);
 const probability = number(0, 1);
 
@@ -40,6 +42,18 @@ export const nodeApi = {
       node.stop({ leave, ...rest });
       return asDocument('node.stopping', { state: 'stopping', leave });
     },
+  }),
+  checkStop: get('/v1/node/check-stop', {
+    summary: 'Say whether a node may be stopped, or its disk be given up',
+    flags: { name },
+    waitMs: 15_000,
+    answer: async (node: NodeHandle, input) => (await node.departure()).check(input.name),
+  }),
+  retire: post('/v1/node/retire', {
+    summary: 'Move the votes and files of a node to the others',
+    flags: { name, cancel: toggle('let the node take votes and files again') },
+    waitMs: 15_000,
+    answer: async (node: NodeHandle, input) => (await node.departure()).retire(input),
   }),
   leave: post('/v1/swim/leave', {
     summary: 'Let a node leave the cluster and stop',
@@ -97,6 +111,7 @@ interface NodeHandle {
   status(): NodeStatus;
   /** Starts to stop the node. The answer is sent before the HTTP server closes. */
   stop(options: { readonly leave: boolean; readonly timeoutMs?: number }): void;
+  departure(): Promise<Departure>;
   readonly faults: FaultSet;
   readonly registry: Registry;
   readonly routes: () => readonly RouteFacts[];

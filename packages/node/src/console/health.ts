@@ -328,6 +328,7 @@ export const reasonRules: Readonly<Record<NotReadyCode, Rule>> = {
   'not-added': unready,
   removed: unready,
   superseded: unready,
+  'other-group': unready,
   'no-leader': ['trouble', (role) => `without a leader${ofRole(role)}`],
   recovering: waits,
   behind: waits,
@@ -350,7 +351,8 @@ function reasonFindings(rows: Rows, { raft, rows: all }: ClusterModel): readonly
     // Some reasons end with the command that helps.
     const [, why = words, command] = /^(.*?): (grp .+)$/.exec(words) ?? [];
     const what = `${listText(names)} ${is(names)} ${effect(role)}`;
-    const advice = command === undefined ? reasonAdvice(row, code, todo) : addAdvice(command, all);
+    const given = code === 'not-added' ? addAdvice(command ?? '', all) : { commands: [command ?? ''] };
+    const advice = command === undefined ? reasonAdvice(row, code, todo) : given;
     return { level, what, since, why, ...advice };
   });
 }

@@ -46,7 +46,7 @@ import { tapOrders } from '../record.ts';
 import { type Unready, type RoleStop, type RoleName, nodeOfServer } from '../ports.ts';
 import type { RoleContext, RunningRole } from '../role.ts';
 import type { ResolvedOptions } from '../options.ts';
-import type { RunningServer } from '../raft/group-care.ts';
+import type { RunningServer } from '@grp/raft/protocol';
 import type { DfsSource } from './asked.ts';
 import { NewDisk } from './new-disk.ts';
 import { objectStore } from './object-store.ts';
@@ -114,7 +114,8 @@ export class DfsPart {
       cacheBytesMax: metaCacheBytes,
       clientRole: 'dfs',
       leveled: { level: () => this.meta.level, raise: (level) => this.meta.raiseLevel(level) },
-      ownServers: { running: () => this.peers.servers(), votersWanted: votersWanted(options) },
+      voterCount: options.given.dfsVoters?.length || undefined,
+      announced: () => this.peers.servers(),
     });
     const orders = fileServerOrders(this.#transfers);
     const { dfsReads: reads, s3Domains: domains } = options.given;
@@ -306,7 +307,9 @@ export class DfsPart {
       zone: given.tags?.['zone'] ?? '',
       store: this.store,
       sha256Of: (blob) => this.meta.state.blobs.sha256Of(blob),
-      ask: async (request) => (await this.client.request(request, this.#stopping.signal)) ?? noAnswer,
+      // The master of another store would have this server delete its content.
+      ask: async (request) =>
+        (this.group.mayBeStranger ? undefined : await this.client.request(request, this.#stopping.signal)) ?? noAnswer,
       clock,
       random: random.fork('dfs-life'),
       logger,
@@ -405,11 +408,6 @@ const lookMs = 50;
 function firstVoters({ given, cluster }: ResolvedOptions): readonly string[] | undefined {
   if (given.dfsVoters !== undefined && given.dfsVoters.length > 0) return given.dfsVoters;
   return cluster.length === 0 ? undefined : cluster.slice(0, votersDefault).map(({ id }) => id);
-}
-
-/** The number of voters that the metadata should have. */
-function votersWanted(options: ResolvedOptions): number {
-  return options.given.dfsVoters?.length ?? votersDefault;
 }
 
 function addressOf(name: string, { cluster }: ResolvedOptions, peers: DfsPeers): string | undefined {

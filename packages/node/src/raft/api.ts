@@ -40,7 +40,8 @@ export const raftApi = {
   promote: post('/v1/raft/promote', {
     asks: 'leader',
     summary: 'Let a new server vote',
-    description: 'Exit code 6: the server is not up to date yet.',
+    description:
+      'The leader chooses an odd number of voters by itself, so you rarely need this. Exit code 6: the server is not up to date yet.',
     examples: {
       'After raft add': 'grp raft promote n3',
       'Asked of a certain node': 'grp raft promote server3 --node 10.0.0.1:7953 --json',
@@ -54,7 +55,8 @@ export const raftApi = {
   remove: post('/v1/raft/remove', {
     asks: 'leader',
     summary: 'Remove a server from a raft group',
-    description: 'The server no longer votes or receives the log. If the leader is removed, another server takes over.',
+    description:
+      'The server no longer votes or receives the log, and is not added again by itself. If the leader is removed, another server takes over.',
     examples: {
       'One whose disk is lost': 'grp raft remove n3',
       'Asked of a certain node': 'grp raft remove server3 --node 10.0.0.1:7953 --json',

@@ -1,15 +1,16 @@
 import { randomBytes, createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { closeSync, existsSync, fsyncSync, openSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { systemClock, type Address, type Keyring, type Clock, type Logger, type Streams } from '@grp/core';
 import type { RaftOptions } from '@grp/raft';
-import type { PlaintextPhase } from '@grp/raft/protocol';
+import { isGroupMemory, type GroupMemory, type PlaintextPhase } from '@grp/raft/protocol';
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { sealStreams } from '@grp/transport-udp';
 import { nodeError } from '../errors.ts';
 import { readOwnText, writeAtomically } from '../data-dir.ts';
+import { nodeOfServer } from '../ports.ts';
 import type { ResolvedOptions, RaftPlaintext } from '../options.ts';
 
 const separator = '+';
@@ -55,14 +56,15 @@ export function logFolder(dataDir: string, group: string): string {
   return join(dataDir, 'raft', group);
 }
 
-/** The identity of a server in its group. */
-export interface Identity {
+/**
+ * The identity of a server in its group. It is stored next to the log, so that both are lost together: a server that has
+ * lost its log must not vote again with the same id (Ongaro 2014, §11.7.2).
+ */
+export interface Kept {
   readonly id: string;
-  /** Where the other servers reach it. */
-  readonly address: Address;
-  /** The first voters; undefined: this server waits to be added. */
+  /** The first voters, even if the cluster file has changed since; undefined: this server waits to be added. */
   readonly bootstrap: RaftOptions['bootstrap'] | undefined;
-  /** The lineage of a group that was created again from one server or a backup; see `lineage.ts`. */
+  /** The lineage of a group that was created again from one server or a backup. */
   readonly lineage?: string | undefined;
   /** If this server has continued alone: the other servers of its former group. They must stop when they return. */
   readonly former?: readonly string[] | undefined;
@@ -73,41 +75,16 @@ const fileBytesMax = 65_536;
 /** Two equal files with checksums. If one is damaged, it is restored from the other. */
 const fileNames = ['server.json', 'server-copy.json'] as const;
 
-/** The data that are stored next to the log. */
-export type Kept = Pick<Identity, 'id' | 'bootstrap' | 'lineage' | 'former'>;
-
 /**
  * Decides the identity of a server with an empty folder. It can wait until the first voters are known. Undefined: the
  * options decide.
  */
 export type Beginning = (self: { readonly name: string; readonly address: Address }) => Promise<Kept | undefined>;
 
-/**
- * Reads the identity of this server, or decides it and stores it next to the log, so that both are lost together. A
- * server that has lost its log must not vote again with the same id (Ongaro 2014, §11.7.2). A server with a log must
- * keep its first voters, even if the cluster file has changed.
- * @throws GrpError NODE_DATA_DIR_UNUSABLE if the stored identity cannot be read
- */
-export async function identify(
-  folder: string,
-  given: {
-    readonly name: string;
-    readonly options: ResolvedOptions;
-    readonly address: Address;
-    readonly begin?: Beginning | undefined;
-  },
-): Promise<Identity> {
-  const { name, options, begin } = given;
-  const address = options.cluster.find(({ id }) => id === name)?.peer ?? given.address;
-  const self = (await readIdentity(folder)) ?? (await begin?.({ name, address })) ?? decide(name, address, options);
-  await writeIdentity(folder, self);
-  return { ...self, address };
-}
-
 /** Undefined: the folder contains no server. @throws GrpError NODE_DATA_DIR_UNUSABLE if it is damaged */
 export async function readIdentity(folder: string): Promise<Kept | undefined> {
   const texts = await Promise.all(fileNames.map((file) => readOwnText(join(folder, file), fileBytesMax)));
-  const kept = texts.map((text) => decode(text)).find((value) => value !== undefined);
+  const kept = texts.map((text) => decode(text) as Kept | undefined).find((value) => value !== undefined);
   if (kept === undefined && texts.some((text) => text !== undefined)) {
     const problem = `${fileNames.join(' and ')} in it are damaged`;
     throw nodeError('NODE_DATA_DIR_UNUSABLE', { context: { folder, problem } });
@@ -115,9 +92,27 @@ export async function readIdentity(folder: string): Promise<Kept | undefined> {
   return kept;
 }
 
+/** The raft groups in a data folder, in alphabetical order. */
+export async function groupsIn(dataDir: string): Promise<readonly string[]> {
+  const entries = await readdir(join(dataDir, 'raft'), { withFileTypes: true }).catch(() => []);
+  return entries
+    .flatMap((entry) => (entry.isDirectory() && !entry.name.endsWith('.restoring') ? entry.name : []))
+    .toSorted();
+}
+
+/** The name that a node had when its servers began; undefined: the folder has no server. */
+export async function storedName(dataDir: string): Promise<string | undefined> {
+  for (const group of await groupsIn(dataDir)) {
+    // The group reports a damaged file when it starts.
+    const identity = await readIdentity(logFolder(dataDir, group)).catch(() => undefined);
+    if (identity !== undefined) return nodeOfServer(identity.id);
+  }
+  return undefined;
+}
+
 /** Writes the copies that are missing or different. */
-export async function writeIdentity(folder: string, kept: Kept): Promise<void> {
-  const text = encode(kept);
+export async function writeIdentity(folder: string, { id, bootstrap, lineage, former }: Kept): Promise<void> {
+  const text = encode({ id, bootstrap, lineage, former });
   for (const file of fileNames) {
     const path = join(folder, file);
     if ((await readOwnText(path, fileBytesMax)) !== text) await writeAtomically(path, text);
@@ -145,32 +140,50 @@ export function newcomer(name: string): Kept {
   return { id: `${name}.${randomBytes(4).toString('hex')}`, bootstrap: undefined };
 }
 
-function decide(name: string, address: Address, options: ResolvedOptions): Kept {
-  const mayBegin = options.given.bootstrap ?? true;
-  return mayBegin ? { id: name, bootstrap: firstVoters(name, address, options) } : newcomer(name);
-}
-
 /**
- * The first voters of the cluster file. Without this file, a node without seeds creates a group alone, and a node with
- * seeds waits to be added.
+ * The identity of a server with an empty folder that does not found a group with others. The servers of the cluster file
+ * are the first voters. Without this file, a node without seeds creates a group alone, and a node with seeds joins one.
  */
-function firstVoters(id: string, address: Address, { cluster, seeds }: ResolvedOptions): Identity['bootstrap'] {
-  if (cluster.some((server) => server.id === id)) {
-    const addresses = Object.fromEntries(cluster.map((server) => [server.id, server.peer]));
-    return { voters: cluster.map((server) => server.id), addresses };
+export function firstIdentity(
+  { name, address }: Parameters<Beginning>[0],
+  { cluster, seeds, given }: Pick<ResolvedOptions, 'cluster' | 'seeds' | 'given'>,
+): Kept {
+  if (given.bootstrap === false) return newcomer(name);
+  if (cluster.some(({ id }) => id === name)) {
+    const addresses = Object.fromEntries(cluster.map(({ id, peer }) => [id, peer]));
+    return { id: name, bootstrap: { voters: cluster.map(({ id }) => id), addresses } };
   }
-  return seeds.length > 0 ? undefined : { voters: [id], addresses: { [id]: address } };
+  return seeds.length > 0
+    ? newcomer(name)
+    : { id: name, bootstrap: { voters: [name], addresses: { [name]: address } } };
 }
 
-function encode({ id, bootstrap, lineage, former }: Kept): string {
-  const text = JSON.stringify({ id, bootstrap, lineage, former });
+/** The id of the group and its removed servers. Older releases ignore this file. */
+export const groupFile = 'group.json';
+
+/** A damaged file counts as none, because the other servers have the same data. */
+export async function readGroupMemory(folder: string, logger: Logger): Promise<GroupMemory> {
+  const file = join(folder, groupFile);
+  const text = await readOwnText(file, fileBytesMax);
+  const memory = decode(text);
+  if (isGroupMemory(memory)) return memory;
+  if (text !== undefined) logger.log('warn', 'raft.group-file-damaged', { file });
+  return {};
+}
+
+export function writeGroupMemory(folder: string, memory: GroupMemory): Promise<void> {
+  return writeAtomically(join(folder, groupFile), encode(memory));
+}
+
+function encode(value: object): string {
+  const text = JSON.stringify(value);
   return `${text}\n${checksum(text)}\n`;
 }
 
 /** Undefined: the content is invalid. */
-function decode(written: string | undefined): Kept | undefined {
+function decode(written: string | undefined): unknown {
   const [text = '', sum] = written?.split('\n') ?? [];
-  return sum === checksum(text) ? (JSON.parse(text) as Kept) : undefined;
+  return sum === checksum(text) ? JSON.parse(text) : undefined;
 }
 
 function checksum(text: string): string {

@@ -1,18 +1,25 @@
 import { defineErrors, GrpError, isRecord, parseRecord } from '@grp/core';
 import type { MembershipStep } from '@grp/raft';
-import type { FoundingAnswer, FoundingQuestion, PeerRequests } from '@grp/raft/protocol';
+import {
+  isPeerFacts,
+  isPeerQuestion,
+  type FoundingAnswer,
+  type FoundingQuestion,
+  type PeerFacts,
+  type PeerQuestion,
+  type PeerRequests,
+  type Verdict,
+} from '@grp/raft/protocol';
 
 /** The questions between nodes on the port of raft. `group` is the name with the lineage. */
 export type NodeQuestion =
-  /** Which server of this group are you? `id` and `configurationIndex` belong to the sender. */
-  | {
+  /** Which server of this group are you? */
+  | (PeerQuestion & {
       readonly ask: 'server';
       readonly group: string;
-      readonly id?: string;
-      readonly configurationIndex?: number;
       /** The sender's format level. The receiver marks its folder with it before it answers. */
       readonly level?: number;
-    }
+    })
   /** Changes the servers of the group; for the leader. */
   | {
       readonly ask: 'change';
@@ -23,23 +30,13 @@ export type NodeQuestion =
   | { readonly ask: 'founding'; readonly group: string; readonly question: FoundingQuestion };
 
 /** The facts that a server sends about itself. */
-export interface ServerFacts {
-  /** The name of the node. */
-  readonly node: string;
-  /** Its id in the group; null: it has no log yet. */
-  readonly id: string | null;
-  /** Its address for other servers. */
-  readonly peer: string;
+export interface ServerFacts extends PeerFacts, Verdict {
   /** Its address for clients of the group's service. */
   readonly client: string | null;
   /** The address of its HTTP API, if hosts that reach `peer` can reach it. */
   readonly http: string | null;
-  /** It has an empty log and waits to be added. */
-  readonly wantsIn: boolean;
-  /** The sender of the question was removed from the group. */
-  readonly hasRemovedYou: boolean;
-  /** An operator has replaced the sender's group by a new one, to which the sender does not belong. */
-  readonly isSuperseded?: boolean;
+  /** False: its node does not run the membership, so it answers at no seed address. */
+  readonly hasSwim?: boolean;
   /** Commit 508310f0 sends and reads this instead of `formatLevel`. Older releases send neither. */
   readonly commandVersion?: number;
   /** The newest format level that it reads. */
@@ -92,8 +89,9 @@ export function decodeQuestion(bytes: Uint8Array): NodeQuestion | undefined {
   const value = parseRecord(bytes);
   if (!isText(value?.['group'])) return undefined;
   const { ask } = value;
-  const hasNumbers = isOptional(value['configurationIndex'], isWhole) && isOptional(value['level'], isWhole);
-  if (ask === 'server' && isOptional(value['id'], isText) && hasNumbers) return value as unknown as NodeQuestion;
+  const hasValidSender = isOptional(value['from'], (from) => isRecord(from) && isAnswer.server(from));
+  if (ask === 'server' && isOptional(value['level'], isWhole) && hasValidSender && isPeerQuestion(value))
+    return value as unknown as NodeQuestion;
   if (ask === 'change' && isOptional(value['timeoutMs'], isWhole) && isListOf(value['steps'], isStep))
     return value as unknown as NodeQuestion;
   if (ask === 'founding' && isFoundingQuestion(value['question'])) return value as unknown as NodeQuestion;
@@ -117,10 +115,10 @@ const stepsMax = 64;
 const textMax = 300;
 
 const isAnswer: Readonly<Record<NodeQuestion['ask'], (answer: Record<string, unknown>) => boolean>> = {
-  server: ({ node, id, peer, client, http, commandVersion, formatLevel }) =>
-    [node, peer].every(isText) &&
-    [id, client, http].every((value) => value === null || isText(value)) &&
-    [commandVersion, formatLevel].every((value) => isOptional(value, isWhole)),
+  server: (facts) =>
+    [facts['client'], facts['http']].every((value) => value === null || isText(value)) &&
+    [facts['commandVersion'], facts['formatLevel']].every((value) => isOptional(value, isWhole)) &&
+    isPeerFacts(facts),
   change: ({ status, error }) => isRecord(status) || (isRecord(error) && typeof error['code'] === 'string'),
   founding: ({ kind }) => typeof kind === 'string',
 };

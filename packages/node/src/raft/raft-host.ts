@@ -10,7 +10,9 @@ import { changeHere, RaftRequests } from './raft-requests.ts';
 import { serve, inQuery } from '../http/serve.ts';
 import { raftApi } from './api.ts';
 import { tapStateMachine, type RecordedMessage, type Recorder } from '../record.ts';
-import { followClusterFile } from './group-care.ts';
+import { followContacts, type Contacts } from './contacts.ts';
+import { settlesWithin } from '../waiting.ts';
+import type { RoleStop } from '../ports.ts';
 import { logFolder, raftStreams } from './identity.ts';
 import { GroupLevel, type LeveledState } from './group-level.ts';
 import { askNode, decodeQuestion, encodeAnswer } from './questions.ts';
@@ -31,7 +33,7 @@ export class RaftHost {
   readonly #network: RaftNetwork;
   readonly #groups = new Map<string, HostedGroup>();
   readonly #levels = new Map<string, GroupLevel>();
-  readonly #cluster: ReturnType<typeof followClusterFile> | undefined;
+  readonly #contacts: Contacts;
   #isRouted = false;
   #isMeasured = false;
 
@@ -48,8 +50,7 @@ export class RaftHost {
       return this.levelOf(joining.group.replace(/\+.*$/, '')).join(joining, recorded);
     });
     this.#network.requests.answer = (question) => this.#answer(question);
-    const { clusterConfig: file } = options.given;
-    this.#cluster = file === undefined ? undefined : followClusterFile(file, clock, logger);
+    this.#contacts = followContacts(parts);
   }
 
   get groups(): readonly HostedGroup[] {
@@ -72,7 +73,7 @@ export class RaftHost {
     if (dataDir === undefined) throw nodeError('NODE_DATA_DIR_NEEDED', { context: { group } });
     const machine =
       recorder === undefined ? stateMachine : tapStateMachine(group, stateMachine, recorder, options.describe);
-    const parts = { ...this.#parts, ...options, cluster: this.#cluster, dataDir };
+    const parts = { ...this.#parts, ...options, contacts: this.#contacts, dataDir };
     const level: GroupLevel = new GroupLevel({
       group: () => hosted,
       state: options.leveled,
@@ -97,6 +98,17 @@ export class RaftHost {
     return level;
   }
 
+  /** Before the node stops: waits until all its groups have taken its votes, or cannot take them. */
+  async giveUpVotes({ timeoutMs, signal }: RoleStop): Promise<void> {
+    const { clock, logger } = this.#parts;
+    const leaving = Promise.all(this.groups.map(({ keeper }) => keeper.leave()));
+    if (await settlesWithin(clock, leaving, { ms: timeoutMs, signal })) return;
+    logger.log('warn', 'raft.votes-kept', {
+      timeoutMs,
+      hint: 'The group may still need this node: keep its data folder.',
+    });
+  }
+
   /** `/v1/raft/…`, once for all groups. */
   routes(app: FastifyInstance): void {
     if (this.#isRouted) return;
@@ -116,8 +128,9 @@ export class RaftHost {
   async #answer(bytes: Uint8Array): Promise<Uint8Array> {
     const question = decodeQuestion(bytes);
     if (question === undefined) throw new Error('that is no question of this version');
-    // A node that looks for its group does not know its lineage yet.
-    const group = question.ask === 'founding' ? this.#groups.get(question.group) : this.#find(question.group);
+    // A node that looks for its group does not know its lineage yet. One that sends its facts compares lineages itself.
+    const isForAny = question.ask === 'founding' || (question.ask === 'server' && question.from !== undefined);
+    const group = isForAny ? this.#groups.get(question.group.replace(/\+.*$/, '')) : this.#find(question.group);
     if (question.ask === 'server') {
       const [name = ''] = question.group.split('+');
       const isSuperseded = this.#groups.get(name)?.formerServers.includes(question.id ?? '') === true;

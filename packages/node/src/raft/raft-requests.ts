@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { nodeError } from '../errors.ts';
 import type { HostedGroup } from './hosted-group.ts';
 import { asDocument } from '../api/route.ts';
-import { GrpError } from '@grp/core';
+import { defined, GrpError } from '@grp/core';
 import type { MembershipStep } from '@grp/raft';
 import { wasConnected } from '@grp/raft/protocol';
 import { errorAnswer, errorOf, type ChangeAnswer, type NodeQuestion } from './questions.ts';
@@ -109,7 +109,7 @@ export async function changeHere(group: HostedGroup, { steps, timeoutMs }: Chang
   try {
     requireServers(group, steps);
     const warnings = await Promise.all(steps.map((step) => silenceOf(group, step)));
-    await group.raft.change(steps, timeoutMs === undefined ? {} : { timeoutMs });
+    await group.change(steps, timeoutMs);
     const warning = warnings.filter((text) => text !== undefined).join(' ');
     return { status: { ...raftStatus(group), ...(warning !== '' && { warning }) } };
   } catch (cause) {
@@ -126,6 +126,7 @@ function requireServers(group: HostedGroup, steps: readonly Pick<MembershipStep,
   const servers = [...configuration.voters, ...configuration.learners];
   for (const { id, type } of steps) {
     if (role !== 'leader' || servers.includes(id) || type === 'add-learner') continue;
+    if (type === 'remove' && group.keeper.hasDropped(id)) continue;
     throw nodeError('RAFT_SERVER_UNKNOWN', { context: { id, group: group.name, servers: servers.join(', ') } });
   }
 }
@@ -160,6 +161,7 @@ function raftStatus(group: HostedGroup) {
     status.followers;
   return asDocument('raft.status', {
     group: group.name,
+    ...defined({ groupId: group.keeper.finalId }),
     name: group.nodeName,
     id,
     role,

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { createReadStream, existsSync } from 'node:fs';
-import { readdir, rename, rm, stat } from 'node:fs/promises';
+import { readdir, rename, rm } from 'node:fs/promises';
 import { join, dirname } from 'node:path';
 import { systemErrorCode, defineErrors, systemClock, problemOf } from '@grp/core';
 import {
@@ -16,7 +16,7 @@ import type { Payload } from '@grp/raft/protocol';
 import type { SnapshotPieces } from '@grp/raft';
 import type { ArchiveOptions, ArchiveReader } from '@grp/chat';
 import { nodeError } from '../errors.ts';
-import { logFolder, newLineage, writeIdentity, readIdentity } from './identity.ts';
+import { groupFile, groupsIn, logFolder, newLineage, writeIdentity, readIdentity } from './identity.ts';
 import { openDataDirAsOwner } from '../data-dir.ts';
 
 /** The facts at the start of a backup of a raft group. */
@@ -421,6 +421,7 @@ export async function goOnFromSurvivor({ dataDir: path, group: given, confirm }:
           // and the command can be repeated.
           const former = [...voters, ...learners].filter((other) => other !== id);
           await writeIdentity(folder, { id, bootstrap: undefined, lineage, former });
+          await rm(join(folder, groupFile), { force: true }); // the new group gets its own id
           return lastCommands();
         },
       }),
@@ -433,9 +434,7 @@ export async function goOnFromSurvivor({ dataDir: path, group: given, confirm }:
 
 /** Returns the wanted group, or the only one in the folder. */
 async function groupIn(dataDir: string, wanted: string | undefined): Promise<string> {
-  const names: readonly string[] = await readdir(join(dataDir, 'raft')).catch(() => []);
-  const groups: string[] = [];
-  for (const name of names.toSorted()) if ((await stat(join(dataDir, 'raft', name))).isDirectory()) groups.push(name);
+  const groups = await groupsIn(dataDir);
   const [only, ...others] = groups;
   if (wanted === undefined && others.length > 0)
     throw recoveryError('RECOVERY_GROUP_NEEDED', { context: { folder: dataDir, groups: groups.join(', ') } });

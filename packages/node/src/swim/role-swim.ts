@@ -233,6 +233,7 @@ export async function buildSwimRole(context: RoleContext): Promise<RunningRole> 
     ready: () => joiner.ready && swim.health().unreachedAt === undefined,
     notReady: () => notReady(swim, joiner, options.seeds),
     joined: () => joiner.ready,
+    noteJoined: () => (joiner.ready ? undefined : joiner.noteJoined()),
     routes: (app) =>
       serve(app, swimApi, new SwimRequests({ swim, config: options.config, onJoined: () => joiner.noteJoined() })),
     metrics: (registry) => swimMetrics(swim, events, registry),

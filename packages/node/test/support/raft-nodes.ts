@@ -47,3 +47,8 @@ export function write(node: Node, key: string) {
 export function read(node: Node, key: string) {
   return post(node, '/v1/raft/map', { type: 'get', key });
 }
+
+/** Writes a key, also while the leadership moves. */
+export async function writeAtLeader(nodes: readonly Node[], key: string): Promise<void> {
+  await expect.poll(async () => (await write(await leaderOf(nodes), key)).status).toBe(200);
+}

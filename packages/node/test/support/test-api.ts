@@ -6,6 +6,7 @@ import { swimApi } from '../../src/swim/api.ts';
 import { nodeConfig, type NodeConfig } from '../../src/config.ts';
 import { FaultSet } from '../../src/networks.ts';
 import { EventHub, eventRoutes } from '../../src/http/events.ts';
+import { Departure } from '../../src/raft/departure.ts';
 import { nodeRoutes } from '../../src/api/node.ts';
 import { createServer } from '../../src/http/server.ts';
 import { serve } from '../../src/http/serve.ts';
@@ -95,6 +96,8 @@ export function testApi({ host = '127.0.0.1', token, config: given = {} }: TestA
     stop: (how) => void state.stops.push(how),
     faults: faultSet,
     registry,
+    departure: async () =>
+      new Departure({ name: status().name, groups: () => [], roles: new Map(), members: () => [] }),
     isTrusted: (request) => server.isTrusted(request),
   });
   eventRoutes(server.app, hub, config.eventClientsMax);

@@ -1,0 +1,157 @@
+// The commands for a node that is to go: `check-stop`, `retire` and `set-aside`.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { exitCodes, GrpError, sanitizeText } from '@grp/core';
+import { nodeApi, timeText, type RetireDocument, type StopCheckDocument } from '@grp/node/api';
+import { NodeClient } from './client/http-client.ts';
+import { command, GrpCommand, type GlobalFlags } from './frame/base.ts';
+import { cliError } from './frame/errors.ts';
+import { text, toggle } from './frame/flags.ts';
+import { Args } from './frame/oclif.ts';
+import { document, openProgress } from './frame/output.ts';
+import { TransferProgress } from './frame/transfer.ts';
+
+const pollMs = 500;
+/** For one request. `--timeout` limits the whole command. */
+const answerMs = 15_000;
+const nameArgument = Args.string({
+  description: 'name of the node (default: the one that is asked)',
+  ignoreStdin: true,
+});
+const safe = (words: string): string => sanitizeText(words, { lengthMax: 1_000 });
+
+function checkText({ name, mayStop, mayDiscardDisk, obstacles }: StopCheckDocument): string {
+  const verdict = !mayStop
+    ? `Do not stop ${name} now.`
+    : mayDiscardDisk
+      ? `${name} may be stopped, and its disk may be given up.`
+      : `${name} may be stopped, but keep its disk.`;
+  const shown = obstacles.filter(({ against }) => mayStop || against === 'stop');
+  const reasons = shown.map(
+    ({ of, reason, waitMs }) => `  ${of}: ${reason}${waitMs === null ? '' : ` (about ${timeText(waitMs)})`}`,
+  );
+  return [verdict, ...reasons].map(safe).join('\n');
+}
+
+const NodeCheckStop = command(GrpCommand, {
+  summary: nodeApi.checkStop.summary,
+  description: `Any node of the cluster can answer. Exit code 7: the node must keep running; with --disk, also if its disk is still needed.
+The answer holds for one node at a time. Ask again before you stop the next one.`,
+  examples: {
+    'Before a restart of this node': 'grp node check-stop',
+    'Wait until the disk of another node is no longer needed': 'grp node check-stop server2 --disk --wait',
+  },
+  args: { name: nameArgument },
+  flags: {
+    disk: toggle('ask whether its disk may be given up, too'),
+    wait: toggle('ask again until the answer is yes, or --timeout has passed (default: no limit)'),
+  },
+  async run({ args, flags }) {
+    const client = await this.client({ ...flags, timeout: undefined }, answerMs);
+    const deadline = flags.wait ? performance.now() + (flags.timeout || Infinity) : 0;
+    for (;;) {
+      const answer = await client.ask(nodeApi.checkStop, { name: args.name });
+      const isAllowed = flags.disk ? answer.mayDiscardDisk : answer.mayStop;
+      if (isAllowed || performance.now() >= deadline) {
+        if (!isAllowed) process.exitCode = exitCodes['no-quorum'];
+        return this.show(answer, () => checkText(answer));
+      }
+      await sleep(pollMs);
+    }
+  },
+});
+
+/** The client of the node that is to retire, and its first answer. Only that node accepts the request. */
+async function askRetiring(grp: GrpCommand, flags: GlobalFlags, input: { name: string | undefined; cancel: boolean }) {
+  const client = await grp.client({ ...flags, timeout: undefined }, answerMs);
+  try {
+    return { client, answer: await client.ask(nodeApi.retire, input) };
+  } catch (cause) {
+    if (!(cause instanceof GrpError) || cause.code !== 'NODE_NOT_THIS_ONE') throw cause;
+    const { http } = await client.ask(nodeApi.checkStop, { name: input.name });
+    if (http === null) throw cause;
+    const other = await NodeClient.open(`${new URL(client.url).protocol}//${http}`, answerMs, flags);
+    return { client: other, answer: await other.ask(nodeApi.retire, input) };
+  }
+}
+
+function leftText({ votesLeft, filesLeft, waitsFor }: RetireDocument): string {
+  const parts = [votesLeft > 0 && 'it still votes', filesLeft > 0 && `files left: ${filesLeft}`, ...waitsFor];
+  return safe(parts.filter((part) => part !== false).join('; '));
+}
+
+const NodeRetire = command(GrpCommand, {
+  summary: nodeApi.retire.summary,
+  description: `Ends when the cluster no longer needs the node or its disk. Then stop the node. It gets no new votes and files until it restarts.
+If the cluster has no other node for them, the command waits until you start one. After Ctrl-C or --timeout (default: no limit; exit code 7), the node continues to retire.`,
+  examples: {
+    'Before this host is given up': 'grp node retire',
+    'The third node of the local cluster': 'grp node retire n3',
+    'Keep it after all': 'grp node retire n3 --cancel',
+  },
+  args: { name: nameArgument },
+  flags: { cancel: toggle('let the node take votes and files again') },
+  async run({ args, flags }) {
+    const deadline = performance.now() + (flags.timeout || Infinity);
+    const input = { name: args.name, cancel: flags.cancel };
+    const first = await askRetiring(this, flags, input);
+    let { answer } = first;
+    const name = safe(answer.name);
+    const drawn = await openProgress(!this.jsonEnabled());
+    const bar = new TransferProgress({ name, progress: { ...drawn, show: () => {} }, total: answer.bytesLeft });
+    let [movedBytes, said] = [0, ''];
+    try {
+      while (answer.state === 'retiring' && performance.now() < deadline) {
+        drawn.show([bar.total === 0 ? name : bar.text(), leftText(answer)].join('\n'));
+        const waitsFor = safe(answer.waitsFor.join('; '));
+        if (waitsFor !== said && waitsFor !== '') drawn.note(`Waiting: ${waitsFor}`);
+        said = waitsFor;
+        await sleep(pollMs);
+        const before = answer.bytesLeft;
+        answer = await first.client.ask(nodeApi.retire, input);
+        const bytes = Math.max(0, before - answer.bytesLeft);
+        movedBytes += bytes;
+        bar.total = movedBytes + answer.bytesLeft;
+        bar.add(bytes);
+      }
+    } finally {
+      drawn.close();
+    }
+    if (answer.state === 'retiring') process.exitCode = exitCodes['no-quorum'];
+    const texts = {
+      retired: `${name} has retired. You can stop it, and give up its disk.`,
+      retiring: `${name} has not retired yet: ${leftText(answer)}.`,
+      cancelled: `${name} takes votes and files again.`,
+    };
+    return this.show(answer, () => texts[answer.state]);
+  },
+});
+
+const NodeSetAside = command(GrpCommand, {
+  summary: 'Move the data of another group out of a data folder',
+  description: `Use this if a node is not ready because its folder has another group than the cluster. Stop the node first. At its next start with --join, it joins as a new server.
+Nothing is deleted. To read the old data, start a node alone with the new folder as --data-dir.`,
+  examples: {
+    'A node that was first tried alone': 'grp node set-aside --data-dir /var/lib/grp',
+    'Only its key-value store': 'grp node set-aside --data-dir /var/lib/grp --group kv',
+  },
+  flags: {
+    'data-dir': text('data folder of the node, which must not be running', 'DIR'),
+    group: text('raft group: chat, dfs-meta, kv or raft (default: all)', 'NAME'),
+  },
+  async run({ flags }) {
+    const dataDir = flags['data-dir'];
+    if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
+    const { setAside } = await import('@grp/node');
+    const { groups, folder } = await setAside({ dataDir, group: flags.group });
+    return this.show(
+      document('grp.node.set-aside/1', { dataDir, groups, folder }),
+      () => `Moved ${groups.join(', ')} to ${folder}.\nStart the node with --join: it joins as a new server.`,
+    );
+  },
+});
+
+export const departureCommands = {
+  'node:check-stop': NodeCheckStop,
+  'node:retire': NodeRetire,
+  'node:set-aside': NodeSetAside,
+};

@@ -1,0 +1,90 @@
+// Nodes that come and go, as an operator sees it: `--join`, `node check-stop`, `node retire` and `node set-aside`.
+import { join } from 'node:path';
+import { createNode, type Node, type NodeOptions } from '@grp/node';
+import { expect, onTestFinished, test } from 'vitest';
+import { freePorts } from '../../node/test/support/free-ports.ts';
+import { temporaryFolder } from '../../node/test/support/temporary-folder.ts';
+import { runGrp } from './support/process.ts';
+import { grp } from './support/run.ts';
+
+async function start(options: Omit<NodeOptions, 'roles'>): Promise<Node> {
+  const node = await createNode({ roles: ['kv'], ...options });
+  onTestFinished(() => node.stop({ leave: false }));
+  await node.start();
+  return node;
+}
+
+async function untilReady(...nodes: readonly Node[]): Promise<void> {
+  await expect.poll(() => nodes.flatMap((node) => node.status().notReady)).toEqual([]);
+}
+
+async function addresses(count: number): Promise<readonly string[]> {
+  return (await freePorts(count, 10)).map((port) => `127.0.0.1:${port}`);
+}
+
+test('nodes without swim join a first one, say who may stop, and take the vote of one that retires', async () => {
+  const [folder, binds] = await Promise.all([temporaryFolder(), addresses(4)]);
+  const nodeAt = (index: number): Promise<Node> =>
+    start({
+      name: `n${index}`,
+      bind: binds[index],
+      join: binds.slice(0, Math.min(index, 1)),
+      dataDir: join(folder, `${index}`),
+    });
+  const first = await nodeAt(0);
+  const ask = async (...words: string[]) => {
+    const { code, stdout, stderr } = await grp('node', ...words, '--node', first.http);
+    return { code, stdout, stderr };
+  };
+  await untilReady(first);
+  await first.kv?.put('limit', '100');
+  expect(await ask('check-stop')).toMatchObject({
+    code: 7,
+    stdout: 'Do not stop n0 now.\n  kv: writes need 1 of 1 voters, and 0 would be left: start another node first\n',
+  });
+
+  const [second, third] = await Promise.all([nodeAt(1), nodeAt(2)]);
+  const voters = async () => (await runGrp('raft', 'status', '--node', third.http)).documents[0]?.['voters'];
+  await expect.poll(voters).toHaveLength(3);
+  expect(await ask('check-stop', 'n1', '--disk', '--wait')).toMatchObject({
+    code: 0,
+    stdout: 'n1 may be stopped, and its disk may be given up.\n',
+  });
+  expect(await ask('check-stop', 'n9')).toMatchObject({ code: 3, stderr: expect.stringContaining('n0, n1, n2') });
+
+  const stuck = await ask('retire', 'n1', '--timeout', '1ms');
+  expect(stuck).toMatchObject({ code: 7, stdout: expect.stringContaining('no other node can take its vote') });
+  expect(await ask('check-stop')).toMatchObject({ code: 7, stdout: expect.stringContaining('n1 is stopping') });
+  const fourth = await nodeAt(3);
+  expect(await ask('retire', 'n1')).toMatchObject({ code: 0, stdout: expect.stringContaining('n1 has retired') });
+  await Promise.all([second.stop({ leave: false }), first.stop({ leave: false })]);
+  await untilReady(third, fourth);
+  await fourth.kv?.put('after', '1');
+  expect(await fourth.kv?.get('limit')).toMatchObject({ value: '100' });
+});
+
+test('a node that was tried alone is refused with a command that lets it join, and keeps its old data', async () => {
+  const [folder, [bind, own, moved]] = await Promise.all([temporaryFolder(), addresses(3)]);
+  const dataDir = join(folder, 'tried alone');
+  const alone = await start({ bind: own, dataDir });
+  await alone.kv?.put('whose', 'trial');
+  await alone.stop();
+  const cluster = await start({ name: 'first', bind, dataDir: join(folder, 'first') });
+  await cluster.kv?.put('whose', 'cluster');
+
+  const joining = { bind: moved, join: [bind as string], dataDir };
+  const stray = await start(joining);
+  expect(stray.name).toBe(alone.name);
+  const reason = expect.stringContaining(`: grp node set-aside --data-dir '${dataDir}' --group kv`);
+  await expect.poll(() => stray.status().notReady).toMatchObject([{ code: 'other-group', reason }]);
+  await expect(stray.kv?.put('whose', 'nobody', { timeoutMs: 300 })).rejects.toThrow('set-aside');
+  await untilReady(cluster);
+  const setAside = () => runGrp('node', 'set-aside', '--data-dir', dataDir, '--group', 'kv');
+  expect(await setAside()).toMatchObject({ code: 6 });
+  await stray.stop();
+
+  const [{ folder: aside } = {}] = (await setAside()).documents;
+  expect(await (await start(joining)).kv?.get('whose')).toMatchObject({ value: 'cluster' });
+  const old = await start({ bind: '127.0.0.1:0', dataDir: aside as string });
+  expect(await old.kv?.get('whose')).toMatchObject({ value: 'trial' });
+});
