@@ -69,6 +69,15 @@ function trackerMetrics(tracker: Tracker, isReady: () => boolean, registry: Regi
     (read: (group: TrackerMetrics['groups'][number]) => number) =>
     ({ groups }: TrackerMetrics) =>
       groups.map((group): Sample => [{ group: group.group }, read(group)]);
+  const latencies =
+    (unitMs: number) =>
+    ({ groups }: TrackerMetrics) =>
+      groups.flatMap(({ group, latencyMs: { p50, p95, p99 } }) =>
+        Object.entries(defined({ 0.5: p50, 0.95: p95, 0.99: p99 })).map(([quantile, ms]): Sample => [
+          { group, quantile },
+          ms / unitMs,
+        ]),
+      );
   registry.add(() => (isReady() ? tracker.metrics() : undefined), {
     grp_tracker_connections: ['Connections that are open.', ({ health }) => health.connections],
     grp_tracker_sessions: ['Registered clients, heard lately or lost.', (own) => byLabel('state', own.health.sessions)],
@@ -80,15 +89,7 @@ function trackerMetrics(tracker: Tracker, isReady: () => boolean, registry: Regi
     grp_tracker_group_view: ['Number of the view in force.', each(({ view }) => view)],
     grp_tracker_group_sent_total: ['Messages sent, as members report.', each(({ sent }) => sent)],
     grp_tracker_group_received_total: ['Messages received, as members report.', each(({ received }) => received)],
-    grp_tracker_group_latency_ms: [
-      'Latency of messages, as members report.',
-      ({ groups }) =>
-        groups.flatMap(({ group, latencyMs: { p50, p95, p99 } }) =>
-          Object.entries(defined({ 0.5: p50, 0.95: p95, 0.99: p99 })).map(([quantile, ms]): Sample => [
-            { group, quantile },
-            ms,
-          ]),
-        ),
-    ],
+    grp_tracker_group_latency_seconds: ['Latency of messages, as members report.', latencies(1_000)],
+    grp_tracker_group_latency_ms: ['Deprecated: use grp_tracker_group_latency_seconds.', latencies(1)],
   });
 }
