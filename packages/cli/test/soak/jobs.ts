@@ -1,8 +1,11 @@
-// Three nodes run two jobs: one each 10 s, and one that takes longer than its period. Meanwhile, nodes are killed, frozen and
-// restarted one after another, and all of them are off for a minute. Then judges what the commands have written: no run is
-// missed or done twice, and no two attempts overlap. Prints one JSON document; exit code 8: a promise is broken.
+// Part "nodes": three nodes run two jobs, one each 10 s, and one that takes longer than its period. Meanwhile, nodes are
+// killed, frozen and restarted one after another, and all of them are off for a minute.
+// Part "programs": three programs run a job that blocks them for 15 s, and another one. They are deployed anew and killed in the
+// middle of runs.
+// Then judges what the jobs have written: no run is missed or done twice, and no two attempts overlap. Prints one JSON
+// document; exit code 8: a promise is broken.
 //
-//   npm run soak -- jobs [--rounds 3] [--port 28000]
+//   npm run soak -- jobs [--rounds 3] [--port 28000] [--part nodes|programs]
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,9 +15,14 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 const { values } = parseArgs({
-  options: { rounds: { type: 'string', default: '3' }, port: { type: 'string', default: '28000' } },
+  options: {
+    rounds: { type: 'string', default: '3' },
+    port: { type: 'string', default: '28000' },
+    part: { type: 'string' },
+  },
 });
 const entry = fileURLToPath(new URL('../../bin/dev.ts', import.meta.url));
+const program = fileURLToPath(new URL('./jobs-host.ts', import.meta.url));
 const dir = mkdtempSync(join(tmpdir(), 'grp-jobs-soak-'));
 const log = join(dir, 'runs');
 const nodes = [0, 1, 2] as const;
@@ -32,6 +40,8 @@ interface Line {
   readonly attempt: number;
   readonly what: 'begin' | 'end';
   readonly written: number;
+  /** Only programs write it. */
+  readonly pid: number;
 }
 
 function commandOf(seconds: number): string {
@@ -40,8 +50,15 @@ function commandOf(seconds: number): string {
   return `${tell('begin')}; sleep ${seconds}; ${tell('end')}`;
 }
 
+const addresses = nodes.map((one) => `127.0.0.1:${Number(values.port) + one * 20}`);
+
+function launch(node: number, args: readonly string[]): void {
+  const output = openSync(join(dir, `n${node}.log`), 'a');
+  running.set(node, spawn(process.execPath, [...process.execArgv, ...args], { stdio: ['ignore', output, output] }));
+  closeSync(output);
+}
+
 function start(node: number): void {
-  const addresses = nodes.map((one) => `127.0.0.1:${Number(values.port) + one * 20}`);
   const flags = {
     jobs: join(dir, 'jobs.json'),
     bind: addresses[node],
@@ -50,15 +67,16 @@ function start(node: number): void {
     name: `n${node}`,
     'data-dir': join(dir, String(node)),
   };
-  const args = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, String(value)]);
-  const output = openSync(join(dir, `n${node}.log`), 'a');
-  running.set(
-    node,
-    spawn(process.execPath, [...process.execArgv, entry, 'node', 'start', ...args], {
-      stdio: ['ignore', output, output],
-    }),
-  );
-  closeSync(output);
+  launch(node, [
+    entry,
+    'node',
+    'start',
+    ...Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, String(value)]),
+  ]);
+}
+
+function startProgram(node: number): void {
+  launch(node, [program, addresses[node] as string, addresses.join(','), join(dir, `program${node}`), log]);
 }
 
 async function stop(node: number, signal: NodeJS.Signals): Promise<void> {
@@ -106,13 +124,42 @@ const steps: Readonly<Record<string, () => Promise<void>>> = {
   },
 };
 
+/** Attempts of programs that have to be repeated, and those that must not be. */
+const interrupted = { cutOff: [] as Line[], finishing: [] as Line[] };
+
+/** Waits until the next attempt of a job begins. */
+async function nextAttempt(job: string): Promise<Line> {
+  const { length } = readLines();
+  for (const deadline = Date.now() + 120_000; Date.now() < deadline; await sleep(100)) {
+    const begun = readLines().find((line, index) => index >= length && line.job === job && line.what === 'begin');
+    if (begun !== undefined) return begun;
+  }
+  throw new Error(`No attempt of ${job} begins. The logs are in ${dir}.`);
+}
+
+/** Ends the program that runs a job, and starts it again. */
+async function replaceDuring(job: string, signal: NodeJS.Signals): Promise<void> {
+  const attempt = await nextAttempt(job);
+  const node = nodes.find((one) => running.get(one)?.pid === attempt.pid) as number;
+  interrupted[signal === 'SIGTERM' ? 'finishing' : 'cutOff'].push(attempt);
+  await stop(node, signal);
+  startProgram(node);
+}
+
+const programSteps: Readonly<Record<string, () => Promise<void>>> = {
+  'deployed while blocked': () => replaceDuring('dump', 'SIGTERM'),
+  'deployed during a run': () => replaceDuring('invoices', 'SIGTERM'),
+  'killed while blocked': () => replaceDuring('dump', 'SIGKILL'),
+  'deployed without time to finish': () => replaceDuring('invoices', 'SIGINT'),
+};
+
 function readLines(): readonly Line[] {
   return readFileSync(log, 'utf8')
-    .trimEnd()
     .split('\n')
+    .slice(0, -1)
     .map((line) => {
-      const [job = '', at = '', token, attempt, what, written] = line.split(' ');
-      const numbers = { token: Number(token), attempt: Number(attempt), written: Number(written) };
+      const [job = '', at = '', token, attempt, what, written, pid] = line.split(' ');
+      const numbers = { token: Number(token), attempt: Number(attempt), written: Number(written), pid: Number(pid) };
       return { job, at: Date.parse(at), what: what as Line['what'], ...numbers };
     });
 }
@@ -147,29 +194,69 @@ function lastSign(lines: readonly Line[], { at, attempt }: Line): number {
   return lines.find((line) => line.at === at && line.attempt === attempt - 1)?.written ?? at;
 }
 
+async function causeAll(causes: Readonly<Record<string, () => Promise<void>>>): Promise<void> {
+  for (let round = 0; round < Number(values.rounds); round++)
+    for (const [name, cause] of Object.entries(causes)) {
+      await cause();
+      faults[name] = (faults[name] ?? 0) + 1;
+      await sleep(20_000);
+    }
+  await sleep(40_000); // until the runs that were missed have been made up for
+}
+
+const stopAll = () => Promise.all(nodes.map((node) => stop(node, 'SIGTERM')));
+
+async function soakNodes() {
+  const every = 'every 10 seconds';
+  const jobs = {
+    tick: { cron: every, missed: 'all', command: commandOf(3) },
+    long: { cron: every, command: commandOf(14) },
+  };
+  writeFileSync(join(dir, 'jobs.json'), JSON.stringify(jobs));
+  for (const node of nodes) start(node);
+  await sleep(30_000);
+  await causeAll(steps);
+  const lines = readLines();
+  const tick = judge(lines, 'tick', Date.now() - 30_000);
+  const { missed: _, ...long } = judge(lines, 'long', 0); // by its own choice, only the last of several due runs
+  await stopAll();
+  return { tick, long, isKept: tick.missed + tick.doubled + long.doubled === 0 && tick.runs > 10 && long.runs > 5 };
+}
+
+async function soakPrograms() {
+  for (const node of nodes) startProgram(node);
+  await nextAttempt('dump');
+  await causeAll(programSteps);
+  const lines = readLines();
+  const invoices = judge(lines, 'invoices', Date.now() - 40_000);
+  const { missed: _, ...dump } = judge(lines, 'dump', 0);
+  await stopAll();
+  const endOf = ({ job, at }: Line) => lines.find((line) => line.job === job && line.at === at && line.what === 'end');
+  const notFinished = interrupted.finishing.filter((attempt) => endOf(attempt)?.token !== attempt.token).length;
+  const notRepeated = interrupted.cutOff.filter((attempt) => endOf(attempt) === undefined).length;
+  // No host is frozen here, so not even an attempt with an older token may go on. Only a kill costs a blocking attempt.
+  const wrong = [
+    invoices.missed,
+    invoices.doubled,
+    invoices.refused,
+    dump.doubled,
+    dump.refused,
+    notFinished,
+    notRepeated,
+  ];
+  const isKept = wrong.every((count) => count === 0) && dump.takeOvers === Number(values.rounds) && dump.runs > 2;
+  return { invoices, dump, notFinished, notRepeated, isKept };
+}
+
 process.on('exit', () => {
   for (const child of running.values()) child.kill('SIGKILL');
 });
-const every = 'every 10 seconds';
-const jobs = {
-  tick: { cron: every, missed: 'all', command: commandOf(3) },
-  long: { cron: every, command: commandOf(14) },
-};
-writeFileSync(join(dir, 'jobs.json'), JSON.stringify(jobs));
-for (const node of nodes) start(node);
-await sleep(30_000);
-for (let round = 0; round < Number(values.rounds); round++)
-  for (const [name, cause] of Object.entries(steps)) {
-    await cause();
-    faults[name] = (faults[name] ?? 0) + 1;
-    await sleep(20_000);
-  }
-await sleep(40_000); // until the runs that were missed have been made up for
-const lines = readLines();
-const tick = judge(lines, 'tick', Date.now() - 30_000);
-const { missed: _, ...long } = judge(lines, 'long', 0); // by its own choice, only the last of several due runs
-const isKept = tick.missed + tick.doubled + long.doubled === 0 && tick.runs > 10 && long.runs > 5;
-process.stdout.write(`${JSON.stringify({ faults, tick, long, isKept, dir: isKept ? undefined : dir })}\n`);
-await Promise.all(nodes.map((node) => stop(node, 'SIGTERM')));
+writeFileSync(log, '');
+const ofNodes = values.part === 'programs' ? undefined : await soakNodes();
+const ofPrograms = values.part === 'nodes' ? undefined : await soakPrograms();
+const isKept = ofNodes?.isKept !== false && ofPrograms?.isKept !== false;
+process.stdout.write(
+  `${JSON.stringify({ faults, ...ofNodes, ...ofPrograms, isKept, dir: isKept ? undefined : dir })}\n`,
+);
 if (isKept) rmSync(dir, { recursive: true, force: true, maxRetries: 3 });
 process.exitCode = isKept ? 0 : 8;
