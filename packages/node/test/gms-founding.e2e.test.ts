@@ -1,5 +1,6 @@
-import type { Logger } from '@grp/core';
+import type { Address, Logger } from '@grp/core';
 import { expect, onTestFinished, test } from 'vitest';
+import { assembleNode, realParts } from '../src/assemble.ts';
 import { createNode, type Node, type NodeOptions } from '../src/index.ts';
 import { freePorts } from './support/free-ports.ts';
 
@@ -119,4 +120,17 @@ test('the name of a textbook level as role gives the command that runs it', asyn
     code: 'NODE_ROLE_UNKNOWN',
     hint: expect.stringContaining('grp gms workers --level gms3'),
   });
+});
+
+test('a node creates the group when the name of its seeds has come to include it', async () => {
+  const [bind = ''] = await basePorts();
+  let addresses: readonly Address[] = [];
+  const parts = { ...realParts(), resolveSeeds: async () => ({ addresses, failures: [] }) };
+  const options = { bind, http: '127.0.0.1:0', join: ['peers.test'], config: { joinTimeoutMs: 100 } };
+  const node = await assembleNode({ roles: ['gms'], name: 'ann', ...options }, parts);
+  onTestFinished(() => node.stop({ leave: false }));
+  await node.start();
+  expect(founding(node)).toBe('joining');
+  addresses = [bind as Address];
+  await expect.poll(() => founding(node)).toBe('ann');
 });

@@ -11,7 +11,7 @@ await bob.join([ann.self.address]);
 console.log('bob is in:', ann.members().length === 2);
 
 const refused: unknown = await eve.join([ann.self.address]).catch((error: unknown) => error);
-console.log('eve is not:', (refused as { code: string }).code, ann.health().dropped);
+console.log('eve is not:', (refused as { code: string }).code, ann.health().dropped['stream: decrypt']);
 
 // Change the key while the cluster is running: install the new key, use it, remove the old one.
 const next = randomBytes(32);

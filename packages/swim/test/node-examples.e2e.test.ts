@@ -11,12 +11,7 @@ const folder = fileURLToPath(new URL('../examples/', import.meta.url));
 const flags = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
 const outputs: Readonly<Record<string, string>> = {
   'embed.ts': ['ann: join bob', 'bob: join ann', "[ 'bob is alive', 'ann is alive' ]", 'ann: leave bob', ''].join('\n'),
-  'sealed.ts': [
-    'bob is in: true',
-    "eve is not: SWIM_JOIN_FAILED { 'stream: decrypt': 1 }",
-    'rotated on 2 of 2 {}',
-    '',
-  ].join('\n'),
+  'sealed.ts': ['bob is in: true', 'eve is not: SWIM_JOIN_FAILED 1', 'rotated on 2 of 2 {}', ''].join('\n'),
 };
 
 test('every example is run here', async () => {
