@@ -1,0 +1,271 @@
+// Deploys real nodes as a platform does, while clients write: each new node has a new name, new ports and an empty disk.
+// No command about votes is used. Prints one JSON document for each kind of cluster; exit code 8: a promise is broken.
+//
+//   npm run soak -- deployments [--roles kv,chat,dfs] [--rounds 20] [--megabytes 2048] [--port 28000]
+import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { createHash, randomBytes, randomInt } from 'node:crypto';
+import { once } from 'node:events';
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { parseArgs, promisify } from 'node:util';
+import { ChatClient } from '@grp/chat';
+import { connectKv } from '@grp/kv';
+import { until } from '../support/servers.ts';
+
+const { values } = parseArgs({
+  options: {
+    roles: { type: 'string', default: 'kv,chat,dfs' },
+    rounds: { type: 'string', default: '20' },
+    megabytes: { type: 'string', default: '2048' },
+    port: { type: 'string', default: '28000' },
+  },
+});
+const grp = [...process.execArgv, fileURLToPath(new URL('../../bin/dev.ts', import.meta.url))];
+const pauseMsMax = 2_000;
+const jobPeriodMs = 2_000;
+const children = new Set<ChildProcess>();
+
+interface Host {
+  readonly name: string;
+  readonly port: number;
+  readonly seeds: readonly string[];
+  child?: ChildProcess;
+}
+
+const httpOf = ({ port }: Host): string => `http://127.0.0.1:${port + 7}`;
+const anyOf = <Item>(items: readonly Item[]): Item => items[randomInt(items.length)] as Item;
+
+/** The platform. It knows of a node only whether it is ready. */
+class Cluster {
+  readonly role: string;
+  readonly dir = mkdtempSync(join(tmpdir(), 'grp-deployments-'));
+  /** The nodes that are ready and not stopping, as a load balancer has them. */
+  hosts: Host[] = [];
+  startCount = 0;
+
+  constructor(role: string) {
+    this.role = role;
+  }
+
+  async start(host: Host): Promise<void> {
+    const { name, port, seeds } = host;
+    const flags = ['--role', this.role, '--name', name, '--bind', `127.0.0.1:${port}`, '--data-dir', join(this.dir, name)];
+    if (seeds.length > 0) flags.push('--join', seeds.join(','));
+    if (this.role === 'kv') flags.push('--jobs', join(this.dir, 'jobs.json'));
+    const log = openSync(join(this.dir, `${name}.log`), 'a');
+    host.child = spawn(process.execPath, [...grp, 'node', 'start', ...flags], { stdio: ['ignore', log, log] });
+    closeSync(log);
+    children.add(host.child);
+    await this.untilReady(host);
+    this.hosts.push(host);
+  }
+
+  async untilReady(host: Host): Promise<void> {
+    const isReady = async (): Promise<boolean> => (await fetch(`${httpOf(host)}/readyz`).catch(() => undefined))?.ok === true;
+    await until(`${host.name} is ready`, 300_000, isReady);
+  }
+
+  seeds(): readonly string[] {
+    return this.hosts.map(({ port }) => `127.0.0.1:${port}`);
+  }
+
+  async add(): Promise<Host> {
+    const number = ++this.startCount;
+    const host = { name: `n${number}`, port: Number(values.port) + (number % 90) * 10, seeds: this.seeds() };
+    await this.start(host);
+    return host;
+  }
+
+  async end(host: Host, signal: NodeJS.Signals): Promise<void> {
+    this.hosts = this.hosts.filter((other) => other !== host);
+    const child = host.child as ChildProcess;
+    if (child.exitCode !== null) throw new Error(`${host.name} has ended by itself with ${child.exitCode}`);
+    child.kill(signal);
+    await once(child, 'exit');
+    children.delete(child);
+  }
+
+  /** Stops a node and deletes its disk. Files need longer than a stop allows, so they retire first. */
+  async remove(host: Host): Promise<void> {
+    if (this.role === 'dfs')
+      await promisify(execFile)(process.execPath, [...grp, 'node', 'retire', '--node', httpOf(host), '--timeout', '10m']);
+    await this.end(host, 'SIGTERM');
+    rmSync(join(this.dir, host.name), { recursive: true });
+  }
+
+  /** Kills a node in the next moments, and starts it again with its disk. */
+  async crash(host: Host): Promise<void> {
+    await sleep(randomInt(150));
+    await this.end(host, 'SIGKILL');
+    await sleep(randomInt(4_000));
+    await this.start({ ...host, seeds: this.seeds() });
+  }
+}
+
+/** What a platform does. With `hasCrash`, a node that stays is killed in the middle. */
+const deployments: Readonly<Record<string, (cluster: Cluster, hasCrash: boolean) => Promise<unknown>>> = {
+  async rolling(cluster, hasCrash) {
+    const names = cluster.hosts.map(({ name }) => name);
+    const crashAt = hasCrash ? anyOf(names) : undefined;
+    for (const name of names) {
+      await cluster.add();
+      const old = cluster.hosts.find((host) => host.name === name) as Host;
+      const victim = anyOf(cluster.hosts.filter((host) => host !== old));
+      await Promise.all([cluster.remove(old), name === crashAt && cluster.crash(victim)]);
+    }
+  },
+  async 'all at once'(cluster, hasCrash) {
+    const old = [...cluster.hosts];
+    const added = await Promise.all(old.map(() => cluster.add()));
+    await Promise.all([...old.map((host) => cluster.remove(host)), hasCrash && cluster.crash(anyOf(added))]);
+  },
+  async 'to five and back'(cluster, hasCrash) {
+    await Promise.all([cluster.add(), cluster.add()]);
+    const [first, second, third] = cluster.hosts as [Host, Host, Host];
+    await Promise.all([cluster.remove(first), cluster.remove(second), hasCrash && cluster.crash(third)]);
+  },
+};
+
+/** A client of one role. */
+interface Client {
+  /** Rejects if the write is not acknowledged. */
+  write(number: number): Promise<void>;
+  /** How many of these writes, and of the data from the start, are missing. */
+  lostOf(numbers: readonly number[]): Promise<number>;
+}
+
+async function put(url: string, body: Uint8Array | string, timeoutMs: number): Promise<void> {
+  const response = await fetch(url, { method: 'PUT', body, signal: AbortSignal.timeout(timeoutMs) });
+  await response.arrayBuffer();
+  if (!response.ok) throw new Error(`${url}: ${response.status}`);
+}
+
+const digestOf = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
+
+const clients: Readonly<Record<string, (cluster: Cluster) => Promise<Client>>> = {
+  async kv(cluster) {
+    const connect = () => connectKv({ servers: [httpOf(anyOf(cluster.hosts))] });
+    return {
+      async write(number) {
+        await using kv = connect();
+        await kv.put(`w/${number}`, '', { timeoutMs: 1_000 });
+      },
+      async lostOf(numbers) {
+        await using kv = connect();
+        const keys = new Set((await kv.list({ prefix: 'w/' })).map(({ key }) => key));
+        return numbers.filter((number) => !keys.has(`w/${number}`)).length;
+      },
+    };
+  },
+  // This client knows only the first server, and must follow the others by itself.
+  async chat(cluster) {
+    const client = new ChatClient({ servers: [`127.0.0.1:${anyOf(cluster.hosts).port + 5}`] });
+    await client.register('ann', 'the password of ann');
+    await client.login('ann', 'the password of ann');
+    return {
+      write: async (number) => void (await client.send('general', `${number}`)),
+      async lostOf(numbers) {
+        const texts = new Set<string>();
+        for (let after = 0; ; ) {
+          const page = await client.history('general', { after, limit: 500 });
+          if (page.length === 0) break;
+          for (const { text } of page) texts.add(text);
+          after = page.at(-1)?.sequence ?? after;
+        }
+        await client.close();
+        return numbers.filter((number) => !texts.has(`${number}`)).length;
+      },
+    };
+  },
+  async dfs(cluster) {
+    const urlOf = (name: string): string => `${httpOf(anyOf(cluster.hosts))}/v1/dfs/files/${name}`;
+    const small = (number: number): Buffer => Buffer.alloc(20_000, `${number} `);
+    const digests = new Map<string, string>();
+    for (let megabytes = 0; megabytes < Number(values.megabytes); megabytes += 32) {
+      const content = randomBytes(32 * 1_048_576);
+      await put(urlOf(`large/${megabytes}`), content, 120_000);
+      digests.set(`large/${megabytes}`, digestOf(content));
+    }
+    return {
+      write: (number) => put(urlOf(`small/${number}`), small(number), 1_500),
+      async lostOf(numbers) {
+        for (const number of numbers) digests.set(`small/${number}`, digestOf(small(number)));
+        let lost = 0;
+        for (const [name, digest] of digests)
+          if (digestOf(await (await fetch(urlOf(name))).bytes()) !== digest) lost++;
+        return lost;
+      },
+    };
+  },
+};
+
+/** Runs that were due and did not take place, and runs that took place twice. */
+function judgeJobs(file: string, untilMs: number) {
+  const times = readFileSync(file, 'utf8').trimEnd().split('\n').map(Date.parse);
+  const [first = 0] = times;
+  const due = Array.from({ length: Math.floor((untilMs - first) / jobPeriodMs) }, (_, at) => first + at * jobPeriodMs);
+  const done = new Set(times);
+  return { runs: done.size, missed: due.filter((at) => !done.has(at)).length, doubled: times.length - done.size };
+}
+
+async function deploy(role: string): Promise<boolean> {
+  const cluster = new Cluster(role);
+  const runs = join(cluster.dir, 'runs');
+  const job = { cron: 'every 2 seconds', missed: 'all', command: `echo $GRP_JOB_AT >> ${runs}` };
+  writeFileSync(join(cluster.dir, 'jobs.json'), JSON.stringify({ tick: job }));
+  await cluster.add();
+  // One file server cannot store the majority of three copies.
+  if (role === 'dfs') await Promise.all([cluster.add(), cluster.add()]);
+  const client = await (clients[role] as (typeof clients)[string])(cluster);
+  const acknowledged: number[] = [];
+  const longestPauseMs: Record<string, number> = {};
+  let phase: string | undefined = 'one to three';
+  const writing = (async () => {
+    for (let number = 0, lastAt = performance.now(); phase !== undefined; number++) {
+      const isDone = await client.write(number).then(() => true, () => false);
+      if (isDone && phase !== undefined) {
+        acknowledged.push(number);
+        longestPauseMs[phase] = Math.max(longestPauseMs[phase] ?? 0, Math.round(performance.now() - lastAt));
+        lastAt = performance.now();
+      }
+      await sleep(50);
+    }
+  })();
+  while (cluster.hosts.length < 3) await cluster.add();
+  const plan = Object.keys(deployments).flatMap((name) => {
+    const count = name === 'rolling' ? Number(values.rounds) : 2;
+    return Array.from({ length: count }, (_, round) => ({ name, hasCrash: round % 4 === 1 }));
+  });
+  for (const { name, hasCrash } of plan) {
+    phase = hasCrash ? `${name}, with a crash` : name;
+    process.stderr.write(`${role}: ${phase}\n`);
+    await deployments[name]?.(cluster, hasCrash);
+    const count = acknowledged.length;
+    await until('writes go on', 60_000, () => acknowledged.length > count + 5);
+  }
+  // Three hosts tolerate one failure, however they came to be three.
+  phase = 'at the end, with a crash';
+  await cluster.end(anyOf(cluster.hosts), 'SIGKILL');
+  const endedAt = Date.now();
+  await sleep(role === 'kv' ? 20_000 : 5_000); // until the run of a killed node has been taken over
+  phase = undefined;
+  await writing;
+  const lost = await client.lostOf(acknowledged);
+  const jobs = role === 'kv' ? judgeJobs(runs, endedAt) : undefined;
+  for (const host of cluster.hosts) await cluster.end(host, 'SIGTERM');
+  const pauses = Object.entries(longestPauseMs).flatMap(([name, ms]) => (name.endsWith('crash') ? [] : ms));
+  const isKept = lost + (jobs?.missed ?? 0) + (jobs?.doubled ?? 0) === 0 && Math.max(...pauses) <= pauseMsMax;
+  const result = { role, nodes: cluster.startCount, acknowledged: acknowledged.length, lost, jobs, longestPauseMs };
+  console.log(JSON.stringify({ ...result, isKept, ...(!isKept && { logs: cluster.dir }) }, undefined, 2));
+  if (isKept) rmSync(cluster.dir, { recursive: true });
+  return isKept;
+}
+
+process.on('exit', () => {
+  for (const child of children) child.kill('SIGKILL');
+});
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(1));
+for (const role of values.roles.split(',')) if (!(await deploy(role))) process.exitCode = 8;
