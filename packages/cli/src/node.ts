@@ -31,7 +31,7 @@ export const nodeFlags = {
     ['majority', 'none'],
   ),
   'dfs-voters': list(
-    'role dfs: names of the first nodes that store the metadata, separated by commas (default: the first three)',
+    'role dfs: names of the first voters, separated by commas; their number stays (default: votes follow the hosts)',
     'NAME',
   ),
   'keep-blocks': toggle('deprecated: the role dfs always keeps its stored content after a restart'),

@@ -22,14 +22,15 @@ interface FirstServer {
 
 /** The next commands after a group was started again on one server. */
 export function nextStepsText({ group, name, dataDir }: FirstServer): string {
-  const roles = group === 'dfs-meta' ? 'dfs' : `swim,${group}`;
+  const role = group === 'dfs-meta' ? 'dfs' : group;
+  // One file server cannot store the majority of three copies.
+  const alone = role === 'dfs' ? ' --dfs-replicas 1' : '';
   return [
     'Next:',
-    `1. Start this server as always, with this folder and this name:`,
-    `   ${grp} node start --role ${roles} --name ${shellWord(name)} --data-dir ${shellWord(dataDir)} --expect 3`,
+    `1. Start this server with its usual addresses and key, this folder and this name${alone && '. Leave out --dfs-replicas 1 again when others have joined'}:`,
+    `   ${grp} node start --role swim,${role} --name ${shellWord(name)} --data-dir ${shellWord(dataDir)}${alone}`,
     `2. Start two others with EMPTY folders. They fetch the state and vote by themselves:`,
-    `   ${grp} node start --role ${roles} --name OTHER --data-dir EMPTY --expect 3 --join HOST:PORT`,
-    '   Leave out --cluster-config: with it, they would start the old group again.',
+    `   ${grp} node start --role swim,${role} --name OTHER --data-dir EMPTY --join HOST:PORT`,
     `3. Look at the group, until it has three voters:`,
     `   ${grp} raft status --group ${group}`,
   ].join('\n');

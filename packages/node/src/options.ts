@@ -19,7 +19,10 @@ export type RaftPlaintext = 'auto' | 'accept' | 'refuse';
 /** The options of a node. Only `roles` is required. */
 export interface NodeOptions {
   readonly roles: readonly RoleName[];
-  /** Unique among the running members, `[A-Za-z0-9.-]{1,63}` (default: the advertised host and port joined by `-`). */
+  /**
+   * Unique among the running members, `[A-Za-z0-9.-]{1,63}`. Default: the name of the servers in the data folder, otherwise
+   * the advertised host and port joined by `-`.
+   */
   readonly name?: string | undefined;
   /** The base address (default `127.0.0.1:7946`). Each role uses the base port plus its offset. Port 0: free ports. */
   readonly bind?: string | undefined;
@@ -97,15 +100,14 @@ export interface NodeOptions {
   /**
    * The file that names the first servers of the roles raft and chat, `cluster_config.json`; `name` says which one this
    * is, and its entry contains its addresses. Without this file, a node without seeds creates a group alone, and a node
-   * with seeds waits to be added.
+   * with seeds joins one.
    */
   readonly clusterConfig?: string | undefined;
-  /** False: this server has lost its data folder, and waits to be added to its raft groups again (default true). */
+  /** False: with an empty data folder, this node never founds a raft group, but only joins one (default true). */
   readonly bootstrap?: boolean | undefined;
   /**
-   * Names of the first voters of the metadata of the role dfs, the same on all its nodes. Default: the first three
-   * servers of the cluster file, or without this file, the node without seeds. The leader adds the other nodes as
-   * learners.
+   * Names of the first voters of the metadata of the role dfs, the same on all its nodes. Their number stays. Default:
+   * the group is founded as for the other roles, and its votes follow the hosts.
    */
   readonly dfsVoters?: readonly string[] | undefined;
   /** @deprecated The role dfs always keeps its stored content after a restart. */

@@ -52,7 +52,16 @@ class Cluster {
 
   async start(host: Host): Promise<void> {
     const { name, port, seeds } = host;
-    const flags = ['--role', this.role, '--name', name, '--bind', `127.0.0.1:${port}`, '--data-dir', join(this.dir, name)];
+    const flags = [
+      '--role',
+      this.role,
+      '--name',
+      name,
+      '--bind',
+      `127.0.0.1:${port}`,
+      '--data-dir',
+      join(this.dir, name),
+    ];
     if (seeds.length > 0) flags.push('--join', seeds.join(','));
     if (this.role === 'kv') flags.push('--jobs', join(this.dir, 'jobs.json'));
     const log = openSync(join(this.dir, `${name}.log`), 'a');
@@ -64,7 +73,8 @@ class Cluster {
   }
 
   async untilReady(host: Host): Promise<void> {
-    const isReady = async (): Promise<boolean> => (await fetch(`${httpOf(host)}/readyz`).catch(() => undefined))?.ok === true;
+    const isReady = async (): Promise<boolean> =>
+      (await fetch(`${httpOf(host)}/readyz`).catch(() => undefined))?.ok === true;
     await until(`${host.name} is ready`, 300_000, isReady);
   }
 
@@ -91,7 +101,15 @@ class Cluster {
   /** Stops a node and deletes its disk. Files need longer than a stop allows, so they retire first. */
   async remove(host: Host): Promise<void> {
     if (this.role === 'dfs')
-      await promisify(execFile)(process.execPath, [...grp, 'node', 'retire', '--node', httpOf(host), '--timeout', '10m']);
+      await promisify(execFile)(process.execPath, [
+        ...grp,
+        'node',
+        'retire',
+        '--node',
+        httpOf(host),
+        '--timeout',
+        '10m',
+      ]);
     await this.end(host, 'SIGTERM');
     rmSync(join(this.dir, host.name), { recursive: true });
   }
@@ -169,7 +187,7 @@ const clients: Readonly<Record<string, (cluster: Cluster) => Promise<Client>>> =
       write: async (number) => void (await client.send('general', `${number}`)),
       async lostOf(numbers) {
         const texts = new Set<string>();
-        for (let after = 0; ; ) {
+        for (let after = 0; ;) {
           const page = await client.history('general', { after, limit: 500 });
           if (page.length === 0) break;
           for (const { text } of page) texts.add(text);
@@ -194,8 +212,7 @@ const clients: Readonly<Record<string, (cluster: Cluster) => Promise<Client>>> =
       async lostOf(numbers) {
         for (const number of numbers) digests.set(`small/${number}`, digestOf(small(number)));
         let lost = 0;
-        for (const [name, digest] of digests)
-          if (digestOf(await (await fetch(urlOf(name))).bytes()) !== digest) lost++;
+        for (const [name, digest] of digests) if (digestOf(await (await fetch(urlOf(name))).bytes()) !== digest) lost++;
         return lost;
       },
     };
@@ -225,7 +242,10 @@ async function deploy(role: string): Promise<boolean> {
   let phase: string | undefined = 'one to three';
   const writing = (async () => {
     for (let number = 0, lastAt = performance.now(); phase !== undefined; number++) {
-      const isDone = await client.write(number).then(() => true, () => false);
+      const isDone = await client.write(number).then(
+        () => true,
+        () => false,
+      );
       if (isDone && phase !== undefined) {
         acknowledged.push(number);
         longestPauseMs[phase] = Math.max(longestPauseMs[phase] ?? 0, Math.round(performance.now() - lastAt));
