@@ -70,9 +70,9 @@ describe.each(readmes)('the README of $name', ({ name, file, programs }) => {
   );
 });
 
-test('the program at the beginning of the README runs as it is', { timeout: 480_000, retry: 2 }, async () => {
+test('the program of the README runs as it is', { timeout: 480_000, retry: 2 }, async () => {
   const [program] = programsOf(join(root, 'README.md'));
-  const folder = join(folderOf('jobs'), 'first');
+  const folder = join(folderOf('swim'), 'first');
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, 'first.ts'), await withFreePorts(program?.code ?? ''));
   const child = spawn(process.execPath, [...flags, 'first.ts'], {
@@ -82,7 +82,7 @@ test('the program at the beginning of the README runs as it is', { timeout: 480_
   });
   const [line] = (await once(child.stdout, 'data')) as [Buffer];
   child.kill('SIGKILL');
-  expect(line.toString()).toBe('run 1: no other process makes this report\n');
+  expect(line.toString()).toMatch(/^127\.0\.0\.1:\d+ is alive\n/);
 });
 
 async function run(file: string): Promise<{ readonly code: number | string; readonly errors: string }> {

@@ -8,12 +8,22 @@ import { nearest } from './frame/values.ts';
 const start: readonly (readonly [string, string])[] = [
   ['grp demo', 'see what grp does (takes a minute)'],
   ['grp cluster up -n 5', 'run five nodes on this machine; Ctrl-C stops them'],
-  ['grp swim members --watch', 'watch the member list'],
-  ['grp console', 'watch the cluster in the browser'],
-  ['grp lab open gms2-crash', 'see what a crash does, message by message'],
-  ['grp node start --join HOST:PORT', 'run a node that joins a cluster on other hosts'],
+  ['grp node start --join HOST', 'run a node that joins one on another host'],
+  ['grp top', 'watch a cluster; in a browser: grp console'],
   ['grp doctor', 'find out why something does not work'],
 ];
+
+const systems: readonly (readonly [name: string, role: string, command: string])[] = [
+  ['groups', 'gms', 'gms workers'],
+  ['messenger', 'tracker', 'messenger'],
+  ['chat', 'chat', 'chat register ann'],
+  ['membership', 'swim', 'swim members'],
+  ['file store', 'dfs', 'dfs ls'],
+];
+
+/** The order of the commands: the five systems, what runs them, and what is built on them. All others follow. */
+const order: readonly string[] =
+  'gms messenger tracker chat raft swim dfs node cluster top console doctor kv job lab sim'.split(' ');
 
 const globals: readonly (readonly [string, string])[] = [
   ['--json', 'print JSON: one document, or one per line'],
@@ -89,11 +99,12 @@ export class GrpHelp extends Help {
     const { bin, version } = this.config;
     const sections = [
       wrap(
-        `${bin} ${version} lets several Node.js processes work as one system. It runs a job in only one of them, shows which nodes are running, delivers messages in the same order everywhere, and replicates data, chats and files.`,
+        `${bin} ${version} is group communication for Node.js: membership, ordered multicast, consensus and replicated files. A key-value store, jobs and S3 are built on them.`,
         80,
       ),
       `USAGE\n  $ ${bin} NOUN VERB [ARGUMENTS] [FLAGS]`,
       `START HERE\n${rowsText(start)}`,
+      `THE FIVE SYSTEMS\n${rowsText(systems.map(([name, role, line]) => [name, `grp node start --role ${role.padEnd(7)}  then: grp ${line}`]))}\n  The roles chat and dfs also need --data-dir DIR.`,
       `COMMANDS\n${this.#commandList()}`,
       `FLAGS OF EVERY COMMAND\n${rowsText(globals)}`,
       `MORE\n  $ ${bin} NOUN --help, ${bin} NOUN VERB --help  description, flags, examples\n  $ ${bin} help ${Object.keys(helpTopics).join(' | ')}`,
@@ -105,12 +116,23 @@ export class GrpHelp extends Help {
   #commandList(): string {
     const own = this.sortedCommands.filter(({ pluginName }) => pluginName === this.config.name);
     const topics = this.sortedTopics.filter(({ name }) => own.some(({ id }) => id.startsWith(`${name}:`)));
-    const rows: (readonly [string, string])[] = [];
-    for (const { name, description } of topics) {
-      const verbs = own.filter(({ id }) => id.startsWith(`${name}:`)).map(({ id }) => id.slice(name.length + 1));
-      rows.push([name, `${description ?? ''}:`], ['', verbs.join(' ')]);
-    }
-    for (const { id, summary } of own) if (!id.includes(':')) rows.push([id, summary ?? '']);
+    const entries = [
+      ...topics.map(({ name, description = '' }) => {
+        const verbs = own.filter(({ id }) => id.startsWith(`${name}:`)).map(({ id }) => id.slice(name.length + 1));
+        return { name, text: `${description}:`, verbs };
+      }),
+      ...own
+        .filter(({ id }) => !id.includes(':'))
+        .map(({ id, summary = '' }) => ({ name: id, text: summary, verbs: [] })),
+    ];
+    const rank = ({ name }: { readonly name: string }): number =>
+      order.includes(name) ? order.indexOf(name) : order.length;
+    const rows = entries
+      .toSorted((a, b) => rank(a) - rank(b))
+      .flatMap(({ name, text, verbs }) => [
+        [name, text] as const,
+        ...(verbs.length === 0 ? [] : [['', verbs.join(' ')] as const]),
+      ]);
     return rowsText(rows);
   }
 }

@@ -1,4 +1,4 @@
-// `npm run soak -- long-tests`: what `npm test` leaves out because it takes minutes: every command of every tutorial, a demo
+// `npm run soak -- long-tests`: what `npm test` leaves out because it takes minutes: every command of every tutorial and system page, a demo
 // whose promises are broken from outside, whole benchmarks, chat servers with damaged files and failing disks, a minute of multicasts
 // while leaders die, the speed of the lab's page, and Serf agents without a key.
 import { spawn } from 'node:child_process';
@@ -6,7 +6,9 @@ import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('../../../../', import.meta.url));
 const files = [
-  ...['tutorials', 'demo', 'bench-swim', 'chat-rot', 'chat-disk', 'gms-storm'].map((name) => `cli/test/${name}`),
+  ...['tutorials', 'system-pages', 'demo', 'bench-swim', 'chat-rot', 'chat-disk', 'gms-storm'].map(
+    (name) => `cli/test/${name}`,
+  ),
   'console/test/console',
   'node/test/serf',
 ].map((name) => `packages/${name}.e2e.test.ts`);

@@ -109,6 +109,10 @@ export class Machines {
     });
   }
 
+  killAll(): Promise<void> {
+    return this.#hosts.killAll();
+  }
+
   tearDown(): Promise<void> {
     return this.#hosts.tearDown();
   }

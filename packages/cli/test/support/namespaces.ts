@@ -77,6 +77,14 @@ export class Hosts {
     await run('ip', '-n', this.#space(host), 'addr', 'add', `${address}/24`, 'dev', 'eth0');
   }
 
+  /** Kills the processes that run on the hosts, also those that a shell has started there. */
+  async killAll(): Promise<void> {
+    for (const host of this.numbers) {
+      const listed = await promisify(execFile)('ip', ['netns', 'pids', this.#space(host)]).catch(() => undefined);
+      for (const pid of listed?.stdout.match(/\d+/g) ?? []) await run('sh', '-c', `kill -9 ${pid}`).catch(() => {}); // it has ended
+    }
+  }
+
   async tearDown(): Promise<void> {
     for (const space of [`${this.#lab}-sw`, ...this.numbers.map((host) => this.#space(host))])
       await run('ip', 'netns', 'del', space).catch(() => {}); // it was never made

@@ -1,0 +1,81 @@
+// The commands of the README and of docs/systems run as their readers run them: on hosts of their own, from top to bottom.
+import { spawnSync, type ChildProcess } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { Machines } from './support/machines.ts';
+import { hostCountOf, stepsOf, type Step } from './support/page-steps.ts';
+
+const root = new URL('../../../', import.meta.url);
+const tools = ['ip', 'nft', 'unshare'];
+const hasHosts = process.getuid?.() === 0 && tools.every((tool) => spawnSync(tool, ['-V']).error === undefined);
+const patience = { timeout: 90_000, interval: 500 };
+
+const read = (file: string): string => readFileSync(new URL(file, root), 'utf8');
+const systems = readdirSync(new URL('docs/systems', root)).map((file) => [file, read(`docs/systems/${file}`)] as const);
+const readme = ['README.md', /^## Three hosts\n[\s\S]*?^## /m.exec(read('README.md'))?.[0] ?? ''] as const;
+
+/** A command on a host, and what it has printed so far. */
+interface Running {
+  readonly child: ChildProcess;
+  said: string;
+}
+
+function start(machines: Machines, host: number, line: string, hasInput: boolean): Running {
+  const child = machines.run(host, `sh -c '${line.replaceAll("'", String.raw`'\''`)}'`, {
+    stdio: [hasInput ? 'pipe' : 'ignore', 'pipe', 'pipe'],
+  });
+  const running = { child, said: '' };
+  for (const stream of [child.stdout, child.stderr])
+    stream?.on('data', (bytes: Buffer) => (running.said += String(bytes)));
+  return running;
+}
+
+/** A reader repeats a command while the nodes elect a leader or notice a crash. */
+async function runUntilRight(machines: Machines, host: number, { line, exitCode, prints }: Step): Promise<void> {
+  const attempt = async (): Promise<object> => {
+    const running = start(machines, host, line, false);
+    const [code] = (await once(running.child, 'close')) as [number | null];
+    return { code, said: running.said };
+  };
+  const message = `on ${machines.nameOf(host)}: ${line}`;
+  await expect
+    .poll(attempt, { ...patience, message })
+    .toEqual({ code: exitCode, said: expect.stringContaining(prints) });
+}
+
+test.each([readme, ...systems])('%s starts nodes on several hosts and uses them', (_, page) => {
+  const steps = stepsOf(page);
+  expect(steps.some(({ line }) => line.startsWith('grp node start '))).toBe(true);
+  expect(new Set(steps.flatMap(({ hosts }) => hosts)).size).toBeGreaterThanOrEqual(3);
+  expect(steps.some(({ isBackground }) => !isBackground)).toBe(true);
+});
+
+describe.skipIf(!hasHosts)('on hosts (needs root, ip, nft and unshare; all pages: npm run soak -- long-tests)', () => {
+  const pages = process.env['GRP_LONG'] === undefined ? [readme] : [readme, ...systems];
+
+  test.each(pages)('every command of %s does what the page says', { timeout: 600_000 }, async (_, page) => {
+    const machines = new Machines('grp-systems', hostCountOf(page));
+    onTestFinished(async () => {
+      await machines.killAll();
+      await machines.tearDown();
+      rmSync(machines.folder, { recursive: true, force: true, maxRetries: 5 });
+    });
+    await machines.layOut();
+    machines.writeSecret('cluster.key', `${randomBytes(32).toString('base64')}\n`);
+    const starting: Running[] = [];
+    for (const step of stepsOf(page)) {
+      const isNode = step.line.startsWith('grp node start ');
+      if (!isNode)
+        for (const node of starting.splice(0))
+          await expect.poll(() => node.said, patience).toMatch(/ is (?:ready|running): /);
+      for (const host of step.hosts) {
+        if (!step.isBackground) await runUntilRight(machines, host, step);
+        else if (isNode) starting.push(start(machines, host, step.line, false));
+        else start(machines, host, step.line, true);
+      }
+    }
+    for (const node of starting) await expect.poll(() => node.said, patience).toMatch(/ is (?:ready|running): /);
+  });
+});
