@@ -32,6 +32,10 @@ function start(machines: Machines, host: number, line: string, hasInput: boolean
   return running;
 }
 
+async function untilStarted(nodes: readonly Running[]): Promise<void> {
+  for (const node of nodes) await expect.poll(() => node.said, patience).toMatch(/ is (?:ready|running): /);
+}
+
 /** A reader repeats a command while the nodes elect a leader or notice a crash. */
 async function runUntilRight(machines: Machines, host: number, { line, exitCode, prints }: Step): Promise<void> {
   const attempt = async (): Promise<object> => {
@@ -65,17 +69,16 @@ describe.skipIf(!hasHosts)('on hosts (needs root, ip, nft and unshare; all pages
     await machines.layOut();
     machines.writeSecret('cluster.key', `${randomBytes(32).toString('base64')}\n`);
     const starting: Running[] = [];
+    expect.hasAssertions();
     for (const step of stepsOf(page)) {
       const isNode = step.line.startsWith('grp node start ');
-      if (!isNode)
-        for (const node of starting.splice(0))
-          await expect.poll(() => node.said, patience).toMatch(/ is (?:ready|running): /);
+      if (!isNode) await untilStarted(starting.splice(0));
       for (const host of step.hosts) {
         if (!step.isBackground) await runUntilRight(machines, host, step);
         else if (isNode) starting.push(start(machines, host, step.line, false));
         else start(machines, host, step.line, true);
       }
     }
-    for (const node of starting) await expect.poll(() => node.said, patience).toMatch(/ is (?:ready|running): /);
+    await untilStarted(starting);
   });
 });
