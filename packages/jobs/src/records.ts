@@ -118,7 +118,7 @@ export async function writeJob(
 }
 
 /** A job, for people. */
-export interface JobStatus extends JobRecord {
+export interface JobStatus extends Omit<JobRecord, 'shifted' | 'rules'> {
   readonly name: string;
   /** The next scheduled time; undefined: there is none, or the job is paused. */
   readonly next?: Millis | undefined;
