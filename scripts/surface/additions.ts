@@ -107,6 +107,9 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   b3ef1ef: [
+    ...values('node/src/http/node-routes', 'export interface NodeHandle {', ['departure']),
+    // Only a node makes and uses its raft groups.
+    { file: 'node/src/http/raft-requests', before: 'undefined): HostedGroup', after: 'undefined): any' },
     ...values('dfs/src/nodejs/net/peers', 'export declare class Peers {', ['isClosed']),
     ...values('kv/src/client/live-lease', 'export declare class KvLease implements AsyncDisposable {', [
       'keepWhileBlocked',
