@@ -175,6 +175,9 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
     // The log of the node needs the token, too.
     await opened.getByRole('button', { name: 'guarded' }).click();
     await opened.getByText('node.listening').waitFor();
+    await opened.getByText('It may be stopped, and its disk').waitFor();
+    await opened.reload();
+    await opened.getByText('The node works').waitFor();
     await closed.close();
     await opened.close();
     node.stop();

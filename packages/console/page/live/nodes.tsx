@@ -3,6 +3,7 @@ import { useSignal } from '@preact/signals';
 import type { ClusterOverview, NodeSummary } from '@grp/node/api';
 import { Fragment, type JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
+import { stopText } from '../../src/live/stop-text.ts';
 import { bytesText, durationText, whenText } from '../../src/words.ts';
 import { StateSign, Verdict } from '../icons.tsx';
 import { Columns, Panel } from '../panel.tsx';
@@ -139,6 +140,7 @@ function Details({ node, store }: { readonly node: NodeSummary; readonly store: 
             ),
         )}
       </dl>
+      <StopLine name={node.name} store={store} />
       {typeof lines.value === 'string' ? (
         <p class="faint">
           {lines.value} {lines.value.endsWith(':') && <Command text="journalctl -u grp -n 50" />}
@@ -160,6 +162,27 @@ function Details({ node, store }: { readonly node: NodeSummary; readonly store: 
       )}
     </>
   );
+}
+
+const stopCheckMs = 3_000;
+
+/** Whether the node may be stopped and its disk be given up. It is asked again while the line is shown. */
+function StopLine({ name, store }: { readonly name: string; readonly store: LiveStore }): JSX.Element {
+  const line = useSignal('Asking whether it may be stopped.');
+  useEffect(() => {
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    let isShown = true;
+    const ask = async (): Promise<void> => {
+      line.value = stopText(await store.stopCheckOf(name));
+      if (isShown) timer = setTimeout(() => void ask(), stopCheckMs);
+    };
+    void ask();
+    return () => {
+      isShown = false;
+      clearTimeout(timer);
+    };
+  }, [name]);
+  return <p data-stop-check>{line.value}</p>;
 }
 
 /** What the cluster provides, and how many more servers may fail. */

@@ -1,5 +1,5 @@
 import { batch, signal, type Signal } from '@preact/signals';
-import type { ClusterOverview } from '@grp/node/api';
+import type { ClusterOverview, StopCheckDocument } from '@grp/node/api';
 import { type Chart, Figures, type FiguresDocument } from '../../src/live/charts.ts';
 import { arrivalIn, consoleAt, otherConsoles, type Arrival } from '../../src/live/elsewhere.ts';
 import { firstThere, isThere } from '../browser.ts';
@@ -85,6 +85,12 @@ export class LiveStore {
     return found.lines;
   }
 
+  /** Whether a node may be stopped. Undefined: the node of this page cannot tell. */
+  async stopCheckOf(node: string): Promise<StopCheckDocument | undefined> {
+    const answer = await this.#fetch(`/v1/node/check-stop?name=${encodeURIComponent(node)}`).catch(() => undefined);
+    return answer?.ok === true ? ((await answer.json()) as StopCheckDocument) : undefined;
+  }
+
   /** What the nodes have recorded in a stretch of time, in Unix ms. */
   async recordings({ from, to }: { readonly from: number; readonly to: number }): Promise<readonly Recording[]> {
     const [{ recordings }, { nodes }] = await Promise.all([
@@ -103,9 +109,13 @@ export class LiveStore {
     ];
   }
 
-  async #get<Document>(path: string, signal?: AbortSignal): Promise<Document> {
+  #fetch(path: string, signal?: AbortSignal): Promise<Response> {
     const headers = this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` };
-    const answer = await fetch(path, { headers, ...(signal && { signal }) });
+    return fetch(path, { headers, ...(signal && { signal }) });
+  }
+
+  async #get<Document>(path: string, signal?: AbortSignal): Promise<Document> {
+    const answer = await this.#fetch(path, signal);
     if (answer.status === 401 || answer.status === 403) this.connection.value = 'denied';
     else if (answer.status === 404) this.connection.value = 'none';
     if (!answer.ok) throw new Refused(`The node answered ${answer.status}.`);
