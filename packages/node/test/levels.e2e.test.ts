@@ -83,6 +83,8 @@ test('a level rises at the first use, when all servers read it; then older serve
   await admit(await start('c', [a]));
   for (const name of ['a', 'b', 'c']) await expect.poll(() => filesOf(name).join(' ')).toMatch(/^0\S+$/);
 
+  expect(await (await fetch(`${a.http}/metrics`)).text()).toMatch(/grp_raft_format_level\{group="chat"\} 2/);
+
   const late = await earlierServer('late', join(folder, 'late'), {});
   const welcome = await earlierServer('welcome', join(folder, 'welcome'), { commandVersion: 2 });
   for (const { id, address } of [late, welcome]) await change('add', { id, address });

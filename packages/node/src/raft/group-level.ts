@@ -73,6 +73,11 @@ export class GroupLevel {
     return this.#applied;
   }
 
+  /** The level that a release must read to run this server, or to get its messages. */
+  get required(): number {
+    return this.#level;
+  }
+
   /**
    * Raises the level by a log entry, if all servers read it. Calls at the same time share one attempt.
    * @returns undefined: the log has the level

@@ -188,6 +188,10 @@ function raftMetrics(host: RaftHost, registry: Registry): void {
       each((own) => own.durableIndex),
     ],
     grp_raft_has_leader: ['1 where a leader is known.', each(({ leader }) => (leader === undefined ? 0 : 1))],
+    grp_raft_format_level: [
+      'Format level that a release must read to run here.',
+      each((_, { name }) => host.levelOf(name).required),
+    ],
     grp_raft_voters: ['Servers that vote.', each(({ configuration }) => configuration.voters.length)],
     grp_raft_role: [
       '1 for the role this server has, 0 for the others.',
