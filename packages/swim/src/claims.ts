@@ -134,7 +134,7 @@ export class Claims {
     const isLate = canSweep && teller !== undefined && now - this.#resumedAt < config.probeTimeoutMinMs;
     if (isLate && !left) return this.suspect({ node, incarnation, from }, { teller });
     this.#leaving.delete(node);
-    record.isUnconfirmed = !left && this.#suspicions.get(node)?.mayBeOwnFault === true;
+    record.isUnconfirmed = origin && !left && this.#suspicions.get(node)?.wasInWideOutage === true;
     this.#endSuspicion(record);
     list.setStatus(record, left ? 'left' : 'down', incarnation, now);
     this.#runtime.changedAt = now;
@@ -180,15 +180,8 @@ export class Claims {
     // An outage ends later if one of its members was heard in the meantime.
     if (suspicion.wasInOutage && this.#runtime.now < this.#deadline(suspicion))
       return this.#schedule(record, suspicion);
-    const { list, self } = this.#runtime;
-    const verdict = { node: name, incarnation: record.incarnation, from: self.name };
-    const isStillWide = suspicion.wasInWideOutage && this.#outage(suspicion)?.isWide === true;
-    this.dead(verdict, { origin: true });
-    if (!isStillWide || !record.isUnconfirmed) return;
-    // Only the other survivors are told. They see the same outage, so they do not pass it on.
-    const part = encodeMessage({ type: 'dead', ...verdict });
-    for (const { status, address } of list.live())
-      if (status === 'alive') this.#runtime.sendProbe(address, [part], { piggyback: false });
+    const { name: node, incarnation } = record;
+    this.dead({ node, incarnation, from: this.#runtime.self.name }, { origin: true });
   }
 
   /** Refutes a suspicion with a higher incarnation. */
@@ -308,13 +301,9 @@ export class Claims {
       this.#schedule(this.#runtime.list.get(name) as MemberRecord, suspicion);
   }
 
-  #outage(open: Suspicion): Outage | undefined {
-    const [first = open] = this.#suspicions.values();
-    return currentOutage(this.#runtime, first.startedAt, this.#resumedAt);
-  }
-
   #deadline(suspicion: Suspicion): Millis {
-    const outage = this.#outage(suspicion);
+    const [first = suspicion] = this.#suspicions.values();
+    const outage = currentOutage(this.#runtime, first.startedAt, this.#resumedAt);
     suspicion.wasInOutage ||= outage !== undefined;
     suspicion.wasInWideOutage ||= outage?.isWide === true;
     return suspicion.deadline(this.#runtime.health.intervalFactor, outage);
@@ -464,11 +453,6 @@ export class Suspicion {
 
   get startedAt(): Millis {
     return this.#startedAt;
-  }
-
-  /** This node may be cut off itself. A refused connection shows that it is not. */
-  get mayBeOwnFault(): boolean {
-    return this.wasInWideOutage && this.#evidence !== 'refused';
   }
 
   accusers(): Iterable<string> {
