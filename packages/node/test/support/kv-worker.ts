@@ -18,6 +18,7 @@ if (cluster.isPrimary) {
   const block = async (): Promise<void> => {
     const lease = await kv.lease(5);
     await lease.keepWhileBlocked({ name: 'the test', limitMs: 60_000 });
+    await sleep(1_000);
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 7_000);
     process.send?.({ pid, isKept: !lease.isLost && (await kv.leases()).includes(lease.id) });
   };
