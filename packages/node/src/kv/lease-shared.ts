@@ -16,6 +16,6 @@ function connect(target: SharedTarget): Backend {
   const backend = loaded.then(({ route: own }) => own.connect(target.own));
   return {
     execute: async (request, options) => (await backend).execute(request, options),
-    close: async () => (await backend).close(),
+    close: async () => (await backend.catch(() => undefined))?.close(),
   };
 }
