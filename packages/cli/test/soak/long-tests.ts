@@ -1,6 +1,6 @@
 // `npm run soak -- long-tests`: what `npm test` leaves out because it takes minutes: every command of every tutorial and system page, a demo
 // whose promises are broken from outside, whole benchmarks, chat servers with damaged files and failing disks, a minute of multicasts
-// while leaders die, the speed of the lab's page, and Serf agents without a key.
+// while leaders die, the example service under Compose and as a StatefulSet, the speed of the lab's page, and Serf agents without a key.
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 
@@ -9,6 +9,7 @@ const files = [
   ...['tutorials', 'system-pages', 'demo', 'bench-swim', 'chat-rot', 'chat-disk', 'gms-storm'].map(
     (name) => `cli/test/${name}`,
   ),
+  'cli/test/example-service',
   'console/test/console',
   'node/test/serf',
 ].map((name) => `packages/${name}.e2e.test.ts`);
