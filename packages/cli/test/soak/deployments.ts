@@ -186,13 +186,7 @@ const clients: Readonly<Record<string, (cluster: Cluster) => Promise<Client>>> =
     return {
       write: async (number) => void (await client.send('general', `${number}`)),
       async lostOf(numbers) {
-        const texts = new Set<string>();
-        for (let after = 0; ;) {
-          const page = await client.history('general', { after, limit: 500 });
-          if (page.length === 0) break;
-          for (const { text } of page) texts.add(text);
-          after = page.at(-1)?.sequence ?? after;
-        }
+        const texts = new Set((await client.history('general')).map(({ text }) => text));
         await client.close();
         return numbers.filter((number) => !texts.has(`${number}`)).length;
       },

@@ -83,7 +83,7 @@ const answerTimeoutMs: Millis = 1_000;
 const snapshotPollMs: Millis = 20;
 /** Committed entries that are applied at once. Then the node does other things, such as answering the leader. */
 const applyBytesMax = 65_536;
-/** A new server that has found its group counts as started when it is added, or after this time. */
+/** A new server that has found its group counts as started when it is ready, or after this time. */
 const addedMs: Millis = 3_000;
 
 /** A server with its open log. */
@@ -92,6 +92,8 @@ interface OpenServer {
   readonly log: Log;
   readonly disk: NodeDisk;
   readonly openedAt: Millis;
+  /** Whether it was opened as a new server. */
+  readonly wasEmpty: boolean;
 }
 
 async function close({ raft, log, disk }: OpenServer): Promise<void> {
@@ -172,7 +174,8 @@ export class HostedGroup {
 
   /** Whether its folder belongs to another group than that of the other nodes, or this is not known yet. */
   get mayBeStranger(): boolean {
-    return this.#server === undefined || this.#refusal !== undefined;
+    // Only a leader proves that the servers around a log are its own.
+    return this.#server === undefined || this.#refusal !== undefined || (this.leaderChanges === 0 && !this.isEmpty);
   }
 
   /** Whether its state machine can be read now without messages to others. */
@@ -184,7 +187,7 @@ export class HostedGroup {
   get hasStarted(): boolean {
     if (this.#server === undefined) return this.#founder?.waitsFor() !== undefined;
     if (this.#refusal !== undefined) return this.#refusal.code !== 'starting';
-    const isBeingAdded = this.isEmpty && this.keeper.invitedMembers().length > 0;
+    const isBeingAdded = this.#server.wasEmpty && this.notReady() !== undefined && this.#hasFoundGroup;
     return this.serving && (!isBeingAdded || this.#parts.clock.now() - this.#server.openedAt >= addedMs);
   }
 
@@ -248,6 +251,8 @@ export class HostedGroup {
         ? { code: 'starting', reason: 'it reads its log' }
         : { code: 'unfounded', reason: waitsFor };
     if (this.lacksGroup) return aloneReason(this.name);
+    if (this.isEmpty && this.keeper.finalId !== undefined)
+      return { code: 'not-added', reason: `it waits for the leader of the group ${this.name} to add it` };
     return reasonNotReady({ group: this.name, status, address: this.#address, isRemoved: this.isRemoved });
   }
 
@@ -374,6 +379,11 @@ export class HostedGroup {
     return this.#founder?.answer(question, this.#status());
   }
 
+  /** Whether a server has answered whose leader adds new servers by itself. */
+  get #hasFoundGroup(): boolean {
+    return this.keeper.invitedMembers().length > 0;
+  }
+
   #started(): OpenServer {
     if (this.#server !== undefined && this.#refusal === undefined) return this.#server;
     const reason = this.notReady()?.reason ?? 'it is starting';
@@ -464,7 +474,7 @@ export class HostedGroup {
     );
     raft.on((event) => this.#heed(event));
     await raft.start();
-    this.#server = { raft, log, disk, openedAt: clock.now() };
+    this.#server = { raft, log, disk, openedAt: clock.now(), wasEmpty: origin === 'new' };
     if (this.isEmpty) logger.log('info', 'raft.waits', { group: this.name, id: identity.id, address });
     this.keeper.notice();
     this.#parts.noteReady();

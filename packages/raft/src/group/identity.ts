@@ -6,7 +6,7 @@ import { foundingPatienceMs, type Millis } from '@grp/core';
 import { allVoters, majority } from '../protocol/configurations.ts';
 import type { ServerId } from '../types.ts';
 import type { GroupFacts, GroupId, GroupMemory } from './facts.ts';
-import { hasServer, knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
+import { hasServer, isKnown, knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
 
 /** How long a majority of the listed servers waits for the others, one of which may have a group already. */
 const listPatienceMs: Millis = 3_000;
@@ -51,9 +51,14 @@ function isOfOtherGroup(state: GroupState, { facts, verdict }: KnownPeer): boole
 
 /** The newest news of a server of this group, from whichever address. */
 export function peerOf(state: GroupState, id: ServerId): KnownPeer | undefined {
-  const all = knownPeers(state).filter((peer) => peer.facts.id === id && !isOfOtherGroup(state, peer));
-  const newestFirst = all.toSorted((a, b) => b.heardAt - a.heardAt);
-  return newestFirst.find(({ reach }) => reach === 'answers') ?? newestFirst[0];
+  let best: KnownPeer | undefined;
+  // One pass without copies, because the leader of 50 servers asks this some thousand times a second.
+  for (const peer of state.peers.values()) {
+    if (!isKnown(peer) || peer.facts.id !== id || isOfOtherGroup(state, peer)) continue;
+    const reachOrder = Number(peer.reach === 'answers') - Number(best?.reach === 'answers');
+    if (best === undefined || (reachOrder || peer.heardAt - best.heardAt) > 0) best = peer;
+  }
+  return best;
 }
 
 /** The servers of other groups that claim to belong to this cluster. */

@@ -36,6 +36,7 @@ export function noteAbsences(state: GroupState, status: RaftStatus): void {
 export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) => ServerHealth {
   const servers = allServers(status.configuration);
   const running = servers.filter((id) => isRunning(state, status, id));
+  const runningNodes = new Set(running.map(nodeOfServer));
   const healths = new Map(
     servers.map((id): [ServerId, ServerHealth] => {
       const facts = peerOf(state, id)?.facts;
@@ -50,7 +51,7 @@ export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) 
           absentMs: running.includes(id) ? undefined : state.now - (state.absentSince.get(id) ?? state.now),
           isCaughtUp: isSelf ? status.isCaughtUp : hasLog && facts?.view?.isCaughtUp !== false,
           isLeaving: isSelf ? state.leavingSince !== undefined : facts?.view?.isLeaving === true,
-          isReplaced: running.some((other) => other !== id && nodeOfServer(other) === nodeOfServer(id)),
+          isReplaced: !running.includes(id) && runningNodes.has(nodeOfServer(id)),
         },
       ];
     }),

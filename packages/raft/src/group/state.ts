@@ -141,6 +141,10 @@ export function hasServer({ status }: GroupState, id: ServerId | null | undefine
 /** A peer that has sent its facts. */
 export type KnownPeer = Peer & { readonly facts: PeerFacts };
 
+export function isKnown(peer: Peer): peer is KnownPeer {
+  return peer.facts !== undefined;
+}
+
 export function knownPeers({ peers }: GroupState): readonly KnownPeer[] {
-  return [...peers.values()].filter((peer): peer is KnownPeer => peer.facts !== undefined);
+  return [...peers.values()].filter(isKnown);
 }
