@@ -2,10 +2,11 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { sleep, systemClock } from '@grp/core';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import type { BlobStore } from '../../src/nodejs/index.ts';
+import { dialStreams } from '@grp/transport-udp';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { Peers, transferConfig, type BlobStore } from '../../src/nodejs/index.ts';
 import { startCluster, type Cluster, type Node } from './cluster.ts';
-import { store, tempFolder } from './store-support.ts';
+import { contentOf, sha256Of, store, tempFolder } from './store-support.ts';
 
 const folder = tempFolder();
 const bytes = 5_000_000;
@@ -63,4 +64,24 @@ test('the repair sends nothing to a server that is still writing its copy from t
     [1, 1],
     [1, 1],
   ]);
+});
+
+test('the repair sends nothing to a server whose copy the client has not reported', async () => {
+  const [slow] = cluster.nodes as [Node];
+  const other = await store(slow.store, bytes);
+  const order = {
+    blob: other,
+    bytes,
+    sha256: sha256Of(contentOf(other, bytes)),
+    epoch: 99,
+    incarnation: slow.incarnation,
+    from: cluster.addresses[1] ?? '',
+  };
+  const peers = new Peers({ streams: dialStreams(), config: transferConfig.defaults });
+  onTestFinished(() => peers.close());
+  expect(await peers.at(slow.server.address).copy(order, 30_000)).toMatchObject({ epoch: 1 });
+  // If the log does not count this copy, the next order fetches a new one. The source has none.
+  await expect(peers.at(slow.server.address).copy(order, 30_000)).rejects.toMatchObject({
+    code: 'DFS_COPY_SOURCE_BAD',
+  });
 });

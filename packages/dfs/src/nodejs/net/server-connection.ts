@@ -584,12 +584,12 @@ export const copyError = defineErrors({
 });
 
 /**
- * The master also orders a copy that the client is still sending, if this server is slower than the others. Resolves with the
+ * The master also orders a copy that the client is still sending, or has not reported yet, if this server is slower than the others. Resolves with the
  * epoch of that put when the blob is on disk. Undefined: there is no such put, or it has failed.
  */
 async function awaitPut(
   { store, clock, config }: ServerParts,
-  { blob, sha256 }: WireCopy,
+  { blob, bytes, sha256 }: WireCopy,
 ): Promise<number | undefined> {
   const writing = store.writing(blob);
   if (writing === undefined) return undefined;
@@ -598,7 +598,7 @@ async function awaitPut(
   await sleep(clock, config.stallMs, over.signal);
   const reader = over.signal.aborted && (await writing) ? await store.open(blob).catch(() => undefined) : undefined;
   reader?.close();
-  return reader?.sha256 === sha256 ? reader.epoch : undefined;
+  return reader?.sha256 === sha256 && reader.bytes === bytes ? reader.epoch : undefined;
 }
 
 /**

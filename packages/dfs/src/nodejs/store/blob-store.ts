@@ -5,7 +5,7 @@ import { lockFolder } from '@grp/storage/node';
 import { dfsError } from '../../errors.ts';
 import { BlobReader } from './blob-reader.ts';
 import { BlobWriter } from './blob-writer.ts';
-import { storeConfig, type StoreConfig } from './config.ts';
+import { frameBytes, storeConfig, type StoreConfig } from './config.ts';
 import { codeOf, storeError } from './errors.ts';
 import { systemFolder, type StoreFile } from './files.ts';
 import { KeptBlobs } from './kept-blobs.ts';
@@ -60,6 +60,7 @@ export interface StoreStatus {
 const wipeMarker = 'wiping';
 const freeBytesAgeMsMax = 250;
 const openTriesMax = 5;
+const latelyMax = 256;
 /** Memory that a small blob needs besides its content. */
 const recentOverheadBytes = 512;
 
@@ -96,6 +97,8 @@ export class BlobStore {
   readonly #compaction: Compaction;
   readonly #writers = new Set<BlobWriter>();
   readonly #kept = new KeptBlobs();
+  /** The long blobs that were written last, the oldest first. */
+  readonly #lately = new Set<string>();
   #free = { bytes: 0, at: -Infinity };
   #measuring: Promise<void> | undefined;
   #wiping: Promise<void> | undefined;
@@ -158,15 +161,23 @@ export class BlobStore {
     this.#state.openLanes();
     void this.#refresh();
     if (this.#free.bytes <= bytesHint) throw dfsError('DFS_DISK_FULL', { context: { folder: this.folder } });
-    const writer = new BlobWriter(this.#state, blob, epoch, (done) => this.#writers.delete(done));
+    const writer = new BlobWriter(this.#state, blob, epoch, (done) => this.#onWritten(done));
     this.#writers.add(writer);
     return writer;
   }
 
-  /** Resolves when the writing of this blob has ended: with true if it is stored. Undefined: nobody writes it. */
+  /**
+   * Resolves when the writing of this blob has ended: with true if it is stored. Undefined: nobody writes it. The first call
+   * also finds a long blob that was written shortly before.
+   */
   writing(blob: string): Promise<boolean> | undefined {
-    for (const writer of this.#writers) if (writer.blob === blob) return writer.ended;
-    return undefined;
+    const stored = (): boolean => {
+      this.#lately.delete(blob);
+      return this.has(blob);
+    };
+    for (const writer of this.#writers)
+      if (writer.blob === blob) return writer.ended.then((isDone) => stored() && isDone);
+    return this.#lately.has(blob) ? Promise.resolve(stored()) : undefined;
   }
 
   /**
@@ -299,6 +310,13 @@ export class BlobStore {
     await this.#measuring;
     this.#state.segments.closeAll();
     await this.#unlock();
+  }
+
+  #onWritten(writer: BlobWriter): void {
+    this.#writers.delete(writer);
+    if (writer.bytes < frameBytes) return;
+    this.#lately.add(writer.blob);
+    if (this.#lately.size > latelyMax) this.#lately.delete(this.#lately.values().next().value as string);
   }
 
   #remember(blob: string, read: { readonly sequence: number; readonly content: Uint8Array }): void {
