@@ -42,11 +42,11 @@ export async function listBuckets({ access }: S3, { user, query }: Call): Promis
   return { body: xmlDocument('ListAllMyBucketsResult', body) };
 }
 
-/** Headers of CreateBucket, and the value that describes how all buckets are. */
+/** Headers of CreateBucket, and their values that need no other kind of bucket. */
 const bucketsAre = {
-  'x-amz-bucket-object-lock-enabled': 'false',
-  'x-amz-object-ownership': 'BucketOwnerPreferred',
-  'x-amz-bucket-namespace': 'global',
+  'x-amz-bucket-object-lock-enabled': ['false'],
+  'x-amz-object-ownership': ['BucketOwnerPreferred', 'ObjectWriter'],
+  'x-amz-bucket-namespace': ['global'],
 };
 
 /** To create an own bucket again changes nothing, because many clients do it before each upload. */
@@ -55,9 +55,11 @@ export async function createBucket(s3: S3, call: Call): Promise<Answer> {
   if (user === '') throw new S3Error('AccessDenied', 'Sign the request to create a bucket.');
   if (!isBucketName(name))
     throw new S3Error('InvalidBucketName', `${name} is not a valid name for a bucket. ${bucketNameRule}`);
-  for (const [setting, only] of Object.entries(bucketsAre))
-    if ((header(call, setting) ?? only).toLowerCase() !== only.toLowerCase())
-      throw new S3Error('NotImplemented', `${setting} can only be ${only}.`);
+  for (const [setting, values] of Object.entries(bucketsAre)) {
+    const value = header(call, setting)?.toLowerCase();
+    if (value !== undefined && !values.some((one) => one.toLowerCase() === value))
+      throw new S3Error('NotImplemented', `${setting} can only be ${values.join(' or ')}.`);
+  }
   const isConfigured = (await contentOf(call)).length > 0;
   const shape = texts('LocationConstraint', 'Tags');
   const configuration = isConfigured ? await documentOf(call, 'CreateBucketConfiguration', shape) : undefined;
