@@ -2,13 +2,13 @@ import { effect, signal } from '@preact/signals';
 import { type JSX, render } from 'preact';
 import { clockText } from '../src/words.ts';
 import { parseRoute, takeToken } from '../src/route.ts';
+// oxlint-disable-next-line import/no-unassigned-import -- a style sheet has nothing to assign
+import './style.css';
 import { createTheme } from './browser.ts';
 import { Logo, StateSign } from './icons.tsx';
 import type { Lab } from './lab/index.tsx';
 import { LivePage } from './live/live-page.tsx';
 import { type Connection, LiveStore } from './live/store.ts';
-// oxlint-disable-next-line import/no-unassigned-import -- a style sheet has nothing to assign
-import './style.css';
 
 const connectionWords: Readonly<Record<Connection, readonly [state: string, words: string]>> = {
   connecting: ['unknown', 'connecting'],

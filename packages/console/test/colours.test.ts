@@ -2,7 +2,8 @@ import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
 import { contrast, difference, visions } from './support/colour-vision.ts';
 
-const css = await readFile(new URL('../page/style.css', import.meta.url), 'utf8');
+const sheets = ['tokens.css', 'style.css', 'lab/lab.css'].map((name) => new URL(`../page/${name}`, import.meta.url));
+const css = (await Promise.all(sheets.map((sheet) => readFile(sheet, 'utf8')))).join('\n');
 const themes = { dark: variablesOf(':root'), light: variablesOf(`:root[data-theme='light']`) };
 const inks = ['blue', 'green', 'amber', 'red', 'pink', 'grey', 'violet'];
 

@@ -1,6 +1,8 @@
 import type { JSX } from 'preact';
 import type { Route } from '../../src/route.ts';
 import type { Theme } from '../browser.ts';
+// oxlint-disable-next-line import/no-unassigned-import -- a style sheet has nothing to assign
+import './lab.css';
 import { LabPage } from './lab-page.tsx';
 import { createSimulator } from './simulator.ts';
 import { LabStore, type Recorded } from './store.ts';

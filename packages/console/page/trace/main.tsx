@@ -9,6 +9,8 @@ import { RunView } from '../lab/lab-page.tsx';
 import { LabStore } from '../lab/store.ts';
 // oxlint-disable-next-line import/no-unassigned-import -- a style sheet has nothing to assign
 import '../style.css';
+// oxlint-disable-next-line import/no-unassigned-import -- a style sheet has nothing to assign
+import '../lab/lab.css';
 import { createTheme } from '../browser.ts';
 
 const packed = document.getElementById('trace')?.textContent ?? '{}';
