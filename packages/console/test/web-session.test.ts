@@ -32,7 +32,7 @@ function browser() {
     return node.account === null ? refusal(401, 'CHAT_NOT_LOGGED_IN') : Response.json({});
   });
   const open = () => {
-    const restart = vi.fn();
+    const restart = vi.fn<() => void>();
     return { ...createSession({ move: () => {}, isBound: () => false, restart }), restart };
   };
   const openAsAnn = async () => {

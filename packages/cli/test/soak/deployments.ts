@@ -187,7 +187,7 @@ const clients: Readonly<Record<string, (cluster: Cluster) => Promise<Client>>> =
       write: async (number) => void (await client.send('general', `${number}`)),
       async lostOf(numbers) {
         const texts = new Set((await client.history('general')).map(({ text }) => text));
-        await client.close();
+        client.close();
         return numbers.filter((number) => !texts.has(`${number}`)).length;
       },
     };
@@ -233,14 +233,15 @@ async function deploy(role: string): Promise<boolean> {
   const client = await (clients[role] as (typeof clients)[string])(cluster);
   const acknowledged: number[] = [];
   const longestPauseMs: Record<string, number> = {};
-  let phase: string | undefined = 'one to three';
+  let phase = 'one to three';
+  const ended = new AbortController();
   const writing = (async () => {
-    for (let number = 0, lastAt = performance.now(); phase !== undefined; number++) {
+    for (let number = 0, lastAt = performance.now(); !ended.signal.aborted; number++) {
       const isDone = await client.write(number).then(
         () => true,
         () => false,
       );
-      if (isDone && phase !== undefined) {
+      if (isDone) {
         acknowledged.push(number);
         longestPauseMs[phase] = Math.max(longestPauseMs[phase] ?? 0, Math.round(performance.now() - lastAt));
         lastAt = performance.now();
@@ -265,7 +266,7 @@ async function deploy(role: string): Promise<boolean> {
   await cluster.end(anyOf(cluster.hosts), 'SIGKILL');
   const endedAt = Date.now();
   await sleep(role === 'kv' ? 20_000 : 5_000); // until the run of a killed node has been taken over
-  phase = undefined;
+  ended.abort();
   await writing;
   const lost = await client.lostOf(acknowledged);
   const jobs = role === 'kv' ? judgeJobs(runs, endedAt) : undefined;

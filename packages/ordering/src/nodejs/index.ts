@@ -146,7 +146,7 @@ function withValues<Message>(group: Ordering, { codec, logger, close }: ValueOpt
     on: (event, listener) =>
       event === 'message'
         ? messages.on(listener as (value: Own['message']) => void)
-        : group.on(event as keyof OrderingEvents, listener as (value: unknown) => void),
+        : group.on(event, listener as (value: unknown) => void),
     hold: (isHeld) => group.hold(isHeld),
     settled: (options) => group.settled(options),
     statistics() {
