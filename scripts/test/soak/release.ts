@@ -1,12 +1,12 @@
 // Tests a release without publishing it: packs all packages, and installs them as somebody does who has only Node.js and npm, with an
 // empty home folder and no other tool of Node.js on the PATH. Then makes the versions and changelogs in a copy of the repository.
 //
-//   npm run soak -- release [--node VERSION,…] [--npm VERSION,…] [--only STEP,…] [--release COMMIT] [--tests TEXT] [--keep]
+//   npm run soak -- release [--node VERSION,…] [--npm VERSION,…] [--only STEP,…] [--release COMMIT] [--tests REGEX] [--keep]
 //
 // STEP: tarball, git, library, pnpm, examples, readmes, versions. Each Node runs with the first npm, and the first Node with each
 // further npm.
 // These steps try the last release (or COMMIT) against today's packages, once: old-settings accepts every setting that it accepted,
-// old-readmes runs the programs of its READMEs, old-tests its tests that use only public names (with TEXT in their path).
+// old-readmes runs the programs of its READMEs, old-tests its tests that use only public names (those whose path matches REGEX).
 // One JSON document on stdout, progress on stderr. Exit code 0, or 8 when something does not work; 2: usage.
 import { execFileSync } from 'node:child_process';
 import {

@@ -137,7 +137,7 @@ interface TestReport {
 
 /**
  * Runs those tests of a release that use only public names. Each entry of its packages is replaced by today's built one.
- * @param options.only runs the files whose path contains this text
+ * @param options.only runs the files whose path matches this regular expression
  * @throws Error with the tests that fail, except those of `meantDifferences`
  */
 export async function checkTests(
@@ -151,7 +151,7 @@ export async function checkTests(
   const meant = meantDifferences[commit.slice(0, 7)] ?? [];
   const titles = meant.flatMap(({ title }) => title?.replaceAll(/[^\w ]/g, '\\$&') ?? []);
   const tests = globSync(join(release, 'packages/*/test/**/*.test.ts'))
-    .filter((file) => file.includes(only) && usesOnlyPublicNames(file, sources))
+    .filter((file) => new RegExp(only).test(file) && usesOnlyPublicNames(file, sources))
     .filter((file) => !meant.some((one) => one.title === undefined && file.endsWith(one.file)))
     .map((file) => relative(release, file));
   const today = new Map(entriesOf(root).map(({ name, built }) => [name, built]));
@@ -186,7 +186,7 @@ export async function checkTests(
   });
   const broken = results.filter(({ status }) => status === 'failed');
   const passed = results.filter(({ status }) => status === 'passed').length;
-  const summary = `${passed} tests of ${tests.length} files pass, ${meant.length} differences are meant`;
+  const summary = `${passed} tests of ${tests.length} files pass, meant differences: ${meant.length}`;
   if (broken.length === 0) return summary;
   const lines = broken.map(({ title, problem }) => `${title}\n    ${problem.split('\n', 1)[0]?.slice(0, 300)}`);
   throw new Error([`${summary}, and ${broken.length} fail:`, ...lines].join('\n'));

@@ -16,5 +16,26 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       title: 'a job says at once that its own process holds its name',
       why: 'This refusal broke programs of b3ef1ef1, whose locks end. The job waits again, and warns.',
     },
+    {
+      file: 'jobs/test/schedule.test.ts',
+      title: 'has the times that the clocks of',
+      why: 'The times in the hour that the clocks skip or repeat were not those of cron.',
+    },
+    {
+      file: 'console/test/web.e2e.test.ts',
+      title: 'a text stays in the field of its room',
+      why: 'A logout also leaves the room, so that the next person does not see its name.',
+    },
+    {
+      file: 'lab/test/broken.test.ts',
+      title: 'plain SWIM without suspicion declares healthy members down',
+      why: 'It counts the wrong verdicts of seeded runs, and there are fewer.',
+    },
+    { file: 'dfs/test/readme.test.ts', title: 'the README lists every setting', why: 'There are more settings.' },
+    {
+      file: 'swim/test/node-readme.test.ts',
+      title: 'the settings in the README are those',
+      why: 'There are more settings.',
+    },
   ],
 };
