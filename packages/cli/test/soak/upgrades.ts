@@ -211,6 +211,13 @@ class Data {
     }
   }
 
+  /** A node that is kept out gives neither the private room nor the object. */
+  async expectNothingFrom(name: Name): Promise<void> {
+    const eve = new ChatClient({ servers: [addressOf(name, 'chat')], token: this.#eve.token });
+    await assert.rejects(eve.history('board', { timeoutMs: 3_000 }).finally(() => eve.close()));
+    await assert.rejects(http(name, '/v1/dfs/files/photos/film'));
+  }
+
   close(): void {
     this.#ann.close();
     this.#eve.close();
@@ -287,7 +294,9 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
           0,
           `the older release has ${group}`,
         );
-      await assert.rejects(http('c', '/readyz'));
+      // Commit ea23c49 calls itself ready without a leader.
+      if (older.name !== 'ea23c49') await assert.rejects(http('c', '/readyz'));
+      await data.expectNothingFrom('c');
       await step('emptied: the older release was kept out', ['a', 'b']);
       await cluster.roll(['c'], guard);
     }
