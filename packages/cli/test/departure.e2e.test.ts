@@ -1,9 +1,10 @@
 // Nodes that come and go, as an operator sees it: `--join`, `node check-stop`, `node retire` and `node set-aside`.
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePorts } from '../../node/test/support/free-ports.ts';
-import { temporaryFolder } from '../../node/test/support/temporary-folder.ts';
+import { freeBasePorts } from '../src/cluster/up.ts';
 import { runGrp } from './support/process.ts';
 import { grp } from './support/run.ts';
 
@@ -18,8 +19,14 @@ async function untilReady(...nodes: readonly Node[]): Promise<void> {
   await expect.poll(() => nodes.flatMap((node) => node.status().notReady)).toEqual([]);
 }
 
+async function temporaryFolder(): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), 'grp-departure-'));
+  onTestFinished(() => rm(folder, { recursive: true, force: true }));
+  return folder;
+}
+
 async function addresses(count: number): Promise<readonly string[]> {
-  return (await freePorts(count, 10)).map((port) => `127.0.0.1:${port}`);
+  return (await freeBasePorts('127.0.0.1', count, 10)).map((port) => `127.0.0.1:${port}`);
 }
 
 test('nodes without swim join a first one, say who may stop, and take the vote of one that retires', async () => {
