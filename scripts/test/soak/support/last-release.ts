@@ -117,7 +117,7 @@ function usesOnlyPublicNames(test: string, entries: ReadonlySet<string>): boolea
     if (entries.has(file) || !existsSync(file)) continue;
     if (!/\/(?:test|examples)\//.test(file)) return false;
     const code = readFileSync(file, 'utf8').replaceAll(/^import type [^;]*;/gm, '');
-    for (const [, path = ''] of code.matchAll(/(?:from |import\()'(\.[^']+)'/g))
+    for (const [, path = ''] of code.matchAll(/(?:from |\b(?!URL)\w+\()'(\.[^']+\.tsx?)'/g))
       files.add(resolve(dirname(file), path));
   }
   return true;
@@ -150,7 +150,8 @@ export async function checkTests(
   const sources = new Set(entries.map(({ source }) => source));
   const meant = meantDifferences[commit.slice(0, 7)] ?? [];
   const titles = meant.flatMap(({ title }) => title?.replaceAll(/[^\w ]/g, '\\$&') ?? []);
-  const tests = globSync(join(release, 'packages/*/test/**/*.test.ts'))
+  const tests = publicPackages(release)
+    .flatMap(({ folder }) => globSync(join(folder, 'test/**/*.test.ts')))
     .filter((file) => new RegExp(only).test(file) && usesOnlyPublicNames(file, sources))
     .filter((file) => !meant.some((one) => one.title === undefined && file.endsWith(one.file)))
     .map((file) => relative(release, file));
@@ -159,6 +160,9 @@ export async function checkTests(
   // With these, a package would find itself by its name, and not today's.
   for (const { folder, manifest } of publicPackages(release))
     writeFileSync(join(folder, 'package.json'), JSON.stringify({ ...manifest, exports: undefined }));
+  // Helpers of the tests start the built command by its path.
+  for (const file of globSync('packages/*/{dist,oclif.manifest.json}', { cwd: root }))
+    if (existsSync(dirname(join(release, file)))) symlinkSync(join(root, file), join(release, file));
   const test = {
     include: tests,
     ...(titles.length > 0 && { testNamePattern: `^(?!.*(?:${titles.join('|')}))` }),

@@ -22,11 +22,6 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       why: 'The times in the hour that the clocks skip or repeat were not those of cron.',
     },
     {
-      file: 'console/test/web.e2e.test.ts',
-      title: 'a text stays in the field of its room',
-      why: 'A logout also leaves the room, so that the next person does not see its name.',
-    },
-    {
       file: 'lab/test/broken.test.ts',
       title: 'plain SWIM without suspicion declares healthy members down',
       why: 'It counts the wrong verdicts of seeded runs, and there are fewer.',
