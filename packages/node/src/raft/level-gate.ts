@@ -26,6 +26,7 @@ interface Connection {
   answer: { readonly reads: number; readonly told: number } | undefined;
   /** A question is on its way, or waits to be repeated. */
   isAsking: boolean;
+  refusals: number;
   cancelRetry: Cancel;
   readonly held: Message[];
 }
@@ -44,7 +45,7 @@ export class LevelGate {
 
   connected(peer: ServerId): void {
     this.disconnected(peer);
-    const connection: Connection = { answer: undefined, isAsking: false, cancelRetry: () => {}, held: [] };
+    const connection: Connection = { answer: undefined, isAsking: false, refusals: 0, cancelRetry: () => {}, held: [] };
     this.#connections.set(peer, connection);
     if (this.#ports.level() > 1) void this.#ask(peer, connection, timeoutMinMs);
   }
@@ -79,14 +80,14 @@ export class LevelGate {
     const reads = await ask(peer, told, timeoutMs);
     if (this.#connections.get(peer) !== connection) return;
     const held = connection.held.splice(0);
-    const wasRefused = this.isRefused(peer);
     if (reads !== undefined) connection.answer = { reads, told };
     if (reads !== undefined && reads >= told) {
       connection.isAsking = false;
       for (const message of held) this.send(peer, message);
       return;
     }
-    if (reads !== undefined && !wasRefused) onRefused(peer, reads);
+    // A node that is starting closes its first connections, as commit ea23c49 closes all questions.
+    if (reads !== undefined && ++connection.refusals === 2) onRefused(peer, reads);
     const again = (): void => void this.#ask(peer, connection, Math.min(2 * timeoutMs, timeoutMaxMs));
     connection.cancelRetry = clock.wakeAt(clock.now() + (reads === undefined ? retryMs : refusedMs), again);
   }
