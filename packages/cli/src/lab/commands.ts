@@ -7,6 +7,9 @@ import type { LessonRun, Replay, LessonTextOptions } from './lessons.ts';
 import { cliError, usageError } from '../frame/errors.ts';
 import type { SimPlan, SimResult, ExplainedEvent } from './sim.ts';
 
+/** Always the same, because a browser keeps the answers of a student for each port. */
+const labPort = 7940;
+
 /** The flags that choose a run of a lesson. */
 const choiceFlags = {
   level: text('gms1, gms2, gms3, gms4 or full, or the rule of a study (default: the main one)', 'LEVEL'),
@@ -91,7 +94,7 @@ Exit code 8: a check failed that this level should pass.`,
     args: { scenario: optionalArgument('name of the lesson or study (default: a page that lists them all)') },
     flags: {
       ...choiceFlags,
-      port: whole('port to serve the page on (default: a free one)', 0, 65_535),
+      port: whole(`port to serve the page on (default: ${labPort}, or a free one if that is in use)`, 0, 65_535),
       'no-open': toggle('only print the URL; without a display nothing is opened in any case'),
     },
     async run({ args, flags }) {
@@ -104,7 +107,11 @@ Exit code 8: a check failed that this level should pass.`,
       const { builtConsole, openBrowser, pageOf, serveHere } = await import('../console/page.ts');
       const folder = await builtConsole((words) => this.say(words));
       const interruption = this.armSignals();
-      const page = await serveHere(pageOf(folder), flags.port);
+      const page = await serveHere(pageOf(folder), flags.port ?? labPort).catch((cause: unknown) => {
+        if (flags.port !== undefined) throw cause;
+        this.say(`Port ${labPort} is in use. On another port, the browser does not show your earlier answers.`);
+        return serveHere(pageOf(folder));
+      });
       const isChosen =
         this.jsonEnabled() || [args.scenario, flags.level, flags.seed].some((value) => value !== undefined);
       const url = `${page.url}/#/lab${isChosen ? `/${name}?level=${level}&seed=${seed}` : ''}`;
