@@ -97,7 +97,27 @@ describe.skipIf(noBrowser !== undefined)(`the lab as a static site${why}`, () =>
     await teacher.getByRole('link', { name: 'The run of this answer' }).click();
     await teacher.locator('canvas').first().waitFor();
     expect(teacher.url()).toContain('#/lab/suspicion?');
+    // The class is still there without the link, also after a new start of the page.
+    await teacher.goto(`${url}#/lab/answers`);
+    await teacher.reload();
+    await teacher.getByRole('row', { name: 'Ada <b> ✗ 0 of 1' }).waitFor();
+    await teacher.getByRole('row', { name: 'Right 0 of 1 0 of 1' }).waitFor();
+    await teacher.getByRole('button', { name: 'Close them' }).click();
+    await teacher.getByText('You have answered no question yet').waitFor();
+    await teacher.context().close();
     await context.close();
+  });
+
+  test('a lesson has a title, keeps the focus after a guess, and leads to the next one', async () => {
+    const page = await browser.newPage();
+    await page.goto(`${url}#/lab/gms1-crash`);
+    await page.getByRole('heading', { name: 'The leader stops' }).waitFor();
+    await page.getByRole('button', { name: 'none of them' }).press('Enter');
+    await page.locator('.outcome:focus [data-guess=right]').waitFor();
+    await page.getByRole('link', { name: 'Next lesson' }).press('Enter');
+    await page.locator('h2:focus', { hasText: 'Half a message' }).waitFor();
+    expect(await page.locator('fieldset.guess').innerText()).toContain('How do the living processes end?');
+    await page.close();
   });
 
   test.each([

@@ -13,6 +13,7 @@ afterEach(() => {
 test('the URL follows the run, but does not replace a link that the reader has just followed', async () => {
   vi.useFakeTimers();
   const location = { hash: '#/lab/gms2-crash' };
+  vi.stubGlobal('addEventListener', () => {});
   vi.stubGlobal('location', location);
   vi.stubGlobal('history', { replaceState: (_: null, __: string, hash: string) => void (location.hash = hash) });
   const { LabStore } = (await import(file)) as {

@@ -1,8 +1,21 @@
 import { chapters, labLessons } from '@grp/lab';
 import { expect, test } from 'vitest';
 import { course } from '../src/lab/course.ts';
-import { emptySheet, packSheet, parseSheet, sheetFrom, sheetText, withAnswer } from '../src/lab/sheet.ts';
-import { questionsOf } from '../src/lab/topics.ts';
+import {
+  classMax,
+  classText,
+  edition,
+  emptySheet,
+  packSheet,
+  parseClass,
+  parseSheet,
+  sheetFrom,
+  sheetText,
+  withAnswer,
+  withSheets,
+} from '../src/lab/sheet.ts';
+import { makeCatalogue } from '../src/lab/simulation.ts';
+import { questionFor, questionsOf } from '../src/lab/topics.ts';
 
 test('the first page has each lesson once, and each has its questions', () => {
   const topics = chapters.flatMap((chapter) => chapter.topics);
@@ -36,4 +49,44 @@ test('what is no sheet is refused, and a run leads only into the lab', async () 
   // A short link can hold a long text.
   const long = { student: 'x'.repeat(10_000_000), answers: [] };
   expect(await sheetFrom(`#/lab/answers?sheet=${await packSheet(long)}`)).toBeUndefined();
+});
+
+test('each lesson about a group has its own question, which is answered from its run', async () => {
+  const lessons = labLessons.filter(({ kind }) => kind === 'group');
+  expect(new Set(lessons.map(({ guess }) => guess.options.join())).size).toBe(lessons.length);
+  const answers = await Promise.all(
+    lessons.map(async (lesson) => {
+      const { name, guess, variant, seed } = lesson;
+      const under = async (level: string) => guess.options[guess.answer(await lesson.run(level, seed))];
+      return `${name}: ${await under(variant)} / ${await under('full')}`;
+    }),
+  );
+  expect(answers).toEqual([
+    'gms1-calm: one / one',
+    'gms1-crash: none of them / all of them',
+    'gms2-crash: the colours differ / every promise is kept',
+    'gms3-request: it is lost, and the group goes on / it is delivered later',
+    'gms3-loss: one has stopped before a message / the same messages',
+    'gms4-takeover: of two, each has a message that the other lacks / no difference',
+    'gms4-join: only some of these four / n2, n3, n4 and the new n5',
+    'gms4-second-crash: one / all three',
+    'gms4-suspicion: two or more / one',
+    'gms4-last-words: yes, the message is lost with it / no, the survivors deliver all that it has delivered',
+  ]);
+});
+
+test('an answer from an older release is shown with the options that it was chosen from', () => {
+  const old = { question: 'gms4-join', chosen: 1, right: 1 };
+  const options = (given: typeof old): readonly (string | undefined)[] =>
+    (parseSheet(sheetText({ student: '', answers: [given] }))?.answers ?? []).map(
+      (answer) => questionFor(answer, makeCatalogue())?.options[1],
+    );
+  const today = { ...old, edition };
+  expect([...options(old), ...options(today)]).toEqual(['the colours differ', 'only some of these four']);
+  expect(withAnswer({ student: '', answers: [old] }, today).answers).toEqual([old]);
+});
+
+test('a class has each sheet once, and no more than its limit', () => {
+  const sheets = Array.from({ length: classMax + 1 }, (_, index) => ({ student: `a\n${index}`, answers: [] }));
+  expect(parseClass(classText(withSheets(sheets.slice(0, 2), sheets)))).toEqual(sheets.slice(0, classMax));
 });

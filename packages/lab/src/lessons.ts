@@ -2,6 +2,7 @@ import type { Plan } from './engine/plan.ts';
 import { firstViolation, type LabStudy, type StudyGuess, type StudyReport } from './engine/study.ts';
 import { levels, runLevel } from './gms/levels/index.ts';
 import type { LabReport } from './gms/levels/divergence.ts';
+import { groupGuesses, type GroupGuess } from './guesses.ts';
 import { labScenarios, type LabScenario } from './scenarios.ts';
 import { labStudies } from './studies/index.ts';
 
@@ -31,24 +32,14 @@ export async function runGroupPlan(name: string, level: string, seed: number, pl
 
 const variants = Object.fromEntries(Object.entries(levels).map(([name, { about }]) => [name, about]));
 
-const guess: Lesson['guess'] = {
-  question: 'Each message changes the colour of the process that delivers it. How do the living processes end?',
-  options: ['every promise is kept', 'the colours differ', 'the colours are the same, but a promise is broken'],
-  answer({ violations, group }) {
-    if (violations.length === 0) return 0;
-    const living = group?.workers.filter(({ state, view }) => state !== 'crashed' && view !== undefined) ?? [];
-    return new Set(living.map(({ colour }) => colour)).size > 1 ? 1 : 2;
-  },
-  toldAt: firstViolation,
-};
-
 function groupLesson({ level, ...scenario }: LabScenario): Lesson {
+  const { answer, ...asked } = groupGuesses[scenario.name] as GroupGuess;
   return {
     ...scenario,
     kind: 'group',
     variant: level,
     variants,
-    guess,
+    guess: { ...asked, answer: ({ group }) => (group === undefined ? 0 : answer(group)), toldAt: firstViolation },
     hidden: ['ack'],
     run: (variant, seed, plan = scenario.plan) => runGroupPlan(scenario.name, variant, seed, plan),
   };

@@ -1,9 +1,21 @@
 // The pages beside the runs: the list of all lessons, and the answers of students.
+import { plural } from '@grp/core';
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { chapters } from '@grp/lab';
-import { type Answer, type Sheet, packSheet, sheetFrom, sheetText, withAnswer } from '../../src/lab/sheet.ts';
-import { questionsOf, type Question } from '../../src/lab/topics.ts';
+import {
+  type Answer,
+  classMax,
+  type Sheet,
+  packSheet,
+  scoreText,
+  sheetFrom,
+  sheetText,
+  withAnswer,
+  withSheets,
+} from '../../src/lab/sheet.ts';
+import type { Catalogue } from '../../src/lab/catalogue.ts';
+import { allTopics, questionFor, questionsOf, type Question } from '../../src/lab/topics.ts';
 import { formatRoute } from '../../src/route.ts';
 import { Panel } from '../panel.tsx';
 import type { LabStore } from './store.ts';
@@ -13,17 +25,21 @@ interface PageProps {
 }
 
 /** The questions that the next print shows, with room for answers. */
-const printed = signal<readonly Question[]>([]);
+const printed = signal<{ readonly title: string; readonly questions: readonly Question[] }>({
+  title: '',
+  questions: [],
+});
 
-function linkTo(name: string): string {
+/** The URL of a lesson. */
+export function linkTo(name: string): string {
   return formatRoute({ page: 'lab', scenario: name });
 }
 
 /** The first page: what each lesson teaches, and how long it takes. */
 export function LessonsPage({ store }: PageProps): JSX.Element {
   const given = new Set(store.sheet.value.answers.map(({ question }) => question));
-  const show = (questions: readonly Question[]): void => {
-    printed.value = questions;
+  const show = (title: string, questions: readonly Question[]): void => {
+    printed.value = { title, questions };
     // After the questions are on the page.
     setTimeout(() => globalThis.print());
   };
@@ -39,7 +55,7 @@ export function LessonsPage({ store }: PageProps): JSX.Element {
           id={`chapter-${index + 1}`}
           title={title}
           end={
-            <button class="end" onClick={() => show(questionsOf(topics, store.catalogue))}>
+            <button class="end" onClick={() => show(title, questionsOf(topics, store.catalogue))}>
               Print the questions
             </button>
           }
@@ -60,9 +76,10 @@ export function LessonsPage({ store }: PageProps): JSX.Element {
         </Panel>
       ))}
       <section class="paper">
+        <h2>{printed.value.title}</h2>
         <p>Name: ______________________________</p>
         <ol>
-          {printed.value.map(({ name, title, text, options }) => (
+          {printed.value.questions.map(({ name, title, text, options }) => (
             <li key={name}>
               <b>{title}.</b> {text}
               <ul>
@@ -81,18 +98,18 @@ export function LessonsPage({ store }: PageProps): JSX.Element {
 
 /** The reader's own answers, or those of students that a teacher has opened. */
 export function AnswersPage({ store }: PageProps): JSX.Element {
-  const { class: sheets } = store;
-  const questions = questionsOf(
-    chapters.flatMap(({ topics }) => topics),
-    store.catalogue,
-  );
+  const { class: sheets, catalogue } = store;
   const open = async (texts: readonly Promise<string>[]): Promise<void> => {
     const read = await Promise.all(texts.map(async (text) => sheetFrom(await text)));
     const good = read.filter((sheet) => sheet !== undefined);
-    const all = new Map([...sheets.value, ...good].map((sheet) => [sheetText(sheet), sheet]));
-    sheets.value = [...all.values()];
+    sheets.value = withSheets(sheets.value, good);
     const bad = read.length - good.length;
     store.problem.value = bad === 0 ? '' : `${bad} of ${read.length} had no answers in them.`;
+  };
+  const close = (): void => {
+    sheets.value = [];
+    // The URL may hold the answers of a student.
+    location.hash = linkTo('answers');
   };
   return (
     <div class="lessons">
@@ -101,13 +118,12 @@ export function AnswersPage({ store }: PageProps): JSX.Element {
           {store.problem.value}
         </p>
       )}
-      {sheets.value.length === 0 ? (
-        <OwnAnswers store={store} questions={questions} />
-      ) : (
-        <ClassAnswers sheets={sheets.value} questions={questions} />
-      )}
+      {sheets.value.length > 0 && <ClassTable sheets={sheets.value} catalogue={catalogue} />}
+      {(sheets.value.length === 0 || store.sheet.value.answers.length > 0) && <OwnAnswers store={store} />}
       <Panel id="collect" title="For teachers" class="collect">
-        <p class="faint">Open the answers of your students here. They stay in this page.</p>
+        <p class="faint">
+          Open the answers of your students here, up to {classMax}. This browser keeps them until you close them.
+        </p>
         <div class="choose">
           <label class="file">
             <span class="button">Open files</span>
@@ -129,18 +145,28 @@ export function AnswersPage({ store }: PageProps): JSX.Element {
               }}
             />
           </label>
-          {sheets.value.length > 0 && <button onClick={() => (sheets.value = [])}>Close them</button>}
+          {sheets.value.length > 0 && <button onClick={close}>Close them</button>}
         </div>
       </Panel>
+      {sheets.value.map(({ student, answers }, index) => (
+        <Panel
+          key={index}
+          id={`student-${index + 1}`}
+          title={student || 'No name'}
+          note={`${scoreText(answers)} right`}
+        >
+          <AnswerList answers={answers} catalogue={catalogue} />
+        </Panel>
+      ))}
     </div>
   );
 }
 
 interface AnswersProps {
-  readonly questions: readonly Question[];
+  readonly catalogue: Catalogue;
 }
 
-function OwnAnswers({ store, questions }: AnswersProps & PageProps): JSX.Element {
+function OwnAnswers({ store }: PageProps): JSX.Element {
   const { sheet } = store;
   const { student, answers } = sheet.value;
   const save = (): void => {
@@ -165,7 +191,7 @@ function OwnAnswers({ store, questions }: AnswersProps & PageProps): JSX.Element
       </p>
     );
   return (
-    <Panel id="answers" title="Your answers">
+    <Panel id="answers" title="Your answers" note={`${scoreText(answers)} right`}>
       <div class="choose">
         <label>
           Your name
@@ -186,7 +212,7 @@ function OwnAnswers({ store, questions }: AnswersProps & PageProps): JSX.Element
       </div>
       <AnswerList
         answers={answers}
-        questions={questions}
+        catalogue={store.catalogue}
         onWords={(question, words) => (sheet.value = withAnswer(sheet.value, { question, words }))}
       />
     </Panel>
@@ -199,11 +225,12 @@ interface ListProps extends AnswersProps {
   readonly onWords?: (question: string, words: string) => void;
 }
 
-function AnswerList({ answers, questions, onWords }: ListProps): JSX.Element {
+function AnswerList({ answers, catalogue, onWords }: ListProps): JSX.Element {
   return (
     <ol class="answers">
-      {answers.map(({ question, chosen, right, words, run }) => {
-        const { title, text, options } = questions.find(({ name }) => name === question) ?? { title: question };
+      {answers.map((answer) => {
+        const { question, chosen, right, words, run } = answer;
+        const { title, text, options } = questionFor(answer, catalogue) ?? { title: question };
         return (
           <li key={question}>
             <a href={linkTo(question)}>{title}</a>
@@ -234,45 +261,52 @@ function AnswerList({ answers, questions, onWords }: ListProps): JSX.Element {
   );
 }
 
-/** One row for each student, and below it what they wrote. */
-function ClassAnswers({ sheets, questions }: AnswersProps & { readonly sheets: readonly Sheet[] }): JSX.Element {
-  const asked = questions.filter(({ name }) =>
-    sheets.some(({ answers }) => answers.some(({ question }) => question === name)),
-  );
+/** One row for each student, with the right answers for each student and for each question. */
+function ClassTable({ sheets, catalogue }: AnswersProps & { readonly sheets: readonly Sheet[] }): JSX.Element {
+  const all = sheets.flatMap(({ answers }) => answers);
+  const asked = questionsOf(allTopics, catalogue).filter(({ name }) => all.some(({ question }) => question === name));
   return (
-    <>
-      <Panel id="class" title="Answers of the class">
-        <div class="wide-table">
-          <table>
-            <thead>
-              <tr>
-                <th scope="col">Student</th>
-                {asked.map(({ name, title }) => (
-                  <th key={name} scope="col">
-                    {title}
-                  </th>
-                ))}
-              </tr>
-            </thead>
-            <tbody>
-              {sheets.map(({ student, answers }, row) => (
-                <tr key={row}>
-                  <th scope="row">{student || 'no name'}</th>
-                  {asked.map(({ name }) => {
-                    const { chosen, right } = answers.find(({ question }) => question === name) ?? {};
-                    return <td key={name}>{chosen === undefined ? '–' : chosen === right ? '✓' : '✗'}</td>;
-                  })}
-                </tr>
+    <Panel id="class" title="Answers of the class" note={plural(sheets.length, 'student')}>
+      <div class="wide-table" tabIndex={0} role="group" aria-label="Table of the answers">
+        <table class="class-table">
+          <thead>
+            <tr>
+              <th scope="col">Student</th>
+              {asked.map(({ name, title }) => (
+                <th key={name} scope="col">
+                  {title}
+                </th>
               ))}
-            </tbody>
-          </table>
-        </div>
-      </Panel>
-      {sheets.map(({ student, answers }, index) => (
-        <Panel key={index} id={`student-${index + 1}`} title={student || 'No name'}>
-          <AnswerList answers={answers} questions={questions} />
-        </Panel>
-      ))}
-    </>
+              <th scope="col">Right</th>
+            </tr>
+          </thead>
+          <tbody>
+            {sheets.map(({ student, answers }, row) => (
+              <tr key={row}>
+                <th scope="row">{student || 'no name'}</th>
+                {asked.map(({ name }) => (
+                  <Mark key={name} answer={answers.find(({ question }) => question === name)} />
+                ))}
+                <td>{scoreText(answers)}</td>
+              </tr>
+            ))}
+          </tbody>
+          <tfoot>
+            <tr>
+              <th scope="row">Right</th>
+              {asked.map(({ name }) => (
+                <td key={name}>{scoreText(all.filter(({ question }) => question === name))}</td>
+              ))}
+              <td>{scoreText(all)}</td>
+            </tr>
+          </tfoot>
+        </table>
+      </div>
+    </Panel>
   );
+}
+
+function Mark({ answer }: { readonly answer: Answer | undefined }): JSX.Element {
+  if (answer?.chosen === undefined) return <td class="faint">–</td>;
+  return answer.chosen === answer.right ? <td class="tone-good">✓</td> : <td class="tone-bad">✗</td>;
 }

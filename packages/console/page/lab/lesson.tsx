@@ -1,113 +1,101 @@
 import { plural } from '@grp/core';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import type { Lesson as LessonFacts } from '../../src/lab/catalogue.ts';
 import { course, nameOfStep, type CourseStep } from '../../src/lab/course.ts';
 import { sayTo } from '../../src/lab/diagram.ts';
+import { positionOf } from '../../src/lab/topics.ts';
 import { Verdict } from '../icons.tsx';
+import { linkTo } from './class.tsx';
 import type { LabStore, Shown } from './store.ts';
 
-/** Which scenario is run, its question, and its answer once the reader may have it. */
+/** A lesson: its title, its question, and its answer once the reader may have it. */
 export function Lesson({ store }: { readonly store: LabStore }): JSX.Element {
-  const { level, seed } = store.request.value;
   const lesson = store.lesson.value;
   const recording = store.recording.value;
+  const { title, place, previous, next } = positionOf(lesson.name);
+  const isLesson = recording === '';
+  const isAsking = isLesson && store.isAsking.value;
+  const heading = useRef<HTMLHeadingElement>(null);
+  useEffect(() => heading.current?.focus(), [lesson.name]);
   return (
-    <section
-      class="panel lesson"
-      aria-label="Scenario"
-      data-question={lesson.name}
-      data-asking={recording === '' && store.isAsking.value}
-    >
-      <div class="choose">
-        <Chooser store={store} lesson={lesson} />
-        <label>
-          Seed
-          <input
-            type="number"
-            min={0}
-            max={4_294_967_295}
-            value={seed}
-            onChange={({ currentTarget: { valueAsNumber } }) => {
-              if (Number.isInteger(valueAsNumber) && valueAsNumber >= 0) store.ask({ seed: valueAsNumber });
-            }}
-          />
-        </label>
-        <button onClick={() => store.ask({ seed: seed + 1 })}>Next seed</button>
-        {lesson.name === 'raft' && (
-          <button class="primary" onClick={() => store.openStep(0)}>
-            Start the course
-          </button>
+    <section class="panel lesson" aria-labelledby="lesson-title" data-question={lesson.name} data-asking={isAsking}>
+      <header>
+        <div>
+          {isLesson && <p class="faint">{place}</p>}
+          <h2 id="lesson-title" ref={heading} tabIndex={-1}>
+            {isLesson ? title : 'A recording'}
+          </h2>
+        </div>
+      </header>
+      <p class="question">{isLesson ? lesson.question : `What nodes recorded: ${recording}`}</p>
+      {isLesson && store.shown.value !== undefined && (isAsking ? <Guess store={store} /> : <Answer store={store} />)}
+      <nav class="choose way" aria-label="Lessons">
+        {isLesson && previous !== undefined && (
+          <a class="button" href={linkTo(previous.name)} title={previous.title}>
+            Previous
+          </a>
         )}
-        <a class="button" href="#/lab">
+        <a class="button" href={linkTo('')}>
           All lessons
         </a>
-        <span class="faint about">{lesson.levels[level]}</span>
-        <label class="file">
-          <span class="button">Open recordings</span>
-          <input
-            type="file"
-            multiple
-            aria-label="Open recordings of nodes, written with --record"
-            onChange={({ currentTarget: { files } }) => void store.openFiles([...(files ?? [])])}
-          />
-        </label>
-      </div>
-      {recording === '' ? (
-        <>
-          <p class="question">{lesson.question}</p>
-          {store.isAsking.value ? <Guess store={store} /> : <Answer store={store} />}
-        </>
-      ) : (
-        <p class="question">What nodes recorded: {recording}</p>
-      )}
+        {isLesson && (
+          <a class={isAsking ? 'button' : 'button primary'} href={linkTo(next?.name ?? 'answers')} title={next?.title}>
+            {next === undefined ? 'Your answers' : 'Next lesson'}
+          </a>
+        )}
+      </nav>
+      <Settings store={store} />
     </section>
   );
 }
 
-function Chooser({ store, lesson }: { readonly store: LabStore; readonly lesson: LessonFacts }): JSX.Element {
-  const { level } = store.request.value;
-  const options = (kind: LessonFacts['kind']): JSX.Element[] =>
-    store.catalogue
-      .filter((one) => one.kind === kind)
-      .map(({ name }) => (
-        <option key={name} value={name}>
-          {name}
-        </option>
-      ));
+/** What a reader can change to get another run. */
+function Settings({ store }: { readonly store: LabStore }): JSX.Element {
+  const { level, seed } = store.request.value;
+  const { kind, levels } = store.lesson.value;
   return (
-    <>
-      <label>
-        Scenario
-        <select
-          value={lesson.name}
-          onChange={({ currentTarget: { value } }) => {
-            const next = store.catalogue.find(({ name }) => name === value) ?? lesson;
-            store.ask({ scenario: next.name, level: next.level, seed: next.seed });
-          }}
-        >
-          <optgroup label="A group and its levels">{options('group')}</optgroup>
-          <optgroup label="Rules compared">{options('study')}</optgroup>
-        </select>
-      </label>
+    <div class="choose settings">
       <fieldset class="levels">
-        <legend>{lesson.kind === 'group' ? 'Level of the protocol' : 'Rule'}</legend>
+        <legend>{kind === 'group' ? 'Level of the protocol' : 'Rule'}</legend>
         <div>
-          {Object.keys(lesson.levels).map((one) => (
+          {Object.keys(levels).map((one) => (
             <label key={one}>
               <input
                 type="radio"
                 name="level"
                 value={one}
                 checked={one === level}
-                onChange={() => store.ask({ level: one }, lesson.kind === 'group' ? store.at.value : undefined)}
+                onChange={() => store.ask({ level: one }, kind === 'group' ? store.at.value : undefined)}
               />
               <span>{one}</span>
             </label>
           ))}
         </div>
       </fieldset>
-    </>
+      <span class="faint about">{levels[level]}</span>
+      <label>
+        Seed
+        <input
+          type="number"
+          min={0}
+          max={4_294_967_295}
+          value={seed}
+          onChange={({ currentTarget: { valueAsNumber } }) => {
+            if (Number.isInteger(valueAsNumber) && valueAsNumber >= 0) store.ask({ seed: valueAsNumber });
+          }}
+        />
+      </label>
+      <button onClick={() => store.ask({ seed: seed + 1 })}>Next seed</button>
+      <label class="file">
+        <span class="button">Open recordings</span>
+        <input
+          type="file"
+          multiple
+          aria-label="Open recordings of nodes, written with --record"
+          onChange={({ currentTarget: { files } }) => void store.openFiles([...(files ?? [])])}
+        />
+      </label>
+    </div>
   );
 }
 
@@ -116,8 +104,13 @@ function Answer({ store }: { readonly store: LabStore }): JSX.Element {
   const shown = store.shown.value;
   const broken = [...new Set(shown?.result.violations.map(({ checker }) => checker))];
   const count = plural(shown?.diagram.messages.length ?? 0, 'message');
+  const answer = useRef<HTMLDivElement>(null);
+  // The button of the guess has gone with its focus.
+  useEffect(() => {
+    if (document.activeElement === document.body) answer.current?.focus({ preventScroll: true });
+  }, []);
   return (
-    <div class="choose">
+    <div class="choose outcome" ref={answer} tabIndex={-1} role="group" aria-label="The outcome">
       <span class="verdict" data-verdict={broken.length === 0 ? 'kept' : 'broken'}>
         <Verdict kind={broken.length === 0 ? 'well' : 'broken'} />
         {broken.length === 0
@@ -214,9 +207,14 @@ export function CoursePanel({ store, step }: CourseProps): JSX.Element {
       {isAsking ? <Options store={store} step={step} /> : <CourseAnswer store={store} step={step} />}
       <div class="choose way">
         {step > 0 && <button onClick={() => store.openStep(step - 1)}>Previous step</button>}
-        <a class="button" href="#/lab">
+        <a class="button" href={linkTo('')}>
           All lessons
         </a>
+        {step === course.length - 1 && (
+          <a class="button" href={linkTo(positionOf(nameOfStep(0)).next?.name ?? '')}>
+            Next lesson
+          </a>
+        )}
       </div>
     </section>
   );

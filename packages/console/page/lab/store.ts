@@ -15,7 +15,17 @@ import { course, nameOfStep, stepOfName, type CourseStep } from '../../src/lab/c
 import { askAt, type Diagram, interestingUntil, layOut, type MessageLine, neighbour } from '../../src/lab/diagram.ts';
 import { type Orders, ordersOf, type Timeline, timelineOf } from '../../src/lab/moment.ts';
 import type { LabResult } from '../../src/lab/simulation.ts';
-import { emptySheet, parseSheet, sheetText, unpackSheet, withAnswer, type Sheet } from '../../src/lab/sheet.ts';
+import {
+  classText,
+  edition,
+  emptySheet,
+  parseClass,
+  parseSheet,
+  sheetText,
+  unpackSheet,
+  withAnswer,
+  withSheets,
+} from '../../src/lab/sheet.ts';
 import { fitted, type Viewport } from '../../src/lab/viewport.ts';
 import { clockText } from '../../src/words.ts';
 import { formatRoute, type Route } from '../../src/route.ts';
@@ -49,6 +59,22 @@ export interface LabParts {
 
 const asksKey = 'grp-ask-first';
 const sheetKey = 'grp-lab-answers';
+const classKey = 'grp-lab-class';
+
+/** A value in the storage of the browser. It follows other tabs, so that the next change here does not undo theirs. */
+function kept<Value>(key: string, parse: (text: string) => Value, format: (value: Value) => string): Signal<Value> {
+  let stored = parse(remembered(key) ?? '');
+  const value = signal(stored);
+  effect(() => {
+    if (value.value === stored) return;
+    stored = value.value;
+    forgetOrRemember(key, format(stored));
+  });
+  addEventListener('storage', (event) => {
+    if (event.key === key) value.value = stored = parse(remembered(key) ?? '');
+  });
+  return value;
+}
 
 function placeOf({ scenario, recorded }: Route & { readonly page: 'lab' }): 'run' | 'lessons' | 'answers' {
   if (recorded !== undefined) return 'run';
@@ -61,9 +87,9 @@ export class LabStore {
   /** What the page shows: a run, the list of all lessons, or answers of students. */
   readonly place: Signal<'run' | 'lessons' | 'answers'>;
   /** The reader's own answers; kept in this browser. */
-  readonly sheet = signal(parseSheet(remembered(sheetKey) ?? '') ?? emptySheet);
-  /** The answers that a teacher has opened. */
-  readonly class = signal<readonly Sheet[]>([]);
+  readonly sheet = kept(sheetKey, (text) => parseSheet(text) ?? emptySheet, sheetText);
+  /** The answers that a teacher has opened; kept in this browser. */
+  readonly class = kept(classKey, parseClass, classText);
   /** The result of the last click on a button for answers. */
   readonly said = signal('');
   readonly lesson = computed(() => lessonOf(this.catalogue, this.request.value.scenario));
@@ -121,7 +147,6 @@ export class LabStore {
     this.at = signal(route.at ?? 0);
     this.#wantedAt = route.at;
     effect(() => this.#play());
-    effect(() => forgetOrRemember(sheetKey, sheetText(this.sheet.value)));
     effect(() => {
       const [request, beside] = [this.request.value, this.beside.value?.request];
       // The URL of a question leads to the same question.
@@ -135,10 +160,10 @@ export class LabStore {
     else void this.#openSheet(route.sheet);
   }
 
-  /** The answers in a link. */
+  /** Adds the answers in a link to those of the class. */
   async #openSheet(packed: string | undefined): Promise<void> {
     const sheet = packed === undefined ? undefined : await unpackSheet(packed);
-    this.class.value = sheet === undefined ? [] : [sheet];
+    if (sheet !== undefined) this.class.value = withSheets(this.class.value, [sheet]);
     this.problem.value = packed !== undefined && sheet === undefined ? 'This link has no answers in it.' : '';
   }
 
@@ -168,8 +193,14 @@ export class LabStore {
       return;
     }
     this.#wantedAt = route.at;
-    this.step.value = step;
-    this.request.value = wanted;
+    batch(() => {
+      // At once, so that the answer of the next lesson is not shown while its run is computed.
+      if (wanted.scenario !== this.request.value.scenario || step !== this.step.value)
+        this.shown.value = this.guessed.value = undefined;
+      this.isPlaying.value = false;
+      this.step.value = step;
+      this.request.value = wanted;
+    });
     return void this.#begin(route);
   }
 
@@ -201,7 +232,7 @@ export class LabStore {
   reveal(guess: number | undefined): void {
     const right = course[this.step.value ?? -1]?.answer ?? this.shown.value?.result.answer;
     if (guess !== undefined && right !== undefined)
-      this.sheet.value = withAnswer(this.sheet.value, { question: this.#question(), chosen: guess, right });
+      this.sheet.value = withAnswer(this.sheet.value, { question: this.#question(), chosen: guess, right, edition });
     batch(() => {
       this.guessed.value = guess;
       this.isAsking.value = false;
@@ -242,16 +273,13 @@ export class LabStore {
   }
 
   /** Changes parts of the request and runs it. With `at`, the cursor stays there. */
-  ask(change: Partial<LabRequest>, at?: number): void {
+  ask(change: Partial<Omit<LabRequest, 'scenario'>>, at?: number): void {
     this.#stretch = undefined;
     this.#wantedAt = at;
     this.isPlaying.value = false;
-    if (change.scenario !== undefined) this.beside.value = this.step.value = undefined;
     const { plan, ...rest } = { ...this.request.value, ...change };
-    // Another lesson brings its own plan, or has none.
-    const own = change.scenario === undefined ? plan : lessonOf(this.catalogue, change.scenario).plan;
     // Another rule of the study of quorums brings its own sizes.
-    const next = change.level === undefined || own === undefined ? own : withoutSizes(own);
+    const next = change.level === undefined || plan === undefined ? plan : withoutSizes(plan);
     this.request.value = { ...rest, ...(next !== undefined && { plan: next }) };
     void this.#run();
   }

@@ -8,6 +8,8 @@ export interface Answer {
   /** The number of the chosen option, and of the right one, from 0. */
   readonly chosen?: number;
   readonly right?: number;
+  /** Of the questions to which these numbers belong. Undefined: the first, in which all lessons about groups had one question. */
+  readonly edition?: number;
   /** In the student's own words. */
   readonly words?: string;
   /** A run of the student, as the fragment of its URL. */
@@ -22,6 +24,11 @@ export interface Sheet {
 
 export const emptySheet: Sheet = { student: '', answers: [] };
 
+/** The edition of today's questions. */
+export const edition = 2;
+/** How many sheets a teacher can have open. */
+export const classMax = 300;
+
 const schema = 'grp.lab.answers/1';
 const [nameMax, wordsMax, runMax, answersMax] = [80, 1_000, 16_384, 64];
 /** A sheet as JSON, in bytes. */
@@ -30,8 +37,8 @@ const bytesMax = 262_144;
 /** Adds to the answer to a question. The first choice stays, because the page has told the right one since. */
 export function withAnswer({ student, answers }: Sheet, { question, ...given }: Answer): Sheet {
   const before = answers.find((one) => one.question === question);
-  const { chosen, right } = before?.chosen === undefined ? given : before;
-  const after = { ...before, ...given, question, ...(chosen !== undefined && { chosen, right }) };
+  const { chosen: _chosen, right: _right, edition: _edition, ...rest } = given;
+  const after = { ...before, ...(before?.chosen === undefined ? given : rest), question };
   const list = before === undefined ? [...answers, after] : answers.map((one) => (one === before ? after : one));
   return { student, answers: list.slice(0, answersMax) };
 }
@@ -46,11 +53,12 @@ export function parseSheet(text: string): Sheet | undefined {
   if (value?.['schema'] !== schema || !Array.isArray(value['answers'])) return undefined;
   const answers = value['answers'].slice(0, answersMax).flatMap((one): readonly Answer[] => {
     if (!isRecord(one) || typeof one['question'] !== 'string') return [];
-    const { question, chosen, right, words, run } = one;
+    const { question, chosen, right, words, run, edition: asked } = one;
     return [
       {
         question: question.slice(0, nameMax),
         ...(isOption(chosen) && isOption(right) && { chosen, right }),
+        ...(isOption(asked) && { edition: asked }),
         ...(typeof words === 'string' && { words: words.slice(0, wordsMax) }),
         // Only a run of the lab: a link to anything else is not opened.
         ...(typeof run === 'string' && run.length <= runMax && run.startsWith('#/lab/') && { run }),
@@ -59,6 +67,26 @@ export function parseSheet(text: string): Sheet | undefined {
   });
   const { student } = value;
   return { student: typeof student === 'string' ? student.slice(0, nameMax) : '', answers };
+}
+
+/** Adds sheets to those of a class, each only once, up to `classMax`. */
+export function withSheets(sheets: readonly Sheet[], more: readonly Sheet[]): readonly Sheet[] {
+  return [...new Map([...sheets, ...more].map((sheet) => [sheetText(sheet), sheet])).values()].slice(0, classMax);
+}
+
+/** The sheets of a class, one in a line. */
+export function classText(sheets: readonly Sheet[]): string {
+  return sheets.map(sheetText).join('\n');
+}
+
+export function parseClass(text: string): readonly Sheet[] {
+  return text.split('\n').flatMap((line) => parseSheet(line) ?? []);
+}
+
+/** "2 of 3": how many of these answers have the right option, of those that have any. */
+export function scoreText(answers: readonly Answer[]): string {
+  const given = answers.filter(({ chosen }) => chosen !== undefined);
+  return `${given.filter(({ chosen, right }) => chosen === right).length} of ${given.length}`;
 }
 
 function isOption(value: unknown): value is number {

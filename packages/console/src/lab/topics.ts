@@ -1,6 +1,7 @@
-import type { Topic } from '@grp/lab';
-import type { Catalogue } from './catalogue.ts';
+import { chapters, type Topic } from '@grp/lab';
+import { lessonOf, type Catalogue } from './catalogue.ts';
 import { course, nameOfStep } from './course.ts';
+import type { Answer } from './sheet.ts';
 
 /** A question of a lesson. Its name is that of the lesson, or of the step of the course. */
 export interface Question {
@@ -20,4 +21,36 @@ export function questionsOf(topics: readonly Topic[], catalogue: Catalogue): rea
     const { question, guess } = lesson;
     return [{ name, title, text: `${question} ${guess.question}`, options: guess.options }];
   });
+}
+
+/** The question as it was when somebody answered it. Undefined: this release does not know it. */
+export function questionFor({ question, chosen, edition }: Answer, catalogue: Catalogue): Question | undefined {
+  const found = questionsOf(allTopics, catalogue).find(({ name }) => name === question);
+  const lesson = lessonOf(catalogue, question);
+  if (found === undefined || chosen === undefined || edition !== undefined) return found;
+  if (lesson.name !== question || lesson.kind !== 'group') return found;
+  const { guess } = lessonOf(catalogue, 'gms2-crash');
+  return { ...found, text: `${lesson.question} ${guess.question}`, options: guess.options };
+}
+
+/** All lessons, in the order of teaching. */
+export const allTopics: readonly Topic[] = chapters.flatMap(({ topics }) => topics);
+
+/** Where a lesson stands among all lessons. */
+interface Position {
+  readonly title: string;
+  /** Its chapter, and its number in it. */
+  readonly place: string;
+  readonly previous: Topic | undefined;
+  readonly next: Topic | undefined;
+}
+
+export function positionOf(name: string): Position {
+  const index = allTopics.findIndex((topic) => topic.name === name);
+  const topic = allTopics[index];
+  const chapter = chapters.find(({ topics }) => topic !== undefined && topics.includes(topic));
+  if (topic === undefined || chapter === undefined)
+    return { title: name, place: '', previous: undefined, next: undefined };
+  const place = `${chapter.title} · lesson ${chapter.topics.indexOf(topic) + 1} of ${chapter.topics.length}`;
+  return { title: topic.title, place, previous: allTopics[index - 1], next: allTopics[index + 1] };
 }
