@@ -1,5 +1,16 @@
 import { describe, expect, test } from 'vitest';
-import { fileLine, joinDraft, mentions, nameBefore, partsOf, splitDraft, type Part } from '../src/web/text.ts';
+import { firstRoom, listsOf } from '../src/web/messages.ts';
+import {
+  fileLine,
+  folderIn,
+  joinDraft,
+  mentions,
+  nameBefore,
+  partsOf,
+  plainText,
+  splitDraft,
+  type Part,
+} from '../src/web/text.ts';
 import { hashOf, parsePlace } from '../src/web/place.ts';
 
 const options = { people: ['ann', 'Bob', 'c.d'], folder: '.rooms/general/' };
@@ -27,10 +38,33 @@ test.each([
 
 test.each([
   { path: '.rooms/general/a.png', version: 85, size: { width: 80, height: 60 } },
+  { path: '.rooms/general/a.png', version: 85, bytes: 512, size: { width: 80, height: 60 } },
+  { path: '.rooms/general/empty', version: 1, bytes: 0, size: undefined },
   { path: '.rooms/general/wallpaper 1920x1080', version: 7, size: undefined },
   { path: '.rooms/general/a (version 3)', version: 7, size: undefined },
 ])('a message names the version of $path that was sent', (file) => {
   expect(partsOf(fileLine(file), options)).toMatchObject([file]);
+});
+
+test('search results and notifications name a file without its folder', () => {
+  const message = { room: '@bob', text: 'sign this\n.rooms/@2:8/contract.txt (version 9, 5 bytes)' };
+  expect(partsOf(message.text, { people: [], folder: folderIn(message) })[1]).toMatchObject({ name: 'contract.txt' });
+  expect(plainText(message.text)).toBe('sign this\ncontract.txt');
+});
+
+test('rooms and people are two lists, whose order does not depend on what is unread', () => {
+  const room = (name: string, unread: number, joined = true) => ({ name, unread, joined, lastSequence: 9, members: 2 });
+  const rooms = [room('zoo', 3), room('@Bob', 1), room('art', 0, false), room('general', 0)];
+  expect(listsOf(rooms, ['cleo', 'ann', 'Bob', 'al'], 'ann')).toMatchObject({
+    rooms: [{ name: 'art' }, { name: 'general' }, { name: 'zoo' }],
+    people: [{ name: '@al' }, { name: '@Bob', unread: 1 }, { name: '@cleo' }],
+  });
+  expect([rooms, rooms.slice(0, 3), rooms.slice(1, 3), []].map(firstRoom)).toEqual([
+    'general',
+    'zoo',
+    '@Bob',
+    undefined,
+  ]);
 });
 
 test('a link keeps only the brackets that it has opened', () => {

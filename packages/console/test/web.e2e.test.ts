@@ -60,22 +60,33 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
   /** A page of somebody who is logged in. */
   async function openAs(name: string, url: string, width?: number): Promise<Page> {
     const page = await open(url, width, sessions.get(name));
-    if (sessions.has(name)) await page.getByRole('button', { name: 'Log out' }).waitFor();
-    else await logIn(page, name);
-    sessions.set(name, await page.context().cookies());
+    if (!sessions.has(name)) {
+      await logIn(page, name);
+      sessions.set(name, await page.context().cookies());
+      // A login opens a room.
+      await page.goto('about:blank');
+      await page.goto(url);
+    }
+    await page.getByRole('button', { name: 'Log out' }).waitFor();
     return page;
+  }
+
+  async function makeRoom(page: Page, name: string, audience: string): Promise<void> {
+    await page.getByRole('button', { name: 'New room' }).click();
+    await page.getByLabel('Name of the room').fill(name);
+    await page.getByRole('group', { name: 'For whom?' }).getByRole('radio', { name: audience }).check();
+    await page.getByRole('button', { name: 'Create room' }).click();
   }
 
   test('two people talk, what they type stays text, and axe finds nothing', async () => {
     const [ann, bob] = await Promise.all([open(`${nodes[0]?.url}/#/chat/general`), open(`${nodes[1]?.url}/`, 390)]);
     expect(await findings(ann)).toEqual([]);
     await logIn(ann, 'ANN');
-    await logIn(bob, 'bob');
     await ann.getByLabel('Message to general').fill('<img src=x onerror="window.hit=1"> שלום 你好');
     await ann.keyboard.press('Enter');
-    // By keyboard alone, on a phone's width.
-    await bob.getByRole('link', { name: 'general' }).focus();
-    await bob.keyboard.press('Enter');
+    await ann.getByRole('link', { name: 'general' }).waitFor();
+    // The login opens a room, also on a phone's width.
+    await logIn(bob, 'bob');
     await bob.getByText('<img src=x onerror="window.hit=1"> שלום 你好').waitFor();
     await bob.getByLabel('Message to general').fill('I see');
     await bob.keyboard.press('Enter');
@@ -124,8 +135,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     const page = await openAs('ann', `${nodes[0]?.url}/#/chat`, width);
     const room = `fifty-${width}`;
     await say(page, room, counted(50));
-    await page.getByLabel('Open or create a room').fill(room);
-    await page.keyboard.press('Enter');
+    await page.getByRole('link', { name: room }).click();
     const newest = page.getByText('message number 50', { exact: true });
     const field = page.getByLabel(`Message to ${room}`);
     await newest.waitFor();
@@ -217,10 +227,30 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await Promise.all([ann.context().close(), bob.context().close()]);
   });
 
+  test('by keyboard, the lists are a few presses from the field, and arrows reach messages and their actions', async () => {
+    const page = await openAs('ann', `${nodes[0]?.url}/#/chat/general`);
+    await makeRoom(page, 'keys', 'Everybody');
+    await say(
+      page,
+      'keys',
+      counted(20).map((text) => `${text} https://example.org/`),
+    );
+    await page.getByText('message number 20').waitFor();
+    await page.getByRole('link', { name: 'Room files' }).waitFor();
+    const press = async (...keys: readonly string[]): Promise<string> => {
+      for (const key of keys) await page.keyboard.press(key, { delay: 20 });
+      return page.locator(':focus').innerText();
+    };
+    await page.locator('#text:focus').waitFor();
+    expect(await press('Shift+Tab', 'ArrowUp')).toContain('message number 20');
+    expect(await press('Tab', 'Tab')).toBe('Delete');
+    expect(await press('Escape', ...Array.from({ length: 5 }, () => 'Shift+Tab'))).toBe('keys');
+    expect(await press('ArrowUp')).toContain('general');
+    await page.context().close();
+  });
+
   test('a refused message can be changed and sent, and a refused room says which name it can have', async () => {
-    const page = await openAs('ann', `${nodes[0]?.url}/#/chat`);
-    await page.getByLabel('Open or create a room').fill('Team Büro');
-    await page.keyboard.press('Enter');
+    const page = await openAs('ann', `${nodes[0]?.url}/#/chat/Team%20B%C3%BCro`);
     await page.getByText('1 to 64 of a-z, 0-9, dots, dashes and underscores').waitFor();
     await page.getByRole('link', { name: 'Open the room team-buro' }).click();
     const field = page.getByLabel('Message to team-buro');
@@ -266,7 +296,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     expect((await page.request.put('/v1/dfs/files/.rooms/general/dropped.txt', other)).ok()).toBe(true);
     const [download] = await Promise.all([
       page.waitForEvent('download'),
-      page.getByRole('article').getByRole('link', { name: 'dropped.txt' }).click(),
+      page.getByRole('article').getByRole('link', { name: 'dropped.txt 10 bytes' }).click(),
     ]);
     expect(await (await download.createReadStream()).toArray()).toEqual([Buffer.from('not a page')]);
     expect(page.url()).toBe(`${nodes[0]?.url}/#/chat/general`);
@@ -294,9 +324,8 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
         openAs('ann', `${nodes[0]?.url}/#/chat`, width),
         openAs('Bob', `${nodes[1]?.url}/#/chat`, width),
       ]);
-      await ann.getByLabel('Open or create a room').fill(room);
-      await ann.getByLabel('a new room for invited people').check();
-      await ann.getByRole('button', { name: 'Open' }).click();
+      await makeRoom(ann, room.replace('team-', 'Team '), 'Only invited people');
+      await ann.getByLabel(`Message to ${room}`).waitFor();
       await ann.getByRole('button', { name: 'People' }).click();
       // Choosing a name adds nobody: Bob stays outside.
       await ann.getByLabel('Add somebody who has an account').selectOption('Bob');
@@ -326,7 +355,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
       await ann.getByRole('button', { name: 'People' }).click();
       const field = ann.getByLabel(`Message to ${room}`);
       await pastePicture(ann);
-      await ann.getByRole('button', { name: 'Remove' }).waitFor();
+      await ann.getByRole('button', { name: 'Remove', exact: true }).waitFor();
       await field.pressSequentially('see https://example.org/a?b=1, `<i>` and @gu');
       await ann.getByRole('option', { name: guest }).waitFor();
       await field.press('Tab');
@@ -388,15 +417,16 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
       };`);
     await ann.reload();
     await Promise.all([logIn(ann, 'ann'), logIn(bob, 'Bob')]);
-    await ann.goto(`${nodes[0]?.url}/#/chat/news`);
-    await ann.getByLabel('Message to news').waitFor();
-    await ann.goto(`${nodes[0]?.url}/#/chat`);
-    await ann.getByRole('link', { name: 'news' }).waitFor();
+    await ann.getByLabel('Message to general').waitFor();
+    // She has never opened this room.
     await say(bob, 'news', ['nothing for her', 'look, @Ann!']);
     await expect.poll(() => ann.evaluate('window.told')).toEqual(['Bob in news: look, @Ann!']);
     await say(bob, '@ann', ['a', 'psst']);
     await expect.poll(() => ann.evaluate('window.told.length')).toBe(2);
     expect(await ann.evaluate('window.told[1]')).toBe('Bob: psst');
+    await ann.reload();
+    await ann.getByRole('link', { name: 'news 1 with your name' }).click();
+    await ann.getByText('with your name').waitFor({ state: 'detached' });
     await Promise.all([ann.context().close(), bob.context().close()]);
   });
 

@@ -3,6 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Invitation } from '../../src/web/messages.ts';
 import { hashOf } from '../../src/web/place.ts';
 import type { ApiError, SessionStore } from './session.ts';
+import { Avatar } from './signs.tsx';
 
 interface FieldProps {
   readonly label: string;
@@ -158,7 +159,8 @@ export function Account({ name, store, children }: AccountProps): JSX.Element {
   return (
     <>
       <button class="account" onClick={open} aria-label={`Your account ${name}`}>
-        {name}
+        <Avatar name={name} />
+        <span>{name}</span>
       </button>
       <dialog ref={dialog} class="panel web" aria-label="Your account">
         <div class="row">

@@ -1,7 +1,8 @@
-import { effect, signal } from '@preact/signals';
+import { batch, effect, signal } from '@preact/signals';
 import { isSameRoom, merged, peopleUrl, type Message, type Room, type RoomDetails } from '../../src/web/messages.ts';
 import { hashOf, type Unsent } from '../../src/web/place.ts';
-import { mentions } from '../../src/web/text.ts';
+import { mentions, plainText } from '../../src/web/text.ts';
+import { forgetOrRemember, remembered } from '../browser.ts';
 import { type ApiError, away, requestId, type SessionStore } from './session.ts';
 import type { Outbox } from './outbox.ts';
 
@@ -23,6 +24,10 @@ interface SearchResults extends MessagePage {
 /** Rooms and messages, kept up to date while somebody is logged in. */
 export class ChatStore {
   readonly rooms = signal<readonly Room[]>([]);
+  /** Whether a server has said which rooms there are. */
+  readonly hasRooms = signal(false);
+  /** Messages with the person's name in rooms that they have not joined. No server counts these as unread. */
+  readonly mentioned = signal<readonly Message[]>([]);
   /** Of the open room, oldest first. */
   readonly messages = signal<readonly Message[]>([]);
   /** Whether a server has said which messages the open room has. */
@@ -154,6 +159,23 @@ export class ChatStore {
     return answer;
   }
 
+  /** Leaves a room. False: it was refused, and the page says why. */
+  async leave(room: string): Promise<boolean> {
+    const known = this.rooms.value.find(({ name }) => isSameRoom(name, room));
+    if (known !== undefined && known.invitedOnly !== true)
+      forgetOrRemember(this.#leftKey(known.name), String(known.lastSequence));
+    return (await this.change('/api/rooms/leave', { room })) !== undefined;
+  }
+
+  /** In the storage of the browser: the last message of an open room when the person left it. */
+  #leftKey(room: string): string {
+    return `grp-left ${this.#self} ${room}`;
+  }
+
+  get #self(): string {
+    return this.#sessions.session.value?.name ?? '';
+  }
+
   send(text: string): void {
     if (this.#room === undefined) return;
     this.toEnd();
@@ -215,10 +237,34 @@ export class ChatStore {
     });
     if (answer === undefined) return;
     stalledSince.value = undefined;
-    const before = this.rooms.value;
-    this.rooms.value = answer.rooms;
+    const before = this.hasRooms.value ? this.rooms.value : undefined;
+    batch(() => {
+      this.rooms.value = answer.rooms;
+      this.hasRooms.value = true;
+      this.#noteMentions([]);
+    });
     await this.#followChanges(answer.rooms);
-    if (before.length > 0 && this.notifier.isOn) await this.#notify(before, answer.rooms);
+    await (before === undefined ? this.#findMentions() : this.#notify(before, answer.rooms));
+  }
+
+  /** Looks for the mentions from the time before this page was opened. */
+  async #findMentions(): Promise<void> {
+    if (this.rooms.value.every(({ joined, lastSequence }) => joined || lastSequence === 0)) return;
+    const self = this.#self;
+    const query = new URLSearchParams({ text: `@${self}` });
+    const { messages } = await this.#sessions.ask<MessagePage>(`/api/search?${query}`).catch(() => ({ messages: [] }));
+    this.#noteMentions(
+      messages.filter(({ room, sequence, from, text }) => {
+        return from !== self && mentions(text, self) && sequence > Number(remembered(this.#leftKey(room)) ?? 0);
+      }),
+    );
+  }
+
+  /** Adds mentions, and forgets those in rooms that the person has joined since. */
+  #noteMentions(more: readonly Message[]): void {
+    const outside = new Set(this.rooms.value.filter(({ joined }) => !joined).map(({ name }) => name));
+    const all = new Map([...this.mentioned.value, ...more].map((one) => [`${one.room} ${one.sequence}`, one]));
+    this.mentioned.value = [...all.values()].filter(({ room }) => outside.has(room)).slice(-messagesMax);
   }
 
   /** The stream of a room has only new messages. Deletions and other people show in the list of rooms. */
@@ -251,17 +297,18 @@ export class ChatStore {
 
   /** Tells about direct messages and mentions that have arrived since the last look. */
   async #notify(before: readonly Room[], rooms: readonly Room[]): Promise<void> {
-    const self = this.#sessions.session.value?.name ?? '';
+    const self = this.#self;
     for (const { name: room, joined, lastSequence } of rooms) {
       const from = (before.find(({ name }) => name === room)?.lastSequence ?? 0) + 1;
       const isSeen = room === this.#room && document.hasFocus();
-      if (!joined || isSeen || lastSequence < from) continue;
+      if ((joined && !this.notifier.isOn) || isSeen || lastSequence < from) continue;
       const { messages } = await this.#page({ room, from: String(from) }).catch(() => ({ messages: [] }));
       const wanted = messages.filter(({ from: author, text, deleted }) => {
         return author !== self && !deleted && (room.startsWith('@') || mentions(text, self));
       });
+      this.#noteMentions(wanted);
       const last = wanted.at(-1);
-      if (last !== undefined) this.notifier.tell(last);
+      if (last !== undefined && this.notifier.isOn) this.notifier.tell(last);
     }
   }
 
@@ -422,7 +469,7 @@ class Notifier {
   tell({ room, from, text }: Message): void {
     try {
       const title = room.startsWith('@') ? from : `${from} in ${room}`;
-      const notification = new Notification(title, { body: text.slice(0, 200), tag: room });
+      const notification = new Notification(title, { body: plainText(text).slice(0, 200), tag: room });
       this.#shown.set(room, notification);
       notification.addEventListener('click', () => {
         focus();

@@ -6,6 +6,7 @@ import type { ChatStore } from './chat-store.ts';
 import { Progress } from './file-panel.tsx';
 import type { FileStore } from './file-store.ts';
 import { fileUrl, type ApiError } from './session.ts';
+import { Avatar, FileFacts, Icon } from './signs.tsx';
 
 /** As many bytes as a message has. */
 const textBytesMax = 4_096;
@@ -35,7 +36,10 @@ export async function attach(
       const [size, stored] = await Promise.all([sizeOf(file), files.attach(file, folderOf(details))]);
       if (stored === undefined) return;
       const draft = splitDraft(chat.outbox.draft(room));
-      chat.outbox.setDraft(room, joinDraft({ ...draft, files: [...draft.files, fileLine({ ...stored, size })] }));
+      chat.outbox.setDraft(
+        room,
+        joinDraft({ ...draft, files: [...draft.files, fileLine({ ...stored, bytes: file.size, size })] }),
+      );
     } catch (cause) {
       chat.problem.value = `${file.name} is not stored: ${(cause as ApiError).message}`;
     }
@@ -73,7 +77,7 @@ export function Composer(props: ComposerProps): JSX.Element {
       <Field {...props} submit={submit} />
       {files !== undefined && (
         <label class="button" title="Add files">
-          <span aria-hidden="true">+</span>
+          <Icon kind="add" />
           <span class="sr">Add files</span>
           <input
             type="file"
@@ -85,6 +89,7 @@ export function Composer(props: ComposerProps): JSX.Element {
           />
         </label>
       )}
+      <small class="faint hint">Enter sends, Shift+Enter begins a new line</small>
       <button
         class="primary"
         type="submit"
@@ -104,20 +109,26 @@ function Attached({ chat, files, room }: ComposerProps): JSX.Element {
   const draft = splitDraft(chat.outbox.draft(room));
   const drop = (line: string): void => {
     chat.outbox.setDraft(room, joinDraft({ ...draft, files: draft.files.filter((one) => one !== line) }));
-    void files?.discard(pathIn(line));
+    void files?.discard(fileIn(line, '').path);
   };
   return (
-    <>
-      {draft.files.map((line) => (
-        <p key={line} class="attached">
-          {fileIn(line, '').size !== undefined && <img src={fileUrl(pathIn(line))} alt="" />}
-          <span dir="auto">{pathIn(line).split('/').at(-1)}</span>
-          <button type="button" onClick={() => drop(line)}>
-            Remove
-          </button>
-        </p>
-      ))}
-    </>
+    <ul class="attached" aria-label="Files of this message">
+      {draft.files.map((line) => {
+        const { path, bytes, size } = fileIn(line, '');
+        return (
+          <li key={line} class="file-card">
+            <FileFacts
+              name={path.split('/').at(-1) ?? ''}
+              bytes={bytes}
+              picture={size && <img src={fileUrl(path)} alt="" />}
+            />
+            <button type="button" class="quiet" onClick={() => drop(line)}>
+              Remove
+            </button>
+          </li>
+        );
+      })}
+    </ul>
   );
 }
 
@@ -133,7 +144,8 @@ function Field({ submit, ...props }: ComposerProps & { readonly submit: (event: 
   // On-screen keyboards have no Shift+Enter, and would cover the messages at once.
   const hasKeyboard = matchMedia('(any-pointer: fine)').matches;
   useEffect(() => {
-    if (hasKeyboard) field.current?.focus();
+    // A room can open by itself while somebody types elsewhere.
+    if (hasKeyboard && !document.activeElement?.matches('input, dialog[open] *')) field.current?.focus();
   }, []);
   const setText = (text: string): void => chat.outbox.setDraft(room, joinDraft({ ...draft, text }));
   const complete = (name = ''): void => {
@@ -163,9 +175,9 @@ function Field({ submit, ...props }: ComposerProps & { readonly submit: (event: 
       <textarea
         id="text"
         ref={field}
-        rows={2}
+        rows={1}
         dir="auto"
-        placeholder={hasKeyboard ? 'Enter sends, Shift+Enter begins a new line' : 'Your message'}
+        placeholder={`Write to ${room.replace(/^@/, '')}`}
         aria-autocomplete="list"
         {...(names.length > 0 && { 'aria-controls': 'names', 'aria-activedescendant': `name-${chosen}` })}
         value={draft.text}
@@ -208,15 +220,12 @@ function Names({ names, chosen, choose }: NamesProps): JSX.Element {
             choose(name);
           }}
         >
+          <Avatar name={name} />
           {name}
         </li>
       ))}
     </ul>
   );
-}
-
-function pathIn(line: string): string {
-  return fileIn(line, '').path;
 }
 
 /** Other people whose names begin with a text, those in the room first. */

@@ -5,6 +5,7 @@ import { timeText } from '../../src/web/messages.ts';
 import { hashOf } from '../../src/web/place.ts';
 import { sizeText } from '../../src/words.ts';
 import { fileUrl } from './session.ts';
+import { FileSign } from './signs.tsx';
 import type { FileStore, FileVersion, StoredFile, Taken, Upload } from './file-store.ts';
 
 /** How long a file of somebody else takes to appear. With thousands of files, it takes longer. */
@@ -43,8 +44,8 @@ export function FilePanel({ store, room }: FilePanelProps): JSX.Element {
     <section class="files panel" aria-label="Files" {...useDrop(true, (dropped) => store.upload(dropped))}>
       <header>
         <h2 dir="auto">
-          {room === undefined ? 'Files' : <a href={hashOf({ part: 'chat', room })}>{room}</a>}
-          {room !== undefined && ' / Files'}
+          {room === undefined ? 'Team files' : <a href={hashOf({ part: 'chat', room })}>{room}</a>}
+          {room !== undefined && ' / Room files'}
         </h2>
         <label class="button primary">
           Upload files
@@ -210,8 +211,9 @@ function FileRow({ file, store }: { readonly file: StoredFile; readonly store: F
     <>
       <tr>
         <td class="file-name">
-          <a href={fileUrl(path)} download={name.split('/').at(-1)} dir="auto">
-            {name}
+          <a href={fileUrl(path)} download={name.split('/').at(-1)}>
+            <FileSign name={name} />
+            <span dir="auto">{name}</span>
           </a>
         </td>
         <td class="num">{sizeText(bytes)}</td>
@@ -220,13 +222,14 @@ function FileRow({ file, store }: { readonly file: StoredFile; readonly store: F
         </td>
         <td class="actions">
           <button
+            class="action"
             aria-expanded={versions !== undefined}
             onClick={() => (versions === undefined ? void load() : setVersions(undefined))}
             aria-label={`Versions of ${name}`}
           >
             Versions
           </button>
-          <button onClick={() => void store.remove(file)} aria-label={`Delete ${name}`}>
+          <button class="action" onClick={() => void store.remove(file)} aria-label={`Delete ${name}`}>
             Delete
           </button>
         </td>
@@ -238,13 +241,13 @@ function FileRow({ file, store }: { readonly file: StoredFile; readonly store: F
               {versions.map((one) => (
                 <li key={one.version}>
                   <span>
-                    Version {one.version}
+                    {one.version === version ? 'Newest version' : 'Earlier version'}
                     {one.author !== undefined && ` from ${one.author}`}, {timeText('both', one.at)}
                     {one.deleted === true ? ': deleted' : `, ${sizeText(one.bytes)}`}
                   </span>
                   {one.deleted !== true && (
                     <a href={fileUrl(path, one.version)} download={name.split('/').at(-1)}>
-                      Download<span class="sr"> version {one.version}</span>
+                      Download<span class="sr"> the version of {timeText('both', one.at)}</span>
                     </a>
                   )}
                   {one.deleted !== true && one.version !== version && (
@@ -254,7 +257,7 @@ function FileRow({ file, store }: { readonly file: StoredFile; readonly store: F
                         void store.restore(path, one.version);
                       }}
                     >
-                      Restore<span class="sr"> version {one.version}</span>
+                      Restore<span class="sr"> the version of {timeText('both', one.at)}</span>
                     </button>
                   )}
                 </li>

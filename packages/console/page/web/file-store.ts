@@ -153,7 +153,7 @@ export class FileStore {
   restore(name: string, version: number): Promise<void> {
     return this.#attempt(async () => {
       await this.#ask('/v1/dfs/restore-version', { method: 'POST', body: { name, version } });
-      this.notice.value = { text: `Version ${version} of ${this.label(name)} is the newest again.` };
+      this.notice.value = { text: `${this.label(name)} is restored.` };
       await this.#list();
     });
   }

@@ -1,5 +1,6 @@
 import { effect, signal } from '@preact/signals';
 import { type JSX, render } from 'preact';
+import { firstRoom } from '../../src/web/messages.ts';
 import { hashOf, luggageIn, parsePlace } from '../../src/web/place.ts';
 import { createTheme } from '../browser.ts';
 import { Logo } from '../icons.tsx';
@@ -14,6 +15,8 @@ import { Outbox } from './outbox.ts';
 import '../style.css';
 // oxlint-disable-next-line import/no-unassigned-import -- a style sheet has nothing to assign
 import './web.css';
+// oxlint-disable-next-line import/no-unassigned-import -- a style sheet has nothing to assign
+import './chat.css';
 
 const notificationTexts = {
   granted: 'This browser notifies you of mentions and direct messages while the page is open.',
@@ -43,7 +46,7 @@ function WebApp(): JSX.Element {
               Chat
             </a>
             <a href={hashOf({ part: 'files' })} aria-current={showsFiles ? 'page' : undefined}>
-              Files
+              Team files
             </a>
           </nav>
         )}
@@ -145,6 +148,19 @@ effect(() => {
   const { value } = place;
   if (value.part === 'chat') chat.open(value.room, value.at);
   else chat.open(undefined);
+});
+// A room opens by itself after the login. A phone shows either the lists or a room, and a wider page always both.
+const narrow = matchMedia('(max-width: 720px)');
+let isAfterLogin = false;
+effect(() => {
+  const [{ value }, session, rooms] = [place, sessions.session.value, chat.rooms.value];
+  if (session === null) isAfterLogin = true;
+  if (!session || !chat.hasRooms.value) return;
+  // To open a room means to join it, also one that somebody has just left.
+  const room = firstRoom(isAfterLogin ? rooms : narrow.matches ? [] : rooms.filter(({ joined }) => joined));
+  isAfterLogin = false;
+  const isUnchosen = [value, parsePlace(location.hash)].every((one) => one.part === 'chat' && one.room === undefined);
+  if (isUnchosen && room !== undefined) location.replace(hashOf({ part: 'chat', room }));
 });
 // Otherwise the browser opens a file that is dropped beside the list of files, instead of this page.
 for (const type of ['dragover', 'drop'] as const)

@@ -3,6 +3,8 @@ import { useState } from 'preact/hooks';
 import { timeText, type RoomDetails } from '../../src/web/messages.ts';
 import { hashOf } from '../../src/web/place.ts';
 import type { ComposerProps } from './composer.tsx';
+import { moveFocus } from './rooms.tsx';
+import { Avatar } from './signs.tsx';
 
 interface PeopleProps extends Omit<ComposerProps, 'files'> {
   readonly details: RoomDetails;
@@ -21,8 +23,7 @@ export function PeoplePanel({ chat, room, self, details }: PeopleProps): JSX.Ele
     void chat.change('/api/rooms/add', { room, name: chosen });
   };
   const leave = async (): Promise<void> => {
-    const isDone = (await chat.change('/api/rooms/leave', { room })) !== undefined;
-    if (isDone) location.hash = hashOf({ part: 'chat', room: undefined });
+    if (await chat.leave(room)) location.hash = hashOf({ part: 'chat', room: undefined });
   };
   return (
     <section class="people" aria-label={`People in ${room}`}>
@@ -31,12 +32,16 @@ export function PeoplePanel({ chat, room, self, details }: PeopleProps): JSX.Ele
           ? `Only these people can read this room and its files. ${members[0]} owns it and can invite others.`
           : 'Everybody with an account can read this room and its files.'}
       </p>
-      <ul>
-        {members.map((name) => (
+      <ul onKeyDown={(event) => moveFocus(event, 'li > a')}>
+        {members.map((name, index) => (
           <li key={name}>
-            <a href={hashOf({ part: 'chat', room: `@${name}` })}>{name}</a>
+            <a href={hashOf({ part: 'chat', room: `@${name}` })} tabIndex={index === 0 ? 0 : -1}>
+              <Avatar name={name} />
+              {name}
+            </a>
             {isOwner && name !== self && (
               <button
+                class="action"
                 onClick={() => void chat.change('/api/rooms/remove', { room, name })}
                 aria-label={`Remove ${name} from ${room}`}
               >

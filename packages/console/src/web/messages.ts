@@ -33,10 +33,46 @@ export function merged(known: readonly Message[], newer: readonly Message[]): re
   return [...bySequence.values()].toSorted((a, b) => a.sequence - b.sequence);
 }
 
-/** Sorts rooms: first those that the user has joined, with unread ones at the top, then by name. */
-export function inOrder(rooms: readonly ChatRoom[]): readonly ChatRoom[] {
-  const rank = ({ joined, unread }: ChatRoom): number => (joined ? 0 : 2) + (unread > 0 ? 0 : 1);
-  return rooms.toSorted((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1));
+/** A line in the list of rooms, or in that of people. */
+export type Entry = Pick<ChatRoom, 'name' | 'unread' | 'invitedOnly'>;
+
+/** The rooms, and a conversation with each other person. Both are sorted by name only, so that no line moves. */
+export function listsOf(
+  rooms: readonly ChatRoom[],
+  people: readonly string[],
+  self: string,
+): { readonly rooms: readonly Entry[]; readonly people: readonly Entry[] } {
+  const possible = people.filter((name) => name !== self).map((name) => ({ name: `@${name}`, unread: 0 }));
+  const byName = new Map<string, Entry>([...possible, ...rooms].map((entry) => [entry.name.toLowerCase(), entry]));
+  const all = [...byName].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, entry]) => entry);
+  return {
+    rooms: all.filter(({ name }) => !name.startsWith('@')),
+    people: all.filter(({ name }) => name.startsWith('@')),
+  };
+}
+
+/** The room to open if somebody has chosen none: a joined one if there is any, and `general` before others. */
+export function firstRoom(rooms: readonly ChatRoom[]): string | undefined {
+  const rank = ({ name, joined }: ChatRoom): number =>
+    (joined ? 0 : 3) + (name === 'general' ? 0 : name.startsWith('@') ? 2 : 1);
+  return rooms.toSorted((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1))[0]?.name;
+}
+
+/** `ann` → `A`, `ann.lee` → `AL`. */
+export function initialsOf(name: string): string {
+  const words = name.toUpperCase().match(/[A-Z0-9]+/g) ?? [];
+  return words
+    .map((word) => word.charAt(0))
+    .join('')
+    .slice(0, 2);
+}
+
+/** The colour of a name, as an angle on the colour wheel. */
+export function hueOf(name: string): number {
+  let hash = 0;
+  for (const letter of name.toLowerCase()) hash = (hash * 131 + letter.charCodeAt(0)) % 65_521;
+  // Twelve colours that differ clearly, rather than many that look alike.
+  return (hash % 12) * 30;
 }
 
 /** Whether both names stand for one room: the chat does not distinguish `@Bob` and `@bob`. */

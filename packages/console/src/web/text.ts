@@ -5,12 +5,14 @@ export type Part =
   | { readonly kind: 'mention'; readonly text: string; readonly name: string }
   | ({ readonly kind: 'file'; readonly text: string } & SharedFile);
 
-/** A file in a message. It is a line such as `.rooms/general/a.png (version 8, 80x60)`, which other clients show. */
+/** A file in a message. It is a line such as `.rooms/general/a.png (version 8, 512 bytes, 80x60)`, which other clients show. */
 export interface SharedFile {
   readonly path: string;
   readonly name: string;
   /** The version that was sent. Undefined: an older release has written the message, which means the newest one. */
   readonly version: number | undefined;
+  /** Undefined: the message does not say it. */
+  readonly bytes?: number | undefined;
   /** In pixels; undefined: it is no picture. */
   readonly size: { readonly width: number; readonly height: number } | undefined;
 }
@@ -82,17 +84,38 @@ function withoutEnd(link: string): string {
 
 /** Reads the line of a file. */
 export function fileIn(line: string, folder: string): SharedFile {
-  const [, versioned, version, ...pixels] = /^(.+) \(version (\d{1,15})(?:, (\d{1,5})x(\d{1,5}))?\)$/.exec(line) ?? [];
+  const [, versioned, version, bytes, ...pixels] =
+    /^(.+) \(version (\d{1,15})(?:, (\d{1,15}) bytes)?(?:, (\d{1,5})x(\d{1,5}))?\)$/.exec(line) ?? [];
   const [, older = line, ...olderPixels] = /^(.+) (\d{1,5})x(\d{1,5})$/.exec(line) ?? [];
   const path = versioned ?? older;
   const [width = 0, height = 0] = (versioned === undefined ? olderPixels : pixels).map(Number);
   const size = width > 0 && height > 0 ? { width, height } : undefined;
-  return { path, name: path.slice(folder.length), version: version === undefined ? undefined : Number(version), size };
+  return { path, name: path.slice(folder.length), version: numberIn(version), bytes: numberIn(bytes), size };
+}
+
+function numberIn(digits: string | undefined): number | undefined {
+  return digits === undefined ? undefined : Number(digits);
+}
+
+/** The folder of a message's files, if the id of its room is not at hand. A conversation's id differs from its name. */
+export function folderIn({ room, text }: { readonly room: string; readonly text: string }): string | undefined {
+  return room.startsWith('@') ? /^\.rooms\/@[^/\n]+\//m.exec(text)?.[0] : `.rooms/${room}/`;
+}
+
+/** A message for places that show only text: each file is just its name. */
+export function plainText(text: string): string {
+  return text.replaceAll(/^(\.rooms\/[^/\n]+\/).+$/gm, (line, folder: string) => fileIn(line, folder).name);
 }
 
 /** The line with which a message names a file. */
-export function fileLine({ path, version, size }: Omit<SharedFile, 'name'> & { readonly version: number }): string {
-  return `${path} (version ${version}${size === undefined ? '' : `, ${size.width}x${size.height}`})`;
+export function fileLine({
+  path,
+  version,
+  bytes,
+  size,
+}: Omit<SharedFile, 'name'> & { readonly version: number }): string {
+  const facts = [`version ${version}`, bytes !== undefined && `${bytes} bytes`, size && `${size.width}x${size.height}`];
+  return `${path} (${facts.filter(Boolean).join(', ')})`;
 }
 
 /** Whether a message mentions a person. */

@@ -1,0 +1,182 @@
+// One message, with its links, code, names and files.
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { folderOf, timeText, type Message } from '../../src/web/messages.ts';
+import { hashOf, type Unsent } from '../../src/web/place.ts';
+import { folderIn, partsOf, plainText, type Part, type SharedFile } from '../../src/web/text.ts';
+import { sizeText } from '../../src/words.ts';
+import type { ChatStore } from './chat-store.ts';
+import { fileUrl } from './session.ts';
+import { Avatar, FileFacts } from './signs.tsx';
+
+/** A message that no server has confirmed. */
+export function Waiting({ chat, one }: { readonly chat: ChatStore; readonly one: Unsent }): JSX.Element {
+  const { text, problem } = one;
+  return (
+    <article class="message waiting" tabIndex={-1}>
+      <p dir="auto">{plainText(text)}</p>
+      {problem === undefined ? (
+        <span class="faint">sending …</span>
+      ) : (
+        <p role="alert">
+          Not sent: {problem} <button onClick={() => chat.sendAgain(one)}>Send again</button>{' '}
+          <button onClick={() => chat.edit(one)}>Edit</button>
+        </p>
+      )}
+    </article>
+  );
+}
+
+interface OneMessageProps {
+  readonly chat: ChatStore;
+  readonly message: Message;
+  readonly before: Message | undefined;
+  readonly self: string;
+  /** Somebody has looked for it. */
+  readonly isWanted?: boolean;
+  /** Where it stands, if it is shown outside its room. */
+  readonly place?: JSX.Element;
+}
+
+/** Messages of one person within this time have one heading. */
+const sameSpeechMs = 300_000;
+
+/** Tab stops at the links and buttons of a message only while the focus is in it, so a long room is passed in one press. */
+export function OneMessage({ chat, message, before, self, isWanted, place }: OneMessageProps): JSX.Element {
+  const { from, text, at, deleted, sequence } = message;
+  const [hasFocus, setFocus] = useState(false);
+  const tabIndex = hasFocus ? 0 : -1;
+  const isNewDay = before === undefined || new Date(before.at).toDateString() !== new Date(at).toDateString();
+  const follows = place === undefined && !isNewDay && before?.from === from && at - before.at < sameSpeechMs;
+  const details = chat.details.value;
+  const folder = details === undefined ? folderIn(message) : folderOf(details);
+  const parts = withoutBreaks(partsOf(text, { people: chat.people.value, folder }));
+  const remove = ({ currentTarget }: Event): void => {
+    if (!confirm('Delete this message for everybody?')) return;
+    (currentTarget as HTMLElement).closest('article')?.focus();
+    void chat.remove(message);
+  };
+  return (
+    <>
+      {isNewDay && <h3 class="day">{timeText('day', at)}</h3>}
+      <article
+        class="message"
+        id={`message-${sequence}`}
+        data-wanted={isWanted || undefined}
+        tabIndex={-1}
+        onFocusIn={() => setFocus(true)}
+        onFocusOut={({ currentTarget, relatedTarget }) =>
+          setFocus(currentTarget.contains(relatedTarget as Node | null))
+        }
+      >
+        {!follows && <Avatar name={from} />}
+        <header class={follows ? 'sr' : undefined}>
+          <strong>{from}</strong>
+          <time dateTime={new Date(at).toISOString()} title={timeText('both', at)}>
+            {timeText('time', at)}
+          </time>
+          {place}
+        </header>
+        {deleted ? (
+          <p class="faint">This message was deleted.</p>
+        ) : (
+          <div class="text" dir="auto">
+            {parts.map((part, index) => (
+              <OnePart key={index} {...{ part, self, tabIndex }} />
+            ))}
+          </div>
+        )}
+        {from === self && !deleted && place === undefined && (
+          <button
+            class="action"
+            tabIndex={tabIndex}
+            onClick={remove}
+            aria-label={`Delete your message of ${timeText('time', at)}`}
+          >
+            Delete
+          </button>
+        )}
+      </article>
+    </>
+  );
+}
+
+/** Files and blocks of code stand on lines of their own, so the line break after them would be an empty line. */
+function withoutBreaks(parts: readonly Part[]): readonly Part[] {
+  return parts.map((part, index) =>
+    part.kind === 'text' && ['file', 'block'].includes(parts[index - 1]?.kind ?? '')
+      ? { ...part, text: part.text.replace(/^\n/, '') }
+      : part,
+  );
+}
+
+interface PartProps {
+  readonly part: Part;
+  readonly self: string;
+  readonly tabIndex: number;
+}
+
+function OnePart({ part, self, tabIndex }: PartProps): JSX.Element {
+  switch (part.kind) {
+    case 'code':
+      return <code>{part.text}</code>;
+    case 'block':
+      return <pre>{part.text}</pre>;
+    case 'link':
+      return (
+        <a href={part.text} target="_blank" rel="noopener noreferrer" tabIndex={tabIndex}>
+          {part.text}
+        </a>
+      );
+    case 'mention':
+      return (
+        <a
+          class="mention"
+          data-self={part.name.toLowerCase() === self.toLowerCase() || undefined}
+          href={hashOf({ part: 'chat', room: part.text })}
+          tabIndex={tabIndex}
+        >
+          {part.text}
+        </a>
+      );
+    case 'file':
+      return <Shared file={part} tabIndex={tabIndex} />;
+    default:
+      return <>{part.text}</>;
+  }
+}
+
+const pictureName = /\.(?:png|jpe?g|gif|webp|avif)$/i;
+
+/** A file in a message. The place for a picture has its size before the picture is there, so that nothing jumps. */
+function Shared({ file, tabIndex }: { readonly file: SharedFile; readonly tabIndex: number }): JSX.Element {
+  const { path, name, version, bytes, size } = file;
+  const [isLarge, setLarge] = useState(false);
+  const [isMissing, setMissing] = useState(false);
+  const url = fileUrl(path, version);
+  if (isMissing) return <span class="file-card faint">The picture {name} cannot be loaded.</span>;
+  if (size === undefined || !pictureName.test(name))
+    return (
+      <a class="file-card" href={url} download={name} tabIndex={tabIndex}>
+        <FileFacts name={name} bytes={bytes} />
+      </a>
+    );
+  const scale = isLarge ? 1 : Math.min(1, 420 / size.width, 300 / size.height);
+  const [width, height] = [size.width, size.height].map((pixels) => Math.max(1, Math.round(pixels * scale)));
+  return (
+    <figure>
+      <button
+        class="picture"
+        aria-label={`${isLarge ? 'Shrink' : 'Enlarge'} ${name}`}
+        tabIndex={tabIndex}
+        onClick={() => setLarge(!isLarge)}
+      >
+        <img src={url} alt={name} {...{ width, height }} loading="lazy" onError={() => setMissing(true)} />
+      </button>
+      <figcaption class="faint">
+        {name}
+        {bytes !== undefined && ` · ${sizeText(bytes)}`}
+      </figcaption>
+    </figure>
+  );
+}

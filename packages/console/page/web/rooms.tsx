@@ -1,0 +1,196 @@
+// The side of the chat: the search, the list of rooms, the list of people, and the step that makes a room.
+import { signal } from '@preact/signals';
+import type { JSX } from 'preact';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { isSameRoom, listsOf, nearestRoom, type Entry } from '../../src/web/messages.ts';
+import { hashOf } from '../../src/web/place.ts';
+import type { ChatStore } from './chat-store.ts';
+import { Icon, RoomName } from './signs.tsx';
+
+interface RoomsProps {
+  readonly chat: ChatStore;
+  readonly room: string | undefined;
+  readonly self: string;
+  /** The words that somebody searches. */
+  readonly searched: string | undefined;
+}
+
+/** Whether the form for a new room is open. */
+export const isCreating = signal(false);
+
+/** The way to every room and person. */
+export function Rooms({ chat, room, self, searched }: RoomsProps): JSX.Element {
+  const { rooms, people } = listsOf(chat.rooms.value, chat.people.value, self);
+  return (
+    <nav class="rooms" aria-label="Rooms and people">
+      <SearchField key={searched} room={room} searched={searched} />
+      <div class="lists">
+        <header>
+          <h2>Rooms</h2>
+          <button class="quiet" onClick={() => (isCreating.value = true)}>
+            <Icon kind="add" /> New room
+          </button>
+        </header>
+        <List label="Rooms" entries={rooms} {...{ chat, room }} />
+        {people.length > 0 && (
+          <header>
+            <h2>People</h2>
+          </header>
+        )}
+        <List label="People" entries={people} {...{ chat, room }} />
+      </div>
+      {isCreating.value && <NewRoom chat={chat} />}
+    </nav>
+  );
+}
+
+interface ListProps extends Pick<RoomsProps, 'chat' | 'room'> {
+  readonly label: string;
+  readonly entries: readonly Entry[];
+}
+
+/** Tab stops once in a list, and the arrow keys move in it. */
+function List({ chat, room, label, entries }: ListProps): JSX.Element {
+  const [focused, setFocused] = useState<string>();
+  const stop = entries.find(({ name }) => isSameRoom(name, focused ?? room)) ?? entries[0];
+  return (
+    <ul aria-label={label} onKeyDown={(event) => moveFocus(event, 'a')} onFocusOut={() => setFocused(undefined)}>
+      {entries.map(({ name, unread, invitedOnly = false }) => {
+        const mentions = chat.mentioned.value.filter((message) => message.room === name).length;
+        return (
+          <li key={name}>
+            <a
+              href={hashOf({ part: 'chat', room: name })}
+              aria-current={isSameRoom(name, room) ? 'page' : undefined}
+              tabIndex={name === stop?.name ? 0 : -1}
+              onFocus={() => setFocused(name)}
+            >
+              <RoomName room={name} isClosed={invitedOnly} />
+              {unread + mentions > 0 && (
+                <span class="unread">
+                  {unread || mentions}
+                  <span class="sr">{unread > 0 ? ' unread' : ' with your name'}</span>
+                </span>
+              )}
+            </a>
+          </li>
+        );
+      })}
+    </ul>
+  );
+}
+
+/** Moves the focus among the items of a list with ↑, ↓, Home and End. From the list itself, arrows go to its last item. */
+export function moveFocus(event: KeyboardEvent, selector: string): void {
+  const items = [...(event.currentTarget as HTMLElement).querySelectorAll<HTMLElement>(selector)];
+  const last = items.length - 1;
+  const at = items.findIndex((item) => item.contains(document.activeElement));
+  const next = { ArrowUp: at < 0 ? last : at - 1, ArrowDown: at < 0 ? last : at + 1, Home: 0, End: last }[event.key];
+  if (next === undefined) return;
+  event.preventDefault();
+  items[next]?.focus();
+}
+
+function SearchField({ room, searched = '' }: Pick<RoomsProps, 'room' | 'searched'>): JSX.Element {
+  const [words, setWords] = useState(searched);
+  const search = (event: Event): void => {
+    event.preventDefault();
+    location.hash = hashOf(words.trim() === '' ? { part: 'chat', room } : { part: 'search', text: words.trim() });
+  };
+  return (
+    <form role="search" onSubmit={search}>
+      <input
+        type="search"
+        aria-label="Search all messages"
+        placeholder="Search all messages"
+        enterkeyhint="search"
+        value={words}
+        onInput={(event) => setWords(event.currentTarget.value)}
+      />
+    </form>
+  );
+}
+
+const audiences = [
+  { path: '/api/rooms/join', title: 'Everybody', about: 'All people with an account can read it and write in it.' },
+  { path: '/api/rooms/create', title: 'Only invited people', about: 'Others do not see it. You choose who comes in.' },
+] as const;
+
+function Audience({ path, choose }: { readonly path: string; readonly choose: (path: string) => void }): JSX.Element {
+  return (
+    <fieldset class="audience">
+      <legend>For whom?</legend>
+      {audiences.map((one) => (
+        <label key={one.path}>
+          <input type="radio" name="audience" required checked={path === one.path} onChange={() => choose(one.path)} />
+          <strong>{one.title}</strong> <small class="faint">{one.about}</small>
+        </label>
+      ))}
+    </fieldset>
+  );
+}
+
+/** Asks for the name of a room, and for whom it is. Nothing is chosen at first, because this cannot be changed later. */
+function NewRoom({ chat }: Pick<RoomsProps, 'chat'>): JSX.Element {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [typed, setTyped] = useState('');
+  const [path, setPath] = useState('');
+  const [state, setState] = useState<'open' | 'busy' | 'refused'>('open');
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+  const room = nearestRoom(typed);
+  const exists = state !== 'busy' && chat.rooms.value.some(({ name }) => name === room);
+  const close = (): void => dialog.current?.close();
+  const end = (): void => {
+    isCreating.value = false;
+    if (state === 'refused') chat.problem.value = undefined;
+  };
+  const create = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    setState('busy');
+    if ((await chat.change(path, { room })) === undefined) return setState('refused');
+    close();
+    location.hash = hashOf({ part: 'chat', room });
+  };
+  return (
+    <dialog ref={dialog} class="panel" aria-labelledby="new-room" onClose={end}>
+      <h2 id="new-room">New room</h2>
+      <form class="credentials" onSubmit={(event) => void create(event)}>
+        <label>
+          Name of the room
+          <input
+            required
+            maxLength={64}
+            autocapitalize="none"
+            aria-describedby="room-rule"
+            value={typed}
+            onInput={(event) => setTyped(event.currentTarget.value)}
+          />
+        </label>
+        <small id="room-rule" class="faint" role="status">
+          {exists ? (
+            <>
+              This room exists.{' '}
+              <a href={hashOf({ part: 'chat', room })} onClick={close}>
+                Open {room}
+              </a>
+            </>
+          ) : room === '' || room === typed ? (
+            'Letters from a to z, digits, dots, - and _'
+          ) : (
+            `It will be called ${room}.`
+          )}
+        </small>
+        <Audience path={path} choose={setPath} />
+        {state === 'refused' && <p role="alert">{chat.problem.value}</p>}
+        <p class="row ends">
+          <button type="button" onClick={close}>
+            Cancel
+          </button>
+          <button class="primary" type="submit" disabled={room === '' || exists || state === 'busy'}>
+            Create room
+          </button>
+        </p>
+      </form>
+    </dialog>
+  );
+}
