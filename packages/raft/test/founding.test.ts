@@ -155,7 +155,7 @@ test('a node that comes later finds the group, and does not found another', asyn
   const world = wantingNodes({ seed: 1, count: 5, expect: 3 });
   world.crash('n1');
   world.crash('n2');
-  await world.run(5_000);
+  await world.run(12_000); // the others first wait for their answers
   world.restart('n1');
   world.restart('n2');
   await world.runUntil(() => world.everyNode(hasEnded), { withinMs: 5_000 });

@@ -80,7 +80,9 @@ interface GroupParts extends NodeContext, OpenOptions {
 }
 
 const answerTimeoutMs: Millis = 1_000;
-const snapshotPollMs: Millis = 20;
+const pollMs: Millis = 20;
+/** A backup waits this long for a leader. */
+const electionMs: Millis = 2_000;
 /** Committed entries that are applied at once. Then the node does other things, such as answering the leader. */
 const applyBytesMax = 65_536;
 /** A new server that has found its group counts as started when it is ready, or after this time. */
@@ -344,7 +346,7 @@ export class HostedGroup {
     if (raft.status().snapshotIndex < appliedIndex) raft.snapshot();
     while (raft.status().snapshotIndex < appliedIndex) {
       if (clock.now() > deadline) return false;
-      await sleep(clock, snapshotPollMs);
+      await sleep(clock, pollMs);
     }
     return true;
   }
@@ -352,6 +354,9 @@ export class HostedGroup {
   /** A snapshot with everything that was acknowledged before the call. @throws GrpError RAFT_SNAPSHOT_SLOW, as `read` */
   async openBackup(timeoutMs: number): Promise<SnapshotReader> {
     const { raft, log } = this.#started();
+    const { clock } = this.#parts;
+    const deadline = clock.now() + Math.min(timeoutMs, electionMs);
+    while (raft.status().leader === undefined && clock.now() < deadline) await sleep(clock, pollMs);
     await raft.read(() => undefined, { timeoutMs });
     if (!(await this.takeSnapshot(timeoutMs))) throw nodeError('RAFT_SNAPSHOT_SLOW', { context: { timeoutMs } });
     return log.snapshots.open();

@@ -4,7 +4,7 @@ import { closeSync, existsSync, fsyncSync, openSync } from 'node:fs';
 import { readdir, rm } from 'node:fs/promises';
 import { systemClock, type Address, type Keyring, type Clock, type Logger, type Streams } from '@grp/core';
 import type { RaftOptions } from '@grp/raft';
-import { isGroupMemory, type GroupMemory, type PlaintextPhase } from '@grp/raft/protocol';
+import type { GroupMemory, PlaintextPhase } from '@grp/raft/protocol';
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { sealStreams } from '@grp/transport-udp';
@@ -166,6 +166,7 @@ export async function readGroupMemory(folder: string, logger: Logger): Promise<G
   const file = join(folder, groupFile);
   const text = await readOwnText(file, fileBytesMax);
   const memory = decode(text);
+  const { isGroupMemory } = await import('@grp/raft/protocol'); // nodes without a log do not load it
   if (isGroupMemory(memory)) return memory;
   if (text !== undefined) logger.log('warn', 'raft.group-file-damaged', { file });
   return {};
