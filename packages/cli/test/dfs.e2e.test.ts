@@ -191,7 +191,7 @@ test('a holder dies: reads stay right, and there are three replicas again; it co
       (await before[0]?.get<RaftStatusDocument>('/v1/raft/status?group=dfs-meta')) ?? {};
     return { voterCount: voters.length, ids: [...voters, ...learners].filter((id) => id.startsWith(holder)) };
   };
-  const renewed = { voterCount: 3, ids: [expect.stringMatching(/^n\d\.[0-9a-f]{8}$/)] };
+  const renewed = { voterCount: 5, ids: [expect.stringMatching(/^n\d\.[0-9a-f]{8}$/)] };
   await expect.poll(group).toEqual(renewed);
   for (const { name, version, sha256: digest } of small)
     expect(await getBytes(before, name, version)).toMatchObject({ sha256: digest });
