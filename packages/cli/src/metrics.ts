@@ -1,4 +1,4 @@
-import { alerts, charts, type ChartDefinition } from '@grp/node/api';
+import { alerts, charts, histograms, type ChartDefinition, type HistogramDefinition } from '@grp/node/api';
 import { command, GrpCommand } from './frame/base.ts';
 import { document } from './frame/output.ts';
 
@@ -32,6 +32,11 @@ export function chartQuery({ metric, label, isRate, isShared }: ChartDefinition)
   return label === undefined ? `max(${value})` : `max by (${label}) (${value})`;
 }
 
+/** The query of a histogram: how many durations of all nodes fall into each bucket. */
+export function histogramQuery({ metric }: HistogramDefinition): string {
+  return `sum by (le) (increase(${metric}_bucket{job="$job"}[$__rate_interval]))`;
+}
+
 /** A dashboard for Grafana with the charts of the console, and the alarms that are firing. */
 export function grafanaDashboard(): object {
   const datasource = { type: 'prometheus', uid: '${datasource}' };
@@ -58,6 +63,15 @@ export function grafanaDashboard(): object {
       },
     ],
   }));
+  const heatmaps = histograms.map((histogram, index) => ({
+    id: charts.length + index + 2,
+    type: 'heatmap',
+    title: histogram.title,
+    datasource,
+    gridPos: place(charts.length + index + 1),
+    options: { calculate: false, yAxis: { unit: 's' } },
+    targets: [{ refId: 'A', datasource, expr: histogramQuery(histogram), format: 'heatmap', legendFormat: '{{le}}' }],
+  }));
   const firing = { refId: 'A', datasource, expr: 'ALERTS{alertname=~"Grp.*",alertstate="firing"}', instant: true };
   const query = { refId: 'job', query: 'label_values(grp_node_info, job)' };
   return {
@@ -82,6 +96,7 @@ export function grafanaDashboard(): object {
         gridPos: place(charts.length),
         targets: [{ ...firing, format: 'table' }],
       },
+      ...heatmaps,
     ],
   };
 }

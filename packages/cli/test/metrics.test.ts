@@ -3,10 +3,10 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { alerts, charts } from '@grp/node/api';
+import { alerts, charts, histograms } from '@grp/node/api';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { chartQuery, grafanaDashboard, prometheusRules } from '../src/metrics.ts';
+import { chartQuery, grafanaDashboard, histogramQuery, prometheusRules } from '../src/metrics.ts';
 
 const run = promisify(execFile);
 const hasPromtool = await run('promtool', ['--version']).then(
@@ -21,22 +21,27 @@ test('each alarm says what is wrong and what to do, and its name is unique', () 
 
 test('the dashboard has a panel for each chart of the console, next to each other', () => {
   const { panels } = grafanaDashboard() as { panels: { title: string; gridPos: { x: number; y: number } }[] };
-  expect(panels.map(({ title }) => title)).toEqual([...charts.map(({ title }) => title), 'Alarms']);
+  expect(panels.map(({ title }) => title)).toEqual([
+    ...charts.map(({ title }) => title),
+    'Alarms',
+    'Disk syncs',
+    'HTTP requests',
+  ]);
   expect(new Set(panels.map(({ gridPos: { x, y } }) => `${x} ${y}`)).size).toBe(panels.length);
 });
 
 test.skipIf(!hasPromtool)('promtool accepts all rules and queries, and a full disk fires an alarm', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'grp-rules-'));
   onTestFinished(() => rm(dir, { recursive: true, force: true }));
-  const recorded = charts.map((chart) => ({
-    record: `chart:${chart.id}`,
-    expr: chartQuery(chart).replaceAll('$__rate_interval', '1m').replaceAll('$job', 'grp'),
+  const recorded = [...charts.map(chartQuery), ...histograms.map(histogramQuery)].map((query, index) => ({
+    record: `chart:${index}`,
+    expr: query.replaceAll('$__rate_interval', '1m').replaceAll('$job', 'grp'),
   }));
   const { groups } = prometheusRules() as { groups: object[] };
   const file = join(dir, 'rules.yml');
   await writeFile(file, stringify({ groups: [...groups, { name: 'charts', rules: recorded }] }));
   expect((await run('promtool', ['check', 'rules', file])).stdout).toContain(
-    `SUCCESS: ${alerts.length + charts.length} rules found`,
+    `SUCCESS: ${alerts.length + recorded.length} rules found`,
   );
   const labels = { job: 'grp', instance: 'n1:7953', role: 'disk' };
   const { summary, action } = alerts.find(({ name }) => name === 'GrpNodeNotReady') as (typeof alerts)[number];

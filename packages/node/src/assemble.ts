@@ -23,6 +23,7 @@ import { hexOf } from '@grp/core/wire';
 import type { ClusterServer } from '@grp/chat';
 import type { Swim } from '@grp/swim';
 import { type Network, injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
+import { timeRequests } from './durations.ts';
 import type { Registry } from './metrics.ts';
 import { type HttpServer, isLoopback, listen, type Listening, createServer } from './http/server.ts';
 import type { ResolvedOptions, NodeOptions } from './options.ts';
@@ -448,6 +449,12 @@ class Assembly {
   async build(table: RoleTable, dataDir: DataDir | undefined): Promise<void> {
     const { options, networks } = this.#given;
     const { app } = this.#server;
+    timeRequests(app, this.#registry);
+    this.#registry.addHistogram(
+      'grp_raft_sync_duration_seconds',
+      'Time in which the disk has made a write to the log durable.',
+      () => this.#raft?.groups.map(({ name, syncs }) => [{ group: name }, syncs]) ?? [],
+    );
     nodeRoutes(app, {
       status: () => this.#status(),
       stop: (how) => void this.#lifecycle.stop(how),

@@ -14,10 +14,32 @@ export function byLabel(label: string, values: Readonly<Record<string, number>>)
   return Object.entries(values).map(([name, value]) => [{ [label]: name }, value]);
 }
 
+/** The upper bounds of the buckets of all histograms, in seconds. One more bucket has the rest. */
+export const bucketBounds: readonly number[] = [
+  0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5,
+];
+
+/** Counts durations by their length. */
+export class Histogram {
+  /** For each bucket, without those of the buckets below it. */
+  readonly counts: number[] = Array.from({ length: bucketBounds.length + 1 }, () => 0);
+  sum = 0;
+
+  add(seconds: number): void {
+    const found = bucketBounds.findIndex((bound) => seconds <= bound);
+    const index = found === -1 ? bucketBounds.length : found;
+    this.counts[index] = (this.counts[index] ?? 0) + 1;
+    this.sum += seconds;
+  }
+}
+
+type Histograms = () => readonly (readonly [labels: Sample[0], histogram: Histogram])[];
+
 /** The metrics of a node in the text format of Prometheus 0.0.4. Their values are kept elsewhere and read at each scrape. */
 export class Registry {
   readonly contentType = 'text/plain; version=0.0.4; charset=utf-8';
   readonly #metrics = new Map<string, { readonly help: string; readonly read: () => Promise<readonly Sample[]> }>();
+  readonly #histograms = new Map<string, { readonly help: string; readonly read: Histograms }>();
 
   /**
    * Names of counters end with `_total`; the others are gauges.
@@ -34,6 +56,18 @@ export class Registry {
     }
   }
 
+  addHistogram(name: string, help: string, read: Histograms): void {
+    this.#histograms.set(name, { help, read });
+  }
+
+  /** The counts of a histogram for all labels together, up to the last bucket that is not empty. */
+  counts(name: string): readonly number[] {
+    const total: number[] = [];
+    for (const [, { counts }] of this.#histograms.get(name)?.read() ?? [])
+      for (const [index, count] of counts.entries()) total[index] = (total[index] ?? 0) + count;
+    return total.slice(0, total.findLastIndex((count) => count > 0) + 1);
+  }
+
   /** The values of one metric; empty if the node does not have it. */
   async read(name: string): Promise<readonly Sample[]> {
     return (await this.#metrics.get(name)?.read()) ?? [];
@@ -45,8 +79,21 @@ export class Registry {
       const type = name.endsWith('_total') ? 'counter' : 'gauge';
       return [`# HELP ${name} ${escaped(help)}`, `# TYPE ${name} ${type}`, ...lines, ''].join('\n');
     });
-    return (await Promise.all(texts)).join('\n');
+    const histograms = [...this.#histograms].map(([name, { help, read }]) => {
+      const lines = read().flatMap(([labels, histogram]) => histogramLines(name, labels, histogram));
+      return [`# HELP ${name} ${escaped(help)}`, `# TYPE ${name} histogram`, ...lines, ''].join('\n');
+    });
+    return [...(await Promise.all(texts)), ...histograms].join('\n');
   }
+}
+
+function histogramLines(name: string, labels: Sample[0], { counts, sum }: Histogram): readonly string[] {
+  let total = 0;
+  const buckets = counts.map((count, index) => {
+    total += count;
+    return `${name}_bucket${labelText({ ...labels, le: valueText(bucketBounds[index] ?? Infinity) })} ${total}`;
+  });
+  return [...buckets, `${name}_sum${labelText(labels)} ${sum}`, `${name}_count${labelText(labels)} ${total}`];
 }
 
 const escaped = (text: string): string => text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n');

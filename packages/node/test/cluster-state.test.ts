@@ -1,6 +1,14 @@
 import { expect, test } from 'vitest';
 import { Answers, clusterModel as modelAt, type ClusterModel, type NodeRow } from '../src/console/cluster-state.ts';
-import { findingText, healthOf, problemsFirst, reasonRules, servicesOf, shownState } from '../src/console/health.ts';
+import {
+  findingText,
+  healthOf,
+  problemsFirst,
+  reasonRules,
+  servicesOf,
+  shownState,
+  summarize,
+} from '../src/console/health.ts';
 import { notReadyCodes } from '../src/ports.ts';
 
 const now = Date.parse('2026-01-02T03:10:00.000Z');
@@ -136,7 +144,7 @@ function fiveNodes(down: readonly string[], reach: string) {
       isSelf: name === 'n1',
       http: 'http://10.0.0.1:7953',
       reach: down.includes(name) ? reach : 'ok',
-      documents: name === 'n1' ? { 'swim.members': { members: list } } : {},
+      documents: name === 'n1' ? { 'node.status': {}, 'swim.members': { members: list } } : {},
     })),
   });
 }
@@ -427,4 +435,53 @@ test('a job that fails is in the headline, with its error, its host and the comm
     'The job invoices fails since 00:00:03: exit code 3 on n2. See its output:\n  grp job runs invoices',
   ]);
   expect(healthOf(seen('http://127.0.0.1:8007'))[0]?.commands).toEqual(['grp job runs invoices --node 127.0.0.1:8007']);
+});
+
+test('a service tells who leads, who votes, who only learns, and who is cut off or down', () => {
+  const voters = ['n1', 'n2', 'n3', 'n4', 'n5'];
+  const server = (name: string, leader: string | null) => {
+    const status = { id: name, role: name === leader ? 'leader' : 'follower', term: 2, leader, voters };
+    return { name, reach: 'ok', documents: { 'raft.status kv': status } };
+  };
+  const gone = [
+    { name: 'n4', reach: 'refused' },
+    { name: 'n5', reach: 'silent' },
+  ];
+  const nodes = [server('n1', 'n1'), server('n2', 'n1'), server('n3', null), ...gone, server('n6', 'n1')];
+  expect(servicesOf(clusterModel({ nodes }))[0]?.seats?.map((seat) => Object.values(seat).join(' '))).toEqual([
+    'n1 leader works',
+    'n2 voter works',
+    'n3 voter cut',
+    'n4 voter down',
+    'n5 voter away',
+    'n6 learner works',
+  ]);
+});
+
+test('without a leader of the store, a job cannot run, however its last run ended', () => {
+  const jobs = (leader: string | null) => {
+    const documents = {
+      'raft.status kv': { term: 2, leader, voters: names },
+      'job.ls': { jobs: [{ run: { result: 'ok' } }] },
+    };
+    return summarize(clusterModel({ nodes: [node('n1', {}, documents)] })).jobs;
+  };
+  expect([...jobs('n2'), ...jobs(null)].map(({ isBlocked }) => isBlocked)).toEqual([undefined, true]);
+});
+
+test('the node that is asked does not look well while it cannot write, or does not know', () => {
+  const notReady = [{ role: 'kv', code: 'starting', reason: 'it reads its log' }];
+  const starting = node('n1', {}, { 'node.status': { roles: ['kv'], uptimeMs: 2_000, notReady } });
+  expect(texts(clusterModel({ nodes: [starting, node('n2'), node('n10')] }))).toEqual([
+    'n1 cannot write to the key-value store yet: it reads its log.',
+  ]);
+  expect(texts(clusterModel({ nodes: [{ ...starting, documents: {} }] }))).toEqual([
+    'It is not known whether n1 can write: it is too busy to tell.',
+  ]);
+});
+
+test('a leader that has stepped down does not lead, although its followers still name it', () => {
+  const told = (name: string, leader: string | null) =>
+    node(name, {}, { 'raft.status kv': { role: 'follower', term: 2, leader, voters: names } });
+  expect(clusterModel({ nodes: [told('n1', 'n2'), told('n2', null)] }).raft[0]?.leader).toBeUndefined();
 });

@@ -229,7 +229,7 @@ test('each node is asked once for all that it tells; what cannot be reached is t
   const asked: [string, AskOptions][] = [];
   const answers: Readonly<Record<string, PeerAnswer>> = {
     'http://127.0.0.1:10': { reach: 'ok', document: { documents: { 'gms.view': 1 } } },
-    'http://127.0.0.1:20': { reach: 'refused', reason: 'nobody listens there' },
+    'http://127.0.0.1:20': { reach: 'refused', reason: 'its port is closed' },
   };
   const place = { host: '127.0.0.1', address };
   const api = await consoleApi(

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { clusterModel } from '../src/console/cluster-state.ts';
 import { eventLines, IncidentLog } from '../src/console/incidents.ts';
 import { JobIncidents } from '../src/console/job-incidents.ts';
+import { timelineOf } from '../src/console/timeline.ts';
 
 const start = Date.parse('2026-01-02T03:04:05.000Z');
 
@@ -356,4 +357,50 @@ test('the list of events has what an operator can use, the newest first', () => 
     'n3 is slow to answer',
     'n2 leads the chat',
   ]);
+});
+
+test('the timeline has the outages of a log since its first leader, and what each node has recorded', () => {
+  const absent = (cause: string, forMs: number) => ({ noun: 'node', type: 'absent', cause, forMs });
+  const log = logOf(
+    [0, 'n1', role(1, null)],
+    [500, 'n1', role(1, 'n1')],
+    [10_000, 'n1', swim('down', 'n2')],
+    [20_000, 'n2', absent('pause', 14_000)],
+    [20_100, 'n1', swim('alive', 'n2')],
+    [90_000, 'n1', absent('crash', 30_000)],
+    [91_000, 'n1', role(2, 'n1')],
+    [100_000, 'n1', swim('down', 'n3')],
+  );
+  const span = (kind: string, from: number, to?: number) => ({ kind, from: start + from, to: to && start + to });
+  expect(log.lanes()).toEqual([
+    { of: 'service', name: 'the chat', knownSince: start + 500, spans: [span('outage', 60_000, 91_000)] },
+    { of: 'node', name: 'n1', spans: [span('down', 60_000, 90_000)] },
+    { of: 'node', name: 'n2', spans: [span('frozen', 6_000, 20_000)] },
+    { of: 'node', name: 'n3', spans: [span('away', 100_000)] },
+  ]);
+  const later = timelineOf(log.lanes(), start + 86_400_000).lanes;
+  expect(later.map(({ name, spans }) => [name, spans.length])).toEqual([
+    ['the chat', 0],
+    ['n3', 1],
+  ]);
+});
+
+test('outages that do not fit into the timeline leave their time unknown, not healthy', () => {
+  const spans = Array.from({ length: 150 }, (_, at) => ({ kind: 'outage' as const, from: at * 10, to: at * 10 + 5 }));
+  const { lanes } = timelineOf(
+    Array.from({ length: 70 }, () => ({ of: 'service', name: 'a', knownSince: 0, spans })),
+    2_000,
+  );
+  expect([lanes.length, lanes[0]?.spans.length, lanes[0]?.knownSince]).toEqual([64, 100, 500]);
+});
+
+test('a leader that lasts for a second does not end a long outage', () => {
+  const log = logOf(
+    [0, 'n1', role(1, 'n1')],
+    [10_000, 'n1', role(1, null)],
+    [30_000, 'n1', role(2, 'n1')],
+    [31_000, 'n1', role(2, null)],
+    [34_000, 'n1', role(3, 'n1')],
+  );
+  expect(log.lanes()[0]?.spans).toEqual([{ kind: 'outage', from: start + 10_000, to: start + 34_000 }]);
 });

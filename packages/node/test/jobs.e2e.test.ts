@@ -137,3 +137,27 @@ test('once: another host takes over when the first is closed in the middle', asy
   expect(await stopped).toMatchObject({ code: 'JOB_STOPPED' });
   await second.close();
 });
+
+test('HTTP pauses, runs and resumes a job, but not for a page without a token; requests and syncs are timed', async () => {
+  const jobs = openHost('a');
+  const runs: string[] = [];
+  jobs.schedule('digest', { cron: '0 0 29 2 *' }, ({ run }) => runs.push(run.by));
+  const isPaused = async () =>
+    (await listJobs(kv)).filter(({ name }) => name === 'digest').map((job) => job.paused === true);
+  const post = async (path: string, headers = {}) =>
+    (await fetch(`${node.http}/v1/jobs/${path}`, { method: 'POST', headers })).status;
+  await expect.poll(isPaused).toEqual([false]);
+  expect([await post('digest/pause', { origin: node.http }), await isPaused()]).toEqual([403, [false]]);
+  expect([await post('digest/pause'), await isPaused()]).toEqual([200, [true]]);
+  expect(await post('digest/run')).toBe(200);
+  await expect.poll(() => runs).toEqual(['hand']);
+  expect([await post('digest/resume'), await isPaused()]).toEqual([200, [false]]);
+  expect(await post('nothing/run')).toBe(404);
+  await jobs.close();
+  const timed = async () => (await read('/metrics')).match(/^grp_node_request_duration_seconds_count.*/gm);
+  const before = await timed();
+  expect(before).toEqual([expect.stringMatching(/\{role="jobs"\} [1-9]/)]);
+  await read('/v1/cluster/overview'); // what the console reads is not counted
+  expect(await timed()).toEqual(before);
+  expect(await read('/metrics')).toMatch(/^grp_raft_sync_duration_seconds_count\{group="kv"\} [1-9]/m);
+});

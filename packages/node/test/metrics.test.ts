@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Registry } from '../src/metrics.ts';
+import { Histogram, Registry } from '../src/metrics.ts';
 
 test('metrics have the text format of Prometheus, whatever a label contains', async () => {
   const registry = new Registry();
@@ -26,4 +26,27 @@ odd -Inf
 # HELP none None.
 # TYPE none gauge
 `);
+});
+
+test('a histogram counts a duration in its own bucket and in all above it', async () => {
+  const [registry, one, other] = [new Registry(), new Histogram(), new Histogram()];
+  for (const seconds of [0.001, 0.002, 60]) one.add(seconds);
+  other.add(0.001);
+  registry.addHistogram('took_seconds', 'Took.', () => [[{ role: 'kv' }, one]]);
+  registry.addHistogram('short_seconds', 'Short.', () => [
+    [{ role: 'kv' }, other],
+    [{ role: 'dfs' }, other],
+  ]);
+  expect((await registry.metrics()).split('\n')).toEqual(
+    expect.arrayContaining([
+      '# TYPE took_seconds histogram',
+      'took_seconds_bucket{role="kv",le="0.0005"} 0',
+      'took_seconds_bucket{role="kv",le="0.001"} 1',
+      'took_seconds_bucket{role="kv",le="5"} 2',
+      'took_seconds_bucket{role="kv",le="+Inf"} 3',
+      'took_seconds_sum{role="kv"} 60.003',
+      'took_seconds_count{role="kv"} 3',
+    ]),
+  );
+  expect(registry.counts('short_seconds')).toEqual([0, 2]);
 });

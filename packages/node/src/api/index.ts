@@ -17,11 +17,19 @@ export { bandwidthText, membersText, swimApi, tagsText } from '../swim/api.ts';
 export { nodeOfServer, notReadyCodes, type NotReadyCode } from '../ports.ts';
 export { policyText, trackerApi } from '../tracker/api.ts';
 export { bytesText, timeText } from './route.ts';
-export { alerts, charts, type AlertDefinition, type ChartDefinition } from '../console/charts.ts';
+export {
+  alerts,
+  charts,
+  histograms,
+  type AlertDefinition,
+  type ChartDefinition,
+  type HistogramDefinition,
+} from '../console/charts.ts';
 export { Answers, type ClusterModel } from '../console/cluster-state.ts';
 export { findingText, summarize, type ClusterSummary, type Finding, type NodeSummary } from '../console/health.ts';
 export { documentsOneByOne } from '../console/documents.ts';
 export type { ClusterOverview } from '../console/overview.ts';
+export type { Lane, Span, Timeline } from '../console/timeline.ts';
 export { PageFiles, pageHeaders, pagePolicy } from '../console/page-files.ts';
 export { warningCodes } from '../ports.ts';
 export type { RetireDocument, StopCheckDocument } from '../raft/departure.ts';

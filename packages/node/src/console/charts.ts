@@ -1,3 +1,5 @@
+import { bucketBounds } from '../metrics.ts';
+
 /** A figure over time: on the page of a node, and in the dashboard for Grafana. */
 export interface ChartDefinition {
   /** The name of the figure in a node's history. */
@@ -45,6 +47,18 @@ export const charts: readonly ChartDefinition[] = [
     unit: 'files',
     isShared: true,
   },
+];
+
+/** Durations, counted by their length: on the page of a node, and in the dashboard for Grafana. */
+export interface HistogramDefinition extends Pick<ChartDefinition, 'id' | 'title' | 'metric'> {
+  /** The upper bounds of its buckets, in seconds. One more bucket has the rest. */
+  readonly bounds: readonly number[];
+}
+
+/** The histograms of a node. */
+export const histograms: readonly HistogramDefinition[] = [
+  { id: 'syncs', title: 'Disk syncs', metric: 'grp_raft_sync_duration_seconds', bounds: bucketBounds },
+  { id: 'requests', title: 'HTTP requests', metric: 'grp_node_request_duration_seconds', bounds: bucketBounds },
 ];
 
 /** An alarm for Prometheus. `{{ $labels.instance }}` in a text is the node. */

@@ -65,6 +65,8 @@ export interface NodeRow {
   /** `ok`, or the reason why the node gives no answer. `late`: it has not answered for a moment only. */
   readonly reach: string;
   readonly reason: string;
+  /** It has answered, but its status was not ready in time. */
+  readonly isMute: boolean;
   /** Its last answer, if it does not answer now and has done so before. */
   readonly silentSince: number | undefined;
   readonly http: string | undefined;
@@ -110,6 +112,8 @@ export interface ScheduledJob {
   readonly error: string;
   /** Why it fails although no run has ended. */
   readonly problem?: string | undefined;
+  /** The store has no leader, so no run can begin. */
+  readonly isBlocked?: boolean;
   /** Since when its runs have failed. */
   readonly failingSince: number | undefined;
 }
@@ -232,6 +236,7 @@ function rowOf(node: Json, { members, answered, now }: Known): NodeRow {
       (state === 'down' ? (silentSince ?? answered.get(name)) : undefined),
     reach: text(node['reach'], 'failed'),
     reason: text(node['reason']),
+    isMute: node['reach'] === 'ok' && !('node.status' in record(node['documents'])),
     silentSince,
     http: httpOf(node['http']),
     s3:
@@ -274,6 +279,11 @@ function stateWithoutSwim(node: Json): MemberState {
   const hasAnswered = Object.keys(record(node['documents'])).length > 0;
   if (reach === 'ok' || (reach === 'late' && hasAnswered)) return 'alive';
   return isUnheard({ reach, http: httpOf(node['http']) }) ? 'down' : 'unknown';
+}
+
+/** Whether a node runs, as far as the reader knows. */
+export function isThere(row: NodeRow): boolean {
+  return row.state === 'suspect' || (row.state === 'alive' && !isUnheard(row));
 }
 
 /** The node does not answer, because its process has ended, or it is paused or cut off. */
@@ -351,7 +361,10 @@ function raftGroups(rows: readonly NodeRow[]): readonly RaftGroup[] {
     const latest = servers.filter((server) => server.term === term);
     const newest = latest.find(({ role }) => role === 'leader') ?? latest.find(({ leader }) => leader !== undefined);
     // The leader itself may not answer over HTTP.
-    const leader = newest?.role === 'leader' ? newest.node : newest?.leader;
+    const followed = newest?.role === 'leader' ? newest.node : newest?.leader;
+    // Followers notice only later that their leader has stepped down.
+    const hasLeft = latest.some((one) => one.node === followed && one.role !== 'leader' && one.leader === undefined);
+    const leader = hasLeft ? undefined : followed;
     return { name, term, leader, voters: (newest ?? latest[0])?.voters ?? [], servers };
   });
 }

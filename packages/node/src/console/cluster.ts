@@ -70,7 +70,7 @@ export class ClusterView {
     this.#parts = parts;
   }
 
-  /** Returns this node and all known ones, this one first. Takes less than a second. */
+  /** Returns this node and all known ones, this one first. Takes about a second at most. */
   nodes(token: string | undefined): Promise<readonly ClusterNode[]> {
     const now = this.#parts.clock.now();
     if (this.#last === undefined || now - this.#last.at > freshMs) this.#last = { at: now, nodes: this.#ask(token) };
@@ -96,9 +96,10 @@ export class ClusterView {
     const { peers, self, local } = this.#parts;
     const { name, http } = self();
     const path = `/v1/cluster/self${peers().length < 32 ? '?members=true' : ''}`;
-    const others = this.others(() => path, token);
+    // This node is read last, so that its own state is not old after a wait for a silent one.
+    const others = await this.others(() => path, token);
     const own: ClusterNode = { name, isSelf: true, http, reach: 'ok', documents: await local(token) };
-    return [own, ...(await others)];
+    return [own, ...others];
   }
 
   /** @param path undefined: this node is not asked */

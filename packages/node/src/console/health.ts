@@ -2,6 +2,7 @@ import { listText, plural } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import { type NotReadyCode, nodeOfServer, type warningCodes } from '../ports.ts';
 import {
+  isThere,
   isUnheard,
   isUnseen,
   type ClusterModel,
@@ -20,6 +21,7 @@ import {
   startAdvice,
 } from './advice.ts';
 import { number } from './read.ts';
+import { seatsOfGroup, seatsOfLog, type Seat } from './seats.ts';
 
 /** A problem of a cluster, as an operator needs to know it. All texts are parts of one line. */
 export interface Finding extends Advice {
@@ -63,16 +65,17 @@ export interface ClusterSummary {
 
 /** What the console shows first: the problems of a cluster, its nodes and services. */
 export function summarize(model: ClusterModel): ClusterSummary {
+  const isBlocked = model.raft.some(({ name, leader }) => name === 'kv' && leader === undefined);
   return {
     findings: healthOf(model),
     nodes: problemsFirst(model.rows).map(summaryOf),
     services: servicesOf(model),
-    jobs: model.jobs,
+    jobs: model.jobs.map((job) => (isBlocked ? { ...job, isBlocked } : job)),
   };
 }
 
 function summaryOf(row: NodeRow): NodeSummary {
-  const { sees: _, group: __, raft, clock: ___, key: ____, notReady, warnings, ...shown } = row;
+  const { sees: _, group: __, raft, clock: ___, key: ____, isMute: _____, notReady, warnings, ...shown } = row;
   return {
     ...shown,
     state: shownState(row),
@@ -90,6 +93,7 @@ export function healthOf(model: ClusterModel): readonly Finding[] {
   const others = rows.filter(({ name }) => !strangers.some((row) => row.name === name));
   const found = [
     ...leaderFindings(model),
+    ...ownFindings(model),
     ...keyFindings(strangers, others, model),
     ...memberFindings(others, model),
     ...reasonFindings(others, model),
@@ -153,11 +157,6 @@ export function problemsFirst(rows: Rows): Rows {
   return rows.toSorted((a, b) => rank(a) - rank(b));
 }
 
-/** Whether a node runs, as far as the reader knows. */
-export function isThere(row: NodeRow): boolean {
-  return row.state === 'suspect' || (row.state === 'alive' && !isUnheard(row));
-}
-
 /** What the replicated logs are for, by the name of their group. */
 const logs: Readonly<Record<string, { readonly role: string; readonly name: string }>> = {
   raft: { role: 'raft', name: 'the log raft' },
@@ -180,16 +179,27 @@ export interface Service {
   /** How many more servers may fail; negative: the majority is lost. */
   readonly spare: number;
   readonly note: string;
+  /** Who leads, votes and follows. Older releases do not tell it. */
+  readonly seats?: readonly Seat[];
 }
 
 export function servicesOf(model: ClusterModel): readonly Service[] {
   const { rows, raft, repair, trackerGroups } = model;
   const services = raft.map((group): Service => {
     const { name, leader, voters } = group;
-    const running = voters.length - missingVoters(rows, group).length;
+    const missing = missingVoters(rows, group);
+    const running = voters.length - missing.length;
     const spare = running - Math.floor(voters.length / 2) - 1;
-    const note = name === 'dfs-meta' ? repairText(repair) : '';
-    return { name: logName(name), leader, servers: voters.length, running, spare, note };
+    const note = name === 'dfs-meta' && 'files' in repair ? repairText(repair) : '';
+    return {
+      name: logName(name),
+      leader,
+      servers: voters.length,
+      running,
+      spare,
+      note,
+      seats: seatsOfLog(rows, group, missing),
+    };
   });
   const parts = rows.flatMap(({ group }) => group ?? []);
   const newest = parts.toSorted((a, b) => b.view - a.view)[0];
@@ -198,7 +208,15 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     const running = rows.filter((row) => members.includes(row.name) && isThere(row)).length;
     const spare = running - Math.floor(members.length / 2) - 1;
     const note = `${plural(sequence, 'message')} so far`;
-    services.push({ name: `the group ${group}`, leader, servers: members.length, running, spare, note });
+    services.push({
+      name: `the group ${group}`,
+      leader,
+      servers: members.length,
+      running,
+      spare,
+      note,
+      seats: seatsOfGroup(rows, newest),
+    });
   }
   if (trackerGroups > 0) {
     const note = plural(trackerGroups, 'group');
@@ -251,6 +269,26 @@ function leaderFindings({ rows, raft }: ClusterModel): readonly Finding[] {
     const what = `${first.what} ${listText(same.map(({ log }) => log))}`;
     return { ...first, what, since: earliest(same.map(({ since }) => since)) };
   });
+}
+
+/**
+ * Other nodes get some seconds to become ready. But clients of the node that was asked cannot write meanwhile, so its own
+ * page must not look well.
+ */
+function ownFindings({ rows, raft }: ClusterModel): readonly Finding[] {
+  const self = rows.find(({ isSelf }) => isSelf);
+  if (self === undefined) return [];
+  const { name, roles, notReady, isMute } = self;
+  if (isMute)
+    return [{ level: 'notice', what: `It is not known whether ${name} can write`, why: 'it is too busy to tell' }];
+  const waiting = Object.entries(logs).flatMap(([group, { role }]) => {
+    const reason = notReady.find((one) => one.role === role || (one.code === 'starting' && one.role === 'node'));
+    // A log without a leader, and a reason that lasts, have their own sentences.
+    const isTold = raft.some((one) => one.name === group && one.voters.length > 0 && one.leader === undefined);
+    return roles.includes(role) && reason?.isBrief === true && !isTold ? [{ group, why: reason.words }] : [];
+  });
+  const what = `${name} cannot write to ${listText(waiting.map(({ group }) => logName(group)))} yet`;
+  return waiting.slice(0, 1).map(({ why }) => ({ level: 'notice', what, why }));
 }
 
 function isLeaderless({ role, code }: Reason, group: string): boolean {

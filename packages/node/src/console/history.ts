@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Cancel, Clock, Logger } from '@grp/core';
 import type { NodeEventBody } from '../http/events.ts';
 import type { Registry, Sample } from '../metrics.ts';
-import { charts } from './charts.ts';
+import { charts, histograms } from './charts.ts';
 
 /** The parts of a node's history, with their shares of the space. */
 const shares = { events: 0.25, log: 0.25, figures: 0.5 } as const;
@@ -149,7 +149,7 @@ export class History {
   sample(registry: Registry): void {
     const { now, wait } = { now: this.#clock.now(), wait: figuresMs - (this.#clock.wallMs() % figuresMs) };
     this.#cancelSample = this.#clock.wakeAt(now + wait, () => {
-      void figuresOf(registry).then((figures) => this.add('figures', { figures }));
+      void figuresOf(registry).then((figures) => this.add('figures', { figures, counts: countsOf(registry) }));
       this.sample(registry);
     });
   }
@@ -203,6 +203,11 @@ async function figuresOf(registry: Registry): Promise<Readonly<Record<string, nu
     }),
   );
   return Object.fromEntries(found.flat());
+}
+
+/** The counts of each histogram since the start of the node. */
+function countsOf(registry: Registry): Readonly<Record<string, readonly number[]>> {
+  return Object.fromEntries(histograms.map(({ id, metric }) => [id, registry.counts(metric)]));
 }
 
 /** Lines of one kind in two halves. When the newer half is full, it replaces the older one. */

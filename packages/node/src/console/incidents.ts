@@ -5,6 +5,7 @@ import type { ClusterModel } from './cluster-state.ts';
 import { logName } from './health.ts';
 import { outagesOf, type Downtime, type LeaderReport, type Outage } from './outages.ts';
 import { type Json, number, record, records, text } from './read.ts';
+import { lanesOf, type Lane, type Span } from './timeline.ts';
 
 /** A failure, and what followed from it. Times are wall-clock ms. */
 export interface Incident {
@@ -90,7 +91,7 @@ export class IncidentLog {
   /** The logs of the cluster. A history can also have those of roles that no node has any more. */
   #logs: readonly string[] | undefined;
   /** The times in which nodes say that they did not run. */
-  #downtimes: Downtime[] = [];
+  #downtimes: (Downtime & Pick<Span, 'kind'>)[] = [];
   /** For each node, the last time up to which its own history is known. */
   readonly #heardAt = new Map<string, number>();
 
@@ -103,7 +104,8 @@ export class IncidentLog {
     this.#heardAt.set(by, Math.max(at, this.#heardAt.get(by) ?? 0));
     if (event['noun'] === 'node' && event['type'] === 'absent') {
       const [from, isPause] = [at - number(event['forMs']), event['cause'] === 'pause'];
-      this.#downtimes = [...this.#downtimes.slice(1 - this.#factsMax), { node: by, from, to: at, isPause }];
+      const kind = isPause ? 'frozen' : event['cause'] === 'stop' ? 'stopped' : 'down';
+      this.#downtimes = [...this.#downtimes.slice(1 - this.#factsMax), { node: by, kind, from, to: at, isPause }];
       this.#note({ kind: 'down', at: from, by: '', node: by, isStop: event['cause'] === 'stop' }, now);
       this.#note({ kind: 'back', at, by: '', node: by }, now);
     }
@@ -158,8 +160,8 @@ export class IncidentLog {
     if (this.#facts.length > this.#factsMax * 1.1) this.#facts = this.#facts.slice(-this.#factsMax);
   }
 
-  /** The incidents, newest first. A refuted suspicion is no incident. */
-  incidents(): readonly Incident[] {
+  /** What follows from the facts. A refuted suspicion is no failure. */
+  #conclude() {
     const facts = this.#facts.toSorted((a, b) => a.at - b.at);
     const failures = failuresIn(facts).flatMap((failure): Failure[] => {
       const [first, ...others] = failure.filter(({ downAt }) => downAt !== undefined);
@@ -179,6 +181,40 @@ export class IncidentLog {
     const outages = [...roles].flatMap(([group, reports]) =>
       outagesOf(reports, downtimes).map((outage) => ({ ...outage, group, cause: causeOf(outage, failures) })),
     );
+    return { facts, failures, sides, roles, outages };
+  }
+
+  /** When each log could not commit, and when nodes did not work. */
+  lanes(): readonly Lane[] {
+    const { facts, sides, roles, outages } = this.#conclude();
+    const services = [...roles].flatMap(([group, reports]): Lane | [] => {
+      const knownSince = reports.find(({ leader }) => leader !== undefined)?.at;
+      const spans = outages
+        .filter((outage) => outage.group === group)
+        .map((outage): Span => ({ kind: isLong(outage) ? 'outage' : 'election', from: outage.from, to: outage.to }));
+      return knownSince === undefined ? [] : { of: 'service', name: logName(group), knownSince, spans };
+    });
+    const own = this.#downtimes.map(({ node: name, kind, from, to }) => ({ name, kind, from, to }));
+    const told = [...sides].flatMap(([failure, { failed, others }]) =>
+      failure
+        .filter(({ node }) => failed.includes(node))
+        .map(({ node: name, isStop, startedAt: from, backAt: to }) => {
+          const kind: Span['kind'] = isStop ? 'stopped' : others.length > 0 ? 'cut' : 'away';
+          return { name, kind, from, to };
+        })
+        // A node knows best when it did not run.
+        .filter((span) => !own.some((one) => one.name === span.name && overlap(one, span))),
+    );
+    const unready = troublesIn(facts).map(
+      ({ nodes: [name = ''], startedAt: from, backAt: to }) => ({ name, kind: 'unready', from, to }) as const,
+    );
+    const nodes = lanesOf('node', [...own, ...told, ...unready]);
+    return [services, nodes].flatMap((lanes) => lanes.toSorted((a, b) => byName(a.name, b.name)));
+  }
+
+  /** The incidents, newest first. */
+  incidents(): readonly Incident[] {
+    const { facts, failures, sides, roles, outages } = this.#conclude();
     const incidents = failures.flatMap((members, index): Incident | [] => {
       const [{ startedAt }] = members;
       const isStop = members.every((member) => member.isStop);
@@ -200,6 +236,10 @@ export class IncidentLog {
     const alone = outages.filter((outage) => outage.cause === undefined && isLong(outage)).map(outageIncident);
     return [...incidents, ...alone, ...troublesIn(facts)].toSorted((a, b) => b.startedAt - a.startedAt);
   }
+}
+
+function overlap(one: Span, other: Span): boolean {
+  return one.from < (other.to ?? Infinity) && other.from < (one.to ?? Infinity);
 }
 
 function downAtOf(failure: Failure): number {

@@ -2,6 +2,7 @@ import { plural } from '@grp/core';
 import type { ScheduledJob } from './cluster-state.ts';
 import type { Incident } from './incidents.ts';
 import { number, records, text, type Json } from './read.ts';
+import type { Lane } from './timeline.ts';
 
 /** The runs of a job are read again after this time, or when it begins or ceases to fail. */
 const freshMs = 30_000;
@@ -43,8 +44,17 @@ export class JobIncidents {
     });
     await Promise.all(reads);
     return [...this.#known.values()]
-      .flatMap(({ incidents }) => incidents)
+      .flatMap(({ incidents }) => incidents.slice(-perJobMax))
       .filter(({ backAt = now }) => now - backAt < keptMs);
+  }
+
+  /** When each job has failed, as of the last call of `of`. */
+  lanes(): readonly Lane[] {
+    return Array.from(this.#known, ([name, { incidents }]) => ({
+      of: 'job',
+      name,
+      spans: incidents.map(({ startedAt, backAt }) => ({ kind: 'failing', from: startedAt, to: backAt })),
+    }));
   }
 }
 
@@ -67,5 +77,5 @@ function streaksIn(job: string, runs: readonly Json[]): readonly Incident[] {
     else if (run['result'] === 'ok') close(number(run['endedAt']));
   }
   close(undefined);
-  return found.slice(-perJobMax);
+  return found;
 }

@@ -30,6 +30,11 @@ const noticeMs = 1_500;
 /** A server that resumes can believe in a former leader for a moment. */
 const glimpseMs = 500;
 
+/** After a longer outage, a leader that is gone again before it can have noticed a lost majority has not ended it. */
+function isGlimpse({ from, to = from }: Outage, at: number): boolean {
+  return at - to < Math.max(glimpseMs, Math.min(noticeMs, to - from));
+}
+
 /** The outages of one log since its first leader, the oldest first. */
 export function outagesOf(reports: readonly LeaderReport[], downtimes: readonly Downtime[]): readonly Outage[] {
   /** By server, the leader that it knows. */
@@ -66,7 +71,7 @@ export function outagesOf(reports: readonly LeaderReport[], downtimes: readonly 
     const isLed = Array.from(known.keys()).some((server) => !frozen.has(server));
     if (isLed && isOpen) last.to = at;
     else if (isLed && before.leader !== newest?.leader) outages.push({ from: at, to: at });
-    else if (!isLed && last?.to !== undefined && at - last.to < glimpseMs) last.to = undefined;
+    else if (!isLed && last?.to !== undefined && isGlimpse(last, at)) last.to = undefined;
     else if (!isLed && !isOpen) outages.push({ from: at, to: undefined });
   }
   return outages;

@@ -2,7 +2,7 @@ import { parseRecord, type Clock } from '@grp/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { asDocument } from '../api/route.ts';
 import { settlesWithin } from '../waiting.ts';
-import { charts } from './charts.ts';
+import { charts, histograms } from './charts.ts';
 import { Answers, type NodeRow } from './cluster-state.ts';
 import { compressed, type ClusterView } from './cluster.ts';
 import { summarize, type ClusterSummary } from './health.ts';
@@ -10,11 +10,14 @@ import type { History, HistoryKind } from './history.ts';
 import { eventLines, type EventLine, type Incident, IncidentLog } from './incidents.ts';
 import { JobIncidents } from './job-incidents.ts';
 import { number, type Json } from './read.ts';
+import { timelineOf, type Timeline } from './timeline.ts';
 
 /** The state of a cluster, as `/v1/cluster/overview` tells it. */
 export interface ClusterOverview extends ClusterSummary {
   /** The failures of the last hours, the newest first. */
   readonly incidents: readonly Incident[];
+  /** When services, nodes and jobs did not work. Older releases do not tell it. */
+  readonly timeline?: Timeline;
   /** The events of the node that was asked, the newest first. */
   readonly events: readonly EventLine[];
 }
@@ -99,6 +102,7 @@ function createOverview({ cluster, clock, history, get, name: ownName }: Overvie
         incidents: [...incidents.incidents(), ...failedJobs]
           .toSorted((a, b) => b.startedAt - a.startedAt)
           .slice(0, incidentsMax),
+        timeline: timelineOf([...incidents.lanes(), ...jobIncidents.lanes()], now),
         events: eventLines(linesOf(history.since('events', 0, ownBytesMax))).slice(0, eventsMax),
       };
     },
@@ -151,7 +155,10 @@ export function overviewRoutes(app: FastifyInstance, parts: OverviewParts): void
       const nodes = await overview.read(kind, token, (name) =>
         node === undefined || node === name ? Number(since) : undefined,
       );
-      return compressed(reply, asDocument('cluster.history', { nodes, ...(kind === 'figures' && { charts }) }));
+      return compressed(
+        reply,
+        asDocument('cluster.history', { nodes, ...(kind === 'figures' && { charts, histograms }) }),
+      );
     },
   );
   app.get<{ Querystring: Query }>(

@@ -222,7 +222,7 @@ function failure(cause: Error, isLate: boolean): PeerAnswer {
   if (isLate) return { reach: 'silent', reason: 'no answer in time' };
   const { code } = cause as NodeJS.ErrnoException;
   if (code === 'ECONNREFUSED' || code === 'ECONNRESET' || code === 'EPIPE')
-    return { reach: 'refused', reason: 'nobody listens there' };
+    return { reach: 'refused', reason: 'its port is closed' };
   return { reach: 'failed', reason: code ?? cause.message };
 }
 

@@ -28,7 +28,7 @@ import {
 import { RaftClient } from '@grp/raft';
 import { BackupEncoder } from '@grp/storage';
 import type { FastifyInstance } from 'fastify';
-import { listJobs, listRuns, type JobStatus, type JobStore } from '@grp/jobs';
+import { changeJob, listJobs, listRuns, type JobStatus, type JobStore } from '@grp/jobs';
 import type { Swim } from '@grp/swim';
 import { sealStreams } from '@grp/transport-udp';
 import type { Registry, Sample } from '../metrics.ts';
@@ -306,8 +306,16 @@ function copyOf(kv: Kv): Pick<JobStore, 'txn'> {
   };
 }
 
-/** `/v1/jobs`: the jobs that programs and nodes run with this store. `/v1/jobs/NAME`: the last runs of one. */
-function jobRoutes(app: FastifyInstance, kv: Kv): void {
+/**
+ * `/v1/jobs`: the jobs that programs and nodes run with this store. `/v1/jobs/NAME`: the last runs of one.
+ * `/v1/jobs/NAME/run`, `/pause` and `/resume` change it for all hosts.
+ */
+function jobRoutes(app: FastifyInstance, kv: Kv, clock: Clock): void {
+  for (const action of ['run', 'pause', 'resume'] as const)
+    app.post<{ Params: { readonly name: string } }>(`/v1/jobs/:name/${action}`, async ({ params: { name } }, reply) => {
+      await changeJob(kv, name, action, { now: clock.wallMs(), signal: goneSignal(reply) });
+      return asDocument('job.change', { name, action });
+    });
   app.get('/v1/jobs', async () => asDocument('job.ls', { jobs: await listJobs(copyOf(kv)) }));
   app.get<{ Params: { readonly name: string } }>('/v1/jobs/:name', async ({ params: { name } }) =>
     asDocument('job.runs', { name, runs: await listRuns(copyOf(kv), name) }),
@@ -402,7 +410,7 @@ export async function buildKv(context: RoleContext, config: Partial<KvConfig> = 
     routes(app) {
       host.routes(app);
       kvRoutes(app, { service, log, machine, group, clock });
-      jobRoutes(app, kv);
+      jobRoutes(app, kv, clock);
     },
     metrics(registry) {
       host.metrics(registry);

@@ -21,6 +21,8 @@ import {
 } from '@grp/raft/protocol';
 import { openLog, type Log, type SnapshotReader } from '@grp/storage';
 import { makeFolder, nodeDisk, type NodeDisk } from '@grp/storage/node';
+import { timedDisk } from '../durations.ts';
+import { Histogram } from '../metrics.ts';
 import type { DataDir } from '../data-dir.ts';
 import { nodeError } from '../errors.ts';
 import type { NodeContext } from '../options.ts';
@@ -111,6 +113,8 @@ async function close({ raft, log, disk }: OpenServer): Promise<void> {
 export class HostedGroup {
   readonly name: string;
   readonly keeper: GroupKeeper;
+  /** How long the syncs of its log take. */
+  readonly syncs = new Histogram();
   readonly #parts: GroupParts;
   readonly #network: RaftNetwork;
   readonly #stateMachine: StateMachine;
@@ -459,7 +463,7 @@ export class HostedGroup {
     await writeIdentity(folder, identity);
     if (this.#isStopped) return;
     this.#identity = identity;
-    const disk = nodeDisk(folder);
+    const disk = timedDisk(nodeDisk(folder), clock, this.syncs);
     const cache = defined({ cacheBytesMax });
     const log = await openLog({ disk, clock, logger, exclusive: false, config: cache }); // the data folder is locked already
     const raft = createRaft(
