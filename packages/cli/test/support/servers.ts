@@ -66,6 +66,11 @@ export class Servers {
     await ended;
   }
 
+  /** Sends a signal that does not end the node. */
+  signal(host: number, signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.#nodes.get(host)?.kill(signal);
+  }
+
   logOf(host: number): string {
     return join(this.machines.folder, `${this.machines.nameOf(host)}.log`);
   }
