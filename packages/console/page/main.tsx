@@ -52,8 +52,8 @@ function App(): JSX.Element {
         </button>
       </header>
       <main id="main" tabIndex={-1}>
-        {page === 'live' ? (
-          <LivePage store={live} theme={theme.value} />
+        {route.value.page === 'live' ? (
+          <LivePage store={live} theme={theme.value} job={route.value.job} />
         ) : (
           (lab.value?.(theme.value) ?? <p class="empty">Loading the simulator.</p>)
         )}
@@ -91,7 +91,10 @@ addEventListener('hashchange', () => {
 });
 effect(() => void openLab());
 effect(() => {
-  document.title = route.value.page === 'live' ? 'grp · cluster' : `grp · lab · ${route.value.scenario || 'lessons'}`;
+  document.title =
+    route.value.page === 'live'
+      ? `grp · ${route.value.job ?? 'cluster'}`
+      : `grp · lab · ${route.value.scenario || 'lessons'}`;
 });
 
 live.start();

@@ -3,7 +3,7 @@ import { decoded } from './words.ts';
 
 /** The part of the page that is shown. It is in the fragment of the URL, which browsers never send. */
 export type Route =
-  | { readonly page: 'live' }
+  | { readonly page: 'live'; /** The job that is open. */ readonly job?: string }
   | {
       readonly page: 'lab';
       readonly scenario: string;
@@ -28,7 +28,7 @@ const sheetMax = 65_536;
 export function parseRoute(hash: string): Route {
   const [path = '', query = ''] = hash.replace(/^#/, '').split('?', 2);
   const match = /^\/lab(?:\/([\w-]{1,64}))?$/.exec(path);
-  if (match === null) return { page: 'live' };
+  if (match === null) return { page: 'live', ...defined({ job: /^\/jobs\/([\w.-]{1,100})$/.exec(path)?.[1] }) };
   const params = new URLSearchParams(query);
   const level = params.get('level');
   const seed = wholeOf(params.get('seed'), 0xffff_ffff);
@@ -51,7 +51,7 @@ export function parseRoute(hash: string): Route {
 
 /** The fragment of a route, `#` included. */
 export function formatRoute(route: Route): string {
-  if (route.page === 'live') return '#/';
+  if (route.page === 'live') return route.job === undefined ? '#/' : `#/jobs/${route.job}`;
   const { scenario, level, seed, at, plan, beside, recorded, sheet } = route;
   const params = new URLSearchParams();
   if (level !== undefined) params.set('level', level);

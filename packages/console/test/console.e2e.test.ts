@@ -162,10 +162,16 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
     fake.close();
   });
 
-  test('missing token: the page opens and shows nothing; with the token in its fragment it shows all', async () => {
+  test('missing token: the page opens and shows nothing; with the token it shows all, and runs and pauses a job', async () => {
     const file = join(dir, 'token');
     await writeFile(file, 'a-token-of-decent-length\n', { mode: 0o600 });
-    const node = await startNode('--role', 'swim', '--bind', '127.0.0.1:0', '--name', 'guarded', '--token-file', file);
+    const jobs = join(dir, 'jobs.json');
+    await writeFile(
+      jobs,
+      JSON.stringify({ report: { cron: '0 0 29 2 *', command: 'echo "<b>12 pages</b>"; exit 3' } }),
+    );
+    const data = ['--jobs', jobs, '--data-dir', join(dir, 'guarded'), '--token-file', file];
+    const node = await startNode('--role', 'swim', '--bind', '127.0.0.1:0', '--name', 'guarded', ...data);
     const closed = await open(node.http);
     await closed.getByText('This node wants a token').waitFor();
     expect(await closed.getByText('guarded').count()).toBe(0);
@@ -175,9 +181,21 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
     // The log of the node needs the token, too.
     await opened.getByRole('button', { name: 'guarded' }).click();
     await opened.getByText('node.listening').waitFor();
-    await opened.getByText('It may be stopped, and its disk').waitFor();
+    await opened
+      .locator('[data-stop-check]', { hasText: /^(?:It may be stopped, but keep its disk|Do not stop it now): ./ })
+      .waitFor();
     await opened.reload();
     await opened.getByText('The node works').waitFor();
+    await opened.getByRole('link', { name: 'report' }).click();
+    await opened.getByText('It has not run yet.').waitFor();
+    await opened.getByRole('button', { name: 'Run now' }).click();
+    await opened.locator('[data-run="1"]', { hasText: 'failed' }).waitFor();
+    expect(await opened.locator('.output pre').textContent()).toContain('<b>12 pages</b>');
+    await opened.getByRole('button', { name: 'Pause' }).click();
+    await opened.getByRole('button', { name: 'Resume' }).click();
+    await opened.getByRole('button', { name: 'Pause' }).waitFor();
+    await opened.goBack();
+    await opened.locator('[data-lane=report] [data-kind=failing]').waitFor();
     await closed.close();
     await opened.close();
     node.stop();

@@ -70,6 +70,8 @@ describe.skipIf(noBrowser !== undefined)(`the console of a cluster in trouble${w
     const first = headline().locator('li').first();
     await first.getByText(/No writes to the log raft since .*: 1 of 3 servers running\./).waitFor();
     await first.getByText(`grp cluster restart n2 --dir ${dir}`).waitFor();
+    await page.locator('[data-lane="the log raft"] [data-kind=outage][title^="no writes since"]').waitFor();
+    await page.locator('[data-service="the log raft"] [data-seat=n2][data-state=down]').waitFor();
     expect(await findings(page)).toEqual([]);
     expect(await cutParts(page)).toEqual([]);
     for (const name of ['n2', 'n3']) await grp('cluster', 'restart', name, '--dir', dir);

@@ -1,82 +1,77 @@
+import type { Span } from '@grp/node/api';
 import { useSignal } from '@preact/signals';
 import type { JSX } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect, useMemo, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 // oxlint-disable-next-line import/no-unassigned-import -- a style sheet has nothing to assign
 import 'uplot/dist/uPlot.min.css';
 import type { Chart } from '../../src/live/charts.ts';
+import { spansIn, type Stretch } from '../../src/live/timeline.ts';
 import { bytesText, clockText, countText } from '../../src/words.ts';
 import type { Theme } from '../browser.ts';
 import { Panel } from '../panel.tsx';
+import { HistogramPlot } from './histogram.tsx';
+import type { LiveStore } from './store.ts';
 
 const inks = ['--blue', '--amber', '--green', '--pink', '--violet', '--red', '--grey'];
-const dashes: readonly (readonly number[])[] = [[], [6, 3], [2, 3], [8, 3, 2, 3]];
-const plotHeight = 120;
+const plotHeight = 180;
 /** The top of a chart in which everything is 0. */
 const lowest = { 'per second': 1, bytes: 1e6, share: 0.1, seconds: 0.1, files: 1 } as const;
 // All charts share one cursor, so that they can be compared at one instant.
 const sync = uPlot.sync('charts');
 
-/** The stretches of time that the charts can show, in minutes. */
-const stretches = [10, 60, 720] as const;
 /** These charts come first. The others are behind a click. */
 const firstMax = 4;
+/** The nodes store figures this often, so the charts are not drawn more often. */
+const stepMs = 10_000;
+const logNames: Readonly<Record<string, string>> = { kv: 'key-value store', 'dfs-meta': 'file store' };
+
+interface PlotProps {
+  readonly stretch: Stretch;
+  /** The times in which a service took no writes. */
+  readonly outages: readonly Span[];
+  readonly theme: Theme;
+}
+
+interface ChartsProps extends PlotProps {
+  readonly store: LiveStore;
+  /** Chooses the stretch. */
+  readonly chooser: JSX.Element;
+}
 
 /** Figures of the last hours, one chart each, under one cursor. */
-export function ChartsPanel({
-  charts,
-  theme,
-}: {
-  readonly charts: readonly Chart[];
-  readonly theme: Theme;
-}): JSX.Element {
-  const minutes = useSignal<number>(60);
-  const from = (charts[0]?.times.at(-1) ?? 0) - minutes.value * 60;
-  const shown = charts.map((chart) => since(chart, from)).filter(({ times }) => times.length >= 2);
-  const plots = (some: readonly Chart[]): JSX.Element => (
-    <div class="charts">
-      {some.map((chart) => (
-        <ChartPlot key={chart.id} chart={chart} theme={theme} />
-      ))}
-    </div>
-  );
+export function ChartsPanel({ store, chooser, ...shared }: ChartsProps): JSX.Element {
+  const isAll = useSignal(false);
+  const [charts, minutes, { from }] = [store.charts.value, store.minutes.value, shared.stretch];
+  const shown = charts.filter(({ times }) => (times.at(-2) ?? 0) * 1_000 >= from);
+  const distributions = useMemo(() => store.distributions(from), [charts, minutes]);
+  const plots = (some: readonly Chart[]) => some.map((chart) => <ChartPlot key={chart.id} chart={chart} {...shared} />);
+  const isMarked = spansIn({ spans: shared.outages }, shared.stretch).length > 0;
   return (
-    <Panel
-      id="charts"
-      title="Over time"
-      end={
-        <span class="end tools">
-          {stretches.map((one) => (
-            <button key={one} aria-pressed={one === minutes.value} onClick={() => (minutes.value = one)}>
-              {one < 60 ? `${one} min` : `${one / 60} h`}
-            </button>
-          ))}
-        </span>
-      }
-    >
+    <Panel id="charts" title="Over time" note={isMarked ? 'red bands are outages' : undefined} end={chooser}>
       {shown.length === 0 && <p class="empty">The nodes store figures every 10 s.</p>}
-      {plots(shown.slice(0, firstMax))}
+      <div class="charts">
+        {plots(shown.slice(0, firstMax))}
+        {distributions.map((distribution) => (
+          <HistogramPlot key={distribution.id} distribution={distribution} />
+        ))}
+        {isAll.value && plots(shown.slice(firstMax))}
+      </div>
       {shown.length > firstMax && (
-        <details>
-          <summary>More charts</summary>
-          {plots(shown.slice(firstMax))}
-        </details>
+        <button class="small" aria-expanded={isAll.value} onClick={() => (isAll.value = !isAll.value)}>
+          {isAll.value ? 'Fewer charts' : 'More charts'}
+        </button>
       )}
     </Panel>
   );
 }
 
-function since(chart: Chart, from: number): Chart {
-  const start = chart.times.findIndex((time) => time >= from);
-  if (start <= 0) return chart;
-  const lines = chart.lines.map(({ name, values }) => ({ name, values: values.slice(start) }));
-  return { ...chart, times: chart.times.slice(start), lines };
-}
-
-function ChartPlot({ chart, theme }: { readonly chart: Chart; readonly theme: Theme }): JSX.Element {
+function ChartPlot({ chart, stretch, outages, theme }: PlotProps & { readonly chart: Chart }): JSX.Element {
   const frame = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
   const shape = useRef('');
+  const marks = useRef({ stretch, outages });
+  marks.current = { stretch, outages };
   useEffect(() => {
     const element = frame.current;
     if (element === null) return;
@@ -87,9 +82,13 @@ function ChartPlot({ chart, theme }: { readonly chart: Chart; readonly theme: Th
     } else {
       plot.current?.destroy();
       shape.current = wanted;
-      plot.current = new uPlot(plotOptions(chart, element), data, element);
+      plot.current = new uPlot(
+        plotOptions(chart, element, () => marks.current),
+        data,
+        element,
+      );
     }
-  });
+  }, [chart, theme, Math.floor(stretch.from / stepMs), outages.map(({ from, to }) => `${from} ${to}`).join()]);
   useEffect(() => {
     const resized = new ResizeObserver(([entry]) => {
       if (entry !== undefined) plot.current?.setSize({ width: entry.contentRect.width, height: plotHeight });
@@ -102,7 +101,9 @@ function ChartPlot({ chart, theme }: { readonly chart: Chart; readonly theme: Th
   }, []);
   return (
     <figure class="chart" data-chart={chart.id}>
-      <figcaption>{chart.title}</figcaption>
+      <figcaption>
+        {chart.title} {isCrowded(chart) && <span class="faint">one line for each node</span>}
+      </figcaption>
       <div class="plot" ref={frame} aria-hidden="true" />
       <table class="sr">
         <caption>{chart.title}, now</caption>
@@ -123,30 +124,61 @@ function valueText({ unit }: Pick<Chart, 'unit'>, value: number | null): string 
   if (value === null) return '–';
   if (unit === 'bytes') return bytesText(value);
   if (unit === 'share') return `${Math.round(value * 100)} %`;
-  if (unit === 'seconds') return `${Math.round(value * 1_000)} ms`;
+  if (unit === 'seconds') return value < 1 ? `${Math.round(value * 1_000)} ms` : `${value.toFixed(1)} s`;
   return unit === 'files' ? countText(value) : `${value < 10 ? Math.round(value * 10) / 10 : countText(value)}/s`;
 }
 
-function plotOptions(chart: Chart, element: HTMLElement): uPlot.Options {
+/** There are more lines than inks, so a legend would tell nothing. */
+const isCrowded = ({ lines }: Chart): boolean => lines.length > inks.length;
+
+type Marks = Omit<PlotProps, 'theme'>;
+
+function paintOutages(plot: uPlot, { stretch, outages }: Marks, colour: string): void {
+  const { ctx, bbox } = plot;
+  const place = (at: number): number => plot.valToPos(Math.max(at, stretch.from) / 1_000, 'x', true);
+  // One path, so that outages of several services at the same time are not darker.
+  const bands = new Path2D();
+  for (const { from, to = stretch.to } of spansIn({ spans: outages }, stretch))
+    bands.rect(place(from), bbox.top, Math.max(2, place(to) - place(from)), bbox.height);
+  ctx.save();
+  ctx.fillStyle = colour;
+  ctx.globalAlpha = 0.2;
+  ctx.fill(bands);
+  ctx.restore();
+}
+
+function plotOptions(chart: Chart, element: HTMLElement, marks: () => Marks): uPlot.Options {
   const styles = getComputedStyle(document.documentElement);
   const ink = (name: string): string => styles.getPropertyValue(name).trim();
   const axis = {
     stroke: ink('--faint'),
     grid: { stroke: ink('--line'), width: 1 },
     ticks: { stroke: ink('--line'), width: 1 },
-    font: '11px ui-sans-serif, system-ui, sans-serif',
+    font: `11px ${ink('--sans')}`,
   };
   return {
     width: element.clientWidth,
     height: plotHeight,
-    cursor: { y: false, sync: { key: sync.key } },
+    legend: { show: !isCrowded(chart) },
+    cursor: { y: false, drag: { x: false }, sync: { key: sync.key } },
     // A figure that stands still lies on the ground, not in the middle of nowhere.
-    scales: { y: { range: (_plot, _min, max) => [0, (max || lowest[chart.unit]) * 1.1] } },
+    scales: {
+      x: { range: () => [marks().stretch.from / 1_000, marks().stretch.to / 1_000] },
+      y: { range: (_plot, _min, max) => [0, (max || lowest[chart.unit]) * 1.1] },
+    },
     axes: [
-      { ...axis, space: 72, values: (_plot, values) => values.map((value) => clockText(value * 1_000)) },
       {
         ...axis,
-        size: 62,
+        size: 28,
+        space: 64,
+        grid: { show: false },
+        incrs: [60, 120, 300, 600, 900, 1_800, 3_600, 7_200, 14_400, 21_600],
+        values: (_plot, values) => values.map((value) => clockText(value * 1_000).slice(0, 5)),
+      },
+      {
+        ...axis,
+        size: 58,
+        space: 36,
         ...(chart.unit === 'files' && {
           incrs: [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 100_000, 1_000_000],
         }),
@@ -154,14 +186,18 @@ function plotOptions(chart: Chart, element: HTMLElement): uPlot.Options {
       },
     ],
     // Without a cursor, the legend shows the current values.
-    hooks: { draw: [(plot) => plot.cursor.idx ?? plot.setLegend({ idx: plot.data[0].length - 1 }, false)] },
+    hooks: {
+      drawAxes: [(plot) => paintOutages(plot, marks(), ink('--bad-fill'))],
+      draw: [
+        (plot) => isCrowded(chart) || (plot.cursor.idx ?? plot.setLegend({ idx: plot.data[0].length - 1 }, false)),
+      ],
+    },
     series: [
       { label: 'time', value: (_plot, value: number | null) => (value === null ? '–' : clockText(value * 1_000)) },
       ...chart.lines.map(({ name }, index) => ({
-        label: name,
+        label: chart.id === 'writes' ? (logNames[name] ?? name) : name,
         stroke: ink(inks[index % inks.length] as string),
-        width: 1.6,
-        dash: [...(dashes[index % dashes.length] as readonly number[])],
+        width: 1.8,
         points: { show: false },
         value: (_plot: uPlot, value: number | null) => valueText(chart, value),
       })),

@@ -6,17 +6,24 @@ import type { Theme } from '../browser.ts';
 // oxlint-disable-next-line import/no-unassigned-import -- a style sheet has nothing to assign
 import './live.css';
 import { Command } from './command.tsx';
-import { Jobs, Nodes, Services } from './nodes.tsx';
+import { JobPage, Jobs } from './jobs.tsx';
+import { Nodes } from './nodes.tsx';
+import { Past } from './past.tsx';
+import { Services } from './services.tsx';
 import type { LiveStore } from './store.ts';
 import { ChartsPanel } from './charts-panel.tsx';
 import { otherConsoles } from '../../src/live/elsewhere.ts';
-import { StateSign, ToneMark, Verdict } from '../icons.tsx';
-import { formatRoute } from '../../src/route.ts';
-import { clockText, durationText, whenText } from '../../src/words.ts';
-import { Panel } from '../panel.tsx';
+import { Verdict } from '../icons.tsx';
+import { stretchOf } from '../../src/live/timeline.ts';
+import { clockText, whenText } from '../../src/words.ts';
+
+interface LiveProps {
+  readonly store: LiveStore;
+  readonly theme: Theme;
+}
 
 /** A live cluster: what is wrong, what to do, and what has happened in the last hours. */
-export function LivePage({ store, theme }: { readonly store: LiveStore; readonly theme: Theme }): JSX.Element {
+export function LivePage({ store, theme, job }: LiveProps & { readonly job: string | undefined }): JSX.Element {
   const state = store.state.value;
   if (store.connection.value === 'denied') return <Gate store={store} />;
   if (store.connection.value === 'none')
@@ -36,21 +43,49 @@ export function LivePage({ store, theme }: { readonly store: LiveStore; readonly
         <p class="empty">Waiting for the first answer.</p>
       ) : (
         <div class="told" data-stale={store.cutOffSince.value !== undefined}>
-          <Health findings={state.findings} />
-          <div class="grid live">
-            <div class="column">
-              <Nodes nodes={state.nodes} store={store} />
-              <Jobs jobs={state.jobs} />
-            </div>
-            <div class="column">
-              <Services services={state.services} />
-              <Past state={state} />
-            </div>
-          </div>
-          <ChartsPanel charts={store.charts.value} theme={theme} />
+          {job === undefined ? (
+            <Cluster state={state} store={store} theme={theme} />
+          ) : (
+            <JobPage key={job} job={state.jobs.find(({ name }) => name === job)} store={store} />
+          )}
         </div>
       )}
     </>
+  );
+}
+
+/** The stretches of time that the timeline and the charts can show, in minutes. */
+const stretches = [10, 60, 720] as const;
+
+function Cluster({ state, store, theme }: LiveProps & { readonly state: ClusterOverview }): JSX.Element {
+  const { findings, services, nodes, jobs, timeline } = state;
+  const { now = Date.now(), lanes = [] } = timeline ?? {};
+  const knownSince = [
+    ...lanes.map((lane) => lane.knownSince ?? lane.spans[0]?.from ?? now),
+    ...store.charts.value.map(({ times: [first = now] }) => first * 1_000),
+  ];
+  const stretch = stretchOf(store.minutes.value, now, knownSince);
+  const chooser = (
+    <span class="end segments" role="group" aria-label="Time to show">
+      {stretches.map((one) => (
+        <button key={one} aria-pressed={one === store.minutes.value} onClick={() => (store.minutes.value = one)}>
+          {one < 60 ? `${one} min` : `${one / 60} h`}
+        </button>
+      ))}
+    </span>
+  );
+  const outages = lanes.flatMap(({ spans }) => spans.filter(({ kind }) => kind === 'outage'));
+  return (
+    <div class="grid cluster">
+      <Health findings={findings} />
+      <Services services={services} />
+      <div class="grid live">
+        <Nodes nodes={nodes} store={store} />
+        <Jobs jobs={jobs} />
+      </div>
+      <Past state={state} stretch={stretch} chooser={chooser} />
+      <ChartsPanel store={store} stretch={stretch} outages={outages} chooser={chooser} theme={theme} />
+    </div>
   );
 }
 
@@ -165,52 +200,5 @@ function Problem({ finding, isOpen }: { readonly finding: Finding; readonly isOp
         <Command key={command} text={command} />
       ))}
     </details>
-  );
-}
-
-const incidentsShown = 5;
-/** The replay begins before the failure, and ends after what followed from it. */
-const beforeMs = 2_000;
-const afterMs = 5_000;
-
-/** The failures of the last hours, also those that have ended, and the events of this node. */
-function Past({ state: { incidents, events, nodes } }: { readonly state: ClusterOverview }): JSX.Element {
-  const isRecorded = nodes.some((node) => node.isRecorded);
-  return (
-    <Panel id="past" title="The last hours">
-      <ul class="incidents">
-        {incidents.slice(0, incidentsShown).map(({ title, nodes: failed, startedAt, downAt, backAt, effects }) => (
-          <li key={`${startedAt} ${title}`} data-incident={failed.join(' ')} data-open={backAt === undefined}>
-            <StateSign state={backAt === undefined ? 'down' : 'alive'} />
-            <span>
-              <b>{title}</b> {whenText(startedAt)}
-              {backAt === undefined
-                ? ', not over.'
-                : `, for ${durationText(Math.max(1_000, backAt - startedAt))}.`}{' '}
-              {effects.join(' ')}{' '}
-              {isRecorded && (
-                <a
-                  href={formatRoute({
-                    page: 'lab',
-                    scenario: '',
-                    recorded: { from: Math.round(startedAt - beforeMs), to: Math.round(downAt + afterMs) },
-                  })}
-                >
-                  Replay it in the lab
-                </a>
-              )}
-            </span>
-          </li>
-        ))}
-      </ul>
-      {incidents.length === 0 && <p class="empty">No failures.</p>}
-      <ul class="events" tabIndex={0} aria-label="Events">
-        {events.map(({ at, words, tone }) => (
-          <li key={`${at} ${words}`}>
-            <time>{whenText(at)}</time> <ToneMark tone={tone} /> <span>{words}</span>
-          </li>
-        ))}
-      </ul>
-    </Panel>
   );
 }

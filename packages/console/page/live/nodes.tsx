@@ -1,11 +1,11 @@
-import { plural } from '@grp/core';
+import { groupBy } from '@grp/core/compat';
 import { useSignal } from '@preact/signals';
-import type { ClusterOverview, NodeSummary } from '@grp/node/api';
+import type { NodeSummary } from '@grp/node/api';
 import { Fragment, type JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { stopText } from '../../src/live/stop-text.ts';
 import { bytesText, durationText, whenText } from '../../src/words.ts';
-import { StateSign, Verdict } from '../icons.tsx';
+import { StateSign } from '../icons.tsx';
 import { Columns, Panel } from '../panel.tsx';
 import { Command } from './command.tsx';
 import type { LiveStore, LogLine } from './store.ts';
@@ -32,7 +32,7 @@ export function Nodes({ nodes, store }: NodesProps): JSX.Element {
     <Panel id="nodes" title="Nodes" note="click a name for its log">
       <div class="scroll" tabIndex={0} role="group" aria-labelledby="nodes-title">
         <table class="nodes">
-          <Columns names={['Node', 'State', '#Disk free', '#Memory', '#Processor', '#Running for']} />
+          <Columns names={['Node', 'State', '#Disk free', '#Memory', '#CPU', '#Uptime']} />
           <tbody>
             {nodes.map((node) => {
               const isOpen = opened.value === node.name;
@@ -81,9 +81,9 @@ function NodeLine({ node, isOpen, onOpen }: NodeLineProps): JSX.Element {
           {stateWords[state]}
         </span>
         {reason !== '' && state !== 'down' && state !== 'left' && <div class="faint">{reason}</div>}
-        {problems.map(({ role, code, words, isBrief }) => (
-          <div key={`${role} ${code}`} class={isBrief ? 'faint' : 'why'}>
-            {role === 'node' ? '' : `${role}: `}
+        {[...groupBy(problems, ({ words }) => words.replace(/^metadata: /, ''))].map(([words, same]) => (
+          <div key={words} class={same.every(({ isBrief }) => isBrief) ? 'faint' : 'why'}>
+            {same.some(({ role }) => role === 'node') ? '' : `${same.map(({ role }) => role).join(', ')}: `}
             {words}
           </div>
         ))}
@@ -183,84 +183,4 @@ function StopLine({ name, store }: { readonly name: string; readonly store: Live
     };
   }, [name]);
   return <p data-stop-check>{line.value}</p>;
-}
-
-/** What the cluster provides, and how many more servers may fail. */
-export function Services({ services }: Pick<ClusterOverview, 'services'>): JSX.Element | null {
-  if (services.length === 0) return null;
-  return (
-    <Panel id="services" title="Services">
-      <table>
-        <Columns names={['Service', 'Leader', 'Servers', 'May fail']} />
-        <tbody>
-          {services.map(({ name, leader, servers, running, spare, note }) => (
-            <tr key={name}>
-              <td class="wrap">
-                <b>{name.replace(/^the /, '')}</b> <small class="faint">{note}</small>
-              </td>
-              <td class="wrap">{leader ?? '–'}</td>
-              <td>
-                {running} of {servers}
-              </td>
-              <td class={spare < 1 && servers > 1 ? 'why' : ''}>
-                {spare < 0 ? 'none: no majority' : spare === 0 ? 'none' : `${spare} more`}
-              </td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </Panel>
-  );
-}
-
-/** The jobs that run on a schedule, on one host at a time. */
-export function Jobs({ jobs }: Pick<ClusterOverview, 'jobs'>): JSX.Element | null {
-  const onlyFailed = useSignal(false);
-  if (jobs.length === 0) return null;
-  const failed = jobs.filter(({ failingSince }) => failingSince !== undefined);
-  return (
-    <Panel
-      id="jobs"
-      title="Jobs"
-      end={
-        failed.length > 0 && (
-          <button class="end" aria-pressed={onlyFailed.value} onClick={() => (onlyFailed.value = !onlyFailed.value)}>
-            {plural(failed.length, 'job')} {failed.length === 1 ? 'fails' : 'fail'}
-          </button>
-        )
-      }
-    >
-      <div class="scroll" tabIndex={0} role="group" aria-labelledby="jobs-title">
-        <table class="cards">
-          <Columns names={['Job', 'Next run', 'Last run', 'Result']} />
-          <tbody>
-            {(onlyFailed.value ? failed : jobs).map((job) => (
-              <JobLine key={job.name} job={job} />
-            ))}
-          </tbody>
-        </table>
-      </div>
-    </Panel>
-  );
-}
-
-function JobLine({ job }: { readonly job: ClusterOverview['jobs'][number] }): JSX.Element {
-  const { name, schedule, next, isPaused, isRunning, last, result, error, failingSince } = job;
-  const took = last?.tookMs === undefined ? '' : ` (${durationText(last.tookMs)})`;
-  return (
-    <tr data-job={name} data-failing={failingSince !== undefined}>
-      <td data-title="Job" class="wrap">
-        <b>{name}</b> <small class="faint">{schedule}</small>
-      </td>
-      <td data-title="Next run">{isPaused ? 'paused' : next === undefined ? '–' : whenText(next)}</td>
-      <td data-title="Last run">{last === undefined ? '–' : `${whenText(last.startedAt)} on ${last.host}${took}`}</td>
-      <td data-title="Result" class="wrap">
-        <span class="state">
-          {failingSince !== undefined && <Verdict kind="broken" />}
-          {isRunning ? 'running' : result}
-        </span>{' '}
-        <span class="faint">{error}</span>
-      </td>
-    </tr>
-  );
 }

@@ -1,6 +1,6 @@
 import { batch, signal, type Signal } from '@preact/signals';
 import type { ClusterOverview, StopCheckDocument } from '@grp/node/api';
-import { type Chart, Figures, type FiguresDocument } from '../../src/live/charts.ts';
+import { type Chart, type Distribution, Figures, type FiguresDocument } from '../../src/live/charts.ts';
 import { arrivalIn, consoleAt, otherConsoles, type Arrival } from '../../src/live/elsewhere.ts';
 import { firstThere, isThere } from '../browser.ts';
 
@@ -14,6 +14,24 @@ export interface LogLine {
   readonly event: string;
   readonly fields?: Readonly<Record<string, unknown>>;
 }
+
+/** A run of a job, as `/v1/jobs/NAME` tells it. Times are in wall-clock ms. */
+export interface Run {
+  readonly number: number;
+  readonly by: 'schedule' | 'hand';
+  readonly attempt: number;
+  readonly host: string;
+  readonly startedAt: number;
+  readonly endedAt?: number;
+  readonly result?: string;
+  readonly retryAt?: number;
+  readonly missed?: number;
+  readonly error?: string;
+  readonly output?: string;
+}
+
+/** What the page can do with a job. */
+export type JobAction = 'run' | 'pause' | 'resume';
 
 interface Recording {
   readonly name: string;
@@ -29,10 +47,15 @@ const slowMs = 2_000;
 /** A node that restarts is back sooner. */
 const patienceMs = 4_000;
 
+const chartedMax = 1_000;
+const changeMs = 15_000;
+
 /** The state of the live page, and its connection to the node that served it. */
 export class LiveStore {
   readonly state = signal<ClusterOverview | undefined>(undefined);
   readonly charts = signal<readonly Chart[]>([]);
+  /** How much time the timeline and the charts show. */
+  readonly minutes = signal(60);
   readonly connection = signal<Connection>('connecting');
   /** Since when the node does not answer, in wall-clock ms; undefined while it does. */
   readonly cutOffSince = signal<number | undefined>(undefined);
@@ -41,6 +64,8 @@ export class LiveStore {
   readonly hasToken: Signal<boolean>;
   readonly #figures = new Figures();
   #figuresAt = 0;
+  /** The nodes whose older figures were asked for. */
+  #charted: readonly string[] = [];
   #token: string | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
@@ -91,6 +116,28 @@ export class LiveStore {
     return answer?.ok === true ? ((await answer.json()) as StopCheckDocument) : undefined;
   }
 
+  /** The histograms of all nodes since a time. */
+  distributions(from: number): readonly Distribution[] {
+    return this.#figures.distributions(from);
+  }
+
+  /** The last runs of a job, the newest first. Undefined: the node does not tell them. */
+  async runsOf(job: string): Promise<readonly Run[] | undefined> {
+    const answer = await this.#fetch(`/v1/jobs/${job}`).catch(() => undefined);
+    return answer?.ok === true ? ((await answer.json()) as { readonly runs: readonly Run[] }).runs : undefined;
+  }
+
+  /** Resolves with the reason if the change has failed. */
+  async changeJob(job: string, action: JobAction): Promise<string | undefined> {
+    try {
+      const signal = AbortSignal.timeout(changeMs);
+      const answer = await this.#fetch(`/v1/jobs/${job}/${action}`, { method: 'POST', signal });
+      return answer.ok ? undefined : ((await answer.json()) as { readonly error: Error }).error.message;
+    } catch {
+      return 'The node has not answered, so the change may or may not be stored.';
+    }
+  }
+
   /** What the nodes have recorded in a stretch of time, in Unix ms. */
   async recordings({ from, to }: { readonly from: number; readonly to: number }): Promise<readonly Recording[]> {
     const [{ recordings }, { nodes }] = await Promise.all([
@@ -109,13 +156,13 @@ export class LiveStore {
     ];
   }
 
-  #fetch(path: string, signal?: AbortSignal): Promise<Response> {
+  #fetch(path: string, options: RequestInit = {}): Promise<Response> {
     const headers = this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` };
-    return fetch(path, { headers, ...(signal && { signal }) });
+    return fetch(path, { headers, ...options });
   }
 
   async #get<Document>(path: string, signal?: AbortSignal): Promise<Document> {
-    const answer = await this.#fetch(path, signal);
+    const answer = await this.#fetch(path, signal && { signal });
     if (answer.status === 401 || answer.status === 403) this.connection.value = 'denied';
     else if (answer.status === 404) this.connection.value = 'none';
     if (!answer.ok) throw new Refused(`The node answered ${answer.status}.`);
@@ -154,11 +201,15 @@ export class LiveStore {
     const known = this.#figuresAt;
     this.#figuresAt = Date.now();
     try {
-      const since = Math.max(0, known - overlapMs);
+      // The page has none of the figures of a node that was down when it was opened.
+      const names = (this.state.value?.nodes ?? []).flatMap(({ name, reach }) => (reach === 'ok' ? name : []));
+      const added = names.filter((name) => !this.#charted.includes(name));
+      const since = added.length > 0 ? 0 : Math.max(0, known - overlapMs);
       this.#figures.take(
         await this.#get<FiguresDocument>(`/v1/cluster/history?kind=figures&since=${since}`),
         Date.now(),
       );
+      this.#charted = [...this.#charted, ...added].slice(-chartedMax);
       this.charts.value = this.#figures.charts();
     } catch {
       this.#figuresAt = known; // asked again with the next state

@@ -1,4 +1,4 @@
-import type { ChartDefinition } from '@grp/node/api';
+import type { ChartDefinition, HistogramDefinition } from '@grp/node/api';
 
 /** One figure over time, as several lines. */
 export interface Chart extends Pick<ChartDefinition, 'id' | 'title' | 'unit'> {
@@ -8,12 +8,25 @@ export interface Chart extends Pick<ChartDefinition, 'id' | 'title' | 'unit'> {
   readonly lines: readonly { readonly name: string; readonly values: readonly (number | null)[] }[];
 }
 
+/** How many durations of all nodes fall into each bucket of a histogram. */
+export interface Distribution extends Omit<HistogramDefinition, 'metric'> {
+  /** One more than there are bounds. */
+  readonly counts: readonly number[];
+}
+
+interface Sample {
+  readonly figures?: Readonly<Record<string, number>>;
+  /** For each histogram, its counts since the start of the node. */
+  readonly counts?: Readonly<Record<string, readonly number[]>>;
+}
+
 /** The answer to `/v1/cluster/history?kind=figures`. */
 export interface FiguresDocument {
   readonly charts: readonly ChartDefinition[];
+  readonly histograms?: readonly HistogramDefinition[];
   readonly nodes: readonly {
     readonly name: string;
-    readonly lines: readonly { readonly at: number; readonly figures?: Readonly<Record<string, number>> }[];
+    readonly lines: readonly (Sample & { readonly at: number })[];
   }[];
 }
 
@@ -22,22 +35,24 @@ const stepSeconds = 10;
 const keptSeconds = 43_200;
 const linesMax = 64;
 
-type Samples = Map<number, Readonly<Record<string, number>>>;
+type Samples = Map<number, Sample>;
 
 /** The figures of all nodes in the last hours. */
 export class Figures {
   readonly #nodes = new Map<string, Samples>();
   #definitions: readonly ChartDefinition[] = [];
+  #histograms: readonly HistogramDefinition[] = [];
 
   /** Adds an answer. It may repeat earlier samples. */
-  take({ charts, nodes }: FiguresDocument, now: number): void {
+  take({ charts, histograms = [], nodes }: FiguresDocument, now: number): void {
     this.#definitions = charts;
+    this.#histograms = histograms;
     for (const { name, lines } of nodes) {
       const samples: Samples = this.#nodes.get(name) ?? new Map();
       this.#nodes.set(name, samples);
-      for (const { at, figures = {} } of lines) {
+      for (const { at, ...sample } of lines) {
         const second = Math.round(at / 1_000 / stepSeconds) * stepSeconds;
-        if (Math.abs(now / 1_000 - second) < keptSeconds) samples.set(second, figures);
+        if (Math.abs(now / 1_000 - second) < keptSeconds) samples.set(second, sample);
       }
       for (const second of samples.keys()) if (second < now / 1_000 - keptSeconds) samples.delete(second);
     }
@@ -56,15 +71,32 @@ export class Figures {
     });
   }
 
+  /** The histograms that have counted something since a time, in wall-clock ms. */
+  distributions(from: number): readonly Distribution[] {
+    const nodes = Array.from(this.#nodes.values(), (samples) => [...samples].toSorted(([a], [b]) => a - b));
+    return this.#histograms.flatMap(({ id, title, bounds }) => {
+      const added = nodes.flatMap((samples) =>
+        samples.flatMap(([second, { counts }], index) => {
+          const [now, before] = [counts?.[id], samples[index - 1]?.[1].counts?.[id]];
+          if (second * 1_000 < from || now === undefined || before === undefined) return [];
+          const isRestart = before.some((count, bucket) => count > (now[bucket] ?? 0));
+          return [isRestart ? now : now.map((count, bucket) => count - (before[bucket] ?? 0))];
+        }),
+      );
+      const counts = [...bounds, Infinity].map((_, bucket) => added.reduce((sum, one) => sum + (one[bucket] ?? 0), 0));
+      return counts.some((count) => count > 0) ? [{ id, title, bounds, counts }] : [];
+    });
+  }
+
   #linesOf({ id, isRate, isShared }: ChartDefinition): ReadonlyMap<string, ReadonlyMap<number, number>> {
     const lines = new Map<string, Map<number, number>>();
     for (const [node, samples] of this.#nodes) {
       const sorted = [...samples].toSorted(([a], [b]) => a - b);
-      for (const [index, [time, figures]] of sorted.entries())
+      for (const [index, [time, { figures = {} }]] of sorted.entries())
         for (const [key, value] of Object.entries(figures)) {
           if (key !== id && !key.startsWith(`${id} `)) continue;
           const [before, earlier] = sorted[index - 1] ?? [];
-          const last = earlier?.[key];
+          const last = earlier?.figures?.[key];
           // A counter that is smaller than before has begun anew.
           if (isRate && (before === undefined || last === undefined || value < last)) continue;
           const shown = isRate ? (value - (last ?? 0)) / (time - (before ?? 0)) : value;
@@ -85,6 +117,21 @@ function withGaps(times: readonly number[]): readonly number[] {
     const isGap = (times[index + 1] ?? time) - time > (isFine ? stepSeconds : 60);
     return isGap ? [time, time + stepSeconds] : [time];
   });
+}
+
+/** `up to 2.5 ms`, `more than 5 s` */
+export function bucketText(bounds: readonly number[], bucket: number): string {
+  const seconds = bounds[bucket] ?? bounds.at(-1) ?? 0;
+  return `${bucket < bounds.length ? 'up to' : 'more than'} ${seconds < 1 ? `${seconds * 1_000} ms` : `${seconds} s`}`;
+}
+
+/** The bucket up to which a share of the durations lies. */
+export function quantileText({ bounds, counts }: Distribution, share: number): string {
+  let rest = counts.reduce((sum, count) => sum + count, 0) * share;
+  return bucketText(
+    bounds,
+    counts.findIndex((count) => (rest -= count) <= 0),
+  );
 }
 
 const byName = new Intl.Collator('en', { numeric: true }).compare;

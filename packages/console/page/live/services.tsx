@@ -1,0 +1,109 @@
+import type { ClusterOverview } from '@grp/node/api';
+import type { JSX } from 'preact';
+import { Crown, StateSign } from '../icons.tsx';
+
+type Service = ClusterOverview['services'][number];
+type Seat = NonNullable<Service['seats']>[number];
+
+/** `the file store` → `File store` */
+export function serviceTitle(name: string): string {
+  return name.replace(/^the (.)/, (_, first: string) => first.toUpperCase());
+}
+
+/** What the cluster provides: for each service, who leads, who votes, and who is cut off. */
+export function Services({ services }: Pick<ClusterOverview, 'services'>): JSX.Element | null {
+  if (services.length === 0) return null;
+  return (
+    <section class="services" aria-label="Services">
+      {services.map((service) => (
+        <ServiceCard key={service.name} service={service} />
+      ))}
+    </section>
+  );
+}
+
+function spareOf({ spare, servers, leader, seats = [] }: Service): readonly [level: string, words: string] {
+  if (spare < 0) return ['trouble', 'no majority'];
+  if (leader === undefined && seats.length > 0) return ['trouble', 'no leader'];
+  if (spare === 0) return servers === 1 ? ['plain', 'one server'] : ['notice', 'none may fail'];
+  return ['well', `${spare} may fail`];
+}
+
+function ServiceCard({ service }: { readonly service: Service }): JSX.Element {
+  const { name, leader, servers, running, note, seats = [] } = service;
+  const [level, words] = spareOf(service);
+  const kind = seats.some(({ part }) => part === 'member') ? 'member' : 'voter';
+  const count = servers > 1 ? `${running} of ${servers} ${kind}s ${running === 1 ? 'runs' : 'run'}` : '';
+  return (
+    <div class="panel service" data-service={name}>
+      <header>
+        <h2>{serviceTitle(name)}</h2>
+        <span class="badge end" data-level={level}>
+          {words}
+        </span>
+      </header>
+      {seats.length > 0 ? <Seats seats={seats} /> : leader !== undefined && <p>{leader} leads.</p>}
+      <p class="faint">{[count, note].filter(Boolean).join(' · ')}</p>
+    </div>
+  );
+}
+
+const followersMax = 6;
+
+/** The leader, and a line from it to each other server. */
+function Seats({ seats }: { readonly seats: readonly Seat[] }): JSX.Element {
+  const leader = seats.find(({ part }) => part === 'leader');
+  const others = seats.filter((seat) => seat !== leader).toSorted((a, b) => byName(a.node, b.node));
+  const isCrowd = others.length > followersMax;
+  const worksLast = (a: Seat, b: Seat): number => Number(a.state === 'works') - Number(b.state === 'works');
+  const shown = isCrowd ? others.toSorted(worksLast).slice(0, followersMax - 2) : others;
+  const columns = shown.length + Number(isCrowd);
+  return (
+    <div class="seats">
+      {leader === undefined ? <div class="seat vacant">no leader</div> : <SeatBox seat={leader} />}
+      {columns > 0 && (
+        <svg viewBox={`0 0 ${columns * 2} 2`} preserveAspectRatio="none" class="wires" aria-hidden="true">
+          {leader !== undefined &&
+            shown.map(({ state }, index) => (
+              <path
+                key={index}
+                data-state={state}
+                d={`M${columns} 0C${columns} 1.4 ${index * 2 + 1} 0.6 ${index * 2 + 1} 2`}
+              />
+            ))}
+        </svg>
+      )}
+      <div class="followers">
+        {shown.map((seat, index) => (
+          <SeatBox key={index} seat={seat} />
+        ))}
+        {isCrowd && <div class="seat vacant">{others.length - shown.length} more</div>}
+      </div>
+    </div>
+  );
+}
+
+const byName = new Intl.Collator('en', { numeric: true }).compare;
+const partWords = { leader: 'leads', voter: 'votes', learner: 'no vote', member: 'member' } as const;
+/** The sign of a state, and what is said instead of the part. */
+const troubles: Readonly<Record<Seat['state'], readonly [sign: string, words?: string]>> = {
+  works: ['alive'],
+  waits: ['unready', 'waits'],
+  cut: ['silent', 'cut off'],
+  away: ['down', 'no answer'],
+  down: ['down', 'down'],
+  unknown: ['unknown', 'unknown'],
+};
+
+function SeatBox({ seat: { node, part, state } }: { readonly seat: Seat }): JSX.Element {
+  const [sign, words = partWords[part]] = troubles[state];
+  return (
+    <div class="seat" data-seat={node} data-part={part} data-state={state} title={`${node}, ${part}`}>
+      <b>{node}</b>{' '}
+      <span>
+        {part === 'leader' && state === 'works' ? <Crown /> : <StateSign state={sign} />}
+        {words}
+      </span>
+    </div>
+  );
+}
