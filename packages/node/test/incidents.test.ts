@@ -404,3 +404,23 @@ test('a leader that lasts for a second does not end a long outage', () => {
   );
   expect(log.lanes()[0]?.spans).toEqual([{ kind: 'outage', from: start + 10_000, to: start + 34_000 }]);
 });
+
+test('without swim, the death of the leader is an outage while no other server follows it', () => {
+  const log = logOf([0, 'n1', role(1, 'n2')], [0, 'n2', role(1, 'n2')], [10_300, 'n1', role(1, null)]);
+  const look = (n2: object, now: number) =>
+    log.look(
+      clusterModel(
+        {
+          nodes: [
+            { name: 'n1', isSelf: true, reach: 'ok' },
+            { name: 'n2', ...n2 },
+          ],
+        },
+        now,
+      ),
+      now,
+    );
+  look({ reach: 'ok' }, start + 10_000);
+  look({ reach: 'refused', silentSince: start + 10_000 }, start + 11_000);
+  expect(log.lanes()[0]?.spans).toEqual([{ kind: 'outage', from: start + 10_300, to: undefined }]);
+});

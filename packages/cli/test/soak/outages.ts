@@ -159,8 +159,6 @@ async function run(): Promise<void> {
   figures['largestErrorMs'] = Math.max(...errors);
   figures['headlines'] = judged.length;
   figures['headlinesThatDoNotKnow'] = judged.filter(({ claim }) => claim === 'unknown').length;
-  const seen = { planted, confirmed: Object.fromEntries(confirmed), headlines, overviews };
-  writeFileSync(join(machines.folder, 'seen.json'), JSON.stringify(seen));
 }
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const)
@@ -174,6 +172,10 @@ try {
   await servers.close();
 }
 if (problems.length === 0) rmSync(machines.folder, { recursive: true, force: true });
-else process.stderr.write(`Logs and data: ${machines.folder}\n`);
+else {
+  const seen = { planted, confirmed: Object.fromEntries(confirmed), headlines };
+  writeFileSync(join(machines.folder, 'seen.json'), JSON.stringify(seen));
+  process.stderr.write(`Logs, data and seen.json: ${machines.folder}\n`);
+}
 process.stdout.write(`${JSON.stringify({ schema: 'grp.soak.outages/1', planted, figures, problems })}\n`);
 process.exitCode = problems.length === 0 ? 0 : 8;

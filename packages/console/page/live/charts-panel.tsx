@@ -137,13 +137,13 @@ function paintOutages(plot: uPlot, { stretch, outages }: Marks, colour: string):
   const { ctx, bbox } = plot;
   const place = (at: number): number => plot.valToPos(Math.max(at, stretch.from) / 1_000, 'x', true);
   // One path, so that outages of several services at the same time are not darker.
-  const bands = new Path2D();
+  ctx.beginPath();
   for (const { from, to = stretch.to } of spansIn({ spans: outages }, stretch))
-    bands.rect(place(from), bbox.top, Math.max(2, place(to) - place(from)), bbox.height);
+    ctx.rect(place(from), bbox.top, Math.max(2, place(to) - place(from)), bbox.height);
   ctx.save();
   ctx.fillStyle = colour;
   ctx.globalAlpha = 0.2;
-  ctx.fill(bands);
+  ctx.fill();
   ctx.restore();
 }
 

@@ -173,7 +173,11 @@ export class IncidentLog {
       ({ group }) => group,
     );
     // What others say about a node counts only as long as the node has not told its own history.
-    const unheard = failures.flat().filter(({ node, downAt = 0 }) => (this.#heardAt.get(node) ?? 0) < downAt);
+    const unheard = failures.flat().filter(
+      ({ node, downAt = 0, backAt }) =>
+        // Without swim, a node counts as down from its last answer on.
+        (this.#heardAt.get(node) ?? 0) < downAt || (backAt === undefined && this.#silent.has(node)),
+    );
     const downtimes = [
       ...this.#downtimes,
       ...unheard.map(({ node, startedAt: from, backAt: to }) => ({ node, from, to, isPause: false })),
