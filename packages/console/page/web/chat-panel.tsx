@@ -246,7 +246,7 @@ function Log({ chat, room, self, at }: ChatPanelProps & { readonly room: string 
   );
 }
 
-function useResize(element: RefObject<HTMLElement>, onResize: () => void): void {
+function useResize(element: RefObject<HTMLElement | null>, onResize: () => void): void {
   useEffect(() => {
     const observer = new ResizeObserver(onResize);
     if (element.current !== null) observer.observe(element.current);
