@@ -141,7 +141,7 @@ async function labPictures(browser: Browser, url: string): Promise<void> {
   for (const [name, hash] of lessons) {
     const page = await openPage(browser, `${url}/${hash}`, {
       colorScheme: name === 'lab-elections' ? 'light' : 'dark',
-      viewport: { width: 1360, height: name === 'lab-compare' ? 1180 : 900 },
+      viewport: { width: 1360, height: name === 'lab-compare' ? 1300 : 900 },
     });
     await page.locator('canvas').first().waitFor();
     await sleep(700);
