@@ -23,7 +23,7 @@ export function claimOf(findings: readonly Finding[], node: string) {
   const words = findings.map(({ what, effect = '' }) => `${what}. ${effect}`.trim()).join(' ');
   const denies = ({ what }: Finding): boolean =>
     /^(?:No writes to|A new leader is being elected)/.test(what) ||
-    (what.includes('cannot write to') && what.includes(node));
+    (/cannot write to|not ready.*\(kv\)/.test(what) && what.includes(node));
   // A headline that does not mention the outage is as wrong as one that denies it.
   const isOpen = findings.some(({ what }) => what.startsWith('It is not known whether'));
   const claim = findings.some(denies) ? 'no writes' : isOpen ? 'unknown' : 'writes';

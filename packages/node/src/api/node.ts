@@ -113,7 +113,7 @@ interface NodeHandle {
   stop(options: { readonly leave: boolean; readonly timeoutMs?: number }): void;
   departure(): Promise<Departure>;
   readonly faults: FaultSet;
-  readonly registry: Registry;
+  readonly registry: Pick<Registry, 'contentType' | 'metrics'>;
   readonly routes: () => readonly RouteFacts[];
   /** Whether a request can see the reasons, too. */
   readonly isTrusted: (request: FastifyRequest) => boolean;

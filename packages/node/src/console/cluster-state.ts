@@ -66,7 +66,7 @@ export interface NodeRow {
   readonly reach: string;
   readonly reason: string;
   /** It has answered, but its status was not ready in time. */
-  readonly isMute: boolean;
+  readonly isMute?: boolean;
   /** Its last answer, if it does not answer now and has done so before. */
   readonly silentSince: number | undefined;
   readonly http: string | undefined;

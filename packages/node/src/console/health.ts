@@ -279,7 +279,7 @@ function ownFindings({ rows, raft }: ClusterModel): readonly Finding[] {
   const self = rows.find(({ isSelf }) => isSelf);
   if (self === undefined) return [];
   const { name, roles, notReady, isMute } = self;
-  if (isMute)
+  if (isMute === true)
     return [{ level: 'notice', what: `It is not known whether ${name} can write`, why: 'it is too busy to tell' }];
   const waiting = Object.entries(logs).flatMap(([group, { role }]) => {
     const reason = notReady.find((one) => one.role === role || (one.code === 'starting' && one.role === 'node'));
