@@ -73,7 +73,7 @@ test('a level rises at the first use, when all servers read it; then older serve
 
   const b = await start('b', [a]);
   await admit(b);
-  await b.stop();
+  await b.stop({ leave: false }); // a learner that leaves is removed from the group
   await expect.poll(refusal).toMatch(/grp raft remove b\.\w+ --group chat/);
   await untilReady([await start('b', [a])]);
   await expect(ann.as('no session').createRoom('board')).rejects.toMatchObject({ code: 'CHAT_NOT_LOGGED_IN' });

@@ -185,7 +185,7 @@ export interface DownOptions {
 export async function bringDown({ dir, timeoutMs }: DownOptions): Promise<ClusterDocument> {
   const state = await requireState(dir);
   const running = state.nodes.filter((node) => isAlive(node));
-  const stopping = new Set(running.map(({ id }) => id));
+  const stopping = new Set((running.length > 0 ? running : state.nodes).map(({ id }) => id));
   await updateState(dir, (current) =>
     (current?.nodes ?? []).map((node): ClusterNode =>
       stopping.has(node.id) ? { ...node, intended: 'stopped' } : node,

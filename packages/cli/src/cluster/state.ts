@@ -317,7 +317,10 @@ export async function resolveNode(
 ): Promise<{ readonly url: string; readonly isInstead: boolean }> {
   if (node !== undefined && !/^[A-Za-z][A-Za-z0-9-]*$/.test(node)) return { url: parseNodeUrl(node), isInstead: false };
   const state = await readState(dir);
-  const first = state?.nodes.find((one) => isAlive(one));
+  const nodes = state?.nodes ?? [];
+  // Until `cluster down`, a cluster whose nodes were all killed is still meant. A write must not go to another one.
+  const isKilled = nodes.every(({ intended }) => intended === 'killed');
+  const first = nodes.find((one) => isAlive(one)) ?? (isKilled ? nodes[0] : undefined);
   if (first === undefined && !/^n\d+$/.test(node ?? '')) {
     const isInstead = node === undefined && state !== undefined;
     return { url: `http://${node ?? '127.0.0.1'}:${defaultHttpPort}`, isInstead };
