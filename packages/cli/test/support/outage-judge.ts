@@ -22,10 +22,10 @@ export interface Headline extends ReturnType<typeof claimOf> {
 export function claimOf(findings: readonly Finding[], node: string) {
   const words = findings.map(({ what, effect = '' }) => `${what}. ${effect}`.trim()).join(' ');
   const denies = ({ what }: Finding): boolean =>
-    /^(?:No writes to|A new leader is being elected)/.test(what) ||
-    (/cannot write to|not ready.*\(kv\)/.test(what) && what.includes(node));
+    what.startsWith('No writes to') || (/cannot write to|not ready.*\(kv\)/.test(what) && what.includes(node));
   // A headline that does not mention the outage is as wrong as one that denies it.
-  const isOpen = findings.some(({ what }) => what.startsWith('It is not known whether'));
+  // An election says neither, because it can be over before a client notices it.
+  const isOpen = findings.some(({ what }) => /^(?:It is not known whether|A new leader is being elected)/.test(what));
   const claim = findings.some(denies) ? 'no writes' : isOpen ? 'unknown' : 'writes';
   return { claim, words, isTrouble: findings.some(({ level }) => level === 'trouble') };
 }
