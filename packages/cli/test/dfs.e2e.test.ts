@@ -78,7 +78,10 @@ test('a condition that does not hold, a file that is not there, and one that is 
   expect(none).toMatchObject({ code: 3, document: { error: { code: 'DFS_NOT_FOUND' } } });
   await untilRepaired(clients, { timeoutMs: 30_000 });
   const verified = { state: 'live', sha256: sha256(Buffer.from('c')) };
-  expect((await json('stat', 'c', '--verify')).document).toMatchObject({ replicas: [verified, verified, verified] });
+  // On a busy machine, the repair can make a fourth copy beside a late one. The master then drops it.
+  await expect
+    .poll(async () => (await json('stat', 'c', '--verify')).document)
+    .toMatchObject({ replicas: [verified, verified, verified] });
   expect((await json('rm', 'c', '--if-version', String(version))).code).toBe(0);
   await expect(getBytes(clients, 'c')).rejects.toMatchObject({ code: 'DFS_NOT_FOUND' });
   expect((await getBytes(clients, 'c', version)).content.toString()).toBe('c');

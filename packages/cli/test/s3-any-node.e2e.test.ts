@@ -157,6 +157,10 @@ describe.skipIf(!hasHosts)('one name for three hosts (needs root, ip, nft and un
       }
       writeFileSync(join(home, 'over'), '');
     })();
-    expect((await Promise.all([done, killed]))[0]).toEqual(clients.map(([name]) => [name, 'works']));
+    const [results] = await Promise.all([done, killed]);
+    // The list of second tries shows the message of an error, but no difference of values.
+    const failures = results.filter(([, result]) => result !== 'works').join(' ');
+    if (failures !== '') throw new Error(failures.replaceAll('\n', ' ').slice(-1_000));
+    expect(results).toHaveLength(clients.length);
   }, 600_000);
 });

@@ -333,7 +333,9 @@ test('a server that is lost is replaced: three replicas again', async () => {
     const holders = async (name: string): Promise<readonly string[]> => (await client.stat(name)).manifest.holders;
     const places = async (name: string): Promise<string> =>
       (await holders(name)).map((id) => (id === 'n2' ? 'lost' : 'live')).join();
-    await expect.poll(() => Promise.all(names.map(places))).toEqual(names.map(() => 'live,live,live'));
+    // A late copy of the put can be a fourth one. These servers send no heartbeats, so the master does not drop it.
+    const whole = expect.stringMatching(/^live,live,live(,live)?$/) as unknown;
+    await expect.poll(() => Promise.all(names.map(places))).toEqual(names.map(() => whole));
     for (const name of names) expect((await bytesOf(client.get(name).stream)).equals(content)).toBe(true);
   } finally {
     await five.close();
