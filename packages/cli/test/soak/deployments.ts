@@ -63,7 +63,8 @@ class Cluster {
       join(this.dir, name),
     ];
     if (seeds.length > 0) flags.push('--join', seeds.join(','));
-    if (this.role === 'kv') flags.push('--jobs', join(this.dir, 'jobs.json'));
+    // Without time to finish, a run that is cut off by SIGTERM is repeated on another node.
+    if (this.role === 'kv') flags.push('--jobs', join(this.dir, 'jobs.json'), '--shutdown-wait', '5s');
     const log = openSync(join(this.dir, `${name}.log`), 'a');
     host.child = spawn(process.execPath, [...grp, 'node', 'start', ...flags], { stdio: ['ignore', log, log] });
     closeSync(log);
