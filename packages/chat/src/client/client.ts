@@ -417,6 +417,8 @@ class CredentialsOfAnotherCopy extends ChannelCredentials {
  * the other.
  */
 const refreshMs = 10_000;
+/** The same while the client is in use. A fast deployment replaces all servers within seconds. */
+const busyRefreshMs = 1_000;
 const attemptMs = 2_000;
 
 interface DirectoryOptions {
@@ -445,7 +447,7 @@ class Directory {
 
   /** A server has answered. It is asked for the list if the last one is old. */
   reached(server: string): void {
-    if (this.#options.clock.now() - this.#refreshedAt < refreshMs) return;
+    if (this.#options.clock.now() - this.#refreshedAt < busyRefreshMs) return;
     void this.#ask(server);
     if (this.#timer !== undefined) return;
     this.#timer = setInterval(() => void this.#refresh(), refreshMs);
