@@ -115,6 +115,15 @@ describe('votes', () => {
   });
 });
 
+test('a new server is not told that it was removed', async () => {
+  const operator = await cluster('join');
+  const { view } = operator.platform.host('n2').keeper.answer({});
+  const fresh = view && { ...view, phase: 'new' as const, groupId: undefined };
+  const from = { node: 'n9', id: 'n9', peer: '10.0.0.9:7950', wantsIn: true, view: fresh };
+  const answer = operator.platform.host('n1').keeper.answer({ id: 'n9', configurationIndex: 0, from });
+  expect(answer.hasRemovedYou).toBe(false);
+});
+
 describe('identity', () => {
   const idsOf = ({ nodes, platform }: Operator) => new Set(nodes.map((name) => platform.host(name).keeper.finalId));
 
@@ -231,6 +240,8 @@ test('a listed server does not take the verdict of a starting server for that of
   ];
   for (const input of inputs) machine.step([input], 0);
   expect(listedBeginning(machine.state)).toBe('first-voter');
+  machine.step([{ type: 'answered', from: 'b:1', answer: { ...b('member'), hasRemovedYou: false, hasYou: false } }], 0);
+  expect(listedBeginning(machine.state)).toBe('new-server');
 });
 
 test('a server keeps facts about a limited number of addresses', () => {

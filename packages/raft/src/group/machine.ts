@@ -180,8 +180,8 @@ function observe(state: GroupState, status: RaftStatus | undefined): void {
     state.dropped = [...known].filter((id) => !hasServer(state, id)).slice(-removalsMax);
   }
   if (status?.leader !== undefined) state.ledAt = state.now;
-  // A leader sends only to servers of the group, so this server was added again.
-  if (status?.leader !== undefined && before?.leader === undefined) state.isRemoved = false;
+  // A leader sends only to servers of the group, so this server was added again, or the verdict was outdated.
+  if (status?.leader !== undefined && hasServer(state, status.id)) state.isRemoved = false;
   if (status?.leader !== before?.leader || status?.isCaughtUp !== before?.isCaughtUp) tellAll(state);
 }
 
@@ -420,7 +420,10 @@ function hasRemoved({ status, memory, options }: GroupState, id: ServerId, quest
   const { index, configuration } = status.committedConfiguration;
   // A leader that has removed itself knows this configuration. Index 0 is the first configuration of the group.
   if (index === 0 || index < question.configurationIndex || allServers(configuration).includes(id)) return false;
-  const theirs = question.from?.view?.groupId;
+  const view = question.from?.view;
+  // A new server may have been added by the time that it gets this answer.
+  if (view !== undefined && view.phase !== 'member') return false;
+  const theirs = view?.groupId;
   if (theirs === undefined || theirs.state === 'assigned') return true;
   if (theirs.value !== memory.groupId?.value) return false;
   // A server that the leader has only dropped is added again.

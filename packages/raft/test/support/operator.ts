@@ -117,6 +117,7 @@ export class Operator {
       await this.world.run(this.below(2) * this.below(2_000));
     }
     await this.untilReady();
+    await this.until('three voters', () => this.voters.length === 3 && this.configuration?.outgoing.length === 0);
     // From now on, each node finds all others, and none creates a group when its disk is empty.
     for (const name of names) this.platform.flags.set(name, this.flags);
     if (way === 'file') for (const name of names) await this.restart(name);
@@ -271,9 +272,10 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
     const name = isNamesake ? former : operator.add({ cluster: 'trial' });
     if (isNamesake) platform.start(name, { cluster: 'trial' }, { disk: 'empty' });
     await world.run(2_000);
-    // The cluster may have found the empty folder at once, and taken it in.
+    // The cluster may have found the node at once, and taken it in or refused it.
     if (platform.host(name).commands.every((command) => !command.startsWith('trial'))) {
       platform.flags.set(name, operator.flags);
+      await operator.restart(name, { disk: 'empty' });
       return;
     }
     await platform.stop(name);
