@@ -27,12 +27,14 @@ interface Waiting {
 
 /**
  * Between distant hosts, an entry takes long. So the next one is proposed after this time, even if the last one is not
- * committed.
+ * committed. With a longer time, clients would move in one crowd, and wait for each other at every step.
  */
-const entryEveryMs: Millis = 20;
+const entryEveryMs: Millis = 5;
+/** For so many entries without an answer, the pause grows by `entryEveryMs`, so that they do not pile up during an outage. */
+const entriesPerStep = 32;
 /**
  * Clients that got their answers together often send their next commands together. So the next entry waits for them, at
- * most for this share of the last entry's duration.
+ * most for this share of the last entry's duration, and for `entryEveryMs`.
  */
 const gatherShare = 0.25;
 /** Most additional bytes of a command in a batch. */
@@ -88,7 +90,8 @@ export class Batcher {
       const now = clock.now();
       const isFull = this.#waitingBytes >= entryBytesMax;
       const hasAll = this.#entries === 0 && (isFull || this.#waiting.length >= this.#expected);
-      const leavesAt = this.#entries === 0 ? this.#gatherUntil : this.#leftAt + entryEveryMs;
+      const pauseMs = entryEveryMs * Math.ceil(this.#entries / entriesPerStep);
+      const leavesAt = this.#entries === 0 ? this.#gatherUntil : this.#leftAt + pauseMs;
       if (!hasAll && now < leavesAt) return this.#wakeAt(leavesAt);
       this.#leftAt = now;
       const batch = this.#take();
@@ -125,7 +128,7 @@ export class Batcher {
     this.#entries--;
     this.#expected = this.#waiting.length + count;
     const now = this.#options.clock.now();
-    this.#gatherUntil = now + gatherShare * (now - this.#leftAt);
+    this.#gatherUntil = now + Math.min(entryEveryMs, gatherShare * (now - this.#leftAt));
     this.#next();
   }
 

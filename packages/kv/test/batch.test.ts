@@ -86,12 +86,30 @@ test('what comes while an entry is under way waits, and goes together into the n
   await answers[0];
   expect(entries).toHaveLength(2);
   // Over a long distance, the next entry does not wait for the answer.
-  wait(20);
+  wait(5);
   answers.push(ask('d'));
   await Promise.resolve();
   expect(entries).toHaveLength(3);
   for (const { commit } of entries.slice(1)) commit();
   expect((await Promise.all(answers)).map(({ revision }) => revision)).toEqual([2, 3, 4, 5]);
+});
+
+test('while the log does not answer, entries leave ever more rarely', async () => {
+  const { entries, ask, wait } = open();
+  const answers = [];
+  const counts = [];
+  for (let ms = 1; ms <= 5_000; ms++) {
+    answers.push(ask('a'));
+    await Promise.resolve();
+    wait(1);
+    if (ms === 100 || ms === 5_000) counts.push(entries.length);
+  }
+  expect(counts).toEqual([20, 237]);
+  wait(100);
+  answers.push(ask('a'));
+  await Promise.resolve();
+  for (const { commit } of entries) commit();
+  expect(await Promise.all(answers)).toHaveLength(5_001);
 });
 
 test('an entry has at most its size, and more than may wait is refused', async () => {
