@@ -67,6 +67,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     { file: 'dfs/src/meta/state', before: 'blobs: Map<string, BlobRecord>', after: 'blobs: any' },
     { file: 'dfs/src/meta/state', before: 'requests: Map<string, Remembered>', after: 'requests: any' },
     ...values('dfs/src/node/net/peer', 'export declare class Peer {', ['digestSoon']),
+    ...values('dfs/src/node/net/peer', 'export declare class Connection {', ['memoryOf']),
     {
       file: 'dfs/src/meta/state',
       before: 'addBlob(record: BlobRecord): void',
@@ -192,7 +193,17 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     ...values('dfs/src/nodejs/store/blob-writer', 'export declare class BlobWriter {', ['ended']),
     ...values('dfs/src/nodejs/net/peer', 'export declare class Peers {', ['isClosed']),
     ...values('dfs/src/nodejs/store/blob-store', 'export declare class BlobStore {', ['writing', 'keep']),
-    ...values('dfs/src/meta/state', 'export declare class MetaState {', ['bytesIn']),
+    ...values('dfs/src/meta/state', 'export declare class MetaState {', ['bytesIn', 'addPlainFile']),
+    ...values('dfs/src/nodejs/net/peer', 'export declare class Connection {', ['memoryOf']),
+    ...values('dfs/src/meta/tables', 'export declare class NameTable {', ['deferOrder', 'sortParts', 'resumeOrder']),
+    ...values(
+      'dfs/src/meta/blob-table',
+      'export declare class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {',
+      ['addPlain'],
+    ),
+    ...values('dfs/src/meta/state', 'declare class FileTable implements ReadonlyMap<string, FileRecord> {', [
+      'addPlain',
+    ]),
     ...values('kv/src/client/lock', 'export declare class KvLease implements AsyncDisposable {', ['keepWhileBlocked']),
     ...values('dfs/src/meta/meta', 'export declare class DfsMeta {', ['level', 'raiseLevel', 'isSnapshotDue']),
     ...values('chat/src/chat-machine', 'export declare class ChatMachine {', ['raiseLevel']),

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { closeSync, openSync, readdirSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
+import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { MetaReply } from '../../src/index.ts';
 import { scrub } from '../../src/nodejs/index.ts';
@@ -51,6 +52,51 @@ test.each([4_096, 2_500_000])('%i bytes are read into memory of the caller', asy
     code: 'DFS_REQUEST_INVALID',
   });
   expect(content.equals(await client.read('x'))).toBe(true);
+});
+
+describe('memory of the caller', () => {
+  const content = randomBytes(30_000_000);
+  const isIdle = (): boolean => cluster.nodes.every(({ server }) => server.status().transfers === 0);
+
+  async function stored() {
+    const client = cluster.client();
+    await client.put('x', content);
+    await until(() => cluster.meta.state.newest('x')?.holders?.length === 3 && isIdle());
+    return client;
+  }
+
+  test('has the right bytes although two copies are damaged', async () => {
+    const client = await stored();
+    for (const [index, { id }] of cluster.nodes.slice(1).entries()) {
+      const large = join(folder.above, id, 'large');
+      const file = openSync(join(large, readdirSync(large)[0] ?? ''), 'r+');
+      writeSync(file, Buffer.from('rot'), 0, 3, index * 4_000_000);
+      closeSync(file);
+    }
+    const into = new Uint8Array(content.length);
+    for (let round = 0; round < 3; round++)
+      expect(content.equals(await client.read('x', { into: into.fill(0), verify: 'frames' }))).toBe(true);
+  });
+
+  test('does not change after the read was aborted', async () => {
+    const client = await stored();
+    const into = Buffer.alloc(content.length);
+    const abort = new AbortController();
+    const read = client.read('x', { into, signal: abort.signal });
+    while (!into.subarray(0, 16).equals(content.subarray(0, 16))) await turn();
+    abort.abort();
+    await expect(read).rejects.toMatchObject({ code: 'DFS_ABORTED' });
+    into.fill(0);
+    await until(isIdle);
+    expect(into.equals(Buffer.alloc(into.length))).toBe(true);
+  });
+
+  test('that is too short ends the transfer at the server', async () => {
+    const client = await stored();
+    const read = client.read('x', { into: new Uint8Array(2_000_000) });
+    await expect(read).rejects.toMatchObject({ code: 'DFS_REQUEST_INVALID' });
+    await until(isIdle);
+  });
 });
 
 test('a file is read after a restart of all servers, before they have reported their copies', async () => {

@@ -121,7 +121,8 @@ export interface GetFileOptions {
 export interface ReadFileOptions extends Pick<GetFileOptions, 'version' | 'verify' | 'signal'> {
   /**
    * Memory for the content, which the result is then a part of. It must be long enough. New memory often takes more time
-   * than the transfer, so programs that read many large files should use the same memory again.
+   * than the transfer, so programs that read many large files should use the same memory again. After an error, it may have
+   * bytes that were not checked.
    */
   readonly into?: Uint8Array | undefined;
 }
@@ -185,9 +186,8 @@ export class DfsClient {
     const streams = options.streams ?? dialStreams();
     const peers = new Peers({ streams, config: transfer, clock });
     const buffers = new FrameBuffers();
-    const reusingPeers = new Peers({ streams, config: transfer, clock, buffers });
     const here = { local, near, store, incarnation: options.incarnation };
-    this.#context = { peers, reusingPeers, buffers, servers, ...here, clock, random, config, transfer, onFatal };
+    this.#context = { peers, buffers, servers, ...here, clock, random, config, transfer, onFatal };
     this.#closeStreams = options.streams === undefined ? () => streams.close() : async () => {};
     this.#meta = new MetaClient(this.#context);
     this.#parts = new PartTables(this.#meta);
@@ -273,11 +273,9 @@ export class DfsClient {
     const known = reply?.kind === 'found' && reply.holders.length > 0 ? reply : undefined;
     let memory = into;
     // The length is sure only with the first bytes. Until then, a newer version can replace the one that was found.
-    const run = this.#get(
-      name,
-      { known, version, verify, signal },
-      (length) => (memory ??= Buffer.allocUnsafe(length)),
-    );
+    const memoryOf = (length: number): Uint8Array =>
+      into ?? (memory = memory?.length === length ? memory : Buffer.allocUnsafe(length));
+    const run = this.#get(name, { known, version, verify, signal }, memoryOf);
     let bytes = 0;
     for await (const part of run.stream) bytes += (part as Uint8Array).length;
     return (memory ?? Buffer.alloc(0)).subarray(0, bytes);
@@ -337,7 +335,6 @@ export class DfsClient {
     this.#views.close();
     this.#meta.close();
     this.#context.peers.close();
-    this.#context.reusingPeers.close();
     await this.#closeStreams();
   }
 

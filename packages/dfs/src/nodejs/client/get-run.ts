@@ -127,7 +127,7 @@ export class GetRun {
   #read: { readonly number: number; readonly from: ServerId; readonly get: ActiveGet; bytes: number } | undefined;
   /** Content in the stream's buffer. The server may send more when the consumer reads on. */
   #uncredited = 0;
-  /** Bytes that were pushed to the stream. */
+  /** Bytes in the memory of `into` that were pushed to the stream. */
   #pushedBytes = 0;
   #isFull = false;
   #isOver = false;
@@ -304,8 +304,8 @@ export class GetRun {
   }
 
   #begin({ read: number, from, blob, offset, length }: Extract<GetEffect, { type: 'read' }>): void {
-    const { peers, reusingPeers, transfer, near, store } = this.#context;
-    const { onFailed, into } = this.#options;
+    const { peers, transfer, near, store } = this.#context;
+    const { onFailed } = this.#options;
     this.#uncredited = 0;
     if (this.#options.get.isWhole) this.#digest ??= createHash('sha256');
     const order = { blob, offset, length, windowBytes: transfer.windowBytes };
@@ -315,6 +315,7 @@ export class GetRun {
         if (bytes !== this.#found?.manifest.bytes)
           this.#driver.push({ type: 'read-failed', read: number, problem: 'bad' });
       },
+      memoryOf: (bytes) => (this.#read?.number === number ? this.#memoryOf(bytes) : undefined),
       onFrame: (frame) => this.#onFrame(number, frame),
       onEnd: () => {},
       onFailed: (_problem, { isDamaged, error }) => {
@@ -323,11 +324,10 @@ export class GetRun {
         this.#driver.push({ type: 'read-failed', read: number, problem });
       },
     };
-    const peer = (into === undefined ? peers : reusingPeers).at(from.address);
     const get =
       from.id === near && store !== undefined
         ? getHere(store, order, events)
-        : new IncomingGet(peer, order, events, length <= frameBytes / 4);
+        : new IncomingGet(peers.at(from.address), order, events, length <= frameBytes / 4);
     this.#read = { number, from: from.id, get, bytes: 0 };
   }
 
@@ -351,23 +351,28 @@ export class GetRun {
   }
 
   #push(part: Uint8Array): boolean {
-    let into: Uint8Array | undefined;
-    try {
-      into = this.#options.into?.(this.#found?.length ?? 0);
-    } catch (cause) {
-      this.#fail(cause); // the file is larger than the memory
-      return false;
-    }
-    const at = this.#pushedBytes;
+    if (this.#options.into === undefined) return this.stream.push(part);
+    const memory = this.#memoryOf(part.length);
+    if (memory === undefined) return false;
+    if (memory.buffer !== part.buffer || memory.byteOffset !== part.byteOffset) memory.set(part);
     this.#pushedBytes += part.length;
-    if (into === undefined) return this.stream.push(part);
-    if (this.#pushedBytes <= into.length) {
-      into.set(part, at);
-      return this.stream.push(into.subarray(at, this.#pushedBytes));
+    return this.stream.push(memory);
+  }
+
+  /** The place of the next bytes in the memory of `into`. If they do not fit, the get fails. */
+  #memoryOf(bytes: number): Uint8Array | undefined {
+    if (this.#isOver) return undefined;
+    try {
+      const into = this.#options.into?.(this.#found?.length ?? 0);
+      const end = this.#pushedBytes + bytes;
+      if (into === undefined || end <= into.length) return into?.subarray(this.#pushedBytes, end);
+      const problem = `the file has more than the ${into.length} bytes of the given memory`;
+      this.#fail(failureOf({ code: 'DFS_REQUEST_INVALID', context: { problem } }, this.#options.get.name));
+    } catch (cause) {
+      this.#fail(cause); // the file is larger than any memory
     }
-    const problem = `the file has more than the ${into.length} bytes of the given memory`;
-    this.#fail(failureOf({ code: 'DFS_REQUEST_INVALID', context: { problem } }, this.#options.get.name));
-    return false;
+    this.#onAbort();
+    return undefined;
   }
 
   /** The version no longer changes. */

@@ -24,9 +24,7 @@ import { dfsError } from '../../errors.ts';
 /** What the parts of a client share. */
 export interface ClientContext {
   readonly peers: Peers;
-  /** Receives content in memory that is used again when the listener returns. */
-  readonly reusingPeers: Peers;
-  /** This memory, and that for the frames of puts. */
+  /** Memory for the frames of puts. */
   readonly buffers: FrameBuffers;
   /** The first nodes to ask. */
   readonly servers: readonly string[];

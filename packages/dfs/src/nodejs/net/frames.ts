@@ -246,6 +246,8 @@ export interface FrameReaderOptions {
   readonly buffers?: FrameBuffers | undefined;
   /** The start value for the CRC of content, by request and frame number. Undefined: nobody waits for this content. */
   readonly seedOf?: ((request: number, index: number) => number | undefined) | undefined;
+  /** The memory in which the receiver wants the next content of a request. The content arrives there before its CRC is known. */
+  readonly memoryOf?: ((request: number, bytes: number) => Uint8Array | undefined) | undefined;
 }
 
 /** As much as Node.js reads at once into memory of its own. */
@@ -255,7 +257,7 @@ const scratchBytes = 65_536;
 export class FrameReader {
   readonly #options: FrameReaderOptions;
   #buffer: FrameBuffer | undefined;
-  /** The memory for the long content of the present frame: in `#buffer`, or new. */
+  /** The memory for the long content of the present frame: in `#buffer`, from `memoryOf`, or new. */
   #content: Uint8Array | undefined;
   /** The memory for all other bytes. Undefined: the stream does not ask for memory. */
   #scratch: Uint8Array | undefined;
@@ -281,7 +283,7 @@ export class FrameReader {
   /** False: the bytes are invalid, so the connection must end. */
   push(chunk: Uint8Array): boolean {
     let at = 0;
-    let isCopied = this.#options.buffers !== undefined && this.#scratch === undefined;
+    let isCopied = this.#scratch === undefined;
     while (at < chunk.length) {
       if (this.#headFilled < headerBytes) {
         const part = chunk.subarray(at, at + headerBytes - this.#headFilled);
@@ -325,6 +327,8 @@ export class FrameReader {
   }
 
   #prepare(contentBytes: number): void {
+    this.#content = this.#options.memoryOf?.(this.#request, contentBytes);
+    if (this.#content !== undefined) return;
     this.#buffer = this.#options.buffers?.take();
     if (this.#buffer !== undefined) this.#content = this.#buffer.content.subarray(0, contentBytes);
     else if (this.#scratch !== undefined) this.#content = Buffer.allocUnsafeSlow(contentBytes);

@@ -20,6 +20,8 @@ export interface ReceivedFrame {
 export interface IncomingGetEvents {
   /** The description of the copy, before its content. */
   onContent(content: Content): void;
+  /** The memory in which the next content may arrive, which saves a copy. It is valid only after `onFrame`. */
+  readonly memoryOf?: (bytes: number) => Uint8Array | undefined;
   onFrame(frame: ReceivedFrame): void;
   /** All requested content has arrived. */
   onEnd(): void;
@@ -96,6 +98,8 @@ export class IncomingGet {
     this.#request = this.#connection.begin({
       onFrame: (frame) => this.#heard(frame),
       seedOf: (index) => frameSeed(order.blob, index),
+      // After a cancel, the rest of a frame still arrives on the shared connection.
+      memoryOf: isSmall ? undefined : events.memoryOf,
       onGone: (problem) => this.#fail(problem, { isDamaged: false, error: undefined }),
     });
     this.#connection.session.send(kinds.get, this.#request, [bodies.get.encode(order)]);

@@ -24,6 +24,8 @@ export interface Heard {
   onFrame(frame: WireFrame): void;
   /** The start value for the CRC of content, by frame number. */
   seedOf?(index: number): number;
+  /** See `FrameReaderOptions.memoryOf`. */
+  readonly memoryOf?: ((bytes: number) => Uint8Array | undefined) | undefined;
   /** The connection has ended or failed. */
   onGone(problem: string): void;
 }
@@ -49,6 +51,10 @@ export class Connection {
 
   seedOf(request: number, index: number): number | undefined {
     return this.#heard.get(request)?.seedOf?.(index);
+  }
+
+  memoryOf(request: number, bytes: number): Uint8Array | undefined {
+    return this.#heard.get(request)?.memoryOf?.(bytes);
   }
 
   get isGone(): boolean {
@@ -286,6 +292,7 @@ export class Peer {
         windowBytes: config.windowBytes,
         buffers,
         seedOf: (request, index) => connection.seedOf(request, index),
+        memoryOf: (request, bytes) => connection.memoryOf(request, bytes),
         onFrame: (frame) => {
           this.#heardCount++;
           onFrame(frame);

@@ -35,6 +35,8 @@ export interface SessionOptions {
   readonly buffers?: FrameBuffers | undefined;
   /** See `FrameReaderOptions.seedOf`. */
   readonly seedOf?: FrameReaderOptions['seedOf'];
+  /** See `FrameReaderOptions.memoryOf`. */
+  readonly memoryOf?: FrameReaderOptions['memoryOf'];
   readonly onHello?: (hello: Hello) => void;
   readonly onFrame: (frame: WireFrame, session: Session) => void;
   /** Called once. `why`: what the peer has done wrong, if anything. */
