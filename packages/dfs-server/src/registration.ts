@@ -27,6 +27,8 @@ const abilities = { storesInline: true, keepsDetails: true };
 const heartbeatMs = 1_000;
 const retryMs = 100;
 const retryMaxMs = 1_000;
+/** The node is not ready until it has joined. */
+const joinRetryMaxMs = 250;
 /** A report of more blobs would keep the leader busy for too long. */
 const pageBlobs = 1_000;
 /** A smaller blob has no file of its own, which could be missing. */
@@ -181,7 +183,7 @@ export class Registration {
     const { node, address, zone, store, ask, random, clock } = this.#options;
     const { signal } = this.#stop;
     const runId = blobIdFrom(random);
-    for (let pauseMs = retryMs; !signal.aborted; pauseMs = Math.min(2 * pauseMs, retryMaxMs)) {
+    for (let pauseMs = retryMs; !signal.aborted; pauseMs = Math.min(2 * pauseMs, joinRetryMaxMs)) {
       const { freeBytes } = store.status();
       const reply = await ask({ kind: 'join', node, life: runId, address, zone, freeBytes });
       if (reply.kind === 'joined') return reply.incarnation;

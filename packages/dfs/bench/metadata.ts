@@ -19,7 +19,7 @@ const { values } = parseArgs({
 const fileCount = Number(values.files);
 const hex = (bytes: number): string => randomBytes(bytes).toString('hex');
 /** As raft reads a snapshot from the disk. */
-const pieceBytes = 65_536;
+const pieceBytes = 262_144;
 
 function threadMs(): number {
   const { user, system } = process.threadCpuUsage();

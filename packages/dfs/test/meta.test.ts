@@ -326,6 +326,38 @@ describe('a snapshot', () => {
     expect(copy.meta.snapshot()).toEqual(snapshot);
   });
 
+  test('of many files of all kinds gives the same lists, records and sums', () => {
+    const log = new Log();
+    log.join(3);
+    const kinds = [
+      {},
+      { keep: 1, attributes: '{"t":"größe 🔑"}' },
+      { attributes: '' },
+      { author: 'Ann' },
+      { bytes: 0 },
+    ];
+    for (let blob = 1; blob <= 6_000; blob++) {
+      const name = `${['a', 'ä', '🔑', '\uffee'][blob % 4]}/${(blob * 7_919) % 5_500}`;
+      log.put(name, blob, ['n1', 'n2', 'n3'].slice(blob % 2), kinds[blob % kinds.length]);
+    }
+    // The last record of this file has one version.
+    for (let blob = 1; blob <= 1_001; blob++) log.put('long', 10_000 + blob, ['n1', 'n2'], { keep: 2_000 });
+    const copy = new Log();
+    for (const [index, piece] of [...log.meta.snapshotPieces(), new Uint8Array(0)].entries())
+      copy.meta.restorePiece(piece, { isFirst: index === 0, isLast: piece.length === 0 });
+    copy.index = log.index;
+    const seen = ({ meta: { state } }: Log) => ({
+      names: [...state.namesWith('', '')],
+      files: [...state.files.values()],
+      found: [...log.meta.state.blobs.keys()].map((blob) => state.blobs.get(blob)),
+      sums: [state.bytes, state.versionCount, state.bytesIn('ä/'), state.blobs.deficientCount],
+      held: Array.from(state.servers.values(), ({ heldBytes }) => heldBytes),
+    });
+    for (const one of [log, copy]) one.put('a/new', 20_000, ['n1', 'n2']);
+    expect(seen(copy)).toEqual(seen(log));
+    expect(copy.meta.state.files.countOf('long')).toBe(1_001);
+  });
+
   test('that is damaged is refused, and the state stays', () => {
     const log = busyLog();
     const before = log.meta.snapshot();

@@ -19,8 +19,8 @@ import {
 import { readConfiguration, writeConfiguration, type PayloadCodec } from './payload.ts';
 
 const readBytes = 1_048_576;
-/** Bytes of a snapshot that the state machine restores at once. More would block the process for too long. */
-const restoredBytes = 65_536;
+/** Bytes of a snapshot that the state machine restores at once. The storage reads and checks so many in any case. */
+const restoredBytes = 262_144;
 /** Entries that are kept in memory after a start, and their bytes. */
 const tailEntriesMax = 4_096;
 const tailBytesMax = 4_194_304;

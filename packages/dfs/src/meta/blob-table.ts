@@ -1,5 +1,6 @@
 import { defined, invariant } from '@grp/core';
 import type { BlobId, Details, ServerId } from '../model.ts';
+import type { PlainFile } from './plain-file.ts';
 import type { BlobRecord } from './records.ts';
 import {
   Chunks,
@@ -11,6 +12,7 @@ import {
   Texts,
   wordsOf,
   writeHex,
+  writeWords,
   type Slot,
 } from './tables.ts';
 
@@ -154,21 +156,27 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     const index = slot % chunkSlots;
     writeHex(record.blob, chunk.words, { from: index * recordWords, words: idWords });
     writeHex(record.sha256, chunk.words, { from: index * recordWords + idWords, words: sha256Words });
-    const from = numbersOf(slot);
-    chunk.numbers[from + field.version] = record.version;
-    chunk.numbers[from + field.bytes] = record.bytes;
-    chunk.numbers[from + field.at] = record.at;
-    chunk.numbers[from + field.changedAt] = record.changedAt;
-    chunk.names[index] = 1 + this.#names.add(record.name);
-    const { author, attributes, parts } = record;
-    // A chunk without attributes or details needs no memory for them.
-    if (attributes !== undefined) chunk.attributes ??= new Texts();
-    chunk.attributes?.set(slot, attributes);
+    this.#describe(slot, record);
+    const { author, parts } = record;
+    // A chunk without details needs no memory for them.
     const details = (author ?? parts) === undefined ? undefined : defined({ author, parts });
     if (details !== chunk.details[index]) chunk.details[index] = details;
     if (known === undefined) this.#index.add(this.#firstWordAt(slot), slot);
     else this.#leaveGroup(slot);
     return this.#enterGroup(slot, record);
+  }
+
+  /** Adds a record that is not there yet. Returns its slot. */
+  addPlain(file: PlainFile): Slot {
+    this.#last = this.#lastSlot = undefined;
+    const slot = this.#free.pop() ?? this.#slotCount++;
+    const { words } = this.#chunks.changeable(slot);
+    writeWords(file.blob, words, (slot % chunkSlots) * recordWords);
+    writeWords(file.sha256, words, (slot % chunkSlots) * recordWords + idWords);
+    this.#describe(slot, file);
+    this.#index.add(this.#firstWordAt(slot), slot);
+    this.#enterGroup(slot, file);
+    return slot;
   }
 
   /** Changes the holders of one blob. */
@@ -244,6 +252,18 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   capture(): (slot: Slot) => BlobRecord {
     const [chunkOf, groups, name] = [this.#chunks.capture(), [...this.#groups], this.#names.capture()];
     return (slot) => recordAt(chunkOf(slot), slot, { groups, name });
+  }
+
+  #describe(slot: Slot, { name, version, bytes, at, changedAt, attributes }: BlobRecord | PlainFile): void {
+    const chunk = this.#chunks.changeable(slot);
+    const from = numbersOf(slot);
+    chunk.numbers[from + field.version] = version;
+    chunk.numbers[from + field.bytes] = bytes;
+    chunk.numbers[from + field.at] = at;
+    chunk.numbers[from + field.changedAt] = changedAt;
+    chunk.names[slot % chunkSlots] = 1 + this.#names.add(name);
+    if (attributes !== undefined) chunk.attributes ??= new Texts();
+    chunk.attributes?.set(slot, attributes);
   }
 
   #enterGroup(

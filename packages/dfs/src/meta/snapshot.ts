@@ -2,6 +2,7 @@ import { defined } from '@grp/core';
 import { dfsError } from '../errors.ts';
 import {
   blob,
+  blobs,
   bool,
   create,
   decodeShape,
@@ -20,6 +21,7 @@ import {
 } from '@grp/core/wire';
 import { partsShape } from '../messages.ts';
 import { deletionShape, type Deletion } from './commands.ts';
+import { readPlainFile } from './plain-file.ts';
 import type { FileRecord, Remembered, VersionRecord } from './records.ts';
 import { versionsPerRecord, type MetaState } from './state.ts';
 
@@ -72,19 +74,21 @@ const requestShape = message({
 
 const inlineShape = message({ blob: hex(1), content: blob(2), storedBy: texts(3) });
 
-const snapshotShape = message({
+const snapshotFields = {
   format: uint(1),
   position: uint(2),
   serversChangedAt: uint(3),
   tombstoneFloor: uint(4),
   servers: list(5, serverShape),
-  files: list(6, fileShape),
   tombstones: list(7, deletionShape),
   requests: list(8, requestShape),
   inline: list(9, inlineShape),
-});
+};
+const snapshotShape = message({ ...snapshotFields, files: list(6, fileShape) });
+/** `restoreFile` decodes each file. */
+const restoredShape = message({ ...snapshotFields, files: blobs(6) });
 
-type Snapshot = ValueOf<typeof snapshotShape>;
+type Snapshot = ValueOf<typeof restoredShape>;
 
 /** Each piece of a snapshot has some of these lists. */
 const nothing = create(snapshotShape);
@@ -92,6 +96,8 @@ const nothing = create(snapshotShape);
 /** Versions, deletions or requests in one piece: about 50 KB. */
 const itemsPerPiece = 256;
 const inlinePerPiece = 4;
+/** About 20 ms. The requests in a snapshot of a million files have enough pieces for all parts. */
+const sortedPerPiece = 200;
 
 /**
  * The present state, in the wire format of `proto/grp/dfs/v1/log.proto`. Later commands may be applied while the pieces
@@ -150,6 +156,7 @@ export class SnapshotRestorer {
 
   constructor(state: MetaState) {
     this.#state = state;
+    state.names.deferOrder();
   }
 
   /** @throws GrpError DFS_SNAPSHOT_INVALID */
@@ -158,16 +165,19 @@ export class SnapshotRestorer {
     const end = wholeFieldsBytes(bytes);
     this.#rest = bytes.slice(end);
     if (end === 0) return;
-    const part = decodeShape(snapshotShape, bytes.subarray(0, end));
+    const part = decodeShape(restoredShape, bytes.subarray(0, end));
     if (part === undefined) throw invalid('its bytes are no snapshot');
     if (!this.#hasBegun && !formats.includes(part.format)) throw invalid(`it has format ${part.format}`);
     this.#hasBegun = true;
     restorePart(this.#state, part);
+    // The files have ended. To sort all the rest in `finish` would be too long a pause.
+    if (part.requests.length > 0) this.#state.names.sortParts(sortedPerPiece);
   }
 
   /** @throws GrpError DFS_SNAPSHOT_INVALID */
   finish(): MetaState {
     if (!this.#hasBegun || this.#rest.length > 0) throw invalid('its bytes are no snapshot');
+    this.#state.names.resumeOrder();
     return this.#state;
   }
 }
@@ -209,7 +219,12 @@ function storedRequest([requestId, outcome]: readonly [string, Remembered]): Val
     : { ...common, deleted: false, holders: outcome.holders };
 }
 
-function restoreFile(state: MetaState, { name, keep, versions }: StoredFile): void {
+function restoreFile(state: MetaState, encoded: Uint8Array): void {
+  const plain = readPlainFile(encoded);
+  if (plain !== undefined && !state.files.has(plain.name)) return state.addPlainFile(plain);
+  const file = decodeShape(fileShape, encoded);
+  if (file === undefined) throw invalid('its bytes are no snapshot');
+  const { name, keep, versions } = file;
   if (versions.length === 0) throw invalid('a file has no version');
   const kept = versions.map((stored): VersionRecord => {
     // Field by field, which takes a fraction of the time of a spread.

@@ -4,6 +4,7 @@ import type { CommandOf } from './commands.ts';
 import { BlobTable, type BlobCopies, type BlobGroup } from './blob-table.ts';
 import { Chunks, chunkSlots, hexAt, NameTable, Rings, SlotIndex, wordsOf, type Slot } from './tables.ts';
 import { InlineContent } from './inline-content.ts';
+import type { PlainFile } from './plain-file.ts';
 import {
   keepsAll,
   type BlobRecord,
@@ -29,6 +30,10 @@ const leftPrefix = `${ownPrefix}left/`;
 /** The first folder of a name; for the store's own files, the whole folder. */
 function folderOf(name: string): string {
   return name.slice(0, 1 + (name.startsWith(ownPrefix) ? name.lastIndexOf('/') : name.indexOf('/')));
+}
+
+function lengthOf({ blob, bytes, parts }: VersionRecord): number {
+  return blob === undefined ? 0 : (parts?.bytes ?? bytes);
 }
 
 /** The replicated state and its indexes. The methods keep both consistent; `apply.ts` decides what is allowed. */
@@ -106,7 +111,7 @@ export class MetaState {
     );
     this.versionCount++;
     this.bytes += record.bytes;
-    this.#countInFolder(name, record, 1);
+    this.#countInFolder(name, lengthOf(record));
     if ((record.attributes ?? record.parts) !== undefined) this.hasDetails = true;
     for (const version of this.files.add(name, record, keep)) this.#drop(name, version);
     this.#noteRemoval(name);
@@ -122,8 +127,18 @@ export class MetaState {
   /** Adds a file from a snapshot, or further versions of one. */
   extendFile(file: FileRecord): void {
     this.files.extend(file);
-    for (const version of file.versions) this.#countInFolder(file.name, version, 1);
+    for (const version of file.versions) this.#countInFolder(file.name, lengthOf(version));
     this.#noteRemoval(file.name);
+  }
+
+  /** Adds a file from a snapshot, whose name and blob are new. */
+  addPlainFile(file: PlainFile): void {
+    const { name, keep, bytes, holders } = file;
+    this.files.addPlain(name, keep, this.blobs.addPlain(file));
+    this.versionCount++;
+    this.bytes += bytes;
+    for (const node of holders) this.#count(node, bytes);
+    this.#countInFolder(name, bytes);
   }
 
   /** @param isEmptied its parts belong to another file now */
@@ -278,18 +293,17 @@ export class MetaState {
     else this.removed.delete(name);
   }
 
-  #countInFolder(name: string, { blob, bytes, parts }: VersionRecord, sign: 1 | -1): void {
+  #countInFolder(name: string, length: number): void {
     const folder = folderOf(name);
-    const length = blob === undefined ? 0 : (parts?.bytes ?? bytes);
     if (folder === '' || length === 0) return;
-    const sum = this.bytesIn(folder) + sign * length;
+    const sum = this.bytesIn(folder) + length;
     if (sum === 0) this.#folders.delete(folder);
     else this.#folders.set(folder, sum);
   }
 
   #drop(file: string, record: VersionRecord, isEmptied = false): void {
     const { blob, bytes, parts } = record;
-    this.#countInFolder(file, record, -1);
+    this.#countInFolder(file, -lengthOf(record));
     this.versionCount--;
     this.bytes -= bytes;
     if (blob !== undefined) this.bury(blob, []);
@@ -399,6 +413,11 @@ class FileTable implements ReadonlyMap<string, FileRecord> {
     const known = this.#manyOf(name).versions;
     for (const version of versions) known.push(this.#keptVersion(version));
     this.#keep(name, { keep, versions: known });
+  }
+
+  /** Adds a file with one version, whose blob is in this slot. */
+  addPlain(name: string, keep: number, slot: Slot): void {
+    this.#keep(name, { keep, versions: [slot] });
   }
 
   /** Adds the newest version, whose blob is in the table of blobs. Returns the versions beyond the limit. */

@@ -75,16 +75,22 @@ export class Texts {
     return start === 0 ? undefined : textIn(this.#bytes, start, this.#ends[slot % chunkSlots] as number);
   }
 
-  set(slot: Slot, text: string | undefined): void {
+  /** @param text bytes must be UTF-8 */
+  set(slot: Slot, text: string | Uint8Array | undefined): void {
     const index = slot % chunkSlots;
     this.#unusedBytes += (this.#ends[index] as number) - (this.#starts[index] as number);
     this.#starts[index] = this.#ends[index] = 0;
     if (text === undefined) return;
     // A character has at most three bytes. To write them in place is much faster than to make an array for them.
-    if (this.#end + 3 * text.length > this.#bytes.length) this.#makeRoom(3 * text.length);
-    const { written } = encoder.encodeInto(text, this.#bytes.subarray(this.#end));
+    const bytesMax = typeof text === 'string' ? 3 * text.length : text.length;
+    if (this.#end + bytesMax > this.#bytes.length) this.#makeRoom(bytesMax);
     this.#starts[index] = this.#end;
-    this.#ends[index] = this.#end += written;
+    if (typeof text === 'string') this.#end += encoder.encodeInto(text, this.#bytes.subarray(this.#end)).written;
+    else {
+      this.#bytes.set(text, this.#end);
+      this.#end += text.length;
+    }
+    this.#ends[index] = this.#end;
   }
 
   /** The bytes of a text, until the next change. */
@@ -100,7 +106,9 @@ export class Texts {
 
   #makeRoom(bytes: number): void {
     const former = this.#bytes;
-    this.#bytes = new Uint8Array(Math.ceil(1.25 * (this.#end - this.#unusedBytes + bytes)) + 64);
+    const needed = this.#end - this.#unusedBytes + bytes;
+    // Small arrays grow faster, because each new one costs more than its bytes.
+    this.#bytes = new Uint8Array(Math.ceil(1.25 * needed) + Math.min(2 * needed, 4_096));
     if (this.#unusedBytes === 0) return this.#bytes.set(former.subarray(0, this.#end));
     this.#end = 1;
     this.#unusedBytes = 0;
@@ -141,6 +149,8 @@ export class NameTable {
   readonly #bounds: Uint8Array[] = [new Uint8Array(0)];
   /** 1: the name is hidden. In arrays of their own, so that a list passes over a million of them in a few milliseconds. */
   readonly #hidden: Uint8Array[] = [];
+  /** After `deferOrder`: the parts that end with unsorted names, and how many names are before these. */
+  #unsorted: Map<Slot[], number> | undefined;
 
   /** The name in a slot in use. */
   at(slot: Slot): string {
@@ -169,10 +179,34 @@ export class NameTable {
     const bytes = texts.view(slot);
     const at = this.#partOf(bytes);
     const part = this.#sorted[at] as Slot[];
-    part.splice(this.#positionIn(part, bytes), 0, slot);
+    if (this.#unsorted?.has(part) === false) this.#unsorted.set(part, part.length);
+    if (this.#unsorted === undefined) part.splice(this.#positionIn(part, bytes), 0, slot);
+    else part.push(slot);
     if (part.length > sortedMax) this.#split(at);
     this.#lastSlot = slot;
     return slot;
+  }
+
+  /**
+   * For very many new names: they are sorted part by part, in the CPU cache, which takes a fraction of the time. Nothing may be
+   * deleted or listed until `resumeOrder`.
+   */
+  deferOrder(): void {
+    this.#unsorted ??= new Map();
+  }
+
+  /** Does a share of the work of `resumeOrder`. */
+  sortParts(count: number): void {
+    let left = count;
+    for (const part of this.#unsorted?.keys() ?? []) {
+      if (left-- === 0) return;
+      this.#sort(part);
+    }
+  }
+
+  resumeOrder(): void {
+    this.sortParts(Infinity);
+    this.#unsorted = undefined;
   }
 
   delete(name: string): void {
@@ -216,7 +250,15 @@ export class NameTable {
     return (slot) => chunkOf(slot).get(slot) as string;
   }
 
+  #sort(part: Slot[]): void {
+    const sortedCount = this.#unsorted?.get(part) ?? part.length;
+    this.#unsorted?.delete(part);
+    for (const slot of part.splice(sortedCount))
+      part.splice(this.#positionIn(part, this.#chunks.of(slot).view(slot)), 0, slot);
+  }
+
   #split(at: number): void {
+    this.#sort(this.#sorted[at] as Slot[]);
     const later = (this.#sorted[at] as Slot[]).splice(sortedMax >> 1);
     const first = later[0] as Slot;
     this.#sorted.splice(at + 1, 0, later);
@@ -260,7 +302,8 @@ function wordAt(digits: string, at: number): number {
   let word = 0;
   for (let index = at; index < at + 8; index++) {
     const code = digits.charCodeAt(index);
-    word = (word << 4) | (code <= 0x39 ? code & 15 : (code + 9) & 15);
+    // Letters have bit 6. Without a branch, which the processor would guess wrong for every third digit.
+    word = (word << 4) | ((code + 9 * (code >> 6)) & 15);
   }
   return word >>> 0;
 }
@@ -272,6 +315,12 @@ export function wordsOf(id: string): readonly [number, number, number, number] {
 
 export function writeHex(text: string, into: Uint32Array, { from, words }: { from: number; words: number }): void {
   for (let word = 0; word < words; word++) into[from + word] = wordAt(text, 8 * word);
+}
+
+/** As `writeHex`, from the bytes that the digits stand for. */
+export function writeWords(bytes: Uint8Array, into: Uint32Array, from: number): void {
+  let word = 0;
+  for (let at = 0; at < bytes.length; at++) into[from + (at >> 2)] = word = (word << 8) | (bytes[at] as number);
 }
 
 /** The digits of at most eight words. */
