@@ -1,6 +1,7 @@
-// The table of `docs/speed.md`: every headline figure beside the peers that are installed, in at most 20 minutes.
-// `npm run bench -- all [SECTION…] [--turns 5] [--alone] [--json] [--page FILE] [--save FILE] [--compare FILE]`
-//   SECTION    a name from `sections.ts`; without one, all sections run
+// The table of `docs/speed.md`: every headline figure beside the peers that are installed.
+// `npm run bench -- all [SECTION…] [--long] [--turns 5] [--alone] [--json] [--page FILE] [--save FILE] [--compare FILE]`
+//   SECTION    a name from `sections.ts`; without one, all but the long sections run, in at most 20 minutes
+//   --long     also the long sections: restarts with much data, a refill, and a network, which needs root
 //   --alone    measures no peer
 //   --page     also writes the table between the two markers of this page
 //   --save     also writes the JSON document, which has the value of every turn, to this file
@@ -9,7 +10,7 @@
 // Exit code 1 if a section fails.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
@@ -35,6 +36,7 @@ const { values, positionals } = parseArgs({
   options: {
     ...turnOptions,
     large: { type: 'boolean', default: false },
+    long: { type: 'boolean', default: false },
     page: { type: 'string' },
     save: { type: 'string' },
     compare: { type: 'string' },
@@ -42,19 +44,18 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
 });
 const turns = Number(values.turns);
-/** A section that takes so long hangs. */
-const sectionMsMax = Math.max(turns, 5) * (values.large ? 4 : 2) * 60_000;
 const env = { ...process.env, PATH: `${process.env['PATH']}:/usr/sbin:/usr/local/sbin` };
 
 /** The rows that a section printed. Its exit code tells only whether the figures met its own limits. */
-async function runOnce({ name, of }: Section, args: readonly string[]): Promise<readonly Figure[]> {
+async function runOnce({ name, of, isLong }: Section, args: readonly string[]): Promise<readonly Figure[]> {
   const path = fileURLToPath(new URL(`../../${of}/bench/${name}.ts`, import.meta.url));
   const child = spawn(process.execPath, [...process.execArgv, path, ...args], {
     env,
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const stop = (): void => void child.kill('SIGTERM');
-  const timer = setTimeout(stop, sectionMsMax);
+  // A section that takes so long hangs.
+  const timer = setTimeout(stop, Math.max(turns, 5) * (values.large || isLong === true ? 4 : 2) * 60_000);
   process.once('exit', stop);
   const [output, [code, signal]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
   process.off('exit', stop);
@@ -72,6 +73,13 @@ async function runSection(section: Section): Promise<readonly Figure[]> {
   return joined(figures);
 }
 
+/** The time that all cores have worked so far, and the part of it that was steal time. Only Linux reports it. */
+function cpuTicks(): { readonly busy: number; readonly stolen: number } {
+  const line = existsSync('/proc/stat') ? readFileSync('/proc/stat', 'utf8').split('\n', 1)[0] : '';
+  const [user = 0, nice = 0, system = 0, , , hard = 0, soft = 0, stolen = 0] = (line?.match(/\d+/g) ?? []).map(Number);
+  return { busy: user + nice + system + hard + soft + stolen, stolen };
+}
+
 function refuse(message: string): never {
   process.stderr.write(`${message}\n`);
   process.exit(2);
@@ -87,10 +95,12 @@ if (values.page !== undefined) pageWith(readFileSync(values.page, 'utf8'), '');
 const before = values.compare === undefined ? undefined : (JSON.parse(readFileSync(values.compare, 'utf8')) as Run);
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
 
-const [startedAt, loadBefore] = [new Date(), load()];
+const [startedAt, loadBefore, ticksBefore] = [new Date(), load(), cpuTicks()];
 const table: Figure[] = [];
 const failed: Run['failed'][number][] = [];
-for (const section of known.filter(({ name }) => positionals.length === 0 || positionals.includes(name))) {
+const isWanted = ({ name, isLong }: Section): boolean =>
+  positionals.length > 0 ? positionals.includes(name) : values.long || isLong !== true;
+for (const section of known.filter(isWanted)) {
   const from = Date.now();
   process.stderr.write(`${section.name} …\n`);
   try {
@@ -107,6 +117,7 @@ const versions = (values.alone ? [] : Object.entries(peers)).map(([peer, [comman
   const { stdout, error } = spawnSync(command, [argument], { encoding: 'utf8', env });
   return { peer, version: error === undefined ? `${peer} ${/\d+(\.\d+)+/.exec(stdout)?.[0]}` : undefined };
 });
+const ticks = cpuTicks();
 const run: Run = {
   startedAt: startedAt.toISOString(),
   minutes: round((Date.now() - startedAt.getTime()) / 60_000, 1),
@@ -114,6 +125,7 @@ const run: Run = {
   machine: {
     ...machineOf(loadBefore),
     memoryGiB: Math.round(totalmem() / 1_073_741_824),
+    stealPercent: round((100 * (ticks.stolen - ticksBefore.stolen)) / Math.max(1, ticks.busy - ticksBefore.busy), 1),
     peers: versions.flatMap(({ version }) => version ?? []),
   },
   table,

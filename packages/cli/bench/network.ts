@@ -30,9 +30,7 @@ import type { SitePlan, SiteResult } from './network-site.ts';
 
 const { values } = parseArgs({
   options: {
-    json: turnOptions.json,
-    alone: turnOptions.alone,
-    turns: turnOptions.turns,
+    ...turnOptions,
     parts: { type: 'string', default: 'writes,files,alarms' },
     links: { type: 'string', default: '1,20,80,20/1' },
     minutes: { type: 'string', default: '10' },
@@ -54,7 +52,7 @@ async function measureWrites(links: readonly Link[]): Promise<void> {
     const name = nameOf(link);
     const what = `${name}: put, 1 client at the leader, latency`;
     const latency = figureOf({ what, unit: 'ms', isLessBetter: true }, one, ({ p50Ms }) => p50Ms);
-    const quantity = { what: `${name}: put, 1,000 clients, throughput`, unit: '/s' };
+    const quantity = { what: `${name}: put, 1,000 clients`, unit: '/s' };
     const throughput = figureOf(quantity, many, ({ writesPerSecond }) => writesPerSecond);
     record(latency, throughput);
     if (link.lossPercent > 0) continue;
@@ -71,9 +69,9 @@ async function measureFiles(links: readonly Link[]): Promise<void> {
   for (const link of links.filter(({ lossPercent }) => lossPercent === 0)) {
     const { puts } = await onSite('files', { ...link, megabits });
     const what = `${nameOf(link)}, ${megabits} Mbit/s: put 64 MiB`;
-    const rate = figureOf({ what: `${what}, throughput`, unit: 'MB/s' }, puts, (put) => put.megabytesPerSecond);
+    const rate = figureOf({ what, unit: 'MB/s' }, puts, (put) => put.megabytesPerSecond);
     const share = figureOf({ what: `${what}, use of the link`, unit: '%' }, puts, (put) => put.linkPercent);
-    record(rate, share);
+    record(rate, ...(values.table ? [] : [share]));
     limits.push(...atLeast(`${what}: percent of the link`, 80, round(median(share.grp), 1)));
     // A client that sends every copy itself also fills the link.
     const plain = rate.peers?.['TCP from server to server'];

@@ -1,6 +1,7 @@
 // What a node takes: `npm run bench -- node [--keys 100000] [--files 100000] [--turns 5] [--json]`. It measures the start of the packed
 // command, the disk space of an idle raft group after ten restarts, three idle nodes with the key-value store, and then with
-// very many keys, and three with very many small files. `--files 0` measures only the keys.
+// very many keys, and three with very many small files. `--files 0` measures only the keys, and with `--objects COUNT`
+// also the start of a file server with so many objects.
 import { execFile, execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -26,9 +27,10 @@ const { values } = parseArgs({
     ...turnOptions,
     keys: { type: 'string', default: '100000' },
     files: { type: 'string', default: '100000' },
+    objects: { type: 'string', default: '0' },
   },
 });
-const [keyCount, fileCount] = [Number(values.keys), Number(values.files)];
+const [keyCount, fileCount, objectCount] = [Number(values.keys), Number(values.files), Number(values.objects)];
 const turns = Number(values.turns);
 const starts = 20;
 const atOnce = 128;
@@ -36,6 +38,7 @@ const megabyte = 1_000_000;
 /** After a start, Node.js frees memory for up to two minutes. */
 const settleMs = 120_000;
 const idleMs = 3_000;
+const idlePercentMax = 15;
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-bench-node-'));
 const table: Figure[] = [];
@@ -60,6 +63,7 @@ try {
       await measureAlone(quantities, () => watchIdle(nodes));
     });
   }
+  if (objectCount > 0) await inCluster(command, 'swim,dfs', measureObjects);
 } finally {
   rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
 }
@@ -158,21 +162,48 @@ async function measureKeys(command: string): Promise<void> {
         }),
       );
       await client.close();
-      const memory = residentMegabytes(nodes);
-      await cluster('kill', 'n1');
-      const from = performance.now();
-      await cluster('restart', 'n1');
-      // The command returns before the node has read its log.
-      while (!(await fetch(`${nodes[0]?.http}/readyz`)).ok) await setTimeout(20);
-      return [memory, (performance.now() - from) / 1_000];
+      return [residentMegabytes(nodes), await restartSeconds(nodes, cluster)];
     }),
   );
 }
 
-async function putFiles(nodes: readonly ClusterNode[]): Promise<readonly number[]> {
-  const client = new DfsClient({
+/** From the start of the first node after a crash until it is ready. */
+async function restartSeconds(nodes: readonly ClusterNode[], cluster: ClusterCommand): Promise<number> {
+  await cluster('kill', 'n1');
+  const from = performance.now();
+  await cluster('restart', 'n1');
+  // The command returns before the node has read its log.
+  while (!(await fetch(`${nodes[0]?.http}/readyz`)).ok) await setTimeout(20);
+  return (performance.now() - from) / 1_000;
+}
+
+/** Stores files with the names and attributes of S3 objects. In each turn, one server crashes and starts again. */
+async function measureObjects(nodes: readonly ClusterNode[], cluster: ClusterCommand): Promise<void> {
+  const client = filesOf(nodes);
+  await manyAtOnce(objectCount, (number) => {
+    // In 7,300 folders in turn, so that the names do not arrive in their order.
+    const name = `bucket/${2_000 + (number % 20)}/${Math.floor(number / 20) % 365}/${String(number).padStart(9, '0')}`;
+    const attributes = JSON.stringify({ e: randomBytes(16).toString('hex'), t: 'image/jpeg' });
+    return client.put(name, randomBytes(100), { keep: 1, attributes });
+  });
+  const what = `Start: node with ${objectCount.toLocaleString('en-US')} objects`;
+  await measureAlone([{ what, unit: 's' }], async () => {
+    // After a start, a server reports its copies, and then all write a snapshot.
+    while ((await client.repairStatus().catch(() => undefined))?.idle !== true) await setTimeout(200);
+    while (((await watchIdle(nodes.slice(1)))[1] ?? 0) > idlePercentMax);
+    return [await restartSeconds(nodes, cluster)];
+  });
+  await client.close();
+}
+
+function filesOf(nodes: readonly ClusterNode[]): DfsClient {
+  return new DfsClient({
     servers: nodes.map(({ bind, ports }) => `${bind.slice(0, bind.lastIndexOf(':'))}:${ports['dfs']}`),
   });
+}
+
+async function putFiles(nodes: readonly ClusterNode[]): Promise<readonly number[]> {
+  const client = filesOf(nodes);
   await manyAtOnce(fileCount, (number) => client.put(`small/${number}`, randomBytes(100)));
   await client.close();
   return [residentMegabytes(nodes)];

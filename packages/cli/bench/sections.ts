@@ -12,9 +12,11 @@ export interface Section {
   readonly largeArgs?: readonly string[];
   /** It takes no `turnOptions` and measures one turn, so it runs once for each turn. */
   readonly isOneTurn?: boolean;
+  /** It runs only with `--long`, or if it is named. */
+  readonly isLong?: boolean;
 }
 
-/** So that the whole run takes at most 20 minutes. */
+/** So that a run without `--long` takes at most 20 minutes. */
 const shortTurns = ['--seconds', '0.7'];
 
 export const sections: readonly Section[] = [
@@ -33,6 +35,10 @@ export const sections: readonly Section[] = [
   },
   { name: 'sim-swim', of: 'lab', args: ['1000', '20', '0'], isOneTurn: true },
   { name: 'node', of: 'cli', largeArgs: ['--keys', '1000000', '--files', '0'] },
+  { name: 'restart', of: 'cli', isLong: true },
+  { name: 'refill', of: 'dfs', isLong: true },
+  // The table has no row about false alarms, for which that benchmark waits ten minutes.
+  { name: 'network', of: 'cli', args: ['--minutes', '0.2'], isLong: true },
 ];
 
 /** One run of `all.ts`. */
@@ -47,6 +53,8 @@ export interface Run {
     readonly system: string;
     readonly node: string;
     readonly loadBefore: number;
+    /** Steal time: the share of the CPU that the host of a virtual machine gave to others. */
+    readonly stealPercent: number;
     /** With their versions. */
     readonly peers: readonly string[];
   };
@@ -65,9 +73,9 @@ export function joined(figures: readonly Figure[]): readonly Figure[] {
 
 /** The machine and the table, in Markdown. */
 export function runText({ startedAt, minutes, machine, table, missing, failed }: Run): string {
-  const { cores, processor, memoryGiB, system, node, loadBefore, peers } = machine;
+  const { cores, processor, memoryGiB, system, node, loadBefore, stealPercent, peers } = machine;
   return [
-    `Measured on ${startedAt.slice(0, 10)} in ${minutes} minutes: ${cores} × ${processor}, ${memoryGiB} GiB, ${system}, Node.js ${node}, load ${loadBefore} at the start.`,
+    `Measured on ${startedAt.slice(0, 10)} in ${minutes} minutes: ${cores} × ${processor}, ${memoryGiB} GiB, ${system}, Node.js ${node}, load ${loadBefore} at the start, ${stealPercent} % steal time.`,
     ...(peers.length > 0 ? [`Peers: ${peers.join(', ')}.`] : []),
     ...(missing.length > 0 ? [`Not installed, so not measured: ${missing.join(', ')}.`] : []),
     ...failed.map(({ section, reason }) => `No figures from ${section}: ${reason}.`),
