@@ -1,5 +1,5 @@
 import type { Log, SnapshotInfo as HeldSnapshot, SnapshotReader, SnapshotWriter } from '@grp/storage';
-import { GrpError, type Random } from '@grp/core';
+import { GrpError, sleep, type Clock, type Random } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { Done, LogRange, PersistWrite, RaftStorage, SnapshotPosition, SnapshotRange } from './effects.ts';
@@ -19,11 +19,22 @@ import {
 import { readConfiguration, writeConfiguration, type PayloadCodec } from './payload.ts';
 
 const readBytes = 1_048_576;
-/** Bytes of a snapshot that the state machine restores at once. The storage reads and checks so many in any case. */
-const restoredBytes = 262_144;
+/** Bytes of a snapshot that the state machine restores at once. More would cause longer garbage collections. */
+const restoredBytes = 65_536;
 /** Entries that are kept in memory after a start, and their bytes. */
 const tailEntriesMax = 4_096;
 const tailBytesMax = 4_194_304;
+/** After so much work on a snapshot, the server rests for as long. */
+const workMs = 2;
+/** Longer work is a pause of the process. */
+const restMsMax = 50;
+
+interface StoragePorts {
+  readonly payloads: PayloadCodec;
+  readonly random: Random;
+  /** Without it, snapshots are written at full speed. */
+  readonly clock?: Clock;
+}
 
 export interface OpenedStorage {
   readonly storage: LogStorage;
@@ -34,17 +45,15 @@ export interface OpenedStorage {
 }
 
 /** Reads an open log, and returns it as the storage of a server. */
-export async function openRaftStorage(
-  log: Log,
-  { payloads, random }: { readonly payloads: PayloadCodec; readonly random: Random },
-): Promise<OpenedStorage> {
+export async function openRaftStorage(log: Log, ports: StoragePorts): Promise<OpenedStorage> {
+  const { payloads } = ports;
   const { damage, compacted, snapshot, hardState, commitHint: commit } = log.recovered;
   const info = snapshot && infoOf(snapshot);
   // Entries after a lost snapshot cannot be used.
   const isReachable = compacted.index <= (info?.index ?? 0);
   const base: LogPosition = isReachable ? compacted : { index: info?.index ?? 0, term: info?.term ?? 0 };
   const { configurations, ...found } = await scan(log, base, isReachable ? endOf(log) : base.index, payloads);
-  const storage = new LogStorage(log, { payloads, random, shown: found });
+  const storage = new LogStorage(log, { ...ports, shown: found });
   const isNew = hardState === undefined && damage === undefined && found.last === 0 && info === undefined;
   if (isNew) return { storage, restored: undefined, snapshot: undefined };
   const isLogDamaged =
@@ -72,6 +81,7 @@ export class LogStorage implements RaftStorage {
   readonly #log: Log;
   readonly #payloads: PayloadCodec;
   readonly #random: Random;
+  readonly #clock: Clock | undefined;
   /**
    * The part of the log that the machine knows. Other entries are damaged, and are removed before new ones are added.
    */
@@ -88,15 +98,14 @@ export class LogStorage implements RaftStorage {
 
   constructor(
     log: Log,
-    options: {
-      readonly payloads: PayloadCodec;
-      readonly random: Random;
+    options: StoragePorts & {
       readonly shown: { readonly base: LogPosition; readonly last: LogIndex };
     },
   ) {
     this.#log = log;
     this.#payloads = options.payloads;
     this.#random = options.random;
+    this.#clock = options.clock;
     this.#shown = options.shown;
     this.#cancel = log.on((event) => {
       if (event.type === 'durable') {
@@ -157,7 +166,8 @@ export class LogStorage implements RaftStorage {
     const { index, term, configuration } = position;
     const id = `${index}-${term}-${this.#random.nextU32().toString(36)}${this.#random.nextU32().toString(36)}`;
     const writer = this.#createSnapshot({ id, index, term, configuration });
-    writeAll(writer, pieces).then(
+    const isPaced = this.#clock !== undefined && !(Symbol.asyncIterator in pieces);
+    writeAll(writer, isPaced ? withRests(pieces, this.#clock) : pieces).then(
       // A newer snapshot may have arrived from the leader meanwhile.
       () =>
         done(latestId(this.#log) === id ? { id, index, term, configuration, sizeBytes: writer.sizeBytes } : undefined),
@@ -333,9 +343,10 @@ async function* piecesOf(log: Log, id: string): AsyncGenerator<Uint8Array, void,
   try {
     if (readMetadata(reader.info)?.id !== id) throw new Error('another snapshot has taken its place');
     for (let offset = 0; offset < reader.info.sizeBytes;) {
-      const piece = await reader.read(offset, restoredBytes);
-      yield piece;
-      offset += piece.length;
+      // The storage reads and checks a whole chunk, however little is asked for.
+      const chunk = await reader.read(offset, readBytes);
+      for (let at = 0; at < chunk.length; at += restoredBytes) yield chunk.subarray(at, at + restoredBytes);
+      offset += chunk.length;
     }
   } finally {
     reader.close();
@@ -357,6 +368,24 @@ function latestId(log: Log): string | undefined {
 async function writeAll(writer: SnapshotWriter, pieces: SnapshotPieces): Promise<void> {
   for await (const piece of pieces) await writer.write(piece);
   await writer.commit();
+}
+
+/**
+ * Leaves half of the time to requests. All servers take their snapshots at the same entry, so a request would otherwise wait for a
+ * piece at each of its steps.
+ */
+async function* withRests(pieces: Iterable<Uint8Array>, clock: Clock): AsyncGenerator<Uint8Array, void, void> {
+  let workedMs = 0;
+  let from = clock.now();
+  for (const piece of pieces) {
+    workedMs += clock.now() - from;
+    yield piece;
+    if (workedMs >= workMs) {
+      await sleep(clock, Math.min(workedMs, restMsMax));
+      workedMs = 0;
+    }
+    from = clock.now();
+  }
 }
 
 function writeMetadata(id: string, configuration: Configuration): Uint8Array {

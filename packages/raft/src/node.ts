@@ -172,7 +172,11 @@ class RaftNode implements Raft {
     const { log, network, clock, defer } = this.#ports;
     const payloads = this.#payloads;
     const random = this.#ports.random.fork(`raft:${id}`);
-    const { storage, restored, snapshot } = await openRaftStorage(log, { payloads, random: random.fork('snapshots') });
+    const { storage, restored, snapshot } = await openRaftStorage(log, {
+      payloads,
+      clock,
+      random: random.fork('snapshots'),
+    });
     const sessioned = new SessionedStateMachine(stateMachine);
     if (snapshot !== undefined) await sessioned.restore(snapshot);
     const machine = new RaftMachine({

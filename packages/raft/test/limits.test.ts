@@ -1,5 +1,5 @@
 // What a leader keeps for its followers and clients, and what it believes them.
-import { GrpError } from '@grp/core';
+import { GrpError, systemClock } from '@grp/core';
 import { expect, test } from 'vitest';
 import type { Log } from '@grp/storage';
 import { seededRandom } from '@grp/sim';
@@ -80,6 +80,42 @@ test('damaged entries are removed before others are added, also if the disk is f
   isFull = false;
   tell({ type: 'room' });
   expect(calls).toEqual(['truncate 6', 'append']);
+});
+
+test('a server that writes a snapshot rests as long as it has worked, but not for a pause of its process', async () => {
+  let now = 0;
+  const rests: number[] = [];
+  const wakeAt = (at: number, wake: () => void) => {
+    rests.push(at - now);
+    now = at;
+    queueMicrotask(wake);
+    return () => {};
+  };
+  const written: number[] = [];
+  const write = async ([piece = 0]: Uint8Array): Promise<void> => {
+    written.push(piece);
+    now += 30; // to wait for the disk is no work
+  };
+  const log = {
+    on: () => () => {},
+    snapshots: { create: () => ({ write, commit: async () => {} }) },
+  } as unknown as Log;
+  const ports = {
+    payloads: new PayloadCodec(),
+    random: seededRandom(1),
+    clock: { ...systemClock(), now: () => now, wakeAt },
+  };
+  const storage = new LogStorage(log, { ...ports, shown: { base: { index: 0, term: 0 }, last: 5 } });
+  const tookMs = [1, 1, 0, 5, 200, 1];
+  function* pieces() {
+    for (const ms of tookMs) {
+      now += ms;
+      yield Uint8Array.of(ms);
+    }
+  }
+  const { configuration } = ledByA().status('a');
+  await new Promise((done) => storage.saveSnapshot({ index: 5, term: 1, configuration }, pieces(), done));
+  expect([written, rests]).toEqual([tookMs, [2, 5, 50]]);
 });
 
 test('a leader ignores acknowledgements of entries that do not exist', () => {
