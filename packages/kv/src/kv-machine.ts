@@ -1,5 +1,5 @@
 import { type Cancel, Events } from '@grp/core';
-import { chunksOf, decodeShape, encodeShape, frameOf, FrameReader } from '@grp/core/wire';
+import { ByteWriter, chunksOf, decodeShape, FrameReader } from '@grp/core/wire';
 import { bytesOf, keyOf } from './bytes.ts';
 import { applyClockCommand } from './clock-revisions.ts';
 import * as codec from './codec.ts';
@@ -137,14 +137,15 @@ interface Whole {
 
 const version = 1;
 const recordBytesMax = 40_000_000;
+const pieceBytes = 65_536;
 
 /**
- * Returns the current state in chunks of about 64 KiB, which can be read while later commands are applied. The call
+ * Returns the current state in chunks of at most 64 KiB, which can be read while later commands are applied. The call
  * itself only stores references.
  */
 function captureSnapshot(whole: Whole): Iterable<Uint8Array> {
   const { release, versions } = whole.state.store.capture();
-  return chunksOf(recordsOf(whole, versions), release);
+  return chunksOf(framed(recordsOf(whole, versions)), release);
 }
 
 function recordsOf({ state, requests }: Whole, versions: Iterable<Parameters<typeof keyValueOf>[0]>) {
@@ -155,17 +156,27 @@ function recordsOf({ state, requests }: Whole, versions: Iterable<Parameters<typ
   };
   const leases = state.leases.all().map(({ id, ttl, renewals }) => ({ id, ttl, renewals }));
   const answered = requests.all();
-  return (function* (): Generator<Uint8Array, void, void> {
-    yield framed(head);
+  return (function* (): Generator<Content, void, void> {
+    yield head;
     for (const { id, ttl, renewals } of leases)
-      yield framed({ case: 'lease', value: { ID: id, TTL: BigInt(ttl), renewals: BigInt(renewals) } });
-    for (const one of versions) yield framed({ case: 'version', value: keyValueOf(one) });
-    for (const [id, answer] of answered) yield framed({ case: 'request', value: { requestId: bytesOf(id), answer } });
+      yield { case: 'lease', value: { ID: id, TTL: BigInt(ttl), renewals: BigInt(renewals) } };
+    for (const one of versions) yield { case: 'version', value: keyValueOf(one) };
+    for (const [id, answer] of answered) yield { case: 'request', value: { requestId: bytesOf(id), answer } };
   })();
 }
 
-function framed(record: Content): Uint8Array {
-  return frameOf(encodeShape(SnapshotRecord, { record }));
+/** Each record after its length. Many share a piece, because new memory costs more than encoding a record. */
+function* framed(records: Iterable<Content>): Generator<Uint8Array, void, void> {
+  let writer = new ByteWriter(pieceBytes);
+  for (const record of records) {
+    const from = writer.u32(0).length;
+    SnapshotRecord.write(writer, { record });
+    writer.setU32(from - 4, writer.length - from);
+    if (writer.length < 0.75 * pieceBytes) continue;
+    yield writer.finish();
+    writer = new ByteWriter(pieceBytes);
+  }
+  yield writer.finish();
 }
 
 /** Restores a state from the output of `captureSnapshot`, in chunks of any size. */
