@@ -18,7 +18,7 @@ const { values } = parseArgs({
 });
 const fileCount = Number(values.files);
 const hex = (bytes: number): string => randomBytes(bytes).toString('hex');
-/** As raft reads a snapshot from the disk. */
+/** What raft reads and restores without a pause. */
 const pieceBytes = 262_144;
 
 function threadMs(): number {

@@ -96,8 +96,8 @@ const nothing = create(snapshotShape);
 /** Versions, deletions or requests in one piece: about 50 KB. */
 const itemsPerPiece = 256;
 const inlinePerPiece = 4;
-/** About 20 ms. The requests in a snapshot of a million files have enough pieces for all parts. */
-const sortedPerPiece = 200;
+/** With the 65,536 requests of a large snapshot, 4,096 parts are sorted, which is more than a million names have. */
+const requestsPerSort = 16;
 
 /**
  * The present state, in the wire format of `proto/grp/dfs/v1/log.proto`. Later commands may be applied while the pieces
@@ -171,7 +171,7 @@ export class SnapshotRestorer {
     this.#hasBegun = true;
     restorePart(this.#state, part);
     // The files have ended. To sort all the rest in `finish` would be too long a pause.
-    if (part.requests.length > 0) this.#state.names.sortParts(sortedPerPiece);
+    this.#state.names.sortParts(Math.ceil(part.requests.length / requestsPerSort));
   }
 
   /** @throws GrpError DFS_SNAPSHOT_INVALID */
