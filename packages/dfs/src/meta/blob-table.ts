@@ -1,7 +1,6 @@
 import { defined, invariant } from '@grp/core';
 import type { BlobId, Details, ServerId } from '../model.ts';
-import type { PlainFile } from './plain-file.ts';
-import type { BlobRecord } from './records.ts';
+import type { BlobRecord, PlainFile } from './records.ts';
 import {
   Chunks,
   chunkSlots,

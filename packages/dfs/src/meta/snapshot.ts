@@ -4,6 +4,7 @@ import {
   blob,
   blobs,
   bool,
+  ByteReader,
   create,
   decodeShape,
   encodeShape,
@@ -21,8 +22,7 @@ import {
 } from '@grp/core/wire';
 import { partsShape } from '../messages.ts';
 import { deletionShape, type Deletion } from './commands.ts';
-import { readPlainFile } from './plain-file.ts';
-import type { FileRecord, Remembered, VersionRecord } from './records.ts';
+import type { FileRecord, PlainFile, Remembered, VersionRecord } from './records.ts';
 import { versionsPerRecord, type MetaState } from './state.ts';
 
 interface StoredVersion extends VersionRecord {
@@ -96,7 +96,7 @@ const nothing = create(snapshotShape);
 /** Versions, deletions or requests in one piece: about 50 KB. */
 const itemsPerPiece = 256;
 const inlinePerPiece = 4;
-/** With the 65,536 requests of a large snapshot, 4,096 parts are sorted, which is more than a million names have. */
+/** One part of the names is sorted for so many restored requests. The 65,536 of a large snapshot suffice for a million names. */
 const requestsPerSort = 16;
 
 /**
@@ -170,7 +170,7 @@ export class SnapshotRestorer {
     if (!this.#hasBegun && !formats.includes(part.format)) throw invalid(`it has format ${part.format}`);
     this.#hasBegun = true;
     restorePart(this.#state, part);
-    // The files have ended. To sort all the rest in `finish` would be too long a pause.
+    // Requests come after the files. Names are sorted meanwhile, so that `finish` does not block the node for long.
     this.#state.names.sortParts(Math.ceil(part.requests.length / requestsPerSort));
   }
 
@@ -237,6 +237,36 @@ function restoreFile(state: MetaState, encoded: Uint8Array): void {
   });
   state.versionCount += kept.length;
   state.extendFile({ name, keep, versions: kept });
+}
+
+const [blobBytes, sha256Bytes] = [16, 32];
+
+/**
+ * Reads the usual kind of file faster than `fileShape`, because it does not turn ids and attributes into text. Undefined: the file
+ * is of another kind, or invalid.
+ */
+function readPlainFile(encoded: Uint8Array): PlainFile | undefined {
+  const reader = new ByteReader(encoded);
+  // The fields come in the order of their numbers, and empty ones are left out.
+  const takes = (number: number, wireType: 0 | 2): boolean =>
+    encoded[reader.offset] === ((number << 3) | wireType) && reader.u8() > 0;
+  const uint = (number: number): number => (takes(number, 0) ? reader.varint() : 0);
+  const view = (number: number): Uint8Array | undefined => (takes(number, 2) ? reader.bytes() : undefined);
+  const name = takes(1, 2) ? reader.text() : '';
+  const keep = uint(2);
+  if (keep === 0 || !takes(3, 2) || reader.varint() !== reader.remaining) return undefined;
+  const version = uint(1);
+  const blob = view(2);
+  const bytes = uint(3);
+  const sha256 = view(4);
+  const replicas = uint(5);
+  const at = uint(6);
+  const holders: string[] = [];
+  while (takes(7, 2)) holders.push(reader.text());
+  const changedAt = uint(8);
+  const attributes = view(10);
+  if (blob?.length !== blobBytes || sha256?.length !== sha256Bytes) return undefined;
+  return reader.whole({ name, keep, version, blob, bytes, sha256, replicas, at, holders, changedAt, attributes });
 }
 
 function invalid(problem: string): Error {

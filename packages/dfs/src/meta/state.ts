@@ -4,12 +4,12 @@ import type { CommandOf } from './commands.ts';
 import { BlobTable, type BlobCopies, type BlobGroup } from './blob-table.ts';
 import { Chunks, chunkSlots, hexAt, NameTable, Rings, SlotIndex, wordsOf, type Slot } from './tables.ts';
 import { InlineContent } from './inline-content.ts';
-import type { PlainFile } from './plain-file.ts';
 import {
   keepsAll,
   type BlobRecord,
   type FileRecord,
   type MetaRules,
+  type PlainFile,
   type Remembered,
   type ServerRecord,
   type VersionRecord,

@@ -75,7 +75,7 @@ export class Texts {
     return start === 0 ? undefined : textIn(this.#bytes, start, this.#ends[slot % chunkSlots] as number);
   }
 
-  /** @param text bytes must be UTF-8 */
+  /** @param text a string, or its bytes in UTF-8 */
   set(slot: Slot, text: string | Uint8Array | undefined): void {
     const index = slot % chunkSlots;
     this.#unusedBytes += (this.#ends[index] as number) - (this.#starts[index] as number);
@@ -195,7 +195,7 @@ export class NameTable {
     this.#unsorted ??= new Map();
   }
 
-  /** Does a share of the work of `resumeOrder`. */
+  /** Sorts up to so many parts now, so that `resumeOrder` has less to do. */
   sortParts(count: number): void {
     let left = count;
     for (const part of this.#unsorted?.keys() ?? []) {
@@ -302,7 +302,7 @@ function wordAt(digits: string, at: number): number {
   let word = 0;
   for (let index = at; index < at + 8; index++) {
     const code = digits.charCodeAt(index);
-    // Letters have bit 6. Without a branch, which the processor would guess wrong for every third digit.
+    // Only letters have bit 6. This avoids a branch that the processor cannot predict.
     word = (word << 4) | ((code + 9 * (code >> 6)) & 15);
   }
   return word >>> 0;
