@@ -24,9 +24,9 @@ const restoredBytes = 65_536;
 /** Entries that are kept in memory after a start, and their bytes. */
 const tailEntriesMax = 4_096;
 const tailBytesMax = 4_194_304;
-/** After so much work on a snapshot, the server rests for as long. */
+/** When a server has worked on a snapshot for this time, it rests for as long as it has worked. */
 const workMs = 2;
-/** Longer work is a pause of the process. */
+/** Limits the rest after a piece that was slow because the whole process was paused. */
 const restMsMax = 50;
 
 interface StoragePorts {
@@ -93,6 +93,8 @@ export class LogStorage implements RaftStorage {
   #arriving: { readonly id: string; readonly writer: SnapshotWriter } | undefined;
   #reader: { readonly id: string; readonly reader: SnapshotReader } | undefined;
   readonly #cancel: () => void;
+  /** Whether `hurry` was called since the last snapshot began. */
+  #isHurried = false;
   /** Called when the disk is nearly full, and when there is space again. */
   onSpace: (isLow: boolean) => void = () => {};
 
@@ -166,8 +168,10 @@ export class LogStorage implements RaftStorage {
     const { index, term, configuration } = position;
     const id = `${index}-${term}-${this.#random.nextU32().toString(36)}${this.#random.nextU32().toString(36)}`;
     const writer = this.#createSnapshot({ id, index, term, configuration });
-    const isPaced = this.#clock !== undefined && !(Symbol.asyncIterator in pieces);
-    writeAll(writer, isPaced ? withRests(pieces, this.#clock) : pieces).then(
+    const clock = this.#isHurried ? undefined : this.#clock;
+    this.#isHurried = false;
+    const isPaced = clock !== undefined && !(Symbol.asyncIterator in pieces);
+    writeAll(writer, isPaced ? withRests(pieces, clock, () => this.#isHurried) : pieces).then(
       // A newer snapshot may have arrived from the leader meanwhile.
       () =>
         done(latestId(this.#log) === id ? { id, index, term, configuration, sizeBytes: writer.sizeBytes } : undefined),
@@ -176,6 +180,11 @@ export class LogStorage implements RaftStorage {
         done(undefined, cause instanceof GrpError ? undefined : cause);
       },
     );
+  }
+
+  /** Somebody waits for a snapshot, perhaps with a timeout. So the running one and the next one are written at full speed. */
+  hurry(): void {
+    this.#isHurried = true;
   }
 
   readSnapshot({ id, offset, bytesMax }: SnapshotRange, done: Done<Uint8Array>): void {
@@ -374,13 +383,17 @@ async function writeAll(writer: SnapshotWriter, pieces: SnapshotPieces): Promise
  * Leaves half of the time to requests. All servers take their snapshots at the same entry, so a request would otherwise wait for a
  * piece at each of its steps.
  */
-async function* withRests(pieces: Iterable<Uint8Array>, clock: Clock): AsyncGenerator<Uint8Array, void, void> {
+async function* withRests(
+  pieces: Iterable<Uint8Array>,
+  clock: Clock,
+  isHurried: () => boolean,
+): AsyncGenerator<Uint8Array, void, void> {
   let workedMs = 0;
   let from = clock.now();
   for (const piece of pieces) {
     workedMs += clock.now() - from;
     yield piece;
-    if (workedMs >= workMs) {
+    if (workedMs >= workMs && !isHurried()) {
       await sleep(clock, Math.min(workedMs, restMsMax));
       workedMs = 0;
     }

@@ -264,7 +264,9 @@ class RaftNode implements Raft {
   }
 
   snapshot(): void {
-    this.#running().replica.snapshot();
+    const { replica, storage } = this.#running();
+    storage.hurry();
+    replica.snapshot();
   }
 
   status(): RaftStatus {

@@ -82,7 +82,7 @@ test('damaged entries are removed before others are added, also if the disk is f
   expect(calls).toEqual(['truncate 6', 'append']);
 });
 
-test('a server that writes a snapshot rests as long as it has worked, but not for a pause of its process', async () => {
+test('a server that writes a snapshot rests as long as it has worked, unless somebody waits for it', async () => {
   let now = 0;
   const rests: number[] = [];
   const wakeAt = (at: number, wake: () => void) => {
@@ -114,8 +114,16 @@ test('a server that writes a snapshot rests as long as it has worked, but not fo
     }
   }
   const { configuration } = ledByA().status('a');
-  await new Promise((done) => storage.saveSnapshot({ index: 5, term: 1, configuration }, pieces(), done));
-  expect([written, rests]).toEqual([tookMs, [2, 5, 50]]);
+  const restsOf = async (meanwhile = () => {}) => {
+    const saved = new Promise((done) => storage.saveSnapshot({ index: 5, term: 1, configuration }, pieces(), done));
+    meanwhile();
+    await saved;
+    expect(written.splice(0)).toEqual(tookMs);
+    return rests.splice(0);
+  };
+  expect(await restsOf(() => storage.hurry())).toEqual([]);
+  expect(await restsOf()).toEqual([]);
+  expect(await restsOf()).toEqual([2, 5, 50]);
 });
 
 test('a leader ignores acknowledgements of entries that do not exist', () => {
