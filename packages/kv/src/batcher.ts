@@ -27,10 +27,10 @@ interface Waiting {
 
 /**
  * Between distant hosts, an entry takes long. So the next one is proposed after this time, even if the last one is not
- * committed. With a longer time, clients would move in one crowd, and wait for each other at every step.
+ * committed. With a longer time, the commands of all clients would gather in a few large entries, and wait for each other.
  */
 const entryEveryMs: Millis = 5;
-/** For so many entries without an answer, the pause grows by `entryEveryMs`, so that they do not pile up during an outage. */
+/** Each time so many more entries are unanswered, that time grows by `entryEveryMs`. So few entries pile up in an outage. */
 const entriesPerStep = 32;
 /**
  * Clients that got their answers together often send their next commands together. So the next entry waits for them, at
