@@ -82,8 +82,14 @@ describe.skipIf(noBrowser !== undefined)(`the lab as a static site${why}`, () =>
     await context.grantPermissions(['clipboard-read', 'clipboard-write'], { origin: new URL(url).origin });
     const page = await context.newPage();
     await page.goto(`${url}#/lab/suspicion`);
-    await page.getByRole('button', { name: 'one to three' }).click();
-    await page.getByRole('button', { name: 'Add this run to my answers' }).click();
+    await page.getByRole('button', { name: 'one to three' }).waitFor();
+    // The page has no time to change its URL between the two clicks.
+    await page.evaluate(`(async () => {
+      for (const text of ['one to three', 'Add this run']) {
+        [...document.querySelectorAll('button')].find((button) => button.textContent.includes(text)).click();
+        await new Promise((resolve) => setTimeout(resolve));
+      }
+    })()`);
     await page.goto(`${url}#/lab/answers`);
     await page.getByLabel('Your name').fill('Ada <b>');
     await page.getByLabel('Why? Slow or dead?').fill('It cannot tell.');
@@ -94,9 +100,10 @@ describe.skipIf(noBrowser !== undefined)(`the lab as a static site${why}`, () =>
     await teacher.goto(link);
     await teacher.getByRole('row', { name: 'Ada <b> ✗' }).waitFor();
     await teacher.getByText('It cannot tell.').waitFor();
-    await teacher.getByRole('link', { name: 'The run of this answer' }).click();
+    const run = teacher.getByRole('link', { name: 'The run of this answer' });
+    expect(await run.getAttribute('href')).toMatch(/^#\/lab\/suspicion\?.*&t=[1-9]/);
+    await run.click();
     await teacher.locator('canvas').first().waitFor();
-    expect(teacher.url()).toContain('#/lab/suspicion?');
     // The class is still there without the link, also after a new start of the page.
     await teacher.goto(`${url}#/lab/answers`);
     await teacher.reload();

@@ -148,12 +148,10 @@ export class LabStore {
     this.#wantedAt = route.at;
     effect(() => this.#play());
     effect(() => {
-      const [request, beside] = [this.request.value, this.beside.value?.request];
-      // The URL of a question leads to the same question.
-      const at = this.isAsking.value ? undefined : this.at.value;
+      const state = this.#urlState();
       // Not with each picture of a run that plays: browsers limit how often a page may change its URL.
       clearTimeout(this.#urlTimer);
-      this.#urlTimer = setTimeout(() => this.#writeUrl(request, at, beside), 200);
+      this.#urlTimer = setTimeout(() => this.#writeUrl(state), 200);
     });
     if (route.recorded !== undefined) void this.#openRecorded(route.recorded);
     else if (this.place.value === 'run') void this.#begin(route);
@@ -248,9 +246,15 @@ export class LabStore {
     return step === undefined ? this.request.value.scenario : nameOfStep(step);
   }
 
+  /** The URL of the run that is shown. That of the page follows only when the run stands still. */
+  url(): URL {
+    this.#writeUrl(this.#urlState());
+    return new URL(location.href);
+  }
+
   /** Adds the URL of the run that is shown to the answer to its question. */
   addRunToAnswer(): void {
-    this.sheet.value = withAnswer(this.sheet.value, { question: this.#question(), run: location.hash });
+    this.sheet.value = withAnswer(this.sheet.value, { question: this.#question(), run: this.url().hash });
     this.said.value = 'Added to your answers.';
   }
 
@@ -398,7 +402,13 @@ export class LabStore {
     return () => cancelAnimationFrame(frame);
   }
 
-  #writeUrl(request: LabRequest, at: number | undefined, other: LabRequest | undefined): void {
+  #urlState(): UrlState {
+    // The URL of a question leads to the same question.
+    const at = this.isAsking.value ? undefined : this.at.value;
+    return { request: this.request.value, at, other: this.beside.value?.request };
+  }
+
+  #writeUrl({ request, at, other }: UrlState): void {
     if (location.hash !== this.#hash || !this.#hash.startsWith('#/lab')) return;
     if (this.place.value !== 'run' || this.#stretch !== undefined) return;
     const { scenario, level, seed, plan } = request;
@@ -410,6 +420,13 @@ export class LabStore {
     history.replaceState(null, '', formatRoute({ page: 'lab', ...route }));
     this.#hash = location.hash;
   }
+}
+
+/** What the URL of a run says. */
+interface UrlState {
+  readonly request: LabRequest;
+  readonly at: number | undefined;
+  readonly other: LabRequest | undefined;
 }
 
 function shownOf(request: LabRequest, result: LabResult): Shown {

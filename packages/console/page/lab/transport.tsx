@@ -375,9 +375,10 @@ function Recording({ store }: { readonly store: LabStore }): JSX.Element {
     said.value = `Replay it with: grp lab replay ${link.download}`;
   };
   const copy = (): void => {
-    navigator.clipboard.writeText(location.href).then(
+    const { href } = store.url();
+    navigator.clipboard.writeText(href).then(
       () => (said.value = 'The URL is copied: whoever opens it sees this moment.'),
-      () => (said.value = location.href),
+      () => (said.value = href),
     );
   };
   return (
