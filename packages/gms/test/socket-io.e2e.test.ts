@@ -98,18 +98,10 @@ test('a server finds the sockets of all servers, with their data', async () => {
   expect(sockets).toHaveLength(3);
 });
 
-test('a message that is too long is reported where it is sent', async () => {
-  const warned = new Promise<Error>((resolve) => void process.once('warning', resolve));
-  host(0).io.serverSideEmit('file', Buffer.alloc(70_000_000));
-  expect(await warned).toMatchObject({ code: 'GMS_PAYLOAD_TOO_LARGE', message: expect.stringContaining('67108864') });
-});
-
 test('servers wait neither for a server that was closed nor for one that has crashed', async () => {
   const ann = host(0);
   const bob = host(1);
   const eve = host(2);
-  // The long message has blocked this process, so the servers may have lost each other for a moment.
-  await Promise.all(hosts.map(({ io }) => serversKnown(io, 3)));
   bob.io.on('question', (answer: (text: string) => void) => answer('bob'));
   eve.io.on('question', () => void eve.group.close()); // for the others, it has crashed
   expect(await ann.io.serverSideEmitWithAck('question')).toEqual(['bob']);
@@ -118,4 +110,11 @@ test('servers wait neither for a server that was closed nor for one that has cra
   await bob.io.close();
   await serversKnown(ann.io, 1);
   expect(await ann.io.fetchSockets()).toHaveLength(1);
+});
+
+// The last test: the long message blocks this process, so that servers would take each other for crashed.
+test('a message that is too long is reported where it is sent', async () => {
+  const warned = new Promise<Error>((resolve) => void process.once('warning', resolve));
+  host(0).io.serverSideEmit('file', Buffer.alloc(70_000_000));
+  expect(await warned).toMatchObject({ code: 'GMS_PAYLOAD_TOO_LARGE', message: expect.stringContaining('67108864') });
 });
