@@ -33,7 +33,7 @@ try {
 }
 
 async function spawnNode(name) {
-  const [port, http] = [await freePorts(), await freePort()];
+  const [port, http] = [await freePorts(), await freePorts()];
   const others = nodes.slice(0, 1).map((node) => `127.0.0.1:${node.port}`);
   const args = [program, name, port, http, ...others];
   return { args, port, http, child: run(args) };
@@ -72,16 +72,13 @@ function expect(condition, what) {
 async function freePorts() {
   for (;;) {
     const first = 20_000 + 10 * Math.floor(1_000 * Math.random());
-    const tries = Array.from({ length: 8 }, (_, offset) => freePort(first + offset));
+    const tries = Array.from({ length: 8 }, (_, offset) => tryPort(first + offset));
     if ((await Promise.allSettled(tries)).every(({ status }) => status === 'fulfilled')) return first;
   }
 }
 
-async function freePort(wanted = 0) {
-  const server = createServer().listen(wanted, '127.0.0.1');
+async function tryPort(port) {
+  const server = createServer().listen(port, '127.0.0.1');
   await once(server, 'listening');
-  const { port } = server.address();
-  server.close();
-  await once(server, 'close');
-  return port;
+  await once(server.close(), 'close');
 }

@@ -11,13 +11,18 @@ const program = join(import.meta.dirname, 'list.js');
 const folder = mkdtempSync(join(tmpdir(), 'shopping-list-'));
 const members = new Map();
 
+/** Systems give the ports from 32,768 on to outgoing connections, also while a killed member needs its own again. */
 async function freePort() {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address();
-  server.close();
-  await once(server, 'close');
-  return port;
+  for (;;) {
+    const port = 10_000 + Math.floor(Math.random() * 20_000);
+    const server = createServer().listen(port, '127.0.0.1');
+    const isFree = await once(server, 'listening').then(
+      () => true,
+      () => false,
+    );
+    server.close();
+    if (isFree) return port;
+  }
 }
 
 function start(name) {

@@ -1,5 +1,7 @@
 import { systemClock, type Address } from '@grp/core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+// @boundaries-ignore only for tests
+import { freePorts } from '../../host/test/support/free-ports.ts';
 import { ChatMachine } from '../src/chat-machine.ts';
 import { ChatClient } from '../src/client/client.ts';
 import { createChatServer, type ChatServer } from '../src/server/server.ts';
@@ -12,7 +14,7 @@ const ports: number[] = [];
 let servers: ChatServer[] = [];
 let client: ChatClient;
 
-async function open(position: number, port = 0): Promise<void> {
+async function open(position: number, port: number): Promise<void> {
   const log = logs[position] as LocalLog;
   const server = createChatServer({ bind: `127.0.0.1:${port}` as Address, machine, log, clock: systemClock() });
   ports[position] = (await server.start()).port;
@@ -24,7 +26,7 @@ function newClient(): ChatClient {
 }
 
 beforeAll(async () => {
-  for (let position = 0; position < 3; position++) await open(position);
+  for (const [position, port] of (await freePorts(3)).entries()) await open(position, port);
   client = newClient();
   await client.register('ann', 'password of ann');
   await client.login('ann', 'password of ann');

@@ -6,6 +6,8 @@ import { fileURLToPath } from 'node:url';
 import { systemClock, type Address } from '@grp/core';
 import { credentials } from '@grpc/grpc-js';
 import { afterEach, describe, expect, test, vi } from 'vitest';
+// @boundaries-ignore only for tests
+import { freePorts } from '../../host/test/support/free-ports.ts';
 import { ChatMachine } from '../src/chat-machine.ts';
 import { ChatClient } from '../src/client/client.ts';
 import { createChatServer, type ChatServer } from '../src/server/server.ts';
@@ -94,8 +96,8 @@ describe('the name of a server', () => {
 
   test('is resolved again for each connection', async () => {
     const machine = new ChatMachine();
-    const first = await serve(machine);
-    const port = Number(first.address.split(':')[1]);
+    const [port] = await freePorts(1);
+    const first = await serve(machine, port);
     resolve(['127.0.0.1']);
     const client = clientOf([`chat.test:${port}`]);
     await arrive(client);
@@ -144,8 +146,9 @@ describe('a server without an answer', () => {
 
   test.skipIf(process.platform !== 'linux')('is found again soon after its host dropped connections', async () => {
     // A full queue of connections that nobody accepts: the kernel drops further requests, as a cut network does.
+    const [free] = await freePorts(1);
     const code = `const server = require('node:net').createServer((socket) => socket.on('error', () => {}));
-      server.listen({ port: 0, host: '127.0.0.1', backlog: 1 }, () => console.log(server.address().port));`;
+      server.listen({ port: ${free}, host: '127.0.0.1', backlog: 1 }, () => console.log(server.address().port));`;
     const { child, port } = await launch(['-e', code]);
     child.kill('SIGSTOP');
     const fillers = Array.from({ length: 4 }, () => connect(port, '127.0.0.1').on('error', () => {}));
@@ -186,7 +189,7 @@ test('a proxy that knows nothing of the servers does not cut the client off', as
 
 test('a room is followed through a silent server, each message once', { timeout: 60_000 }, async () => {
   const machine = new ChatMachine();
-  const servers = [await serve(machine), await serve(machine)];
+  const servers = await Promise.all((await freePorts(2)).map((port) => serve(machine, port)));
   const client = clientOf(servers.map(({ address }) => address));
   await arrive(client);
   const seen: number[] = [];

@@ -1,13 +1,14 @@
 // The same requests to grp and to a real etcd: both must give the same answers and the same errors.
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock, type Address } from '@grp/core';
 import { create, decodeShape, encodeShape, list, message, nested, optional, type Shape } from '@grp/core/wire';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+// @boundaries-ignore only for tests
+import { freePorts } from '../../host/test/support/free-ports.ts';
 import { utf8 } from '../src/bytes.ts';
 import { WatchRequest, WatchResponse } from '../src/etcd/messages.ts';
 import { messageOf } from '../src/http/documents.ts';
@@ -102,10 +103,7 @@ describe.skipIf(!hasEtcd)(`grp answers like etcd${why}`, () => {
 
   beforeAll(async () => {
     const folder = await mkdtemp(join(tmpdir(), 'grp-etcd-'));
-    const [own, peer] = [await freePort(), await freePort()].map((port) => `http://127.0.0.1:${port}`) as [
-      string,
-      string,
-    ];
+    const [own, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`) as [string, string];
     const flags = {
       'data-dir': folder,
       'listen-client-urls': own,
@@ -156,14 +154,6 @@ describe.skipIf(!hasEtcd)(`grp answers like etcd${why}`, () => {
     }
   }, 60_000);
 });
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await new Promise((resolve) => void server.once('listening', resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => void server.close(resolve));
-  return port;
-}
 
 /** The answer without the ids of the cluster, or the error. */
 function ask(client: Client, path: string, request: Uint8Array, response: Shape<object>): Promise<unknown> {

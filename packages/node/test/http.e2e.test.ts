@@ -5,10 +5,11 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import type { Address } from '@grp/core';
-import { openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
 // @boundaries-ignore only for tests
 import { testCertificate, testKey } from '../../host/test/support/certificate.ts';
+// @boundaries-ignore only for tests
+import { freeAddress } from '../../host/test/support/free-ports.ts';
 // @boundaries-ignore only for tests
 import { recordingLogger } from '../../host/test/support/recording-logger.ts';
 // @boundaries-ignore only for tests
@@ -179,9 +180,7 @@ test('a taken port is a conflict, names itself, and leaves nothing open', async 
   const { ports } = first.status();
   const dataDir = await temporaryFolder();
   const http = `127.0.0.1:${ports.http}`;
-  const network = await openNetwork({ bind: '127.0.0.1:0' });
-  const bind = network.bound;
-  await network.close();
+  const bind = await freeAddress();
   const refusal = { code: 'NODE_PORT_IN_USE', kind: 'conflict', message: expect.stringContaining(http) };
   await expect(openBareNode({ bind, http, dataDir })).rejects.toMatchObject(refusal);
   await expect(openBareNode({ bind: `127.0.0.1:${ports.swim}`, http: '127.0.0.1:0', dataDir })).rejects.toMatchObject({

@@ -7,6 +7,8 @@ import { expect, onTestFinished, test } from 'vitest';
 // @boundaries-ignore only for tests
 import { keyFingerprint } from '../../host/src/secrets.ts';
 // @boundaries-ignore only for tests
+import { freeAddress } from '../../host/test/support/free-ports.ts';
+// @boundaries-ignore only for tests
 import { recordingLogger } from '../../host/test/support/recording-logger.ts';
 // @boundaries-ignore only for tests
 import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
@@ -131,7 +133,8 @@ test('the later of two nodes with one name stops, and says why', async () => {
 
 test('stop over HTTP answers first; then ports and folder are free for the next life, which finds its peers again', async () => {
   const dataDir = await temporaryFolder();
-  const [ann, bob] = [await openNode({ name: 'ann' }), await openNode({ name: 'bob', dataDir })];
+  const options = { name: 'bob', bind: await freeAddress(), http: await freeAddress(), dataDir };
+  const [ann, bob] = [await openNode({ name: 'ann' }), await openNode(options)];
   await Promise.all([ann.start(), bob.start()]);
   await post(bob, '/v1/swim/join', { seeds: [seedOf(ann)] });
   await expect.poll(() => alive(bob), soon).toEqual(['ann', 'bob']);
@@ -140,7 +143,6 @@ test('stop over HTTP answers first; then ports and folder are free for the next 
   });
 
   const stopped = new Promise((resolve) => bob.onStopped(resolve));
-  const { ports } = bob.status();
   expect(await post(bob, '/v1/node/stop')).toMatchObject({ status: 202, body: { schema: 'grp.node.stopping/1' } });
   expect(await stopped).toBeUndefined();
   await expect(fetch(`${bob.http}/livez`)).rejects.toThrow('fetch failed');
@@ -148,8 +150,7 @@ test('stop over HTTP answers first; then ports and folder are free for the next 
   expect(saved.peers).toEqual([{ name: 'ann', address: ann.swim?.self.address }]);
 
   // No seed this time: the file knows.
-  const http = `127.0.0.1:${ports.http}`;
-  const again = await openNode({ name: 'bob', bind: `127.0.0.1:${ports.swim}`, http, dataDir });
+  const again = await openNode(options);
   await again.start();
   await untilAllSee([ann, again], ['ann', 'bob']);
 });

@@ -1,4 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
+// @boundaries-ignore only for tests
+import { freeAddress } from '../../host/test/support/free-ports.ts';
 import { openOrdering, type OpenOrderingOptions } from '../src/nodejs/index.ts';
 
 async function open(options: Partial<OpenOrderingOptions> = {}) {
@@ -7,13 +9,6 @@ async function open(options: Partial<OpenOrderingOptions> = {}) {
   const got: unknown[] = [];
   member.on('message', ({ payload }) => got.push(payload));
   return { member, got, address: member.self.address as string };
-}
-
-/** An address that was free a moment ago. */
-async function freeAddress(): Promise<string> {
-  const { member, address } = await open();
-  await member.close();
-  return address;
 }
 
 test('members that are given the same list, with host names, deliver values in one order', async () => {
@@ -31,7 +26,7 @@ test('members that are given the same list, with host names, deliver values in o
 
 test('a member that restarts with a new id takes part again in the next view', async () => {
   const ann = await open();
-  const old = await open({ id: 'bob#1' });
+  const old = await open({ bind: await freeAddress(), id: 'bob#1' });
   for (const { member } of [ann, old]) await member.setView({ number: 1, members: [ann.address, old.member.self] });
   old.member.send('before');
   await old.member.settled();

@@ -2,16 +2,17 @@
 import { fork, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { on } from 'node:events';
 import { closeSync, createWriteStream, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
-import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { parseArgs } from 'node:util';
 // @boundaries-ignore the installed command has one benchmark, and all calculate alike
 import { cpuSecondsOf, load, machineOf, percentile, round } from '../../cli/src/bench-swim/figures.ts';
+// @boundaries-ignore only for benchmarks
+import { freePorts } from '../../host/test/support/free-ports.ts';
 import { figureOf, inTurns, medianTurn, tableText, turnOptions, type Figure, type Turns } from './turns.ts';
 
-export { cpuSecondsOf, load, machineOf, percentile, round };
+export { cpuSecondsOf, freePorts, load, machineOf, percentile, round };
 
 const answerTimeoutMs = 60_000;
 
@@ -419,14 +420,6 @@ export function syncsPerSecond(folder: string, forMs = 500): number {
   }
   closeSync(descriptor);
   return Math.round((count * 1_000) / (performance.now() - from));
-}
-
-export async function freePorts(count: number): Promise<readonly number[]> {
-  const servers = Array.from({ length: count }, () => createServer());
-  await Promise.all(servers.map((server) => new Promise<void>((done) => void server.listen(0, '127.0.0.1', done))));
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
 }
 
 export function pause(ms: number): Promise<void> {

@@ -9,6 +9,8 @@ import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { openNetwork } from '@grp/transport-udp';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+// @boundaries-ignore only for tests
+import { freePorts } from '../../host/test/support/free-ports.ts';
 import { createRaft, MapStateMachine, RaftClient, RaftNetwork, type TypedStateMachine } from '../src/index.ts';
 import { connectRaft, openRaft, type OpenRaftOptions, type RaftServer } from '../src/nodejs/index.ts';
 
@@ -45,9 +47,8 @@ function counters(): TypedStateMachine<Add, number, Named> {
 }
 
 async function freeAddresses(ids: readonly string[]): Promise<Record<string, string>> {
-  const networks = await Promise.all(ids.map(() => openNetwork({ bind: '127.0.0.1:0' })));
-  await Promise.all(networks.map((network) => network.close()));
-  return Object.fromEntries(ids.map((id, index) => [id, networks[index]?.self as string]));
+  const ports = await freePorts(ids.length);
+  return Object.fromEntries(ids.map((id, index) => [id, `127.0.0.1:${ports[index]}`]));
 }
 
 type Options = Partial<OpenRaftOptions<Add, number, Named>>;

@@ -3,6 +3,8 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+// @boundaries-ignore only for tests
+import { freeAddress } from '../../host/test/support/free-ports.ts';
 import {
   openTracker,
   openTrackerClient,
@@ -42,7 +44,7 @@ test('clients with only a tracker and a nick meet, and send each other values', 
 test('a tracker keeps its key and groups in a folder, which only one tracker can use', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'grp-tracker-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
-  const first = await serve({ dataDir });
+  const first = await serve({ dataDir, bind: await freeAddress() });
   await first.execute({ do: 'create', group: 'tea' });
   await expect(serve({ dataDir })).rejects.toMatchObject({ code: 'DISK_LOCKED' });
   await first.close();

@@ -4,6 +4,8 @@ import { once } from 'node:events';
 import { systemClock, systemRandom, type Address } from '@grp/core';
 import { injectFaults, openNetwork, type Network } from '@grp/transport-udp';
 import { describe, expect, test } from 'vitest';
+// @boundaries-ignore only for tests
+import { freeAddress } from '../../host/test/support/free-ports.ts';
 import { bytesOf, hasIpv6, hasLoopbackRange, Networks, pass, until } from './helpers.ts';
 
 const connect = { connect: true };
@@ -54,7 +56,7 @@ describe.skipIf(!isLinux)('connected sockets', () => {
   test('tell that a peer is gone, and serve its next life', async () => {
     await using networks = new Networks();
     const near = await networks.open(connect);
-    const far = await openNetwork({ bind: '127.0.0.1:0' });
+    const far = await openNetwork({ bind: await freeAddress() });
     await converse(near, far);
     const refused: Address[] = [];
     const cancel = near.transport.onRefused((peer) => refused.push(peer));

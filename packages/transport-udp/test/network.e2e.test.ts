@@ -6,6 +6,8 @@ import { fileURLToPath } from 'node:url';
 import { parseAddress, systemClock } from '@grp/core';
 import { openNetwork } from '@grp/transport-udp';
 import { describe, expect, test } from 'vitest';
+// @boundaries-ignore only for tests
+import { freeAddress } from '../../host/test/support/free-ports.ts';
 import { address, bytesOf, hasIpv6, Networks, noIpv6, until, hasLoopbackRange, noLoopbackRange } from './helpers.ts';
 
 const unavailable = '198.51.100.7'; // RFC 5737: no host has it
@@ -20,7 +22,7 @@ describe('opening', () => {
 
   test('gives the same port again once it is free, for both', async () => {
     await using networks = new Networks();
-    const first = await networks.open();
+    const first = await networks.open({ bind: await freeAddress() });
     await first.close();
     expect((await networks.open({ bind: first.self })).self).toBe(first.self);
   });
@@ -34,9 +36,9 @@ describe('opening', () => {
       message: expect.stringContaining('UDP port') as string,
       hint: expect.stringContaining('port 0') as string,
     });
-    const server = createServer().listen({ port: 0, host: '127.0.0.1' });
+    const { port } = parseAddress(await freeAddress());
+    const server = createServer().listen({ port, host: '127.0.0.1' });
     await once(server, 'listening');
-    const { port } = server.address() as { port: number };
     await expect(openNetwork({ bind: `127.0.0.1:${port}` })).rejects.toThrow(/TCP port/);
     const socket = createSocket('udp4').bind(port, '127.0.0.1'); // UDP was given back
     await once(socket, 'listening');
@@ -67,8 +69,8 @@ describe('opening', () => {
 
   test.skipIf(!hasIpv6)(`keeps the families apart on [::] and 0.0.0.0${noIpv6}`, async () => {
     await using networks = new Networks();
-    const six = await networks.open({ bind: '[::]:0', advertise: '[::1]' });
-    const { port } = parseAddress(six.bound);
+    const { port } = parseAddress(await freeAddress()); // one that the system chooses for IPv6 may be taken for IPv4
+    const six = await networks.open({ bind: `[::]:${port}`, advertise: '[::1]' });
     const four = await networks.open({ bind: `0.0.0.0:${port}`, advertise: '127.0.0.1' }); // no conflict
     expect([six.bound, six.self, four.bound]).toEqual([`[::]:${port}`, `[::1]:${port}`, `0.0.0.0:${port}`]);
     const heard: string[] = [];
