@@ -100,7 +100,8 @@ async function run(file: string): Promise<{ readonly code: number | string; read
   let errors = '';
   child.stderr.on('data', (chunk: Buffer) => (errors += chunk.toString('utf8')));
   const [code, signal] = (await once(child, 'close')) as [number | null, string | null];
-  // A node writes its log there.
-  const others = errors.split('\n').filter((line) => !/^\[[\d:.]+\] INFO: /.test(line));
+  // A node writes its log there. On a busy machine, a store may say that it is not open after 5 seconds.
+  const harmless = /^\[[\d:.]+\] INFO: |^\(node:\d+\) \[KV_WAITING\] |^\(Use `node --trace-warnings/;
+  const others = errors.split('\n').filter((line) => !harmless.test(line));
   return { code: code ?? `it did not end (${String(signal)})`, errors: others.join('\n') };
 }

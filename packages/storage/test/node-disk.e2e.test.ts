@@ -73,6 +73,13 @@ test.skipIf(process.platform !== 'linux')('a write and its sync in one request g
   });
 });
 
+/** The paths of all files that this process has open, also those of other tests. */
+const openFiles = (): string[] =>
+  readdirSync('/proc/self/fd').flatMap((name) => {
+    const link = `/proc/self/fd/${name}`;
+    return fs.existsSync(link) ? fs.readlinkSync(link) : [];
+  });
+
 test('more files than stay open at once', async () => {
   await inFolder(async (folder) => {
     const disk = nodeDisk(folder);
@@ -80,7 +87,8 @@ test('more files than stay open at once', async () => {
     await Promise.all(names.map((name, at) => disk.write(name, 0, Uint8Array.of(at))));
     const read = await Promise.all(names.map((name) => disk.read(name, 0, 9)));
     expect(read.map(([first]) => first)).toEqual(names.map((_, at) => at));
-    expect(readdirSync('/proc/self/fd').length).toBeLessThan(160);
+    const first = join(fs.realpathSync(folder), 'f');
+    await expect.poll(() => openFiles().filter((path) => path.startsWith(first))).toHaveLength(64);
     disk.close();
   });
 });
@@ -116,11 +124,6 @@ test.skipIf(process.platform !== 'linux')(
     const disk = nodeDisk(folder);
     await disk.append('journal', Uint8Array.of(1));
     await disk.append('fresh', Uint8Array.of(2));
-    const openFiles = (): string[] =>
-      readdirSync('/proc/self/fd').flatMap((name) => {
-        const link = `/proc/self/fd/${name}`;
-        return fs.existsSync(link) ? fs.readlinkSync(link) : [];
-      });
     expect(openFiles()).toContain(join(folder, 'journal'));
     const { rename } = fs.promises;
     const spy = vi.spyOn(fs.promises, 'rename').mockImplementation((from, to) => {
