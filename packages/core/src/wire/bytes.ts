@@ -30,7 +30,9 @@ export function equalBytes(one: Uint8Array, other: Uint8Array): boolean {
 }
 
 // Eight bytes at a time ("slicing by 8", Kounavis and Berry 2005): 1.4 GB/s in plain JavaScript, the same on every host.
-const tables = makeTables();
+const crcTables = makeTables();
+/** For fewer bytes, a `DataView` costs more than it saves. */
+const slicedBytesMin = 64;
 
 /**
  * CRC-32 (IEEE 802.3, as in zlib) of `bytes[from … to)`.
@@ -38,31 +40,31 @@ const tables = makeTables();
  * @param seed the checksum of the bytes before these; 0 if there are none
  */
 export function crc32(bytes: Uint8Array, from = 0, to = bytes.length, seed = 0): number {
+  const tables = crcTables;
   let crc = ~seed;
   let at = from;
-  for (; at + 8 <= to; at += 8) {
-    const low =
-      crc ^ (byte(bytes, at) | (byte(bytes, at + 1) << 8) | (byte(bytes, at + 2) << 16) | (byte(bytes, at + 3) << 24));
-    crc =
-      entry(1_792 + (low & 255)) ^
-      entry(1_536 + ((low >>> 8) & 255)) ^
-      entry(1_280 + ((low >>> 16) & 255)) ^
-      entry(1_024 + (low >>> 24)) ^
-      entry(768 + byte(bytes, at + 4)) ^
-      entry(512 + byte(bytes, at + 5)) ^
-      entry(256 + byte(bytes, at + 6)) ^
-      entry(byte(bytes, at + 7));
+  if (to - from >= slicedBytesMin) {
+    const words = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    for (const end = Math.min(to, bytes.length); at + 8 <= end; at += 8) {
+      const low = crc ^ words.getInt32(at, true);
+      const high = words.getInt32(at + 4, true);
+      crc =
+        (tables[1_792 + (low & 255)] as number) ^
+        (tables[1_536 + ((low >>> 8) & 255)] as number) ^
+        (tables[1_280 + ((low >>> 16) & 255)] as number) ^
+        (tables[1_024 + (low >>> 24)] as number) ^
+        (tables[768 + (high & 255)] as number) ^
+        (tables[512 + ((high >>> 8) & 255)] as number) ^
+        (tables[256 + ((high >>> 16) & 255)] as number) ^
+        (tables[high >>> 24] as number);
+    }
   }
-  for (; at < to; at++) crc = (crc >>> 8) ^ entry((crc ^ byte(bytes, at)) & 255);
+  for (; at < to; at++) crc = (crc >>> 8) ^ (tables[(crc ^ byte(bytes, at)) & 255] as number);
   return ~crc >>> 0;
 }
 
 function byte(bytes: Uint8Array, at: number): number {
   return bytes[at] as number;
-}
-
-function entry(at: number): number {
-  return tables[at] as number;
 }
 
 // Table k holds the checksum of one byte followed by k zeros.

@@ -343,9 +343,9 @@ export function wholeFieldsBytes(bytes: Uint8Array): number {
 /** Skips a field of a later version of the protocol. */
 function skip(reader: ByteReader, wireType: number): void {
   if (wireType === 0) reader.varint64();
-  else if (wireType === 1) reader.raw(8);
-  else if (wireType === 2) reader.bytes();
-  else if (wireType === 5) reader.raw(4);
+  else if (wireType === 1) reader.skip(8);
+  else if (wireType === 2) reader.skip(reader.varint());
+  else if (wireType === 5) reader.skip(4);
   else reader.fail(undefined);
 }
 
