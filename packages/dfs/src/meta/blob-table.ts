@@ -9,9 +9,9 @@ import {
   Rings,
   SlotIndex,
   Texts,
+  wordIn,
   wordsOf,
   writeHex,
-  writeWords,
   type Slot,
 } from './tables.ts';
 
@@ -156,7 +156,9 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     writeHex(record.blob, chunk.words, { from: index * recordWords, words: idWords });
     writeHex(record.sha256, chunk.words, { from: index * recordWords + idWords, words: sha256Words });
     this.#describe(slot, record);
-    const { author, parts } = record;
+    const { author, parts, attributes } = record;
+    if (attributes !== undefined) chunk.attributes ??= new Texts();
+    chunk.attributes?.set(slot, attributes);
     // A chunk without details needs no memory for them.
     const details = (author ?? parts) === undefined ? undefined : defined({ author, parts });
     if (details !== chunk.details[index]) chunk.details[index] = details;
@@ -169,9 +171,12 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   addPlain(file: PlainFile): Slot {
     this.#last = this.#lastSlot = undefined;
     const slot = this.#free.pop() ?? this.#slotCount++;
-    const { words } = this.#chunks.changeable(slot);
-    writeWords(file.blob, words, (slot % chunkSlots) * recordWords);
-    writeWords(file.sha256, words, (slot % chunkSlots) * recordWords + idWords);
+    const { encoded, blobAt, sha256At, attributesAt } = file;
+    const chunk = this.#chunks.changeable(slot);
+    let at = (slot % chunkSlots) * recordWords;
+    for (let word = 0; word < idWords; word++) chunk.words[at++] = wordIn(encoded, blobAt + 4 * word);
+    for (let word = 0; word < sha256Words; word++) chunk.words[at++] = wordIn(encoded, sha256At + 4 * word);
+    if (attributesAt !== undefined) (chunk.attributes ??= new Texts()).setBytes(slot, encoded, attributesAt);
     this.#describe(slot, file);
     this.#index.add(this.#firstWordAt(slot), slot);
     this.#enterGroup(slot, file);
@@ -253,7 +258,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     return (slot) => recordAt(chunkOf(slot), slot, { groups, name });
   }
 
-  #describe(slot: Slot, { name, version, bytes, at, changedAt, attributes }: BlobRecord | PlainFile): void {
+  #describe(slot: Slot, { name, version, bytes, at, changedAt }: BlobRecord | PlainFile): void {
     const chunk = this.#chunks.changeable(slot);
     const from = numbersOf(slot);
     chunk.numbers[from + field.version] = version;
@@ -261,8 +266,6 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     chunk.numbers[from + field.at] = at;
     chunk.numbers[from + field.changedAt] = changedAt;
     chunk.names[slot % chunkSlots] = 1 + this.#names.add(name);
-    if (attributes !== undefined) chunk.attributes ??= new Texts();
-    chunk.attributes?.set(slot, attributes);
   }
 
   #enterGroup(

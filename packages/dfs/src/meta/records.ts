@@ -82,13 +82,16 @@ export function writeQuorumOf(replicas: number): number {
 /** The result of a request, for retries with the same id. */
 export type Remembered = Extract<Result, { kind: 'committed' | 'conflict' }>;
 
-/** A file of a snapshot that has one version with content, and neither an author nor parts. Its bytes are views of the snapshot. */
+/** A file of a snapshot that has one version with content, and neither an author nor parts. */
 export interface PlainFile extends Pick<
   BlobRecord,
   'name' | 'version' | 'bytes' | 'replicas' | 'at' | 'holders' | 'changedAt'
 > {
   readonly keep: number;
-  readonly blob: Uint8Array;
-  readonly sha256: Uint8Array;
-  readonly attributes: Uint8Array | undefined;
+  /** The bytes to which the following positions refer. Views of them would take longer than all else. */
+  readonly encoded: Uint8Array;
+  readonly blobAt: number;
+  readonly sha256At: number;
+  /** The attributes are the last bytes. Undefined: there are none. */
+  readonly attributesAt: number | undefined;
 }

@@ -247,26 +247,41 @@ const [blobBytes, sha256Bytes] = [16, 32];
  */
 function readPlainFile(encoded: Uint8Array): PlainFile | undefined {
   const reader = new ByteReader(encoded);
-  // The fields come in the order of their numbers, and empty ones are left out.
-  const takes = (number: number, wireType: 0 | 2): boolean =>
-    encoded[reader.offset] === ((number << 3) | wireType) && reader.u8() > 0;
-  const uint = (number: number): number => (takes(number, 0) ? reader.varint() : 0);
-  const view = (number: number): Uint8Array | undefined => (takes(number, 2) ? reader.bytes() : undefined);
-  const name = takes(1, 2) ? reader.text() : '';
-  const keep = uint(2);
-  if (keep === 0 || !takes(3, 2) || reader.varint() !== reader.remaining) return undefined;
-  const version = uint(1);
-  const blob = view(2);
-  const bytes = uint(3);
-  const sha256 = view(4);
-  const replicas = uint(5);
-  const at = uint(6);
+  const name = takes(reader, encoded, 1, 2) ? reader.text() : '';
+  const keep = takes(reader, encoded, 2, 0) ? reader.varint() : 0;
+  if (keep === 0 || !takes(reader, encoded, 3, 2) || reader.varint() !== reader.remaining) return undefined;
+  const version = takes(reader, encoded, 1, 0) ? reader.varint() : 0;
+  if (!takes(reader, encoded, 2, 2) || reader.varint() !== blobBytes) return undefined;
+  const blobAt = reader.skip(blobBytes);
+  const bytes = takes(reader, encoded, 3, 0) ? reader.varint() : 0;
+  if (!takes(reader, encoded, 4, 2) || reader.varint() !== sha256Bytes) return undefined;
+  const sha256At = reader.skip(sha256Bytes);
+  const replicas = takes(reader, encoded, 5, 0) ? reader.varint() : 0;
+  const at = takes(reader, encoded, 6, 0) ? reader.varint() : 0;
   const holders: string[] = [];
-  while (takes(7, 2)) holders.push(reader.text());
-  const changedAt = uint(8);
-  const attributes = view(10);
-  if (blob?.length !== blobBytes || sha256?.length !== sha256Bytes) return undefined;
-  return reader.whole({ name, keep, version, blob, bytes, sha256, replicas, at, holders, changedAt, attributes });
+  while (takes(reader, encoded, 7, 2)) holders.push(reader.text());
+  const changedAt = takes(reader, encoded, 8, 0) ? reader.varint() : 0;
+  const attributesAt = takes(reader, encoded, 10, 2) ? reader.skip(reader.varint()) : undefined;
+  const file = {
+    name,
+    keep,
+    version,
+    bytes,
+    replicas,
+    at,
+    holders,
+    changedAt,
+    encoded,
+    blobAt,
+    sha256At,
+    attributesAt,
+  };
+  return reader.whole(file);
+}
+
+/** Passes over the tag of this field, if it is the next one. Fields come in the order of their numbers, and empty ones are left out. */
+function takes(reader: ByteReader, encoded: Uint8Array, number: number, wireType: 0 | 2): boolean {
+  return encoded[reader.offset] === ((number << 3) | wireType) && reader.u8() > 0;
 }
 
 function invalid(problem: string): Error {

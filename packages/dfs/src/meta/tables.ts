@@ -75,22 +75,24 @@ export class Texts {
     return start === 0 ? undefined : textIn(this.#bytes, start, this.#ends[slot % chunkSlots] as number);
   }
 
-  /** @param text a string, or its bytes in UTF-8 */
-  set(slot: Slot, text: string | Uint8Array | undefined): void {
-    const index = slot % chunkSlots;
-    this.#unusedBytes += (this.#ends[index] as number) - (this.#starts[index] as number);
-    this.#starts[index] = this.#ends[index] = 0;
+  set(slot: Slot, text: string | undefined): void {
+    this.#clear(slot);
     if (text === undefined) return;
     // A character has at most three bytes. To write them in place is much faster than to make an array for them.
-    const bytesMax = typeof text === 'string' ? 3 * text.length : text.length;
-    if (this.#end + bytesMax > this.#bytes.length) this.#makeRoom(bytesMax);
-    this.#starts[index] = this.#end;
-    if (typeof text === 'string') this.#end += encoder.encodeInto(text, this.#bytes.subarray(this.#end)).written;
-    else {
-      this.#bytes.set(text, this.#end);
-      this.#end += text.length;
-    }
-    this.#ends[index] = this.#end;
+    const bytes = this.#begin(slot, 3 * text.length);
+    let [at, end] = [0, this.#end];
+    for (; at < text.length && text.charCodeAt(at) < 0x80; at++) bytes[end++] = text.charCodeAt(at);
+    if (at < text.length) end += encoder.encodeInto(text.slice(at), bytes.subarray(end)).written;
+    this.#ends[slot % chunkSlots] = this.#end = end;
+  }
+
+  /** As `set`, with the UTF-8 in `source` from this position on. */
+  setBytes(slot: Slot, source: Uint8Array, from: number): void {
+    this.#clear(slot);
+    const bytes = this.#begin(slot, source.length - from);
+    let end = this.#end;
+    for (let at = from; at < source.length; at++) bytes[end++] = source[at] as number;
+    this.#ends[slot % chunkSlots] = this.#end = end;
   }
 
   /** The bytes of a text, until the next change. */
@@ -102,6 +104,19 @@ export class Texts {
   compare(slot: Slot, other: Uint8Array): number {
     const index = slot % chunkSlots;
     return compareBytes(this.#bytes, this.#starts[index] as number, this.#ends[index] as number, other);
+  }
+
+  #clear(slot: Slot): void {
+    const index = slot % chunkSlots;
+    this.#unusedBytes += (this.#ends[index] as number) - (this.#starts[index] as number);
+    this.#starts[index] = this.#ends[index] = 0;
+  }
+
+  /** Begins a text at `#end`, and returns the array for its bytes. */
+  #begin(slot: Slot, bytesMax: number): Uint8Array {
+    if (this.#end + bytesMax > this.#bytes.length) this.#makeRoom(bytesMax);
+    this.#starts[slot % chunkSlots] = this.#end;
+    return this.#bytes;
   }
 
   #makeRoom(bytes: number): void {
@@ -159,13 +174,8 @@ export class NameTable {
   }
 
   slotOf(name: string): Slot | undefined {
-    if (name === this.#last) return this.#lastSlot;
-    const hash = fnv1a(name);
-    const slot = this.#index.find(hash, (one) => this.at(one) === name);
-    this.#last = name;
-    this.#lastHash = hash;
-    this.#lastSlot = slot;
-    return slot;
+    if (name !== this.#last) this.#lookUp(name);
+    return this.#lastSlot;
   }
 
   /** Returns the slot of the name. Adds the name if it is not there. */
@@ -250,6 +260,13 @@ export class NameTable {
     return (slot) => chunkOf(slot).get(slot) as string;
   }
 
+  #lookUp(name: string): void {
+    const hash = fnv1a(name);
+    this.#lastSlot = this.#index.find(hash, (one) => this.at(one) === name);
+    this.#last = name;
+    this.#lastHash = hash;
+  }
+
   #sort(part: Slot[]): void {
     const sortedCount = this.#unsorted?.get(part) ?? part.length;
     this.#unsorted?.delete(part);
@@ -317,10 +334,11 @@ export function writeHex(text: string, into: Uint32Array, { from, words }: { fro
   for (let word = 0; word < words; word++) into[from + word] = wordAt(text, 8 * word);
 }
 
-/** As `writeHex`, from the bytes that the digits stand for. */
-export function writeWords(bytes: Uint8Array, into: Uint32Array, from: number): void {
+/** The word that the four bytes from `at` on stand for, as their digits would. */
+export function wordIn(bytes: Uint8Array, at: number): number {
   let word = 0;
-  for (let at = 0; at < bytes.length; at++) into[from + (at >> 2)] = word = (word << 8) | (bytes[at] as number);
+  for (let index = at; index < at + 4; index++) word = (word << 8) | (bytes[index] as number);
+  return word >>> 0;
 }
 
 /** The digits of at most eight words. */
