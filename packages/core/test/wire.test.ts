@@ -182,7 +182,8 @@ test('text keeps a byte order mark', () => {
 
 test('crc32 agrees with zlib, also in two parts', () => {
   fc.assert(
-    fc.property(fc.uint8Array({ maxLength: 100 }), fc.nat(100), (bytes, cut) => {
+    fc.property(fc.uint8Array({ maxLength: 300, size: 'max' }), fc.nat(300), (all, cut) => {
+      const bytes = all.subarray(cut % 8); // also where no word begins
       const at = Math.min(cut, bytes.length);
       expect(crc32(bytes)).toBe(zlibCrc32(bytes));
       expect(crc32(bytes, at, bytes.length, crc32(bytes, 0, at))).toBe(zlibCrc32(bytes));
