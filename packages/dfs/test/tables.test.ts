@@ -114,6 +114,16 @@ describe('the table of blobs', () => {
     for (let count = 0; count < 1_000; count++) table.set(recordOf(blobIdFrom(random)));
     expect(slots.map((slot) => captured(slot))).toEqual(records);
   });
+
+  test('a report during a snapshot does not copy the records', () => {
+    const table = new BlobTable();
+    const blobs = Array.from({ length: 20_000 }, () => blobIdFrom(random));
+    for (const blob of blobs) table.set({ ...recordOf(blob), attributes: 'a'.repeat(50) });
+    table.capture();
+    const before = process.memoryUsage().arrayBuffers;
+    for (let at = 0; at < blobs.length; at += 1_000) table.setHolders(blobs[at] as string, ['n9'], 9);
+    expect((process.memoryUsage().arrayBuffers - before) / blobs.length).toBeLessThan(20);
+  });
 });
 
 test('files are in the order of their creation, after any changes', () => {

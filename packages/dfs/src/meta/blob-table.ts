@@ -17,10 +17,10 @@ import {
 
 const idWords = 4;
 const sha256Words = 8;
-/** Of one record: id, SHA-256, and four numbers of two words each. */
-const recordWords = idWords + sha256Words + 8;
+/** Of one record: id, SHA-256, and three numbers of two words each. */
+const recordWords = idWords + sha256Words + 6;
 const numbersAt = (idWords + sha256Words) / 2;
-const field = { version: 0, bytes: 1, at: 2, changedAt: 3 } as const;
+const field = { version: 0, bytes: 1, at: 2 } as const;
 /** If there are more groups, equal ones may exist several times, which only costs memory. */
 const groupKeysMax = 4_096;
 
@@ -33,7 +33,6 @@ interface Chunk {
   readonly numbers: Float64Array;
   /** 1 + the slot of the name. 0: the slot is free. */
   readonly names: Uint32Array;
-  readonly groups: Uint32Array;
   /** Undefined: none of them has attributes. */
   attributes: Texts | undefined;
   /** Authors and parts. Most files have none. */
@@ -46,9 +45,24 @@ function copyOf(chunk: Chunk | undefined): Chunk {
     words,
     numbers: new Float64Array(words.buffer),
     names: chunk?.names.slice() ?? new Uint32Array(chunkSlots),
-    groups: chunk?.groups.slice() ?? new Uint32Array(chunkSlots),
     attributes: chunk?.attributes && new Texts(chunk.attributes),
     details: [...(chunk?.details ?? [])],
+  };
+}
+
+/**
+ * The holders of the blobs of a chunk. They are apart from the records, because one entry of a report changes them in a thousand
+ * chunks, and each chunk that changes during a snapshot is copied.
+ */
+interface Holding {
+  readonly groups: Uint32Array;
+  readonly changedAt: Float64Array;
+}
+
+function copyOfHolding(holding: Holding | undefined): Holding {
+  return {
+    groups: holding?.groups.slice() ?? new Uint32Array(chunkSlots),
+    changedAt: holding?.changedAt.slice() ?? new Float64Array(chunkSlots),
   };
 }
 
@@ -73,6 +87,7 @@ export interface BlobGroup {
 export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   readonly #names: NameTable;
   readonly #chunks = new Chunks(copyOf);
+  readonly #holdings = new Chunks(copyOfHolding);
   readonly #free: Slot[] = [];
   #slotCount = 0;
   readonly #index = new SlotIndex();
@@ -118,7 +133,8 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   }
 
   at(slot: Slot): BlobRecord {
-    return recordAt(this.#chunks.of(slot), slot, { groups: this.#groups, name: (name) => this.#names.at(name) });
+    const all = { groups: this.#groups, name: (name: Slot) => this.#names.at(name) };
+    return recordAt(this.#chunks.of(slot), this.#holdings.of(slot), slot, all);
   }
 
   copiesOf(blob: BlobId): BlobCopies | undefined {
@@ -188,7 +204,6 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     const slot = this.slotOf(blob);
     if (slot === undefined) return;
     const { replicas } = this.#leaveGroup(slot);
-    this.#chunks.changeable(slot).numbers[numbersOf(slot) + field.changedAt] = changedAt;
     this.#enterGroup(slot, { holders, replicas, changedAt });
   }
 
@@ -226,7 +241,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     const [first, last] = [firstWord(after, 0), firstWord(through, 0xffff_ffff)];
     const areWanted = this.#groups.map(({ holders }) => isWanted(holders));
     for (let from = 0; from < this.#slotCount; from += chunkSlots)
-      for (const index of indicesIn(this.#chunks.of(from), areWanted, first, last)) {
+      for (const index of indicesIn(this.#chunks.of(from), this.#holdings.of(from), areWanted, first, last)) {
         const record = this.at(from + index);
         if (record.blob > after && record.blob <= through) yield record;
       }
@@ -254,17 +269,17 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
 
   /** All present records, by their slots. Later changes of the table do not affect them. */
   capture(): (slot: Slot) => BlobRecord {
-    const [chunkOf, groups, name] = [this.#chunks.capture(), [...this.#groups], this.#names.capture()];
-    return (slot) => recordAt(chunkOf(slot), slot, { groups, name });
+    const [chunkOf, holdingOf] = [this.#chunks.capture(), this.#holdings.capture()];
+    const all = { groups: [...this.#groups], name: this.#names.capture() };
+    return (slot) => recordAt(chunkOf(slot), holdingOf(slot), slot, all);
   }
 
-  #describe(slot: Slot, { name, version, bytes, at, changedAt }: BlobRecord | PlainFile): void {
+  #describe(slot: Slot, { name, version, bytes, at }: BlobRecord | PlainFile): void {
     const chunk = this.#chunks.changeable(slot);
     const from = numbersOf(slot);
     chunk.numbers[from + field.version] = version;
     chunk.numbers[from + field.bytes] = bytes;
     chunk.numbers[from + field.at] = at;
-    chunk.numbers[from + field.changedAt] = changedAt;
     chunk.names[slot % chunkSlots] = 1 + this.#names.add(name);
   }
 
@@ -281,7 +296,9 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     }
     const group = this.#groups[number] as BlobGroup;
     this.#lastGroup = number;
-    this.#chunks.changeable(slot).groups[slot % chunkSlots] = number;
+    const holding = this.#holdings.changeable(slot);
+    holding.groups[slot % chunkSlots] = number;
+    holding.changedAt[slot % chunkSlots] = changedAt;
     group.first = this.#rings.add(slot, group.first);
     group.count++;
     this.#tally(group, 1);
@@ -327,8 +344,8 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   }
 
   #copiesAt(slot: Slot, known?: BlobId): BlobCopies {
-    const { words, numbers, groups } = this.#chunks.of(slot);
-    const { holders, replicas, changedAt } = this.#groups[groups[slot % chunkSlots] as number] as BlobGroup;
+    const { words, numbers } = this.#chunks.of(slot);
+    const { holders, replicas, changedAt } = this.#groups[this.#groupAt(slot)] as BlobGroup;
     const from = numbersOf(slot);
     return {
       blob: known ?? hexAt(words, (slot % chunkSlots) * recordWords, idWords),
@@ -336,7 +353,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
       bytes: numbers[from + field.bytes] as number,
       holders,
       replicas,
-      changedAt: Math.max(numbers[from + field.changedAt] as number, changedAt),
+      changedAt: Math.max(this.#holdings.of(slot).changedAt[slot % chunkSlots] as number, changedAt),
     };
   }
 
@@ -348,7 +365,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   }
 
   #groupAt(slot: Slot): number {
-    return this.#chunks.of(slot).groups[slot % chunkSlots] as number;
+    return this.#holdings.of(slot).groups[slot % chunkSlots] as number;
   }
 
   #firstWordAt(slot: Slot): number {
@@ -371,7 +388,8 @@ function numbersOf(slot: Slot): number {
 
 /** The records of a chunk that are in a wanted group, and whose id begins with a word from `first` to `last`. */
 function indicesIn(
-  { words, names, groups }: Chunk,
+  { words, names }: Chunk,
+  { groups }: Holding,
   areWanted: readonly boolean[],
   first: number,
   last: number,
@@ -386,7 +404,8 @@ function indicesIn(
 }
 
 function recordAt(
-  { words, numbers, names, groups, attributes, details }: Chunk,
+  { words, numbers, names, attributes, details }: Chunk,
+  holding: Holding,
   slot: Slot,
   all: { readonly groups: readonly BlobGroup[]; readonly name: (slot: Slot) => string },
 ): BlobRecord {
@@ -395,7 +414,7 @@ function recordAt(
   invariant(name > 0, 'a slot in use has a blob');
   const from = index * recordWords;
   const number = numbersOf(slot);
-  const { holders, replicas, changedAt } = all.groups[groups[index] as number] as BlobGroup;
+  const { holders, replicas, changedAt } = all.groups[holding.groups[index] as number] as BlobGroup;
   const text = attributes?.get(slot);
   return {
     blob: hexAt(words, from, idWords),
@@ -406,7 +425,7 @@ function recordAt(
     replicas,
     at: numbers[number + field.at] as number,
     holders,
-    changedAt: Math.max(numbers[number + field.changedAt] as number, changedAt),
+    changedAt: Math.max(holding.changedAt[index] as number, changedAt),
     ...(text !== undefined && { attributes: text }),
     ...details[index],
   };
