@@ -10,14 +10,15 @@ import { LocalLog } from './local-log.ts';
 // Three front doors to one state: what fails over here is the client, not the log.
 const machine = new ChatMachine();
 const logs = Array.from({ length: 3 }, () => new LocalLog(machine));
-const ports: number[] = [];
+const ports = await freePorts(3);
 let servers: ChatServer[] = [];
 let client: ChatClient;
 
-async function open(position: number, port: number): Promise<void> {
+async function open(position: number): Promise<void> {
   const log = logs[position] as LocalLog;
-  const server = createChatServer({ bind: `127.0.0.1:${port}` as Address, machine, log, clock: systemClock() });
-  ports[position] = (await server.start()).port;
+  const bind = `127.0.0.1:${ports[position]}` as Address;
+  const server = createChatServer({ bind, machine, log, clock: systemClock() });
+  await server.start();
   servers[position] = server;
 }
 
@@ -26,7 +27,7 @@ function newClient(): ChatClient {
 }
 
 beforeAll(async () => {
-  for (const [position, port] of (await freePorts(3)).entries()) await open(position, port);
+  for (let position = 0; position < 3; position++) await open(position);
   client = newClient();
   await client.register('ann', 'password of ann');
   await client.login('ann', 'password of ann');
@@ -56,7 +57,7 @@ describe('a client of three servers', () => {
       if (number % 10 === 0) {
         const position = (number / 10) % 3;
         await servers[position]?.close(0);
-        await open(position, ports[position]);
+        await open(position);
       }
       wanted.push(`message ${number}`);
       await client.send('storm', `message ${number}`);
@@ -74,7 +75,7 @@ describe('a client of three servers', () => {
       code: 'CHAT_UNREACHABLE',
       kind: 'unreachable',
     });
-    for (let position = 0; position < 3; position++) await open(position, ports[position]);
+    for (let position = 0; position < 3; position++) await open(position);
     expect(await client.users()).toEqual(['ann']);
   });
 
