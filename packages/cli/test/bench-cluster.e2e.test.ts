@@ -74,7 +74,9 @@ describe('a run is no success', () => {
 
   test('when a running member is declared down, even if nothing else is wrong', async () => {
     const result = await measure(accuse('n1'), { quietMs: 0 });
-    expect(result.wronged).toContain('n2: n1');
+    // The victim is drawn by chance, and can be killed before it has said anything.
+    const observer = result.kills[0]?.victims.includes('n2') ? 'n3' : 'n2';
+    expect(result.wronged).toContain(`${observer}: n1`);
     expect(result.kills[0]?.wronged.every((who) => who.endsWith(': n1'))).toBe(true);
     expect(judge([result]).promises).toContainEqual(
       expect.objectContaining({ what: '3 members: running members taken for gone', kept: false }),
