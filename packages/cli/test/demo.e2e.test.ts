@@ -39,7 +39,7 @@ test.runIf(isLong)(
       code: 8,
       stderr: expect.stringContaining(`nodes with another order: ${victim} (silent), guaranteed none`),
     });
-    expect(demo.stdout()).toMatch(/nodes with another order .* BROKEN/);
+    expect(demo.stdout()).toMatch(/nodes with another order .* VIOLATED/);
     expect(folders()).toEqual([]);
   },
   600_000,

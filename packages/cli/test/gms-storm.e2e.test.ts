@@ -13,7 +13,8 @@ const dir = mkdtempSync(join(tmpdir(), 'grp-gms-storm-'));
 let nodes: readonly { readonly id: string; readonly http: string; readonly roles: readonly string[] }[] = [];
 
 beforeAll(async () => {
-  const template = { roles: ['swim', 'gms'] as const };
+  // With `agreed`, a leader that is stopped can have delivered a message that nobody else has.
+  const template = { roles: ['swim', 'gms'], delivery: 'safe' } as const;
   const up = await bringUp({ dir, count: 5, basePort: 0, template, logFormat: 'json', timeoutMs: 60_000 });
   nodes = up.nodes.map(({ id, http, roles }) => ({ id, http, roles }));
 }, 120_000);

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { startGrp } from './support/process.ts';
 import { grp } from './support/run.ts';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
@@ -16,6 +17,12 @@ function page(name: string): string {
 function commandsOf(name: string): readonly string[] {
   const blocks = [...page(name).matchAll(/^```sh\n([\s\S]*?)^```$/gm)].map(([, lines]) => lines ?? '');
   return blocks.flatMap((lines) => lines.trim().split('\n'));
+}
+
+/** The command after `--` writes to the descriptors of its parent, so that needs a process of its own. */
+async function asProcess(words: readonly string[]) {
+  const { ended, stdout, stderr } = startGrp(words);
+  return { code: await ended, stdout: stdout(), stderr: stderr() };
 }
 
 // Three clusters and forty commands take a minute: a student's page now, all of them by the long run.
@@ -40,7 +47,7 @@ describe.each(pages)('the tutorial of the %s (all: npm run soak -- long-tests)',
   test.each(commandsOf(name))('%s', async (line) => {
     const [command, ...words] = (line.match(/'[^']*'|\S+/g) ?? []).map((word) => word.replaceAll("'", ''));
     expect(command).toBe('grp');
-    const { code, stdout, stderr } = await grp(...words);
+    const { code, stdout, stderr } = await (words.includes('--') ? asProcess(words) : grp(...words));
     expect({ code, stderr: code === 0 ? '' : stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout + stderr).not.toBe('');
   });
