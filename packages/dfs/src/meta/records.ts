@@ -88,10 +88,10 @@ export interface PlainFile extends Pick<
   'name' | 'version' | 'bytes' | 'replicas' | 'at' | 'holders' | 'changedAt'
 > {
   readonly keep: number;
-  /** The bytes to which the following positions refer. Views of them would take longer than all else. */
+  /** The encoded file. The following fields are positions in it, which cost less than views. */
   readonly encoded: Uint8Array;
   readonly blobAt: number;
   readonly sha256At: number;
-  /** The attributes are the last bytes. Undefined: there are none. */
+  /** The attributes reach from here to the end. Undefined: there are none. */
   readonly attributesAt: number | undefined;
 }

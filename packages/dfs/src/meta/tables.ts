@@ -334,7 +334,7 @@ export function writeHex(text: string, into: Uint32Array, { from, words }: { fro
   for (let word = 0; word < words; word++) into[from + word] = wordAt(text, 8 * word);
 }
 
-/** The word that the four bytes from `at` on stand for, as their digits would. */
+/** The four bytes from `at` on as a big-endian number. */
 export function wordIn(bytes: Uint8Array, at: number): number {
   let word = 0;
   for (let index = at; index < at + 4; index++) word = (word << 8) | (bytes[index] as number);

@@ -21,7 +21,7 @@ export async function freePorts(count: number, width = 1): Promise<readonly numb
   return [...ports];
 }
 
-/** An address that a test can give to something that opens later, or twice. Others take port 0. */
+/** A loopback address that is opened later, or twice. In all other cases, use port 0. */
 export async function freeAddress(): Promise<string> {
   const [port] = await freePorts(1);
   return `127.0.0.1:${port}`;
