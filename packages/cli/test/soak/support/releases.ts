@@ -15,7 +15,13 @@ export interface Release {
 const root = resolve(import.meta.dirname, '../../../../..');
 
 /** Oldest first. `today` is this work tree. */
-export const releaseLevels: Readonly<Record<string, number>> = { ea23c49: 1, b3ef1ef1: 1, '508310f0': 2, today: 3 };
+export const releaseLevels: Readonly<Record<string, number>> = {
+  ea23c49: 1,
+  b3ef1ef1: 1,
+  '508310f0': 2,
+  ceb86d0e: 3,
+  today: 3,
+};
 
 /**
  * Packs a release and unpacks its command. Released commits are built once, and stay in `cache`. Commit ea23c49 has no
