@@ -9,7 +9,7 @@ const navigation: Readonly<Record<string, readonly string[]>> = {
   Start: ['README.md', 'docs/{README,comparison}.md', 'CHANGELOG.md'],
   Tutorials: ['docs/tutorials/{operator,developer,cron,student,*}.md'],
   'The five systems': ['docs/systems/{groups,messenger,chat,membership,files,*}.md'],
-  Guides: ['docs/{service,service-discovery,s3,web-page,roles}.md'],
+  Guides: ['docs/{service,conventions,service-discovery,s3,web-page,roles}.md'],
   'Guides to the packages': ['docs/packages/*.md'],
   Operate: ['docs/{operations,cluster,monitoring,backup,security,upgrading,troubleshooting}.md'],
   Concepts: ['docs/concepts/{guarantees,high-availability,swim,raft,total-order,file-store,*}.md'],

@@ -36,6 +36,16 @@ function nodeProcess(): NodeJS.Process | undefined {
   return (globalThis as { readonly process?: NodeJS.Process }).process;
 }
 
+/** The same as `process.emitWarning`, with the type `GrpWarning`. Browsers print the warning. */
+export function emitWarning(
+  message: string,
+  { code, cause, detail }: { readonly code: string; readonly cause?: unknown; readonly detail?: string | undefined },
+): void {
+  const process = nodeProcess();
+  if (process?.emitWarning === undefined) globalThis.console.warn(message, cause ?? '');
+  else process.emitWarning(message, { type: 'GrpWarning', code, ...(detail !== undefined && { detail }) });
+}
+
 /**
  * A controller whose signal has a listener for each running request. Node.js 20 and 22.12 would print a warning at the
  * eleventh.
@@ -53,6 +63,7 @@ export function sharedAbortController(): AbortController {
 export function anySignal(signals: AbortSignal[]): AbortSignal {
   // oxlint-disable-next-line no-restricted-properties -- all others call this function
   const any = AbortSignal.any(signals);
+  nodeProcess()?.getBuiltinModule?.('node:events').setMaxListeners(0, any); // see `sharedAbortController`
   if (nodeProcess()?.versions?.node?.startsWith('20.') !== true) return any;
   for (const source of linksOf(any, 'kSourceSignals')) {
     const dependants = linksOf(source.deref(), 'kDependantSignals');

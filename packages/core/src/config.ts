@@ -1,3 +1,4 @@
+import { nearestName } from './edge/checks.ts';
 import { GrpError } from './errors.ts';
 
 /** One setting with inclusive bounds. */
@@ -115,7 +116,8 @@ function check(name: string, setting: Setting, value: unknown): string | undefin
 }
 
 function unknownSetting(name: string, known: readonly string[]): string {
-  const near = known.find((other) => other.toLowerCase().startsWith(name.toLowerCase().slice(0, 5)));
+  const near =
+    nearestName(name, known) ?? known.find((other) => other.toLowerCase().startsWith(name.toLowerCase().slice(0, 5)));
   return `${name} is not a setting${near === undefined ? '' : `; did you mean ${near}?`}`;
 }
 

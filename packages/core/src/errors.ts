@@ -38,6 +38,9 @@ export interface GrpErrorInit {
   readonly cause?: unknown;
 }
 
+/** Marks errors, so that `instanceof` also works in a program with two copies of this package. */
+const brand = Symbol.for('grp.error');
+
 /**
  * An error that the caller can handle. Bugs throw `InvariantError`. Invalid messages of peers are dropped and counted.
  */
@@ -47,6 +50,16 @@ export class GrpError extends Error {
   readonly kind: ErrorKind;
   readonly hint: string | undefined;
   readonly context: LogFields;
+
+  static {
+    Object.defineProperty(this.prototype, brand, { value: true });
+    Object.defineProperty(this, Symbol.hasInstance, {
+      value(this: unknown, value: unknown): boolean {
+        if (this !== GrpError) return Function.prototype[Symbol.hasInstance].call(this, value); // a subclass
+        return typeof value === 'object' && value !== null && brand in value;
+      },
+    });
+  }
 
   constructor(init: GrpErrorInit) {
     super(init.message, { cause: init.cause });
@@ -142,7 +155,13 @@ export function invariant(condition: boolean, what: string): asserts condition {
 
 /** The message of anything that was thrown. */
 export function causeText(cause: unknown): string {
-  return cause instanceof Error ? cause.message : String(cause);
+  try {
+    // Without `instanceof`, because under Jest the errors of Node.js come from another realm.
+    const message = (cause as { readonly message?: unknown } | null | undefined)?.message;
+    return typeof message === 'string' ? message : String(cause);
+  } catch {
+    return 'a value that has no text';
+  }
 }
 
 /** Quotes a word for a POSIX shell if necessary, for commands that users can copy. */

@@ -14,7 +14,8 @@ export { drive, type DriveOptions, type Driver, wake, type Machine, type Wake } 
 export { causeText, defineErrors, exitCodes, GrpError, httpStatuses, invariant, InvariantError } from './errors.ts';
 export { listText, plural, shellWord } from './errors.ts';
 export type { ErrorDetails, ErrorKind, ErrorText, GrpErrorInit } from './errors.ts';
-export { Events, type IterateOptions } from './events.ts';
+export { Events, type EventName, type EventNamed, type IterateOptions, type Listenable } from './events.ts';
+export type { Closable, OpenOptions, WaitOptions } from './edge/handle.ts';
 export { decideFounding, foundingPatienceMs, foundingQuietMs } from './founding.ts';
 export type { FoundingCandidate, FoundingDecision, FoundingSituation } from './founding.ts';
 export { failoverDefaults, FailoverMachine } from './failover.ts';

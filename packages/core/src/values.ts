@@ -1,4 +1,4 @@
-import { GrpError } from './errors.ts';
+import { causeText, GrpError } from './errors.ts';
 
 /** True for an object that is not an array, such as a parsed JSON object. */
 export function isRecord(value: unknown): value is Record<string, unknown> {
@@ -20,7 +20,7 @@ export function parseRecord(json: string | Uint8Array): Record<string, unknown> 
 
 /** The operating system's code of an error, such as `ENOENT`. */
 export function systemErrorCode(cause: unknown): string | undefined {
-  const code = cause instanceof Error && 'code' in cause ? cause.code : undefined;
+  const code = isRecord(cause) ? cause['code'] : undefined; // under Jest, such an error is no instance of `Error`
   return typeof code === 'string' ? code : undefined;
 }
 
@@ -41,7 +41,7 @@ const problems: Readonly<Record<string, string>> = {
 /** The reason why a call of the operating system has failed, in a few words for people. */
 export function problemOf(cause: unknown): string {
   const code = systemErrorCode(cause);
-  return problems[code ?? ''] ?? code ?? (cause instanceof Error ? cause.message : 'unknown');
+  return problems[code ?? ''] ?? code ?? (isRecord(cause) ? causeText(cause) : 'unknown');
 }
 
 /** For `catch` after a read: the file or folder does not exist. Other errors are thrown again. */

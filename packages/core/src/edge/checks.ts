@@ -1,0 +1,288 @@
+// Checks of the arguments and options that a program passes. They run at the call, before a value enters a machine.
+import type { GrpError } from '../errors.ts';
+import { edgeError } from './errors.ts';
+import { isThenable, warn } from './guard.ts';
+
+/** What a value must be. `is` has the usual checks. */
+export interface Check {
+  /** Completes the sentence "It must be …". */
+  readonly wanted: string;
+  holds(value: unknown): boolean;
+  /** Checks the parts of a value for which `holds` is true. */
+  readonly parts?: (call: string, name: string, value: never, isSecret: boolean) => void;
+  readonly isRequired?: boolean;
+  readonly isSecret?: boolean;
+}
+
+/** A check for each option, so that the compiler notices an option without one. */
+export type OptionChecks<Options> = { readonly [Name in keyof Options]-?: Check };
+
+/** How `checkOptions` treats names that it does not know. */
+export interface OptionRules {
+  /** Default: a process warning. A name that resembles an option for keys, tokens or TLS is always refused. */
+  readonly unknown?: 'warn' | 'refuse';
+  /** For names that people try, the option that they mean, if it is spelled quite differently. */
+  readonly meant?: Readonly<Record<string, string>>;
+}
+
+interface Range {
+  readonly min?: number;
+  readonly max?: number;
+}
+
+type Table = Readonly<Record<string, Check>>;
+
+const such = (wanted: string, holds: (value: unknown) => boolean): Check => ({ wanted, holds });
+
+/** The usual checks. They do not use `instanceof`, which fails for values of another realm, as under Jest. */
+export const is: {
+  /** Any other rule. */
+  such(wanted: string, holds: (value: unknown) => boolean): Check;
+  /** For a value that is checked elsewhere. */
+  readonly anything: Check;
+  readonly boolean: Check;
+  readonly function: Check;
+  readonly string: Check;
+  /** A string that is not empty. */
+  readonly name: Check;
+  /** A `Uint8Array`, which includes `Buffer`. */
+  readonly bytes: Check;
+  readonly signal: Check;
+  /** Milliseconds, from 0 to `Infinity`. */
+  readonly duration: Check;
+  /** Finite, unless a bound is `Infinity`. */
+  number(range?: Range): Check;
+  /** From 0, unless `min` says otherwise. With `max: Infinity`, that value is allowed, too. */
+  whole(range?: Range): Check;
+  oneOf(...words: readonly (string | number | boolean)[]): Check;
+  either(...checks: readonly Check[]): Check;
+  listOf(item: Check, length?: Range): Check;
+  /** A plain object with any names. */
+  recordOf(item: Check): Check;
+  /** An object that has these methods. */
+  objectWith(...methods: readonly string[]): Check;
+  /** Nested options. */
+  options(table: Table, rules?: OptionRules): Check;
+} = {
+  such,
+  anything: such('anything', () => true),
+  boolean: such('true or false', (value) => typeof value === 'boolean'),
+  function: such('a function', (value) => typeof value === 'function'),
+  string: such('a string', (value) => typeof value === 'string'),
+  name: such('a string that is not empty', (value) => typeof value === 'string' && value !== ''),
+  bytes: such('a Uint8Array or Buffer', (value) => value instanceof Uint8Array || tagOf(value) === 'Uint8Array'),
+  signal: such('an AbortSignal', (value) => hasMethods(value, ['addEventListener']) && 'aborted' in (value as object)),
+  duration: such('a number of milliseconds, 0 or more', (value) => typeof value === 'number' && value >= 0),
+  number: ({ min = -Number.MAX_VALUE, max = Number.MAX_VALUE } = {}) =>
+    such(`a number${rangeText(min, max)}`, (value) => typeof value === 'number' && value >= min && value <= max),
+  whole: ({ min = 0, max = Number.MAX_SAFE_INTEGER } = {}) =>
+    such(
+      `a whole number${rangeText(min, max)}`,
+      (value) => typeof value === 'number' && Math.floor(value) === value && value >= min && value <= max,
+    ),
+  oneOf: (...words) => such(choiceText(words.map(shown)), (value) => words.includes(value as string)),
+  either: (...checks) => ({
+    wanted: choiceText(checks.map(({ wanted }) => wanted)),
+    holds: (value) => checks.some((check) => check.holds(value)),
+    parts: (call, name, value, isSecret) =>
+      checks.find((check) => check.holds(value))?.parts?.(call, name, value, isSecret),
+  }),
+  listOf: (item, { min = 0, max = Infinity } = {}) => ({
+    wanted: min === 0 && max === Infinity ? 'an array' : `an array with a length${rangeText(min, max)}`,
+    holds: (value) => Array.isArray(value) && value.length >= min && value.length <= max,
+    parts(call, name, list: readonly unknown[], isSecret) {
+      for (const [index, value] of list.entries()) checkPart(call, `${name}[${index}]`, value, item, isSecret);
+    },
+  }),
+  recordOf: (item) => ({
+    wanted: 'a plain object',
+    holds: isPlain,
+    parts(call, name, record: object, isSecret) {
+      for (const [key, value] of Object.entries(record))
+        checkPart(call, isSecret ? `a value of ${name}` : `${name}.${key}`, value, item, isSecret);
+    },
+  }),
+  objectWith: (...methods) =>
+    such(
+      `an object with the method${methods.length === 1 ? '' : 's'} ${methods.join(', ')}`,
+      (value) => hasMethods(value, methods) && !isThenable(value),
+    ),
+  options: (table, rules = {}) => ({
+    wanted: 'an object with options',
+    holds: isPlain,
+    parts: (call, name, given: Record<string, unknown>, isSecret) =>
+      void checkTable(call, `${name}.`, given, table, rules, isSecret),
+  }),
+};
+
+/** The option must be given. */
+export function required(check: Check): Check {
+  return { ...check, isRequired: true };
+}
+
+/** The option is a key, a token or TLS: errors do not show its value, and a misspelt name is an error. */
+export function secret(check: Check): Check {
+  return { ...check, isSecret: true };
+}
+
+/**
+ * Checks one argument.
+ * @param call the function as a program writes it, such as `swim.join`
+ * @throws GrpError ARGUMENT_INVALID
+ */
+export function checkValue(call: string, name: string, value: unknown, check: Check): void {
+  checkPart(call, name, value, check, false);
+}
+
+/**
+ * Checks the names and values of options. `undefined` and `null` count as not given.
+ * @returns the options, without a `null` that their check does not allow
+ * @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN
+ */
+export function checkOptions<Options extends object>(
+  call: string,
+  given: Options | undefined,
+  table: OptionChecks<NoInfer<Options>>,
+  rules: OptionRules = {},
+): Options {
+  const options = (given ?? {}) as Record<string, unknown>;
+  if (!isPlain(options)) throw invalid(call, 'options', 'an object', shown(options));
+  return checkTable(call, '', options, table, rules, false) as Options;
+}
+
+function checkPart(call: string, name: string, value: unknown, check: Check, isInSecret: boolean): void {
+  const isSecret = isInSecret || check.isSecret === true;
+  if (!check.holds(value)) throw invalid(call, name, check.wanted, isSecret ? typeText(value) : shown(value));
+  check.parts?.(call, name, value as never, isSecret);
+}
+
+function checkTable(
+  call: string,
+  prefix: string,
+  given: Record<string, unknown>,
+  table: Table,
+  rules: OptionRules,
+  isSecret: boolean,
+): object {
+  // Names first: a misspelt name explains why a required option is missing.
+  for (const name in given)
+    if (!Object.hasOwn(table, name) && given[name] !== undefined) reportUnknown(call, prefix, name, table, rules);
+  let options = given;
+  for (const name in table) {
+    const check = table[name] as Check;
+    const value = given[name];
+    if ((value !== undefined && value !== null) || check.isRequired === true)
+      checkPart(call, prefix + name, value, check, isSecret);
+    else if (value === null && !check.holds(null)) options = { ...options, [name]: undefined };
+  }
+  return options;
+}
+
+/** What other libraries call their options for keys, tokens and TLS, in lower case and without separators. */
+const secretNames =
+  /^(?:encrypt|encryption|secret|shared|cluster|gossip|auth|access|api|use)?(?:keys?|tokens?|tls|ssl)(?:ring|file|path|cert|key|ca|options)*$/;
+
+/** Each is warned of once, because the call may stand in a loop. */
+const warned = new Set<string>();
+const warnedMax = 1_024;
+
+function reportUnknown(call: string, prefix: string, name: string, table: Table, rules: OptionRules): void {
+  const known = Object.keys(table);
+  const secrets = known.filter((one) => table[one]?.isSecret === true);
+  const meant = rules.meant !== undefined && Object.hasOwn(rules.meant, name) ? rules.meant[name] : undefined;
+  const near = meant ?? nearestName(name, known);
+  const isNearSecret =
+    secrets.length > 0 &&
+    (secretNames.test(folded(name)) ||
+      (near !== undefined && secrets.includes(near) && (meant !== undefined || isMisspelling(name, near))));
+  let advice = known.length === 0 ? 'Leave it out.' : `Its options are ${known.join(', ')}.`;
+  if (near !== undefined) advice = `Did you mean ${prefix}${near}?`;
+  else if (isNearSecret) advice = `Its options for keys, tokens and TLS are ${secrets.join(', ')}.`;
+  const error = edgeError('OPTION_UNKNOWN', { context: { call, name: prefix + name, advice } });
+  if (isNearSecret || rules.unknown === 'refuse') throw error;
+  if (warned.has(error.message)) return;
+  if (warned.size === warnedMax) warned.clear();
+  warned.add(error.message);
+  warn(error, `It is ignored. ${advice}`);
+}
+
+/** The known name that somebody has probably meant: one with a slip in its spelling, or with more or fewer words. */
+export function nearestName(name: string, known: readonly string[]): string | undefined {
+  const given = folded(name);
+  const isPart = (part: string, whole: string): boolean =>
+    part.length >= 3 && (whole.startsWith(part) || whole.endsWith(part));
+  const byDistance = known.toSorted((one, other) => distance(given, folded(one)) - distance(given, folded(other)));
+  return (
+    byDistance.find((one) => isMisspelling(name, one)) ??
+    byDistance.find((one) => isPart(given, folded(one)) || isPart(folded(one), given))
+  );
+}
+
+function isMisspelling(name: string, known: string): boolean {
+  return distance(folded(name), folded(known)) <= (known.length <= 5 ? 1 : 2);
+}
+
+function folded(name: string): string {
+  return name.slice(0, 64).toLowerCase().replaceAll(/[-_]/g, '');
+}
+
+/** How many letters must be added, removed, changed, or swapped with their neighbour. */
+function distance(one: string, other: string): number {
+  const rows = [Array.from({ length: other.length + 1 }, (_, column) => column)];
+  const at = (row: number, column: number): number => rows[row]?.[column] ?? Infinity;
+  for (let row = 1; row <= one.length; row++) {
+    const costs = [row];
+    rows.push(costs);
+    for (let column = 1; column <= other.length; column++) {
+      const changed = at(row - 1, column - 1) + (one[row - 1] === other[column - 1] ? 0 : 1);
+      const isSwapped = one[row - 1] === other[column - 2] && one[row - 2] === other[column - 1];
+      const swapped = isSwapped ? at(row - 2, column - 2) + 1 : Infinity;
+      costs.push(Math.min(at(row - 1, column) + 1, at(row, column - 1) + 1, changed, swapped));
+    }
+  }
+  return at(one.length, other.length);
+}
+
+function invalid(call: string, name: string, wanted: string, given: string): GrpError {
+  return edgeError('ARGUMENT_INVALID', { context: { call, name, wanted, given } });
+}
+
+function tagOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice('[object '.length, -1);
+}
+
+/** An object that is no array, Map, promise, signal or the like. A module counts, as options from a file. */
+function isPlain(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  if (Object.getPrototypeOf(value) === Object.prototype) return true;
+  return ['Object', 'Module'].includes(tagOf(value)) && !is.signal.holds(value);
+}
+
+function hasMethods(value: unknown, methods: readonly string[]): boolean {
+  if (value === null || (typeof value !== 'object' && typeof value !== 'function')) return false;
+  return methods.every((method) => typeof (value as Record<string, unknown>)[method] === 'function');
+}
+
+function rangeText(min: number, max: number): string {
+  const [hasMin, hasMax] = [min > -Number.MAX_SAFE_INTEGER, max < Number.MAX_SAFE_INTEGER];
+  if (hasMin) return hasMax ? ` from ${min} to ${max}` : ` of ${min} or more`;
+  return hasMax ? ` of at most ${max}` : '';
+}
+
+function choiceText(choices: readonly string[]): string {
+  return choices.length < 2 ? choices.join('') : `${choices.slice(0, -1).join(', ')} or ${choices.at(-1)}`;
+}
+
+function shown(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(value.length > 40 ? `${value.slice(0, 40)}…` : value);
+  return typeof value === 'number' || typeof value === 'boolean' ? String(value) : typeText(value);
+}
+
+function typeText(value: unknown): string {
+  if (value === undefined) return 'missing';
+  if (value === null) return 'null';
+  if (isThenable(value)) return 'a promise (an await may be missing)';
+  if (Array.isArray(value)) return `an array of length ${value.length}`;
+  const type = typeof value === 'object' ? tagOf(value).replace(/^Object$/, 'object') : typeof value;
+  return `${/^[aeio]/i.test(type) ? 'an' : 'a'} ${type}`;
+}

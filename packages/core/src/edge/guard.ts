@@ -1,0 +1,82 @@
+// Calls into the code of a program. That code may throw anything or return a promise, and must not stop a machine.
+import { emitWarning } from '../compat.ts';
+import { causeText, type GrpError } from '../errors.ts';
+import { loggerOf, type AnyLogger } from '../logger.ts';
+import { silentLogger, type Logger } from '../ports.ts';
+import { edgeError } from './errors.ts';
+
+/** Takes an error that no caller waits for. It never throws. */
+export type Report = (error: GrpError) => void;
+
+/**
+ * The `Report` of a handle: it logs the error, and passes it to the program's `onError`, or else emits a process
+ * warning.
+ * @param event the name of the line in the log
+ */
+export function reporterOf(
+  { onError, logger }: { readonly onError?: ((error: GrpError) => unknown) | undefined; readonly logger?: Logger },
+  event = 'callback-failed',
+): Report {
+  const tell = onError === undefined ? warn : guarded(warn, 'onError', onError);
+  return (error) => {
+    logger?.log('error', event, { code: error.code, cause: error.message });
+    tell(error);
+  };
+}
+
+/** Emits a process warning of the type `GrpWarning` with the code of the error. */
+export function warn(error: GrpError, advice?: string): void {
+  const stack = (error.cause as { readonly stack?: unknown } | null | undefined)?.stack;
+  const message = advice === undefined ? error.message : `${error.message} ${advice}`;
+  emitWarning(message, { code: error.code, cause: error.cause, detail: typeof stack === 'string' ? stack : undefined });
+}
+
+/** @param what the function, as the subject of a sentence: `A listener for "view"` */
+export function callbackError(what: string, cause: unknown): GrpError {
+  return edgeError('CALLBACK_FAILED', { context: { what, reason: causeText(cause) }, cause });
+}
+
+/** Wraps a function whose result nobody needs, such as a listener. If it throws or rejects, `report` gets the error. */
+export function guarded<Args extends readonly unknown[]>(
+  report: Report,
+  what: string,
+  callback: (...args: Args) => unknown,
+): (...args: Args) => void {
+  const failed = (cause: unknown): void => report(callbackError(what, cause));
+  return (...args) => {
+    try {
+      const result = callback(...args);
+      if (isThenable(result)) result.then(undefined, failed);
+    } catch (cause) {
+      failed(cause);
+    }
+  };
+}
+
+/** Like `loggerOf`. If the logger throws, the line is lost, and the first such error becomes a process warning. */
+export function guardedLogger(given: AnyLogger | undefined): Logger {
+  const logger = loggerOf(given);
+  if (logger === silentLogger) return logger;
+  let hasFailed = false;
+  const report: Report = (error) => {
+    if (!hasFailed) warn(error);
+    hasFailed = true;
+  };
+  return { log: guarded(report, 'The logger', (...line: Parameters<Logger['log']>) => logger.log(...line)) };
+}
+
+/**
+ * Calls a function whose result is needed at once. Its own errors pass through.
+ * @throws GrpError CALLBACK_ASYNC if it returns a promise
+ */
+export function callNow<Result>(what: string, callback: () => Result): Result {
+  const result = callback();
+  if (!isThenable(result)) return result;
+  result.then(undefined, () => {}); // the error below reports the mistake; a rejection would also end the process
+  throw edgeError('CALLBACK_ASYNC', { context: { what } });
+}
+
+/** True for a promise of any realm or library. */
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof value === 'object' && value !== null && 'then' in value && typeof value.then === 'function';
+}

@@ -1,0 +1,119 @@
+// What all openers and handles have in common.
+import { withResolvers } from '../compat.ts';
+import type { GrpError } from '../errors.ts';
+import type { AnyLogger } from '../logger.ts';
+import type { Clock } from '../ports.ts';
+import { is, type OptionChecks } from './checks.ts';
+
+/** The options that every opener takes. */
+export interface OpenOptions {
+  /** Cancels the opening; nothing stays open then. It has no effect on a handle that is open. */
+  readonly signal?: AbortSignal | undefined;
+  /** A `Logger`, a logger of pino, or `console`. Default: nothing is logged. */
+  readonly logger?: AnyLogger | undefined;
+  /** Gets errors that no call waits for, such as those of listeners. Default: a process warning. */
+  readonly onError?: ((error: GrpError) => void) | undefined;
+}
+
+/** The options of every call that waits. They are its last argument. */
+export interface WaitOptions {
+  /** Ends the wait. */
+  readonly signal?: AbortSignal | undefined;
+  /** Ends the wait after this many milliseconds. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** How every handle ends. */
+export interface Closable {
+  /** Frees sockets, files and timers. Further calls do nothing. */
+  close(): Promise<void>;
+  /** Resolves when the handle has ended: with the error that has ended it, or with `undefined`. It never rejects. */
+  readonly closed: Promise<Error | undefined>;
+}
+
+export const openChecks: OptionChecks<OpenOptions> = {
+  signal: is.signal,
+  logger: is.such(
+    'a Logger, a logger of pino, or console',
+    (value) => is.objectWith('log').holds(value) || is.objectWith('debug', 'info', 'warn', 'error').holds(value),
+  ),
+  onError: is.function,
+};
+
+export const waitChecks: OptionChecks<WaitOptions> = { signal: is.signal, timeoutMs: is.duration };
+
+/** The end of a handle. The first reason counts. */
+export class Ending {
+  readonly #resolvers = withResolvers<Error | undefined>();
+  readonly closed: Promise<Error | undefined> = this.#resolvers.promise;
+  #released: Promise<void> | undefined;
+  #isBegun = false;
+
+  /** `end` was called; `release` may still run. */
+  get isBegun(): boolean {
+    return this.#isBegun;
+  }
+
+  /**
+   * Calls `release` once, and then resolves `closed`. Each call returns when it is done.
+   * @param error why the handle ends; undefined: the program has asked for it
+   */
+  async end(release: () => unknown, error?: Error): Promise<void> {
+    if (!this.#isBegun) {
+      this.#isBegun = true;
+      this.#released = this.#release(release, error);
+    }
+    await this.#released;
+  }
+
+  async #release(release: () => unknown, error: Error | undefined): Promise<void> {
+    try {
+      await release();
+      this.#resolvers.resolve(error);
+    } catch (cause) {
+      this.#resolvers.resolve(error ?? (cause as Error));
+      throw cause;
+    }
+  }
+}
+
+/** Opens a handle unless `signal` aborts meanwhile. An opener that waits for others must also watch the signal itself. */
+export async function opening<Handle extends { close(): unknown }>(
+  signal: AbortSignal | undefined,
+  open: () => Promise<Handle>,
+): Promise<Handle> {
+  signal?.throwIfAborted();
+  const handle = await open();
+  if (signal?.aborted !== true) return handle;
+  await handle.close();
+  throw signal.reason;
+}
+
+/**
+ * Gives `{ signal, timeoutMs }` to a call that takes only a signal, or neither. It rejects with the reason of the
+ * signal, or with the error of `timedOut`. The signal that `work` gets aborts with the same reason.
+ */
+export async function within<Result>(
+  { signal, timeoutMs = Infinity }: WaitOptions,
+  { clock, timedOut }: { readonly clock: Clock; readonly timedOut: (timeoutMs: number) => Error },
+  work: (signal: AbortSignal | undefined) => Promise<Result>,
+): Promise<Result> {
+  if (signal === undefined && timeoutMs === Infinity) return work(undefined);
+  signal?.throwIfAborted();
+  const controller = new AbortController();
+  const ended = withResolvers<never>();
+  const end = (reason: unknown): void => {
+    ended.reject(reason);
+    controller.abort(reason);
+  };
+  const onAbort = (): void => end(signal?.reason);
+  signal?.addEventListener('abort', onAbort, { once: true });
+  const cancel =
+    timeoutMs === Infinity ? undefined : clock.wakeAt(clock.now() + timeoutMs, () => end(timedOut(timeoutMs)));
+  try {
+    return await Promise.race([ended.promise, work(controller.signal)]);
+  } finally {
+    cancel?.();
+    signal?.removeEventListener('abort', onAbort);
+  }
+}

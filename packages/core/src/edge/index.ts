@@ -1,0 +1,6 @@
+// For the packages of grp: what stands between a program and a machine. `docs/conventions.md` describes it for users.
+export { checkOptions, checkValue, is, nearestName, required, secret } from './checks.ts';
+export type { Check, OptionChecks, OptionRules } from './checks.ts';
+export { edgeError } from './errors.ts';
+export { callbackError, callNow, guarded, guardedLogger, isThenable, reporterOf, warn, type Report } from './guard.ts';
+export { Ending, openChecks, opening, waitChecks, within } from './handle.ts';

@@ -1,0 +1,219 @@
+import { runInNewContext } from 'node:vm';
+import { causeText, Events, GrpError, systemErrorCode } from '@grp/core';
+import {
+  callNow,
+  checkOptions,
+  checkValue,
+  Ending,
+  guarded,
+  is,
+  nearestName,
+  guardedLogger,
+  opening,
+  reporterOf,
+  required,
+  secret,
+  within,
+} from '@grp/core/edge';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { ManualClock } from './manual-clock.ts';
+
+let warnings: string[] = [];
+beforeEach(() => {
+  warnings = [];
+  vi.spyOn(process, 'emitWarning').mockImplementation((message) => void warnings.push(String(message)));
+});
+afterEach(() => void vi.restoreAllMocks());
+
+const turn = () => new Promise((resolve) => setImmediate(resolve));
+const fail = () => {
+  throw new Error('mine');
+};
+
+describe('a check of a value', () => {
+  test.each([
+    [is.duration, '2000', 'f: x must be a number of milliseconds, 0 or more, but it is "2000".'],
+    [is.duration, Number.NaN, 'f: x must be a number of milliseconds, 0 or more, but it is NaN.'],
+    [is.whole({ min: 1, max: 9 }), 1.5, 'f: x must be a whole number from 1 to 9, but it is 1.5.'],
+    [is.whole(), Infinity, 'f: x must be a whole number of 0 or more, but it is Infinity.'],
+    [is.oneOf('lan', 'wan'), 'WAN', 'f: x must be "lan" or "wan", but it is "WAN".'],
+    [is.bytes, undefined, 'f: x must be a Uint8Array or Buffer, but it is missing.'],
+    [is.string, Promise.resolve(''), 'f: x must be a string, but it is a promise (an await may be missing).'],
+    [is.listOf(is.string), ['a', 1], 'f: x[1] must be a string, but it is 1.'],
+    [is.recordOf(is.string), new Map(), 'f: x must be a plain object, but it is a Map.'],
+    [is.either(is.string, is.listOf(is.name)), [''], 'f: x[0] must be a string that is not empty, but it is "".'],
+    [secret(is.listOf(is.bytes)), ['hunter2'], 'f: x[0] must be a Uint8Array or Buffer, but it is a string.'],
+  ])('says what it wants and what it got (%#)', (check, value, message) => {
+    expect(() => checkValue('f', 'x', value, check)).toThrow(
+      expect.objectContaining({ code: 'ARGUMENT_INVALID', message }),
+    );
+  });
+
+  test('takes values of another realm', () => {
+    expect(is.bytes.holds(runInNewContext('new Uint8Array(1)'))).toBe(true);
+    expect(is.recordOf(is.string).holds(runInNewContext('({})'))).toBe(true);
+  });
+});
+
+describe('a check of options', () => {
+  const table = { name: required(is.name), timeoutMs: is.duration, keyFile: secret(is.name), tls: secret(is.anything) };
+  const check = (options: object) => checkOptions<object>('open', { name: 'a', ...options }, table);
+
+  test('warns once of an unknown name, with the nearest one', () => {
+    check({ timeout: 1 });
+    check({ timeout: 1 });
+    expect(warnings).toEqual(['open has no option timeout. It is ignored. Did you mean timeoutMs?']);
+  });
+
+  test.each(['keyfile', 'key_file', 'keyFiel', 'keyPath', 'keys', 'ssl', 'TLS', 'authToken'])('refuses %s', (name) => {
+    expect(() => check({ [name]: 'x' })).toThrow(expect.objectContaining({ code: 'OPTION_UNKNOWN' }));
+  });
+
+  test.each(['ttl', 'keyPrefix', 'file'])('only warns of %s', (name) => {
+    check({ [name]: 'x' });
+    expect(warnings).toHaveLength(1);
+  });
+
+  test('takes null and undefined as not given', () => {
+    expect(check({ timeoutMs: null, keyfile: undefined })).toEqual({ name: 'a' });
+    expect(() => check({ name: undefined })).toThrow('name must be a string that is not empty, but it is missing');
+  });
+
+  test('refuses a signal in the place of the options', () => {
+    expect(() => checkOptions('get', new AbortController().signal as object, {})).toThrow('it is an AbortSignal');
+  });
+
+  test('suggests nothing for a name that is like no other', () => {
+    expect(nearestName('colour', Object.keys(table))).toBeUndefined();
+  });
+});
+
+describe('a function of the program', () => {
+  test('that throws or rejects is reported with its error as the cause', async () => {
+    const errors: GrpError[] = [];
+    const report = reporterOf({ onError: (error) => errors.push(error) });
+    guarded(report, 'onProgress', fail)();
+    guarded(report, 'onProgress', async () => fail())();
+    await turn();
+    const expected = ['CALLBACK_FAILED', 'onProgress failed: mine.', new Error('mine')];
+    expect(errors.map(({ code, message, cause }) => [code, message, cause])).toEqual([expected, expected]);
+  });
+
+  test('causes a warning if there is no onError, or if that fails, too', () => {
+    guarded(reporterOf({}), 'A listener', fail)();
+    guarded(reporterOf({ onError: fail }), 'A listener', fail)();
+    expect(warnings).toEqual(['A listener failed: mine.', 'onError failed: mine.']);
+  });
+
+  test('must not return a promise where the result is needed at once', () => {
+    expect(() => callNow('apply', async () => fail())).toThrow(expect.objectContaining({ code: 'CALLBACK_ASYNC' }));
+  });
+
+  test('may throw a value that has no text', () => {
+    expect(causeText(Object.create(null))).toBe('a value that has no text');
+  });
+
+  test('that logs and throws causes one warning', () => {
+    const logger = guardedLogger({ log: fail });
+    logger.log('info', 'one');
+    logger.log('info', 'two');
+    expect(warnings).toEqual(['The logger failed: mine.']);
+  });
+});
+
+describe('errors', () => {
+  test('of another copy of this package are instances of GrpError, but not of its subclasses', async () => {
+    const copy = (await import(new URL('../src/errors.ts?copy', import.meta.url).href)) as {
+      GrpError: typeof GrpError;
+    };
+    class Special extends GrpError {}
+    const init = { code: 'X', kind: 'usage', message: 'x' } as const;
+    expect(copy.GrpError).not.toBe(GrpError);
+    expect(new copy.GrpError(init) instanceof GrpError).toBe(true);
+    expect([new GrpError(init) instanceof Special, new Special(init) instanceof Special]).toEqual([false, true]);
+    expect(new Error('x') instanceof GrpError).toBe(false);
+  });
+
+  test('of another realm have their code and message', () => {
+    const error: unknown = runInNewContext('Object.assign(new Error("gone"), { code: "ENOENT" })');
+    expect([systemErrorCode(error), causeText(error)]).toEqual(['ENOENT', 'gone']);
+  });
+});
+
+describe('events', () => {
+  type Event = { type: 'up' } | { type: 'down' };
+
+  test('reach the listeners for their name, and an unknown name is refused', () => {
+    const events = new Events<Event>(undefined, ['up', 'down']);
+    const heard: Event[] = [];
+    events.on('up', (event) => heard.push(event));
+    events.emit({ type: 'down' });
+    events.emit({ type: 'up' });
+    expect(heard).toEqual([{ type: 'up' }]);
+    expect(() => events.on('Up' as 'up', () => {})).toThrow('the name must be "up" or "down", but it is "Up"');
+    expect(() => events.on('up' as never)).toThrow('the listener must be a function, but it is missing');
+  });
+
+  test('cause a warning if a listener rejects', async () => {
+    const events = new Events<number>();
+    events.on(async () => fail());
+    events.emit(1);
+    await turn();
+    expect(warnings).toEqual(['A listener failed: mine.']);
+  });
+
+  test('of a burst all reach a quick reader, while a slow one keeps 1,024', async () => {
+    const events = new Events<number>();
+    let [readCount, droppedCount] = [0, 0];
+    events.iterate({ onDropped: (count) => (droppedCount += count) });
+    const reading = (async () => {
+      for await (const _ of events.iterate()) readCount++;
+    })();
+    await turn();
+    for (let event = 0; event < 5_000; event++) events.emit(event);
+    await turn();
+    events.emit(5_000);
+    events.close();
+    await reading;
+    expect([readCount, droppedCount]).toEqual([5_001, 5_001 - 1_024]);
+  });
+
+  test('of a burst have a limit, too', async () => {
+    const events = new Events<number>();
+    let droppedCount = 0;
+    void events.iterate({ onDropped: (count) => (droppedCount += count) }).next();
+    await turn();
+    for (let event = 0; event < 1_024 + 1_048_576 + 3; event++) events.emit(event);
+    expect(droppedCount).toBe(3);
+  });
+});
+
+describe('a handle', () => {
+  test('ends once, for the first reason', async () => {
+    const ending = new Ending();
+    const release = vi.fn<() => void>();
+    await Promise.all([ending.end(release, new Error('first')), ending.end(release)]);
+    expect([await ending.closed, release.mock.calls.length]).toEqual([new Error('first'), 1]);
+  });
+
+  test('is closed again if the signal aborts while it opens', async () => {
+    const controller = new AbortController();
+    const close = vi.fn<() => void>();
+    const opened = opening(controller.signal, async () => ({ close }));
+    controller.abort(new Error('enough'));
+    await expect(opened).rejects.toThrow('enough');
+    expect(close).toHaveBeenCalledOnce();
+  });
+
+  test('stops waiting at the timeout, and tells the work', async () => {
+    const clock = new ManualClock();
+    let signal: AbortSignal | undefined;
+    const waiting = within({ timeoutMs: 50 }, { clock, timedOut: (ms) => new Error(`${ms} ms`) }, (given) => {
+      signal = given;
+      return new Promise(() => {});
+    });
+    clock.advance(50);
+    await expect(waiting).rejects.toThrow('50 ms');
+    expect(signal?.aborted).toBe(true);
+  });
+});
