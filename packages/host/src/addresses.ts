@@ -14,11 +14,11 @@ import {
 import type { ClusterServer } from '@grp/core/cluster-file';
 import { unreadable } from './data-dir.ts';
 import { nodeError } from './errors.ts';
+import type { HostOptions } from './host.ts';
 import { isLoopback } from './http/sockets.ts';
 import { defaultPort } from './membership.ts';
-import type { HostOptions, ResolvedOptions } from './options.ts';
-import { httpOffset } from './role-list.ts';
-import type { RolePort } from './role.ts';
+import type { ResolvedOptions } from './options.ts';
+import { httpOffset, type RolePort } from './ports.ts';
 
 /**
  * Reads the servers of the cluster file. This node must be one of them, unless it has seeds; then it can be added

@@ -1,6 +1,6 @@
 import type { GrpError } from '@grp/core';
 import { nodeError } from './errors.ts';
-import type { RoleDefinition, RoleFactory, RunningRole } from './role.ts';
+import type { RoleDefinition, RoleFactory } from './role.ts';
 
 const namePattern = /^[a-z][a-z0-9-]{1,31}$/;
 /** The status and the HTTP API use these names for the host itself. */
@@ -43,11 +43,6 @@ function problemIn({ name, summary, port, open }: Partial<RoleDefinition>): stri
 /** Whether a value, such as the default export of a file, is a result of `defineRole`. */
 export function isRoleFactory(value: unknown): value is RoleFactory<Readonly<Record<string, unknown>>> {
   return typeof value === 'function' && typeof (value as Partial<RoleFactory>).definition?.open === 'function';
-}
-
-/** Whether an open role can work. */
-export function isRoleReady(role: Pick<RunningRole, 'ready' | 'notReady'>): boolean {
-  return role.ready?.() ?? role.notReady?.() === undefined;
 }
 
 /** The error for an option that cannot be used. */

@@ -1,6 +1,13 @@
 import type { Cancel, GrpError } from '@grp/core';
-import type { ServiceOf } from './role.ts';
+import type { CommonOptions } from './options.ts';
+import type { Role, ServiceOf } from './role.ts';
 import type { HostStatus } from './status.ts';
+
+/** The options of a host. Only `roles` is required. Each role has its own options. */
+export interface HostOptions extends CommonOptions {
+  /** What this node does. A role that another one needs is added with its default options. */
+  readonly roles: readonly Role[];
+}
 
 /** How a node stops. */
 export interface StopOptions {

@@ -17,10 +17,12 @@ export { isLoopback, listenError, refuseSlow, refuseUnreadable } from './http/so
 export { addressesOfRole, addressOfRole, announcePort, defaultPort, isSeed, livingMembers } from './membership.ts';
 export { encrypted, FaultSet, reachableHost, type FaultChange, type NodeFaults } from './networks.ts';
 export type { HostContext, ResolvedOptions } from './options.ts';
-export { loadPeers, openPeersFile, type Peer, type PeersFile } from './peers-file.ts';
+export { loadPeers, openPeersFile, type PeersFile } from './peers-file.ts';
+export { httpOffset, raftPort } from './ports.ts';
 export { digestOf, Recorder, type RecordedMark, type RecordedMessage, type RecordedRequest } from './record.ts';
-export { arrangeRoles, httpOffset, isReplicated, listedRoles, raftPort, withDefault } from './role-list.ts';
-export type { Endpoints, Obstacle, OfflineState, RetireProgress } from './role.ts';
+export { arrangeRoles, isReplicated, listedRoles, withDefault } from './role-list.ts';
+export type { OfflineState } from './role.ts';
+export type { Endpoints, Obstacle, Peer, RetireProgress } from './running-role.ts';
 export { keyFingerprint, parseKey, readKeyFile, readTokenFile, type TlsFiles } from './secrets.ts';
 export type { NodeState } from './status.ts';
 export { settlesWithin } from './waiting.ts';

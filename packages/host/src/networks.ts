@@ -15,8 +15,7 @@ import { fnv1a } from '@grp/core/wire';
 import { sealStreams, type Faults, type FaultSettings, type Network } from '@grp/transport-udp';
 import { isLoopback } from './http/sockets.ts';
 import type { HostContext, ResolvedOptions } from './options.ts';
-import type { HostParts } from './ports.ts';
-import type { RolePort } from './role.ts';
+import type { HostParts, RolePort } from './ports.ts';
 import { sharePort } from './shared-port.ts';
 
 /** The faults of a node, as the HTTP API shows them. */

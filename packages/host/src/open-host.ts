@@ -2,7 +2,6 @@ import { invariant, type NodeId } from '@grp/core';
 import manifest from '../package.json' with { type: 'json' };
 import { unprotectedPorts } from './addresses.ts';
 import { forbiddenIn, type DataDir, type DataDisk } from './data-dir.ts';
-import { isRoleReady } from './define-role.ts';
 import { nodeError } from './errors.ts';
 import type { History } from './history.ts';
 import { createMetrics } from './host-metrics.ts';
@@ -21,7 +20,8 @@ import { noteEvent, type Recorder } from './record.ts';
 import { followSecrets, type LiveSecrets } from './reload.ts';
 import { blamed, guardRole } from './role-guard.ts';
 import { isReplicated, listedRoles } from './role-list.ts';
-import type { Endpoints, HostControl, Role, RoleContext, RunningRole, ServiceOf } from './role.ts';
+import type { HostControl, Role, RoleContext, ServiceOf } from './role.ts';
+import { isRoleReady, type Endpoints, type RunningRole } from './running-role.ts';
 import { keyFingerprint } from './secrets.ts';
 import { Readiness, serviceCommand, type HostStatus } from './status.ts';
 
@@ -31,7 +31,7 @@ export type Opened = { readonly what: string; readonly run: () => Promise<void> 
 /** What is open before the first role. */
 interface Resources {
   readonly name: string;
-  readonly options: ResolvedOptions;
+  readonly options: ResolvedOptions<Role>;
   readonly parts: HostParts;
   readonly dataDir: DataDir | undefined;
   readonly disk: DataDisk | undefined;
@@ -192,7 +192,7 @@ export class OpenHost {
     return this.#raft;
   }
 
-  #context(): HostContext {
+  #context(): HostContext & Pick<RoleContext, 'options'> {
     const { name, options, parts, dataDir, recorder } = this.#resources;
     return {
       name,

@@ -5,9 +5,8 @@ import type { HostConfig, hostConfig } from './config.ts';
 import type { DataDir } from './data-dir.ts';
 import type { NodeEventBody } from './http/events.ts';
 import type { Membership } from './membership.ts';
-import type { HostParts } from './ports.ts';
+import type { HostParts, RolePort } from './ports.ts';
 import type { Recorder } from './record.ts';
-import type { Role, RolePort } from './role.ts';
 import type { TlsFiles } from './secrets.ts';
 
 /**
@@ -16,10 +15,17 @@ import type { TlsFiles } from './secrets.ts';
  */
 export type RaftPlaintext = 'auto' | 'accept' | 'refuse';
 
-/** The options of a host. Only `roles` is required. Each role has its own options. */
-export interface HostOptions {
-  /** What this node does. A role that another one needs is added with its default options. */
-  readonly roles: readonly Role[];
+/** What the parts of a host know about each of its roles. */
+export interface ListedRole {
+  readonly definition: {
+    readonly name: string;
+    readonly provides?: 'membership' | 'api';
+    readonly isFrontEnd?: boolean;
+  };
+}
+
+/** The options of a host apart from its roles. */
+export interface CommonOptions {
   /**
    * Unique among the running members, `[A-Za-z0-9.-]{1,63}`. Default: the name of the servers in the data folder, otherwise
    * the advertised host and port joined by `-`.
@@ -106,8 +112,8 @@ export interface HostOptions {
 }
 
 /** Options that have been checked, with the defaults filled in and the files read. */
-export interface ResolvedOptions {
-  readonly given: HostOptions;
+export interface ResolvedOptions<Role extends ListedRole = ListedRole> {
+  readonly given: CommonOptions & { readonly roles: readonly Role[] };
   /** In the order in which they are opened. */
   readonly roles: readonly Role[];
   /** The ports of the roles, by name, and that of raft if a role is replicated. */

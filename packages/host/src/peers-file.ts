@@ -1,12 +1,7 @@
-import { formatAddress, problemOf, tryParseAddress, type Address, type Cancel } from '@grp/core';
+import { formatAddress, problemOf, tryParseAddress, type Cancel } from '@grp/core';
 import { readText, writeAtomically } from './data-dir.ts';
 import type { HostContext } from './options.ts';
-
-/** A live member, as stored for the next start. */
-export interface Peer {
-  readonly name: string;
-  readonly address: Address;
-}
+import type { Peer } from './running-role.ts';
 
 type PeersContext = Pick<HostContext, 'dataDir' | 'clock' | 'logger' | 'options'>;
 

@@ -1,6 +1,30 @@
 import type { Aead, Clock, Random } from '@grp/core';
 import type { FaultOptions, Faults, Network, NetworkOptions, SeedsResult } from '@grp/transport-udp';
 
+/** The port of a role. */
+export interface RolePort {
+  /** Added to the base port. grp uses 0 to 8. */
+  readonly offset: number;
+  /** What protects its traffic: the cluster key or TLS. The host warns if other hosts reach it without that. */
+  readonly protectedBy?: 'key' | 'tls';
+  /** The role listens itself, at `options.portOf(name)`, so simulated faults do not affect it. */
+  readonly isOpenedByRole?: boolean;
+  /** It is the address for clients in the cluster file. */
+  readonly isInClusterFile?: boolean;
+  /** Other nodes know this node by this port, and can ask for its status there. */
+  readonly answersStatus?: boolean;
+  /** Uses a connected socket for each peer, for much traffic between few peers. */
+  readonly connects?: boolean;
+  /** Limits for incoming streams, in total and from one IP address (default: those of the network). */
+  readonly streams?: { readonly maxStreams: number; readonly maxStreamsPerPeer: number };
+}
+
+/** The distance of the HTTP API from the base port. */
+export const httpOffset = 7;
+
+/** All replicated roles of a node share this port. */
+export const raftPort: RolePort = { offset: 4, protectedBy: 'key', answersStatus: true };
+
 /** Reads a port from the tag `ports` of a member, such as `http:7953,raft:7950`; undefined if it is missing or invalid. */
 export function portOfRole(tag: string | undefined, role: string): number | undefined {
   const entry = tag?.split(',').find((part) => part.startsWith(`${role}:`));

@@ -1,7 +1,7 @@
 import type { Keyring } from '@grp/core';
 import { hexOf } from '@grp/core/wire';
 import type { ResolvedOptions } from './options.ts';
-import type { RunningRole } from './role.ts';
+import type { RunningRole } from './running-role.ts';
 import { readKeyFile, readTls, readTokenFile, type TlsFiles } from './secrets.ts';
 
 /** The secrets of a node that can change while it runs. */

@@ -5,11 +5,12 @@ import { ownAddresses, readCluster, roleAddresses } from './addresses.ts';
 import { hostConfig } from './config.ts';
 import { invalidOption } from './define-role.ts';
 import { nodeError } from './errors.ts';
+import type { HostOptions } from './host.ts';
 import { isLoopback } from './http/sockets.ts';
 import { isSeed } from './membership.ts';
-import type { HostOptions, ResolvedOptions } from './options.ts';
-import type { HostParts } from './ports.ts';
-import { arrangeRoles, httpOffset, isReplicated, portsOf } from './role-list.ts';
+import type { ResolvedOptions } from './options.ts';
+import { httpOffset, type HostParts } from './ports.ts';
+import { arrangeRoles, isReplicated, portsOf } from './role-list.ts';
 import type { Role } from './role.ts';
 import { readKeyFile, readTls, readTokenFile, readTrust } from './secrets.ts';
 
@@ -17,7 +18,7 @@ import { readKeyFile, readTls, readTokenFile, readTrust } from './secrets.ts';
 export async function resolveOptions(
   given: HostOptions,
   parts: Pick<HostParts, 'aead' | 'random'>,
-): Promise<ResolvedOptions> {
+): Promise<ResolvedOptions<Role>> {
   const roles = arrangeRoles(given.roles);
   const ports = portsOf(roles);
   const cluster = await readCluster(given);

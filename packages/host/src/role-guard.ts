@@ -1,6 +1,6 @@
 import { causeText, GrpError } from '@grp/core';
 import { nodeError } from './errors.ts';
-import type { RunningRole } from './role.ts';
+import type { RunningRole } from './running-role.ts';
 
 // A role may be anybody's code. Its errors name it, and a finding that throws does not end the node.
 

@@ -1,13 +1,9 @@
 import type { GrpError } from '@grp/core';
 import { isRoleFactory } from './define-role.ts';
 import { nodeError } from './errors.ts';
-import type { Role, RolePort } from './role.ts';
-
-/** The distance of the HTTP API from the base port. */
-export const httpOffset = 7;
-
-/** All replicated roles of a node share this port. */
-export const raftPort: RolePort = { offset: 4, protectedBy: 'key', answersStatus: true };
+import type { ListedRole } from './options.ts';
+import { httpOffset, raftPort, type RolePort } from './ports.ts';
+import type { Role } from './role.ts';
 
 /**
  * The roles in the order in which they are opened: the membership first, front ends last, and each after those that
@@ -47,7 +43,7 @@ export function withDefault(roles: readonly Role[], standard: Role): readonly Ro
 }
 
 /** The names of the roles without the front ends. */
-export function listedRoles({ roles }: { readonly roles: readonly Role[] }): readonly string[] {
+export function listedRoles({ roles }: { readonly roles: readonly ListedRole[] }): readonly string[] {
   return roles.flatMap(({ definition }) => (definition.isFrontEnd === true ? [] : definition.name));
 }
 

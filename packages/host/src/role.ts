@@ -4,17 +4,16 @@ import type { Network } from '@grp/transport-udp';
 import type { Fields } from './api/fields.ts';
 import type { History } from './history.ts';
 import type { EventHub } from './http/events.ts';
-import type { HttpRequest, Router } from './http/router.ts';
+import type { Router } from './http/router.ts';
 import type { Registry } from './metrics.ts';
 import type { FaultSet } from './networks.ts';
 import type { HostContext, ResolvedOptions } from './options.ts';
-import type { Peer } from './peers-file.ts';
-import type { Impaired, RoleStop, Unready } from './ports.ts';
+import type { RolePort } from './ports.ts';
 import type { Departure } from './raft/departure.ts';
 import type { HostedGroup } from './raft/hosted-group.ts';
 import type { RaftHost } from './raft/raft-host.ts';
 import type { Replicated, ReplicatedMachine } from './raft/replicate.ts';
-import type { TlsFiles } from './secrets.ts';
+import type { RunningRole } from './running-role.ts';
 import type { HostStatus } from './status.ts';
 
 /** What a role is, before it has options. It must load fast: `open` can import the code that does the work. */
@@ -36,27 +35,9 @@ export interface RoleDefinition<Options = never, Service = unknown> {
   /** It only gives access to the other roles, so the status does not list it. */
   readonly isFrontEnd?: boolean;
   /** Checks the options before anything is opened. @throws GrpError NODE_OPTION_INVALID */
-  check?(host: ResolvedOptions, options: Options): void;
+  check?(host: ResolvedOptions<Role>, options: Options): void;
   /** Builds the role. It must not contact other nodes before `start`. */
   open(context: RoleContext, options: Options): RunningRole<Service> | Promise<RunningRole<Service>>;
-}
-
-/** The port of a role. */
-export interface RolePort {
-  /** Added to the base port. grp uses 0 to 8. */
-  readonly offset: number;
-  /** What protects its traffic: the cluster key or TLS. The host warns if other hosts reach it without that. */
-  readonly protectedBy?: 'key' | 'tls';
-  /** The role listens itself, at `options.portOf(name)`, so simulated faults do not affect it. */
-  readonly isOpenedByRole?: boolean;
-  /** It is the address for clients in the cluster file. */
-  readonly isInClusterFile?: boolean;
-  /** Other nodes know this node by this port, and can ask for its status there. */
-  readonly answersStatus?: boolean;
-  /** Uses a connected socket for each peer, for much traffic between few peers. */
-  readonly connects?: boolean;
-  /** Limits for incoming streams, in total and from one IP address (default: those of the network). */
-  readonly streams?: { readonly maxStreams: number; readonly maxStreamsPerPeer: number };
 }
 
 /** What is needed to recover the group of a role in the folder of a stopped node. */
@@ -90,6 +71,7 @@ export interface RoleFactory<Options = never, Service = unknown> {
 
 /** What a role gets from its host. */
 export interface RoleContext extends HostContext {
+  readonly options: ResolvedOptions<Role>;
   /** The sockets of its port. Without one that the host has opened, those of raft. */
   readonly network: () => Network;
   /** The service of a role that was opened before this one; undefined: the host does not have it. */
@@ -123,83 +105,4 @@ export interface HostControl {
   routes(router: Router): void;
   /** Begins to stop the node. */
   stop(how: { readonly leave: boolean; readonly timeoutMs?: number }): void;
-}
-
-/** A reason why a node may not go. */
-export interface Obstacle {
-  readonly reason: string;
-  /** About how long it lasts. Absent: it does not pass without help. */
-  readonly waitMs?: number;
-}
-
-/** What a node that retires still has to move. It is done when both numbers are 0. */
-export interface RetireProgress {
-  readonly filesLeft: number;
-  readonly bytesLeft: number;
-  /** Why it cannot finish without help. */
-  readonly obstacle?: string;
-}
-
-/** A further port of a role. */
-interface Endpoint {
-  readonly port: number;
-  /** The status shows it under the name of the endpoint. */
-  readonly url?: string;
-  /** What other hosts can read, because the port has no TLS. The host logs it as a warning. */
-  readonly exposes?: string;
-}
-
-/** Further ports of a role, by name. */
-export type Endpoints = Readonly<Record<string, Endpoint>>;
-
-/** An open role. It has only the members that it needs. The host calls them for all roles in turn. */
-export interface RunningRole<Service = unknown> {
-  /** What the program and other roles get from `service`. */
-  readonly service?: Service;
-  /** The port that it has opened, with `isOpenedByRole`. */
-  readonly port?: number;
-
-  // Its lifecycle, in this order. `stop` and `close` go through the roles backwards, and have a time limit.
-  /** Opens ports for clients, when all roles are open. */
-  listen?(): Promise<Endpoints>;
-  start?(): Promise<void> | void;
-  stop?(how: RoleStop): Promise<void>;
-  /** Releases what is still needed while other roles stop. */
-  close?(): Promise<void> | void;
-  /** Uses new TLS files for new connections. */
-  reload?(tls: TlsFiles): void;
-
-  // Its findings. Call `noteReady` of the context when they change; otherwise, the host looks once a second.
-  /** Whether it can work, for `/readyz` (default: `notReady` has no reason). */
-  ready?(): boolean;
-  /** Why it cannot work. */
-  notReady?(): Unready | undefined;
-  /** A problem with which it still works. */
-  warning?(): Impaired | undefined;
-  /** Whether it has started and waits only for other nodes. `host.ready()` waits for this (default: `ready`). */
-  started?(): boolean;
-
-  // What operators see.
-  routes?(router: Router): void;
-  /** Routes for people who are logged in at a front end. */
-  userRoutes?(router: Router, userOf: (request: HttpRequest) => string): void;
-  metrics?(registry: Registry): void;
-  /** A few words for its row in the console, such as `12 queues`. */
-  summary?(): string;
-  /** Further fields of the node's status. */
-  status?(): object;
-
-  // Its part in joining and leaving the cluster.
-  /** Whether another node has answered. Absent: the role does not ask the seeds. */
-  joined?(): boolean;
-  /** The node has found its cluster in another way than through a seed. */
-  noteJoined?(): void;
-  /** It may not create its group, and has found none. Then the node has not joined, even if a seed has answered. */
-  lacksGroup?(): boolean;
-  /** Other nodes that it knows without the membership, at their ports of this role. */
-  peers?(): readonly Peer[];
-  /** Why this role on the node `name` may not be stopped now, or lose its disk; empty: it may. Works on every node. */
-  obstacles?(name: string, intent: 'stop' | 'discard-disk'): Promise<readonly Obstacle[]>;
-  /** Begins or continues to move the data of this node away, or ends that. It is called each second. */
-  retire?(name: string, how: { readonly isCancelled: boolean }): Promise<RetireProgress>;
 }

@@ -2,11 +2,10 @@ import { readFileSync } from 'node:fs';
 import type { Cancel, Clock, Logger, Millis, NodeId } from '@grp/core';
 import type { HandshakeReport } from '@grp/transport-udp';
 import type { DataDisk, DiskStatus } from './data-dir.ts';
-import { isRoleReady } from './define-role.ts';
 import type { NodeEventBody } from './http/events.ts';
 import type { NodeFaults } from './networks.ts';
 import type { Impaired, Unready } from './ports.ts';
-import type { RunningRole } from './role.ts';
+import { isRoleReady, type RunningRole } from './running-role.ts';
 import { certificateWarning, type TlsFiles } from './secrets.ts';
 
 /** `starting`: the node was not started yet, or the first attempt to join is running. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { NodeEventBody } from '../src/http/events.ts';
-import type { RunningRole } from '../src/role.ts';
+import type { RunningRole } from '../src/running-role.ts';
 import { Readiness, type NodeState } from '../src/status.ts';
 import { testCertificate, testKey } from './support/certificate.ts';
 import { ManualClock } from './support/manual-clock.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { systemRandom, type Aead, type Keyring } from '@grp/core';
 import { expect, test } from 'vitest';
 import { defineRole } from '../src/define-role.ts';
-import type { HostOptions } from '../src/options.ts';
+import type { HostOptions } from '../src/host.ts';
 import { followSecrets } from '../src/reload.ts';
 import { resolveOptions } from '../src/resolve-options.ts';
 import type { TlsFiles } from '../src/secrets.ts';

@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
 import { unprotectedPorts } from '../src/addresses.ts';
 import type { ResolvedOptions } from '../src/options.ts';
-import { raftPort } from '../src/role-list.ts';
-import type { RolePort } from '../src/role.ts';
+import { raftPort, type RolePort } from '../src/ports.ts';
 
 const ports = { swim: 7_946, raft: 7_950, chat: 7_951 };
 const definitions = new Map<string, RolePort>([

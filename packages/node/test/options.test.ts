@@ -4,9 +4,10 @@ import { join } from 'node:path';
 import { Keyring, systemRandom, type Aead } from '@grp/core';
 import { expect, test } from 'vitest';
 // @boundaries-ignore only for tests
+import { httpOffset } from '../../host/src/ports.ts';
 import { resolveOptions } from '../../host/src/resolve-options.ts';
 // @boundaries-ignore only for tests
-import { httpOffset, listedRoles } from '../../host/src/role-list.ts';
+import { listedRoles } from '../../host/src/role-list.ts';
 // @boundaries-ignore only for tests
 import { testCertificate, testKey } from '../../host/test/support/certificate.ts';
 // @boundaries-ignore only for tests

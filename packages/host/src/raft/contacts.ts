@@ -13,7 +13,7 @@ import {
 import { parseClusterFile, type ClusterServer } from '@grp/core/cluster-file';
 import { addressesOfRole, defaultPort, livingMembers } from '../membership.ts';
 import type { RaftContext } from '../options.ts';
-import { raftPort } from '../role-list.ts';
+import { raftPort } from '../ports.ts';
 
 /** A change of the file is noticed within this time. */
 const fileLookMs: Millis = 1_000;

@@ -2,9 +2,8 @@
 import { nodeOfServer } from '@grp/core';
 import { allVoters } from '@grp/raft/protocol';
 import { asDocument } from '../api/documents.ts';
-import { isRoleReady } from '../define-role.ts';
 import { nodeError } from '../errors.ts';
-import type { RunningRole } from '../role.ts';
+import { isRoleReady, type RunningRole } from '../running-role.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
 /** Why a node must not go yet. */

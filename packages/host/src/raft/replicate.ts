@@ -1,10 +1,9 @@
 import { causeText } from '@grp/core';
 import { RaftClient, type StateMachine } from '@grp/raft';
-import { isRoleReady } from '../define-role.ts';
 import { nodeError } from '../errors.ts';
 import { encrypted } from '../networks.ts';
 import type { RaftContext } from '../options.ts';
-import type { RunningRole } from '../role.ts';
+import { isRoleReady, type RunningRole } from '../running-role.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
 /** A state machine whose state, commands and answers are JSON values. */

@@ -1,0 +1,95 @@
+import type { Address } from '@grp/core';
+import type { HttpRequest, Router } from './http/router.ts';
+import type { Registry } from './metrics.ts';
+import type { Impaired, RoleStop, Unready } from './ports.ts';
+import type { TlsFiles } from './secrets.ts';
+
+/** A live member, as stored for the next start. */
+export interface Peer {
+  readonly name: string;
+  readonly address: Address;
+}
+
+/** A reason why a node may not go. */
+export interface Obstacle {
+  readonly reason: string;
+  /** About how long it lasts. Absent: it does not pass without help. */
+  readonly waitMs?: number;
+}
+
+/** What a node that retires still has to move. It is done when both numbers are 0. */
+export interface RetireProgress {
+  readonly filesLeft: number;
+  readonly bytesLeft: number;
+  /** Why it cannot finish without help. */
+  readonly obstacle?: string;
+}
+
+/** A further port of a role. */
+interface Endpoint {
+  readonly port: number;
+  /** The status shows it under the name of the endpoint. */
+  readonly url?: string;
+  /** What other hosts can read, because the port has no TLS. The host logs it as a warning. */
+  readonly exposes?: string;
+}
+
+/** Further ports of a role, by name. */
+export type Endpoints = Readonly<Record<string, Endpoint>>;
+
+/** An open role. It has only the members that it needs. The host calls them for all roles in turn. */
+export interface RunningRole<Service = unknown> {
+  /** What the program and other roles get from `service`. */
+  readonly service?: Service;
+  /** The port that it has opened, with `isOpenedByRole`. */
+  readonly port?: number;
+
+  // Its lifecycle, in this order. `stop` and `close` go through the roles backwards, and have a time limit.
+  /** Opens ports for clients, when all roles are open. */
+  listen?(): Promise<Endpoints>;
+  start?(): Promise<void> | void;
+  stop?(how: RoleStop): Promise<void>;
+  /** Releases what is still needed while other roles stop. */
+  close?(): Promise<void> | void;
+  /** Uses new TLS files for new connections. */
+  reload?(tls: TlsFiles): void;
+
+  // Its findings. Call `noteReady` of the context when they change; otherwise, the host looks once a second.
+  /** Whether it can work, for `/readyz` (default: `notReady` has no reason). */
+  ready?(): boolean;
+  /** Why it cannot work. */
+  notReady?(): Unready | undefined;
+  /** A problem with which it still works. */
+  warning?(): Impaired | undefined;
+  /** Whether it has started and waits only for other nodes. `host.ready()` waits for this (default: `ready`). */
+  started?(): boolean;
+
+  // What operators see.
+  routes?(router: Router): void;
+  /** Routes for people who are logged in at a front end. */
+  userRoutes?(router: Router, userOf: (request: HttpRequest) => string): void;
+  metrics?(registry: Registry): void;
+  /** A few words for its row in the console, such as `12 queues`. */
+  summary?(): string;
+  /** Further fields of the node's status. */
+  status?(): object;
+
+  // Its part in joining and leaving the cluster.
+  /** Whether another node has answered. Absent: the role does not ask the seeds. */
+  joined?(): boolean;
+  /** The node has found its cluster in another way than through a seed. */
+  noteJoined?(): void;
+  /** It may not create its group, and has found none. Then the node has not joined, even if a seed has answered. */
+  lacksGroup?(): boolean;
+  /** Other nodes that it knows without the membership, at their ports of this role. */
+  peers?(): readonly Peer[];
+  /** Why this role on the node `name` may not be stopped now, or lose its disk; empty: it may. Works on every node. */
+  obstacles?(name: string, intent: 'stop' | 'discard-disk'): Promise<readonly Obstacle[]>;
+  /** Begins or continues to move the data of this node away, or ends that. It is called each second. */
+  retire?(name: string, how: { readonly isCancelled: boolean }): Promise<RetireProgress>;
+}
+
+/** Whether an open role can work. */
+export function isRoleReady(role: Pick<RunningRole, 'ready' | 'notReady'>): boolean {
+  return role.ready?.() ?? role.notReady?.() === undefined;
+}
