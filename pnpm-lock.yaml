@@ -734,15 +734,6 @@ importers:
       '@grp/sim':
         specifier: workspace:^
         version: link:../sim
-      '@nats-io/jetstream':
-        specifier: 'catalog:'
-        version: 3.4.0
-      '@nats-io/kv':
-        specifier: 'catalog:'
-        version: 3.4.0
-      '@nats-io/transport-node':
-        specifier: 'catalog:'
-        version: 3.4.0
 
   packages/raft-server:
     dependencies:
@@ -815,6 +806,33 @@ importers:
       '@grp/transport-udp':
         specifier: workspace:^
         version: link:../transport-udp
+
+  packages/testkit:
+    devDependencies:
+      '@grp/core':
+        specifier: workspace:^
+        version: link:../core
+      '@grp/grpc':
+        specifier: workspace:^
+        version: link:../grpc
+      '@grp/raft':
+        specifier: workspace:^
+        version: link:../raft
+      '@grp/storage':
+        specifier: workspace:^
+        version: link:../storage
+      '@grp/transport-udp':
+        specifier: workspace:^
+        version: link:../transport-udp
+      '@nats-io/jetstream':
+        specifier: 'catalog:'
+        version: 3.4.0
+      '@nats-io/kv':
+        specifier: 'catalog:'
+        version: 3.4.0
+      '@nats-io/transport-node':
+        specifier: 'catalog:'
+        version: 3.4.0
 
   packages/tracker:
     dependencies:
@@ -911,6 +929,9 @@ importers:
       '@changesets/cli':
         specifier: 'catalog:'
         version: 3.0.3
+      '@grp/testkit':
+        specifier: workspace:^
+        version: link:../packages/testkit
       '@types-oldest/node':
         specifier: 'catalog:'
         version: '@types/node@20.19.43'

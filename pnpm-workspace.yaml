@@ -12,6 +12,7 @@ publicHoistPattern:
   - '@bufbuild/buf'
   - '@bufbuild/protoc-gen-es'
   - '@changesets/cli'
+  - '@grp/testkit'
   - '@mermaid-js/tiny'
   - '@types/node'
   - '@vitest/coverage-v8'

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { freePorts } from '../packages/host/test/support/free-ports.ts';
+import { freePorts } from '@grp/testkit/free-ports';
 
 /** A program of a README. */
 interface ReadmeProgram {

@@ -2,6 +2,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
+import { publicPackages } from '../packages.ts';
 
 const root = join(import.meta.dirname, '../..');
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
@@ -35,8 +36,7 @@ test('only the page of formats names the commits of releases', () => {
 
 test('the page of stability names every entry of every package', () => {
   const named = codeSpansOf('docs/stability.md');
-  const entries = find('packages/*/package.json').flatMap((file) => {
-    const { name, exports = {} } = JSON.parse(read(file)) as { readonly name: string; readonly exports?: object };
+  const entries = publicPackages(root).flatMap(({ manifest: { name, exports = {} } }) => {
     const paths = Object.keys(exports).filter((path) => !['.', './package.json'].includes(path));
     return paths.map((path) => ({ name, path: path.slice(1) }));
   });

@@ -1,10 +1,8 @@
 import { chatError, type Caller, type ChatReads } from '@grp/chat';
 import { hostConfig } from '@grp/host';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { ManualClock } from '../../host/test/support/manual-clock.ts';
-// @boundaries-ignore only for tests
-import { recordingLogger } from '../../host/test/support/recording-logger.ts';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 // @boundaries-ignore only for tests
 import { createServer } from '../../http-server/src/server.ts';
 import { chatRoutes } from '../src/routes.ts';

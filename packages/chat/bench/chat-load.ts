@@ -2,10 +2,8 @@
 // `chat.ts`. It speaks HTTP/2 itself, with little work per message, so that the servers are what is measured.
 import { randomFillSync } from 'node:crypto';
 import { encodeShape } from '@grp/core/wire';
-// @boundaries-ignore the benches put the same load on both
-import { connectAll } from '../../raft/bench/http2-client.ts';
-// @boundaries-ignore the benches put the same load on both
-import { runLoad, type LoadShare } from '../../raft/bench/measuring.ts';
+import { connectAll } from '@grp/testkit/bench/http2-client';
+import { runLoad, type LoadShare } from '@grp/testkit/bench/measuring';
 import { ConverseRequest } from '../src/messages.ts';
 
 interface ChatLoadPlan extends LoadShare {

@@ -5,9 +5,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { decodeShape, encodeShape } from '@grp/core/wire';
-// @boundaries-ignore the benches put the same load on both
-import { Http2Client } from '../../raft/bench/http2-client.ts';
-// @boundaries-ignore the benches put the same load on both
+import { Http2Client } from '@grp/testkit/bench/http2-client';
 import {
   atLeast,
   freePorts,
@@ -25,11 +23,9 @@ import {
   type Loads,
   writePlanOf,
   type WriteRow,
-} from '../../raft/bench/measuring.ts';
-// @boundaries-ignore the benches put the same load on both
-import { writesTo } from '../../raft/bench/raft-cluster.ts';
-// @boundaries-ignore all benchmarks have one method
-import type { Figure } from '../../raft/bench/turns.ts';
+} from '@grp/testkit/bench/measuring';
+import { writesTo } from '@grp/testkit/bench/raft-cluster';
+import type { Figure } from '@grp/testkit/bench/turns';
 import { methods } from '../src/messages.ts';
 
 const { values } = parseArgs({ options: writeOptions });

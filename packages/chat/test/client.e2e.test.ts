@@ -1,7 +1,6 @@
 import { systemClock, type Address } from '@grp/core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { freePorts } from '../../host/test/support/free-ports.ts';
+import { freePorts } from '@grp/testkit/free-ports';
 import { ChatMachine } from '../src/chat-machine.ts';
 import { ChatClient } from '../src/client/client.ts';
 import { createChatServer, type ChatServer } from '../src/server/server.ts';

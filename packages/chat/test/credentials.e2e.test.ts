@@ -3,7 +3,7 @@ import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ChatClient, type ChatClientOptions } from '../src/index.ts';
 import { TestServer } from './calls.ts';
-import { cert, key } from './certificate.ts';
+import { cert, key } from '@grp/testkit/certificate';
 
 let server: TestServer;
 beforeAll(async () => {

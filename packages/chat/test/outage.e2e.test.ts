@@ -6,12 +6,11 @@ import { fileURLToPath } from 'node:url';
 import { systemClock, type Address } from '@grp/core';
 import { credentials } from '@grpc/grpc-js';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-// @boundaries-ignore only for tests
-import { freePorts } from '../../host/test/support/free-ports.ts';
+import { freePorts } from '@grp/testkit/free-ports';
 import { ChatMachine } from '../src/chat-machine.ts';
 import { ChatClient } from '../src/client/client.ts';
 import { createChatServer, type ChatServer } from '../src/server/server.ts';
-import { cert, key } from './certificate.ts';
+import { cert, key } from '@grp/testkit/certificate';
 import { LocalLog } from './local-log.ts';
 
 /** What a test has begun; ended in reverse order. */

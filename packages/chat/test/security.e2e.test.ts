@@ -5,7 +5,7 @@ import { ChatClient } from '../src/client/client.ts';
 import type { PasswordHasher } from '../src/ports.ts';
 import { createPasswordHasher } from '../src/server/passwords.ts';
 import { codes, TestServer } from './calls.ts';
-import { cert, key, nextCert, nextKey } from './certificate.ts';
+import { cert, key, nextCert, nextKey } from '@grp/testkit/certificate';
 
 const { UNAUTHENTICATED, UNAVAILABLE, RESOURCE_EXHAUSTED } = codes;
 

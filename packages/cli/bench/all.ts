@@ -16,10 +16,8 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { causeText } from '@grp/core';
-// @boundaries-ignore the benches say the same of the machine
-import { load, machineOf, round } from '../../raft/bench/measuring.ts';
-// @boundaries-ignore all benchmarks have one method
-import { tableText, turnOptions, type Figure } from '../../raft/bench/turns.ts';
+import { load, machineOf, round } from '@grp/testkit/bench/measuring';
+import { tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { changesText, joined, pageWith, runText, sections, type Run, type Section } from './sections.ts';
 
 /** Peer → the arguments with which its command tells its version. */

@@ -4,8 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-// @boundaries-ignore all benchmarks have one method
-import { figureOf, inTurns, tableText, turnOptions } from '../../raft/bench/turns.ts';
+import { figureOf, inTurns, tableText, turnOptions } from '@grp/testkit/bench/turns';
 import { grpDriver, measureSize, planOf, serfDriver, serfVersion, type Driver } from '../src/bench-swim/measure.ts';
 
 const { values } = parseArgs({ options: turnOptions });

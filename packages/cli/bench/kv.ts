@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 // @boundaries-ignore the load is encoded with the schemas of that package
 import type { KvLoadPlan } from '../../kv/bench/kv-load.ts';
-// @boundaries-ignore the benches put the same load on both
 import {
   atLeast,
   clientsText,
@@ -24,11 +23,9 @@ import {
   writeRowsOf,
   type Load,
   type Loads,
-} from '../../raft/bench/measuring.ts';
-// @boundaries-ignore the log has the same peer
-import { hasNats, startNats } from '../../raft/bench/nats.ts';
-// @boundaries-ignore all benchmarks have one method
-import { figureOf, ratioOf, turnOptions, type Figure } from '../../raft/bench/turns.ts';
+} from '@grp/testkit/bench/measuring';
+import { hasNats, startNats } from '@grp/testkit/bench/nats';
+import { figureOf, ratioOf, turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { freeBasePorts, portStep } from '../src/cluster/up.ts';
 
 const { values } = parseArgs({

@@ -2,8 +2,7 @@
 // and network namespaces of its own, so the machine sees nothing of them, and they end with the process.
 import { execFileSync, spawn, spawnSync, type ChildProcess, type StdioOptions } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
-// @boundaries-ignore all benches wait alike
-import { until } from '../../raft/bench/measuring.ts';
+import { until } from '@grp/testkit/bench/measuring';
 
 /** What the network does to packets between two hosts. */
 export interface Link {

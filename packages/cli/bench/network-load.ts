@@ -1,8 +1,6 @@
 // Puts over the API of etcd, for grp and etcd alike. A node that other hosts can reach requires its token.
-// @boundaries-ignore the benches put the same load on both
-import { connectAll, putRequest } from '../../raft/bench/http2-client.ts';
-// @boundaries-ignore the benches put the same load on both
-import { runLoad, type LoadShare, type LoadWrite } from '../../raft/bench/measuring.ts';
+import { connectAll, putRequest } from '@grp/testkit/bench/http2-client';
+import { runLoad, type LoadShare, type LoadWrite } from '@grp/testkit/bench/measuring';
 
 const plan = JSON.parse(process.argv[2] ?? '') as LoadShare & { readonly target: string; readonly token?: string };
 const clientOf = connectAll(plan.target, plan.connections);

@@ -8,10 +8,8 @@ import { fileURLToPath } from 'node:url';
 import { Keyring, systemRandom } from '@grp/core';
 // @boundaries-ignore the client of the file store, as a program uses it
 import { DfsClient } from '../../dfs/src/nodejs/index.ts';
-// @boundaries-ignore the benches put the same load on both
-import { openLoad, pause, until, type CellFigures } from '../../raft/bench/measuring.ts';
-// @boundaries-ignore all benches have one method
-import { inTurns, median, type Turns } from '../../raft/bench/turns.ts';
+import { openLoad, pause, until, type CellFigures } from '@grp/testkit/bench/measuring';
+import { inTurns, median, type Turns } from '@grp/testkit/bench/turns';
 // @boundaries-ignore the streams of that client
 import { dialStreams, nodeAead, sealStreams } from '../../transport-udp/src/index.ts';
 import { addressOf, hosts, layOut, reachHosts, sentBytes, startOn, type Link } from './network-hosts.ts';

@@ -5,8 +5,7 @@ import { createWriteStream, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-// @boundaries-ignore all benches wait alike
-import { until } from '../../raft/bench/measuring.ts';
+import { until } from '@grp/testkit/bench/measuring';
 import { newsOfLine } from '../src/bench-swim/measure.ts';
 import { addressOf, hosts, startOn } from './network-hosts.ts';
 

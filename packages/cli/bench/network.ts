@@ -13,9 +13,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-// @boundaries-ignore all benches judge alike
-import { atLeast, atMost, load, machineOf, round, type Promised } from '../../raft/bench/measuring.ts';
-// @boundaries-ignore all benches have one method
+import { atLeast, atMost, load, machineOf, round, type Promised } from '@grp/testkit/bench/measuring';
 import {
   figureOf,
   markdownTable,
@@ -24,7 +22,7 @@ import {
   tableText,
   turnOptions,
   type Figure,
-} from '../../raft/bench/turns.ts';
+} from '@grp/testkit/bench/turns';
 import type { Link } from './network-hosts.ts';
 import type { SitePlan, SiteResult } from './network-site.ts';
 

@@ -13,10 +13,8 @@ import { systemClock } from '@grp/core';
 import { DfsClient } from '@grp/dfs/node';
 import { connectKv } from '@grp/kv';
 import { readState, type ClusterNode } from '../src/cluster/state.ts';
-// @boundaries-ignore all benchmarks measure processes in the same way
-import { cpuSecondsOf } from '../../raft/bench/measuring.ts';
-// @boundaries-ignore all benchmarks have one method
-import { figureOf, inTurns, tableText, turnOptions, type Figure } from '../../raft/bench/turns.ts';
+import { cpuSecondsOf } from '@grp/testkit/bench/measuring';
+import { figureOf, inTurns, tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
 // @boundaries-ignore a raft group keeps its log with that package
 import { openLog } from '../../storage/src/index.ts';
 // @boundaries-ignore the same

@@ -1,6 +1,5 @@
 // The benchmarks that `all.ts` runs, and the text that it makes of their figures.
-// @boundaries-ignore all benchmarks have one method
-import { markdownTable, ratioOf, tableText, valuesText, type Figure } from '../../raft/bench/turns.ts';
+import { markdownTable, ratioOf, tableText, valuesText, type Figure } from '@grp/testkit/bench/turns';
 
 /** A benchmark that takes `turnOptions`, and prints a JSON document with the field `table`. */
 export interface Section {

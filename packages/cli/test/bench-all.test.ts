@@ -1,7 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-// @boundaries-ignore all benchmarks have one method
-import { figureOf, inTurns, ratioOf, tableText } from '../../raft/bench/turns.ts';
+import { figureOf, inTurns, ratioOf, tableText } from '@grp/testkit/bench/turns';
 import { changesText, joined, pageWith, sections } from '../bench/sections.ts';
 
 const cellsOf = (table: string): string[][] =>

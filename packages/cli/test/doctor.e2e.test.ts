@@ -8,8 +8,7 @@ import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { createNode } from '@grp/node';
 import { afterEach, expect, test } from 'vitest';
-// @boundaries-ignore the same certificate as in the chat server's own tests
-import { cert, key } from '../../chat/test/certificate.ts';
+import { cert, key } from '@grp/testkit/certificate';
 import { checkPeer, checkSkew } from '../src/doctor.ts';
 
 const open: (Server | Socket)[] = [];

@@ -4,8 +4,7 @@ import { createServer } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-// @boundaries-ignore the same certificate as in the chat server's own tests
-import { cert, key } from '../../chat/test/certificate.ts';
+import { cert, key } from '@grp/testkit/certificate';
 import { NodeClient } from '../src/client/http-client.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-tls-'));

@@ -3,8 +3,7 @@ import { hostConfig } from '@grp/host';
 import { expect, test } from 'vitest';
 // @boundaries-ignore only for tests
 import { EventHub } from '../../host/src/http/events.ts';
-// @boundaries-ignore only for tests
-import { ManualClock } from '../../host/test/support/manual-clock.ts';
+import { ManualClock } from '@grp/testkit/manual-clock';
 import { ClusterEvents } from '../src/cluster.ts';
 import type { Credentials, ListenToPeer, PeerAddress, PeerStream } from '../src/peers.ts';
 

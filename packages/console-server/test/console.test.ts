@@ -4,10 +4,8 @@ import { gunzipSync } from 'node:zlib';
 import { systemClock, type Address } from '@grp/core';
 import { hostConfig } from '@grp/host';
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { ManualClock, settle } from '../../host/test/support/manual-clock.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { ManualClock, settle } from '@grp/testkit/manual-clock';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 // @boundaries-ignore only for tests
 import { PageFiles, pagePolicy, pageRoutes } from '../../http-server/src/page-files.ts';
 // @boundaries-ignore only for tests

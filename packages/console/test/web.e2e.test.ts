@@ -4,8 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, Cookie, Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-// @boundaries-ignore one way to find ports
-import { freePorts } from '../../host/test/support/free-ports.ts';
+import { freePorts } from '@grp/testkit/free-ports';
 import { noBrowser, openBrowser } from './support/browser.ts';
 import { findings } from './support/findings.ts';
 import { grp } from './support/grp.ts';

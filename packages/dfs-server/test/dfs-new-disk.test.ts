@@ -2,12 +2,9 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { MissingCopies } from '@grp/dfs/protocol';
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { ManualClock } from '../../host/test/support/manual-clock.ts';
-// @boundaries-ignore only for tests
-import { recordingLogger } from '../../host/test/support/recording-logger.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { markNewDisk, NewDisk } from '../src/new-disk.ts';
 
 async function newDisk() {

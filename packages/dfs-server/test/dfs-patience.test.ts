@@ -2,8 +2,7 @@ import { EventEmitter } from 'node:events';
 import { expect, test } from 'vitest';
 // @boundaries-ignore only for tests
 import { patienceOf } from '../../host/src/http/serve.ts';
-// @boundaries-ignore only for tests
-import { ManualClock, settle } from '../../host/test/support/manual-clock.ts';
+import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { fileApi } from './support/file-api.ts';
 
 const file = '/v1/dfs/files/a';

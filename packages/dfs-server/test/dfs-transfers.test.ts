@@ -1,7 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { ManualClock } from '../../host/test/support/manual-clock.ts';
+import { ManualClock } from '@grp/testkit/manual-clock';
 import { Transfers } from '../src/file-routes.ts';
 
 /** As much of a socket as a transfer makes use of. */

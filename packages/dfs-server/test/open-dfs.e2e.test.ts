@@ -1,7 +1,6 @@
 import { DfsClient } from '@grp/dfs/node';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { openDfs } from '../src/open-dfs.ts';
 
 test('openDfs stores a file, serves it to other programs, and has it after a restart', async () => {

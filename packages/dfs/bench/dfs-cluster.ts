@@ -9,8 +9,7 @@ import { Keyring, systemRandom } from '@grp/core';
 import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
 // @boundaries-ignore the nodes need free ports, as those of `grp cluster up`
 import { freeBasePorts } from '../../cli/src/cluster/up.ts';
-// @boundaries-ignore all benchmarks start their nodes in the same way
-import { startNodes } from '../../raft/bench/measuring.ts';
+import { startNodes } from '@grp/testkit/bench/measuring';
 import { DfsClient } from '../src/nodejs/index.ts';
 
 export const mebibyte = 1_048_576;

@@ -1,10 +1,9 @@
 // Puts and gets of a store with three copies on disk, over loopback, beside Debian's Ceph on the same disk if it is installed:
 // npm run bench -- dfs [--turns 5] [--alone] [--only small,middle,large] [--large-mib 512] [--reads lease|majority] [--json]
 import { parseArgs } from 'node:util';
-// @boundaries-ignore all benchmarks have the same method
-import { figureOf, inTurns, tableText, turnOptions, type Figure, type Turns } from '../../raft/bench/turns.ts';
+import { figureOf, inTurns, tableText, turnOptions, type Figure, type Turns } from '@grp/testkit/bench/turns';
 import type { DfsClient } from '../src/nodejs/index.ts';
-import { startCeph, whyNoCeph, type Ceph } from './ceph.ts';
+import { startCeph, whyNoCeph, type Ceph } from '@grp/testkit/bench/ceph';
 import { contentOf, mebibyte, rateOf, withBench, type Bench, type Cluster } from './dfs-cluster.ts';
 
 const { values } = parseArgs({

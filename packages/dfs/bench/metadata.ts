@@ -2,8 +2,7 @@
 // processor time of this thread, so that other work of the machine does not count: for so long, the node does nothing else.
 import { randomBytes } from 'node:crypto';
 import { parseArgs } from 'node:util';
-// @boundaries-ignore all benchmarks have the same method
-import { figureOf, inTurns, tableText, turnOptions, type Figure } from '../../raft/bench/turns.ts';
+import { figureOf, inTurns, tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { DfsMeta } from '../src/index.ts';
 import { encodeCommands } from '../src/meta/commands.ts';
 import { browse } from '../src/meta/reads.ts';

@@ -7,8 +7,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs, promisify } from 'node:util';
-// @boundaries-ignore all benchmarks have the same method
-import { figureOf, inTurns, tableText, turnOptions, type Figure } from '../../raft/bench/turns.ts';
+import { figureOf, inTurns, tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { contentOf, mebibyte, rateOf, withBench, type Bench, type Cluster } from './dfs-cluster.ts';
 
 const { values } = parseArgs({

@@ -2,10 +2,8 @@ import { hostConfig } from '@grp/host';
 import { expect, onTestFinished, test } from 'vitest';
 // @boundaries-ignore only for tests
 import { EventHub } from '../../host/src/http/events.ts';
-// @boundaries-ignore only for tests
-import { ManualClock, settle } from '../../host/test/support/manual-clock.ts';
-// @boundaries-ignore only for tests
-import { recordingLogger } from '../../host/test/support/recording-logger.ts';
+import { ManualClock, settle } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 // @boundaries-ignore only for tests
 import { createServer } from '../../http-server/src/server.ts';
 import { gmsRoutes } from '../src/role.ts';

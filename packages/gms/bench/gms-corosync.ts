@@ -7,8 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-// @boundaries-ignore the benches share their processes and figures
-import { cpuSecondsOf, load, ratesOf, type MemberFigures } from '../../raft/bench/measuring.ts';
+import { cpuSecondsOf, load, ratesOf, type MemberFigures } from '@grp/testkit/bench/measuring';
 import type { Cell, CellFigures, CellTimes, Members } from './gms-members.ts';
 
 /** Of a driver and its daemon. */

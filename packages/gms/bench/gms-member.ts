@@ -80,8 +80,7 @@ async function openNode(): Promise<Opened> {
 }
 
 async function openNats(): Promise<Opened> {
-  // @boundaries-ignore the log has the same peer
-  const { joinNatsGroup } = await import('../../raft/bench/nats.ts');
+  const { joinNatsGroup } = await import('@grp/testkit/bench/nats');
   const [seed = ''] = plan.seeds;
   let hash = 0;
   const publish = await joinNatsGroup(seed, plan.name, (isOwn, bytes) => {

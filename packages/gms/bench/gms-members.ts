@@ -1,5 +1,4 @@
 // Groups of member processes: how fast they deliver, and how long they stand still when the leader is killed.
-// @boundaries-ignore the benches share their processes and figures
 import {
   BenchProcess,
   cpuSecondsOf,
@@ -9,7 +8,7 @@ import {
   ratesOf,
   until,
   type MemberFigures,
-} from '../../raft/bench/measuring.ts';
+} from '@grp/testkit/bench/measuring';
 import type { DeliveryLevel } from '../src/index.ts';
 
 /** What a member sends after the order `go`. */

@@ -4,12 +4,9 @@
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-// @boundaries-ignore the benches share their processes and figures
-import { atLeast, atMost, report, type Promised } from '../../raft/bench/measuring.ts';
-// @boundaries-ignore the log has the same peer
-import { hasNats, startNats } from '../../raft/bench/nats.ts';
-// @boundaries-ignore all benchmarks have one method
-import { figureOf, inTurns, medianTurn, turnOptions, type Figure, type Turns } from '../../raft/bench/turns.ts';
+import { atLeast, atMost, report, type Promised } from '@grp/testkit/bench/measuring';
+import { hasNats, startNats } from '@grp/testkit/bench/nats';
+import { figureOf, inTurns, medianTurn, turnOptions, type Figure, type Turns } from '@grp/testkit/bench/turns';
 import type { DeliveryLevel } from '../src/index.ts';
 import { corosyncMissing, openCorosync } from './gms-corosync.ts';
 import { measureFailover, openMembers, type Cell, type CellFigures, type Members } from './gms-members.ts';

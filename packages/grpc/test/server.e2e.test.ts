@@ -17,8 +17,7 @@ import {
   type ServiceError,
 } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore the same certificate as in the chat server's own tests
-import { cert, key, nextCert, nextKey } from '../../chat/test/certificate.ts';
+import { cert, key, nextCert, nextKey } from '@grp/testkit/certificate';
 import type { CallHandlers, GrpcCall } from '../src/call.ts';
 import { Health } from '../src/services.ts';
 import { StatusError } from '../src/status.ts';

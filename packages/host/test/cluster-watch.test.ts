@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { systemClock } from '@grp/core';
 import { expect, test } from 'vitest';
 import { followClusterFile } from '../src/raft/contacts.ts';
-import { recordingLogger } from './support/recording-logger.ts';
-import { temporaryFolder } from './support/temporary-folder.ts';
+import { recordingLogger } from '@grp/testkit/recording-logger';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 test('a cluster file that was saved as UTF-16 is followed as any other', async () => {
   const file = join(await temporaryFolder(), 'cluster_config.json');

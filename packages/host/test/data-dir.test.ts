@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { forbiddenIn, openDataDir } from '../src/data-dir.ts';
 import { beginGroup } from '../src/raft/recovery.ts';
-import { temporaryFolder } from './support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 const locked = { code: 'NODE_DATA_DIR_LOCKED', kind: 'conflict' };
 

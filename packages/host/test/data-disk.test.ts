@@ -2,9 +2,9 @@ import { readdir } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { hostConfig } from '../src/config.ts';
 import { DataDisk, openDataDir, type CheckDisk } from '../src/data-dir.ts';
-import { ManualClock, settle } from './support/manual-clock.ts';
-import { recordingLogger } from './support/recording-logger.ts';
-import { temporaryFolder } from './support/temporary-folder.ts';
+import { ManualClock, settle } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 const mebibyte = 1_048_576;
 const dataDir = { folder: '/data', file: (name: string) => `/data/${name}`, release: async () => {} };

@@ -5,9 +5,9 @@ import { expect, test } from 'vitest';
 import { readFigures } from '../../console-server/src/figures.ts';
 import { figuresMs, History } from '../src/history.ts';
 import { Registry } from '../src/metrics.ts';
-import { ManualClock } from './support/manual-clock.ts';
-import { recordingLogger } from './support/recording-logger.ts';
-import { temporaryFolder } from './support/temporary-folder.ts';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 const bytesMax = 65_536;
 

@@ -1,8 +1,8 @@
 import { GrpError } from '@grp/core';
 import { expect, test } from 'vitest';
 import { Lifecycle, type Lifetime } from '../src/lifecycle.ts';
-import { ManualClock, settle } from './support/manual-clock.ts';
-import { recordingLogger } from './support/recording-logger.ts';
+import { ManualClock, settle } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 
 function lifecycle(change: Partial<Lifetime> = {}) {
   const clock = new ManualClock();

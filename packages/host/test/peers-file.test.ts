@@ -5,9 +5,9 @@ import { expect, test } from 'vitest';
 import type { RaftContext } from '../src/options.ts';
 import { loadPeers, openPeersFile } from '../src/peers-file.ts';
 import type { Peer } from '../src/running-role.ts';
-import { ManualClock } from './support/manual-clock.ts';
-import { recordingLogger } from './support/recording-logger.ts';
-import { temporaryFolder } from './support/temporary-folder.ts';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 const peer = (name: string, port: number): Peer => ({ name, address: `10.0.0.1:${port}` as Address });
 

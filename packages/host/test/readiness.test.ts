@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import type { NodeEventBody } from '../src/http/events.ts';
 import type { RunningRole } from '../src/running-role.ts';
 import { Readiness, type NodeState } from '../src/status.ts';
-import { testCertificate, testKey } from './support/certificate.ts';
-import { ManualClock } from './support/manual-clock.ts';
-import { recordingLogger } from './support/recording-logger.ts';
+import { testCertificate, testKey } from '@grp/testkit/certificate';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 
 function readiness() {
   const clock = new ManualClock();

@@ -11,7 +11,7 @@ import { noteGroupEvent } from '../../gms-server/src/record.ts';
 import { describeDatagram, noteMemberEvent } from '../../swim-server/src/record.ts';
 import { nodeError } from '../src/errors.ts';
 import { digestOf, noteEvent, Recorder, tapLogger, tapStateMachine } from '../src/record.ts';
-import { ManualClock } from './support/manual-clock.ts';
+import { ManualClock } from '@grp/testkit/manual-clock';
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-record-'));
 

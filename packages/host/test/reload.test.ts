@@ -7,8 +7,8 @@ import type { HostOptions } from '../src/host.ts';
 import { followSecrets } from '../src/reload.ts';
 import { resolveOptions } from '../src/resolve-options.ts';
 import type { TlsFiles } from '../src/secrets.ts';
-import { testCertificate, testKey } from './support/certificate.ts';
-import { temporaryFolder } from './support/temporary-folder.ts';
+import { testCertificate, testKey } from '@grp/testkit/certificate';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 const aead: Aead = { seal: (_key, _nonce, plaintext) => plaintext, open: (_key, _nonce, sealed) => sealed };
 const [first, second, third] = [1, 2, 3].map((fill) => Buffer.alloc(32, fill)) as [Buffer, Buffer, Buffer];

@@ -7,8 +7,8 @@ import type { Host, HostOptions } from '../src/host.ts';
 import type { Role, RoleContext, RoleDefinition } from '../src/role.ts';
 import type { RunningRole } from '../src/running-role.ts';
 import { counter } from './support/counter.ts';
-import { freePorts } from './support/free-ports.ts';
-import { temporaryFolder } from './support/temporary-folder.ts';
+import { freePorts } from '@grp/testkit/free-ports';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 async function open(roles: readonly Role[], options: Partial<HostOptions> = {}): Promise<Host> {
   const host = await createHost({ bind: '127.0.0.1:0', roles, ...options });

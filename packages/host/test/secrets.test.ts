@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { writeAtomically } from '../src/data-dir.ts';
 import { parseKey, readKeyFile, readTokenFile } from '../src/secrets.ts';
-import { temporaryFolder } from './support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 const key = (size: number, fill = 0xfb): Buffer => Buffer.alloc(size, fill);
 

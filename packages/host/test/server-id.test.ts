@@ -4,7 +4,7 @@ import type { Address } from '@grp/core';
 import { expect, test } from 'vitest';
 import type { ResolvedOptions } from '../src/options.ts';
 import { firstIdentity, readIdentity, writeIdentity } from '../src/raft/identity.ts';
-import { temporaryFolder } from './support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 const address = '127.0.0.1:7950' as Address;
 const alone = { cluster: [], seeds: [], given: {} } as unknown as ResolvedOptions;

@@ -5,8 +5,7 @@ import type { SwimEvent } from '@grp/swim';
 import { expect, test } from 'vitest';
 // @boundaries-ignore only for tests
 import { EventHub } from '../../host/src/http/events.ts';
-// @boundaries-ignore only for tests
-import { ManualClock, settle } from '../../host/test/support/manual-clock.ts';
+import { ManualClock, settle } from '@grp/testkit/manual-clock';
 // @boundaries-ignore only for tests
 import { swimEventBody } from '../../swim-server/src/swim-requests.ts';
 // @boundaries-ignore only for tests

@@ -5,10 +5,8 @@ import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { freePorts } from '../../host/test/support/free-ports.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { freePorts } from '@grp/testkit/free-ports';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { openKv, type OpenKvOptions } from '../src/open-kv.ts';
 
 function isRunning(pid: number): boolean {

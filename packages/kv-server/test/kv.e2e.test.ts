@@ -1,10 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { freePorts } from '../../host/test/support/free-ports.ts';
-// @boundaries-ignore only for tests
-import { recordingLogger } from '../../host/test/support/recording-logger.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { freePorts } from '@grp/testkit/free-ports';
+import { recordingLogger } from '@grp/testkit/recording-logger';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { openKv, type OpenKvOptions } from '../src/open-kv.ts';
 
 async function open(options: Partial<OpenKvOptions>) {

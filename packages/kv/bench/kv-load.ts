@@ -1,9 +1,7 @@
 // Asks a server with etcd's API as fast as its share of the clients can; forked by `packages/cli/bench/kv.ts`, for grp and for etcd alike.
 import { create, decodeShape, encodeShape } from '@grp/core/wire';
-// @boundaries-ignore the benches put the same load on both
-import { connectAll, putRequest, type Http2Client } from '../../raft/bench/http2-client.ts';
-// @boundaries-ignore the benches put the same load on both
-import { runLoad, type LoadShare, type LoadWrite } from '../../raft/bench/measuring.ts';
+import { connectAll, putRequest, type Http2Client } from '@grp/testkit/bench/http2-client';
+import { runLoad, type LoadShare, type LoadWrite } from '@grp/testkit/bench/measuring';
 import { LockRequest, LockResponse, UnlockRequest, WatchCreateRequest, WatchRequest } from '../src/etcd/messages.ts';
 import { connectKv } from '../src/index.ts';
 import { LeaseGrantRequest, LeaseGrantResponse, PutRequest, RangeRequest, TxnRequest } from '../src/messages.ts';

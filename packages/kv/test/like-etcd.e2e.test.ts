@@ -7,8 +7,7 @@ import { systemClock, type Address } from '@grp/core';
 import { create, decodeShape, encodeShape, list, message, nested, optional, type Shape } from '@grp/core/wire';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { freePorts } from '../../host/test/support/free-ports.ts';
+import { freePorts } from '@grp/testkit/free-ports';
 import { utf8 } from '../src/bytes.ts';
 import { WatchRequest, WatchResponse } from '../src/etcd/messages.ts';
 import { messageOf } from '../src/http/documents.ts';

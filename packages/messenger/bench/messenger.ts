@@ -11,10 +11,8 @@ import { openMessenger } from '@grp/messenger';
 import { createTracker } from '@grp/tracker';
 import { nodeCrypto } from '@grp/tracker/node';
 import { openNetwork } from '@grp/transport-udp';
-// @boundaries-ignore the benches share their figures
-import { endingWithUs, freePorts, percentile } from '../../raft/bench/measuring.ts';
-// @boundaries-ignore all benchmarks have one method
-import { figureOf, inTurns, medianTurn, turnOptions } from '../../raft/bench/turns.ts';
+import { endingWithUs, freePorts, percentile } from '@grp/testkit/bench/measuring';
+import { figureOf, inTurns, medianTurn, turnOptions } from '@grp/testkit/bench/turns';
 
 /** Messengers in one of the two orders, or IRC: its name, and how to open a client. */
 type System = readonly [name: string, open: (nick: string) => Promise<Talker>];

@@ -7,10 +7,8 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 // @boundaries-ignore only for tests
 import { openDataDir } from '../../host/src/data-dir.ts';
-// @boundaries-ignore only for tests
-import { recordingLogger } from '../../host/test/support/recording-logger.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { recordingLogger } from '@grp/testkit/recording-logger';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { createNode } from '../src/node.ts';
 
 const locked = { code: 'NODE_DATA_DIR_LOCKED', kind: 'conflict' };

@@ -7,8 +7,7 @@ import type { Role, RunningRole } from '@grp/host';
 import { expect, onTestFinished, test } from 'vitest';
 // @boundaries-ignore only for tests
 import { realParts } from '../../host/src/create-host.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
 import { assembleNode } from './support/assemble.ts';
 import { get } from './support/http-client.ts';

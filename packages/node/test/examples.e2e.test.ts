@@ -6,8 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { freePorts } from '../../host/test/support/free-ports.ts';
+import { freePorts } from '@grp/testkit/free-ports';
 
 const folder = fileURLToPath(new URL('../examples/', import.meta.url));
 const run = async (file: string, env: NodeJS.ProcessEnv = {}) => {

@@ -2,8 +2,7 @@ import type { Address, Logger } from '@grp/core';
 import { expect, onTestFinished, test } from 'vitest';
 // @boundaries-ignore only for tests
 import { realParts } from '../../host/src/create-host.ts';
-// @boundaries-ignore only for tests
-import { freePorts } from '../../host/test/support/free-ports.ts';
+import { freePorts } from '@grp/testkit/free-ports';
 import { createNode, type Node } from '../src/node.ts';
 import type { NodeOptions } from '../src/options.ts';
 import { assembleNode } from './support/assemble.ts';

@@ -6,14 +6,10 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import type { Address } from '@grp/core';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { testCertificate, testKey } from '../../host/test/support/certificate.ts';
-// @boundaries-ignore only for tests
-import { freeAddress } from '../../host/test/support/free-ports.ts';
-// @boundaries-ignore only for tests
-import { recordingLogger } from '../../host/test/support/recording-logger.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { testCertificate, testKey } from '@grp/testkit/certificate';
+import { freeAddress } from '@grp/testkit/free-ports';
+import { recordingLogger } from '@grp/testkit/recording-logger';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
 import { openBareNode } from './support/bare-nodes.ts';
 import { get, openEvents } from './support/http-client.ts';

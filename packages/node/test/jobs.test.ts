@@ -4,8 +4,7 @@ import { changeJob, listJobs, listRuns, openJobs, type JobContext, type JobsOpti
 import { Kv, kvError, KvMachine, KvService, type KvLease } from '@grp/kv';
 import { pino } from 'pino';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-// @boundaries-ignore only for tests
-import { ManualClock, settle } from '../../host/test/support/manual-clock.ts';
+import { ManualClock, settle } from '@grp/testkit/manual-clock';
 
 const dayMs = 864e5;
 

@@ -7,8 +7,7 @@ import { listRuns, openJobs } from '@grp/jobs';
 import type { Kv } from '@grp/kv';
 import { connectEtcd, type EtcdClientOptions } from '@grp/kv/etcd';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { testCertificate, testKey } from '../../host/test/support/certificate.ts';
+import { testCertificate, testKey } from '@grp/testkit/certificate';
 import { openKv } from '../src/node.ts';
 import { hasEtcd, startEtcd, type EtcdCluster } from './support/etcd.ts';
 

@@ -3,10 +3,8 @@ import { cp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Kv } from '@grp/kv';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { freePorts } from '../../host/test/support/free-ports.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { freePorts } from '@grp/testkit/free-ports';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { openKv, type OpenKvOptions } from '../src/node.ts';
 import { goOnFromSurvivor, readRaftLog, restoreGroup } from '../src/recovery.ts';
 

@@ -10,10 +10,8 @@ import { openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
 // @boundaries-ignore only for tests
 import { encodeAnswer } from '../../host/src/raft/questions.ts';
-// @boundaries-ignore only for tests
-import { recordingLogger } from '../../host/test/support/recording-logger.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { recordingLogger } from '@grp/testkit/recording-logger';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
 import { post } from './support/http-client.ts';
 import { isReady, raftStatusOf, startNode, untilReady } from './support/raft-nodes.ts';

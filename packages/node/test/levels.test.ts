@@ -12,10 +12,8 @@ import { heldMax } from '../../host/src/raft/level-gate.ts';
 import { levelEntry, levelInEntry, levelReadBy, markFor, refusalToRise } from '../../host/src/raft/level-rules.ts';
 // @boundaries-ignore only for tests
 import type { ServerFacts } from '../../host/src/raft/questions.ts';
-// @boundaries-ignore only for tests
-import { ManualClock } from '../../host/test/support/manual-clock.ts';
-// @boundaries-ignore only for tests
-import { recordingLogger } from '../../host/test/support/recording-logger.ts';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 
 /** What the servers of each release answer. */
 const releases = { b3ef1ef1: {}, '508310f0': { commandVersion: 1 }, today: { commandVersion: 1, formatLevel: 3 } };

@@ -1,8 +1,7 @@
 import { readFile, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { createLogger, type LoggerOptions } from '../src/logging.ts';
 
 function logTo(options: LoggerOptions) {

@@ -6,12 +6,9 @@ import { openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
 // @boundaries-ignore only for tests
 import { keyFingerprint } from '../../host/src/secrets.ts';
-// @boundaries-ignore only for tests
-import { freeAddress } from '../../host/test/support/free-ports.ts';
-// @boundaries-ignore only for tests
-import { recordingLogger } from '../../host/test/support/recording-logger.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { freeAddress } from '@grp/testkit/free-ports';
+import { recordingLogger } from '@grp/testkit/recording-logger';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { createNode } from '../src/node.ts';
 import { get, post } from './support/http-client.ts';
 import { alive, openNode, seedOf, untilAllSee } from './support/real-nodes.ts';

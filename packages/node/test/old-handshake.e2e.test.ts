@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import { Keyring, systemRandom } from '@grp/core';
 import { nodeAead } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 // @boundaries-ignore the first bytes of a released program
 import { helloOf } from '../../transport-udp/src/sealed/old-handshake.ts';
 import { createNode } from '../src/node.ts';

@@ -8,10 +8,8 @@ import { httpOffset } from '../../host/src/ports.ts';
 import { resolveOptions } from '../../host/src/resolve-options.ts';
 // @boundaries-ignore only for tests
 import { listedRoles } from '../../host/src/role-list.ts';
-// @boundaries-ignore only for tests
-import { testCertificate, testKey } from '../../host/test/support/certificate.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { testCertificate, testKey } from '@grp/testkit/certificate';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 // @boundaries-ignore only for tests
 import { portsTag } from '../../swim-server/src/ports-tag.ts';
 import type { NodeOptions, RoleName } from '../src/options.ts';

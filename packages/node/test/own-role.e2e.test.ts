@@ -4,10 +4,8 @@ import { defineRole } from '@grp/host';
 import { expect, test } from 'vitest';
 // @boundaries-ignore only for tests
 import { counter } from '../../host/test/support/counter.ts';
-// @boundaries-ignore only for tests
-import { freePorts } from '../../host/test/support/free-ports.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { freePorts } from '@grp/testkit/free-ports';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
 import { goOnFromSurvivor } from '../src/recovery.ts';
 import { get } from './support/http-client.ts';

@@ -11,8 +11,7 @@ import { openPeerChannel, type PeerChannel } from '../../console-server/src/peer
 import { EventHub } from '../../host/src/http/events.ts';
 // @boundaries-ignore only for tests
 import { sharePort } from '../../host/src/shared-port.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { nodeConfig } from '../src/config.ts';
 import type { Node } from '../src/node.ts';
 import type { NodeOptions } from '../src/options.ts';

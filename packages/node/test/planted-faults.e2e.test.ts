@@ -9,8 +9,7 @@ import { openJobs } from '@grp/jobs';
 import type { Kv } from '@grp/kv';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
 import type { NodeOptions } from '../src/options.ts';
 import { assembleNode } from './support/assemble.ts';

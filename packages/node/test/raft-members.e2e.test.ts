@@ -1,8 +1,7 @@
 // Who takes part in a raft group, on real sockets: founding without a list, changes through any server, removal, new addresses.
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
 import { post } from './support/http-client.ts';
 import { isReady, leaderOf, raftStatusOf, read, startNode, untilReady, writeAtLeader } from './support/raft-nodes.ts';

@@ -1,8 +1,7 @@
 // A rolling restart, as an operator or a platform does it: one server after the other, each when all are ready again.
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
 import { raftStatusOf, read, startNode, untilReady, write } from './support/raft-nodes.ts';
 import { seedOf } from './support/real-nodes.ts';

@@ -3,8 +3,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { createNode, type Node } from '../src/node.ts';
 import { goOnFromSurvivor } from '../src/recovery.ts';
 import { raftStatusOf, read, untilReady, writeAtLeader } from './support/raft-nodes.ts';

@@ -3,8 +3,7 @@ import { join } from 'node:path';
 import { ChatClient } from '@grp/chat';
 import { openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { createNode, type Node } from '../src/node.ts';
 import type { NodeOptions } from '../src/options.ts';
 import { readRaftLog } from '../src/recovery.ts';

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { freePorts } from '../../host/test/support/free-ports.ts';
+import { freePorts } from '@grp/testkit/free-ports';
 import { MixedCluster, portsNeeded } from './support/serf-cluster.ts';
 import { serfVersion } from './support/serf-command.ts';
 import { newKey } from './support/serf-keys.ts';

@@ -3,8 +3,7 @@ import { connect } from 'node:http2';
 import { join } from 'node:path';
 import { provePeer } from '@grp/console-server';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { createNode } from '../src/node.ts';
 import { openBareNode } from './support/bare-nodes.ts';
 

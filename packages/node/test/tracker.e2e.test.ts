@@ -5,10 +5,8 @@ import { createTrackerClient, type TrackerClient } from '@grp/tracker';
 import { nodeCrypto, tlsStreams } from '@grp/tracker/node';
 import { openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { testCertificate, testKey } from '../../host/test/support/certificate.ts';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
+import { testCertificate, testKey } from '@grp/testkit/certificate';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
 import { get, post } from './support/http-client.ts';
 import { openNode } from './support/real-nodes.ts';

@@ -4,8 +4,7 @@ import { parseArgs } from 'node:util';
 import { createLinks } from '@grp/link';
 import { createOrdering, type Order } from '@grp/ordering';
 import { openNetwork } from '@grp/transport-udp';
-// @boundaries-ignore the benches share their processes and figures
-import { BenchProcess, freePorts, pause, ratesOf, type MemberFigures } from '../../raft/bench/measuring.ts';
+import { BenchProcess, freePorts, pause, ratesOf, type MemberFigures } from '@grp/testkit/bench/measuring';
 
 interface Plan {
   readonly order: Order;

@@ -1,6 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { freeAddress } from '../../host/test/support/free-ports.ts';
+import { freeAddress } from '@grp/testkit/free-ports';
 import { openOrdering, type OpenOrderingOptions } from '../src/nodejs/index.ts';
 
 async function open(options: Partial<OpenOrderingOptions> = {}) {

@@ -1,7 +1,5 @@
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { temporaryFolder } from '../../host/test/support/temporary-folder.ts';
-// @boundaries-ignore only for tests
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { openMapHost } from './support/map-host.ts';
 
 test('the map compares and sets, and refuses a put without a value', async () => {

@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util';
 import { systemClock } from '@grp/core';
 import { dialStreams } from '@grp/transport-udp';
 import { encodeMapCommand, RaftClient } from '../src/index.ts';
-import { Http2Client, putRequest } from './http2-client.ts';
+import { Http2Client, putRequest } from '@grp/testkit/bench/http2-client';
 import {
   atLeast,
   atMost,
@@ -28,10 +28,10 @@ import {
   type Cluster,
   type Promised,
   type WriteRow,
-} from './measuring.ts';
-import { hasNats, startNats } from './nats.ts';
-import { startRaft, writesTo } from './raft-cluster.ts';
-import { figureOf, inTurns, type Figure, type Turns } from './turns.ts';
+} from '@grp/testkit/bench/measuring';
+import { hasNats, startNats } from '@grp/testkit/bench/nats';
+import { startRaft, writesTo } from '@grp/testkit/bench/raft-cluster';
+import { figureOf, inTurns, type Figure, type Turns } from '@grp/testkit/bench/turns';
 
 const { values } = parseArgs({
   options: {

@@ -9,8 +9,7 @@ import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { openNetwork } from '@grp/transport-udp';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { freePorts } from '../../host/test/support/free-ports.ts';
+import { freePorts } from '@grp/testkit/free-ports';
 import { createRaft, MapStateMachine, RaftClient, RaftNetwork, type TypedStateMachine } from '../src/index.ts';
 import { connectRaft, openRaft, type OpenRaftOptions, type RaftServer } from '../src/nodejs/index.ts';
 

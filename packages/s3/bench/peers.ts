@@ -6,8 +6,7 @@ import { mkdirSync, openSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
-// @boundaries-ignore the same Ceph as in the benchmark of the file store
-import { startCeph, whyNoCeph } from '../../dfs/bench/ceph.ts';
+import { startCeph, whyNoCeph } from '@grp/testkit/bench/ceph';
 
 export interface Server {
   readonly version: string;

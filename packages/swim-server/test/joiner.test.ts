@@ -1,10 +1,8 @@
 import { GrpError, type Address, type Random } from '@grp/core';
 import { hostConfig } from '@grp/host';
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { ManualClock, settle } from '../../host/test/support/manual-clock.ts';
-// @boundaries-ignore only for tests
-import { recordingLogger } from '../../host/test/support/recording-logger.ts';
+import { ManualClock, settle } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 import { Joiner, type JoinerOptions } from '../src/joiner.ts';
 import { FakeSwim, member } from './support/fake-swim.ts';
 

@@ -3,8 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { freeAddress } from '../../host/test/support/free-ports.ts';
+import { freeAddress } from '@grp/testkit/free-ports';
 import {
   openTracker,
   openTrackerClient,

@@ -4,8 +4,7 @@ import { once } from 'node:events';
 import { systemClock, systemRandom, type Address } from '@grp/core';
 import { injectFaults, openNetwork, type Network } from '@grp/transport-udp';
 import { describe, expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { freeAddress } from '../../host/test/support/free-ports.ts';
+import { freeAddress } from '@grp/testkit/free-ports';
 import { bytesOf, hasIpv6, hasLoopbackRange, Networks, pass, until } from './helpers.ts';
 
 const connect = { connect: true };

@@ -6,8 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { parseAddress, systemClock } from '@grp/core';
 import { openNetwork } from '@grp/transport-udp';
 import { describe, expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { freeAddress } from '../../host/test/support/free-ports.ts';
+import { freeAddress } from '@grp/testkit/free-ports';
 import { address, bytesOf, hasIpv6, Networks, noIpv6, until, hasLoopbackRange, noLoopbackRange } from './helpers.ts';
 
 const unavailable = '198.51.100.7'; // RFC 5737: no host has it

@@ -26,7 +26,7 @@ import {
 import { until, Servers } from '../support/servers.ts';
 import type { ClientOrder } from './histories/client.ts';
 import { History, type Told } from './histories/judge.ts';
-import { checkNeeds } from './support/needs.ts';
+import { checkNeeds } from '@grp/testkit/needs';
 
 checkNeeds({ root: true, commands: ['ip', 'nft', 'unshare'] });
 

@@ -16,7 +16,7 @@ import { Machines } from '../support/machines.ts';
 import { startCommand } from '../support/operations-page.ts';
 import { claimOf, gapsIn, judgeHeadlines, judgeHistory, type Headline } from '../support/outage-judge.ts';
 import { Servers, until } from '../support/servers.ts';
-import { checkNeeds } from './support/needs.ts';
+import { checkNeeds } from '@grp/testkit/needs';
 
 checkNeeds({ root: true, commands: ['ip', 'nft', 'unshare'] });
 

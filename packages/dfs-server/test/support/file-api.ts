@@ -4,10 +4,8 @@ import { dfsError, type Manifest, type MetaReply, type MetaRequest } from '@grp/
 import type { DfsClient, PutFileOptions } from '@grp/dfs/node';
 import { hostConfig } from '@grp/host';
 import { onTestFinished } from 'vitest';
-// @boundaries-ignore only for tests
-import { ManualClock } from '../../../host/test/support/manual-clock.ts';
-// @boundaries-ignore only for tests
-import { recordingLogger } from '../../../host/test/support/recording-logger.ts';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 // @boundaries-ignore only for tests
 import { createServer } from '../../../http-server/src/server.ts';
 import { dfsServerConfig } from '../../src/config.ts';

@@ -7,8 +7,7 @@ import { createFileServer, DfsClient, fileServerOrders, openBlobStore, Peers, tr
 import { hostConfig } from '@grp/host';
 import { dialStreams, openNetwork } from '@grp/transport-udp';
 import { onTestFinished } from 'vitest';
-// @boundaries-ignore only for tests
-import { recordingLogger } from '../../../host/test/support/recording-logger.ts';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 // @boundaries-ignore only for tests
 import { createServer } from '../../../http-server/src/server.ts';
 import { dfsServerConfig } from '../../src/config.ts';

@@ -11,10 +11,8 @@ import { EventHub } from '../../../host/src/http/events.ts';
 import { FaultSet } from '../../../host/src/networks.ts';
 // @boundaries-ignore only for tests
 import { Departure } from '../../../host/src/raft/departure.ts';
-// @boundaries-ignore only for tests
-import { ManualClock } from '../../../host/test/support/manual-clock.ts';
-// @boundaries-ignore only for tests
-import { recordingLogger } from '../../../host/test/support/recording-logger.ts';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 // @boundaries-ignore only for tests
 import { swimMetrics } from '../../../swim-server/src/role.ts';
 // @boundaries-ignore only for tests

@@ -15,8 +15,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-// @boundaries-ignore the hosts of the other long tests
-import { checkNeeds } from '../../../cli/test/soak/support/needs.ts';
+import { checkNeeds } from '@grp/testkit/needs';
 // @boundaries-ignore the hosts of the other long tests
 import { Hosts } from '../../../cli/test/support/namespaces.ts';
 import type { Order } from './clients/program.ts';

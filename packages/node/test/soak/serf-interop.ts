@@ -5,8 +5,7 @@
 //
 // One JSON document on stdout, progress on stderr. Exit code 0, or 8 when something was violated; 2: usage; 3: no `serf`.
 import { parseArgs } from 'node:util';
-// @boundaries-ignore only for tests
-import { freePorts } from '../../../host/test/support/free-ports.ts';
+import { freePorts } from '@grp/testkit/free-ports';
 import { MixedCluster, portsNeeded } from '../support/serf-cluster.ts';
 import { serfVersion } from '../support/serf-command.ts';
 import { newKey } from '../support/serf-keys.ts';

@@ -4,10 +4,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-// @boundaries-ignore only for tests
-import { testCertificate, testKey } from '../../../host/test/support/certificate.ts';
-// @boundaries-ignore only for tests
-import { freePorts } from '../../../host/test/support/free-ports.ts';
+import { testCertificate, testKey } from '@grp/testkit/certificate';
+import { freePorts } from '@grp/testkit/free-ports';
 
 export const hasEtcd = spawnSync('etcd', ['--version']).status === 0;
 

@@ -6,10 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { parseArgs } from 'node:util';
-// @boundaries-ignore the installed command has one benchmark, and all calculate alike
-import { cpuSecondsOf, load, machineOf, percentile, round } from '../../cli/src/bench-swim/figures.ts';
-// @boundaries-ignore only for benchmarks
-import { freePorts } from '../../host/test/support/free-ports.ts';
+import { cpuSecondsOf, load, machineOf, percentile, round } from './figures.ts';
+import { freePorts } from '../free-ports.ts';
 import { figureOf, inTurns, medianTurn, tableText, turnOptions, type Figure, type Turns } from './turns.ts';
 
 export { cpuSecondsOf, freePorts, load, machineOf, percentile, round };
@@ -82,7 +80,7 @@ export function endingWithUs<Child extends ChildProcess>(child: Child): Child {
   return child.once('exit', () => process.off('exit', kill));
 }
 
-const commandLine = fileURLToPath(new URL('../../cli/bin/dev.ts', import.meta.url));
+const commandLine = fileURLToPath(new URL('../../../cli/bin/dev.ts', import.meta.url));
 
 /** Starts whole nodes of the command line with these arguments, as they really run. Each has a log in the folder. */
 export function startNodes(folder: string, nodes: readonly (readonly string[])[]) {

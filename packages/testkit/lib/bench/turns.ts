@@ -1,7 +1,6 @@
 // The method of `docs/speed.md`: grp and its peers take turns, and a row of the table is the median of these turns with
 // their range.
-// @boundaries-ignore the installed command has one benchmark, and all calculate alike
-import { percentile, round } from '../../cli/src/bench-swim/figures.ts';
+import { percentile, round } from './figures.ts';
 
 /** The options that `npm run bench -- all` passes to each of its sections. */
 export const turnOptions = {

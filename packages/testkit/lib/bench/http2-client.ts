@@ -4,7 +4,6 @@
 import { connect, type Socket } from 'node:net';
 import { parseAddress } from '@grp/core';
 import { ByteWriter } from '@grp/core/wire';
-// @boundaries-ignore the other side of the same protocol
 import {
   flags,
   type Frame,
@@ -13,9 +12,8 @@ import {
   frameTypes,
   preface,
   settings,
-} from '../../grpc/src/http2/frames.ts';
-// @boundaries-ignore the other side of the same protocol
-import { literalHeader } from '../../grpc/src/http2/headers.ts';
+  literalHeader,
+} from '@grp/grpc/internal';
 import type { LoadWrite } from './measuring.ts';
 
 const windowBytes = 0x3fff_0000;

@@ -1,7 +1,7 @@
 // Writes as fast as its share of the clients can, each of them one write after the other; forked by `raft-cluster.ts`.
 import { systemClock } from '@grp/core';
 import { dialStreams } from '@grp/transport-udp';
-import { encodeMapCommand, RaftClient } from '../src/index.ts';
+import { encodeMapCommand, RaftClient } from '@grp/raft';
 import { connectAll, putRequest } from './http2-client.ts';
 import { runLoad, type LoadWrite } from './measuring.ts';
 import type { LoadPlan } from './raft-cluster.ts';

@@ -40,3 +40,7 @@ MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQg2rWTU4OdnY7Fg3fH
 JXFgulTsnQGq9umKnfbHpLRc1kYA0CSVFJhc95GBVV+zXs+CQ1RbCg6C
 -----END PRIVATE KEY-----
 `);
+
+/** The first pair as text. */
+export const testCertificate = cert.toString();
+export const testKey = key.toString();

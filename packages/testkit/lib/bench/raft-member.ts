@@ -5,9 +5,8 @@ import { Keyring, silentLogger, systemClock, systemRandom, type Address } from '
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { nodeAead, openNetwork, sealStreams } from '@grp/transport-udp';
-// @boundaries-ignore chat and kv serve their clients with it
-import { GrpcServer, status } from '../../grpc/src/index.ts';
-import { createRaft, MapStateMachine, RaftNetwork } from '../src/index.ts';
+import { GrpcServer, status } from '@grp/grpc';
+import { createRaft, MapStateMachine, RaftNetwork } from '@grp/raft';
 import type { RaftMemberPlan } from './raft-cluster.ts';
 
 const { id, folder, addresses, grpcAddress, hasKey } = JSON.parse(process.argv[2] ?? '{}') as RaftMemberPlan;
