@@ -225,6 +225,10 @@ importers:
       '@grp/storage':
         specifier: workspace:^
         version: link:../storage
+    devDependencies:
+      '@grp/http-server':
+        specifier: workspace:^
+        version: link:../http-server
 
   packages/cli:
     dependencies:
@@ -292,6 +296,18 @@ importers:
       '@grp/console':
         specifier: workspace:*
         version: link:../console
+      '@grp/s3':
+        specifier: workspace:^
+        version: link:../s3
+      '@grp/sim':
+        specifier: workspace:^
+        version: link:../sim
+      '@grp/storage':
+        specifier: workspace:^
+        version: link:../storage
+      '@grp/transport-udp':
+        specifier: workspace:^
+        version: link:../transport-udp
 
   packages/console:
     dependencies:
@@ -393,6 +409,9 @@ importers:
         specifier: workspace:^
         version: link:../transport-udp
     devDependencies:
+      '@grp/http-server':
+        specifier: workspace:^
+        version: link:../http-server
       fastify:
         specifier: 'catalog:'
         version: 5.12.8
@@ -442,6 +461,10 @@ importers:
       '@grp/swim-server':
         specifier: workspace:^
         version: link:../swim-server
+    devDependencies:
+      '@grp/http-server':
+        specifier: workspace:^
+        version: link:../http-server
 
   packages/grpc:
     dependencies:
@@ -486,6 +509,9 @@ importers:
       '@grp/swim':
         specifier: workspace:^
         version: link:../swim
+      '@grp/swim-server':
+        specifier: workspace:^
+        version: link:../swim-server
       '@grp/transport-udp':
         specifier: workspace:^
         version: link:../transport-udp
@@ -550,6 +576,10 @@ importers:
       '@grp/transport-udp':
         specifier: workspace:^
         version: link:../transport-udp
+    devDependencies:
+      pino:
+        specifier: 'catalog:'
+        version: 10.4.0
 
   packages/lab:
     dependencies:
@@ -815,12 +845,27 @@ importers:
       '@grp/grpc':
         specifier: workspace:^
         version: link:../grpc
+      '@grp/host':
+        specifier: workspace:^
+        version: link:../host
+      '@grp/http-server':
+        specifier: workspace:^
+        version: link:../http-server
       '@grp/raft':
         specifier: workspace:^
         version: link:../raft
+      '@grp/s3':
+        specifier: workspace:^
+        version: link:../s3
       '@grp/storage':
         specifier: workspace:^
         version: link:../storage
+      '@grp/swim':
+        specifier: workspace:^
+        version: link:../swim
+      '@grp/swim-server':
+        specifier: workspace:^
+        version: link:../swim-server
       '@grp/transport-udp':
         specifier: workspace:^
         version: link:../transport-udp
@@ -833,6 +878,12 @@ importers:
       '@nats-io/transport-node':
         specifier: 'catalog:'
         version: 3.4.0
+      fastify:
+        specifier: 'catalog:'
+        version: 5.12.8
+      playwright-core:
+        specifier: 'catalog:'
+        version: 1.65.1
 
   packages/tracker:
     dependencies:

@@ -4,8 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-// @boundaries-ignore the browser of all tests
-import { noBrowser, openBrowser } from '../../packages/console/test/support/browser.ts';
+import { noBrowser, openBrowser } from '@grp/testkit/browser';
 import { writeLab } from '../site/lab.ts';
 import { writeManual } from '../site/manual.ts';
 import { questions } from './support/questions.ts';

@@ -1,10 +1,9 @@
 import { chatError, type Caller, type ChatReads } from '@grp/chat';
 import { hostConfig } from '@grp/host';
-import { expect, onTestFinished, test } from 'vitest';
+import { createServer } from '@grp/http-server/internal';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
-// @boundaries-ignore only for tests
-import { createServer } from '../../http-server/src/server.ts';
+import { expect, onTestFinished, test } from 'vitest';
 import { chatRoutes } from '../src/routes.ts';
 
 const pageMax = 1_000;

@@ -6,8 +6,7 @@ import { mkdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-// @boundaries-ignore the load is encoded with the schemas of that package
-import type { KvLoadPlan } from '../../kv/bench/kv-load.ts';
+import type { KvLoadPlan } from '@grp/testkit/bench/kv-load-plan';
 import {
   atLeast,
   clientsText,

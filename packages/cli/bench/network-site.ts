@@ -6,12 +6,10 @@ import { connect } from 'node:net';
 import { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { Keyring, systemRandom } from '@grp/core';
-// @boundaries-ignore the client of the file store, as a program uses it
-import { DfsClient } from '../../dfs/src/nodejs/index.ts';
+import { DfsClient } from '@grp/dfs/node';
 import { openLoad, pause, until, type CellFigures } from '@grp/testkit/bench/measuring';
 import { inTurns, median, type Turns } from '@grp/testkit/bench/turns';
-// @boundaries-ignore the streams of that client
-import { dialStreams, nodeAead, sealStreams } from '../../transport-udp/src/index.ts';
+import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
 import { addressOf, hosts, layOut, reachHosts, sentBytes, startOn, type Link } from './network-hosts.ts';
 import {
   clusterKey,

@@ -12,13 +12,11 @@ import { parseArgs, promisify } from 'node:util';
 import { systemClock } from '@grp/core';
 import { DfsClient } from '@grp/dfs/node';
 import { connectKv } from '@grp/kv';
-import { readState, type ClusterNode } from '../src/cluster/state.ts';
+import { openLog } from '@grp/storage';
+import { nodeDisk } from '@grp/storage/node';
 import { cpuSecondsOf } from '@grp/testkit/bench/measuring';
 import { figureOf, inTurns, tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
-// @boundaries-ignore a raft group keeps its log with that package
-import { openLog } from '../../storage/src/index.ts';
-// @boundaries-ignore the same
-import { nodeDisk } from '../../storage/src/nodejs/index.ts';
+import { readState, type ClusterNode } from '../src/cluster/state.ts';
 
 const { values } = parseArgs({
   options: {

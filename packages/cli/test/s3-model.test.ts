@@ -1,8 +1,7 @@
 import { readFileSync } from 'node:fs';
 import * as sdk from '@aws-sdk/client-s3';
+import { operationOf, operations, withoutEffect } from '@grp/s3/internal';
 import { expect, test } from 'vitest';
-// @boundaries-ignore this package has the SDK
-import { operationOf, operations, withoutEffect } from '../../s3/src/operations.ts';
 
 // Compares the requests that the S3 server accepts with the model in the SDK. A new SDK brings new requests, and the tests here
 // then show that they are refused. `packages/s3/test/requests.e2e.test.ts` shows that the listed headers are obeyed.

@@ -5,8 +5,7 @@ import { join } from 'node:path';
 import { createNode, type Node } from '@grp/node';
 import { s3Api } from '@grp/node/api';
 import { afterAll, expect, test } from 'vitest';
-// @boundaries-ignore the same small client as in the server's own tests
-import { TestClient, type Key } from '../../s3/test/client.ts';
+import { TestClient, type Key } from '@grp/testkit/s3-client';
 import { NodeClient } from '../src/client/http-client.ts';
 import { backUpStore, restoreStore } from '../src/dfs/backup.ts';
 import { putBytes } from '../src/dfs/files.ts';

@@ -1,9 +1,8 @@
 import { formatAddress } from '@grp/core';
 import { hostConfig } from '@grp/host';
-import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { EventHub } from '../../host/src/http/events.ts';
+import { EventHub } from '@grp/host/api';
 import { ManualClock } from '@grp/testkit/manual-clock';
+import { expect, test } from 'vitest';
 import { ClusterEvents } from '../src/cluster.ts';
 import type { Credentials, ListenToPeer, PeerAddress, PeerStream } from '../src/peers.ts';
 

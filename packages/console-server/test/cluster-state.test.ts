@@ -1,6 +1,5 @@
+import { notReadyCodes } from '@grp/host/api';
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { notReadyCodes } from '../../host/src/ports.ts';
 import { Answers, clusterModel as modelAt, type ClusterModel, type NodeRow } from '../src/cluster-state.ts';
 import { findingText, healthOf, problemsFirst, reasonRules, shownState, summarize } from '../src/health.ts';
 import { servicesOf } from '../src/services.ts';

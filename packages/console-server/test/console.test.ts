@@ -3,15 +3,12 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { systemClock, type Address } from '@grp/core';
 import { hostConfig } from '@grp/host';
-import { expect, test } from 'vitest';
+import { PageFiles, pagePolicy, pageRoutes } from '@grp/http-server/api';
+import { member } from '@grp/testkit/fake-swim';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
-// @boundaries-ignore only for tests
-import { PageFiles, pagePolicy, pageRoutes } from '../../http-server/src/page-files.ts';
-// @boundaries-ignore only for tests
-import { testApi, type TestApiOptions } from '../../http-server/test/support/test-api.ts';
-// @boundaries-ignore only for tests
-import { member } from '../../swim-server/test/support/fake-swim.ts';
+import { testApi, type TestApiOptions } from '@grp/testkit/test-api';
+import { expect, test } from 'vitest';
 import { askedMax, ClusterEvents, ClusterView, type ClusterParts } from '../src/cluster.ts';
 import { peerOfMember, peerOfRole, peerOfServer, urlOf, type AskOptions, type PeerAnswer } from '../src/peers.ts';
 import { clusterEventRoutes, clusterRoutes, localDocuments } from '../src/routes.ts';

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { Browser, Page } from 'playwright-core';
-import { openBrowser } from '../test/support/browser.ts';
+import { openBrowser } from '@grp/testkit/browser';
 import { cutParts, findings } from '../test/support/findings.ts';
 import { grp, start } from '../test/support/grp.ts';
 

@@ -7,7 +7,7 @@ import { labScenarios, runLevel, type LabScenario, type Plan } from '@grp/lab';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from 'vitest';
 import { planOf } from '../src/lab/catalogue.ts';
-import { noBrowser, openBrowser } from './support/browser.ts';
+import { noBrowser, openBrowser } from '@grp/testkit/browser';
 import { fakeNode } from './support/fake-node.ts';
 import { loadAxe } from './support/findings.ts';
 import { grp, startNode } from './support/grp.ts';

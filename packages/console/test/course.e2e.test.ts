@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { course, nameOfStep } from '../src/lab/course.ts';
-import { noBrowser, openBrowser } from './support/browser.ts';
+import { noBrowser, openBrowser } from '@grp/testkit/browser';
 
 const why = noBrowser === undefined ? '' : ` (skipped: ${noBrowser})`;
 const builder = fileURLToPath(new URL('../bin/site.ts', import.meta.url));

@@ -1,6 +1,6 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { noBrowser, openBrowser } from './support/browser.ts';
+import { noBrowser, openBrowser } from '@grp/testkit/browser';
 import { cutParts, findings } from './support/findings.ts';
 import { grp } from './support/grp.ts';
 import { startNodes, type NodesProcess } from './support/many-nodes.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { notReadyCodes } from '@grp/node/api';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { noBrowser, openBrowser } from './support/browser.ts';
+import { noBrowser, openBrowser } from '@grp/testkit/browser';
 import { fakeNode } from './support/fake-node.ts';
 import { cutParts, findings } from './support/findings.ts';
 import { grp } from './support/grp.ts';

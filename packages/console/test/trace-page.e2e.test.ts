@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { exportTrace, type LabTrace } from '@grp/lab/trace';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { noBrowser, openBrowser } from './support/browser.ts';
+import { noBrowser, openBrowser } from '@grp/testkit/browser';
 import { loadAxe } from './support/findings.ts';
 import { grp } from './support/grp.ts';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { Browser, Cookie, Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '@grp/testkit/free-ports';
-import { noBrowser, openBrowser } from './support/browser.ts';
+import { noBrowser, openBrowser } from '@grp/testkit/browser';
 import { findings } from './support/findings.ts';
 import { grp } from './support/grp.ts';
 import { password, register, startWebNode, type WebNode } from './support/web-nodes.ts';

@@ -1,8 +1,7 @@
 import { EventEmitter } from 'node:events';
-import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { patienceOf } from '../../host/src/http/serve.ts';
+import { patienceOf } from '@grp/host/internal';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
+import { expect, test } from 'vitest';
 import { fileApi } from './support/file-api.ts';
 
 const file = '/v1/dfs/files/a';

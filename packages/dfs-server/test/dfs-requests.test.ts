@@ -1,6 +1,5 @@
+import { checkQuery, switchOf, wholeOf } from '@grp/host/internal';
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { checkQuery, switchOf, wholeOf } from '../../host/src/http/serve.ts';
 import { filesPath, nameInUrl } from '../src/file-routes.ts';
 import { fileApi } from './support/file-api.ts';
 

@@ -7,12 +7,11 @@ import { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Keyring, systemRandom } from '@grp/core';
 import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
-// @boundaries-ignore the nodes need free ports, as those of `grp cluster up`
-import { freeBasePorts } from '../../cli/src/cluster/up.ts';
-import { startNodes } from '@grp/testkit/bench/measuring';
+import { freePorts, startNodes } from '@grp/testkit/bench/measuring';
 import { DfsClient } from '../src/nodejs/index.ts';
 
 export const mebibyte = 1_048_576;
+const portsPerNode = 8;
 /** The content of all files. */
 const block = randomBytes(mebibyte);
 const dfsAboveBase = 6;
@@ -53,7 +52,7 @@ export async function withBench(measure: (bench: Bench) => Promise<void>): Promi
     const keyFile = join(dir, 'cluster.key');
     mkdirSync(dir);
     writeFileSync(keyFile, key.toString('base64'), { mode: 0o600 });
-    const bases = await freeBasePorts('127.0.0.1', 3);
+    const bases = await freePorts(3, portsPerNode);
     const joins = bases.flatMap((port) => ['--join', `127.0.0.1:${port}`]);
     const common = [
       '--role',

@@ -1,11 +1,9 @@
 import { hostConfig } from '@grp/host';
-import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { EventHub } from '../../host/src/http/events.ts';
+import { EventHub } from '@grp/host/api';
+import { createServer } from '@grp/http-server/internal';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
-// @boundaries-ignore only for tests
-import { createServer } from '../../http-server/src/server.ts';
+import { expect, onTestFinished, test } from 'vitest';
 import { gmsRoutes } from '../src/role.ts';
 import { messageBody, tailLines } from '../src/routes.ts';
 

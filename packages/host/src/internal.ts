@@ -1,5 +1,5 @@
 // For other packages of grp. These names can change in any release.
-export { readOwnText, writeAtomically } from './data-dir.ts';
+export { readOwnText, writeAtomically, openDataDir } from './data-dir.ts';
 export { History, type HistoryKind } from './history.ts';
 export {
   checkQuery,
@@ -18,7 +18,7 @@ export { addressesOfRole, addressOfRole, announcePort, defaultPort, isSeed, livi
 export { encrypted, FaultSet, reachableHost, type FaultChange, type NodeFaults } from './networks.ts';
 export type { HostContext, ResolvedOptions } from './options.ts';
 export { loadPeers, openPeersFile, type PeersFile } from './peers-file.ts';
-export { httpOffset, raftPort } from './ports.ts';
+export { httpOffset, raftPort, type HostParts } from './ports.ts';
 export { digestOf, Recorder, type RecordedMark, type RecordedMessage, type RecordedRequest } from './record.ts';
 export { arrangeRoles, isReplicated, listedRoles, withDefault } from './role-list.ts';
 export type { OfflineState } from './role.ts';
@@ -26,3 +26,7 @@ export type { Endpoints, Obstacle, Peer, RetireProgress } from './running-role.t
 export { keyFingerprint, parseKey, readKeyFile, readTokenFile, type TlsFiles } from './secrets.ts';
 export type { NodeState } from './status.ts';
 export { settlesWithin } from './waiting.ts';
+export { realParts, assembleHost } from './create-host.ts';
+export { resolveOptions } from './resolve-options.ts';
+export { sharePort } from './shared-port.ts';
+export { createMetrics } from './host-metrics.ts';

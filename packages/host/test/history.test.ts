@@ -1,10 +1,7 @@
 import { appendFile, readdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { readFigures } from '../../console-server/src/figures.ts';
 import { figuresMs, History } from '../src/history.ts';
-import { Registry } from '../src/metrics.ts';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
@@ -90,15 +87,10 @@ test('messages, debug lines and very long lines are not kept, and a folder that 
   await history.close();
 });
 
-test('figures come from the metrics every ten seconds, and older ones are told once a minute', async () => {
+test('figures are sampled every ten seconds, and older ones are told once a minute', async () => {
   const clock = new ManualClock();
-  const registry = new Registry();
-  registry.add(() => clock.now(), {
-    process_resident_memory_bytes: ['', () => 7],
-    grp_raft_commit_index: ['', (index) => [[{ group: 'chat' }, index]]],
-  });
   const history = await History.open({ clock, bytesMax, folder: undefined });
-  history.sample(() => readFigures(registry));
+  history.sample(async () => ({ figures: { memory: 7, 'writes chat': clock.now() } }));
   await clock.advance(figuresMs * 120);
   const told = lines(history.since('figures', 0, bytesMax));
   expect(told.at(-1)).toMatchObject({ figures: { memory: 7, 'writes chat': expect.any(Number) as number } });

@@ -3,12 +3,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '@grp/core';
 import { describe, expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { tapOrders } from '../../dfs-server/src/record.ts';
-// @boundaries-ignore only for tests
-import { noteGroupEvent } from '../../gms-server/src/record.ts';
-// @boundaries-ignore only for tests
-import { describeDatagram, noteMemberEvent } from '../../swim-server/src/record.ts';
 import { nodeError } from '../src/errors.ts';
 import { digestOf, noteEvent, Recorder, tapLogger, tapStateMachine } from '../src/record.ts';
 import { ManualClock } from '@grp/testkit/manual-clock';
@@ -40,9 +34,6 @@ describe('recorder', () => {
     await clock.advance(12.5);
     recorder.departure('swim', '127.0.0.1:7956', message);
     recorder.arrival('swim', '127.0.0.1:7956', { ...message, key: 'k2' });
-    noteMemberEvent(recorder, { noun: 'swim', type: 'down', member: { name: 'n2' } });
-    noteMemberEvent(recorder, { noun: 'swim', type: 'update', member: { name: 'n2' } });
-    noteGroupEvent(recorder, { noun: 'gms', type: 'message', sequence: 7, sender: 'n2#9', payload: 'x' });
     noteEvent(recorder, { noun: 'raft', type: 'role', group: 'raft', role: 'leader', term: 3, leader: 'n1' });
     await recorder.close();
     await recorder.close();
@@ -51,8 +42,6 @@ describe('recorder', () => {
     expect(events).toEqual([
       { at: 12.5, type: 'departure', role: 'swim', to: '127.0.0.1:7956', ...message },
       { at: 12.5, type: 'arrival', role: 'swim', from: '127.0.0.1:7956', ...message, key: 'k2' },
-      { at: 12.5, type: 'mark', role: 'swim', mark: 'suspect', label: 'n2 down' },
-      { at: 12.5, type: 'mark', role: 'gms', mark: 'deliver', label: '7 of n2' },
       { at: 12.5, type: 'mark', role: 'raft', mark: 'view', label: 'leader t3 raft' },
       { type: 'end', at: 12.5, omitted: 0 },
     ]);
@@ -222,60 +211,10 @@ describe('what a node tells besides its messages', () => {
       'raft state: dfs-meta restored',
     ]);
   });
-
-  test('what the master of the file store has servers do, and what becomes of it', async () => {
-    const { recorder, lines } = await openRecorder('orders');
-    const server = (id: string) => ({ id, incarnation: 1, address: `${id}:1`, zone: '', freeBytes: 0, up: true });
-    const copy = {
-      copy: 1,
-      blob: '5f3a91c0ffee',
-      bytes: 9,
-      sha256: '',
-      epoch: 3,
-      from: server('n1'),
-      to: server('n2'),
-    };
-    const answers = [{ node: 'n2', incarnation: 1, epoch: 3 }, 'target-full'] as const;
-    let count = 0;
-    const copied = tapOrders(
-      {
-        copy: async () => answers[count++] ?? 'source-bad',
-        verify: async () => 'intact',
-        remove: async () => false,
-      },
-      recorder,
-    );
-    expect(await copied.copy(copy)).toBe(answers[0]);
-    expect(await copied.copy(copy)).toBe('target-full');
-    expect(await copied.remove({ deletion: 1, at: server('n3'), items: [{ blob: 'ab', epoch: 1 }] })).toBe(false);
-    await recorder.close();
-    expect(labels(lines())).toEqual([
-      'dfs send: order: copy of 5f3a91c0 from n1 to n2',
-      'dfs state: copy of 5f3a91c0 from n1 to n2: done',
-      'dfs send: order: copy of 5f3a91c0 from n1 to n2',
-      'dfs trouble: copy of 5f3a91c0 from n1 to n2: target-full',
-      'dfs send: order: n3 deletes 1',
-      'dfs trouble: n3 deletes 1: not reached',
-    ]);
-  });
 });
 
-describe('what a datagram of the membership is', () => {
-  test.each([
-    [[0, 0x81], 'ping', 'ping'],
-    [[244, 3, 1, 2, 3, 2, 0x81], 'ack', 'ack'],
-    [[12, 9, 9, 9, 9, 3, 0x81], 'suspect', 'suspect'],
-    [[7, 2, 0, 2, 0, 1, 0, 0x81, 4], 'ping', 'ping+alive'],
-    [[7, 0], 'compound', 'compound'],
-    [[7, 200, 1], 'other', 'other+other+other+other+other+other+other+other'],
-    [[99], 'other', 'other'],
-    [[], 'other', 'other'],
-  ])('%j is %s', (bytes, kind, label) => {
-    expect(describeDatagram(Uint8Array.from(bytes), false)).toEqual({ kind, label });
-    expect(describeDatagram(Uint8Array.from(bytes), true).kind).toBe('sealed');
-  });
-
-  test('digests tell messages apart by content and length', () => {
+describe('a digest', () => {
+  test('tells messages apart by content and length', () => {
     const bytes = new TextEncoder().encode('a message');
     expect(digestOf(bytes)).toBe(digestOf(Uint8Array.from(bytes)));
     expect(digestOf(bytes)).toMatch(/^[0-9a-f]{16}$/);

@@ -6,7 +6,7 @@ import { defineRole } from '../src/define-role.ts';
 import type { Host, HostOptions } from '../src/host.ts';
 import type { Role, RoleContext, RoleDefinition } from '../src/role.ts';
 import type { RunningRole } from '../src/running-role.ts';
-import { counter } from './support/counter.ts';
+import { counter } from '@grp/testkit/counter';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 

@@ -1,16 +1,13 @@
 import type { Readable } from 'node:stream';
 import type { Address } from '@grp/core';
 import { hostConfig } from '@grp/host';
+import { EventHub } from '@grp/host/api';
 import type { SwimEvent } from '@grp/swim';
-import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { EventHub } from '../../host/src/http/events.ts';
+import { swimEventBody } from '@grp/swim-server/internal';
+import { member } from '@grp/testkit/fake-swim';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
-// @boundaries-ignore only for tests
-import { swimEventBody } from '../../swim-server/src/swim-requests.ts';
-// @boundaries-ignore only for tests
-import { member } from '../../swim-server/test/support/fake-swim.ts';
-import { testApi } from './support/test-api.ts';
+import { testApi } from '@grp/testkit/test-api';
+import { expect, test } from 'vitest';
 
 /** A reader that takes `room` writes and then says that it is full. */
 function slowSink(room: number) {

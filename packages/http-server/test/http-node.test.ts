@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { testApi } from './support/test-api.ts';
+import { testApi } from '@grp/testkit/test-api';
 
 test('livez answers as long as the process does; readyz only while the node serves', async () => {
   const api = testApi();

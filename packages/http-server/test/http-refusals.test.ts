@@ -1,8 +1,7 @@
 import { exitCodes, GrpError, httpStatuses, type ErrorKind } from '@grp/core';
+import { isLoopback } from '@grp/host/internal';
+import { testApi } from '@grp/testkit/test-api';
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { isLoopback } from '../../host/src/http/sockets.ts';
-import { testApi } from './support/test-api.ts';
 
 const token = 'a-token-of-decent-length';
 

@@ -1,20 +1,11 @@
 // Asks a server with etcd's API as fast as its share of the clients can; forked by `packages/cli/bench/kv.ts`, for grp and for etcd alike.
 import { create, decodeShape, encodeShape } from '@grp/core/wire';
 import { connectAll, putRequest, type Http2Client } from '@grp/testkit/bench/http2-client';
-import { runLoad, type LoadShare, type LoadWrite } from '@grp/testkit/bench/measuring';
+import type { KvLoadPlan } from '@grp/testkit/bench/kv-load-plan';
+import { runLoad, type LoadWrite } from '@grp/testkit/bench/measuring';
 import { LockRequest, LockResponse, UnlockRequest, WatchCreateRequest, WatchRequest } from '../src/etcd/messages.ts';
 import { connectKv } from '../src/index.ts';
 import { LeaseGrantRequest, LeaseGrantResponse, PutRequest, RangeRequest, TxnRequest } from '../src/messages.ts';
-
-export interface KvLoadPlan extends LoadShare {
-  /**
-   * `watch`: one put, and all watchers hear it. `lock`: a lock goes from one client to the next. `txn`: a transaction of 100
-   * puts. `connectKv`: puts of grp's own client, whose `target` is the HTTP API.
-   */
-  readonly what: 'put' | 'get' | 'watch' | 'lock' | 'txn' | 'connectKv';
-  readonly target: string;
-  readonly watchers: number;
-}
 
 const encoder = new TextEncoder();
 const watchersPerStream = 100;

@@ -4,11 +4,10 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { openDataDir } from '../../host/src/data-dir.ts';
+import { openDataDir } from '@grp/host/internal';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { expect, onTestFinished, test } from 'vitest';
 import { createNode } from '../src/node.ts';
 
 const locked = { code: 'NODE_DATA_DIR_LOCKED', kind: 'conflict' };

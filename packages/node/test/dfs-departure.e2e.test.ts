@@ -4,10 +4,9 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DfsClient } from '@grp/dfs/node';
 import type { Role, RunningRole } from '@grp/host';
-import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { realParts } from '../../host/src/create-host.ts';
+import { realParts } from '@grp/host/internal';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { expect, onTestFinished, test } from 'vitest';
 import type { Node } from '../src/node.ts';
 import { assembleNode } from './support/assemble.ts';
 import { get } from './support/http-client.ts';

@@ -1,8 +1,7 @@
 import type { Address, Logger } from '@grp/core';
-import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { realParts } from '../../host/src/create-host.ts';
+import { realParts } from '@grp/host/internal';
 import { freePorts } from '@grp/testkit/free-ports';
+import { expect, onTestFinished, test } from 'vitest';
 import { createNode, type Node } from '../src/node.ts';
 import type { NodeOptions } from '../src/options.ts';
 import { assembleNode } from './support/assemble.ts';

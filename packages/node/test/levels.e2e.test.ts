@@ -3,15 +3,14 @@ import { cpSync, globSync } from 'node:fs';
 import { join } from 'node:path';
 import { ChatClient } from '@grp/chat';
 import { silentLogger, systemClock, systemRandom } from '@grp/core';
+import { encodeAnswer } from '@grp/host/raft';
 import { createRaft, MapStateMachine, RaftNetwork } from '@grp/raft';
 import { newestLevel, openLog } from '@grp/storage';
 import { levelMark, nodeDisk } from '@grp/storage/node';
-import { openNetwork } from '@grp/transport-udp';
-import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { encodeAnswer } from '../../host/src/raft/questions.ts';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { openNetwork } from '@grp/transport-udp';
+import { expect, onTestFinished, test } from 'vitest';
 import type { Node } from '../src/node.ts';
 import { post } from './support/http-client.ts';
 import { isReady, raftStatusOf, startNode, untilReady } from './support/raft-nodes.ts';

@@ -2,13 +2,12 @@ import { once } from 'node:events';
 import { chmod, readFile, writeFile } from 'node:fs/promises';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { openNetwork } from '@grp/transport-udp';
-import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { keyFingerprint } from '../../host/src/secrets.ts';
+import { keyFingerprint } from '@grp/host/internal';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { openNetwork } from '@grp/transport-udp';
+import { expect, onTestFinished, test } from 'vitest';
 import { createNode } from '../src/node.ts';
 import { get, post } from './support/http-client.ts';
 import { alive, openNode, seedOf, untilAllSee } from './support/real-nodes.ts';

@@ -2,11 +2,10 @@ import { randomBytes } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { Keyring, systemRandom } from '@grp/core';
-import { nodeAead } from '@grp/transport-udp';
-import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
-// @boundaries-ignore the first bytes of a released program
-import { helloOf } from '../../transport-udp/src/sealed/old-handshake.ts';
+import { nodeAead } from '@grp/transport-udp';
+import { helloOf } from '@grp/transport-udp/internal';
+import { expect, onTestFinished, test } from 'vitest';
 import { createNode } from '../src/node.ts';
 
 const key = randomBytes(32);

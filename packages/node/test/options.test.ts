@@ -2,16 +2,11 @@ import { generateKeyPairSync } from 'node:crypto';
 import { chmod, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Keyring, systemRandom, type Aead } from '@grp/core';
-import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { httpOffset } from '../../host/src/ports.ts';
-import { resolveOptions } from '../../host/src/resolve-options.ts';
-// @boundaries-ignore only for tests
-import { listedRoles } from '../../host/src/role-list.ts';
+import { httpOffset, resolveOptions, listedRoles } from '@grp/host/internal';
+import { portsTag } from '@grp/swim-server/internal';
 import { testCertificate, testKey } from '@grp/testkit/certificate';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
-// @boundaries-ignore only for tests
-import { portsTag } from '../../swim-server/src/ports-tag.ts';
+import { expect, test } from 'vitest';
 import type { NodeOptions, RoleName } from '../src/options.ts';
 import { roles } from '../src/role-table.ts';
 import { checkRoles, hostOptions } from '../src/roles.ts';

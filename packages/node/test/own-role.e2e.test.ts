@@ -2,8 +2,7 @@
 import { join } from 'node:path';
 import { defineRole } from '@grp/host';
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { counter } from '../../host/test/support/counter.ts';
+import { counter } from '@grp/testkit/counter';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';

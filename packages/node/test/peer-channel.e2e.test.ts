@@ -2,16 +2,13 @@ import { randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
+import { openPeerChannel, type PeerChannel } from '@grp/console-server/internal';
 import { Keyring, systemClock, systemRandom, type Address } from '@grp/core';
+import { EventHub } from '@grp/host/api';
+import { sharePort } from '@grp/host/internal';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { nodeAead, openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { openPeerChannel, type PeerChannel } from '../../console-server/src/peer-channel.ts';
-// @boundaries-ignore only for tests
-import { EventHub } from '../../host/src/http/events.ts';
-// @boundaries-ignore only for tests
-import { sharePort } from '../../host/src/shared-port.ts';
-import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { nodeConfig } from '../src/config.ts';
 import type { Node } from '../src/node.ts';
 import type { NodeOptions } from '../src/options.ts';

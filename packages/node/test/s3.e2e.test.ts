@@ -8,8 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-// @boundaries-ignore only for tests
-import { TestClient } from '../../s3/test/client.ts';
+import { TestClient } from '@grp/testkit/s3-client';
 import { createNode, type Node } from '../src/node.ts';
 
 // Three nodes in this process. The clients are unmodified programs; those that are not installed are left out.

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
-import { Connection, sentOf } from '../test/connection.ts';
+import { Connection, sentOf } from '@grp/testkit/s3-connection';
 import { peers, type Server } from './peers.ts';
 
 const { values } = parseArgs({

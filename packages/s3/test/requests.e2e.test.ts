@@ -10,7 +10,7 @@ import { S3Error } from '../src/errors.ts';
 import type { ObjectStore } from '../src/ports.ts';
 import { S3Server } from '../src/server.ts';
 import { canonicalRequest } from '../src/signature.ts';
-import { TestClient, type Key, type Reply } from './client.ts';
+import { TestClient, type Key, type Reply } from '@grp/testkit/s3-client';
 import { MemoryStore } from './memory-store.ts';
 
 type Fields = Readonly<Record<string, string>>;

@@ -9,7 +9,7 @@ import { Access } from '../src/access.ts';
 import { expireUploads } from '../src/multipart.ts';
 import type { ObjectStore, StoredVersion } from '../src/ports.ts';
 import { S3Server } from '../src/server.ts';
-import { TestClient } from './client.ts';
+import { TestClient } from '@grp/testkit/s3-client';
 import { MemoryStore } from './memory-store.ts';
 
 const store = new MemoryStore();

@@ -1,9 +1,8 @@
 import { createHash } from 'node:crypto';
 import { GrpError, type Address } from '@grp/core';
 import { expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { testApi } from '../../http-server/test/support/test-api.ts';
-import { member, noTraffic } from './support/fake-swim.ts';
+import { testApi } from '@grp/testkit/test-api';
+import { member, noTraffic } from '@grp/testkit/fake-swim';
 
 const key = Buffer.alloc(32, 9);
 

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { Joiner, type JoinerOptions } from '../src/joiner.ts';
-import { FakeSwim, member } from './support/fake-swim.ts';
+import { FakeSwim, member } from '@grp/testkit/fake-swim';
 
 // Always the longest pause, so that the times below are exact but for one part in 2³².
 const longest: Random = { nextU32: () => 0xff_ff_ff_ff, fork: () => longest };

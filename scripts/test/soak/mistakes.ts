@@ -5,7 +5,7 @@
 // Each mistake is a patch in `packages/*/test/mistakes`, which names the test file that should fail. The patches are applied
 // in a copy of this folder. Exit code 0, or 8 if a test fails without a mistake, or a mistake is not noticed; 2: usage.
 import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, globSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, globSync, mkdtempSync, readdirSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { inspect } from 'node:util';
@@ -113,10 +113,12 @@ function copyTree(copy: string): void {
   const listed = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard', '-z'], {
     encoding: 'utf8',
   });
-  const links = globSync('packages/*/node_modules');
+  const links = [...globSync('packages/*/node_modules'), 'node_modules/@grp'];
   // Git also lists files that were deleted since.
   for (const file of [...listed.split('\0').filter((name) => name !== '' && existsSync(name)), ...links])
     cpSync(file, join(copy, file), { recursive: true, verbatimSymlinks: true });
-  symlinkSync(resolve('node_modules'), join(copy, 'node_modules'));
+  // The helpers of tests in `@grp` must see the packages of the copy.
+  for (const name of readdirSync('node_modules'))
+    if (name !== '@grp') symlinkSync(resolve('node_modules', name), join(copy, 'node_modules', name));
   execFileSync('git', ['init', '--quiet'], { cwd: copy }); // so that no repository around it matters
 }

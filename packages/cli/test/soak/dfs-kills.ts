@@ -20,8 +20,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import type { StatDocument } from '@grp/node/api';
-// @boundaries-ignore the type of operations that the simulator's checkers use, too
-import type { Operation } from '../../../sim/src/index.ts';
+import type { Operation } from '@grp/sim';
 import { withQuery, type NodeClient } from '../../src/client/http-client.ts';
 import { bringDown } from '../../src/cluster/control.ts';
 import { readState } from '../../src/cluster/state.ts';

@@ -11,7 +11,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { Hosts } from '../support/namespaces.ts';
+import { Hosts } from '@grp/testkit/namespaces';
 import { until } from '../support/servers.ts';
 import type { ClientOrder } from './histories/client.ts';
 import { History, type Told } from './histories/judge.ts';

@@ -12,8 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { RaftStatusDocument, RepairDocument } from '@grp/node/api';
-// @boundaries-ignore the same client as in the server's benchmark
-import { Connection, sentOf, type Sent } from '../../../s3/test/connection.ts';
+import { Connection, sentOf, type Sent } from '@grp/testkit/s3-connection';
 import { NodeClient } from '../../src/client/http-client.ts';
 import { freeBasePorts, portsPerNode } from '../../src/cluster/up.ts';
 import { nodeEntry } from '../../src/entry.ts';

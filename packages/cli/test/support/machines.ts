@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { cliEntry } from '../../src/entry.ts';
-import { Hosts } from './namespaces.ts';
+import { Hosts } from '@grp/testkit/namespaces';
 
 const ownCheckout = fileURLToPath(new URL('../../../../', import.meta.url));
 

@@ -3,11 +3,10 @@ import { buffer } from 'node:stream/consumers';
 import { dfsError, type Manifest, type MetaReply, type MetaRequest } from '@grp/dfs';
 import type { DfsClient, PutFileOptions } from '@grp/dfs/node';
 import { hostConfig } from '@grp/host';
-import { onTestFinished } from 'vitest';
+import { createServer } from '@grp/http-server/internal';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
-// @boundaries-ignore only for tests
-import { createServer } from '../../../http-server/src/server.ts';
+import { onTestFinished } from 'vitest';
 import { dfsServerConfig } from '../../src/config.ts';
 import type { DfsPart } from '../../src/dfs-part.ts';
 import { dfsRoutes } from '../../src/role.ts';

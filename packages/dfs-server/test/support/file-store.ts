@@ -5,11 +5,10 @@ import { systemClock, systemRandom } from '@grp/core';
 import { createMetaService, DfsMeta } from '@grp/dfs';
 import { createFileServer, DfsClient, fileServerOrders, openBlobStore, Peers, transferConfig } from '@grp/dfs/node';
 import { hostConfig } from '@grp/host';
+import { createServer } from '@grp/http-server/internal';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 import { dialStreams, openNetwork } from '@grp/transport-udp';
 import { onTestFinished } from 'vitest';
-import { recordingLogger } from '@grp/testkit/recording-logger';
-// @boundaries-ignore only for tests
-import { createServer } from '../../../http-server/src/server.ts';
 import { dfsServerConfig } from '../../src/config.ts';
 import type { DfsPart } from '../../src/dfs-part.ts';
 import { dfsRoutes } from '../../src/role.ts';

@@ -16,8 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { checkNeeds } from '@grp/testkit/needs';
-// @boundaries-ignore the hosts of the other long tests
-import { Hosts } from '../../../cli/test/support/namespaces.ts';
+import { Hosts } from '@grp/testkit/namespaces';
 import type { Order } from './clients/program.ts';
 
 const debian = { 'etcd-client': '/usr/bin/etcdctl', 'python3-etcd3': '/usr/lib/python3/dist-packages/etcd3' };

@@ -1,8 +1,5 @@
 import type { Role } from '@grp/host';
-// @boundaries-ignore only for tests
-import { assembleHost } from '../../../host/src/create-host.ts';
-// @boundaries-ignore only for tests
-import type { HostParts } from '../../../host/src/ports.ts';
+import { assembleHost, type HostParts } from '@grp/host/internal';
 import { nodeOf, type Node } from '../../src/node.ts';
 import type { NodeOptions } from '../../src/options.ts';
 import { hostOptions } from '../../src/roles.ts';

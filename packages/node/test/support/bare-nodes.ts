@@ -1,11 +1,7 @@
+import { realParts, type HostParts } from '@grp/host/internal';
 import { swim, type SwimRoleOptions } from '@grp/swim-server';
+import { FakeSwim } from '@grp/testkit/fake-swim';
 import { onTestFinished } from 'vitest';
-// @boundaries-ignore only for tests
-import { realParts } from '../../../host/src/create-host.ts';
-// @boundaries-ignore only for tests
-import type { HostParts } from '../../../host/src/ports.ts';
-// @boundaries-ignore only for tests
-import { FakeSwim } from '../../../swim-server/test/support/fake-swim.ts';
 import type { Node } from '../../src/node.ts';
 import type { NodeOptions } from '../../src/options.ts';
 import { assembleNode } from './assemble.ts';

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-// @boundaries-ignore only for tests
-import { keyFingerprint } from '../../../host/src/secrets.ts';
+import { keyFingerprint } from '@grp/host/internal';
 import type { SerfAgent } from './serf-agent.ts';
 import type { MixedCluster } from './serf-cluster.ts';
 import type { GrpNode } from './serf-node.ts';

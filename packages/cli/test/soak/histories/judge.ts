@@ -1,6 +1,5 @@
+import type { Operation } from '@grp/sim';
 // Judges what clients saw of real nodes. Times are in ms, of one clock for all processes of the machine.
-// @boundaries-ignore the type of operations that the simulator's checkers use, too
-import type { Operation } from '../../../../sim/src/index.ts';
 
 /** The place of a message: in the answer to `grp gms mcast`, and in each line of `grp gms tail`. */
 export interface Place {

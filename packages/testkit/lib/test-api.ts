@@ -1,29 +1,17 @@
 import type { Address } from '@grp/core';
 import { hostConfig, serve, type HostConfig, type HostStatus } from '@grp/host';
+import { EventHub } from '@grp/host/api';
+import { createMetrics, FaultSet } from '@grp/host/internal';
+import { Departure } from '@grp/host/raft';
+import { eventRoutes, nodeRoutes, createServer } from '@grp/http-server/internal';
+import { swimApi } from '@grp/swim-server/api';
+import { swimMetrics, SwimRequests } from '@grp/swim-server/internal';
 import type { Faults, FaultSettings } from '@grp/transport-udp';
 import type { InjectOptions, LightMyRequestResponse } from 'fastify';
 import { onTestFinished } from 'vitest';
-// @boundaries-ignore only for tests
-import { createMetrics } from '../../../host/src/host-metrics.ts';
-// @boundaries-ignore only for tests
-import { EventHub } from '../../../host/src/http/events.ts';
-// @boundaries-ignore only for tests
-import { FaultSet } from '../../../host/src/networks.ts';
-// @boundaries-ignore only for tests
-import { Departure } from '../../../host/src/raft/departure.ts';
-import { ManualClock } from '@grp/testkit/manual-clock';
-import { recordingLogger } from '@grp/testkit/recording-logger';
-// @boundaries-ignore only for tests
-import { swimMetrics } from '../../../swim-server/src/role.ts';
-// @boundaries-ignore only for tests
-import { swimApi } from '../../../swim-server/src/routes.ts';
-// @boundaries-ignore only for tests
-import { SwimRequests } from '../../../swim-server/src/swim-requests.ts';
-// @boundaries-ignore only for tests
-import { FakeSwim } from '../../../swim-server/test/support/fake-swim.ts';
-import { eventRoutes } from '../../src/event-routes.ts';
-import { nodeRoutes } from '../../src/host-routes.ts';
-import { createServer } from '../../src/server.ts';
+import { ManualClock } from './manual-clock.ts';
+import { recordingLogger } from './recording-logger.ts';
+import { FakeSwim } from './fake-swim.ts';
 
 export interface TestApiOptions {
   readonly host?: string;

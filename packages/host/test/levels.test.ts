@@ -1,17 +1,9 @@
-import { ChatMachine } from '@grp/chat';
-import { joined } from '@grp/core/wire';
-import { DfsMeta } from '@grp/dfs';
-import { KvMachine } from '@grp/kv';
-import { MapStateMachine, type Message, type Raft, type RaftNetwork } from '@grp/raft';
+import { type Message, type Raft, type RaftNetwork } from '@grp/raft';
 import { describe, expect, test } from 'vitest';
-// @boundaries-ignore only for tests
-import { GroupLevel } from '../../host/src/raft/group-level.ts';
-// @boundaries-ignore only for tests
-import { heldMax } from '../../host/src/raft/level-gate.ts';
-// @boundaries-ignore only for tests
-import { levelEntry, levelInEntry, levelReadBy, markFor, refusalToRise } from '../../host/src/raft/level-rules.ts';
-// @boundaries-ignore only for tests
-import type { ServerFacts } from '../../host/src/raft/questions.ts';
+import { GroupLevel } from '../src/raft/group-level.ts';
+import { heldMax } from '../src/raft/level-gate.ts';
+import { levelEntry, levelInEntry, levelReadBy, markFor, refusalToRise } from '../src/raft/level-rules.ts';
+import type { ServerFacts } from '../src/raft/questions.ts';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 
@@ -47,31 +39,6 @@ describe('the rules', () => {
   test('replace the mark by a snapshot only for the level that commit 508310f0 reads', () => {
     expect([markFor(1, 1), markFor(2, 1), markFor(2, 2), markFor(3, 2), markFor(3, 3)]).toEqual([1, 2, 1, 3, 3]);
   });
-});
-
-test('the entry of a level is what earlier releases got, and no state machine reads it as a command', () => {
-  const entry = levelEntry(2);
-  expect(Buffer.from(entry).toString('hex')).toBe('ff6772702d6c6576656c02');
-  expect([entry, entry.subarray(1), new Uint8Array(entry.length)].map(levelInEntry)).toEqual([2, undefined, undefined]);
-  const bytes = (pieces: Uint8Array | Iterable<Uint8Array>) =>
-    pieces instanceof Uint8Array ? pieces : joined([...pieces]);
-  for (const Machine of [ChatMachine, DfsMeta, KvMachine, MapStateMachine]) {
-    const machine = new Machine();
-    const before = bytes(machine.snapshot());
-    machine.apply(entry, 0);
-    expect(bytes(machine.snapshot())).toEqual(before);
-  }
-});
-
-test('the snapshots of the chat and the file store keep their level', () => {
-  const [chat, meta] = [new ChatMachine(), new DfsMeta()];
-  expect([chat.view.version, meta.level]).toEqual([1, 1]);
-  chat.raiseLevel(2);
-  meta.raiseLevel(2);
-  const [laterChat, laterMeta] = [new ChatMachine(), new DfsMeta()];
-  laterChat.restore(joined([...chat.snapshot()]), { isFirst: true, isLast: true });
-  laterMeta.restore(meta.snapshot());
-  expect([laterChat.view.version, laterMeta.level]).toEqual([2, 2]);
 });
 
 /** The server `a` with the peers `b` and `c`. `steps` is what it does, in order. */

@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
-import { sha256 } from '../src/signature.ts';
-import { signedHeaders, type Key } from './client.ts';
+import { sha256 } from '@grp/s3/internal';
+import { signedHeaders, type Key } from './s3-client.ts';
 
 /** The content of a request, with its SHA-256. */
 export interface Sent {

@@ -1,7 +1,4 @@
-import { whole } from '../../src/api/fields.ts';
-import { post } from '../../src/api/route.ts';
-import { defineRole } from '../../src/define-role.ts';
-import { serve } from '../../src/http/serve.ts';
+import { whole, post, defineRole, serve } from '@grp/host';
 
 /** A replicated counter that refuses to pass its limit. */
 export const counter = defineRole({

@@ -1,4 +1,4 @@
-import { canonicalRequest, encoded, sha256, Signer, type SentRequest, type SigningKeys } from '../src/signature.ts';
+import { canonicalRequest, encoded, sha256, Signer, type SentRequest, type SigningKeys } from '@grp/s3/internal';
 
 interface Options {
   readonly query?: Readonly<Record<string, string>>;

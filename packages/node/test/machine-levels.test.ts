@@ -1,0 +1,32 @@
+import { ChatMachine } from '@grp/chat';
+import { joined } from '@grp/core/wire';
+import { DfsMeta } from '@grp/dfs';
+import { levelEntry, levelInEntry } from '@grp/host/raft';
+import { KvMachine } from '@grp/kv';
+import { MapStateMachine } from '@grp/raft';
+import { expect, test } from 'vitest';
+
+test('the entry of a level is what earlier releases got, and no state machine reads it as a command', () => {
+  const entry = levelEntry(2);
+  expect(Buffer.from(entry).toString('hex')).toBe('ff6772702d6c6576656c02');
+  expect([entry, entry.subarray(1), new Uint8Array(entry.length)].map(levelInEntry)).toEqual([2, undefined, undefined]);
+  const bytes = (pieces: Uint8Array | Iterable<Uint8Array>) =>
+    pieces instanceof Uint8Array ? pieces : joined([...pieces]);
+  for (const Machine of [ChatMachine, DfsMeta, KvMachine, MapStateMachine]) {
+    const machine = new Machine();
+    const before = bytes(machine.snapshot());
+    machine.apply(entry, 0);
+    expect(bytes(machine.snapshot())).toEqual(before);
+  }
+});
+
+test('the snapshots of the chat and the file store keep their level', () => {
+  const [chat, meta] = [new ChatMachine(), new DfsMeta()];
+  expect([chat.view.version, meta.level]).toEqual([1, 1]);
+  chat.raiseLevel(2);
+  meta.raiseLevel(2);
+  const [laterChat, laterMeta] = [new ChatMachine(), new DfsMeta()];
+  laterChat.restore(joined([...chat.snapshot()]), { isFirst: true, isLast: true });
+  laterMeta.restore(meta.snapshot());
+  expect([laterChat.view.version, laterMeta.level]).toEqual([2, 2]);
+});
