@@ -236,7 +236,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     { file: 'kv/src/backend', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
     { file: 'kv/src/service', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
   ],
-  ceb86d0: [],
+  ceb86d0: [{ file: 'lab/src/protocols', before: 'GmsScenario = keyof', after: "GmsScenario = 'path' | keyof" }],
 };
 
 function values(file: string, before: string, names: readonly string[]): readonly Addition[] {

@@ -19,9 +19,9 @@ const lookMs = 2_000;
 const patienceMs = 2_000_000_000;
 
 /**
- * Joins a node to its group. If there is none, a node without seeds, with `expect` or among its own seeds may create it;
- * the protocol of the group decides which one does. While the node runs, it passes possible addresses of members to the group, so that two groups with the
- * same name find each other.
+ * Joins a node to its group. If there is none, a node without seeds, with `expect` or among its own seeds may create it,
+ * and so may nodes that list each other; the protocol of the group decides which one does. While the node runs, it
+ * passes possible addresses of members to the group, so that two groups with the same name find each other.
  */
 export class GroupJoiner {
   readonly #context: HostContext;
@@ -31,8 +31,10 @@ export class GroupJoiner {
   readonly #abort = new AbortController();
   /** Ends the running attempt, so that the next one may create the group. */
   #again = new AbortController();
+  /** The user's seeds in the running attempt. */
+  #given: readonly Address[] = [];
   isJoined = false;
-  /** It was given seeds that do not include itself, and no `expect`. So another node must create the group. */
+  /** It was given seeds that do not include itself, and no `expect`. So it creates no group by itself. */
   isJoinOnly: boolean;
 
   constructor(context: HostContext, group: GroupHandle, seeds: () => Promise<GroupSeeds>) {
@@ -79,13 +81,15 @@ export class GroupJoiner {
     const { signal } = this.#abort;
     if (signal.aborted) return true;
     try {
-      const { addresses, nodes, isListed } = await this.#seeds();
+      const { addresses, given, nodes, isListed } = await this.#seeds();
       this.isJoinOnly &&= !isListed;
+      this.#given = given;
       this.#again = new AbortController();
       const view = await this.#group.join(addresses, {
         expect,
         nodes,
         joinOnly: this.isJoinOnly,
+        foundWith: given,
         timeoutMs: patienceMs,
         signal: anySignal([signal, this.#again.signal]),
       });
@@ -109,8 +113,9 @@ export class GroupJoiner {
       const found = await this.#seeds().catch(() => undefined); // the name service may fail for some time
       if (found === undefined || signal.aborted) continue;
       this.#group.learn(found.addresses);
-      // A platform may add this node to the DNS name of the seeds only after its start.
-      if (found.isListed && this.isJoinOnly && !this.#group.isGroupFound) this.#again.abort();
+      // A platform may add this node or its seeds to the name service only after its start.
+      const hasNews = found.isListed || found.given.some((address) => !this.#given.includes(address));
+      if (hasNews && this.isJoinOnly && !this.#group.isGroupFound) this.#again.abort();
     }
   }
 }
@@ -126,6 +131,8 @@ export interface RememberedPeers {
 /** Possible addresses of members of the group. */
 interface GroupSeeds {
   readonly addresses: readonly Address[];
+  /** The group ports of the user's seeds. */
+  readonly given: readonly Address[];
   /** The number of nodes that may belong to the group according to the user's seeds, including this one. */
   readonly nodes: number;
   /** Whether this node is one of the user's seeds. */
@@ -146,9 +153,12 @@ export async function groupSeeds(context: HostContext, former: RememberedPeers, 
   const isListed = bases.some(
     (base) => base === membership?.self.address || shifted(base) === self || isBound(base, options.base),
   );
-  const addresses = [...addressesOfRole(membership, 'gms').values(), ...guessed, ...former.members];
+  const ports = addressesOfRole(membership, 'gms');
+  const portAt = new Map(members.map(({ address, name }) => [address, ports.get(name)]));
+  const given = bases.map((base) => portAt.get(base) ?? shifted(base));
+  const addresses = [...ports.values(), ...guessed, ...former.members];
   const others = [...new Set(addresses)].filter((address) => address !== self);
-  return { addresses: others, nodes: bases.length + (isListed ? 0 : 1), isListed };
+  return { addresses: others, given, nodes: bases.length + (isListed ? 0 : 1), isListed };
 }
 
 /** Whether this node listens at an address that it does not advertise. Debian resolves a host's name to 127.0.1.1. */

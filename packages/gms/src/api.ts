@@ -120,6 +120,11 @@ export interface JoinOptions extends MulticastOptions {
    * respects, it follows the rules of `expect`.
    */
   readonly joinOnly?: boolean | undefined;
+  /**
+   * With `joinOnly`: those of the seeds, as `ip:port`, with which this member may create the group after all. It does so
+   * if one of them looks for the group and lists this member in its own `foundWith`, directly or through others.
+   */
+  readonly foundWith?: readonly string[] | undefined;
 }
 
 /** One member of one group, in this process. Messages are bytes, or values when the group has a codec. */

@@ -1,7 +1,16 @@
 import { below, invariant, type Address, type Millis, type NodeId } from '@grp/core';
 import type { QuorumRule } from './api.ts';
 import { install } from './lifecycle.ts';
-import { admissible, markFailed, isOut, isUpToMe, nextMembers, unmarkFailed, silentApplicants } from './membership.ts';
+import {
+  admissible,
+  markFailed,
+  isOut,
+  isUpToMe,
+  nextMembers,
+  noteUnreached,
+  unmarkFailed,
+  silentApplicants,
+} from './membership.ts';
 import type { AcceptedProposal, Ballot, ControlBody, ProposedMember, Proposal } from './messages.ts';
 import type { ViewTable } from './log.ts';
 import { drop, emit, logEvent, mayRepeat, send, type FlushAnswer, type GroupState, type Proposing } from './state.ts';
@@ -67,7 +76,7 @@ function propose(group: GroupState, why: string): void {
   askAgain(group, table, flush.proposing, false);
   // Asks applicants again, because a member that does not run any more would count for the next majority.
   const body = { kind: 'propose', ballot, received: log.received, current: table.proposal } as const;
-  for (const address of silentApplicants(group, group.now)) send(group, address, body);
+  for (const { address } of silentApplicants(group, group.now)) send(group, address, body);
 }
 
 export function onPropose(
@@ -272,6 +281,7 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
     if (rank === table.selfRank) continue;
     sendSync(group, own.ballot, own.proposal, (table.view.members[rank] as { address: Address }).address, received);
   }
+  for (const { id } of silentApplicants(group, own.since)) noteUnreached(group, id);
 }
 
 function continuingRanks(group: GroupState, table: ViewTable, own: Proposing): number[] {

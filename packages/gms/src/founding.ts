@@ -1,7 +1,7 @@
 import { decideFounding, invariant, type Address, type Millis } from '@grp/core';
 import type { ControlBody, JoinRefusal, Stamp } from './messages.ts';
-import type { ViewTable } from './log.ts';
-import { drop, emit, mayRepeat, send, type GroupState } from './state.ts';
+import { hashText, type ViewTable } from './log.ts';
+import { drop, emit, mayRepeat, type GroupState } from './state.ts';
 
 type JoinMessage = Extract<ControlBody, { kind: 'join' }>;
 
@@ -9,6 +9,8 @@ const hurryMs = 20;
 /** How many addresses a candidate asks at a time. */
 const asksMax = 16;
 const candidatesMax = 1_024;
+/** Hashes in `listedBy` of a request. */
+const listedByMax = 64;
 /** A candidate counts as gone after it has been silent for this many join retries. */
 const patience = 5;
 /** A group counts as gone after it has been silent for this long. */
@@ -52,6 +54,7 @@ export function searchAgain(group: GroupState, former: readonly Address[], first
 /** Asks for the group. Returns whether this member should create it. */
 export function askForGroup(group: GroupState): boolean {
   const { deadlines, now, config, founding } = group;
+  forgetSilentCandidates(group);
   const all = knownAddresses(group);
   deadlines.set('join', now + config.joinRetryMs);
   const count = Math.min(all.length, founding === undefined ? 1 : asksMax);
@@ -70,10 +73,17 @@ export function askToJoin(group: GroupState, to: Address, view?: Stamp): void {
     delivery: options.delivery,
     isForwarded: false,
   } as const;
-  if (founding === undefined) return send(group, to, join);
-  noteSending(group, to);
   const { lineage, epoch } = view ?? { lineage: 0, epoch: 0 };
-  const message = { ...join, isCandidate: true, ...(isJoinOnly(group) && { isJoinOnly: true }), lineage, epoch };
+  if (founding === undefined) return emit(group, { type: 'send', to, message: { ...join, lineage, epoch } });
+  noteSending(group, to);
+  const message = {
+    ...join,
+    isCandidate: true,
+    ...(isJoinOnly(group) && { isJoinOnly: true }),
+    ...(founding.foundWith?.includes(to) === true && { listedBy: { hashes: listersOf(group) } }),
+    lineage,
+    epoch,
+  };
   emit(group, { type: 'send', to, message, isRetry: view === undefined });
 }
 
@@ -85,11 +95,15 @@ export function onCandidate(group: GroupState, from: Address, message: JoinMessa
   if (isCandidate !== true || isForwarded || message.group !== options.group || delivery !== options.delivery) return;
   const known = search.candidates.get(member.address);
   if (known === undefined && search.candidates.size >= candidatesMax) return drop(group, 'too many candidates');
-  const since = known?.name === member.name ? known.since : now;
+  const listedBy = message.listedBy?.hashes.slice(0, listedByMax) ?? known?.listedBy ?? [];
+  const waits = message.isJoinOnly === true;
+  // While candidates still learn who lists whom, they could choose different nodes.
+  const isSame = known?.name === member.name && known.isJoinOnly === waits && known.listedBy.length === listedBy.length;
   search.candidates.set(member.address, {
     name: member.name,
-    isJoinOnly: message.isJoinOnly === true,
-    since,
+    isJoinOnly: waits,
+    listedBy,
+    since: isSame ? known.since : now,
     heardAt: now,
   });
 }
@@ -114,9 +128,26 @@ export function onRefusal(group: GroupState, from: Address, reason: JoinRefusal)
   return undefined;
 }
 
-/** A member that was in the group may create it again, because it has the state. */
-function isJoinOnly({ founding, lastEpoch }: GroupState): boolean {
-  return founding?.joinOnly === true && lastEpoch === 0;
+/**
+ * A member that was in the group may create it again, because it has the state. So may nodes that list each other,
+ * because each of them would wait for the next one for ever.
+ */
+function isJoinOnly({ founding, lastEpoch, search, self }: GroupState): boolean {
+  if (founding?.joinOnly !== true || lastEpoch > 0) return false;
+  const own = hashText(self.id);
+  return ![...search.candidates.values()].some(({ listedBy }) => listedBy.includes(own));
+}
+
+/** This node, then the candidates that list it, then those that list them. A node that gets its own hash back is in a circle. */
+function listersOf({ self, search }: GroupState): number[] {
+  const lists = [...search.candidates.values()].map(({ listedBy }) => listedBy);
+  const direct = lists.flatMap((list) => list.slice(0, 1));
+  return [...new Set([hashText(self.id), ...direct, ...lists.flat()])].slice(0, listedByMax);
+}
+
+function forgetSilentCandidates({ now, config, search }: GroupState): void {
+  for (const [address, { heardAt }] of search.candidates)
+    if (now - heardAt > patience * config.joinRetryMs) search.candidates.delete(address);
 }
 
 function startSearch(group: GroupState, since: Millis): void {
@@ -139,9 +170,7 @@ function knownAddresses(group: GroupState): Address[] {
 }
 
 function mayFound(group: GroupState, known: readonly Address[], expect: number): boolean {
-  const { now, self, config, search } = group;
-  for (const [address, { heardAt }] of search.candidates)
-    if (now - heardAt > patience * config.joinRetryMs) search.candidates.delete(address);
+  const { now, self, search } = group;
   search.decision = undefined;
   if (now - search.groupHeardAt < groupSilenceMs) return false;
   const isUnanswered = (address: Address): boolean => !search.answered.has(address) && !search.candidates.has(address);

@@ -9,7 +9,7 @@ import {
   searchAgain,
   updateOpening,
 } from './founding.ts';
-import { askToLeave, isLeaving, isOut, resetMembership, speaker, updateMembership } from './membership.ts';
+import { askToLeave, isLeaving, isOut, noteUnheard, resetMembership, speaker, updateMembership } from './membership.ts';
 import type { ControlBody, ControlMessage, GroupMessage, PresenceBody, Proposal } from './messages.ts';
 import { beginDeliveries, clearEarly, confirmView, deliver, queueView, stopMulticast } from './multicast.ts';
 import { hashText, RequestCounts, Log, ViewTable } from './log.ts';
@@ -136,6 +136,7 @@ function enterView(group: GroupState, table: ViewTable, broughtBy: Address | und
   const before = group.table;
   const change = changeBetween(before?.view, table.view);
   const wasFlushing = group.blockedAt !== undefined;
+  if (before !== undefined) noteUnheard(group, before, table);
   group.table = table;
   forgetFlush(group);
   queueView(group, table, change);

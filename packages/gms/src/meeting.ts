@@ -19,6 +19,8 @@ const offerMs = 1_500;
 const commitmentMs = 2 * offerMs;
 /** A group without a majority waits this long for its members before it gives way. */
 const minorityPatienceMs = 5_000;
+/** Within this time, a new group hears of an older one that it can reach. */
+const youthMs = 10_000;
 
 // Finds other groups of the same name, for example after a partition, so that only one of them continues. Members tell
 // nodes outside their view about the group. The leader of the weaker group (`compareGroups`) offers to give way. The
@@ -57,7 +59,7 @@ export function onPresence(group: GroupState, from: Address, message: Presence):
   if (message.group !== options.group || message.delivery !== options.delivery) return;
   noteLater(group, table, message.member);
   if (!isUpToMe(group, table)) return tellOutsider(group, message.leader); // it then contacts our leader
-  if (message.purpose === 'offer') takeOffer(group, table, from);
+  if (message.purpose === 'offer') takeOffer(group, table, from, message);
   else if (message.purpose === 'accept') acceptEnd(group, table, message);
   else compareWith(group, table, from, message);
 }
@@ -72,17 +74,22 @@ function compareWith(group: GroupState, table: ViewTable, from: Address, message
   }
   const isPatient = own.state === 'minority' && now - (noteMinority(group) ?? now) < minorityPatienceMs;
   const isBusy = now < meeting.committedUntil || (meeting.offer !== undefined && now - meeting.offer.at < offerMs);
-  if (isPatient || isBusy || message.state === 'minority') return;
+  if (isPatient || isBusy || !mayTakeOver(message, own)) return;
   meeting.offer = { lineage: message.lineage, at: now };
   sendPresence(group, table, message.leader, 'offer');
 }
 
-function takeOffer(group: GroupState, table: ViewTable, from: Address): void {
+function takeOffer(group: GroupState, table: ViewTable, from: Address, message: Presence): void {
   const { now, meeting } = group;
   const hasOffered = meeting.offer !== undefined && now - meeting.offer.at < offerMs;
-  if (hasOffered || presenceState(group) === 'minority') return; // the other leader asks again
+  if (hasOffered || !mayTakeOver(strengthOf(group, table), message)) return; // the other leader asks again
   meeting.committedUntil = now + commitmentMs;
   sendPresence(group, table, from, 'accept');
+}
+
+// A blocked group can add no members. It is waited for only if the other group would wipe its state.
+function mayTakeOver(stronger: GroupStrength, weaker: GroupStrength): boolean {
+  return stronger.state !== 'minority' || hasPriorMessages(stronger, weaker);
 }
 
 function acceptEnd(group: GroupState, table: ViewTable, message: Presence): void {
@@ -107,17 +114,18 @@ function noteMinority(group: GroupState): Millis | undefined {
 }
 
 function strengthOf(group: GroupState, table: ViewTable): GroupStrength {
-  const { now, foundedAt } = group;
+  const { now, foundedAt, log } = group;
   const ageMs = Math.max(0, Math.floor(now - foundedAt));
-  return { state: presenceState(group), size: table.size, ageMs, lineage: table.stamp.lineage };
+  const history = log.received > 0 ? 'messages' : 'empty';
+  return { state: presenceState(group), size: table.size, ageMs, history, lineage: table.stamp.lineage };
 }
 
 function sendPresence(group: GroupState, table: ViewTable, to: Address, purpose: PresenceBody['purpose']): void {
   const { self, options } = group;
-  const { state, size, ageMs } = strengthOf(group, table);
+  const { state, size, ageMs, history } = strengthOf(group, table);
   const leader = (speaker(group, table) ?? self).address;
   noteSending(group, to);
-  const about = { group: options.group, delivery: options.delivery, leader, size, ageMs, state, purpose };
+  const about = { group: options.group, delivery: options.delivery, leader, size, ageMs, state, purpose, history };
   send(group, to, { kind: 'presence', member: self, ...about }, true);
 }
 
@@ -148,20 +156,31 @@ export interface GroupStrength {
   readonly size: number;
   /** How long ago it was created. */
   readonly ageMs: number;
+  readonly history?: PresenceBody['history'];
   readonly lineage: number;
 }
 
 const stateRank: Readonly<Record<PresenceState, number>> = { open: 2, waiting: 1, minority: 0 };
 
 /**
- * Above zero: the first group continues, and the second gives way. A group that accepts messages wins over one that
- * does not. After that, the number of members, the age, and the lower id decide.
+ * Above zero: the first group continues, and the second gives way. Acknowledged messages win over none. Next, a group
+ * that accepts messages wins over one that does not. After that, the number of members, the age, and the lower id decide.
  */
 export function compareGroups(first: GroupStrength, second: GroupStrength): number {
   return (
+    Number(hasPriorMessages(first, second)) - Number(hasPriorMessages(second, first)) ||
     stateRank[first.state] - stateRank[second.state] ||
     first.size - second.size ||
     first.ageMs - second.ageMs ||
     second.lineage - first.lineage
   );
+}
+
+/**
+ * The first group has messages, and the second has none or has only just begun. A first node that restarts creates such a
+ * group, and its program may send at once.
+ */
+function hasPriorMessages(first: GroupStrength, second: GroupStrength): boolean {
+  if (first.history !== 'messages' || second.history === undefined) return false;
+  return second.history === 'empty' || second.ageMs < Math.min(youthMs, first.ageMs);
 }

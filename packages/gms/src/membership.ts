@@ -1,5 +1,6 @@
 import type { Address, Millis, NodeId } from '@grp/core';
 import type { GroupMember, QuorumRule } from './api.ts';
+import { noteHeard, noteSending } from './founding.ts';
 import type { ControlBody, ControlMessage, ProposedMember } from './messages.ts';
 import { slowest } from './multicast.ts';
 import type { ViewTable } from './log.ts';
@@ -13,6 +14,8 @@ const applicantsMax = 4_096;
 const patience = 8;
 /** An applicant that has been silent for this many join retries is not added until it asks again. */
 const freshness = 1.2;
+/** Members of 0.1.0 without `expect` do not name the view in their answer. After this time, a direct request counts. */
+const unreachedMs = 10_000;
 
 // Who should be in the next view: collects joins, leaves and suspicions.
 
@@ -108,10 +111,24 @@ export function nextMembers(
  * Applicants that have not confirmed their request. New members count for the majority, so nodes that have ended must
  * not be added.
  */
-export function silentApplicants(group: GroupState, since: Millis): readonly Address[] {
+export function silentApplicants(group: GroupState, since: Millis): readonly GroupMember[] {
   return admissible(group)
     .filter(({ confirmedAt }) => confirmedAt < since)
-    .map(({ member }) => member.address);
+    .map(({ member }) => member);
+}
+
+/** Further view changes for this node would block the group in vain, until it has answered this member. */
+export function noteUnreached(group: GroupState, id: NodeId): void {
+  const { unreached, applicants } = group.membership;
+  applicants.delete(id);
+  unreached.set(id, group.now);
+  if (unreached.size > applicantsMax) unreached.delete(unreached.keys().next().value as NodeId);
+}
+
+/** Call it before the next view replaces `before`. It notes new members that go without ever having been heard. */
+export function noteUnheard(group: GroupState, before: ViewTable, next: ViewTable): void {
+  for (const [rank, { id, isJoiner }] of before.proposal.members.entries())
+    if (isJoiner && group.multicast.heard[rank] !== true && next.rankOf(id) === undefined) noteUnreached(group, id);
 }
 
 /** One member is so slow that no messages can be ordered. */
@@ -130,7 +147,10 @@ export function onSlow(group: GroupState): void {
 
 export function updateMembership(group: GroupState, table: ViewTable, joinedCount: number): void {
   const { membership } = group;
-  for (const { id } of table.view.members) membership.applicants.delete(id);
+  for (const { id } of table.view.members) {
+    membership.applicants.delete(id);
+    membership.unreached.delete(id);
+  }
   for (const id of membership.leavers) if (table.rankOf(id) === undefined) membership.leavers.delete(id);
   membership.failed.clear();
   membership.replaced.clear();
@@ -141,6 +161,7 @@ export function updateMembership(group: GroupState, table: ViewTable, joinedCoun
 export function resetMembership(group: GroupState): void {
   const { membership } = group;
   membership.applicants.clear();
+  membership.unreached.clear();
   membership.leavers.clear();
   membership.failed.clear();
   membership.replaced.clear();
@@ -167,11 +188,28 @@ function addApplicant(group: GroupState, table: ViewTable, message: JoinMessage)
   )
     return refuse(group, member.address, 'full');
   if (membership.applicants.size >= applicantsMax) return drop(group, 'too many applicants');
+  if (!isReached(group, table, message)) return askDirectly(group, table, member.address);
+  membership.unreached.delete(member.id);
   const known = membership.applicants.get(member.id);
   for (const [id, applicant] of membership.applicants)
     if (applicant.member.address === member.address) membership.applicants.delete(id);
   const confirmedAt = isConfirmation(table, message) ? now : (known?.confirmedAt ?? -Infinity);
   membership.applicants.set(member.id, { member, nextRequest, at: now, confirmedAt });
+}
+
+function isReached(group: GroupState, table: ViewTable, message: JoinMessage): boolean {
+  const failedAt = group.membership.unreached.get(message.member.id);
+  if (failedAt === undefined) return true;
+  if (message.isForwarded) return false;
+  noteHeard(group, message.member.address);
+  return namesView(table, message) || (message.isCandidate !== true && group.now - failedAt >= unreachedMs);
+}
+
+// A node outside the view answers `propose` with a request that names the view. No flush begins.
+function askDirectly(group: GroupState, table: ViewTable, to: Address): void {
+  const ballot = { round: 1, rank: table.selfRank };
+  noteSending(group, to);
+  send(group, to, { kind: 'propose', ballot, received: group.log.received, current: table.proposal }, true);
 }
 
 /** The applicants that can be in the next view. */
@@ -211,8 +249,11 @@ function refuse(
  * A candidate may have founded a group of its own since it sent the request. Therefore only its answer to the current
  * `propose` counts.
  */
-function isConfirmation(table: ViewTable, { isCandidate, isForwarded, lineage, epoch }: JoinMessage): boolean {
-  if (isCandidate !== true) return true;
+function isConfirmation(table: ViewTable, message: JoinMessage): boolean {
+  return message.isCandidate !== true || namesView(table, message);
+}
+
+function namesView(table: ViewTable, { isForwarded, lineage, epoch }: JoinMessage): boolean {
   return !isForwarded && lineage === table.stamp.lineage && epoch === table.view.id;
 }
 

@@ -12,6 +12,7 @@ import {
   optional,
   text,
   uint,
+  uints,
   union,
   type Field,
   type Shape,
@@ -156,6 +157,8 @@ export const controlBody = union({
       isCandidate: optional(bool(6)),
       /** A candidate that counts for `expect`, but waits for another one to create the group. */
       isJoinOnly: optional(bool(7)),
+      /** Set if the sender lists the receiver: hashes of the ids of the sender and of those that list it, also indirectly. */
+      listedBy: optional(nested(8, message({ hashes: uints(1) }))),
     }),
   ],
   'join-refused': [11, message({ reason: choice(1, ['not-a-member', 'other-group', 'other-delivery', 'full']) })],
@@ -201,6 +204,8 @@ export const controlBody = union({
        * group ends.
        */
       purpose: choice(8, ['tell', 'offer', 'accept']),
+      /** Whether the group has ever ordered a message. Members of 0.1.0 do not say it. */
+      history: optional(choice(9, ['empty', 'messages'])),
     }),
   ],
 });

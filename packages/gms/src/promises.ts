@@ -119,7 +119,8 @@ export class Joining {
     return this.#leave !== undefined;
   }
 
-  join(seeds: readonly string[], { signal, timeoutMs, expect, nodes, joinOnly }: JoinOptions): Promise<View> {
+  join(seeds: readonly string[], options: JoinOptions): Promise<View> {
+    const { signal, timeoutMs, expect, nodes = seeds.length + 1, joinOnly } = options;
     const view = this.#options.view();
     if (this.#join !== undefined) return this.#join.promise;
     if (view !== undefined) return Promise.resolve(view);
@@ -134,7 +135,8 @@ export class Joining {
     };
     const context = { timeoutMs: ms, seeds: seeds.join(', ') };
     this.#bound(waiting.promise, signal, ms, giveUp, () => gmsError('GMS_JOIN_TIMEOUT', { context }));
-    const founding = expect === undefined ? undefined : { expect, nodes: nodes ?? seeds.length + 1, joinOnly };
+    const foundWith = options.foundWith?.slice() as Address[] | undefined;
+    const founding = expect === undefined ? undefined : { expect, nodes, joinOnly, foundWith };
     const ask = (addresses: readonly Address[]): void =>
       this.#options.push({ type: 'join', seeds: addresses, founding });
     const { resolve } = this.#options;

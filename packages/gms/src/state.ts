@@ -121,6 +121,8 @@ export interface Founding {
   readonly nodes: number;
   /** This member creates no group before it has been in one. */
   readonly joinOnly?: boolean | undefined;
+  /** With `joinOnly`: it may create one after all if a node at one of these addresses lists it, too. */
+  readonly foundWith?: readonly Address[] | undefined;
 }
 
 /** The messages of a view: `multicast.ts`. */
@@ -174,6 +176,8 @@ class MembershipState {
   readonly failed = new Set<NodeId>();
   /** Members of this view whose node has restarted. */
   readonly replaced = new Set<NodeId>();
+  /** Applicants that this member has failed to reach, and when. They cause no view change until they answer it. */
+  readonly unreached = new Map<NodeId, Millis>();
   lastJoinAt: Millis = -Infinity;
 }
 
@@ -237,6 +241,8 @@ class SearchState {
 interface Candidate {
   readonly name: string;
   readonly isJoinOnly: boolean;
+  /** Empty unless it lists this node: see `listedBy` in `messages.ts`. */
+  readonly listedBy: readonly number[];
   readonly since: Millis;
   readonly heardAt: Millis;
 }

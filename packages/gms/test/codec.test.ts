@@ -33,6 +33,7 @@ const bodies: readonly ControlBody[] = [
     isForwarded: false,
     isCandidate: true,
     isJoinOnly: true,
+    listedBy: { hashes: [0xffff_ffff, 7] },
   },
   { kind: 'join-refused', reason: 'full' },
   { kind: 'leave', id: member.id, isGone: true },
@@ -54,6 +55,16 @@ const bodies: readonly ControlBody[] = [
   { kind: 'state-credit', transfer: 1, bytes: 65_536 },
   { kind: 'state-refused', transfer: 1, isFinal: true },
   { kind: 'presence', ...group, leader: member.address, size: 3, ageMs: 12, state: 'minority', purpose: 'accept' },
+  {
+    kind: 'presence',
+    ...group,
+    leader: member.address,
+    size: 1,
+    ageMs: 0,
+    state: 'open',
+    purpose: 'tell',
+    history: 'empty',
+  },
 ];
 
 test.each(bodies)('$kind is read as it was written', (body) => {

@@ -62,6 +62,46 @@ describe('founding a group', () => {
     expect(world.node('a').view?.members[0]?.name).toBe('c');
   });
 
+  /** As the role starts a node with `--join` and without `--expect`. It may know further nodes, as from swim. */
+  function startListing(lists: Readonly<Record<string, string>>, seed = 1, alsoKnown = ''): World<GroupHandle> {
+    const world = groupWorld(['a', 'b', 'c', 'd'], undefined, seed);
+    for (const name of world.names) {
+      const listed = lists[name];
+      if (listed === undefined) world.crash(name);
+      else {
+        const foundWith = listed.split('').map((other) => addressOf(world, other));
+        start(world, name, (listed + alsoKnown).split(''), { joinOnly: true, foundWith });
+      }
+    }
+    return world;
+  }
+
+  test.each<[string, Record<string, string>]>([
+    ['each lists all others', { a: 'bc', b: 'ac', c: 'ab' }],
+    ['one of the listed nodes is down', { a: 'bd', b: 'ad' }],
+    ['each lists the next', { a: 'b', b: 'c', c: 'd', d: 'a' }],
+    ['the lowest name is listed by nobody', { a: 'b', b: 'c', c: 'b' }],
+  ])('nodes that list each other create exactly one group: %s', async (_, lists) => {
+    for (let seed = 1; seed <= 3; seed++) {
+      const world = startListing(lists, seed);
+      const names = Object.keys(lists);
+      const foundings = new Set<string | undefined>();
+      for (const group of names.map((name) => world.node(name)))
+        group.on('view', () => foundings.add(group.foundingId));
+      await world.runUntil(() => isOneGroup(world, names), { withinMs: 10_000 });
+      expect(foundings.size).toBe(1);
+    }
+  });
+
+  test.each<[string, Record<string, string>, string]>([
+    ['all list a silent node, and know each other', { a: 'd', b: 'd', c: 'd' }, 'abc'],
+    ['a chain ends at a silent node', { a: 'b', b: 'c', c: 'd' }, ''],
+  ])('nodes that do not list each other create no group: %s', async (_, lists, alsoKnown) => {
+    const world = startListing(lists, 1, alsoKnown);
+    await world.run(30_000);
+    for (const name of Object.keys(lists)) expect(world.node(name).isGroupFound).toBe(false);
+  });
+
   test('with expect nobody sends before so many members are there', async () => {
     const world = groupWorld(['a', 'b', 'c']);
     for (const name of ['a', 'b']) start(world, name, world.names, { expect: 3 });
@@ -154,6 +194,33 @@ describe('two groups of one name', () => {
     for (const name of world.names) expect(world.node(name).delivered).toEqual({ sequence: 1, orderHash });
   });
 
+  test.each([
+    ['has no messages', false],
+    ['has sent a message at once', true],
+  ])('a blocked survivor keeps its state if the restarted first node %s', async (_, sends) => {
+    const world = groupWorld(['a', 'b', 'c']);
+    start(world, 'a', []);
+    for (const name of ['b', 'c']) start(world, name, ['a'], { joinOnly: true });
+    await world.runUntil(() => isOneGroup(world));
+    world.crash('a');
+    await world.runUntil(() => isOneGroup(world, ['b', 'c']), { withinMs: 10_000 });
+    world.node('c').post(bytes('kept'));
+    await world.runUntil(() => world.node('c').delivered.sequence === 1);
+    const kept = world.node('c').delivered;
+    world.crash('b');
+    await world.run(8_000);
+    world.restart('a');
+    start(world, 'a', []);
+    await world.runUntil(() => world.node('a').status === 'joined');
+    if (sends) world.node('a').post(bytes('hello'));
+    await world.run(20_000);
+    expect(world.node('c')).toMatchObject({ status: 'blocked', delivered: kept });
+    world.restart('b');
+    start(world, 'b', ['a'], { joinOnly: true });
+    await world.runUntil(() => isOneGroup(world), { withinMs: 15_000 });
+    for (const name of world.names) expect(world.node(name).delivered).toEqual(kept);
+  });
+
   test('a member without a majority names the missing members and says what to do', async () => {
     const world = groupWorld(['a', 'b', 'c'], () => ({ hasUniqueNames: true }));
     for (const name of world.names) start(world, name, world.names);
@@ -196,6 +263,17 @@ describe('the rules', () => {
   ])('%s', (_, other) => {
     expect(compareGroups(group, { ...group, ...other })).toBeGreaterThan(0);
     expect(compareGroups({ ...group, ...other }, group)).toBeLessThan(0);
+  });
+
+  test.each<[string, Partial<GroupStrength>, boolean]>([
+    ['has no messages', { history: 'empty' }, true],
+    ['has only just begun', { history: 'messages', ageMs: 9_999 }, true],
+    ['has worked for some time', { history: 'messages', ageMs: 10_000 }, false],
+    ['does not say whether it has messages', {}, false],
+  ])('a blocked group with messages, against an open one that %s', (_, other, wins) => {
+    const blocked: GroupStrength = { state: 'minority', size: 1, ageMs: 60_000, lineage: 1, history: 'messages' };
+    expect(compareGroups(blocked, { ...group, ...other }) > 0).toBe(wins);
+    expect(compareGroups({ ...group, ...other }, blocked) < 0).toBe(wins);
   });
 
   test('a group that goes on and one that is founded always have a node in common', () => {

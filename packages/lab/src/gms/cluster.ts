@@ -25,6 +25,8 @@ export interface GmsClusterOptions extends RunOptions {
   readonly config?: Partial<GmsConfig>;
   readonly heartbeat?: Partial<HeartbeatConfig>;
   readonly links?: Partial<LinkSettings>;
+  /** As for `join`, after the first node has created the group (default: none). */
+  readonly expect?: number | undefined;
   readonly onEvent?: (event: GroupEvent) => void;
 }
 
@@ -70,7 +72,7 @@ export class GmsMember {
     return this.#row;
   }
 
-  join(seeds: readonly Address[], founding: Pick<JoinOptions, 'expect' | 'nodes'> = {}): void {
+  join(seeds: readonly Address[], founding: Pick<JoinOptions, 'expect' | 'nodes' | 'joinOnly'> = {}): void {
     this.group.join(seeds, { timeoutMs: 3_000_000, ...founding }).catch(() => {});
   }
 
@@ -159,7 +161,8 @@ export class GmsMember {
 
 /** A world of group members `n1` … `nN` over `@grp/link`: the first one creates the group, and all others join it. */
 export function createGmsCluster(options: GmsClusterOptions): World<GmsMember> {
-  const { seed, nodeCount, network, trace } = options;
+  const { seed, nodeCount, network, trace, expect } = options;
+  const founding = { expect, joinOnly: expect !== undefined };
   const names = nodeNames(nodeCount);
   const world = createWorld<GmsMember>({
     seed,
@@ -169,7 +172,10 @@ export function createGmsCluster(options: GmsClusterOptions): World<GmsMember> {
       const member = new GmsMember(host, options, () => world.now);
       const isFounder = host.name === 'n1' && host.incarnation === 1;
       const others = names.filter((name) => name !== host.name && world.names.includes(name));
-      member.join(isFounder ? [] : others.map((name) => world.address(name, gmsPort)));
+      member.join(
+        isFounder ? [] : others.map((name) => world.address(name, gmsPort)),
+        isFounder ? { expect } : founding,
+      );
       return member;
     },
   });

@@ -234,3 +234,43 @@ export function gmsChaosRun(options: GmsRunOptions): RunReport {
   run.settle();
   return run.finish();
 }
+
+/** A broken path may change the view for this long. */
+const pathSettleMs = 12_000;
+
+/**
+ * The path between two members breaks, in one direction or both, while all others work. The group must settle, with or
+ * without one of the two, and become whole when the path works again.
+ */
+export function gmsPathRun(options: GmsRunOptions): RunReport {
+  // The role joins with `expect`, and most programs without.
+  const run = new GmsRun({ expect: Number(options.seed) % 2 === 0 ? 1 : undefined, ...options });
+  const { world, random } = run;
+  run.figure('joinMs', run.converge(20_000));
+  const members = world.node('n1').group.view?.members.map(({ name }) => name) ?? [];
+  const [from, to] = sample(random, members.slice(0, 3), 2); // paths of the leader and its successor matter most
+  if (from !== undefined && to !== undefined) {
+    world.network.cut({ from, to });
+    if (chance(random, 0.5)) world.network.cut({ from: to, to: from });
+  }
+  const newestView = (): number => Math.max(...world.names.map((name) => world.node(name).group.view?.id ?? 0));
+  const pass = (ms: number): void => {
+    for (const endsAt = world.now + ms; world.now < endsAt;) {
+      run.traffic(1);
+      world.runFor(100 + below(random, 400));
+    }
+  };
+  pass(pathSettleMs);
+  const settled = newestView();
+  pass(options.durationMs);
+  const count = newestView() - settled;
+  const isLossy = (options.network?.loss ?? 0) > 0; // then members are sometimes suspected, and come back
+  if (count > (isLossy ? 6 : 0))
+    run.violate('settles', `${count} more views without the path from ${from} to ${to}: ${statusesOf(world)}`);
+  const goesOn = (): boolean =>
+    world.names.filter((name) => world.node(name).group.status === 'joined').length >= members.length - 1;
+  if (members.length > 2) run.wait(goesOn, pathSettleMs, 20);
+  if (members.length > 2 && !goesOn()) run.violate('goes on', statusesOf(world));
+  run.settle();
+  return run.finish();
+}
