@@ -83,6 +83,7 @@ export const routeNotes: Readonly<Record<string, RouteNote>> = {
   'POST /v1/raft/map': { summary: 'Role `raft`: change the map at the leader, or read it at any server.' },
   'POST /v1/raft/add': { document: 'raft.status' },
   'POST /v1/raft/promote': { document: 'raft.status' },
+  'POST /v1/raft/demote': { document: 'raft.status' },
   'POST /v1/raft/remove': { document: 'raft.status' },
   'POST /v1/raft/snapshot': { document: 'raft.status' },
   'GET /v1/kv/status': { summary: 'Show the revision, the size and the servers of the store.' },

@@ -117,6 +117,7 @@ A role of your own is a module whose default export comes from defineRole of @gr
       { aliases: ['config-file'] },
     ),
     priority: whole('roles with a replicated log: the server with the highest priority leads', 0, 1_000_000),
+    'never-vote': toggle('roles with a replicated log: keep a copy of the data, but never vote'),
     'start-command': text(
       'how to start a node, with {name} for its name; shown when one is down (default: that of systemd or Kubernetes)',
       'COMMAND',
@@ -160,6 +161,7 @@ A role of your own is a module whose default export comes from defineRole of @gr
         dataDir: flags['data-dir'],
         clusterConfig: flags['cluster-config'],
         priority: flags.priority,
+        neverVote: flags['never-vote'],
         startCommand: flags['start-command'],
         record: flags.record,
         tlsCert: flags['tls-cert'],

@@ -215,13 +215,13 @@ export const raftCommands = {
   'raft:add': command(RaftCommand, {
     summary: raftApi.add.summary,
     description:
-      'A server that is started with --join is added by itself. Use this command to take back "raft remove", or if the leader has an older release. If the group has the server already, only its address changes.',
+      'The server becomes a learner, and gets no vote until "raft promote". It need not run yet. A server that is started with --join is added and promoted without this command. If the server votes already, only its address changes.',
     examples: {
       'A node of the local cluster that was removed': 'grp raft add n3',
       'A server on another host, through any server of the group':
         'grp raft add server6 --address 10.0.0.6:7950 --node 10.0.0.1:7953',
     },
-    args: { id: argument('id of the server from "raft status", or a local node') },
+    args: { id: argument('name of the node, or id of its server from "raft status"') },
     flags: { ...groupFlag, address: text('address for other servers (known for local nodes)', 'H:P') },
     async run({ args, flags }) {
       const { id, address } = await this.serverOf(args.id, flags);

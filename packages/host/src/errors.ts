@@ -115,6 +115,11 @@ export const nodeError = defineErrors({
     message: 'There is no server $id in the group $group.',
     hint: 'Its servers: $servers.',
   },
+  RAFT_LEADER_OLDER: {
+    kind: 'conflict',
+    message: 'The leader $leader has release 0.1.0, and would promote the server again.',
+    hint: 'Nothing was changed. Upgrade all nodes first.',
+  },
   RAFT_TRANSFER_FAILED: {
     kind: 'conflict',
     message: '$to did not become leader.',

@@ -103,6 +103,8 @@ export interface CommonOptions {
   readonly raftPlaintext?: RaftPlaintext | undefined;
   /** Of the servers that are up to date, the one with the highest priority leads (default 0). */
   readonly priority?: number | undefined;
+  /** This node's raft servers keep a copy of the data but never vote, for example at another site (default false). */
+  readonly neverVote?: boolean | undefined;
   /** Writes what the node sends, receives, delivers and decides to this file, for `grp lab replay` and `export`. */
   readonly record?: string | undefined;
   /** Limits and timings of the node itself: `hostConfig`. */

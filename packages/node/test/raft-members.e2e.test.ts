@@ -68,6 +68,14 @@ test('a node that comes later, or back with an empty folder, is taken in by itse
   await untilReady([...survivors, empty]);
   const voters = async () => (await raftStatusOf(await leaderOf([...survivors, empty])))['voters'];
   await expect.poll(voters).toEqual(['a', expect.stringMatching(/^b\.[0-9a-f]{8}$/), 'c']);
+
+  // The name of its node stands for its id.
+  const b = [expect.stringMatching(/^b\./)];
+  const demoted = await post(empty, '/v1/raft/demote', { id: 'b' });
+  expect(demoted.body).toMatchObject({ voters: ['a', 'c'], learners: b, permanentLearners: b });
+  await expect
+    .poll(async () => (await post(empty, '/v1/raft/promote', { id: 'b' })).body)
+    .toMatchObject({ learners: [] });
 });
 
 test('any server changes who takes part; one that is removed is told so, and is not ready', async () => {

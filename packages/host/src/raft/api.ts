@@ -5,7 +5,7 @@ import { get, post } from '../api/route.ts';
 import type { RaftRequests, RaftStatusDocument } from './raft-requests.ts';
 
 const group = text('raft group, such as chat, dfs-meta or kv (default: the first one of the node)', 64);
-const id = text('id of the server from "raft status"', 256);
+const id = text('name of the node, or id of its server from "raft status"', 256);
 
 type ChangeInput = { readonly group?: string | undefined; readonly timeoutMs?: number | undefined };
 const change = (raft: RaftRequests, { group: name, timeoutMs: ms }: ChangeInput, step: MembershipStep) =>
@@ -40,9 +40,9 @@ export const raftApi = {
   }),
   promote: post('/v1/raft/promote', {
     asks: 'leader',
-    summary: 'Let a new server vote',
+    summary: 'Let a learner vote',
     description:
-      'The leader chooses an odd number of voters by itself, so you rarely need this. Exit code 6: the server is not up to date yet.',
+      'Needed after "raft add" and "raft demote"; the leader promotes other learners by itself. Exit code 6: the server is not up to date yet.',
     examples: {
       'After raft add': 'grp raft promote n3',
       'Asked of a certain node': 'grp raft promote server3 --node 10.0.0.1:7953 --json',
@@ -51,6 +51,21 @@ export const raftApi = {
     flags: { group, timeoutMs },
     waitMs: changeMs,
     answer: (raft: RaftRequests, input) => change(raft, input, { type: 'promote', id: input.id }),
+    text: raftStatusText,
+  }),
+  demote: post('/v1/raft/demote', {
+    asks: 'leader',
+    summary: 'Take the vote of a server, and keep it as a learner',
+    description:
+      'The server keeps a copy of the data, and gets no vote until "raft promote". If the group has another learner, the leader may give it the vote.',
+    examples: {
+      'A node that is often switched off': 'grp raft demote n3',
+      'Asked of a certain node': 'grp raft demote server3 --node 10.0.0.1:7953 --json',
+    },
+    args: { id },
+    flags: { group, timeoutMs },
+    waitMs: changeMs,
+    answer: (raft: RaftRequests, input) => change(raft, input, { type: 'demote', id: input.id }),
     text: raftStatusText,
   }),
   remove: post('/v1/raft/remove', {
@@ -77,7 +92,7 @@ export const raftApi = {
       'Before the leader is stopped for a while': 'grp raft transfer',
       'To a certain server': 'grp raft transfer n4 --json',
     },
-    args: { id: optional(text('its id in the group', 256)) },
+    args: { id: optional(id) },
     flags: { group },
     answer: (raft: RaftRequests, input) => raft.transfer(input.group, input.id),
     text: ({ from, leader }) => `${sanitizeText(from)} has handed over to ${sanitizeText(leader ?? 'another')}.`,
@@ -103,6 +118,7 @@ export function raftStatusText(status: RaftStatusDocument): string {
     `${name} in ${status.group}: ${role}${status.recovering ? ' (recovering)' : ''}, term ${term}, leader ${leader ?? 'unknown'}`,
     `committed ${commitIndex}, applied ${appliedIndex}, last ${lastIndex}`,
     `voters ${voters.join(', ')}${learners.length === 0 ? '' : `; learners ${learners.join(', ')}`}`,
+    ...(status.permanentLearners ? [`not promoted automatically: ${status.permanentLearners.join(', ')}`] : []),
     ...(notReady ? [`not ready: ${sanitizeText(notReady, { lengthMax: 500 })}`] : []),
     ...(status.warning ? [`warning: ${sanitizeText(status.warning, { lengthMax: 500 })}`] : []),
   ].join('\n');

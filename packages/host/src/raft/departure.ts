@@ -163,7 +163,8 @@ function successorNeeded(group: HostedGroup): string | undefined {
   const unready = group.notReady();
   if (unready !== undefined) return `${group.name}: ${unready.reason}`;
   const { voters, learners } = group.raft.status().configuration;
+  const spares = learners.filter((id) => !group.keeper.permanentLearners().includes(id));
   const canShrink = voters.length > group.votersMin;
-  if (canShrink || learners.some((id) => group.keeper.running().includes(id))) return undefined;
+  if (canShrink || spares.some((id) => group.keeper.running().includes(id))) return undefined;
   return `${group.name}: no other node can take its vote; start one`;
 }

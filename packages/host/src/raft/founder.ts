@@ -34,7 +34,7 @@ export async function openFounder(
   { group, folder, requests, keeper }: { group: string; folder: string; requests: PeerRequests; keeper: GroupKeeper },
 ) {
   const { name, options, clock, random, logger, membership } = context;
-  const { expect, bootstrap } = options.given;
+  const { expect, bootstrap, neverVote } = options.given;
   const path = join(folder, 'founding.json');
   const hasLooked = existsSync(path);
   let memory = await readMemory(path, folder);
@@ -53,7 +53,7 @@ export async function openFounder(
   };
   return {
     /** Whether the nodes must create the group themselves: `expect` is set, and there is no cluster file. */
-    isNeeded: expect !== undefined && options.cluster.length === 0 && bootstrap !== false,
+    isNeeded: expect !== undefined && options.cluster.length === 0 && bootstrap !== false && neverVote !== true,
     /** Whether this node has already looked for the group, or has promised to create it. */
     hasLooked,
     /** Whether this node has promised to take part in a round and does not know the result yet. */

@@ -319,7 +319,8 @@ export class HostedGroup {
       const wanted = given ?? firstIdentity(self, options);
       const listedCount = wanted.bootstrap?.voters.length ?? 0;
       const isLate = listedCount > 1 && !(await keeper.mayBeFirstVoter(listedCount));
-      return this.#beginEmpty(isLate ? newcomer(name) : wanted);
+      const isBarred = listedCount === 1 && options.given.neverVote === true;
+      return this.#beginEmpty(isLate || isBarred ? newcomer(name) : wanted);
     }
     keeper.look();
     founder
@@ -348,7 +349,11 @@ export class HostedGroup {
     await close(server);
   }
 
-  /** An operator's change of the servers, on the leader. @throws as `change` of `Raft` */
+  /**
+   * An operator's change of the servers, on the leader. A step names a server or its node. A learner that it adds or
+   * demotes stays one until it is promoted.
+   * @throws as `change` of `Raft`
+   */
   async change(steps: readonly MembershipStep[], timeoutMs: Millis | undefined): Promise<void> {
     await this.keeper.changeByOperator(steps, defined({ timeoutMs }));
   }
@@ -441,6 +446,8 @@ export class HostedGroup {
         label: options.given.label ?? '',
         hasSeeds: options.seeds.length > 0,
         voters: { min: this.votersMin, max: voterCount ?? votersMax },
+        neverVotes: options.given.neverVote,
+        wasAlwaysAutomatic: announced !== undefined,
       },
     );
   }

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { defined, GrpError } from '@grp/core';
+import { defined, GrpError, nodeOfServer } from '@grp/core';
 import type { MembershipStep } from '@grp/raft';
 import { wasConnected } from '@grp/raft/protocol';
 import { asDocument } from '../api/documents.ts';
@@ -49,7 +49,8 @@ export class RaftRequests {
     const { role, id, leader = '' } = group.raft.status();
     if (role !== 'leader') throw nodeError('RAFT_NOT_LEADER', { context: { id, leader } });
     if (to !== undefined) requireServers(group, [{ type: 'promote', id: to }]);
-    if (!(await group.raft.transfer(to)))
+    const [server] = to === undefined ? [] : group.keeper.serversMeant({ type: 'promote', id: to });
+    if (!(await group.raft.transfer(server)))
       throw nodeError('RAFT_TRANSFER_FAILED', { context: { to: to ?? 'any other voter' } });
     return asDocument('raft.transfer', { from: id, leader: (await nextLeader(group)) ?? null });
   }
@@ -94,7 +95,14 @@ async function changeOnce(group: HostedGroup, change: Change): Promise<ChangeAns
   const { role, id, leader } = group.raft.status();
   const peer = group.servers().find((server) => server.leader)?.peer;
   if (role === 'leader' || leader === undefined || peer === undefined) return changeHere(group, change);
-  const question = { ask: 'change', group: group.wireName, ...change } as const;
+  // A leader of an older release takes only ids, and pins no learners.
+  const facts = group.keeper.peer(leader)?.facts;
+  const isOlder = facts !== undefined && facts.view?.neverVotes === undefined;
+  const steps = isOlder ? await group.keeper.withIds(change.steps) : change.steps;
+  if (isOlder && facts.view !== undefined && steps.some(({ type }) => type === 'demote')) {
+    throw nodeError('RAFT_LEADER_OLDER', { context: { leader } });
+  }
+  const question = { ask: 'change', group: group.wireName, ...change, steps } as const;
   try {
     return await group.ask(peer, question, (change.timeoutMs ?? changeTimeoutMs) + lookTimeoutMs);
   } catch (cause) {
@@ -108,8 +116,8 @@ async function changeOnce(group: HostedGroup, change: Change): Promise<ChangeAns
 export async function changeHere(group: HostedGroup, { steps, timeoutMs }: Change): Promise<ChangeAnswer> {
   try {
     requireServers(group, steps);
-    const warnings = await Promise.all(steps.map((step) => silenceOf(group, step)));
-    await group.change(steps, timeoutMs);
+    const looks = Promise.all(steps.map(async (step) => successorOf(group, step) ?? silenceOf(group, step)));
+    const [warnings] = await Promise.all([looks, group.change(steps, timeoutMs)]);
     const warning = warnings.filter((text) => text !== undefined).join(' ');
     return { status: { ...raftStatus(group), ...(warning !== '' && { warning }) } };
   } catch (cause) {
@@ -125,10 +133,17 @@ function requireServers(group: HostedGroup, steps: readonly Pick<MembershipStep,
   const { role, configuration } = group.raft.status();
   const servers = [...configuration.voters, ...configuration.learners];
   for (const { id, type } of steps) {
-    if (role !== 'leader' || servers.includes(id) || type === 'add-learner') continue;
-    if (type === 'remove' && group.keeper.hasDropped(id)) continue;
+    if (role !== 'leader' || type === 'add-learner' || group.keeper.serversMeant({ type, id }).length > 0) continue;
     throw nodeError('RAFT_SERVER_UNKNOWN', { context: { id, group: group.name, servers: servers.join(', ') } });
   }
+}
+
+/** Returns a warning if the removed id is also the name of a node whose newer server stays. */
+function successorOf(group: HostedGroup, { type, id }: MembershipStep): string | undefined {
+  if (type !== 'remove') return undefined;
+  const meant = group.keeper.serversMeant({ type, id });
+  const successor = group.keeper.servers().find((server) => nodeOfServer(server) === id && !meant.includes(server));
+  return successor && `${id} was the id of an earlier disk. Its node now runs ${successor}, which stays in the group.`;
 }
 
 /**
@@ -140,7 +155,7 @@ async function silenceOf(group: HostedGroup, step: MembershipStep): Promise<stri
   const { id, address } = step;
   try {
     const facts = await group.ask(address, { ask: 'server', group: group.wireName }, lookTimeoutMs);
-    if (facts.id === id) return undefined;
+    if (facts.id === id || (facts.id !== null && facts.node === id)) return undefined;
     return facts.id === null
       ? `The node at ${address} has no server of the group ${group.name}.`
       : `The server at ${address} is ${facts.id}, not ${id}.`;
@@ -159,6 +174,7 @@ function raftStatus(group: HostedGroup) {
   const { id, role, term, leader, commitIndex, appliedIndex, lastIndex, durableIndex, firstIndex } = status;
   const followers: Readonly<Record<string, { readonly match: number; readonly next: number; readonly mode: string }>> =
     status.followers;
+  const permanent = group.keeper.permanentLearners();
   return asDocument('raft.status', {
     group: group.name,
     ...defined({ groupId: group.keeper.finalId }),
@@ -172,6 +188,7 @@ function raftStatus(group: HostedGroup) {
     lastIndex,
     voters: configuration.voters,
     learners: configuration.learners,
+    ...defined({ permanentLearners: permanent.length === 0 ? undefined : permanent }),
     outgoing: configuration.outgoing,
     addresses: configuration.addresses,
     firstIndex,

@@ -13,8 +13,8 @@ export interface GroupId {
   readonly state: 'founded' | 'assigned' | 'final';
 }
 
-/** The servers that an operator has removed. The leader does not add them again by itself. */
-export interface Removals {
+/** A list that the leader writes, and that the other servers copy. */
+export interface LeaderList {
   /** The leader's last log entry when it wrote this list. The list with the highest index counts. */
   readonly index: LogIndex;
   readonly ids: readonly ServerId[];
@@ -23,7 +23,12 @@ export interface Removals {
 /** What a server stores about its group, next to its log. */
 export interface GroupMemory {
   readonly groupId?: GroupId | undefined;
-  readonly removals?: Removals | undefined;
+  /** The servers that an operator has removed. The leader does not add them again by itself. */
+  readonly removals?: LeaderList | undefined;
+  /** The names of the nodes whose servers stay learners until an operator promotes them. */
+  readonly pinned?: LeaderList | undefined;
+  /** This server's folder comes from a preview, to which an operator may take it back. */
+  readonly isFromPreview?: boolean | undefined;
 }
 
 /**
@@ -43,6 +48,8 @@ export interface GroupFacts extends GroupMemory {
   readonly isCaughtUp: boolean;
   /** It stops or retires, and wants to give up its vote. */
   readonly isLeaving: boolean;
+  /** Its node was told never to vote. Release 0.1.0 does not send this, and knows no pinned learners. */
+  readonly neverVotes?: boolean | undefined;
   /** Whether it was told to join other nodes. */
   readonly hasSeeds: boolean;
   /** The group must not shrink below this number of voters. */
@@ -94,6 +101,8 @@ export type PeerAnswer = PeerFacts & Verdict;
 
 /** Removed servers that a group remembers. Of more, the oldest is forgotten. */
 export const removalsMax = 64;
+/** Pinned learners of a group. An operator's change that would pin more is refused. */
+export const pinnedMax = 64;
 /** Addresses of voters in the facts. */
 export const referralsMax = 16;
 const textMax = 300;
@@ -116,7 +125,13 @@ export function isPeerQuestion(value: unknown): value is PeerQuestion {
 
 /** Whether a value from the disk or the network has the fields of `GroupMemory`. */
 export function isGroupMemory(value: unknown): value is GroupMemory {
-  return isRecord(value) && isOptional(value['groupId'], isGroupId) && isOptional(value['removals'], isRemovals);
+  if (!isRecord(value)) return false;
+  const { groupId, removals, pinned } = value;
+  return (
+    isOptional(groupId, isGroupId) &&
+    isOptional(removals, (list) => isLeaderList(list, removalsMax)) &&
+    isOptional(pinned, (list) => isLeaderList(list, pinnedMax))
+  );
 }
 
 function isGroupFacts(value: unknown): boolean {
@@ -136,8 +151,8 @@ function isGroupId(value: unknown): boolean {
   return isRecord(value) && isText(value['value']) && idStates.includes(value['state']);
 }
 
-function isRemovals(value: unknown): boolean {
-  return isRecord(value) && isWhole(value['index']) && isTexts(value['ids'], removalsMax);
+function isLeaderList(value: unknown, countMax: number): boolean {
+  return isRecord(value) && isWhole(value['index']) && isTexts(value['ids'], countMax);
 }
 
 function isTexts(value: unknown, countMax: number): boolean {

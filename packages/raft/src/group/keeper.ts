@@ -1,11 +1,19 @@
-import { drive, GrpError, type Clock, type Driver, type Logger, type Random } from '@grp/core';
+import { drive, GrpError, nodeOfServer, type Clock, type Driver, type Logger, type Random } from '@grp/core';
 import type { MembershipStep } from '../effects.ts';
+import { raftError } from '../errors.ts';
 import type { Raft, WaitOptions } from '../node.ts';
 import { wasConnected } from '../peer-requests.ts';
-import { allServers } from '../protocol/configurations.ts';
+import { allServers, allVoters } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { ServerId } from '../types.ts';
-import { removalsMax, type GroupMemory, type PeerAnswer, type PeerFacts, type PeerQuestion } from './facts.ts';
+import {
+  pinnedMax,
+  removalsMax,
+  type GroupMemory,
+  type PeerAnswer,
+  type PeerFacts,
+  type PeerQuestion,
+} from './facts.ts';
 import {
   admits,
   greetingOf,
@@ -19,8 +27,8 @@ import {
 } from './identity.ts';
 import { healthIn } from './leader.ts';
 import { factsOf, GroupMachine, hasLeft, runningServers, verdictOn, viewOf, type GroupInput } from './machine.ts';
+import { isPinned, listAfter, neverVotes, pinnedNodes, serversMeant } from './pinned.ts';
 import {
-  hasServer,
   knownPeers,
   type GroupEffect,
   type GroupOptions,
@@ -60,6 +68,28 @@ export interface KeeperPorts {
 export type Origin = 'founded' | 'stored' | 'new';
 
 const changeTimeoutMs = 5_000;
+/** An operator's change waits this long for the running voters to store its lists. */
+const spreadMs = 1_000;
+
+/** The leader's lists for an operator's steps. @throws GrpError RAFT_CHANGE_REFUSED */
+function listsAfter(state: GroupState, status: RaftStatus, steps: readonly MembershipStep[]): GroupMemory {
+  const { memory, dropped } = state;
+  const isKnown = (id: ServerId): boolean => [...allServers(status.configuration), ...dropped].includes(id);
+  const isNamed = (id: ServerId): boolean =>
+    steps.some((step) => step.id === id || (step.type !== 'remove' && step.id === nodeOfServer(id)));
+  const removed = steps.flatMap(({ type, id }) => (type === 'remove' && isKnown(id) ? id : []));
+  const removals = [...(memory.removals?.ids ?? []).filter((id) => !isNamed(id)), ...removed].slice(-removalsMax);
+  const learners = steps.filter(
+    ({ type, id }) => type === 'demote' || (type === 'add-learner' && !status.configuration.voters.includes(id)),
+  );
+  const pins = [...new Set([...pinnedNodes(state, status), ...learners.map(({ id }) => nodeOfServer(id))])].toSorted();
+  if (learners.length > 0 && pins.length > pinnedMax)
+    throw raftError('RAFT_CHANGE_REFUSED', { context: { reason: `the group has ${pinnedMax} pinned learners` } });
+  return {
+    removals: listAfter(memory.removals, removals, status),
+    pinned: learners.length === 0 ? memory.pinned : listAfter(memory.pinned, pins, status),
+  };
+}
 
 /** Runs a `GroupMachine` for one server, and answers questions about its findings. */
 export class GroupKeeper {
@@ -226,32 +256,58 @@ export class GroupKeeper {
     return obstacleToStop({ configuration: status.configuration, healthOf: healthIn(this.#state, status) }, id);
   }
 
+  /** The learners that get no vote by themselves: they are pinned, or their nodes never vote. */
+  permanentLearners(): readonly ServerId[] {
+    const state = this.#state;
+    return (state.status?.configuration.learners ?? []).filter((id) => isPinned(state, id) || neverVotes(state, id));
+  }
+
+  /** The servers that a step means by an id or by the name of a node; none: the group knows no such server. */
+  serversMeant(step: Pick<MembershipStep, 'type' | 'id'>): readonly ServerId[] {
+    return serversMeant(this.#state, step);
+  }
+
+  /** The same steps, with ids instead of the names of nodes. A name stays if no server of its node is known. */
+  async withIds(steps: readonly MembershipStep[]): Promise<readonly MembershipStep[]> {
+    const found = steps.map(async (step) => {
+      const address = 'address' in step ? step.address : undefined;
+      const there = address === undefined ? undefined : await this.#ports.ask(address, {}).catch(() => undefined);
+      const isThere = typeof there?.id === 'string' && (there.node === step.id || there.id === step.id);
+      const ids = isThere ? [there.id] : this.serversMeant(step);
+      return ids.length === 0 ? [step] : ids.map((id) => ({ ...step, id }));
+    });
+    return (await Promise.all(found)).flat();
+  }
+
   /**
-   * Carries out an operator's change on the leader. The servers that it removes are not added again by themselves.
+   * Carries out an operator's change on the leader. A step names a server or its node. The servers that it removes are
+   * not added again by themselves, and the learners that it adds or demotes are pinned.
    * @throws as `change` of `Raft`, but a change that the group has already made by itself succeeds
    */
-  async changeByOperator(steps: readonly MembershipStep[], wait: WaitOptions): Promise<void> {
+  async changeByOperator(named: readonly MembershipStep[], wait: WaitOptions): Promise<void> {
     const state = this.#state;
     // Only one change can be under way, so the keeper's own ones pause.
     state.operatorChanges++;
     try {
       const isSettled = (): boolean => !state.isChanging && state.status?.configuration.outgoing.length === 0;
       await this.#until(() => state.status?.role !== 'leader' || isSettled());
+      const steps = await this.withIds(named);
+      if (steps.some(({ type, id }) => (type === 'promote' || type === 'add-voter') && neverVotes(state, id)))
+        throw raftError('RAFT_CHANGE_REFUSED', { context: { reason: 'its node was told never to vote' } });
       const before = state.memory.removals?.ids ?? [];
-      const isKnown = (id: ServerId): boolean => hasServer(state, id) || this.hasDropped(id);
-      const removed = steps.flatMap(({ type, id }) => (type === 'remove' && isKnown(id) ? id : []));
-      await this.#storeRemovals([...before.filter((id) => !steps.some((step) => step.id === id)), ...removed]);
+      await this.#storeLists((status) => listsAfter(state, status, steps));
       const needed = steps.filter(({ type, id }) => type !== 'remove' || !this.hasDropped(id));
       try {
         await this.#ports.raft()?.change(needed, wait);
       } catch (cause) {
         if (!(cause instanceof GrpError) || cause.code !== 'RAFT_CHANGE_REFUSED') throw cause;
         if (cause.context['reason'] === 'no-change') return;
-        await this.#storeRemovals(before);
+        await this.#storeLists((status) => ({ removals: listAfter(state.memory.removals, before, status) }));
         throw cause;
       }
     } finally {
       state.operatorChanges--;
+      this.#observe();
     }
   }
 
@@ -260,16 +316,25 @@ export class GroupKeeper {
     return this.#state.dropped.includes(id);
   }
 
-  async #storeRemovals(ids: readonly ServerId[]): Promise<void> {
-    await this.#until(() => !this.#state.isSaving);
-    const { memory } = this.#state;
+  /** Stores lists on the leader, and waits for the voters that may lead next. */
+  async #storeLists(listsOf: (status: RaftStatus) => GroupMemory): Promise<void> {
+    const state = this.#state;
+    // Another change may begin to write between the end of the wait and this function's next step.
+    while (state.isSaving && !this.#isStopped) await this.#until(() => !state.isSaving);
     const status = this.#status();
-    if (status?.role !== 'leader' || ids.join(' ') === (memory.removals?.ids ?? []).join(' ')) return;
-    const index = Math.max(status.lastIndex, (memory.removals?.index ?? 0) + 1);
-    const next = { ...memory, removals: { index, ids: ids.slice(-removalsMax) } };
-    this.#state.isSaving = true;
+    if (status?.role !== 'leader' || this.#isStopped) return;
+    const next = { ...state.memory, ...listsOf(status) };
+    if (next.removals === state.memory.removals && next.pinned === state.memory.pinned) return;
+    state.isSaving = true;
     await this.#save(next);
     this.#push({ type: 'saved', memory: next });
+    const lacksPins = (id: ServerId): boolean => {
+      const peer = peerOf(state, id);
+      const view = peer?.reach === 'answers' ? peer.facts.view : undefined;
+      return view?.neverVotes !== undefined && (view.pinned?.index ?? 0) < (next.pinned?.index ?? 0);
+    };
+    const deadline = state.now + spreadMs;
+    await this.#until(() => state.now >= deadline || !allVoters(status.configuration).some(lacksPins));
   }
 
   /** Resolves when nothing is written any more. Those who wait for the keeper continue. */

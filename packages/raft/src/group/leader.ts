@@ -6,8 +6,9 @@ import { allServers, allVoters } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { ServerId } from '../types.ts';
 import { peerOf } from './identity.ts';
+import { isPinned, neverVotes } from './pinned.ts';
 import { hasServer, knownPeers, type GroupState, type KnownPeer, type RunningServer } from './state.ts';
-import { isForgotten, voteSteps, type ServerHealth, type VoteSituation } from './votes.ts';
+import { absenceLimits, isForgotten, voteSteps, type ServerHealth, type VoteSituation } from './votes.ts';
 
 /** A server that lacks more entries cannot take a vote yet. */
 const entriesBehindMax = 256;
@@ -23,12 +24,37 @@ function isRunning(state: GroupState, status: RaftStatus, id: ServerId): boolean
   return follower !== undefined && follower.mode !== 'probe' && (follower.silentMs ?? 0) < silenceMs;
 }
 
-/** Notes since when each server has been missing. */
+/** Notes since when each server has been missing or leaving. */
 export function noteAbsences(state: GroupState, status: RaftStatus): void {
-  const { absentSince, now } = state;
-  const missing = allServers(status.configuration).filter((id) => !isRunning(state, status, id));
-  for (const id of absentSince.keys()) if (!missing.includes(id)) absentSince.delete(id);
-  for (const id of missing) if (!absentSince.has(id)) absentSince.set(id, now);
+  const note = (since: Map<ServerId, Millis>, ids: readonly ServerId[]): void => {
+    for (const id of since.keys()) if (!ids.includes(id)) since.delete(id);
+    for (const id of ids) if (!since.has(id)) since.set(id, state.now);
+  };
+  const servers = allServers(status.configuration);
+  const missing = servers.filter((id) => !isRunning(state, status, id));
+  note(state.absentSince, missing);
+  note(
+    state.goingSince,
+    servers.filter((id) => missing.includes(id) || wantsToLeave(state, id)),
+  );
+}
+
+function wantsToLeave(state: GroupState, id: ServerId): boolean {
+  return id === state.status?.id ? state.leavingSince !== undefined : peerOf(state, id)?.facts.view?.isLeaving === true;
+}
+
+/** Whether a node of the oldest release is near. It answers no questions, so its id is not known. */
+function hasOldestRelease({ peers }: GroupState): boolean {
+  return [...peers.values()].some(({ refusals }) => refusals > 0);
+}
+
+/** Whether a server of the group runs a preview. As leader, it would not take back servers or return their votes. */
+function hasPreview(state: GroupState, status: RaftStatus): boolean {
+  return allServers(status.configuration).some((id) => {
+    if (id === status.id || !isRunning(state, status, id)) return false;
+    const peer = peerOf(state, id);
+    return peer === undefined ? hasOldestRelease(state) : peer.facts.view === undefined;
+  });
 }
 
 /** The health of each server. The leader knows the progress of its followers; other servers go by their answers. */
@@ -44,13 +70,16 @@ export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) 
         follower === undefined ||
         (follower.mode === 'replicate' && follower.match >= status.commitIndex - entriesBehindMax);
       const isSelf = id === status.id;
+      const isUnknown = !isSelf && facts === undefined && !hasOldestRelease(state);
+      const isLearner = status.configuration.learners.includes(id);
       return [
         id,
         {
           absentMs: running.includes(id) ? undefined : state.now - (state.absentSince.get(id) ?? state.now),
           isCaughtUp: isSelf ? status.isCaughtUp : hasLog && facts?.view?.isCaughtUp !== false,
-          isLeaving: isSelf ? state.leavingSince !== undefined : facts?.view?.isLeaving === true,
+          isLeaving: wantsToLeave(state, id),
           isReplaced: !running.includes(id) && runningNodes.has(nodeOfServer(id)),
+          isBarred: neverVotes(state, id) || (isLearner && (isUnknown || isPinned(state, id))),
         },
       ];
     }),
@@ -64,7 +93,11 @@ function voteSituation(state: GroupState, status: RaftStatus): VoteSituation | u
   if (own === undefined) return undefined;
   const { configuration, configurationIndex } = status;
   const minima = allServers(configuration).map((id) => peerOf(state, id)?.facts.view?.votersMin ?? 0);
-  const bounds = { min: Math.max(own.min, ...minima), max: own.max };
+  const isGone = (id: ServerId): boolean =>
+    state.now - (state.goingSince.get(id) ?? state.now) >= absenceLimits.shrinkMs;
+  // In a rolling upgrade or rollback, a server that stops returns soon, and a preview may lead by then.
+  const kept = hasPreview(state, status) && !configuration.voters.some(isGone) ? configuration.voters.length : 0;
+  const bounds = { min: Math.max(own.min, kept, ...minima), max: own.max };
   return { configuration, isFirst: configurationIndex === 0, healthOf: healthIn(state, status), bounds };
 }
 
@@ -72,7 +105,7 @@ function voteSituation(state: GroupState, status: RaftStatus): VoteSituation | u
 function asksToJoin(state: GroupState, { facts, isInvited }: KnownPeer): boolean {
   const { groupId: own } = state.memory;
   const { view, wantsIn } = facts;
-  if (view === undefined) return wantsIn && isInvited;
+  if (view === undefined) return wantsIn ? isInvited : state.forgotten.includes(facts.id ?? '');
   if (view.isLeaving) return false;
   const chosen = view.groupId?.state === 'final' ? view.groupId.value : undefined;
   if (wantsIn) return isInvited && chosen === (own?.state === 'final' ? own.value : undefined);
@@ -111,7 +144,7 @@ function addressSteps(state: GroupState, { configuration, id: self }: RaftStatus
   });
 }
 
-function isChangePending({ configuration, configurationIndex, commitIndex }: RaftStatus): boolean {
+export function isChangePending({ configuration, configurationIndex, commitIndex }: RaftStatus): boolean {
   return configuration.outgoing.length > 0 || configurationIndex > commitIndex;
 }
 
@@ -125,7 +158,10 @@ export function nextSteps(state: GroupState, status: RaftStatus): readonly Membe
   const mayForget = state.memory.groupId?.state === 'final';
   const forgotten = status.configuration.learners.filter((id) => {
     const health = situation.healthOf(id);
-    return isForgotten(health) && (mayForget || health.isReplaced);
+    if (health.isReplaced) return true;
+    // It may return with a preview, which cannot ask to be added again.
+    const mayRollBack = peerOf(state, id)?.facts.view?.isFromPreview === true || hasPreview(state, status);
+    return mayForget && !isPinned(state, id) && isForgotten({ ...health, isLeaving: health.isLeaving && !mayRollBack });
   });
   return [
     ...addressSteps(state, status),
@@ -147,6 +183,7 @@ export function mayLeave(state: GroupState, status: RaftStatus, id: ServerId): b
   if (voteSteps(situation).length > 0) return false;
   const isComing = (learner: ServerId): boolean => {
     const { absentMs, isLeaving, isCaughtUp } = situation.healthOf(learner);
+    if (isPinned(state, learner) || neverVotes(state, learner)) return false;
     return absentMs === undefined && !isLeaving && !isCaughtUp;
   };
   return !status.configuration.learners.some(isComing) && newServers(state, status).length === 0;

@@ -1,4 +1,4 @@
-import type { Machine, Millis, Random, Wake } from '@grp/core';
+import { nodeOfServer, type Machine, type Millis, type Random, type Wake } from '@grp/core';
 import { allServers, allVoters, majority } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { ServerId } from '../types.ts';
@@ -7,13 +7,15 @@ import {
   removalsMax,
   type GroupFacts,
   type GroupMemory,
+  type LeaderList,
   type PeerAnswer,
   type PeerFacts,
   type PeerQuestion,
   type Verdict,
 } from './facts.ts';
 import { isChecking, mustStartOver, nextGroupId, peerOf } from './identity.ts';
-import { mayLeave, nextSteps, noteAbsences } from './leader.ts';
+import { isChangePending, mayLeave, nextSteps, noteAbsences } from './leader.ts';
+import { isAwaited, settledPins } from './pinned.ts';
 import {
   hasServer,
   knownPeers,
@@ -97,6 +99,8 @@ export class GroupMachine implements Machine<GroupInput, GroupEffect> {
       isSaving: false,
       peers: new Map(),
       dropped: [],
+      forgotten: [],
+      goingSince: new Map(),
       absentSince: new Map(),
       isChanging: false,
       operatorChanges: 0,
@@ -175,14 +179,25 @@ function take(state: GroupState, input: GroupInput | Wake): void {
 function observe(state: GroupState, status: RaftStatus | undefined): void {
   const { status: before } = state;
   state.status = status;
-  if (before !== undefined && status !== undefined && before.configuration !== status.configuration) {
-    const known = new Set([...state.dropped, ...allServers(before.configuration)]);
-    state.dropped = [...known].filter((id) => !hasServer(state, id)).slice(-removalsMax);
-  }
+  if (before !== undefined && status !== undefined && before.configuration !== status.configuration)
+    noteDropped(state, before, status);
   if (status?.leader !== undefined) state.ledAt = state.now;
   // A leader sends only to servers of the group, so this server was added again, or the verdict was outdated.
   if (status?.leader !== undefined && hasServer(state, status.id)) state.isRemoved = false;
   if (status?.leader !== before?.leader || status?.isCaughtUp !== before?.isCaughtUp) tellAll(state);
+}
+
+function noteDropped(state: GroupState, before: RaftStatus, status: RaftStatus): void {
+  const nodes = allServers(status.configuration).map(nodeOfServer);
+  // A pinned name stood for a server whose id was not known yet. It still means that node.
+  const wasName = (id: ServerId): boolean => nodes.includes(id) && state.memory.pinned?.ids.includes(id) === true;
+  const gone = allServers(before.configuration).filter((id) => !wasName(id));
+  const outside = (ids: readonly ServerId[]): readonly ServerId[] =>
+    [...new Set(ids)].filter((id) => !hasServer(state, id)).slice(-removalsMax);
+  const isRelease = (id: ServerId | undefined): boolean =>
+    id !== undefined && (id === status.id || peerOf(state, id)?.facts.view !== undefined);
+  state.dropped = outside([...state.dropped, ...gone]);
+  state.forgotten = outside([...state.forgotten, ...(isRelease(status.leader) ? gone.filter(isRelease) : [])]);
 }
 
 /** The facts of this server have changed, so each peer is asked as soon as its last question has ended. */
@@ -229,6 +244,7 @@ function hear(state: GroupState, peer: Peer, facts: PeerFacts): void {
   // Another node has this address now.
   if (before !== undefined && before.node !== facts.node)
     peer.isInvited = state.surroundings.contacts.includes(peer.address);
+  peer.isInvited ||= isAwaited(state, facts);
   peer.facts = facts;
   peer.heardAt = state.now;
   peer.reach = 'answers';
@@ -281,9 +297,14 @@ function decide(state: GroupState, isLook: boolean): void {
     return;
   }
   remember(state);
-  if (status.role !== 'leader') return state.absentSince.clear();
+  if (status.role !== 'leader') {
+    state.goingSince.clear();
+    return state.absentSince.clear();
+  }
   noteAbsences(state, status);
-  if (state.isChanging || state.operatorChanges > 0 || state.now < state.changeAt) return;
+  if (state.isSaving || state.isChanging || state.operatorChanges > 0 || state.now < state.changeAt) return;
+  const pinned = status.isCaughtUp && !isChangePending(status) ? settledPins(state, status) : state.memory.pinned;
+  if (pinned !== state.memory.pinned) return save(state, { ...state.memory, pinned });
   const steps = nextSteps(state, status);
   if (steps.length === 0) return;
   state.isChanging = true;
@@ -323,7 +344,10 @@ function askPeers(state: GroupState): void {
     peer.hasNews = false;
     peer.askedAt = now;
     // A peer that has only invited this server knows that already.
-    const isInvited = surroundings.contacts.includes(peer.address) || (peer.isInvited && status?.leader === undefined);
+    const isInvited =
+      surroundings.contacts.includes(peer.address) ||
+      (peer.isInvited && status?.leader === undefined) ||
+      (peer.facts !== undefined && isAwaited(state, peer.facts));
     state.effects.push({ type: 'ask', to: peer.address, question: { id, configurationIndex, from, isInvited } });
   }
 }
@@ -353,19 +377,33 @@ function isBusy(state: GroupState): boolean {
   return isChanging || now - changeAt < quietMs || (leavingSince !== undefined && now - leavingSince < hurryMs);
 }
 
-/** Stores a new id of the group, or a newer list of removed servers. */
+/** Stores a new id of the group, or newer lists of the leader. */
 function remember(state: GroupState): void {
   const { memory } = state;
   const groupId = nextGroupId(state);
-  const lists = knownPeers(state).flatMap(({ facts: { view } }) =>
-    groupId !== undefined && view?.groupId?.value === groupId.value ? (view.removals ?? []) : [],
+  const views = knownPeers(state).flatMap(({ facts: { view } }) =>
+    groupId !== undefined && view?.groupId?.value === groupId.value ? view : [],
   );
-  const own = phaseOf(state) === 'new' && groupId?.value !== memory.groupId?.value ? undefined : memory.removals;
-  const removals = lists.reduce((newest, list) => (list.index > (newest?.index ?? -1) ? list : newest), own);
+  const own = phaseOf(state) === 'new' && groupId?.value !== memory.groupId?.value ? {} : memory;
+  const newest = (name: 'removals' | 'pinned'): LeaderList | undefined =>
+    views.reduce((best, { [name]: list }) => ((list?.index ?? -1) > (best?.index ?? -1) ? list : best), own[name]);
+  const [removals, pinned] = [newest('removals'), newest('pinned')];
   const isSame = groupId?.value === memory.groupId?.value && groupId?.state === memory.groupId?.state;
-  if (isSame && removals === memory.removals) return;
+  if (isSame && removals === memory.removals && pinned === memory.pinned) return;
+  save(state, { groupId, removals, pinned, isFromPreview: isFromPreview(state, views) || undefined });
+}
+
+/** A log without an id of its group comes from a preview, unless the others show that only the id was lost. */
+function isFromPreview(state: GroupState, fellows: readonly GroupFacts[]): boolean {
+  const { memory, options } = state;
+  if (memory.groupId === undefined) return phaseOf(state) === 'member' && options.voters !== undefined;
+  const settled = memory.groupId.state === 'final' ? [] : fellows.filter(({ groupId }) => groupId?.state === 'final');
+  return memory.isFromPreview === true && (settled.length === 0 || settled.some((view) => view.isFromPreview));
+}
+
+function save(state: GroupState, memory: GroupMemory): void {
   state.isSaving = true;
-  state.effects.push({ type: 'save', memory: { groupId, removals } });
+  state.effects.push({ type: 'save', memory });
 }
 
 /** The servers of the configuration that answer, including this one. */
@@ -386,7 +424,9 @@ export function viewOf(state: GroupState): GroupFacts {
     label: options.label,
     lineage: identity?.lineage,
     lastIndex: status?.lastIndex ?? 0,
-    isCaughtUp: status?.isCaughtUp === true && !status.isRecovering,
+    // A leader of release 0.1.0 promotes each learner that has caught up.
+    isCaughtUp: status?.isCaughtUp === true && !status.isRecovering && options.neverVotes !== true,
+    neverVotes: options.neverVotes === true,
     isLeaving: state.leavingSince !== undefined,
     hasSeeds: options.hasSeeds,
     votersMin: options.voters?.min ?? 0,
@@ -417,7 +457,8 @@ export function verdictOn(state: GroupState, question: PeerQuestion): Verdict {
   };
 }
 
-function hasRemoved({ status, memory, options }: GroupState, id: ServerId, question: PeerQuestion): boolean {
+function hasRemoved(state: GroupState, id: ServerId, question: PeerQuestion): boolean {
+  const { status, memory, options, forgotten } = state;
   if (status === undefined || question.configurationIndex === undefined) return false;
   const { index, configuration } = status.committedConfiguration;
   // A leader that has removed itself knows this configuration. Index 0 is the first configuration of the group.
@@ -426,8 +467,9 @@ function hasRemoved({ status, memory, options }: GroupState, id: ServerId, quest
   // A new server may have been added by the time that it gets this answer.
   if (view !== undefined && view.phase !== 'member') return false;
   const theirs = view?.groupId;
-  if (theirs === undefined || theirs.state === 'assigned') return true;
-  if (theirs.value !== memory.groupId?.value) return false;
+  if (theirs === undefined || theirs.state === 'assigned') {
+    if (view !== undefined || !forgotten.includes(id)) return true;
+  } else if (theirs.value !== memory.groupId?.value) return false;
   // A server that the leader has only dropped is added again.
   return options.voters === undefined || memory.removals?.ids.includes(id) === true;
 }

@@ -17,6 +17,10 @@ export interface GroupOptions {
   readonly hasSeeds: boolean;
   /** The bounds for the number of voters. Undefined: only an operator changes the servers. */
   readonly voters: { readonly min: number; readonly max: number } | undefined;
+  /** This server stays a learner, and gives up a vote that it has (default false). */
+  readonly neverVotes?: boolean | undefined;
+  /** Previews, too, promoted the learners of this group by themselves, so they are not pinned (default false). */
+  readonly wasAlwaysAutomatic?: boolean | undefined;
 }
 
 /** A running server with its address. */
@@ -109,6 +113,10 @@ export interface GroupState {
   readonly peers: Map<string, Peer>;
   /** The servers that have left the configuration since this process started, the last ones. */
   dropped: readonly ServerId[];
+  /** Those of them of which `removals` says whether an operator has removed them. Previews keep no such list. */
+  forgotten: readonly ServerId[];
+  /** On the leader: since when each server of the configuration has been missing or leaving. */
+  readonly goingSince: Map<ServerId, Millis>;
   /** On the leader: since when each server of the configuration has been missing. */
   readonly absentSince: Map<ServerId, Millis>;
   isChanging: boolean;

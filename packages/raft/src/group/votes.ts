@@ -29,6 +29,8 @@ export interface ServerHealth {
   readonly isLeaving: boolean;
   /** Its node now runs another server, so its disk is lost. */
   readonly isReplaced: boolean;
+  /** An operator wants it to have no vote, or this is not known yet (default false). */
+  readonly isBarred?: boolean;
 }
 
 /** The data from which the leader chooses the voters. */
@@ -45,6 +47,7 @@ const claims = ['voter', 'late', 'spare', 'absent', 'leaving', 'lost', 'none'] a
 type Claim = (typeof claims)[number];
 
 function claimOf({ configuration: { voters }, healthOf }: VoteSituation, id: ServerId): Claim {
+  if (healthOf(id).isBarred === true) return 'none';
   const { absentMs, isCaughtUp, isLeaving, isReplaced } = healthOf(id);
   if (!voters.includes(id)) return absentMs === undefined && isCaughtUp && !isLeaving ? 'spare' : 'none';
   if (absentMs === undefined) return isLeaving ? 'leaving' : 'voter';
@@ -72,7 +75,7 @@ export function wantedVoters(situation: VoteSituation): readonly ServerId[] {
   const mayShrink = isFirst || countUpTo('lost') > countUpTo('absent');
   const least = mayShrink ? Math.max(bounds.min, sizeFor(countUpTo('absent'))) : Infinity;
   const size = Math.max(Math.min(voters.length, least), sizeFor(countUpTo('spare')));
-  return ranked.slice(0, size).map(({ id }) => id);
+  return ranked.slice(0, Math.min(size, countUpTo('lost'))).map(({ id }) => id);
 }
 
 /** The steps of one joint change that gives the votes to `wantedVoters`; none if that is not needed or not safe. */
@@ -117,7 +120,8 @@ export function obstacleToStop(
   const neededCount = majority(voters.length);
   const fitCount = voters.filter(isFit).length;
   if (fitCount >= neededCount) return undefined;
-  const hasSpare = learners.some(isFit);
+  const mayVote = (learner: ServerId): boolean => healthOf(learner).isBarred !== true;
+  const hasSpare = learners.filter(mayVote).some(isFit);
   const isOnlyOne = fitCount === voters.length - 1 && healthOf(id).absentMs === undefined;
   // It hands its vote over when it stops.
   if (hasSpare && isOnlyOne) return undefined;
@@ -126,7 +130,7 @@ export function obstacleToStop(
     const state = absentMs !== undefined ? 'does not run' : isLeaving ? 'is stopping' : 'has not caught up yet';
     return `${nodeOfServer(other)} ${state}`;
   };
-  const unfit = [...voters, ...learners].filter(
+  const unfit = [...voters, ...learners.filter(mayVote)].filter(
     (other) => other !== id && !isFit(other) && (voters.includes(other) || healthOf(other).absentMs === undefined),
   );
   const count = `writes need ${neededCount} of ${voters.length} voters, and ${fitCount} would be left`;

@@ -1,4 +1,4 @@
-import { invariant } from '@grp/core';
+import { invariant, nodeOfServer } from '@grp/core';
 import type { MembershipStep, Refusal } from '../effects.ts';
 import type { Configuration, Entry, LogIndex, ServerId } from '../types.ts';
 
@@ -102,13 +102,21 @@ export function isVoter({ voters, outgoing }: Configuration, id: ServerId): bool
   return voters.includes(id) || outgoing.includes(id);
 }
 
+/** The server with this id, otherwise the only server of the node with this name. Without one, the name is returned. */
+export function serverNamed(configuration: Configuration, name: string): ServerId {
+  const servers = allServers(configuration);
+  const [only, ...others] = servers.includes(name) ? [] : servers.filter((id) => nodeOfServer(id) === name);
+  return only !== undefined && others.length === 0 ? only : name;
+}
+
 /** The configuration after the steps, or the reason why they are refused. */
 export function targetOf(configuration: Configuration, steps: readonly MembershipStep[]): Configuration | Refusal {
   const voters = new Set(configuration.voters);
   const learners = new Set(configuration.learners);
   const addresses = { ...configuration.addresses };
   for (const step of steps) {
-    const { type, id } = step;
+    const { type } = step;
+    const id = type === 'add-learner' || type === 'add-voter' ? step.id : serverNamed(configuration, step.id);
     const isKnown = voters.has(id) || learners.has(id);
     if (type !== 'add-learner' && type !== 'add-voter' && !isKnown) return 'unknown-server';
     // Adding an existing voter again only changes its address.

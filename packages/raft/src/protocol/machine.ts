@@ -3,7 +3,7 @@ import type { Effect, Input, Ticket } from '../effects.ts';
 import type { Message } from '../messages.ts';
 import type { Configuration, LogIndex, RoleName, ServerId, Term } from '../types.ts';
 import * as applier from './applier.ts';
-import type { ConfigurationEntry } from './configurations.ts';
+import { serverNamed, type ConfigurationEntry } from './configurations.ts';
 import * as election from './election.ts';
 import * as follower from './follower.ts';
 import * as leader from './leader.ts';
@@ -172,7 +172,8 @@ const inputHandlers: {
   change(state, { ticket, steps }) {
     if (isServing(state, ticket)) leader.changeConfiguration(state, ticket, steps);
   },
-  transfer: (state, { ticket, to }) => leader.requestHandover(state, ticket, to),
+  transfer: (state, { ticket, to }) =>
+    leader.requestHandover(state, ticket, to && serverNamed(state.configuration, to)),
   durable(state, { number }) {
     state.disk.confirm(number, state.now);
     leader.advanceCommit(state);

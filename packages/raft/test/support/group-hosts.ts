@@ -18,6 +18,9 @@ export interface Flags {
   listed?: readonly string[];
   /** A release without ids and questions. */
   isOld?: boolean;
+  /** Preview 3: it answers questions without a view, and only an operator changes its group. */
+  isPreview?: boolean;
+  neverVotes?: boolean;
 }
 
 /** Mistakes that a test plants in the hosts. */
@@ -31,6 +34,7 @@ export interface Mistakes {
 
 export interface GroupHost {
   readonly keeper: GroupKeeper;
+  readonly disk: Host['disk'];
   /** The applied commands. */
   commands: string[];
   raft: Raft | undefined;
@@ -113,6 +117,7 @@ export class Platform {
     const { name, clock, random, logger } = host;
     const { world, mistakes } = this;
     const flags = { ...(this.flags.get(name) as Flags) };
+    flags.isOld ||= flags.isPreview === true;
     const streams = host.streams(port);
     const address = streams.self;
     const network = new RaftNetwork({ streams, clock, logger });
@@ -187,6 +192,7 @@ export class Platform {
         address,
         label: '',
         hasSeeds: flags.join === true,
+        neverVotes: flags.neverVotes,
         voters: {
           min: Math.max(votersMin, flags.expect ?? 0, flags.listed?.length ?? 0),
           max: mistakes.votersMax ?? votersMax,
@@ -195,6 +201,7 @@ export class Platform {
     );
     const app: GroupHost = {
       keeper,
+      disk: host.disk,
       commands: [],
       raft: undefined,
       status() {
@@ -220,7 +227,7 @@ export class Platform {
 
     let founding: Founding | undefined;
     let pledge: Parameters<typeof answerAsMember>[1];
-    if (flags.isOld !== true)
+    if (!flags.isOld)
       network.requests.answer = async (bytes) => {
         const question: { founding?: Parameters<Founding['answer']>[0] } = decode(bytes);
         if (question.founding === undefined) return encode(keeper.answer(question as never));
@@ -229,6 +236,9 @@ export class Platform {
         const knowsGroup = status.configuration.voters.length > 0 || keeper.finalId !== undefined;
         return encode(knowsGroup ? answerAsMember(question.founding, pledge) : { kind: 'none' });
       };
+    if (flags.isPreview === true)
+      network.requests.answer = () =>
+        encode({ node: name, id: app.status()?.id ?? null, peer: address, wantsIn: false, hasRemovedYou: false });
     const found = async (expect: number): Promise<Kept> => {
       founding = new Founding(
         {
@@ -250,6 +260,8 @@ export class Platform {
     };
     const begin = async (): Promise<Kept> => {
       const { listed, expect, join, isOld } = flags;
+      if (isOld === true && join === true && listed === undefined) return { id: name };
+      if (flags.neverVotes === true) return newcomer();
       if (listed === undefined)
         return expect !== undefined ? found(expect) : join === true ? newcomer() : firstVoters([name]);
       const isFirst =

@@ -1,5 +1,6 @@
 // An operator and a platform that do ordinary things to a cluster while a client writes, and the checks of the result.
 import { below } from '@grp/core';
+import type { MembershipStep } from '../../src/index.ts';
 import { Platform, type Flags, type Mistakes } from './group-hosts.ts';
 
 const joining: Flags = { cluster: 'main', join: true };
@@ -14,6 +15,8 @@ export class Operator {
   nodes: string[] = [];
   /** The flags of new nodes. */
   flags: Flags = joining;
+  /** The nodes that must have no vote. */
+  readonly copies = new Set<string>();
   longestPauseMs = 0;
   #ackedAt: number | undefined;
   #nameCount = 0;
@@ -47,6 +50,8 @@ export class Operator {
       const host = this.platform.host(name);
       if (host.status()?.role !== 'leader' || !host.isReady()) continue;
       const { cluster } = this.platform.flags.get(name) as Flags;
+      const voting = this.voters.filter((voter) => this.copies.has(voter));
+      if (voting.length > 0) this.violate('pinned', `${voting.join(', ')} votes`);
       const command = `${cluster} ${this.#writeCount++}`;
       host.raft?.propose(new TextEncoder().encode(JSON.stringify(command))).then(
         () => {
@@ -97,6 +102,24 @@ export class Operator {
     this.nodes.push(name);
     this.platform.start(name, flags);
     return name;
+  }
+
+  /** Gives a command to the leader, and repeats it until it succeeds. A preview takes it without a keeper. */
+  async change(...steps: readonly MembershipStep[]): Promise<void> {
+    let [isDone, askedAt] = [false, -Infinity];
+    await this.until(`the change ${JSON.stringify(steps)}`, () => {
+      const { platform, world } = this;
+      const name = platform.running.find((one) => platform.host(one).status()?.role === 'leader');
+      if (isDone || name === undefined || world.now - askedAt < 3_000) return isDone;
+      askedAt = world.now;
+      const { keeper, raft } = platform.host(name);
+      const change = platform.flags.get(name)?.isPreview ? raft?.change(steps) : keeper.changeByOperator(steps, {});
+      change?.then(
+        () => (isDone = true),
+        () => (askedAt -= 2_800),
+      );
+      return false;
+    });
   }
 
   /** Stops nodes properly, for ever. */
@@ -261,6 +284,23 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
       platform.start(name, undefined, { address: 'new' });
       await operator.world.run(operator.below(1_000));
     }
+  },
+  /** A voter is demoted, stays a learner through a fault and a new disk, and is promoted again. */
+  async demote(operator, hasFault) {
+    if (operator.nodes.length < 4) await operator.untilReady([operator.add()]);
+    const [name] = operator.shuffled(operator.voters) as [string];
+    await operator.change({ type: 'demote', id: name });
+    await operator.until('three voters', () => operator.voters.length >= 3 && !operator.voters.includes(name));
+    await operator.untilWritten();
+    operator.copies.add(name);
+    if (hasFault) operator.planFault(operator.voters);
+    await operator.restart(name, operator.below(2) === 0 ? { disk: 'empty' } : {});
+    await operator.calm();
+    await operator.restart(operator.voters[0] as string);
+    operator.copies.delete(name);
+    await operator.change({ type: 'promote', id: name });
+    // An even number of voters stays as the operator has made it, until one of them goes.
+    if (operator.nodes.length % 2 === 0) await operator.restart(name);
   },
   /** A node that has run alone is joined to the cluster. It may have the name of a server. Then it is emptied. */
   async stray(operator) {
