@@ -1,4 +1,4 @@
-import type { Address, Cancel, NodeId } from '@grp/core';
+import type { Address, Cancel, IterateOptions, NodeId, WaitOptions } from '@grp/core';
 
 /**
  * `fifo`: messages of one sender in the order in which it sent them. `causal`: also, each message comes after all
@@ -97,6 +97,14 @@ export interface OrderingEvents {
   readonly failed: { readonly cause: unknown };
 }
 
+/** An event as `events()` gives it, with its name in `type`. */
+export type OrderingEvent =
+  | { readonly type: 'deliver'; readonly deliveries: readonly Delivery[] }
+  | Typed<Omit<OrderingEvents, 'deliver'>>;
+
+/** The values of events by name, as one union. */
+export type Typed<Values> = { [Name in keyof Values]: { readonly type: Name } & Values[Name] }[keyof Values];
+
 /** The state of a member, for people and for metrics. */
 export interface OrderingStatistics {
   readonly order: Order;
@@ -156,6 +164,8 @@ export interface Ordering {
    */
   setView(view: OrderingViewInput): void;
   on<Name extends keyof OrderingEvents>(event: Name, listener: (value: OrderingEvents[Name]) => void): Cancel;
+  /** The events from now on. The iteration ends when the member is closed. */
+  events(options?: IterateOptions): AsyncIterableIterator<OrderingEvent>;
   /**
    * With a sequencer: a held sequencer orders no messages until it is released. For a member that knows that it has lost the
    * majority of the group.
@@ -164,12 +174,14 @@ export interface Ordering {
   /**
    * Resolves when all members have delivered all messages that this member has sent so far. Rejects with the reason of
    * `signal` if that aborts.
-   * @throws GrpError ORDERING_EXCLUDED, ORDERING_CLOSED
+   * @throws GrpError ORDERING_EXCLUDED, ORDERING_CLOSED, ORDERING_TIMEOUT
    */
-  settled(options?: { readonly signal?: AbortSignal | undefined }): Promise<void>;
+  settled(options?: WaitOptions): Promise<void>;
   statistics(): OrderingStatistics;
   /** Ends at once; the links stay open. Idempotent. */
   close(): void;
+  /** Resolves when the member has ended: with the error that has ended it, or with `undefined`. */
+  readonly closed: Promise<Error | undefined>;
 }
 
 /**

@@ -1,21 +1,40 @@
 import {
+  causeText,
   defineErrors,
   drive,
-  Events,
-  silentLogger,
+  isRecord,
   systemClock,
   type Address,
   type Cancel,
   type Clock,
   type Driver,
+  type IterateOptions,
   type Logger,
   type Machine,
+  type OpenOptions,
+  type WaitOptions,
 } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
+import {
+  checkOptions,
+  checkValue,
+  Ending,
+  guardedLogger,
+  is,
+  openChecks,
+  reporterOf,
+  required,
+  waitChecks,
+  within,
+  type OptionChecks,
+  type Report,
+} from '@grp/core/edge';
 import type {
+  Delivery,
   Links,
   Order,
   Ordering,
+  OrderingEvent,
   OrderingEvents,
   OrderingMember,
   OrderingMemberInput,
@@ -25,13 +44,14 @@ import type {
   OrderingViewInput,
 } from './api.ts';
 import { orderingConfig, type OrderingConfig } from './config.ts';
+import { commonEvents, Listeners } from './listeners.ts';
 import { OrderingMachine } from './machine.ts';
 import { decodeMessage, encodeMessage, membersMax, type Message } from './messages.ts';
 import { hasRoom } from './sequencer.ts';
 import type { Effect, Input } from './state.ts';
 
 /** What ordered delivery runs on. */
-export interface OrderingOptions {
+export interface OrderingOptions extends Pick<OpenOptions, 'onError'> {
   readonly order: Order;
   /**
    * Total order: if all members of a view have set this, the first of them orders the messages of all. Then a message costs
@@ -50,9 +70,21 @@ export interface OrderingOptions {
   readonly defer?: (callback: () => void) => void;
 }
 
+export const orderingChecks: OptionChecks<OrderingOptions> = {
+  order: required(is.oneOf('fifo', 'causal', 'total')),
+  sequencer: is.boolean,
+  self: required(is.such('an object with the strings id and address', isMember)),
+  links: required(is.objectWith('send', 'onReceive', 'onWritable', 'onReset')),
+  clock: is.objectWith('now', 'wakeAt'),
+  logger: openChecks.logger,
+  onError: openChecks.onError,
+  config: is.recordOf(is.anything),
+  defer: is.function,
+};
+
 /**
  * Creates a member of an ordered group. It is idle until `setView` names the members.
- * @throws GrpError CONFIG_INVALID
+ * @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID
  * @example
  * const group = createOrdering({ order: 'total', self: { id, address: links.self }, links });
  * group.on('deliver', (deliveries) => deliveries.forEach(({ sender, payload }) => show(sender, payload)));
@@ -60,22 +92,25 @@ export interface OrderingOptions {
  * group.send(new TextEncoder().encode('hello'));
  */
 export function createOrdering(options: OrderingOptions): Ordering {
-  return new OrderingNode(options);
+  return new OrderingNode(checkOptions('createOrdering', options, orderingChecks), 'copied');
 }
-
-type AnyEvents = { readonly [Name in keyof OrderingEvents]: Events<OrderingEvents[Name]> };
 
 type NodeEffect = Effect | { readonly type: 'end' };
 
-class OrderingNode implements Ordering {
+export class OrderingNode implements Ordering {
   readonly self: OrderingMember;
   readonly order: Order;
+  readonly #ending = new Ending();
+  readonly closed: Promise<Error | undefined> = this.#ending.closed;
+  readonly #copies: boolean;
   readonly #links: Links;
+  readonly #clock: Clock;
+  readonly #report: Report;
   readonly #logger: Logger;
   readonly #config: OrderingConfig;
   readonly #machine: OrderingMachine;
   readonly #driver: Driver<Input>;
-  readonly #events: AnyEvents;
+  readonly #events: Listeners<OrderingEvents, OrderingEvent>;
   readonly #cancels: readonly Cancel[];
   readonly #waiting = new Set<{ sequence: number; resolve: () => void; reject: (cause: Error) => void }>();
   /** Messages that `send` has accepted. The machine gets them with its next step. */
@@ -84,27 +119,25 @@ class OrderingNode implements Ordering {
   #settledSequence = 0;
   /** An input was added during this step, so another step follows at once. */
   #isStepDue = false;
-  #isClosed = false;
+  /** The machine's view, and the copy that the program gets. */
+  #shown: readonly [own: OrderingView, copy: OrderingView] | undefined;
 
-  constructor(options: OrderingOptions) {
-    const { order, sequencer, self, links, clock = systemClock(), logger = silentLogger, config, defer } = options;
-    this.self = self as OrderingMember;
+  /**
+   * @param payloads the machine keeps payloads to send them again. `shared` is for a caller that never changes them.
+   */
+  constructor(options: OrderingOptions, payloads: 'copied' | 'shared') {
+    const { order, sequencer, self, links, clock = systemClock(), onError, config, defer } = options;
+    const logger = guardedLogger(options.logger);
+    this.self = { ...self } as OrderingMember;
     this.order = order;
+    this.#copies = payloads === 'copied';
     this.#links = links;
+    this.#clock = clock;
     this.#logger = logger;
+    this.#report = reporterOf({ onError, logger }, 'ordering.listener');
     this.#config = orderingConfig.resolve(config);
-    this.#machine = new OrderingMachine({ self: this.self, order, sequencer, config });
-    const events = <Name extends keyof OrderingEvents>(): Events<OrderingEvents[Name]> =>
-      new Events((cause) => logger.log('error', 'ordering.listener', { cause: String(cause) }));
-    this.#events = {
-      deliver: events<'deliver'>(),
-      view: events<'view'>(),
-      flush: events<'flush'>(),
-      excluded: events<'excluded'>(),
-      gap: events<'gap'>(),
-      settled: events<'settled'>(),
-      failed: events<'failed'>(),
-    };
+    this.#machine = new OrderingMachine({ self: { ...this.self }, order, sequencer, config });
+    this.#events = new Listeners(['deliver', ...commonEvents], this.#report);
     this.#driver = drive<Input, NodeEffect>({
       machine: defer === undefined || links.flush === undefined ? this.#machine : this.#flushing(),
       clock,
@@ -120,15 +153,17 @@ class OrderingNode implements Ordering {
   }
 
   get status(): OrderingStatus {
-    return this.#isClosed ? 'closed' : this.#machine.status;
+    return this.#ending.isBegun ? 'closed' : this.#machine.status;
   }
 
   get view(): OrderingView | undefined {
-    return this.#machine.view;
+    const { view } = this.#machine;
+    return view && this.#show(view);
   }
 
   send(payload: Uint8Array): boolean {
     this.#checkOpen();
+    checkValue('ordering.send', 'the payload', payload, is.bytes);
     const { payloadBytesMax } = this.#config;
     const { length: bytes } = payload;
     if (bytes > payloadBytesMax)
@@ -139,7 +174,7 @@ class OrderingNode implements Ordering {
     if (!hasRoom(this.#config, messages, outbox.bytes + this.#queuedBytes + bytes)) return false;
     this.#sentCount++;
     this.#queuedBytes += bytes;
-    if (this.#push({ type: 'send', payload })) return true;
+    if (this.#push({ type: 'send', payload: this.#copies ? new Uint8Array(payload) : payload })) return true;
     this.#sentCount--;
     return false;
   }
@@ -147,20 +182,33 @@ class OrderingNode implements Ordering {
   setView(view: OrderingViewInput): void {
     this.#checkOpen();
     checkView(view);
-    this.#push({ type: 'view', view });
+    this.#push({ type: 'view', view: copyOf(view) });
   }
 
   hold(isHeld: boolean): void {
+    checkValue('ordering.hold', 'isHeld', isHeld, is.boolean);
     this.#push({ type: 'hold', isHeld });
   }
 
   on<Name extends keyof OrderingEvents>(event: Name, listener: (value: OrderingEvents[Name]) => void): Cancel {
-    return (this.#events[event] as Events<OrderingEvents[Name]>).on(listener);
+    return this.#events.on(event, listener);
   }
 
-  async settled({ signal }: { signal?: AbortSignal | undefined } = {}): Promise<void> {
+  events(options?: IterateOptions): AsyncIterableIterator<OrderingEvent> {
+    return this.#events.iterate(options);
+  }
+
+  async settled(options?: WaitOptions): Promise<void> {
     this.#checkOpen();
-    signal?.throwIfAborted();
+    const wait = checkOptions('ordering.settled', options, waitChecks);
+    const timedOut = (timeoutMs: number): Error => {
+      const what = `a delivery by ${this.statistics().waitingFor.join(', ') || 'the group'}`;
+      return orderingError('ORDERING_TIMEOUT', { context: { what, timeoutMs } });
+    };
+    return within(wait, { clock: this.#clock, timedOut }, (signal) => this.#settled(signal));
+  }
+
+  async #settled(signal: AbortSignal | undefined): Promise<void> {
     const sequence = this.#sentCount;
     if (this.#settledSequence >= sequence) return;
     const { promise, resolve, reject } = withResolvers<void>();
@@ -181,12 +229,22 @@ class OrderingNode implements Ordering {
   }
 
   close(): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    this.#driver.stop();
-    for (const cancel of this.#cancels) cancel();
-    this.#rejectWaiting(orderingError('ORDERING_CLOSED'));
-    for (const events of Object.values(this.#events)) events.close();
+    this.#end();
+  }
+
+  #end(error?: Error): void {
+    const release = (): void => {
+      this.#driver.stop();
+      this.#rejectWaiting(orderingError('ORDERING_CLOSED'));
+      this.#events.close();
+      for (const cancel of this.#cancels) cancel();
+    };
+    this.#ending.end(release, error).catch(() => {}); // `closed` has the error
+  }
+
+  #show(view: OrderingView): OrderingView {
+    if (this.#shown?.[0] !== view) this.#shown = [view, copyOf(view)];
+    return this.#shown[1];
   }
 
   #perform(effect: NodeEffect): void {
@@ -196,22 +254,22 @@ class OrderingNode implements Ordering {
       case 'transmit':
         return this.#transmit(effect.to, effect.message);
       case 'deliver':
-        return this.#events.deliver.emit(effect.deliveries);
+        return this.#events.emit('deliver', this.#copies ? effect.deliveries.map(withOwnBytes) : effect.deliveries);
       case 'install': {
         const { installed } = effect;
         const { number: view, members } = installed.view;
         this.#logger.log('info', 'ordering.view', { view, members: members.length, position: installed.position });
         if (installed.unknownCount > 0) this.#rejectWaiting(orderingError('ORDERING_EXCLUDED', { context: { view } }));
-        return this.#events.view.emit(installed);
+        return this.#events.emit('view', { ...installed, view: this.#show(installed.view) });
       }
       case 'flush':
-        return this.#events.flush.emit({ number: effect.number });
+        return this.#events.emit('flush', { number: effect.number });
       case 'excluded':
         this.#logger.log('warn', 'ordering.excluded', { view: effect.number });
         this.#rejectWaiting(orderingError('ORDERING_EXCLUDED', { context: { view: effect.number } }));
-        return this.#events.excluded.emit({ number: effect.number });
+        return this.#events.emit('excluded', { number: effect.number });
       case 'gap':
-        return this.#events.gap.emit(effect.gap);
+        return this.#events.emit('gap', effect.gap);
       case 'settled':
         return this.#settle(effect.sequence);
     }
@@ -247,7 +305,7 @@ class OrderingNode implements Ordering {
       this.#waiting.delete(waiter);
       waiter.resolve();
     }
-    this.#events.settled.emit({ sequence });
+    this.#events.emit('settled', { sequence });
   }
 
   #rejectWaiting(cause: Error): void {
@@ -256,27 +314,51 @@ class OrderingNode implements Ordering {
   }
 
   #fail(cause: unknown): void {
-    this.#logger.log('error', 'ordering.failed', { cause: String(cause) });
-    this.#events.failed.emit({ cause });
-    this.close();
+    this.#logger.log('error', 'ordering.failed', { cause: causeText(cause) });
+    this.#events.emit('failed', { cause });
+    const error = orderingError('ORDERING_FAILED', { context: { reason: causeText(cause) }, cause });
+    this.#end(error);
+    this.#report(error);
   }
 
   #checkOpen(): void {
-    if (this.#isClosed) throw orderingError('ORDERING_CLOSED');
+    if (this.#ending.isBegun) throw orderingError('ORDERING_CLOSED');
   }
 }
 
-/** @throws GrpError ORDERING_VIEW_INVALID */
+function withOwnBytes({ view, sender, sequence, position, payload }: Delivery): Delivery {
+  return { view, sender, sequence, position, payload: new Uint8Array(payload) };
+}
+
+function copyOf(view: OrderingView): OrderingView {
+  return { ...view, members: view.members.map((member) => ({ ...member })) };
+}
+
+export function isMember(value: unknown): value is OrderingMemberInput {
+  return isRecord(value) && is.name.holds(value['id']) && is.name.holds(value['address']);
+}
+
+export const viewCheck = is.such(
+  'an object with a number and an array members',
+  (value) => isRecord(value) && Array.isArray(value['members']),
+);
+
+/** @throws GrpError ARGUMENT_INVALID, ORDERING_VIEW_INVALID */
 function checkView(view: OrderingViewInput): asserts view is OrderingView {
+  checkValue('ordering.setView', 'the view', view, viewCheck);
   const { number, members } = view;
   const reason = ((): string | undefined => {
     if (!Number.isSafeInteger(number) || number < 1) return 'the number is no whole number from 1';
     if (members.length === 0 || members.length > membersMax) return `it has ${members.length} members`;
+    if (!Array.from(members).every(isMember)) return 'each member must be an object with the strings id and address';
     if (new Set(members.map(({ id }) => id)).size < members.length) return 'a member is listed twice';
     if (new Set(members.map(({ address }) => address)).size < members.length) return 'two members have one address';
     return undefined;
   })();
-  if (reason !== undefined) throw orderingError('ORDERING_VIEW_INVALID', { context: { number, reason } });
+  if (reason !== undefined)
+    throw orderingError('ORDERING_VIEW_INVALID', {
+      context: { number: typeof number === 'number' ? number : typeof number, reason },
+    });
 }
 
 export const orderingError = defineErrors({
@@ -291,6 +373,16 @@ export const orderingError = defineErrors({
     hint: 'Split it, or send only the place where the data is.',
   },
   ORDERING_CLOSED: { kind: 'failure', message: 'This member of the group has been closed.', hint: 'Create a new one.' },
+  ORDERING_FAILED: {
+    kind: 'failure',
+    message: 'This member of the group has stopped: $reason.',
+    hint: 'Its links have thrown an error, or grp has a bug: see the property cause. Create a member with a new id.',
+  },
+  ORDERING_TIMEOUT: {
+    kind: 'unreachable',
+    message: 'This member has waited $timeoutMs ms for $what.',
+    hint: 'Its messages may still be delivered. If a member has crashed, set a view without it.',
+  },
   ORDERING_EXCLUDED: {
     kind: 'conflict',
     message: 'The view $view does not contain this member. Its last messages may or may not have been delivered.',

@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { openOrdering, type OpenOrderingOptions } from '../src/nodejs/index.ts';
@@ -54,4 +55,63 @@ test('a first view without this member is refused, and the socket is released', 
     message: expect.stringContaining(bind),
   });
   expect((await open({ bind })).address).toBe(bind);
+});
+
+async function together(...all: readonly Awaited<ReturnType<typeof open>>[]): Promise<void> {
+  for (const { member } of all) await member.setView({ number: 1, members: all.map(({ address }) => address) });
+}
+
+test('keys as base64 and as bytes are the same, and keep out a member without them', async () => {
+  const key = Buffer.alloc(32, 7);
+  const [ann, bob] = [await open({ keys: [key] }), await open({ keys: [key.toString('base64')] })];
+  await together(ann, bob);
+  ann.member.send('tea');
+  await ann.member.settled();
+  expect(bob.got).toEqual(['tea']);
+  const [eve, joe] = [await open({ keys: [key] }), await open()];
+  await together(eve, joe);
+  eve.member.send('tea');
+  await expect(eve.member.settled({ timeoutMs: 150 })).rejects.toMatchObject({ code: 'ORDERING_TIMEOUT' });
+});
+
+test('each option takes effect', async () => {
+  const [lines, errors]: [string[], string[]] = [[], []];
+  const { member, address } = await open({
+    order: 'causal',
+    id: 'ann',
+    config: { payloadBytesMax: 8 },
+    logger: { log: (_, event) => void lines.push(event) },
+    onError: ({ code }) => void errors.push(code),
+  });
+  const events = member.events();
+  member.on('message', () => JSON.parse('{'));
+  await member.setView({ number: 1, members: [{ id: 'ann', address }] });
+  expect(() => member.send('much too long')).toThrow('at most 8');
+  member.send('tea');
+  await member.settled();
+  await member.close();
+  expect(await Readable.from(events).toArray()).toContainEqual(
+    expect.objectContaining({ type: 'message', sender: 'ann' }),
+  );
+  expect([member.order, errors, await member.closed]).toEqual(['causal', ['CALLBACK_FAILED'], undefined]);
+  expect(lines).toContain('ordering.view');
+  expect((await open({ bind: '0.0.0.0:0', advertise: '127.0.0.2' })).address).toMatch(/^127\.0\.0\.2:/);
+  await expect(open({ signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
+});
+
+test('allow keeps out other networks, and with sequencer nobody proposes numbers', async () => {
+  const [ann, bob] = [await open({ allow: ['10.0.0.0/8'] }), await open()];
+  const [eve, joe] = [await open({ sequencer: true }), await open({ sequencer: true })];
+  await Promise.all([together(ann, bob), together(eve, joe)]);
+  for (const { member } of [bob, joe]) member.send('tea');
+  await joe.member.settled();
+  expect(joe.member.statistics().numbers.proposed).toBe(0);
+  await expect(bob.member.settled({ timeoutMs: 150 })).rejects.toMatchObject({ code: 'ORDERING_TIMEOUT' });
+});
+
+test('wrong options and codecs are refused with what to change', async () => {
+  await expect(open({ order: 'Total' as never })).rejects.toMatchObject({ code: 'ARGUMENT_INVALID' });
+  await expect(open({ member: [] } as never)).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
+  const { member } = await open({ codec: { encode: (value) => value as never, decode: String } });
+  expect(() => member.send('text')).toThrow('the result of codec.encode');
 });

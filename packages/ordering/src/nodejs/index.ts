@@ -1,27 +1,61 @@
 import { isIP } from 'node:net';
 import {
   causeText,
-  defined,
-  Events,
+  GrpError,
   jsonCodec,
-  loggerOf,
   parseAddress,
+  systemClock,
   type Address,
   type Cancel,
+  type Clock,
+  type Closable,
   type Codec,
+  type IterateOptions,
   type Logger,
+  type OpenOptions,
+  type WaitOptions,
 } from '@grp/core';
+import {
+  callbackError,
+  callNow,
+  checkOptions,
+  checkValue,
+  Ending,
+  guardedLogger,
+  is,
+  openChecks,
+  opening,
+  reporterOf,
+  required,
+  secret,
+  waitChecks,
+  within,
+  type OptionChecks,
+} from '@grp/core/edge';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
-import { resolveAddress } from '@grp/transport-udp';
-import type { Delivery, Order, Ordering, OrderingEvents, OrderingMemberInput } from '../api.ts';
-import { createOrdering, orderingError, type OrderingOptions } from '../create-ordering.ts';
+import { networkConfig, resolveAddress } from '@grp/transport-udp';
+import type { Delivery, Order, Ordering, OrderingEvents, OrderingMemberInput, Typed } from '../api.ts';
+import {
+  isMember,
+  orderingChecks,
+  orderingError,
+  OrderingNode,
+  viewCheck,
+  type OrderingOptions,
+} from '../create-ordering.ts';
+import { commonEvents, Listeners } from '../listeners.ts';
 
 /** A member of a view: `host:port`, or that with the `id` which it was opened with. */
 export type OpenedOrderingMember = string | OrderingMemberInput;
 
 /** The options of `openOrdering`. Only `bind` is required. */
 export interface OpenOrderingOptions
-  extends Omit<OpenLinksOptions, 'config' | 'streams'>, Pick<OrderingOptions, 'sequencer' | 'config'> {
+  extends
+    Omit<OpenLinksOptions, 'config' | 'streams' | 'keys' | keyof OpenOptions>,
+    OpenOptions,
+    Pick<OrderingOptions, 'sequencer' | 'config'> {
+  /** Keys that encrypt all messages, as base64 or bytes. The first one encrypts, and all decrypt. */
+  readonly keys?: readonly (string | Uint8Array)[] | undefined;
   /** Default `total`. All members need the same. */
   readonly order?: Order | undefined;
   /** The members of view 1, including this one. Without them, messages wait for `setView`. */
@@ -37,23 +71,52 @@ export interface OpenedOrderingEvents<Message> extends Omit<OrderingEvents, 'del
   readonly message: Omit<Delivery, 'payload'> & { readonly payload: Message };
 }
 
+/** An event as `events()` gives it, with its name in `type`. */
+export type OpenedOrderingEvent<Message = unknown> = Typed<OpenedOrderingEvents<Message>>;
+
 /** A member with its own socket, whose messages are values. */
 export interface OpenedOrdering<Message = unknown>
-  extends Omit<Ordering, 'send' | 'setView' | 'on' | 'close'>, AsyncDisposable {
+  extends Omit<Ordering, 'send' | 'setView' | 'on' | 'events' | keyof Closable>, Closable, AsyncDisposable {
   /** As `Ordering.send`. Also throws the errors of the codec. */
   send(message: Message): boolean;
   /**
    * As `Ordering.setView`. Resolves when the host names have been looked up and the change has begun.
-   * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, ORDERING_VIEW_INVALID, ORDERING_CLOSED
+   * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, ORDERING_VIEW_INVALID, ORDERING_CLOSED, ORDERING_TIMEOUT
    */
-  setView(view: { readonly number: number; readonly members: readonly OpenedOrderingMember[] }): Promise<void>;
+  setView(
+    view: { readonly number: number; readonly members: readonly OpenedOrderingMember[] },
+    options?: WaitOptions,
+  ): Promise<void>;
   on<Name extends keyof OpenedOrderingEvents<Message>>(
     event: Name,
     listener: (value: OpenedOrderingEvents<Message>[Name]) => void,
   ): Cancel;
-  /** Ends at once and releases the socket, so that the process can end. Can be called again. */
-  close(): Promise<void>;
+  /** The events from now on. The iteration ends when the member is closed. */
+  events(options?: IterateOptions): AsyncIterableIterator<OpenedOrderingEvent<Message>>;
 }
+
+const membersCheck = is.listOf(
+  is.such('host:port, or an object with the strings id and address', (one) => typeof one === 'string' || isMember(one)),
+);
+
+const checks = {
+  ...openChecks,
+  ...Object.fromEntries(Object.keys(networkConfig.table).map((name) => [name, is.anything])),
+  bind: required(is.string),
+  advertise: is.string,
+  allow: is.listOf(is.string),
+  meter: is.objectWith('report'),
+  clock: orderingChecks.clock,
+  keys: secret(is.listOf(is.either(is.bytes, is.string))),
+  oldHandshake: is.oneOf('accept', 'refuse'),
+  streams: is.boolean,
+  order: { ...orderingChecks.order, isRequired: false },
+  sequencer: orderingChecks.sequencer,
+  config: orderingChecks.config,
+  members: membersCheck,
+  id: is.name,
+  codec: is.objectWith('encode', 'decode'),
+} as unknown as OptionChecks<OpenOrderingOptions>;
 
 /**
  * Opens a UDP socket and creates a member of an ordered group on it.
@@ -66,19 +129,46 @@ export interface OpenedOrdering<Message = unknown>
  * await group.close();
  */
 export async function openOrdering<Message = unknown>(options: OpenOrderingOptions): Promise<OpenedOrdering<Message>> {
-  const { order = 'total', sequencer, config, members, id, codec = jsonCodec, ...given } = options;
-  const { clock } = given;
-  const logger = loggerOf(given.logger);
-  const links = await openLinks(given);
+  const { signal, ...given } = checked(options);
+  return opening(signal, () => open<Message>(given));
+}
+
+/** Unknown names are refused with the same code as unknown settings, because the settings of the network are options. */
+function checked(options: OpenOrderingOptions): OpenOrderingOptions {
+  try {
+    return checkOptions('openOrdering', options, checks, { unknown: 'refuse' });
+  } catch (cause) {
+    if (!(cause instanceof GrpError) || cause.code !== 'OPTION_UNKNOWN') throw cause;
+    throw new GrpError({ ...cause.toJSON(), code: 'CONFIG_INVALID', kind: 'usage' });
+  }
+}
+
+async function open<Message>(options: OpenOrderingOptions): Promise<OpenedOrdering<Message>> {
+  const {
+    order = 'total',
+    sequencer,
+    config,
+    id,
+    codec = jsonCodec,
+    onError,
+    keys,
+    members: wanted,
+    ...given
+  } = options;
+  const { clock = systemClock() } = given;
+  const logger = guardedLogger(given.logger);
+  const members = wanted?.map((member) => (typeof member === 'string' ? member : { ...member }));
+  const links = await openLinks({ ...given, logger, keys: keys?.map((key) => Buffer.from(key as string, 'base64')) });
   let group: Ordering | undefined;
-  const close = async (): Promise<void> => {
+  const release = async (): Promise<void> => {
     group?.close();
     await links.close();
   };
   try {
     const self = { id: id ?? links.self, address: links.self };
     const defer = (callback: () => void): void => void setImmediate(callback);
-    group = createOrdering({ order, sequencer, config, self, links, logger, defer, ...defined({ clock }) });
+    const own = { order, sequencer, config, self, links, logger, onError, defer, clock };
+    group = new OrderingNode(own, codec === jsonCodec ? 'shared' : 'copied');
     if (members !== undefined) {
       const first = await resolveMembers(members, links.self);
       if (!first.some((member) => member.id === self.id && member.address === self.address)) {
@@ -88,9 +178,9 @@ export async function openOrdering<Message = unknown>(options: OpenOrderingOptio
       }
       group.setView({ number: 1, members: first });
     }
-    return withValues(group, { codec, logger, close });
+    return withValues(group, { codec, logger, onError, clock, release });
   } catch (cause) {
-    await close();
+    await release();
     throw cause;
   }
 }
@@ -99,37 +189,36 @@ function resolveMembers(members: readonly OpenedOrderingMember[], self: Address)
   const family = isIP(parseAddress(self).host) === 6 ? 6 : 4;
   return Promise.all(
     members.map(async (member) => {
-      const address = await resolveAddress(typeof member === 'string' ? member : member.address, { family });
-      return { id: typeof member === 'string' ? address : member.id, address };
+      const { id, address: given } = typeof member === 'string' ? { id: undefined, address: member } : member;
+      const address = await resolveAddress(given, { family });
+      return { id: id ?? address, address };
     }),
   );
 }
 
-interface ValueOptions {
+interface ValueOptions extends Pick<OpenOptions, 'onError'> {
   readonly codec: Codec;
   readonly logger: Logger;
-  readonly close: () => Promise<void>;
+  readonly clock: Clock;
+  readonly release: () => Promise<void>;
 }
 
-function withValues<Message>(group: Ordering, { codec, logger, close }: ValueOptions): OpenedOrdering<Message> {
-  type Own = OpenedOrderingEvents<Message>;
-  const messages = new Events<Own['message']>((cause) =>
-    logger.log('error', 'ordering.listener', { cause: causeText(cause) }),
+function withValues<Message>(group: Ordering, options: ValueOptions): OpenedOrdering<Message> {
+  const { codec, logger, onError, clock, release } = options;
+  const report = reporterOf({ onError, logger }, 'ordering.listener');
+  const listeners = new Listeners<OpenedOrderingEvents<Message>, OpenedOrderingEvent<Message>>(
+    ['message', ...commonEvents],
+    report,
   );
-  let undecoded = 0;
-  group.on('deliver', (deliveries) => {
-    for (const delivery of deliveries) {
-      let payload: Message;
-      try {
-        payload = codec.decode(delivery.payload) as Message;
-      } catch (cause) {
-        if (undecoded++ === 0)
-          logger.log('warn', 'ordering.undecoded', { sender: delivery.sender, cause: causeText(cause) });
-        continue;
-      }
-      messages.emit({ ...delivery, payload });
-    }
-  });
+  const ending = new Ending();
+  const end = (error?: Error): Promise<void> =>
+    ending.end(() => {
+      listeners.close();
+      return release();
+    }, error);
+  group.closed.then(end).catch(() => {}); // `closed` has the error
+  for (const name of commonEvents) group.on(name, (value) => listeners.emit(name, value));
+  const undecodedCount = decodeEach<Message>(group, options, (message) => listeners.emit('message', message));
   return {
     self: group.self,
     order: group.order,
@@ -139,21 +228,60 @@ function withValues<Message>(group: Ordering, { codec, logger, close }: ValueOpt
     get view() {
       return group.view;
     },
-    send: (message) => group.send(codec.encode(message)),
-    async setView({ number, members }) {
-      group.setView({ number, members: await resolveMembers(members, group.self.address) });
+    send(message) {
+      const bytes = callNow('codec.encode', () => codec.encode(message));
+      checkValue('ordering.send', 'the result of codec.encode', bytes, is.bytes);
+      return group.send(bytes);
     },
-    on: (event, listener) =>
-      event === 'message'
-        ? messages.on(listener as (value: Own['message']) => void)
-        : group.on(event, listener as (value: unknown) => void),
+    async setView(view, given) {
+      checkValue('ordering.setView', 'the view', view, viewCheck);
+      const { number, members } = view;
+      checkValue('ordering.setView', 'members', members, membersCheck);
+      const wait = checkOptions('ordering.setView', given, waitChecks);
+      const timedOut = (timeoutMs: number): Error =>
+        orderingError('ORDERING_TIMEOUT', {
+          context: { what: 'the addresses of the members', timeoutMs },
+          hint: 'The view was not set. Check the name server, or give IP addresses.',
+        });
+      const resolved = await within(wait, { clock, timedOut }, () => resolveMembers(members, group.self.address));
+      group.setView({ number, members: resolved });
+    },
+    on: (event, listener) => listeners.on(event, listener),
+    events: (given) => listeners.iterate(given),
     hold: (isHeld) => group.hold(isHeld),
-    settled: (options) => group.settled(options),
+    settled: (given) => group.settled(given),
     statistics() {
-      const statistics = group.statistics();
+      const [statistics, undecoded] = [group.statistics(), undecodedCount()];
       return undecoded === 0 ? statistics : { ...statistics, refused: { ...statistics.refused, undecoded } };
     },
-    close,
-    [Symbol.asyncDispose]: close,
+    close: () => end(),
+    closed: ending.closed,
+    [Symbol.asyncDispose]: () => end(),
   };
+}
+
+/** Returns a function that counts the messages that the codec could not read. */
+function decodeEach<Message>(
+  group: Ordering,
+  { codec, logger, onError }: ValueOptions,
+  take: (message: OpenedOrderingEvents<Message>['message']) => void,
+): () => number {
+  let undecoded = 0;
+  group.on('deliver', (deliveries) => {
+    for (const delivery of deliveries) {
+      let payload: Message;
+      try {
+        payload = callNow('codec.decode', () => codec.decode(delivery.payload)) as Message;
+      } catch (cause) {
+        const { sender } = delivery;
+        if (undecoded++ === 0) logger.log('warn', 'ordering.undecoded', { sender, cause: causeText(cause) });
+        // Another member must not be able to flood the process with warnings.
+        if (undecoded === 1 || onError !== undefined)
+          reporterOf({ onError })(callbackError(`codec.decode of a message from ${sender}`, cause));
+        continue;
+      }
+      take({ ...delivery, payload });
+    }
+  });
+  return () => undecoded;
 }
