@@ -1,4 +1,4 @@
-import { defineErrors, exitCodes, GrpError, sanitizeText, type ErrorKind, type LogFields } from '@grp/core';
+import { causeText, defineErrors, exitCodes, GrpError, sanitizeText, type ErrorKind, type LogFields } from '@grp/core';
 
 const table = {
   TRACKER_ADDRESS_FOREIGN: {
@@ -38,6 +38,11 @@ const table = {
     kind: 'failure',
     message: 'The journal cannot be written: $problem.',
     hint: 'The tracker has stopped. Repair the disk and start it again.',
+  },
+  TRACKER_FAULT: {
+    kind: 'failure',
+    message: '$what has stopped: $reason.',
+    hint: 'The property cause has the error. Remove its reason, and open it again.',
   },
   TRACKER_GROUP_FULL: { kind: 'conflict', message: '$group is full.', hint: 'Its owner can raise the limit.' },
   TRACKER_GROUP_INVALID: {
@@ -143,6 +148,11 @@ const table = {
     hint: 'Use a separate key for each client.',
   },
   TRACKER_REGISTERED: { kind: 'conflict', message: 'This connection has already sent a hello.' },
+  TRACKER_SEED_FILE: {
+    kind: 'failure',
+    message: 'The key of this member cannot be kept in $file: $problem.',
+    hint: 'Repair the file, or choose another folder. If you delete the file, the member gets a new key and loses its roles.',
+  },
   TRACKER_SEED_INVALID: {
     kind: 'usage',
     message: 'The secret key of a member has $bytes bytes instead of 32.',
@@ -174,6 +184,11 @@ const makeError = defineErrors<TrackerErrorCode>(table);
 /** Creates an error of this package. `context` has the values for its text. */
 export function trackerError(code: TrackerErrorCode, context: LogFields = {}, cause?: unknown): GrpError {
   return makeError(code, { context, cause });
+}
+
+/** The error that `onError` gets when a tracker or client stops by itself. */
+export function faultError(what: string, cause: Error): GrpError {
+  return cause instanceof GrpError ? cause : trackerError('TRACKER_FAULT', { what, reason: causeText(cause) }, cause);
 }
 
 /** The first connection has failed. Nothing was sent, and the client has stopped. `ending`: of its last connection. */

@@ -1,7 +1,7 @@
 export { createTracker } from './server/server.ts';
 export type { Tracker, TrackerFault, TrackerMetrics, TrackerOptions, TrackerPorts } from './server/server.ts';
 export { createTrackerClient } from './client/client.ts';
-export type { RequestOptions, TrackerClient, TrackerClientState } from './client/client.ts';
+export type { CloseOptions, RequestOptions, TrackerClient, TrackerClientState } from './client/client.ts';
 export type { JoinedGroup, TrackerEvent, TrackerSession, TrackerView } from './client/groups.ts';
 export type { TrackerClientOptions } from './client/machine.ts';
 export { trackerClientConfig, trackerConfig, type TrackerClientConfig, type TrackerConfig } from './config.ts';

@@ -1,5 +1,7 @@
-import { parseRecord } from '@grp/core';
+import { isRecord, parseRecord } from '@grp/core';
+import { checkOptions, is, required, type OptionChecks } from '@grp/core/edge';
 import { utf8 } from '@grp/core/wire';
+import { cryptoCheck } from './checks.ts';
 import { fromBase64, statement, toBase64 } from './encoding.ts';
 import type { Signer, TrackerCrypto } from './ports.ts';
 import type { SuccessionView } from './succession.ts';
@@ -50,6 +52,19 @@ export interface VerifyTicketOptions {
   readonly view: SuccessionView;
 }
 
+const verifyChecks: OptionChecks<VerifyTicketOptions> = {
+  crypto: required(cryptoCheck),
+  trackerKey: required(is.bytes),
+  group: required(is.string),
+  wallMs: required(is.number({ min: -Infinity, max: Infinity })),
+  view: required(
+    is.such(
+      'a view with a number and members',
+      (view) => isRecord(view) && typeof view['number'] === 'number' && Array.isArray(view['members']),
+    ),
+  ),
+};
+
 /** Why a ticket is refused. */
 export type TicketProblem = 'malformed' | 'signature' | 'group' | 'expired' | 'not-in-view' | 'other-key';
 
@@ -57,10 +72,11 @@ export type TicketProblem = 'malformed' | 'signature' | 'group' | 'expired' | 'n
  * Checks the ticket of another member. It must have the tracker's signature and must not have expired. Its member must
  * be in the view of this node with the same key, or the ticket must be from a later view, which will arrive soon. So a
  * removed member is refused by all who know the view without it, even if its ticket has not expired. The member must
- * also prove that it has the key. Never throws.
+ * also prove that it has the key. No ticket makes it throw.
+ * @throws GrpError ARGUMENT_INVALID for wrong options
  */
 export function verifyTicket(text: string, options: VerifyTicketOptions): Ticket | { readonly problem: TicketProblem } {
-  const { crypto, trackerKey, group, wallMs, view } = options;
+  const { crypto, trackerKey, group, wallMs, view } = checkOptions('verifyTicket', options, verifyChecks);
   const ticket = openTicket(text, crypto, trackerKey);
   if ('problem' in ticket) return ticket;
   if (ticket.group !== group) return { problem: 'group' };
@@ -76,7 +92,7 @@ export function openTicket(
   crypto: TrackerCrypto,
   trackerKey: Uint8Array,
 ): Ticket | { readonly problem: 'malformed' | 'signature' } {
-  if (encoded.length > 2_000) return { problem: 'malformed' };
+  if (typeof encoded !== 'string' || encoded.length > 2_000) return { problem: 'malformed' };
   const [left = '', right = '', ...rest] = encoded.split('.');
   const payload = fromBase64(left);
   const signature = fromBase64(right);

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -74,4 +74,58 @@ test('a secret key of the wrong length is refused', async () => {
   await expect(connect({ tracker, nick: 'ann', seed: randomBytes(16) })).rejects.toMatchObject({
     code: 'TRACKER_SEED_INVALID',
   });
+});
+
+test('each option of tracker and client takes effect', async () => {
+  const [lines, errors]: [string[], string[]] = [[], []];
+  const logger = { log: (_: string, event: string) => void lines.push(event) };
+  const served = await serve({ motd: 'hello', adminToken: 'secret', config: { groupMembersMax: 3 }, logger });
+  const tracker = served.address;
+  const codec = { encode: (text: unknown) => Buffer.from(String(text)), decode: (bytes: Uint8Array) => bytes.length };
+  const onError = ({ code }: { code: string }): void => void errors.push(code);
+  const ann = await connect({ tracker, nick: 'ann', address: '10.0.0.1:7', reserve: true, codec, onError });
+  const got: unknown[] = [];
+  ann.on('message', ({ payload }) => got.push(payload));
+  ann.on('message', () => JSON.parse('{'));
+  await ann.request('admin', { token: 'secret' });
+  const { info, view } = await ann.join('tea', { create: true });
+  await ann.send('tea', view.members[0]?.id ?? '', 'four', { timeoutMs: 5_000 });
+  await expect.poll(() => [got, errors]).toEqual([[4], ['CALLBACK_FAILED']]);
+  expect([ann.session?.motd, info.limit, view.members[0]?.address]).toEqual(['hello', 3, '10.0.0.1:7']);
+  expect(lines).toContain('tracker.hello');
+  await ann.close();
+  await expect(connect({ tracker, nick: 'ann' })).rejects.toMatchObject({ code: 'TRACKER_NICK_OWNED' });
+  await connect({ tracker, nick: 'ann', nickToken: ann.session?.nickToken, trackerKey: served.publicKey });
+  await expect(connect({ tracker, nick: 'bob', trackerKey: randomBytes(32) })).rejects.toThrow('another tracker');
+  const closed = await serve({ allow: ['10.0.0.0/8'] });
+  await expect(connect({ tracker: closed.address, nick: 'bob', timeoutMs: 100 })).rejects.toThrow('No tracker');
+  await expect(connect({ tracker: closed.address, nick: 'bob', signal: AbortSignal.timeout(50) })).rejects.toThrow(
+    'timeout',
+  );
+  await expect(serve({ signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
+  await served.close();
+  expect([await ann.closed, await served.closed]).toEqual([undefined, undefined]);
+});
+
+test('a folder keeps one private key for each nick, and a damaged one is not replaced', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'grp-member-'));
+  onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
+  const { address: tracker } = await serve();
+  const roleOf = async (nick: string): Promise<unknown> => {
+    await using client = await openTrackerClient({ tracker, nick, dataDir });
+    return (await client.join('tea', { create: true })).view.members.at(-1)?.role;
+  };
+  expect([await roleOf('ann'), await roleOf('bob'), await roleOf('Ann')]).toEqual(['owner', 'member', 'owner']);
+  const files = readdirSync(dataDir).map((name) => join(dataDir, name));
+  expect(files.map((file) => statSync(file).mode & 0o777)).toEqual([0o600, 0o600]);
+  for (const file of files) writeFileSync(file, 'short');
+  await expect(roleOf('ann')).rejects.toMatchObject({ code: 'TRACKER_SEED_FILE' });
+});
+
+test('a misspelt option for TLS is refused', async () => {
+  const client = { tracker: (await serve()).address, nick: 'ann' };
+  const unknown = { code: 'OPTION_UNKNOWN' };
+  await expect(connect({ ...client, ssl: {} } as never)).rejects.toMatchObject(unknown);
+  await expect(connect({ ...client, tls: { fingerprint: 'AB' } as never })).rejects.toMatchObject(unknown);
+  await expect(serve({ ssl: {} } as never)).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
 });

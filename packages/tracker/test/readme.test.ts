@@ -20,6 +20,7 @@ test('every event has a row', () => {
     invite: true,
     removed: true,
     relay: true,
+    message: true,
     motd: true,
     lost: true,
     back: true,

@@ -1,29 +1,50 @@
 import {
+  causeText,
   drive,
   Events,
-  silentLogger,
+  isRecord,
   systemClock,
   systemRandom,
   type Address,
   type ByteStream,
   type Cancel,
   type Clock,
+  type Closable,
   type Driver,
+  type EventName,
+  type EventNamed,
   type IterateOptions,
+  type Listenable,
   type Logger,
   type NodeId,
 } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
+import {
+  callbackError,
+  checkOptions,
+  checkValue,
+  Ending,
+  guardedLogger,
+  is,
+  reporterOf,
+  required,
+  secret,
+  waitChecks,
+  type OptionChecks,
+  type Report,
+} from '@grp/core/edge';
 import { utf8 } from '@grp/core/wire';
+import { commandOf, commonChecks, configCheck, cryptoCheck } from '../checks.ts';
 import { trackerClientConfig, type TrackerClientConfig } from '../config.ts';
 import { toBase64 } from '../encoding.ts';
-import { trackerError, unreachedError } from '../errors.ts';
+import { faultError, trackerError, unreachedError } from '../errors.ts';
 import { checkName } from '../names.ts';
 import type { Body, Caller } from '../ports.ts';
 import { checkSuccession, type Succession } from '../succession.ts';
 import {
   decodeReply,
   lineBytesMax,
+  reasonLengthMax,
   type Command,
   type CommandBody,
   type CommandName,
@@ -31,6 +52,7 @@ import {
 } from '../wire/messages.ts';
 import { LineReader } from '../wire/fields.ts';
 import {
+  eventNames,
   joinedGroup,
   joinedGroups,
   safeInfo,
@@ -56,7 +78,7 @@ type JoinOptions = Omit<CommandBody<'join'>, 'group'> & RequestOptions;
 export type TrackerClientState = 'new' | 'connecting' | 'ready' | 'lost' | 'stopped';
 
 /** A member's client of the tracker. It connects again after failures and restarts of the tracker. */
-export interface TrackerClient {
+export interface TrackerClient extends Listenable<TrackerEvent>, Closable {
   readonly state: TrackerClientState;
   /** Undefined before the first `start`. */
   readonly session: TrackerSession | undefined;
@@ -85,28 +107,62 @@ export interface TrackerClient {
   /** Joins a group. Resolves with its view. */
   join(group: string, options?: JoinOptions): Promise<JoinedGroup>;
   /** Sends at most `relayBytesMax` bytes to a member that cannot be reached directly. They can be lost. */
-  relay(group: string, to: NodeId, payload: Uint8Array): Promise<void>;
+  relay(group: string, to: NodeId, payload: Uint8Array, options?: RequestOptions): Promise<void>;
   /**
    * Uses a view on which a majority has agreed without the tracker, and sends it to the tracker later. False: it is
    * invalid.
    */
   adopt(succession: Succession): boolean;
-  on(listener: (event: TrackerEvent) => void): Cancel;
-  events(options?: IterateOptions): AsyncIterable<TrackerEvent>;
   /** Tells the tracker that this client leaves, within `timeoutMs` (default 1,000), and closes the connection. */
+  close(options?: CloseOptions): Promise<void>;
+  /** @deprecated Use `close`. */
   stop(options?: { readonly reason?: string; readonly timeoutMs?: number }): Promise<void>;
 }
 
+/** The options of `TrackerClient.close`. */
+export interface CloseOptions extends RequestOptions {
+  /** The reason that the other members see. */
+  readonly reason?: string | undefined;
+}
+
+export const clientChecks: OptionChecks<TrackerClientOptions> = {
+  ...commonChecks,
+  streams: required(is.objectWith('dial')),
+  tracker: required(is.string),
+  nick: required(is.string),
+  address: required(is.string),
+  signer: required(is.objectWith('sign')),
+  crypto: required(cryptoCheck),
+  nickToken: secret(is.string),
+  reserve: is.boolean,
+  // A key of another length is refused when the tracker shows its own.
+  trackerKey: secret(is.bytes),
+  yields: is.boolean,
+  recreate: is.boolean,
+  config: configCheck,
+};
+
+const successionCheck = is.such(
+  'a succession of an AgreementMachine',
+  (value) =>
+    isRecord(value) &&
+    typeof value['group'] === 'string' &&
+    Array.isArray(value['removed']) &&
+    Array.isArray(value['signatures']) &&
+    value['signatures'].every((pair) => Array.isArray(pair) && pair.every((part) => typeof part === 'string')),
+);
+
 /**
  * Creates a client. Call `start()` afterwards.
- * @throws GrpError CONFIG_INVALID, TRACKER_NICK_INVALID
+ * @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID, TRACKER_NICK_INVALID
  * @example
  * const client = createTrackerClient({ streams, tracker, nick: 'ann', address, signer, crypto });
  * await client.start();
  * const { view } = await client.join('tea', { create: true, order: 'total' });
  */
 export function createTrackerClient(options: TrackerClientOptions): TrackerClient {
-  return new Client(options);
+  const checked = checkOptions('createTrackerClient', options, clientChecks);
+  return new Client({ ...checked, trackerKey: checked.trackerKey && new Uint8Array(checked.trackerKey) });
 }
 
 /** Lines of the tracker may be 1 KiB longer than those of clients, so that later versions can add fields. */
@@ -115,6 +171,9 @@ const replyBytesMax = lineBytesMax + 1_024;
 const endMs = 1_000;
 
 class Client implements TrackerClient {
+  readonly #ending = new Ending();
+  readonly closed: Promise<Error | undefined> = this.#ending.closed;
+  readonly #report: Report;
   readonly #options: TrackerClientOptions;
   readonly #config: TrackerClientConfig;
   readonly #clock: Clock;
@@ -126,7 +185,6 @@ class Client implements TrackerClient {
   readonly #callers = new Set<Caller>();
   /** `leaving`: there are no new requests. */
   #phase: 'open' | 'leaving' | 'halted' = 'open';
-  #ended: Promise<void> = Promise.resolve();
   /** The stream to the tracker. */
   #stream: ByteStream | undefined;
   #connection = 0;
@@ -135,7 +193,9 @@ class Client implements TrackerClient {
   #onClosed: () => void = () => {};
 
   constructor(options: TrackerClientOptions) {
-    const { nick, clock = systemClock(), random = systemRandom(), logger = silentLogger } = options;
+    const { nick, clock = systemClock(), random = systemRandom(), onError } = options;
+    const logger = guardedLogger(options.logger);
+    this.#report = reporterOf({ onError, logger }, 'tracker-client.listener');
     this.#options = options;
     this.#config = trackerClientConfig.resolve(options.config);
     this.#clock = clock;
@@ -149,7 +209,10 @@ class Client implements TrackerClient {
       perform: (effect) => this.#perform(effect),
       onFatal: (cause) => this.#onBug(cause),
     });
-    this.#events = new Events((cause) => logger.log('warn', 'tracker-client.listener', { message: String(cause) }));
+    this.#events = new Events(
+      (cause) => this.#report(callbackError('A listener of the tracker client', cause)),
+      eventNames,
+    );
   }
 
   get state(): TrackerClientState {
@@ -168,6 +231,7 @@ class Client implements TrackerClient {
   }
 
   group(name: string): JoinedGroup | undefined {
+    checkValue('client.group', 'the name', name, is.string);
     return joinedGroup(this.#machine.groups, name);
   }
 
@@ -180,7 +244,8 @@ class Client implements TrackerClient {
     return wallOffsetMs === undefined ? this.#clock.wallMs() : this.#clock.now() + wallOffsetMs;
   }
 
-  async start({ timeoutMs = this.#config.requestTimeoutMs, signal }: RequestOptions = {}): Promise<TrackerSession> {
+  async start(options?: RequestOptions): Promise<TrackerSession> {
+    const { timeoutMs = this.#config.requestTimeoutMs, signal } = checkOptions('client.start', options, waitChecks);
     if (this.state !== 'new') throw trackerError('TRACKER_CLIENT_STOPPED');
     signal?.throwIfAborted();
     const giveUp = (): void => this.#halt(unreachedError(this.#options.tracker, timeoutMs, this.#lastEnding));
@@ -198,51 +263,79 @@ class Client implements TrackerClient {
   async request<Name extends CommandName>(
     name: Name,
     body: CommandBody<Name>,
-    { timeoutMs = this.#config.requestTimeoutMs, signal }: RequestOptions = {},
+    options?: RequestOptions,
   ): Promise<ResultOf<Name>> {
-    if (this.state === 'new' || this.state === 'stopped') throw trackerError('TRACKER_CLIENT_STOPPED');
-    signal?.throwIfAborted();
-    const command = { do: name, ...body } as unknown as Command;
-    return this.#ask((caller) => ({ type: 'request', caller, command, timeoutMs }), signal) as Promise<ResultOf<Name>>;
+    return this.#request('client.request', () => commandOf('client.request', name, body), options) as Promise<
+      ResultOf<Name>
+    >;
   }
 
-  async join(group: string, { timeoutMs, signal, ...body }: JoinOptions = {}): Promise<JoinedGroup> {
-    const result = await this.request('join', { group, ...body }, { timeoutMs, signal });
+  #request(call: string, make: () => Command, options: RequestOptions | undefined): Promise<Body> {
+    if (this.state === 'new' || this.state === 'stopped') throw trackerError('TRACKER_CLIENT_STOPPED');
+    const { timeoutMs = this.#config.requestTimeoutMs, signal } = checkOptions(call, options, waitChecks);
+    signal?.throwIfAborted();
+    const command = make();
+    return this.#ask((caller) => ({ type: 'request', caller, command, timeoutMs }), signal);
+  }
+
+  async join(group: string, options?: JoinOptions): Promise<JoinedGroup> {
+    checkValue('client.join', 'options', options ?? {}, is.recordOf(is.anything));
+    const { timeoutMs, signal, ...body } = options ?? {};
+    const make = (): Command => commandOf('client.join', 'join', { group, ...body });
+    const result = (await this.#request('client.join', make, { timeoutMs, signal })) as ResultOf<'join'>;
     // Another notice may have removed this client again before the promise resolves.
     const nothing = { number: result.number, members: [] };
     return this.group(group) ?? { info: safeInfo(result), view: nothing, ticket: undefined };
   }
 
-  async relay(group: string, to: NodeId, payload: Uint8Array): Promise<void> {
+  async relay(group: string, to: NodeId, payload: Uint8Array, options?: RequestOptions): Promise<void> {
+    checkValue('client.relay', 'the payload', payload, is.bytes);
     if (payload.length > relayBytesMax) throw trackerError('TRACKER_LINE_TOO_LONG', { max: relayBytesMax });
-    await this.request('relay', { group, to, payload: toBase64(payload) });
+    const make = (): Command => commandOf('client.relay', 'relay', { group, to, payload: toBase64(payload) });
+    await this.#request('client.relay', make, options);
   }
 
   adopt(succession: Succession): boolean {
+    checkValue('client.adopt', 'the succession', succession, successionCheck);
     const group = this.group(succession.group);
     if (group === undefined || this.state === 'stopped') return false;
     if (checkSuccession(succession, group.view, this.#options.crypto) !== 'valid') return false;
-    return this.#driver.push({ type: 'adopt', succession: { ...succession, group: group.info.group } });
+    const removed = [...succession.removed];
+    const signatures = succession.signatures.map(([id, signature]) => [id, signature] as const);
+    const copy = { ...succession, group: group.info.group, removed, signatures };
+    return this.#driver.push({ type: 'adopt', succession: copy });
   }
 
-  on(listener: (event: TrackerEvent) => void): Cancel {
-    return this.#events.on(listener);
+  on<Name extends EventName<TrackerEvent>>(
+    name: Name,
+    listener: (event: EventNamed<TrackerEvent, Name>) => void,
+  ): Cancel;
+  on(listener: (event: TrackerEvent) => void): Cancel;
+  on(first: unknown, second?: unknown): Cancel {
+    return this.#events.on(first as never, second as never);
   }
 
-  events(options?: IterateOptions): AsyncIterable<TrackerEvent> {
+  events(options?: IterateOptions): AsyncIterableIterator<TrackerEvent> {
     return this.#events.iterate(options);
   }
 
-  async stop({ reason = '', timeoutMs = 1_000 }: { reason?: string; timeoutMs?: number } = {}): Promise<void> {
-    const stopped = trackerError('TRACKER_CLIENT_STOPPED');
-    if (this.state === 'ready') {
+  async close(options?: CloseOptions): Promise<void> {
+    const checks = { ...waitChecks, reason: is.string };
+    const { reason = '', timeoutMs = 1_000, signal } = checkOptions('client.close', options, checks);
+    if (this.state === 'ready' && signal?.aborted !== true) {
       this.#phase = 'leaving';
-      const cancelTimer = this.#after(timeoutMs, () => this.#halt(stopped));
-      await this.#ask((caller) => ({ type: 'bye', caller, reason })).catch(() => {});
+      const cancelTimer = this.#after(timeoutMs, () => this.#halt());
+      // The tracker shows less than this, but refuses more.
+      const said = reason.slice(0, reasonLengthMax);
+      await this.#ask((caller) => ({ type: 'bye', caller, reason: said }), signal).catch(() => {});
       cancelTimer();
     }
-    this.#halt(stopped);
-    await this.#ended;
+    this.#halt();
+    await this.#ending.closed;
+  }
+
+  stop(options?: CloseOptions): Promise<void> {
+    return this.close(options);
   }
 
   #after(ms: number, call: () => void): Cancel {
@@ -326,18 +419,20 @@ class Client implements TrackerClient {
   }
 
   #onBug(cause: unknown): void {
-    const error = cause instanceof Error ? cause : new Error(String(cause));
+    const error = cause instanceof Error ? cause : new Error(causeText(cause));
     this.#logger.log('error', 'tracker-client.bug', { message: error.stack ?? error.message });
     this.#events.emit({ type: 'fault', error });
     this.#halt(error);
+    this.#report(faultError('The tracker client', error));
   }
 
-  #halt(cause: Error): void {
+  /** @param cause undefined: the program has asked for it */
+  #halt(cause?: Error): void {
     if (this.#phase === 'halted') return;
     this.#phase = 'halted';
     this.#driver.stop();
-    this.#ended = this.#end();
-    for (const { reject } of this.#callers) reject(cause);
+    this.#ending.end(() => this.#end(), cause).catch(() => {}); // `closed` has the error
+    for (const { reject } of this.#callers) reject(cause ?? trackerError('TRACKER_CLIENT_STOPPED'));
     this.#events.close();
   }
 

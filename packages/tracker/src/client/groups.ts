@@ -69,6 +69,8 @@ export type TrackerEvent =
       readonly text: string;
     }
   | { readonly type: 'relay'; readonly group: string; readonly from: NodeId; readonly payload: Uint8Array }
+  /** Only with `openTrackerClient`: a value of `send`. It follows the event `relay` with its bytes. */
+  | { readonly type: 'message'; readonly group: string; readonly from: NodeId; readonly payload: unknown }
   | { readonly type: 'motd'; readonly text: string }
   /** The tracker cannot be reached. Members can still reach each other. */
   | { readonly type: 'lost'; readonly reason: string }
@@ -81,6 +83,22 @@ export type TrackerEvent =
   | { readonly type: 'refused'; readonly error: GrpError }
   /** The client has stopped because of an error. */
   | { readonly type: 'fault'; readonly error: Error };
+
+export const eventNames: readonly TrackerEvent['type'][] = [
+  'view',
+  'member',
+  'topic',
+  'policy',
+  'ticket',
+  'invite',
+  'removed',
+  'relay',
+  'motd',
+  'lost',
+  'back',
+  'refused',
+  'fault',
+];
 
 // The groups of a client, built from the tracker's notices. All texts in them are safe to print.
 

@@ -8,6 +8,7 @@ import {
   type Machine,
   type Millis,
   type NodeId,
+  type OpenOptions,
   type Random,
   type Streams,
   type Wake,
@@ -54,7 +55,7 @@ export type ClientEffect =
   | { readonly type: 'event'; readonly event: groups.TrackerEvent };
 
 /** The options of a client. */
-export interface TrackerClientOptions {
+export interface TrackerClientOptions extends Pick<OpenOptions, 'onError'> {
   /** Connects to the tracker: without encryption (`openNetwork`), with TLS (`tlsStreams`), or simulated. */
   readonly streams: Pick<Streams, 'dial'>;
   /** The tracker's address, `host:port`. */
@@ -78,6 +79,11 @@ export interface TrackerClientOptions {
    * tracker at this address is trusted.
    */
   readonly trackerKey?: Uint8Array | undefined;
+  /**
+   * True: if a connected client with the same key has the nick, this one is refused with `TRACKER_NICK_TAKEN`. Default:
+   * this one takes the nick.
+   */
+  readonly yields?: boolean | undefined;
   /** Whether this client creates its groups again if the tracker has lost them (default true). */
   readonly recreate?: boolean | undefined;
   readonly config?: Partial<TrackerClientConfig> | undefined;
@@ -418,7 +424,7 @@ function onGreeting(state: ClientMachine, { nonce, key, motd, beatMs }: Extract<
 /** Sends `resume` if there is a session, otherwise `hello`. There is at most one such request on each connection. */
 function register(state: ClientMachine): void {
   const { credentials, trackerKey, nonce, isYielding, seen } = state;
-  const { nick, address, signer, nickToken, reserve } = state.options;
+  const { nick, address, signer, nickToken, reserve, yields } = state.options;
   const proofOf = (...parts: readonly string[]): string =>
     toBase64(signer.sign(statement(helloDomain, [trackerKey, nonce, ...parts])));
   if (credentials !== undefined) {
@@ -433,7 +439,7 @@ function register(state: ClientMachine): void {
     proof: proofOf(nick, address),
     ...(nickToken !== undefined && { nickToken }),
     ...(reserve === true && { reserve }),
-    ...(isYielding && { yields: true }),
+    ...((isYielding || yields === true) && { yields: true }),
   });
 }
 

@@ -1,5 +1,6 @@
 import { createHash, createPrivateKey, createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
-import { invariant } from '@grp/core';
+import { checkValue, is, secret } from '@grp/core/edge';
+import { trackerError } from '../errors.ts';
 import type { TrackerCrypto } from '../ports.ts';
 
 // The bytes before the 32 bytes of an Ed25519 key, in PKCS #8 and in the DER form of a public key (RFC 8410).
@@ -27,7 +28,8 @@ export function nodeCrypto(): TrackerCrypto {
   };
   return {
     signer(seed) {
-      invariant(seed.length === 32, 'the seed of a key has 32 bytes');
+      checkValue('signer', 'the seed', seed, secret(is.bytes));
+      if (seed.length !== 32) throw trackerError('TRACKER_SEED_INVALID', { bytes: seed.length });
       const key = createPrivateKey({ key: Buffer.concat([privatePrefix, seed]), format: 'der', type: 'pkcs8' });
       const publicKey = new Uint8Array(createPublicKey(key).export({ format: 'der', type: 'spki' }).subarray(12));
       return { publicKey, sign: (message) => new Uint8Array(sign(undefined, message, key)) };

@@ -1,6 +1,7 @@
 export { nodeCrypto } from './crypto.ts';
+export { storedSeed } from './seed.ts';
 export { tlsStreams, type RenewableStreams } from './tls-streams.ts';
 export type { TlsClientOptions, TlsServerOptions, TlsStreamsOptions } from './tls-streams.ts';
 export { followName, openTracker, openTrackerClient } from './open.ts';
 export type { OpenedTracker, OpenedTrackerClient, OpenTrackerClientOptions, OpenTrackerOptions } from './open.ts';
-export type { RelayedMessage } from './open.ts';
+export type { OpenedTrackerEvent, RelayedMessage } from './open.ts';

@@ -3,7 +3,6 @@ import { isIP } from 'node:net';
 import {
   defined,
   invariant,
-  silentLogger,
   systemClock,
   tryParseAddress,
   type Address,
@@ -15,7 +14,18 @@ import {
   type StreamHandlers,
   type Streams,
 } from '@grp/core';
+import {
+  checkOptions,
+  checkValue,
+  guardedLogger,
+  is,
+  required,
+  secret,
+  type Check,
+  type OptionChecks,
+} from '@grp/core/edge';
 import { Duplex } from 'node:stream';
+import { commonChecks } from '../checks.ts';
 
 /** The certificate of a server, and the certificates that it requires. */
 export interface TlsServerOptions {
@@ -70,6 +80,34 @@ export interface RenewableStreams extends Streams {
 
 const defaultMs = 10_000;
 
+// Node.js also takes PEM as bytes, and in lists.
+const pem = secret(is.either(is.string, is.bytes, is.listOf(is.anything)));
+
+export const tlsServerCheck: Check = secret(
+  is.options({ cert: required(pem), key: required(pem), clientCa: pem }, { meant: { ca: 'clientCa' } }),
+);
+
+/** `true` stands for `{}`. */
+export const tlsClientCheck: Check = secret(
+  is.either(
+    is.options(
+      { ca: pem, servername: secret(is.string), fingerprint256: secret(is.string), cert: pem, key: pem },
+      { meant: { fingerprint: 'fingerprint256' } },
+    ),
+    is.oneOf(true),
+  ),
+);
+
+const checks: OptionChecks<TlsStreamsOptions> = {
+  streams: required(is.objectWith('dial')),
+  server: tlsServerCheck,
+  client: tlsClientCheck,
+  handshakeTimeoutMs: is.duration,
+  handshakesMax: is.whole({ max: Infinity }),
+  clock: commonChecks.clock,
+  logger: commonChecks.logger,
+};
+
 /**
  * Adds TLS 1.3 to other streams. Streams are reported as open after the handshake. If the server's certificate is not
  * trusted, the outgoing stream ends with `refused`. Closing these streams also closes those below.
@@ -78,7 +116,8 @@ const defaultMs = 10_000;
  * const streams = tlsStreams({ streams: network.streams, server: { cert, key } });
  */
 export function tlsStreams(options: TlsStreamsOptions): RenewableStreams {
-  return new TlsStreams(options);
+  const checked = checkOptions('tlsStreams', options, checks);
+  return new TlsStreams({ ...checked, client: { ...checked.client } });
 }
 
 class TlsStreams implements RenewableStreams {
@@ -92,15 +131,16 @@ class TlsStreams implements RenewableStreams {
   #isClosed = false;
 
   constructor(options: TlsStreamsOptions) {
-    const { streams, server, clock = systemClock(), logger = silentLogger } = options;
+    const { streams, server, clock = systemClock(), logger } = options;
     this.self = streams.self;
     this.#options = options;
     this.#clock = clock;
-    this.#logger = logger;
+    this.#logger = guardedLogger(logger);
     if (server !== undefined) this.#context = contextOf(server);
   }
 
   renew(server: TlsServerOptions): void {
+    checkValue('streams.renew', 'server', server, tlsServerCheck);
     invariant(this.#context !== undefined, 'a server has a certificate from the beginning');
     this.#context = contextOf(server);
   }

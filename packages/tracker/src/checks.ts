@@ -1,0 +1,44 @@
+// Checks of what a program passes to a tracker or a client.
+import { checkOptions, checkValue, is, openChecks, secret, type Check } from '@grp/core/edge';
+import { trackerError } from './errors.ts';
+import { isWrong, readShape, type Shape } from './wire/fields.ts';
+import { commandShapes, type Command, type CommandName } from './wire/messages.ts';
+
+export const cryptoCheck: Check = is.objectWith('signer', 'verify', 'digest');
+
+/** The options that trackers and clients have in common. */
+export const commonChecks = {
+  clock: is.objectWith('now', 'wallMs', 'wakeAt'),
+  random: is.objectWith('nextU32', 'fork'),
+  logger: openChecks.logger,
+  onError: openChecks.onError,
+};
+
+/** The names and values of settings are checked by their table. */
+export const configCheck: Check = is.recordOf(is.anything);
+
+const secretFields: ReadonlySet<string> = new Set(['key', 'token', 'ownerToken', 'nickToken']);
+
+/**
+ * Makes a command from a copy of its fields. It refuses a wrong field with the same code as a tracker.
+ * @param call the function as a program writes it
+ * @throws GrpError TRACKER_COMMAND_UNKNOWN, TRACKER_COMMAND_INVALID, TRACKER_METRICS_INVALID, OPTION_UNKNOWN
+ */
+export function commandOf(call: string, name: CommandName, fields: object | undefined): Command {
+  if (typeof name !== 'string' || !Object.hasOwn(commandShapes, name)) throw trackerError('TRACKER_COMMAND_UNKNOWN');
+  const shape: Shape = commandShapes[name];
+  if (fields !== undefined && fields !== null) checkValue(call, 'the fields', fields, is.recordOf(is.anything));
+  const names = Object.keys(shape).map((field) => [field, secretFields.has(field) ? secret(is.anything) : is.anything]);
+  const given = checkOptions<Record<string, unknown>>(
+    `${call} (${name})`,
+    { ...fields },
+    Object.fromEntries(names) as Record<string, Check>,
+    {
+      meant: 'key' in shape ? { password: 'key' } : {},
+    },
+  );
+  const body = readShape(shape, given);
+  const code = name === 'report' ? 'TRACKER_METRICS_INVALID' : 'TRACKER_COMMAND_INVALID';
+  if (isWrong(body)) throw trackerError(code, { command: name, field: body.wrong });
+  return { do: name, ...body } as Command;
+}
