@@ -9,11 +9,10 @@ const [ann, bob] = await Promise.all([
   openMessenger({ tracker: tracker.address, nick: 'bob' }),
 ]);
 const heard = new Promise<void>((resolve) => {
-  bob.messenger.on((event) => {
-    if (event.type !== 'message') return;
-    console.log(`${event.sequence} ${event.from}: ${event.text}`);
-    if (event.text === 'milk?') bob.messenger.send('tea', 'just a little');
-    if (event.text === 'just a little') resolve();
+  bob.messenger.on('message', ({ sequence, from, text }) => {
+    console.log(`${sequence} ${from}: ${text}`);
+    if (text === 'milk?') bob.messenger.send('tea', 'just a little');
+    if (text === 'just a little') resolve();
   });
 });
 for (const { messenger } of [ann, bob]) {

@@ -1,4 +1,4 @@
-import type { Cancel, IterateOptions, Millis, NodeId } from '@grp/core';
+import type { Closable, Listenable, Millis, NodeId } from '@grp/core';
 import type { OrderingStatistics } from '@grp/ordering';
 import type { GroupInfo, GroupOrder, LeaveReason, RequestOptions, TrackerClient, TrackerMember } from '@grp/tracker';
 
@@ -141,7 +141,7 @@ export interface JoinOptions extends RequestOptions {
   readonly order?: GroupOrder | undefined;
 }
 
-/** Options of `stop`. */
+/** Options of `close`. */
 export interface StopOptions {
   /** The reason that the other members see. */
   readonly reason?: string | undefined;
@@ -153,7 +153,7 @@ export interface StopOptions {
 }
 
 /** One member of several groups. Messages are text, or values when the messenger has a codec. */
-export interface Messenger<Message = string> {
+export interface Messenger<Message = string> extends Listenable<MessengerEvent<Message>>, Closable {
   readonly nick: string;
   /** For requests to the tracker: topic, away, policy, kick and lists. */
   readonly tracker: TrackerClient;
@@ -162,7 +162,7 @@ export interface Messenger<Message = string> {
   /** @throws GrpError MESSENGER_JOINED, TRACKER_* */
   join(group: string, options?: JoinOptions): Promise<GroupState>;
   /** @throws GrpError MESSENGER_NOT_JOINED, TRACKER_* */
-  leave(group: string, reason?: string): Promise<void>;
+  leave(group: string, reason?: string, options?: RequestOptions): Promise<void>;
   /**
    * Sends a message to all members of the group, including this one.
    * @throws GrpError MESSENGER_NOT_JOINED, MESSENGER_TEXT_EMPTY, MESSENGER_TEXT_TOO_LONG, MESSENGER_MUTED,
@@ -175,9 +175,9 @@ export interface Messenger<Message = string> {
   /** Hides the messages of a nick, or shows them again. */
   ignore(nick: string, isIgnored: boolean): void;
   metrics(): MessengerMetrics;
-  on(listener: (event: MessengerEvent<Message>) => void): Cancel;
-  events(options?: IterateOptions): AsyncIterable<MessengerEvent<Message>>;
   /** Reports its metrics to the tracker, leaves all groups, and closes the messenger. Idempotent. */
+  close(options?: StopOptions): Promise<void>;
+  /** @deprecated Use `close`. */
   stop(options?: StopOptions): Promise<void>;
 }
 

@@ -9,6 +9,7 @@ import {
   type AgreementEffect,
   type AgreementInput,
 } from '@grp/tracker/protocol';
+import { reachableAddress } from './addresses.ts';
 import type {
   ChatMessage,
   GroupMetricsReport,
@@ -70,6 +71,7 @@ export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, pas
     config: { payloadBytesMax: config.textBytesMax + 64 },
     clock,
     logger,
+    onError: shared.onError,
     ...(defer && { defer: queueMicrotask }),
   });
   ordering.on('deliver', (deliveries) => deliveries.forEach((delivery) => onDelivery(group, delivery)));
@@ -300,7 +302,7 @@ function show({ past, shared }: GroupState, message: ChatMessage): void {
     sequence === message.sequence && fromId === message.fromId;
   if (message.isReplay && past.history.some(isSame)) return; // this member had it before it was away
   // A new member asks for the messages before its first view. Meanwhile, there are newer ones.
-  past.history.push(message);
+  past.history.push({ ...message }); // listeners get the original
   if (past.history.length >= 3 * max) past.history.splice(0, past.history.length - 2 * max);
   if (shared.isIgnored(message.from)) return;
   if (!message.isOwn && !message.isReplay) past.unread++;
@@ -408,21 +410,21 @@ export function viewOf(group: GroupState): GroupView {
     peers: [...group.peers.values()].map((peer) => peerInfo(shared, peer)),
     ordering: ordering.statistics(),
     metrics: metricsOf(group),
-    history: lastOf(past.history, shared.config.historyMax),
+    history: lastOf(past.history, shared.config.historyMax).map((message) => ({ ...message })),
     markRead: () => {
       past.unread = 0;
     },
   };
 }
 
-function peerInfo({ clock, isIgnored }: Shared, peer: Peer): PeerInfo {
+function peerInfo({ clock, isIgnored, trackerAddress }: Shared, peer: Peer): PeerInfo {
   const { id, member, channels, path, rttMs, heardAt, intake, flood } = peer;
   const { nick, role, away } = member;
   return {
     nick,
     id,
     path,
-    address: channels.direct?.address ?? member.address,
+    address: channels.direct?.address ?? reachableAddress(member.address, trackerAddress),
     rttMs,
     silentMs: heardAt === undefined ? undefined : clock.now() - heardAt,
     role,

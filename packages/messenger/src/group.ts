@@ -1,9 +1,10 @@
-import type { Address, Cancel, Clock, Driver, Logger, Millis, NodeId, Random } from '@grp/core';
+import type { Address, Cancel, Clock, Driver, Logger, Millis, NodeId, OpenOptions, Random } from '@grp/core';
 import { joined, TokenBucket, type BucketRate } from '@grp/core/wire';
 import type { Links, Ordering } from '@grp/ordering';
 import { decodeMessage } from '@grp/ordering/protocol';
 import type { GroupOrder, Signer, TrackerClient, TrackerCrypto, TrackerMember } from '@grp/tracker';
 import { foldName, LatencyHistogram, type AgreementInput } from '@grp/tracker/protocol';
+import { reachableAddress } from './addresses.ts';
 import type { ChatMessage, Departure, GroupStatus, MessengerEvent, PeerPath } from './api.ts';
 import type { Channel, ChannelKind, Channels, Door } from './channels.ts';
 import type { MessengerConfig } from './config.ts';
@@ -15,6 +16,7 @@ import { decodePing, decodePong, encodePing, encodePong, frameHead, type FrameKi
 /** What all groups of one messenger share. */
 export interface Shared {
   readonly tracker: TrackerClient;
+  readonly trackerAddress: string;
   readonly channels: Channels;
   readonly refusals: Refusals;
   readonly signer: Signer;
@@ -22,6 +24,7 @@ export interface Shared {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly onError: OpenOptions['onError'];
   readonly config: MessengerConfig;
   readonly defer: ((callback: () => void) => void) | undefined;
   /** Sends at once what would be sent at the end of this turn. */
@@ -522,7 +525,10 @@ function greet(group: GroupState, peer: Peer, kind: ChannelKind, now: Millis): v
   const isAnew = greeting.count >= 3 && !isBusy(group, now);
   greeting.at = now + config.helloMs * 2 ** Math.min(greeting.count++, 3);
   const { address, reflexive = address } = peer.member;
-  const addresses: readonly Address[] = kind === 'relay' ? [addressOf(peer.id)] : [address, reflexive];
+  const addresses: readonly Address[] =
+    kind === 'relay'
+      ? [addressOf(peer.id)]
+      : [address, reflexive].map((one) => reachableAddress(one, shared.trackerAddress));
   for (const to of new Set(addresses)) channels.greet(kind, to, { group: folded, isAnew });
 }
 

@@ -1,6 +1,5 @@
 import {
   Events,
-  silentLogger,
   systemClock,
   systemRandom,
   tryParseAddress,
@@ -8,14 +7,31 @@ import {
   type Cancel,
   type Clock,
   type Codec,
+  type EventName,
+  type EventNamed,
   type IterateOptions,
   type Logger,
   type Millis,
   type NodeId,
+  type OpenOptions,
   type Random,
   type Streams,
   type Transport,
 } from '@grp/core';
+import {
+  callbackError,
+  callNow,
+  checkOptions,
+  checkValue,
+  Ending,
+  guardedLogger,
+  is,
+  reporterOf,
+  required,
+  waitChecks,
+  type OptionChecks,
+  type Report,
+} from '@grp/core/edge';
 import { fromUtf8, utf8 } from '@grp/core/wire';
 import { createLinks, type Links, type RefusingTransport } from '@grp/link';
 import {
@@ -29,6 +45,7 @@ import {
   type TrackerEvent,
 } from '@grp/tracker';
 import { foldName, randomBytes } from '@grp/tracker/protocol';
+import { isLoopback } from './addresses.ts';
 import type {
   ChatMessage,
   GroupMetricsReport,
@@ -41,13 +58,14 @@ import type {
   StopOptions,
 } from './api.ts';
 import { Channels } from './channels.ts';
+import { closeChecks, commonChecks, eventNames, joinChecks } from './checks.ts';
 import { messengerConfig, type MessengerConfig } from './config.ts';
 import { messengerError, Refusals } from './errors.ts';
 import * as groups from './group-session.ts';
 import type { GroupState, Past, Shared } from './group.ts';
 
 /** Options of `createMessenger`. */
-export interface MessengerOptions {
+export interface MessengerOptions extends Pick<OpenOptions, 'onError'> {
   /** Carries the messages; closed with the messenger. With `sealTransport` of `@grp/link` nobody else can read them. */
   readonly transport: Transport | RefusingTransport;
   /** Opens connections to the tracker. Not closed with the messenger. */
@@ -64,6 +82,10 @@ export interface MessengerOptions {
   readonly trackerKey?: Uint8Array | undefined;
   readonly nickToken?: string | undefined;
   readonly reserve?: boolean | undefined;
+  /** True: if a connected member with the same key has the nick, this one is refused. Default: this one takes the nick. */
+  readonly yields?: boolean | undefined;
+  /** Whether this member creates its groups again if the tracker has lost them (default true). */
+  readonly recreate?: boolean | undefined;
   readonly clock?: Clock | undefined;
   readonly random?: Random | undefined;
   readonly logger?: Logger | undefined;
@@ -79,6 +101,19 @@ export interface TypedMessengerOptions extends MessengerOptions {
   readonly codec: Codec;
 }
 
+const checks: OptionChecks<TypedMessengerOptions> = {
+  ...commonChecks,
+  transport: required(is.objectWith('send', 'onReceive', 'close')),
+  streams: required(is.objectWith('dial')),
+  address: is.string,
+  crypto: required(is.objectWith('signer', 'verify', 'digest')),
+  signer: is.objectWith('sign'),
+  defer: is.function,
+};
+
+/** The rest of `...network`, which a program may pass along with `transport` and `streams`. */
+const networkChecks = { meter: is.anything, self: is.anything, bound: is.anything, close: is.anything };
+
 /** The longest time to tell the tracker that this member leaves. */
 const goodbyeMs = 100;
 const linkCloseMs = 50;
@@ -91,10 +126,10 @@ const seenEveryMs = 5_000;
 
 /**
  * Creates a messenger. It does nothing before `start()`.
- * @throws GrpError CONFIG_INVALID, TRACKER_NICK_INVALID
+ * @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID, TRACKER_NICK_INVALID
  * @example
  * const ann = createMessenger({ ...network, tracker, nick: 'ann', crypto: nodeCrypto(), defer: setImmediate });
- * ann.on((event) => event.type === 'message' && console.log(`${event.from}: ${event.text}`));
+ * ann.on('message', ({ from, text }) => console.log(`${from}: ${text}`));
  * await ann.start();
  * await ann.join('tea', { order: 'total' });
  * ann.send('tea', 'hello');
@@ -103,12 +138,15 @@ export function createMessenger(options: MessengerOptions): Messenger;
 /** With a codec, messages are values. */
 export function createMessenger<Message>(options: TypedMessengerOptions): Messenger<Message>;
 export function createMessenger(options: MessengerOptions & Partial<TypedMessengerOptions>): Messenger {
-  return new MessengerNode(options) as Messenger;
+  return new MessengerNode(checkOptions('createMessenger', options, { ...checks, ...networkChecks })) as Messenger;
 }
 
 class MessengerNode implements Messenger<unknown> {
   readonly nick: string;
   readonly tracker: TrackerClient;
+  readonly #ending = new Ending();
+  readonly closed: Promise<Error | undefined> = this.#ending.closed;
+  readonly #report: Report;
   readonly #codec: Codec | undefined;
   readonly #shared: Shared;
   readonly #links: { readonly direct: Links; readonly relay: Links };
@@ -123,20 +161,25 @@ class MessengerNode implements Messenger<unknown> {
   #seen: { readonly address: Address; readonly at: number } | undefined;
   /** The measurements of former groups. */
   readonly #past: GroupMetricsReport[] = [];
-  #stopping: Promise<void> | undefined;
+  /** The program has called `close`. After a failure, calls get the errors of the tracker's client. */
+  #isStopped = false;
 
   constructor(options: MessengerOptions & Partial<TypedMessengerOptions>) {
-    const { clock = systemClock(), random = systemRandom(), logger = silentLogger, defer, crypto, nick } = options;
+    const { clock = systemClock(), random = systemRandom(), defer, crypto, nick, onError } = options;
+    const logger = guardedLogger(options.logger);
+    this.#report = reporterOf({ onError, logger }, 'messenger.listener');
     const { transport, signer = crypto.signer(randomBytes(random.fork('key'), 32)) } = options;
     const config = messengerConfig.resolve(options.config);
     this.nick = nick;
     this.#codec = options.codec;
     this.#startedAt = clock.now();
     this.#address = (options.address ?? transport.self) as Address;
-    this.#events = new Events((cause) => logger.log('error', 'messenger.listener', { cause: String(cause) }));
+    this.#events = new Events((cause) => this.#report(callbackError('A listener of the messenger', cause)), eventNames);
     const address = this.#address;
-    const { trackerConfig } = options;
-    this.tracker = createTrackerClient({ ...options, signer, clock, random, logger, address, config: trackerConfig });
+    const { streams, tracker, trackerKey, nickToken, reserve, yields, recreate, trackerConfig } = options;
+    const identity = { nick, address, signer, trackerKey, nickToken, reserve, yields, recreate };
+    const ports = { streams, tracker, crypto, clock, random, logger, onError };
+    this.tracker = createTrackerClient({ ...identity, ...ports, config: trackerConfig });
     this.#relay = relayThrough(this.tracker, (peer) => this.#sharedGroup(peer));
     const link = { clock, logger, config: { closeMs: linkCloseMs }, ...(defer && { defer }) };
     this.#links = {
@@ -157,6 +200,7 @@ class MessengerNode implements Messenger<unknown> {
     });
     this.#shared = {
       tracker: this.tracker,
+      trackerAddress: tracker,
       channels,
       refusals,
       signer,
@@ -164,23 +208,38 @@ class MessengerNode implements Messenger<unknown> {
       clock,
       random,
       logger,
+      onError,
       config,
       defer,
       flush: () => this.#links.direct.flush(),
-      emit: (event) => this.#events.emit(event.type === 'message' ? withValue(this.#codec, event) : event),
+      emit: (event) =>
+        this.#events.emit(event.type === 'message' ? withValue(this.#codec, event, this.#report) : event),
       isIgnored: (name) => this.#ignored.size > 0 && this.#ignored.has(foldName(name)),
     };
     this.tracker.on((event) => this.#onTracker(event));
+    // A messenger cannot work once its client has failed for good.
+    this.tracker.closed.then((error) => error && this.#ending.end(() => this.#stop({}), error)).catch(() => {});
   }
 
   async start(options?: RequestOptions): Promise<void> {
     this.#checkRunning();
-    const { motd } = await this.tracker.start(options);
+    const { motd, observed } = await this.tracker.start(options);
+    if (isLoopback(this.#address) && !isLoopback(observed)) {
+      const text = `other hosts cannot reach ${this.#address}, so their messages need the tracker: listen on 0.0.0.0`;
+      this.#events.emit({ type: 'trouble', group: '', code: 'MESSENGER_LOOPBACK', text });
+    }
     if (motd !== '') this.#events.emit({ type: 'motd', text: motd });
   }
 
-  async join(group: string, { create = true, key, order, ...options }: JoinOptions = {}): Promise<ShownGroup> {
+  async join(group: string, given?: JoinOptions): Promise<ShownGroup> {
     this.#checkRunning();
+    checkValue('messenger.join', 'the group', group, is.string);
+    const {
+      create = true,
+      key,
+      order,
+      ...options
+    } = checkOptions<JoinOptions>('messenger.join', given, joinChecks, { meant: { password: 'key' } });
     if (this.#groups.has(foldName(group))) throw messengerError('MESSENGER_JOINED', { context: { group } });
     const wishes = {
       create,
@@ -197,18 +256,24 @@ class MessengerNode implements Messenger<unknown> {
     return groups.stateOf(state);
   }
 
-  async leave(name: string, reason?: string): Promise<void> {
-    const state = this.#find(name);
+  async leave(name: string, reason?: string, options?: RequestOptions): Promise<void> {
+    const state = this.#find('messenger.leave', name);
+    const wait = checkOptions('messenger.leave', options, waitChecks);
+    wait.signal?.throwIfAborted();
     const { group } = state;
     await untilOrAfter(this.#shared.clock, groups.settled(state), linkCloseMs);
-    await this.#report([state]);
-    await this.tracker.request('leave', { group, ...(reason !== undefined && { reason }) });
-    this.#end(state);
+    await this.#reportMetrics([state]);
+    try {
+      await this.tracker.request('leave', { group, ...(reason !== undefined && { reason }) }, wait);
+    } finally {
+      // The client is out of the group once it has taken the command, even without an answer.
+      if (this.tracker.group(group) === undefined) this.#end(state);
+    }
   }
 
   send(group: string, message: unknown): void {
     this.#checkRunning();
-    groups.sendText(this.#find(group), textOf(this.#codec, message));
+    groups.sendText(this.#find('messenger.send', group), textOf(this.#codec, message));
   }
 
   groups(): readonly ShownGroup[] {
@@ -216,11 +281,13 @@ class MessengerNode implements Messenger<unknown> {
   }
 
   group(name: string): GroupView<unknown> {
-    const view = groups.viewOf(this.#find(name));
+    const view = groups.viewOf(this.#find('messenger.group', name));
     return { ...view, history: view.history.map((message) => withValue(this.#codec, message)) };
   }
 
   ignore(nick: string, isIgnored: boolean): void {
+    checkValue('messenger.ignore', 'the nick', nick, is.string);
+    checkValue('messenger.ignore', 'isIgnored', isIgnored, is.boolean);
     if (isIgnored) this.#ignored.add(foldName(nick));
     else this.#ignored.delete(foldName(nick));
   }
@@ -235,31 +302,41 @@ class MessengerNode implements Messenger<unknown> {
     };
   }
 
-  on(listener: (event: MessengerEvent<unknown>) => void): Cancel {
-    return this.#events.on(listener);
+  on<Name extends EventName<MessengerEvent<unknown>>>(
+    name: Name,
+    listener: (event: EventNamed<MessengerEvent<unknown>, Name>) => void,
+  ): Cancel;
+  on(listener: (event: MessengerEvent<unknown>) => void): Cancel;
+  on(first: unknown, second?: unknown): Cancel {
+    return this.#events.on(first as never, second as never);
   }
 
-  events(options?: IterateOptions): AsyncIterable<MessengerEvent<unknown>> {
+  events(options?: IterateOptions): AsyncIterableIterator<MessengerEvent<unknown>> {
     return this.#events.iterate(options);
   }
 
-  stop(options: StopOptions = {}): Promise<void> {
-    this.#stopping ??= this.#stop(options);
-    return this.#stopping;
+  async close(options?: StopOptions): Promise<void> {
+    const checked = checkOptions('messenger.close', options, closeChecks);
+    this.#isStopped = true;
+    await this.#ending.end(() => this.#stop(checked));
+  }
+
+  stop(options?: StopOptions): Promise<void> {
+    return this.close(options);
   }
 
   async #stop({ reason = '', drainMs = linkCloseMs }: StopOptions): Promise<void> {
     const all = [...this.#groups.values()];
     await untilOrAfter(this.#shared.clock, Promise.all(all.map((group) => groups.settled(group))), drainMs);
-    await this.#report(all);
-    await this.tracker.stop({ reason, timeoutMs: goodbyeMs });
+    await this.#reportMetrics(all);
+    await this.tracker.close({ reason, timeoutMs: goodbyeMs });
     for (const group of all) this.#end(group);
     await Promise.all([this.#links.direct.close(), this.#links.relay.close()]);
     this.#events.close();
   }
 
   /** Reports the measurements while the tracker still knows this member. Does not wait for a lost tracker. */
-  async #report(all: readonly GroupState[]): Promise<void> {
+  async #reportMetrics(all: readonly GroupState[]): Promise<void> {
     if (this.tracker.state !== 'ready') return;
     const reports = all.map((group) => groups.reportOf(group));
     while (reports.length > 0) {
@@ -307,6 +384,7 @@ class MessengerNode implements Messenger<unknown> {
         return this.#events.emit({ type: 'trouble', group: '', code, text: error.message });
       }
       case 'ticket':
+      case 'message':
     }
   }
 
@@ -316,7 +394,7 @@ class MessengerNode implements Messenger<unknown> {
    */
   #onSeen(address: Address): void {
     const now = this.#shared.clock.now();
-    const isKnown = address === this.#address || address === this.#seen?.address;
+    const isKnown = address === this.#address || isLoopback(address) || address === this.#seen?.address;
     const isSoon = this.#seen !== undefined && now - this.#seen.at < seenEveryMs;
     if (isKnown || isSoon || this.tracker.state !== 'ready' || tryParseAddress(address) === undefined) return;
     this.#seen = { address, at: now };
@@ -359,7 +437,8 @@ class MessengerNode implements Messenger<unknown> {
     groups.closeGroup(group);
   }
 
-  #find(name: string): GroupState {
+  #find(call: string, name: string): GroupState {
+    checkValue(call, 'the group', name, is.string);
     const group = this.#groups.get(name) ?? this.#groups.get(foldName(name));
     if (group === undefined) throw messengerError('MESSENGER_NOT_JOINED', { context: { group: name } });
     return group;
@@ -372,7 +451,7 @@ class MessengerNode implements Messenger<unknown> {
   }
 
   #checkRunning(): void {
-    if (this.#stopping !== undefined) throw messengerError('MESSENGER_STOPPED');
+    if (this.#isStopped) throw messengerError('MESSENGER_STOPPED');
   }
 }
 
@@ -423,19 +502,29 @@ function relayThrough(
   };
 }
 
+const textCheck = { ...is.string, wanted: 'a string, unless the messenger has a codec' };
+
 /** Without a codec, the text itself is the message. @throws GrpError MESSENGER_CODEC_BINARY, and what the codec throws */
 export function textOf(codec: Codec | undefined, message: unknown): string {
-  if (codec === undefined) return message as string;
-  const text = fromUtf8(codec.encode(message));
+  if (codec === undefined) {
+    checkValue('messenger.send', 'the message', message, textCheck);
+    return message as string;
+  }
+  const bytes = callNow('codec.encode', () => codec.encode(message));
+  checkValue('messenger.send', 'the result of codec.encode', bytes, is.bytes);
+  const text = fromUtf8(bytes);
   if (text === undefined) throw messengerError('MESSENGER_CODEC_BINARY');
   return text;
 }
 
 /** Adds the value of a text. Without one, a person wrote it, or a program with another codec. */
-export function withValue(codec: Codec | undefined, message: ChatMessage): ChatMessage<unknown> {
+export function withValue(codec: Codec | undefined, message: ChatMessage, report?: Report): ChatMessage<unknown> {
+  if (codec === undefined) return message;
   try {
-    return codec === undefined ? message : { ...message, value: codec.decode(utf8(message.text)) };
-  } catch {
+    return { ...message, value: callNow('codec.decode', () => codec.decode(utf8(message.text))) };
+  } catch (cause) {
+    // A codec must at least read what it has written.
+    if (message.isOwn) report?.(callbackError('codec.decode of an own message', cause));
     return message;
   }
 }

@@ -1,18 +1,31 @@
 import { isIP } from 'node:net';
 import {
   Keyring,
-  loggerOf,
   parseAddress,
   systemClock,
   systemRandom,
   tryParseAddress,
   type Address,
-  type AnyLogger,
+  type Closable,
+  type Listenable,
+  type OpenOptions,
 } from '@grp/core';
+import {
+  checkOptions,
+  checkValue,
+  guardedLogger,
+  is,
+  openChecks,
+  opening,
+  secret,
+  type OptionChecks,
+} from '@grp/core/edge';
 import { sealTransport } from '@grp/link';
-import { followName, nodeCrypto, tlsStreams, type TlsClientOptions } from '@grp/tracker/node';
+import { followName, nodeCrypto, storedSeed, tlsStreams, type TlsClientOptions } from '@grp/tracker/node';
 import { nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
-import type { Messenger } from './api.ts';
+import { isLoopback } from './addresses.ts';
+import type { Messenger, MessengerEvent, StopOptions } from './api.ts';
+import { commonChecks } from './checks.ts';
 import { messengerError } from './errors.ts';
 import { createMessenger, type MessengerOptions, type TypedMessengerOptions } from './messenger.ts';
 
@@ -22,38 +35,47 @@ type Given = Omit<
 >;
 
 /** Options of `openMessenger`. */
-export interface OpenMessengerOptions extends Given {
-  /** Also a logger of pino, or `console` (default: silent). */
-  readonly logger?: AnyLogger | undefined;
+export interface OpenMessengerOptions extends Given, OpenOptions {
   /** `host:port` of the tracker. Default port: 7949, as for a tracker whose node has the default base port. */
   readonly tracker: string;
-  /**
-   * `host:port` of the UDP socket. Default: a free port, on loopback if the tracker is on loopback, otherwise on all
-   * interfaces.
-   */
+  /** `host:port` of the UDP socket. Default: a free port on all interfaces. */
   readonly bind?: string | undefined;
   /** The address for other members, if it differs from `bind`. */
   readonly advertise?: string | undefined;
   /** The secret key of the member, 32 bytes. A member with the same key can use its nick again. Default: a new key. */
   readonly seed?: Uint8Array | undefined;
+  /** A folder that keeps the secret key of each nick, in place of `seed`. */
+  readonly dataDir?: string | undefined;
   /** TLS for the connection to the tracker. Without it, the connection is not encrypted. */
   readonly tls?: TlsClientOptions | undefined;
-  /** Keys that encrypt messages between members. All members need the same keys. The first one encrypts, all of them decrypt. */
-  readonly keys?: readonly Uint8Array[] | undefined;
+  /** Keys that encrypt messages between members, as base64 or bytes. The first one encrypts, all of them decrypt. */
+  readonly keys?: readonly (string | Uint8Array)[] | undefined;
 }
 
 /** The same, for messages that are values. */
 export interface OpenTypedMessengerOptions extends OpenMessengerOptions, Pick<TypedMessengerOptions, 'codec'> {}
 
 /** A messenger with its own sockets. */
-export interface OpenedMessenger<Message = string> extends AsyncDisposable {
+export interface OpenedMessenger<Message = string>
+  extends Listenable<MessengerEvent<Message>>, Closable, AsyncDisposable {
   readonly messenger: Messenger<Message>;
   readonly address: Address;
   /** Stops the messenger and closes its sockets. Idempotent. */
-  close(options?: Parameters<Messenger['stop']>[0]): Promise<void>;
+  close(options?: StopOptions): Promise<void>;
   /** Like `close()`, at the end of a block with `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
+
+const checks: OptionChecks<OpenTypedMessengerOptions> = {
+  ...commonChecks,
+  ...openChecks,
+  bind: is.string,
+  advertise: is.string,
+  seed: secret(is.bytes),
+  dataDir: is.name,
+  tls: secret(is.anything), // `tlsStreams` checks it
+  keys: secret(is.listOf(is.either(is.bytes, is.string))),
+};
 
 const trackerPort = 7_949;
 /**
@@ -82,22 +104,40 @@ export async function openMessenger<Message>(options: OpenTypedMessengerOptions)
 export async function openMessenger(
   options: OpenMessengerOptions & Partial<OpenTypedMessengerOptions>,
 ): Promise<OpenedMessenger> {
-  const { tracker: wanted, bind, advertise, seed, tls, keys, ...given } = options;
+  const { signal, ...checked } = checkOptions('openMessenger', options, checks);
+  return opening(signal, () => open(checked));
+}
+
+async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
+  const { tracker: wanted, bind, advertise, seed: ownSeed, dataDir, tls, keys: givenKeys, ...given } = options;
   const { clock = systemClock(), random = systemRandom() } = given;
-  const logger = loggerOf(given.logger);
+  const logger = guardedLogger(given.logger);
+  const keys = givenKeys?.map((key) => Buffer.from(key as string, 'base64'));
+  const keyring = keys && new Keyring({ aead: nodeAead(), random: random.fork('nonces'), keys });
+  if (ownSeed !== undefined)
+    checkValue(
+      'openMessenger',
+      'dataDir',
+      dataDir,
+      is.such('left out if seed is given', (value) => value === undefined),
+    );
+  const seed = dataDir === undefined ? ownSeed : await storedSeed(dataDir, given.nick);
+  const signer = seed && crypto.signer(seed);
   const tracker = await resolveTracker(wanted);
-  const isLocal = isLoopback(parseAddress(tracker).host);
+  const { host } = parseAddress(tracker);
+  const [everywhere, loopback] = isIP(host) === 6 ? ['[::]:0', '::1'] : ['0.0.0.0:0', '127.0.0.1'];
   const network = await openNetwork({
-    bind: bind ?? (isLocal ? '127.0.0.1:0' : isIP(parseAddress(tracker).host) === 6 ? '[::]:0' : '0.0.0.0:0'),
+    // Also beside the tracker, because members on other hosts must reach this one. They replace its loopback address by
+    // the tracker's, which is right for each of them even if this host has several.
+    bind: bind ?? everywhere,
+    advertise: advertise ?? (bind === undefined && isLoopback(tracker) ? loopback : undefined),
     connect: true,
     connectedSends,
     connectedPeersMax,
-    advertise,
     clock,
     logger,
   });
   try {
-    const keyring = keys && new Keyring({ aead: nodeAead(), random: random.fork('nonces'), keys });
     const plain = followName(network.streams, () => resolveTracker(wanted));
     const streams = tls === undefined ? plain : tlsStreams({ streams: plain, client: tls });
     const messenger = createMessenger({
@@ -110,14 +150,26 @@ export async function openMessenger(
       clock,
       random,
       transport: keyring === undefined ? network.transport : sealTransport({ transport: network.transport, keyring }),
-      ...(seed && { signer: crypto.signer(seed) }),
+      signer,
       defer: (callback) => void setImmediate(callback),
     });
-    const close: OpenedMessenger['close'] = async (how) => {
-      await messenger.stop(how);
+    const closed = messenger.closed.then(async (error) => {
       await network.close();
+      return error;
+    });
+    const close: OpenedMessenger['close'] = async (how) => {
+      await messenger.close(how);
+      await closed;
     };
-    return { messenger, address: network.self, close, [Symbol.asyncDispose]: () => close() };
+    return {
+      messenger,
+      address: network.self,
+      on: messenger.on.bind(messenger),
+      events: (how) => messenger.events(how),
+      close,
+      closed,
+      [Symbol.asyncDispose]: () => close(),
+    };
   } catch (cause) {
     await network.close();
     throw cause;
@@ -133,8 +185,4 @@ async function resolveTracker(text: string): Promise<Address> {
   if (address !== undefined) return address;
   const problem = failures[0]?.message ?? 'it has no address';
   throw messengerError('MESSENGER_TRACKER_UNKNOWN', { context: { tracker: text, problem } });
-}
-
-function isLoopback(host: string): boolean {
-  return host.startsWith('127.') || host === '::1';
 }

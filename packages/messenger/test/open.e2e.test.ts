@@ -1,0 +1,37 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { openTracker } from '@grp/tracker/node';
+import { expect, onTestFinished, test } from 'vitest';
+import { openMessenger, type OpenMessengerOptions } from '../src/index.ts';
+
+test('each option of openMessenger takes effect', async () => {
+  await using tracker = await openTracker({ bind: '127.0.0.1:0' });
+  const dataDir = mkdtempSync(join(tmpdir(), 'grp-messenger-'));
+  onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
+  const open = async (nick: string, options: Partial<OpenMessengerOptions>) => {
+    const opened = await openMessenger({ tracker: tracker.address, nick, ...options });
+    onTestFinished(() => opened.close());
+    await opened.messenger.start();
+    await opened.messenger.join('tea');
+    return opened;
+  };
+  const key = Buffer.alloc(16, 3);
+  const errors: string[] = [];
+  const ann = await open('ann', { dataDir, keys: [key], config: { textBytesMax: 16 } });
+  const bob = await open('bob', { keys: [key.toString('base64')], onError: ({ code }) => void errors.push(code) });
+  bob.on('message', () => JSON.parse('{'));
+  expect(() => ann.messenger.send('tea', 'x'.repeat(17))).toThrow('at most 16');
+  ann.messenger.send('tea', 'milk?');
+  await expect.poll(() => errors, { timeout: 10_000 }).toEqual(['CALLBACK_FAILED']);
+  await expect.poll(() => bob.messenger.group('tea').peers[0]?.path, { timeout: 10_000 }).toBe('direct');
+  await ann.close();
+  expect(await ann.closed).toBeUndefined();
+  const again = await open('ann', { dataDir, bind: '0.0.0.0:0', advertise: '127.0.0.2' });
+  expect(again.messenger.tracker.group('tea')?.view.members.at(-1)).toMatchObject({
+    role: 'owner',
+    address: expect.stringMatching(/^127\.0\.0\.2:/),
+  });
+  await expect(open('eve', { signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
+  await expect(open('eve', { key } as never)).rejects.toMatchObject({ code: 'OPTION_UNKNOWN' });
+});
