@@ -1,7 +1,7 @@
 // Raft groups, for roles of grp that run their group themselves. These names can change in any release.
 export { raftBackup } from './raft/backup.ts';
 export { Departure } from './raft/departure.ts';
-export { GroupLevel } from './raft/group-level.ts';
+export { GroupLevel } from '@grp/raft/protocol';
 export { HostedGroup } from './raft/hosted-group.ts';
 export { newcomer, type Beginning } from './raft/identity.ts';
 export { RaftHost } from './raft/raft-host.ts';

@@ -1,10 +1,13 @@
 import { defineErrors, GrpError, isRecord, parseRecord } from '@grp/core';
 import type { MembershipStep } from '@grp/raft';
 import {
+  hasValidLevels,
   isPeerFacts,
   isPeerQuestion,
   type FoundingAnswer,
   type FoundingQuestion,
+  type LevelFacts,
+  type LevelQuestion,
   type PeerFacts,
   type PeerQuestion,
   type PeerRequests,
@@ -14,12 +17,7 @@ import {
 /** The questions between nodes on the port of raft. `group` is the name with the lineage. */
 export type NodeQuestion =
   /** Which server of this group are you? */
-  | (PeerQuestion & {
-      readonly ask: 'server';
-      readonly group: string;
-      /** The sender's format level. The receiver marks its folder with it before it answers. */
-      readonly level?: number;
-    })
+  | (PeerQuestion & LevelQuestion & { readonly ask: 'server'; readonly group: string })
   /** Changes the servers of the group; for the leader. */
   | {
       readonly ask: 'change';
@@ -30,17 +28,13 @@ export type NodeQuestion =
   | { readonly ask: 'founding'; readonly group: string; readonly question: FoundingQuestion };
 
 /** The facts that a server sends about itself. */
-export interface ServerFacts extends PeerFacts, Verdict {
+export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   /** Its address for clients of the group's service. */
   readonly client: string | null;
   /** The address of its HTTP API, if hosts that reach `peer` can reach it. */
   readonly http: string | null;
   /** False: its node does not run the membership, so it answers at no seed address. */
   readonly hasSwim?: boolean;
-  /** Commit 508310f0 sends and reads this instead of `formatLevel`. Older releases send neither. */
-  readonly commandVersion?: number;
-  /** The newest format level that it reads. */
-  readonly formatLevel?: number;
 }
 
 /** The leader's answer to a change: its status, or an error. */
@@ -90,7 +84,7 @@ export function decodeQuestion(bytes: Uint8Array): NodeQuestion | undefined {
   if (!isText(value?.['group'])) return undefined;
   const { ask } = value;
   const hasValidSender = isOptional(value['from'], (from) => isRecord(from) && isAnswer.server(from));
-  if (ask === 'server' && isOptional(value['level'], isWhole) && hasValidSender && isPeerQuestion(value))
+  if (ask === 'server' && hasValidLevels(value) && hasValidSender && isPeerQuestion(value))
     return value as unknown as NodeQuestion;
   if (ask === 'change' && isOptional(value['timeoutMs'], isWhole) && isListOf(value['steps'], isStep))
     return value as unknown as NodeQuestion;
@@ -117,7 +111,7 @@ const textMax = 300;
 const isAnswer: Readonly<Record<NodeQuestion['ask'], (answer: Record<string, unknown>) => boolean>> = {
   server: (facts) =>
     [facts['client'], facts['http']].every((value) => value === null || isText(value)) &&
-    [facts['commandVersion'], facts['formatLevel']].every((value) => isOptional(value, isWhole)) &&
+    hasValidLevels(facts) &&
     isPeerFacts(facts),
   change: ({ status, error }) => isRecord(status) || (isRecord(error) && typeof error['code'] === 'string'),
   founding: ({ kind }) => typeof kind === 'string',

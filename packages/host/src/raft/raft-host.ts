@@ -1,6 +1,7 @@
 import { Readable } from 'node:stream';
 import { invariant, type Address } from '@grp/core';
-import { RaftNetwork, type Message, type RaftStatus, type StateMachine } from '@grp/raft';
+import type { Message, RaftNetwork, RaftStatus, StateMachine } from '@grp/raft';
+import { GroupLevel, JoiningNetwork, type LeveledState } from '@grp/raft/protocol';
 import { newestLevel } from '@grp/storage';
 import { levelMark } from '@grp/storage/node';
 import { text, whole, type Input } from '../api/fields.ts';
@@ -16,7 +17,6 @@ import { settlesWithin } from '../waiting.ts';
 import { raftApi } from './api.ts';
 import { raftBackup, recoveryError } from './backup.ts';
 import { followContacts, type Contacts } from './contacts.ts';
-import { GroupLevel, type LeveledState } from './group-level.ts';
 import { HostedGroup, type OpenOptions } from './hosted-group.ts';
 import { logFolder, raftStreams } from './identity.ts';
 import { askNode, decodeQuestion, encodeAnswer } from './questions.ts';
@@ -48,7 +48,7 @@ export class RaftHost {
       logger,
     };
     const ports = { ...raftStreams({ ...sealing, streams: network.streams }), clock, logger, resolve };
-    this.#network = new HostNetwork(ports, (joining, join) => {
+    this.#network = new JoiningNetwork(ports, (joining, join) => {
       const recorded = recorder === undefined ? join : recordedJoin(join, recorder);
       return this.levelOf(joining.group.replace(/\+.*$/, '')).join(joining, recorded);
     });
@@ -142,7 +142,7 @@ export class RaftHost {
       const isSuperseded = this.#groups.get(name)?.formerServers.includes(question.id ?? '') === true;
       const nobody = { id: null, client: null, http: null, wantsIn: false, hasRemovedYou: false, isSuperseded };
       const own = { node: this.#parts.name, peer: this.#parts.network.self };
-      const isMarked = group === undefined || this.levelOf(group.name).follow(question.level ?? 1);
+      const isMarked = group === undefined || this.levelOf(group.name).hear(question);
       const facts = (isMarked ? group?.factsFor(question) : undefined) ?? { ...own, ...nobody };
       return encodeAnswer({ ...facts, formatLevel: newestLevel });
     }
@@ -210,23 +210,6 @@ function raftMetrics(host: RaftHost, registry: Registry): void {
   registry.add(() => host, {
     grp_raft_dropped_total: ['Messages and streams from peers that were of no use.', (own) => own.droppedCount],
   });
-}
-
-/** A raft network whose groups send and receive through `through`. */
-class HostNetwork extends RaftNetwork {
-  readonly #through: (options: Parameters<Join>[0], join: Join) => ReturnType<Join>;
-
-  constructor(
-    ports: ConstructorParameters<typeof RaftNetwork>[0],
-    through: (options: Parameters<Join>[0], join: Join) => ReturnType<Join>,
-  ) {
-    super(ports);
-    this.#through = through;
-  }
-
-  override join(options: Parameters<Join>[0]): ReturnType<Join> {
-    return this.#through(options, (changed) => super.join(changed));
-  }
 }
 
 /** Joins a group and records each of its messages. */

@@ -1,6 +1,6 @@
 import { GrpError, sleep, type Clock } from '@grp/core';
+import type { GroupLevel } from '@grp/raft/protocol';
 import type { RoleStop, Unready } from '../ports.ts';
-import type { GroupLevel } from './group-level.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
 /** A request waits this long for a handover, which takes some milliseconds. */
@@ -34,7 +34,9 @@ export function replicatedLog<Leader extends string>(
   const { clock, leader, reads = 'lease', levels } = options;
   return {
     propose: (command: Uint8Array, { signal, timeoutMs = answerMsMax }: Asking): Promise<Uint8Array> =>
-      patiently(clock, signal, () => group.raft.propose(command, { timeoutMs: Math.min(timeoutMs, answerMsMax) })),
+      patiently(clock, signal, () =>
+        group.raft.propose(command, { timeoutMs: Math.max(0, Math.min(timeoutMs, answerMsMax)) }),
+      ),
     readBarrier: ({ signal }: Asking): Promise<void> =>
       patiently(clock, signal, () => group.raft.read(() => undefined)),
     /** Whether this server's copy contains everything that is committed now: true on a leader with a lease. */

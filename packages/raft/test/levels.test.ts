@@ -1,9 +1,8 @@
-import { type Message, type Raft, type RaftNetwork } from '@grp/raft';
 import { describe, expect, test } from 'vitest';
-import { GroupLevel } from '../src/raft/group-level.ts';
-import { heldMax } from '../src/raft/level-gate.ts';
-import { levelEntry, levelInEntry, levelReadBy, markFor, refusalToRise } from '../src/raft/level-rules.ts';
-import type { ServerFacts } from '../src/raft/questions.ts';
+import type { Message, Raft, RaftNetwork } from '../src/index.ts';
+import { GroupLevel } from '../src/level/group-level.ts';
+import { heldMax } from '../src/level/gate.ts';
+import { levelEntry, levelInEntry, levelReadBy, markFor, refusalToRise } from '../src/level/rules.ts';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 
@@ -74,7 +73,7 @@ function serverWith(peers: Record<string, Release | undefined>, { marked = 1, ro
       if (question.level !== undefined) steps.push(`tell ${id} ${question.level}`);
       const release = peers[id];
       if (release === undefined) throw new Error('no answer');
-      return { id, ...releases[release] } as ServerFacts;
+      return { id, ...releases[release] };
     },
     clock,
     logger,

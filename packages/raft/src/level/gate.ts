@@ -1,6 +1,7 @@
 import type { Cancel, Clock, Millis } from '@grp/core';
-import type { Message, ServerId } from '@grp/raft';
-import { passage } from './level-rules.ts';
+import type { Message } from '../messages.ts';
+import type { ServerId } from '../types.ts';
+import { passage } from './rules.ts';
 
 /** Messages that wait for the answer of one peer. More are dropped, and raft sends them again. */
 export const heldMax = 64;

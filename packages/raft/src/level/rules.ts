@@ -1,15 +1,33 @@
 // The format level of a raft group says which features its log may contain. These rules decide when it rises, who is kept
 // out of the group, and what the folder must contain. `docs/formats.md` lists the levels.
-import type { ServerFacts } from './questions.ts';
+
+/** What a server says about levels when it answers a question. */
+export interface LevelFacts {
+  /** Commit 508310f0 sends and reads this instead of `formatLevel`. Older releases send neither. */
+  readonly commandVersion?: number;
+  /** The newest format level that it reads. */
+  readonly formatLevel?: number;
+}
+
+/** What a question between servers says about levels. */
+export interface LevelQuestion {
+  /** The sender's format level. The receiver marks its folder with it before it answers. */
+  readonly level?: number;
+  /** The sender needs this level, and asks its leader to raise it. */
+  readonly wantedLevel?: number;
+}
+
+/** Whether these fields of a question or answer from the network are absent or valid. */
+export function hasValidLevels({ level, wantedLevel, formatLevel, commandVersion }: Record<string, unknown>): boolean {
+  const isValid = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
+  return [level, wantedLevel, formatLevel, commandVersion].every((value) => value === undefined || isValid(value));
+}
 
 /** Commit 508310f0 reads this level, but does not say so, and refuses a folder with a mark. */
 const unmarkedLevel = 2;
 
 /** The newest level that a server reads, from its answer. */
-export function levelReadBy({
-  formatLevel,
-  commandVersion,
-}: Pick<ServerFacts, 'formatLevel' | 'commandVersion'>): number {
+export function levelReadBy({ formatLevel, commandVersion }: LevelFacts): number {
   return formatLevel ?? (commandVersion === undefined ? 1 : unmarkedLevel);
 }
 
@@ -31,17 +49,21 @@ export interface LevelRefusal {
 /**
  * A level rises only if all voters and learners have said that they read it. An earlier answer of a silent server does
  * not count, because it may return with an older release. Undefined: the level may rise.
+ * @param group its name for the command `grp`; undefined: a program runs the group
  */
-export function refusalToRise(group: string, level: number, answers: readonly LevelAnswer[]): LevelRefusal | undefined {
+export function refusalToRise(
+  group: string | undefined,
+  level: number,
+  answers: readonly LevelAnswer[],
+): LevelRefusal | undefined {
   const older = answers.filter(({ reads }) => reads !== undefined && reads < level).map(({ id }) => id);
   const silent = answers.filter(({ reads }) => reads === undefined).map(({ id }) => id);
   if (older.length + silent.length === 0) return undefined;
+  const removal = (id: string): string =>
+    group === undefined ? 'raft.change' : `"grp raft remove ${id} --group ${group}"`;
   const parts = [
     ...older.map((id) => `${id} has an older release: upgrade it`),
-    ...silent.map(
-      (id) =>
-        `${id} does not answer: start it with this release, or remove it with "grp raft remove ${id} --group ${group}"`,
-    ),
+    ...silent.map((id) => `${id} does not answer: start it with this release, or remove it with ${removal(id)}`),
   ];
   return { problem: `all servers must read format level ${level}, but ${parts.join('; ')}`, isFinal: older.length > 0 };
 }

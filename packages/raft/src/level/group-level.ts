@@ -1,12 +1,21 @@
-import { causeText, defined, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
-import type { RaftNetwork, ServerId, StateMachine } from '@grp/raft';
-import { wasConnected } from '@grp/raft/protocol';
+import { causeText, defined, sleep, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
 import { newestLevel } from '@grp/storage';
-import type { LevelMark } from '@grp/storage/node';
-import type { HostedGroup } from './hosted-group.ts';
-import { LevelGate } from './level-gate.ts';
-import { levelEntry, levelInEntry, levelReadBy, markFor, refusalToRise, type LevelRefusal } from './level-rules.ts';
-import type { NodeQuestion, ServerFacts } from './questions.ts';
+import type { RaftNetwork } from '../network.ts';
+import type { Raft } from '../node.ts';
+import { wasConnected } from '../peer-requests.ts';
+import type { StateMachine } from '../state-machine.ts';
+import type { ServerId } from '../types.ts';
+import { LevelGate } from './gate.ts';
+import {
+  levelEntry,
+  levelInEntry,
+  levelReadBy,
+  markFor,
+  refusalToRise,
+  type LevelFacts,
+  type LevelQuestion,
+  type LevelRefusal,
+} from './rules.ts';
 
 /** The part of a state machine that knows format levels. */
 export interface LeveledState {
@@ -17,16 +26,19 @@ export interface LeveledState {
 }
 
 interface GroupLevelPorts {
-  readonly group: () => Pick<HostedGroup, 'name' | 'wireName' | 'raft'>;
+  readonly group: () => { readonly name: string; readonly wireName: string; readonly raft: Raft };
+  /** A program runs the group, so the command `grp` cannot change its servers (default false). */
+  readonly isEmbedded?: boolean;
   /** Undefined: all snapshots have level 1. */
   readonly state: LeveledState | undefined;
-  readonly mark: LevelMark;
+  /** `levelMark` of `@grp/storage/node`. */
+  readonly mark: { read(): number; write(level: number): void; remove(): void };
   /** Undefined: the server has no address. @throws GrpError RAFT_PEER_SILENT */
   readonly ask: (
     id: ServerId,
-    question: Extract<NodeQuestion, { ask: 'server' }>,
+    question: LevelQuestion & { readonly ask: 'server'; readonly group: string },
     timeoutMs: Millis,
-  ) => Promise<ServerFacts | undefined>;
+  ) => Promise<(LevelFacts & { readonly id: ServerId | null }) | undefined>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -38,6 +50,8 @@ const answerTimeoutMs: Millis = 1_000;
 const lookMs: Millis = 200;
 /** A snapshot that has not ended by now may have failed, so another one is requested. */
 const snapshotMs: Millis = 60_000;
+/** How long `obtain` waits for a leader that raises the level. */
+const obtainMs: Millis = 5_000;
 
 /**
  * The format level of one group on this server.
@@ -93,6 +107,37 @@ export class GroupLevel {
     return undefined;
   }
 
+  /**
+   * Like `raise`, but on any server: a follower asks its leader.
+   * @returns undefined: the log has the level, and the folder has its mark
+   */
+  async obtain(level: number): Promise<LevelRefusal | undefined> {
+    const { clock, group } = this.#ports;
+    const deadline = clock.now() + obtainMs;
+    let problem = `no leader has raised the format level to ${level}`;
+    while (this.#applied < level && this.#gate !== undefined && clock.now() < deadline) {
+      try {
+        const { role, leader } = group().raft.status();
+        const refusal = await (role === 'leader' ? this.raise(level) : this.#refusalOfPeers(level));
+        if (refusal !== undefined) return refusal;
+        if (role !== 'leader' && leader !== undefined)
+          await this.#levelReadBy(leader, { wantedLevel: level }, answerTimeoutMs);
+      } catch (cause) {
+        problem = causeText(cause); // the server is starting, or the leader has changed
+      }
+      if (this.#applied < level) await sleep(clock, lookMs);
+    }
+    if (this.#applied < level) return { problem, isFinal: false };
+    return this.follow(level) ? undefined : { problem: 'this server cannot write to its data folder', isFinal: false };
+  }
+
+  /** Acts on the question of a peer. False: as `follow`. */
+  hear({ level = 1, wantedLevel = 1 }: LevelQuestion): boolean {
+    // The peer finds out by itself if the level does not rise.
+    if (wantedLevel <= newestLevel) this.raise(wantedLevel).catch(() => {});
+    return this.follow(level);
+  }
+
   /** Takes over the level of a peer. False: this server must not get its entries yet, because the folder has no mark. */
   follow(level: number): boolean {
     if (level === 1 || level > newestLevel) return true;
@@ -117,11 +162,13 @@ export class GroupLevel {
       },
       snapshot: () => machine.snapshot(),
       restore: (piece, position) => {
-        machine.restore(piece, position);
-        if (!position.isLast) return;
-        this.#snapshotLevel = state?.level() ?? 1;
-        this.#applied = 1;
-        this.#noteState(this.#snapshotLevel, 0);
+        const restoring = machine.restore(piece, position);
+        if (position.isLast) {
+          this.#snapshotLevel = state?.level() ?? 1;
+          this.#applied = 1;
+          this.#noteState(this.#snapshotLevel, 0);
+        }
+        return restoring;
       },
       ...defined({ inPieces: machine.inPieces }),
       ...(machine.query && { query: machine.query.bind(machine) }),
@@ -170,16 +217,11 @@ export class GroupLevel {
   }
 
   async #raise(level: number): Promise<LevelRefusal | undefined> {
-    const { raft, name } = this.#ports.group();
-    const { role, id: self, configuration } = raft.status();
-    // If this server has the level, all have agreed. A follower asks, too, because its leader may be the older server.
-    if (this.#level < level) {
-      const ids = new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners]);
-      ids.delete(self);
-      const ask = async (id: ServerId) => ({ id, reads: await this.#levelReadBy(id, {}, answerTimeoutMs) });
-      const refusal = refusalToRise(name, level, await Promise.all([...ids].map(ask)));
-      if (refusal !== undefined) return refusal;
-    }
+    const { raft } = this.#ports.group();
+    const { role, id: self } = raft.status();
+    // A follower asks, too, because its leader may be the older server.
+    const refusal = await this.#refusalOfPeers(level);
+    if (refusal !== undefined) return refusal;
     if (role === 'leader' && !this.#reach(level))
       return { problem: `${self} cannot write to its data folder; its log says why`, isFinal: false };
     // A follower's proposal fails with the name of the leader. If it has just become the leader, level 1 changes nothing.
@@ -187,8 +229,19 @@ export class GroupLevel {
     return undefined;
   }
 
+  async #refusalOfPeers(level: number): Promise<LevelRefusal | undefined> {
+    if (this.#level >= level) return undefined; // all have agreed
+    const { raft, name } = this.#ports.group();
+    const { id: self, configuration } = raft.status();
+    const ids = new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners]);
+    ids.delete(self);
+    const ask = async (id: ServerId) => ({ id, reads: await this.#levelReadBy(id, {}, answerTimeoutMs) });
+    const answers = await Promise.all([...ids].map(ask));
+    return refusalToRise(this.#ports.isEmbedded === true ? undefined : name, level, answers);
+  }
+
   /** Asks a server for the newest level that it reads. Undefined: it does not answer. */
-  async #levelReadBy(id: ServerId, told: { readonly level?: number }, timeoutMs: Millis): Promise<number | undefined> {
+  async #levelReadBy(id: ServerId, told: LevelQuestion, timeoutMs: Millis): Promise<number | undefined> {
     const { ask, group } = this.#ports;
     try {
       const facts = await ask(id, { ask: 'server', group: group().wireName, ...told }, timeoutMs);
