@@ -1,6 +1,7 @@
 import { listText, nodeOfServer, plural } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import type { ClusterModel } from './cluster-state.ts';
+import { timesOf, waitsAfter, waitsIn, type GroupFact, type MemberFact, type Wait } from './group-waits.ts';
 import { logName } from './services.ts';
 import { outagesOf, type Downtime, type LeaderReport, type Outage } from './outages.ts';
 import { number, record, records, text, type Json } from './read.ts';
@@ -23,15 +24,8 @@ export interface Incident {
 }
 
 type Fact =
-  | {
-      readonly kind: 'suspect' | 'down' | 'back' | 'lost';
-      readonly at: number;
-      readonly by: string;
-      readonly node: string;
-      /** The node was stopped on purpose. */
-      readonly isStop?: boolean;
-    }
-  | { readonly kind: 'blocked' | 'unblocked'; readonly at: number; readonly by: string }
+  | MemberFact
+  | GroupFact
   /** Without reasons, the node is ready. */
   | { readonly kind: 'ready'; readonly at: number; readonly by: string; readonly reasons: readonly string[] }
   | RoleFact;
@@ -89,6 +83,8 @@ export class IncidentLog {
   readonly #waiting = new Map<string, number>();
   /** The logs of the cluster. A history can also have those of roles that no node has any more. */
   #logs: readonly string[] | undefined;
+  /** The name of the group of the role gms. */
+  #group = 'default';
   /** The times in which nodes say that they did not run. */
   #downtimes: (Downtime & Pick<Span, 'kind'>)[] = [];
   /** For each node, the last time up to which its own history is known. */
@@ -116,6 +112,7 @@ export class IncidentLog {
   look({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, now: number): void {
     const by = rows.find(({ isSelf }) => isSelf)?.name ?? '';
     if (raft.length > 0) this.#logs = raft.map(({ name }) => name);
+    this.#group = rows.find(({ group }) => group !== undefined)?.group?.group ?? this.#group;
     const missed: Fact[] = [];
     for (const { name, state, changedAt, group, reach, silentSince } of rows) {
       if (reach === 'ok') this.#heardAt.set(name, now);
@@ -184,19 +181,31 @@ export class IncidentLog {
     const outages = [...roles].flatMap(([group, reports]) =>
       outagesOf(reports, downtimes).map((outage) => ({ ...outage, group, cause: causeOf(outage, failures) })),
     );
-    return { facts, failures, sides, roles, outages };
+    const all = waitsIn(facts.filter((fact) => fact.kind !== 'role' && fact.kind !== 'ready'));
+    const waits = new Map(
+      failures.map((failure, index) => {
+        const [from, until] = [failure[0].startedAt, failures[index + 1]?.[0].startedAt ?? Infinity];
+        const begun = all.filter((wait) => wait.from >= from - beforeMs && wait.from < until - beforeMs);
+        const failed = failure.filter(({ node }) => sides.get(failure)?.failed.includes(node));
+        return [failure, waitsAfter(failed, begun)];
+      }),
+    );
+    return { facts, failures, sides, roles, outages, waits };
   }
 
-  /** When each log could not commit, and when nodes did not work. */
+  /** When each log could not commit, when the group took no messages, and when nodes did not work. */
   lanes(): readonly Lane[] {
-    const { facts, sides, roles, outages } = this.#conclude();
+    const { facts, sides, roles, outages, waits } = this.#conclude();
     const services = [...roles].flatMap(([group, reports]): Lane | [] => {
       const knownSince = reports.find(({ leader }) => leader !== undefined)?.at;
-      const spans = outages
-        .filter((outage) => outage.group === group)
-        .map((outage): Span => ({ kind: isLong(outage) ? 'outage' : 'election', from: outage.from, to: outage.to }));
+      const spans = outages.filter((outage) => outage.group === group).map(spanOf);
       return knownSince === undefined ? [] : { of: 'service', name: logName(group), knownSince, spans };
     });
+    const viewedAt = facts.find(({ kind }) => kind === 'view' || kind === 'blocked')?.at;
+    if (viewedAt !== undefined) {
+      const spans = timesOf([...waits.values()].flat()).map(spanOf);
+      services.push({ of: 'service', name: `the group ${this.#group}`, knownSince: viewedAt, spans });
+    }
     const own = this.#downtimes.map(({ node: name, kind, from, to }) => ({ name, kind, from, to }));
     const told = [...sides].flatMap(([failure, { failed, others }]) =>
       failure
@@ -217,23 +226,22 @@ export class IncidentLog {
 
   /** The incidents, newest first. */
   incidents(): readonly Incident[] {
-    const { facts, failures, sides, roles, outages } = this.#conclude();
-    const incidents = failures.flatMap((members, index): Incident | [] => {
+    const { facts, failures, sides, roles, outages, waits } = this.#conclude();
+    const incidents = failures.flatMap((members): Incident | [] => {
       const [{ startedAt }] = members;
       const isStop = members.every((member) => member.isStop);
-      if (isStop && !outages.some((outage) => outage.cause === members && isLong(outage))) return [];
+      const waited = waits.get(members) ?? [];
+      if (isStop && ![...outages.filter(({ cause }) => cause === members), ...waited].some(isLong)) return [];
       const { failed, others } = sides.get(members) ?? { failed: [], others: [] };
       const backAt = Math.max(...members.map((member) => member.backAt ?? Infinity));
       const logs = [...roles].flatMap(([group, [first]]) => ((first?.at ?? 0) < downAtOf(members) ? group : []));
-      const until = failures[index + 1]?.[0].startedAt ?? Infinity;
-      const waits = groupSentence(facts, failed, { from: startedAt - beforeMs, until: until - beforeMs });
       return {
         title: titleOf(failed.toSorted(byName), others.toSorted(byName), { isOver: backAt < Infinity, isStop }),
         nodes: failed.toSorted(byName),
         startedAt,
         downAt: downAtOf(members),
         backAt: backAt === Infinity ? undefined : backAt,
-        effects: [...waits, ...logSentences(logs, outages, members)],
+        effects: [...groupSentence(waited), ...logSentences(logs, outages, members)],
       };
     });
     const alone = outages.filter((outage) => outage.cause === undefined && isLong(outage)).map(outageIncident);
@@ -249,8 +257,12 @@ function downAtOf(failure: Failure): number {
   return Math.max(...failure.map(({ downAt }) => downAt ?? 0));
 }
 
-function isLong({ from, to = Infinity }: Outage): boolean {
+function isLong({ from, to = Infinity }: Pick<Span, 'from' | 'to'>): boolean {
   return to - from >= electionMs;
+}
+
+function spanOf({ from, to }: Pick<Span, 'from' | 'to'>): Span {
+  return { kind: isLong({ from, to }) ? 'outage' : 'election', from, to };
 }
 
 /** The failure that began nearest to an outage, if they began at about the same time. */
@@ -279,10 +291,14 @@ function factOf(by: string, event: Json, at: number): Fact | undefined {
       if (type === 'leave') return { kind: 'down', at, by: '', node, isStop: true };
       return type === 'alive' || type === 'join' ? { kind: 'back', at, by, node } : undefined;
     }
-    case 'gms':
+    case 'gms': {
+      const leader = records(record(event['view'])['members'])[0];
+      if (type === 'view') return { kind: type, at, by, leader: text(leader?.['name']) };
       // A sender that is too fast waits, too, and that is no failure.
-      if (type === 'blocked' && event['reason'] !== 'flow') return { kind: type, at, by };
+      if (type === 'blocked' && event['reason'] !== 'flow')
+        return { kind: type, at, by, isMinority: event['reason'] === 'minority' };
       return type === 'unblocked' ? { kind: type, at, by } : undefined;
+    }
     case 'raft': {
       if (type !== 'role') return undefined;
       const leader = nodeOfServer(text(event['leader']));
@@ -403,28 +419,12 @@ function sidesOf(failure: Failure): Sides {
   return near.length < far.length ? { failed: near, others: far } : { failed: far, others: near };
 }
 
-/** The longest time for which a surviving member took no messages, if it began in this time. */
-function groupSentence(
-  facts: readonly Fact[],
-  failed: readonly string[],
-  { from, until }: { readonly from: number; readonly until: number },
-): readonly string[] {
-  const since = new Map<string, number>();
-  let longest: number | undefined;
-  for (const fact of facts) {
-    // A member that ends does not tell that it no longer waits.
-    if (fact.kind === 'lost' || fact.kind === 'down') since.delete(fact.node);
-    if ((fact.kind !== 'blocked' && fact.kind !== 'unblocked') || failed.includes(fact.by)) continue;
-    const began = since.get(fact.by);
-    if (fact.kind === 'blocked') {
-      if (fact.at >= from && fact.at < until) since.set(fact.by, began ?? fact.at);
-    } else if (began !== undefined) {
-      longest = Math.max(longest ?? 0, fact.at - began);
-      since.delete(fact.by);
-    }
-  }
-  if (since.size > 0) return [`Messages to the group still wait at ${listText([...since.keys()].toSorted(byName))}.`];
-  return longest === undefined || longest < 50 ? [] : [`Messages to the group waited for ${spanText(longest)}.`];
+/** The longest time for which a surviving member took no messages. */
+function groupSentence(waits: readonly Wait[]): readonly string[] {
+  const waiting = waits.flatMap(({ by, to }) => (to === undefined ? by : []));
+  if (waiting.length > 0) return [`Messages to the group still wait at ${listText(waiting.toSorted(byName))}.`];
+  const longest = waits.reduce((most, { from, to = from }) => Math.max(most, to - from), 0);
+  return longest < 50 ? [] : [`Messages to the group waited for ${spanText(longest)}.`];
 }
 
 /** What a failure meant for writes, in a sentence for all logs with the same fate. */

@@ -122,6 +122,43 @@ test('while a majority is missing, the card says that writes wait', () => {
   expect(incident?.effects).toEqual(['Messages to the group still wait at n1.', 'No writes to the chat: no leader.']);
 });
 
+const absent = (cause: string, forMs: number) => ({ noun: 'node', type: 'absent', cause, forMs });
+const gms = (type: string, reason?: string) => ({ noun: 'gms', type, reason });
+const view = (...names: string[]) => ({
+  noun: 'gms',
+  type: 'view',
+  view: { members: names.map((name) => ({ name })) },
+});
+const groupSpans = (log: IncidentLog) => log.lanes().find(({ name }) => name === 'the group default')?.spans;
+
+test('the outage of a group stays in the history when the member that waited is restarted, too', () => {
+  const log = logOf(
+    [0, 'a', view('a', 'b', 'c')],
+    [10_000, 'a', swim('down', 'b')],
+    [10_000, 'a', swim('down', 'c')],
+    [10_000, 'a', gms('blocked', 'minority')],
+    [30_000, 'a', absent('stop', 5_000)],
+  );
+  expect(log.incidents()).toMatchObject([{ nodes: ['b', 'c'], effects: ['Messages to the group waited for 20 s.'] }]);
+  expect(groupSpans(log)).toEqual([{ kind: 'outage', from: start + 10_000, to: start + 30_000 }]);
+});
+
+test.each([
+  ['the leader', 'a', 'outage', 10_000, '1.2 s'],
+  ['another member', 'd', 'election', 11_000, '0.2 s'],
+])('when %s freezes, the wait of the group is told from its true start', (_, frozen, kind, fromMs, length) => {
+  const log = logOf(
+    ...['b', 'c'].flatMap((name): Event[] => [
+      [0, name, view('a', 'b', 'c', 'd')],
+      [11_000, name, gms('blocked', 'flush')],
+      [11_200, name, gms('unblocked')],
+    ]),
+    [20_000, frozen, absent('pause', 10_000)],
+  );
+  expect(log.incidents()).toMatchObject([{ effects: [`Messages to the group waited for ${length}.`] }]);
+  expect(groupSpans(log)).toEqual([{ kind, from: start + fromMs, to: start + 11_200 }]);
+});
+
 test('a node that was down before the page was opened has a card, and a missed return ends it', () => {
   const log = new IncidentLog();
   const look = (status: string, changedMs: number, nowMs: number) => {
@@ -238,7 +275,6 @@ test('an outage whose end the page has missed ends with the next state of the cl
 });
 
 const servers = ['n1', 'n2', 'n3'];
-const absent = (cause: string, forMs: number) => ({ noun: 'node', type: 'absent', cause, forMs });
 const told = (afterMs: number, event: object, nodes = servers): readonly Event[] =>
   nodes.map((node) => [afterMs, node, event]);
 const cards = (...events: readonly Event[]) =>
