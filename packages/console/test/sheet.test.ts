@@ -25,6 +25,13 @@ test('the first page has each lesson once, and each has its questions', () => {
   expect(questionsOf(topics, catalogue as never)).toHaveLength(labLessons.length + course.length);
 });
 
+test('a printed question names the level for which it is asked', () => {
+  const topics = chapters.flatMap((chapter) => chapter.topics);
+  const printed = questionsOf(topics, makeCatalogue());
+  for (const { name, variant } of labLessons)
+    expect(printed.find((question) => question.name === name)?.text).toContain(`Level ${variant}.`);
+});
+
 test('the first choice stays, and words and a run are added to it', () => {
   const first = withAnswer(emptySheet, { question: 'order', chosen: 1, right: 2 });
   const again = withAnswer(first, { question: 'order', chosen: 2, right: 2 });

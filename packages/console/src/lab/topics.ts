@@ -18,9 +18,13 @@ export function questionsOf(topics: readonly Topic[], catalogue: Catalogue): rea
       return course.map((step, index) => ({ ...step, name: nameOfStep(index), text: step.question }));
     const lesson = catalogue.find((one) => one.name === name);
     if (lesson === undefined) return [];
-    const { question, guess } = lesson;
-    return [{ name, title, text: `${question} ${guess.question}`, options: guess.options }];
+    return [{ name, title, text: textOf(lesson, lesson.guess.question), options: lesson.guess.options }];
   });
+}
+
+/** The answer depends on the level, and on paper nothing else shows it. */
+function textOf({ question, level }: Catalogue[number], guess: string): string {
+  return `Level ${level}. ${question} ${guess}`;
 }
 
 /** The question as it was when somebody answered it. Undefined: this release does not know it. */
@@ -30,7 +34,7 @@ export function questionFor({ question, chosen, edition }: Answer, catalogue: Ca
   if (found === undefined || chosen === undefined || edition !== undefined) return found;
   if (lesson.name !== question || lesson.kind !== 'group') return found;
   const { guess } = lessonOf(catalogue, 'gms2-crash');
-  return { ...found, text: `${lesson.question} ${guess.question}`, options: guess.options };
+  return { ...found, text: textOf(lesson, guess.question), options: guess.options };
 }
 
 /** All lessons, in the order of teaching. */
