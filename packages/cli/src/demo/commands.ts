@@ -7,7 +7,7 @@ import { Flags } from '../frame/oclif.ts';
 import { command, GrpCommand } from '../frame/base.ts';
 import { bringDown, killClusterNow } from '../cluster/control.ts';
 import { readState } from '../cluster/state.ts';
-import { type Judgement, actNames, tellerOf } from './stage.ts';
+import { type Judgement, actNames, fitted, tellerOf } from './stage.ts';
 import type { Story } from './story.ts';
 import { cliError, invocation } from '../frame/errors.ts';
 import { toggle } from '../frame/flags.ts';
@@ -71,7 +71,12 @@ function conclude(
   if (kept !== undefined) grp.print(`\n${keptText(kept, http)}`);
   if (broken.length === 0) {
     grp.print(`\n${grp.colours.green(`All guarantees held, in ${Math.round(seconds)} s.`)}`);
-    grp.print(`Open next, in a browser: ${invocation()} lab open raft (stop a leader and see who takes over)`);
+    grp.print(
+      fitted(
+        `Open next, in a browser: ${invocation()} lab open raft (stop a leader and see who takes over)`,
+        grp.terminal.width,
+      ),
+    );
   }
   const ok = broken.length === 0;
   const report = document('grp.demo.report/1', {

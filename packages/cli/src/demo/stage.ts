@@ -1,6 +1,6 @@
 import { membersText, timeText, type MembersDocument } from '@grp/node/api';
 import type { GrpCommand } from '../frame/base.ts';
-import type { Progress } from '../frame/output.ts';
+import { terminalOf, textWidth, type Progress } from '../frame/output.ts';
 import { depthOf, swatch } from '../wall/terminal.ts';
 
 /** A measured value without a promise. */
@@ -51,8 +51,25 @@ export function holds(what: string, isTrue: boolean): Judgement {
  */
 export const actNames = ['group', 'job', 'chat', 'files', 'talk'] as const;
 
+const indent = '   ';
+
+/**
+ * Breaks a text between words, so that it fits a terminal. Colours take no room. Without a width, as for a pipe, each
+ * line stays whole.
+ */
+export function fitted(text: string, width: number | undefined, first = '', further = first): string {
+  const lines: string[] = [];
+  for (const word of text.split(' ')) {
+    const last = lines.at(-1);
+    if (last === undefined) lines.push(first + word);
+    else if (width === undefined || textWidth(`${last} ${word}`) <= width) lines[lines.length - 1] = `${last} ${word}`;
+    else lines.push(further + word);
+  }
+  return lines.join('\n');
+}
+
 /** Shows the story as it happens. */
-export function tellerOf(grp: GrpCommand, progress: Progress) {
+export function tellerOf(grp: Pick<GrpCommand, 'colours' | 'terminal' | 'print'>, progress: Progress) {
   const { bold } = grp.colours;
   const depth = depthOf(process.stdout, !grp.colours.isColorSupported);
   let chapters = 0;
@@ -61,9 +78,14 @@ export function tellerOf(grp: GrpCommand, progress: Progress) {
     grp.print(text);
   };
   return {
-    chapter: (text: string) => print(`${chapters === 0 ? '' : '\n'}${bold(`${++chapters}. ${text}`)}`),
-    line: (text: string) => print(`   ${text}`),
-    members: (list: MembersDocument) => print(membersText(list, grp.terminal).replaceAll(/^/gm, '   ')),
+    chapter: (text: string) =>
+      print(`${chapters === 0 ? '' : '\n'}${bold(fitted(text, grp.terminal.width, `${++chapters}. `, indent))}`),
+    line: (text: string) => print(fitted(text, grp.terminal.width, indent)),
+    members: (list: MembersDocument) => {
+      const { colours, width } = grp.terminal;
+      const narrower = terminalOf({ colours, width: width && width - indent.length });
+      print(membersText(list, narrower).replaceAll(/^/gm, indent));
+    },
     /** One row for each node, with its last colours, oldest first. */
     colours: (rows: readonly { readonly node: string; readonly colours: readonly string[] }[]) => {
       if (depth === 1) print('   (Two letters stand for one colour.)');
