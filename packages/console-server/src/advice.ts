@@ -64,7 +64,7 @@ export function addAdvice(command: string, rows: Rows): Advice {
   const [, name] = /--group (\S+)/.exec(command) ?? [];
   const server = rows.find(({ raft }) => raft.some(({ group, role }) => group === name && role === 'leader'))?.http;
   return {
-    todo: command.startsWith('grp raft add ') ? 'Add it:' : 'On its host, run:',
+    todo: 'Add it:',
     commands: [server === undefined ? command : `${command} --node ${new URL(server).host}`],
   };
 }

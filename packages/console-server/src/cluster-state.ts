@@ -1,4 +1,4 @@
-import { nodeOfServer } from '@grp/core';
+import { defined, nodeOfServer } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import { number, record, records, text, texts, type Json } from './read.ts';
 
@@ -45,6 +45,8 @@ export interface Reason {
   /** The kind of the reason; empty if the node has an earlier version. */
   readonly code: string;
   readonly words: string;
+  /** The command that helps, with which `words` end. */
+  readonly command?: string;
   /** Since when, in wall-clock ms. */
   readonly since: number | undefined;
   /** It is normal for a short time, for instance after the start of the node. */
@@ -326,8 +328,15 @@ function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): reado
     const isNew = uptimeMs < startMs || (told !== undefined && now - told < briefMs[kind]);
     const since = told && (Math.abs(aheadMs) < 5_000 ? told : told - aheadMs);
     const words = text(one['reason'], 'it is not ready');
-    return { role, code, words, since, isBrief: isNew && role !== 'disk' && code !== 'damage' };
+    const command = text(one['command']) || commandOfOlderNode(code, words);
+    const isBrief = isNew && role !== 'disk' && code !== 'damage';
+    return { role, code, words, since, isBrief, ...defined({ command }) };
   });
+}
+
+/** Nodes that do not send the field `command` have it only at the end of these two reasons. */
+function commandOfOlderNode(code: string, words: string): string | undefined {
+  return code === 'not-added' || code === 'other-group' ? /: (grp .+)$/.exec(words)?.[1] : undefined;
 }
 
 function groupOf(node: Json): GroupPart | undefined {

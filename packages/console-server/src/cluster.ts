@@ -116,7 +116,7 @@ export class ClusterView {
     const answer = await (channel === undefined
       ? overHttp()
       : this.#eitherWay(peer, overHttp, async () => ({ ...(await channel.ask(peer, path, timeoutMs)), http: null })));
-    if (answer.reach !== 'ok') return { ...node, ...answer };
+    if (answer.reach !== 'ok') return { ...node, http: answer.http, reach: answer.reach, reason: answer.reason };
     const { documents = {} } = answer.document;
     return { ...node, http: answer.http, reach: 'ok', documents: documents as ClusterNode['documents'] };
   }
@@ -152,7 +152,7 @@ export class ClusterView {
 /** Some older releases answer `/v1/cluster/self` with an error, although they work. */
 async function askAnyRelease(ask: AskPeer, path: string, options: AskOptions): Promise<PeerAnswer> {
   const answer = await ask(path, options);
-  const isOld = answer.reach === 'failed' && /^it answered (?:404|500)$/.test(answer.reason);
+  const isOld = answer.reach === 'failed' && (answer.status === 404 || answer.status === 500);
   if (!isOld || path.split('?', 1)[0] !== '/v1/cluster/self') return answer;
   const documents = await documentsOneByOne(async (one) => {
     const found = await ask(one, options);

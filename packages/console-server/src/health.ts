@@ -310,12 +310,11 @@ function reasonFindings(rows: Rows, { raft, rows: all }: ClusterModel): readonly
       .map((reason) => ({ row, ...reason })),
   );
   return [...groupBy(found, ({ role, code, words }) => `${role} ${code} ${words}`).values()].map((same) => {
-    const [{ row, role, code, words }] = same as [(typeof found)[number]];
+    const [{ row, role, code, words, command }] = same as [(typeof found)[number]];
     const [level, effect, todo] = Object.hasOwn(reasonRules, code) ? reasonRules[code as NotReadyCode] : unready;
     const names = same.map((one) => one.row.name);
     const since = earliest(same.map((one) => one.since));
-    // Some reasons end with the command that helps.
-    const [, why = words, command] = /^(.*?): (grp .+)$/.exec(words) ?? [];
+    const why = command === undefined ? words : words.replace(`: ${command}`, '');
     const what = `${listText(names)} ${is(names)} ${effect(role)}`;
     const given = code === 'not-added' ? addAdvice(command ?? '', all) : { commands: [command ?? ''] };
     const advice = command === undefined ? reasonAdvice(row, code, todo) : given;

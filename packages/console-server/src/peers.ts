@@ -111,7 +111,12 @@ export type PeerAnswer =
    * `silent`: no answer in time. `refused`: the connection was refused. `denied`: the node has another token. `unseen`:
    * its process runs, but tells nothing.
    */
-  | { readonly reach: 'silent' | 'refused' | 'denied' | 'unseen' | 'failed'; readonly reason: string };
+  | {
+      readonly reach: 'silent' | 'refused' | 'denied' | 'unseen' | 'failed';
+      readonly reason: string;
+      /** The HTTP status of an answer that was no document. */
+      readonly status?: number;
+    };
 
 export interface AskOptions {
   readonly url: string;
@@ -214,7 +219,9 @@ async function ask(
 export function answerOf(status: number, text: string): PeerAnswer {
   if (status === 401 || status === 403) return { reach: 'denied', reason: 'it wants another token' };
   const document = status === 200 ? parseRecord(text) : undefined;
-  return document === undefined ? { reach: 'failed', reason: `it answered ${status}` } : { reach: 'ok', document };
+  return document === undefined
+    ? { reach: 'failed', reason: `it answered ${status}`, status }
+    : { reach: 'ok', document };
 }
 
 function failure(cause: Error, isLate: boolean): PeerAnswer {

@@ -189,6 +189,18 @@ function unready(
   return node(name, {}, { 'node.status': status });
 }
 
+test.each([
+  ['in a field', { reason: 'it has another group', command: 'grp node set-aside --data-dir d --group kv' }],
+  ['only in words, as 0.1.0 does', { reason: 'it has another group: grp node set-aside --data-dir d --group kv' }],
+])('a node names the command that helps %s', (_, told) => {
+  const notReady = [{ role: 'kv', code: 'other-group', since: startedAt, ...told }];
+  const n2 = node('n2', {}, { 'node.status': { startedAt, uptimeMs: 600_000, ready: false, notReady } });
+  expect(healthOf(clusterModel({ nodes: [node('n1'), n2, node('n10')] }))[0]).toMatchObject({
+    why: expect.stringMatching(/has another group\.?$/),
+    commands: ['grp node set-aside --data-dir d --group kv'],
+  });
+});
+
 test('the console has a rule for every reason of /readyz', () => {
   expect(Object.keys(reasonRules).toSorted()).toEqual([...notReadyCodes].toSorted());
 });

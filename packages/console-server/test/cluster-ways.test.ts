@@ -2,7 +2,7 @@
 import { systemClock, type Address } from '@grp/core';
 import { expect, test } from 'vitest';
 import { ClusterView } from '../src/cluster.ts';
-import type { PeerAnswer } from '../src/peers.ts';
+import { answerOf, type PeerAnswer } from '../src/peers.ts';
 
 const ok: PeerAnswer = { reach: 'ok', document: { documents: { 'node.status': { name: 'bob' } } } };
 const failure = (reach: Exclude<PeerAnswer['reach'], 'ok'>, reason = ''): PeerAnswer => ({ reach, reason });
@@ -47,7 +47,7 @@ test('only the way that works is asked again, until it fails', async () => {
 
 test('an older release that cannot send its documents together is asked for each', async () => {
   const status: PeerAnswer = { reach: 'ok', document: { name: 'bob' } };
-  const http = (path: string) => (path === '/v1/node/status' ? status : failure('failed', 'it answered 500'));
+  const http = (path: string) => (path === '/v1/node/status' ? status : answerOf(500, ''));
   const { bob } = view({ http, channel: () => failure('unseen') });
   expect(await bob()).toMatchObject({ reach: 'ok', documents: { 'node.status': { name: 'bob' } } });
 });

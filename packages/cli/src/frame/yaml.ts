@@ -6,6 +6,12 @@ const plainNull = /^(?:null|Null|NULL|~|)$/;
 /** Quotes with which word processors and chats replace plain ones. */
 const curlyQuotes = /^[“”„‟«»‘’‚‛].*[“”„‟«»‘’‚‛]$/su;
 
+/** Where the first problem of a file is, and whether quotes around the value of this line may end it. */
+export interface ProblemPlace {
+  readonly line: number;
+  readonly mayNeedQuotes: boolean;
+}
+
 /**
  * Parses a settings file. All values are strings, as written, or null if they are missing.
  * @param text without a byte-order mark
@@ -14,7 +20,7 @@ const curlyQuotes = /^[“”„‟«»‘’‚‛].*[“”„‟«»‘’‚
  */
 export async function readSettings(
   text: string,
-  invalid: (problem: string) => Error,
+  invalid: (problem: string, place?: ProblemPlace) => Error,
 ): Promise<Record<string, unknown>> {
   const { LineCounter, parseDocument, visit } = await import('yaml');
   const lineCounter = new LineCounter();
@@ -22,18 +28,20 @@ export async function readSettings(
   const source = text.replaceAll(/[\u00A0\u202F]/g, ' ');
   const document = parseDocument(source, { schema: 'failsafe', lineCounter, logLevel: 'error' });
   const [error] = document.errors;
-  if (error !== undefined) throw invalid(syntaxProblem(source, error));
-  const problems: string[] = [];
+  if (error !== undefined) throw invalid(...syntaxProblem(source, error));
+  const problems = new Map<string, ProblemPlace>();
   visit(document, {
     Scalar(_, node) {
       if (typeof node.value !== 'string' || node.type !== 'PLAIN') return;
       const { line } = lineCounter.linePos(node.range?.[0] ?? 0);
       if (plainNull.test(node.source ?? '')) node.value = null;
-      else if (curlyQuotes.test(node.value)) problems.push(`line ${line} has typographic quotes: write " or '`);
-      else if (/(?:^|\s)\/\//.test(node.value)) problems.push(`line ${line} has a comment after //: write # instead`);
+      else if (curlyQuotes.test(node.value))
+        problems.set(`line ${line} has typographic quotes: write " or '`, { line, mayNeedQuotes: false });
+      else if (/(?:^|\s)\/\//.test(node.value))
+        problems.set(`line ${line} has a comment after //: write # instead`, { line, mayNeedQuotes: true });
     },
   });
-  if (problems.length > 0) throw invalid([...new Set(problems)].join('; '));
+  if (problems.size > 0) throw invalid([...problems.keys()].join('; '), [...problems.values()][0]);
   let table: unknown;
   try {
     // Aliases are bounded, so that ten lines cannot grow to gigabytes.
@@ -46,6 +54,13 @@ export async function readSettings(
 }
 
 /** The parser names the broken rule. This text names the mistake instead. */
-function syntaxProblem(text: string, { message }: YAMLError): string {
-  return foreignNotation(text) ?? message.split('\n', 1)[0]?.replace(/:$/, '') ?? message;
+function syntaxProblem(text: string, { message, code, linePos }: YAMLError): [string, ProblemPlace] {
+  const foreign = foreignNotation(text);
+  if (foreign === undefined) {
+    const mayNeedQuotes = code !== 'DUPLICATE_KEY' && code !== 'TAB_AS_INDENT';
+    return [message.split('\n', 1)[0]?.replace(/:$/, '') ?? message, { line: linePos?.[0].line ?? 0, mayNeedQuotes }];
+  }
+  const lines = text.split('\n');
+  const index = lines.findIndex((line) => foreignNotation(line) !== undefined);
+  return [foreign, { line: index + 1, mayNeedQuotes: !/[“”„‟]/.test(lines[index] ?? '') }];
 }

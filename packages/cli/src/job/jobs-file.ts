@@ -1,6 +1,6 @@
 import { causeText, isRecord } from '@grp/core';
 import { checkJob, type JobOptions } from '@grp/jobs';
-import { readSettings } from '../frame/yaml.ts';
+import { readSettings, type ProblemPlace } from '../frame/yaml.ts';
 import { cliError } from '../frame/errors.ts';
 import { readTextFile } from '../frame/input.ts';
 import { nearest } from '../frame/values.ts';
@@ -26,7 +26,9 @@ const keys = ['command', 'on', ...Object.keys(jobFlags)];
 export async function readJobsFile(file: string): Promise<readonly CommandJob[]> {
   const invalid = (problems: string): Error => cliError('CLI_JOBS_INVALID', { context: { file, problems } });
   const lines = (await readTextFile(file)).split(/\r?\n/);
-  const table = await readSettings(withQuotes(lines).join('\n'), (problem) => invalid(explained(problem, lines)));
+  const table = await readSettings(withQuotes(lines).join('\n'), (problem, place) =>
+    invalid(place === undefined ? problem : explained(problem, place, lines)),
+  );
   const problems: string[] = [];
   const jobs: CommandJob[] = [];
   for (const [name, given] of Object.entries(table)) {
@@ -129,8 +131,7 @@ function typedCommand(value: string): string | undefined {
 }
 
 /** Adds the job to a problem of the syntax, and the quotes that it needs. Values are not shown, because of passwords. */
-function explained(problem: string, lines: readonly string[]): string {
-  const number = Number(/\bline (\d+)/.exec(problem)?.[1] ?? 0);
+function explained(problem: string, { line: number, mayNeedQuotes }: ProblemPlace, lines: readonly string[]): string {
   const line = lines[number - 1];
   if (line === undefined) return problem;
   const jobIndent = indentOf(lines.find(isContent) ?? '');
@@ -138,7 +139,7 @@ function explained(problem: string, lines: readonly string[]): string {
   const job = /^\s*["']?([\w.-]+)["']?:/.exec(head ?? '')?.[1];
   if (job === undefined) return problem;
   const key = /\b(cron(?=: +[*@])|command|hook): +\S/.exec(line)?.[1];
-  const needsQuotes = key !== undefined && !/must be unique|typographic|[Tt]abs/.test(problem);
+  const needsQuotes = key !== undefined && mayNeedQuotes;
   const advice = needsQuotes ? `; put the whole value in quotes, as in ${key}: '…', and write each ' in it twice` : '';
   return `job ${job}: ${problem}${advice}`;
 }

@@ -1,8 +1,8 @@
-import { groupBy } from '@grp/core/compat';
 import { useSignal } from '@preact/signals';
 import type { NodeSummary } from '@grp/node/api';
 import { Fragment, type JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
+import { sameProblems } from '../../src/live/problems.ts';
 import { stopText } from '../../src/live/stop-text.ts';
 import { bytesText, durationText, whenText } from '../../src/words.ts';
 import { StateSign } from '../icons.tsx';
@@ -81,7 +81,7 @@ function NodeLine({ node, isOpen, onOpen }: NodeLineProps): JSX.Element {
           {stateWords[state]}
         </span>
         {reason !== '' && state !== 'down' && state !== 'left' && <div class="faint">{reason}</div>}
-        {[...groupBy(problems, ({ words }) => words.replace(/^metadata: /, ''))].map(([words, same]) => (
+        {[...sameProblems(problems)].map(([words, same]) => (
           <div key={words} class={same.every(({ isBrief }) => isBrief) ? 'faint' : 'why'}>
             {same.some(({ role }) => role === 'node') ? '' : `${same.map(({ role }) => role).join(', ')}: `}
             {words}
