@@ -23,6 +23,7 @@ const tasks = {
     ['oxfmt', '--check', '.'],
     ['oxlint', '--deny-warnings'],
     ['turbo', 'boundaries'],
+    ['node', ...sources, 'scripts/import-rules.ts'],
     ['node', ...sources, 'scripts/proto.ts', '--check'],
     ['tsc', '-p', 'tsconfig.json'],
     ['tsc', '-p', 'scripts/tsconfig.oldest.json'],
