@@ -29,7 +29,7 @@ test('a printed question names the level for which it is asked', () => {
   const topics = chapters.flatMap((chapter) => chapter.topics);
   const printed = questionsOf(topics, makeCatalogue());
   for (const { name, variant } of labLessons)
-    expect(printed.find((question) => question.name === name)?.text).toContain(`Level ${variant}.`);
+    expect(printed.find((question) => question.name === name)?.text).toContain(` ${variant}. `);
 });
 
 test('the first choice stays, and words and a run are added to it', () => {

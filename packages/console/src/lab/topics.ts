@@ -23,8 +23,8 @@ export function questionsOf(topics: readonly Topic[], catalogue: Catalogue): rea
 }
 
 /** The answer depends on the level, and on paper nothing else shows it. */
-function textOf({ question, level }: Catalogue[number], guess: string): string {
-  return `Level ${level}. ${question} ${guess}`;
+function textOf({ kind, question, level }: Catalogue[number], guess: string): string {
+  return `${kind === 'group' ? 'Level' : 'Rule:'} ${level}. ${question} ${guess}`;
 }
 
 /** The question as it was when somebody answered it. Undefined: this release does not know it. */
