@@ -66,6 +66,8 @@ const beforeMs = 5_000;
 const lostMs = 30_000;
 /** The servers record a shorter wait too roughly to give a number. It is a normal election. */
 const electionMs = 1_000;
+/** A node notes this often that it runs. */
+const pulseMs = 1_000;
 /** An answer can be older than an event by less than this. */
 const staleMs = 5_000;
 
@@ -186,11 +188,21 @@ export class IncidentLog {
       failures.map((failure, index) => {
         const [from, until] = [failure[0].startedAt, failures[index + 1]?.[0].startedAt ?? Infinity];
         const begun = all.filter((wait) => wait.from >= from - beforeMs && wait.from < until - beforeMs);
-        const failed = failure.filter(({ node }) => sides.get(failure)?.failed.includes(node));
+        const failed = failure
+          .filter(({ node }) => sides.get(failure)?.failed.includes(node))
+          .map((absence) => ({ ...absence, startedAt: this.#lastSignOf(absence) }));
         return [failure, waitsAfter(failed, begun)];
       }),
     );
     return { facts, failures, sides, roles, outages, waits };
+  }
+
+  /** When a node is last known to have run. It counts a pause only from the first pulse that it has missed. */
+  #lastSignOf({ node, startedAt }: Absence): number {
+    const pause = this.#downtimes.find(
+      (one) => one.node === node && one.isPause && Math.abs(one.from - startedAt) <= pulseMs,
+    );
+    return pause === undefined ? startedAt : pause.from - pulseMs;
   }
 
   /** When each log could not commit, when the group took no messages, and when nodes did not work. */
@@ -292,8 +304,8 @@ function factOf(by: string, event: Json, at: number): Fact | undefined {
       return type === 'alive' || type === 'join' ? { kind: 'back', at, by, node } : undefined;
     }
     case 'gms': {
-      const leader = records(record(event['view'])['members'])[0];
-      if (type === 'view') return { kind: type, at, by, leader: text(leader?.['name']) };
+      const leader = text(record(event['view'])['leader']).replace(/#\d+$/, '');
+      if (type === 'view') return { kind: type, at, by, leader };
       // A sender that is too fast waits, too, and that is no failure.
       if (type === 'blocked' && event['reason'] !== 'flow')
         return { kind: type, at, by, isMinority: event['reason'] === 'minority' };

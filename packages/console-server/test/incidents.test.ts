@@ -124,16 +124,12 @@ test('while a majority is missing, the card says that writes wait', () => {
 
 const absent = (cause: string, forMs: number) => ({ noun: 'node', type: 'absent', cause, forMs });
 const gms = (type: string, reason?: string) => ({ noun: 'gms', type, reason });
-const view = (...names: string[]) => ({
-  noun: 'gms',
-  type: 'view',
-  view: { members: names.map((name) => ({ name })) },
-});
+const view = (leader: string) => ({ noun: 'gms', type: 'view', view: { id: 3, leader: `${leader}#1000` } });
 const groupSpans = (log: IncidentLog) => log.lanes().find(({ name }) => name === 'the group default')?.spans;
 
 test('the outage of a group stays in the history when the member that waited is restarted, too', () => {
   const log = logOf(
-    [0, 'a', view('a', 'b', 'c')],
+    [0, 'a', view('a')],
     [10_000, 'a', swim('down', 'b')],
     [10_000, 'a', swim('down', 'c')],
     [10_000, 'a', gms('blocked', 'minority')],
@@ -144,20 +140,23 @@ test('the outage of a group stays in the history when the member that waited is 
 });
 
 test.each([
-  ['the leader', 'a', 'outage', 10_000, '1.2 s'],
+  ['the leader', 'a', 'outage', 9_000, '2.2 s'],
   ['another member', 'd', 'election', 11_000, '0.2 s'],
-])('when %s freezes, the wait of the group is told from its true start', (_, frozen, kind, fromMs, length) => {
-  const log = logOf(
-    ...['b', 'c'].flatMap((name): Event[] => [
-      [0, name, view('a', 'b', 'c', 'd')],
-      [11_000, name, gms('blocked', 'flush')],
-      [11_200, name, gms('unblocked')],
-    ]),
-    [20_000, frozen, absent('pause', 10_000)],
-  );
-  expect(log.incidents()).toMatchObject([{ effects: [`Messages to the group waited for ${length}.`] }]);
-  expect(groupSpans(log)).toEqual([{ kind, from: start + fromMs, to: start + 11_200 }]);
-});
+])(
+  'when %s freezes, the wait of the group counts from the last sign that messages could go on',
+  (_, frozen, kind, fromMs, length) => {
+    const log = logOf(
+      ...['b', 'c'].flatMap((name): Event[] => [
+        [0, name, view('a')],
+        [11_000, name, gms('blocked', 'flush')],
+        [11_200, name, gms('unblocked')],
+      ]),
+      [20_000, frozen, absent('pause', 10_000)],
+    );
+    expect(log.incidents()).toMatchObject([{ effects: [`Messages to the group waited for ${length}.`] }]);
+    expect(groupSpans(log)).toEqual([{ kind, from: start + fromMs, to: start + 11_200 }]);
+  },
+);
 
 test('a node that was down before the page was opened has a card, and a missed return ends it', () => {
   const log = new IncidentLog();
