@@ -7,5 +7,4 @@ export { newcomer, type Beginning } from './raft/identity.ts';
 export { RaftHost } from './raft/raft-host.ts';
 export { lifecycleOf, overloaded, replicatedLog } from './raft/replicated-log.ts';
 export type { ServerAddresses } from './raft/server-directory.ts';
-export { levelEntry, levelInEntry } from './raft/level-rules.ts';
 export { encodeAnswer } from './raft/questions.ts';
