@@ -512,9 +512,6 @@ importers:
       '@grp/swim-server':
         specifier: workspace:^
         version: link:../swim-server
-      '@grp/transport-udp':
-        specifier: workspace:^
-        version: link:../transport-udp
 
   packages/jobs:
     dependencies:

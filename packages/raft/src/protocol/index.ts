@@ -7,7 +7,7 @@ export type { FoundingInput, FoundingMemory, FoundingOptions, FoundingPeer } fro
 export type { FoundingQuestion, FoundingRound, FoundingRules } from '../founding.ts';
 export { GroupLevel, type LeveledState } from '../level/group-level.ts';
 export { JoiningNetwork } from '../level/joining-network.ts';
-export { hasValidLevels, type LevelFacts, type LevelQuestion } from '../level/rules.ts';
+export { hasValidLevels, levelEntry, levelInEntry, type LevelFacts, type LevelQuestion } from '../level/rules.ts';
 export { MemoryStorage } from '../memory-storage.ts';
 export type { Message } from '../messages.ts';
 export { movedSteps } from '../node.ts';
