@@ -2,6 +2,28 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 
+/** What a text imports, also as a type or later: packages by name, and files by their path from the root. */
+function importsOf(file: string, text: string): readonly string[] {
+  return [...text.matchAll(/\b(?:from |import[ (])'([^']+)'/g)].map(([, target = '']) =>
+    target.startsWith('.') ? posix.join(file, '..', target) : target,
+  );
+}
+
+/** Circles among these files, each as `a → b → a`. The linter does not see those that go through `import()`. */
+export function importCircles(texts: ReadonlyMap<string, string>): readonly string[] {
+  const circles: string[] = [];
+  const done = new Set<string>();
+  const visit = (file: string, way: readonly string[]): void => {
+    if (way.includes(file)) circles.push([...way.slice(way.indexOf(file)), file].join(' → '));
+    else if (!done.has(file)) {
+      for (const next of new Set(importsOf(file, texts.get(file) ?? ''))) visit(next, [...way, file]);
+      done.add(file);
+    }
+  };
+  for (const file of texts.keys()) visit(file, []);
+  return circles;
+}
+
 /** What is wrong with the imports of a file, such as `packages/kv/src/index.ts`. */
 export function importProblems(file: string, text: string): readonly string[] {
   const [, owner, folder] = file.split('/');
@@ -11,8 +33,7 @@ export function importProblems(file: string, text: string): readonly string[] {
       return problem(
         'Make no exception: import through an entry such as /internal, or move the helper to @grp/testkit.',
       );
-    const target = /\b(?:from |import[ (])'([^']+)'/.exec(line)?.[1] ?? '';
-    const path = target.startsWith('.') ? posix.join(file, '..', target) : target;
+    const [path = ''] = importsOf(file, line);
     const imported = /^(?:packages|@grp)\/([^/]+)/.exec(path)?.[1];
     if (imported === 'cli' && owner !== 'cli') return problem('No package may import cli. Start the command instead.');
     if (imported === 'testkit' && folder === 'src') return problem('@grp/testkit is for tests, and is not published.');
@@ -23,9 +44,11 @@ export function importProblems(file: string, text: string): readonly string[] {
 if (import.meta.main) {
   const root = join(import.meta.dirname, '..');
   const files = globSync('packages/*/{src,page,lib,bin,test,bench,examples}/**/*.{ts,tsx,js,mjs}', { cwd: root });
-  const problems = files.flatMap((file) =>
-    importProblems(file.replaceAll('\\', '/'), readFileSync(join(root, file), 'utf8')),
-  );
+  const texts = new Map(files.map((file) => [file.replaceAll('\\', '/'), readFileSync(join(root, file), 'utf8')]));
+  const problems = [
+    ...[...texts].flatMap(([file, text]) => importProblems(file, text)),
+    ...importCircles(texts).map((circle) => `These files import each other: ${circle}`),
+  ];
   for (const problem of problems) process.stderr.write(`${problem}\n`);
   if (problems.length > 0) process.exitCode = 1;
 }

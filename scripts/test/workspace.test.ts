@@ -1,7 +1,7 @@
 import { globSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { importProblems } from '../import-rules.ts';
+import { importCircles, importProblems } from '../import-rules.ts';
 import { readManifest } from '../packages.ts';
 
 const packages = join(import.meta.dirname, '..', '..', 'packages');
@@ -32,3 +32,14 @@ test.each([
   ['packages/kv/src/a.ts', from('./client/kv.ts')],
   ['packages/kv/test/a.ts', from('@grp/testkit/free-ports')],
 ])('%s may have %s', (file, text) => expect(importProblems(file, text)).toEqual([]));
+
+test('a circle is found also through types and later imports, and two ways to one file are none', () => {
+  const texts = new Map([
+    ['src/a.ts', from('./b.ts') + from('./deep/c.ts')],
+    ['src/b.ts', "export { c } from './deep/c.ts';"],
+    ['src/deep/c.ts', from('@grp/core')],
+  ]);
+  expect(importCircles(texts)).toEqual([]);
+  texts.set('src/deep/c.ts', "await import('../a.ts');");
+  expect(importCircles(texts)).toEqual(['src/a.ts → src/b.ts → src/deep/c.ts → src/a.ts']);
+});
