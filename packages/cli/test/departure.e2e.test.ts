@@ -1,8 +1,7 @@
 // Nodes that come and go, as an operator sees it: `--join`, `node check-stop`, `node retire` and `node set-aside`.
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePorts } from '../src/cluster/up.ts';
 import { runGrp } from './support/process.ts';
@@ -17,12 +16,6 @@ async function start(options: Omit<NodeOptions, 'roles'>): Promise<Node> {
 
 async function untilReady(...nodes: readonly Node[]): Promise<void> {
   await expect.poll(() => nodes.flatMap((node) => node.status().notReady)).toEqual([]);
-}
-
-async function temporaryFolder(): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), 'grp-departure-'));
-  onTestFinished(() => rm(folder, { recursive: true, force: true }));
-  return folder;
 }
 
 async function addresses(count: number): Promise<readonly string[]> {
