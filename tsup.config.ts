@@ -1,6 +1,6 @@
 // `tsup` in the folder of a package builds its JavaScript.
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { defineConfig, type Options } from 'tsup';
 import { compact, licencesIn, target } from './scripts/bundles.ts';
 import { settingReasons } from './scripts/setting-reasons.ts';
@@ -8,7 +8,7 @@ import { settingReasons } from './scripts/setting-reasons.ts';
 interface Manifest {
   readonly exports?: Readonly<Record<string, string | Readonly<Record<string, string>>>>;
   readonly grp?: {
-    /** Sources, besides the exported ones, that are loaded by name. */
+    /** Sources, besides the exported ones, that `package.json` or `bin` names. */
     readonly programs?: readonly string[];
     /** Only for the command. Package → the source that exports it, which becomes a file with all of the package. */
     readonly bundles?: Readonly<Record<string, string>>;
@@ -28,7 +28,7 @@ mkdirSync('dist'); // the licences can be ready before the first file
 export default defineConfig([
   {
     ...shared,
-    entry: placed([...exported, ...(grp.programs ?? [])]),
+    entry: placed([...exported, ...(grp.programs ?? []), ...programsByUrl()]),
     format: 'esm',
     sourcemap: true,
     skipNodeModulesBundle: true,
@@ -43,6 +43,25 @@ export default defineConfig([
     esbuildPlugins: [{ name: 'write-licences', setup: writeLicences }],
   })),
 ]);
+
+/**
+ * Sources that are started by their URL, such as workers: `new URL('./worker.ts', import.meta.url)`. Built code lies
+ * directly in `dist`, so only a file directly in `src` finds them at the same relative URL.
+ */
+function programsByUrl(): readonly string[] {
+  return globSync('src/**/*.ts').flatMap((file) =>
+    Array.from(
+      readFileSync(file, 'utf8').matchAll(/new URL\(\s*'([^']+\.[cm]?[jt]s)',\s*import\.meta\.url/g),
+      ([, url = '']) => {
+        if (dirname(file) !== 'src' || !/^\.\/.*\.ts$/.test(url))
+          throw new Error(
+            `${file}: ${url} would be missing when installed. Name its source, in a file directly in src.`,
+          );
+        return `./src/${url.slice(2)}`;
+      },
+    ),
+  );
+}
 
 /** Each file gets the place below `dist` that it has below `src`. */
 function placed(files: readonly string[]): Record<string, string> {

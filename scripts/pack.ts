@@ -103,7 +103,12 @@ async function writeStandalone(root: string, to: string, libraries: readonly str
   const entries = exportedPaths(root).filter(({ name }) => libraries.includes(name.split('/')[0] ?? ''));
   const placed = placeDependencies(folders);
   const scripts = [
-    ...folders.flatMap((folder) => globSync(join(folder, 'dist', '{*,*/index}.js'))),
+    // Every built script, because workers and other programs are started by their path.
+    ...folders.flatMap((folder) =>
+      filesIn(folder)
+        .filter((name) => name.startsWith(`dist${sep}`) && name.endsWith('.js') && !name.startsWith(page))
+        .map((name) => join(folder, name)),
+    ),
     ...placed.filter(({ manifest }) => isLoadedByName(manifest.name)).flatMap(({ source }) => scriptsIn(source)),
   ];
   const unbundled = placed.map(({ manifest }) => manifest.name).filter((name) => !bundled.includes(name));
@@ -188,11 +193,13 @@ const ownFiles: ReadonlySet<string> = new Set([
 ]);
 const page = join('dist', 'console') + sep;
 
-function filesIn(folder: string): readonly string[] {
-  return readdirSync(folder, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath, entry.name).slice(folder.length + 1))
-    .filter((name) => !name.split(sep).includes('node_modules') && basename(name) !== 'tsconfig.json');
+/** The files of a package. It does not enter the folders of other packages or of tools, which can change meanwhile. */
+function filesIn(folder: string, below = ''): readonly string[] {
+  return readdirSync(join(folder, below), { withFileTypes: true }).flatMap((entry) => {
+    if (entry.name === 'node_modules' || entry.name === 'tsconfig.json' || entry.name.startsWith('.')) return [];
+    if (entry.isDirectory()) return filesIn(folder, join(below, entry.name));
+    return entry.isFile() ? [join(below, entry.name)] : [];
+  });
 }
 
 /** Each of these becomes one file with all that it needs. */

@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /**
@@ -11,31 +12,39 @@ export function isBusy(roles: readonly string[]): boolean {
   return roles.some((role) => busyRoles.includes(role));
 }
 
-/** The folder with the built files. Sources use them in `npm test`, because they start in half the time. */
-const built = import.meta.url.endsWith('.ts') ? process.env['TEST_BUILT'] && '../dist' : '.';
+const isSource = import.meta.url.endsWith('.ts');
+/** Sources start the built files in `npm test`, because these start in half the time. */
+const startsBuilt = !isSource || Boolean(process.env['TEST_BUILT']);
 // Node before 22.18 needs the last one.
 const sourceFlags = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', '--experimental-strip-types'];
 
 /** The arguments with which Node runs the plain node process: from sources, or as built. */
 export function nodeEntry(): readonly string[] {
-  return built ? [pathOf(`${built}/node-main.js`)] : [...sourceFlags, pathOf('./node-main.ts')];
+  return entryOf(new URL('./node-main.ts', import.meta.url));
 }
 
 /** The arguments with which Node runs one worker of `grp gms workers --level`. */
 export function workerEntry(): readonly string[] {
-  return built ? [pathOf(`${built}/wall/worker-main.js`)] : [...sourceFlags, pathOf('./wall/worker-main.ts')];
+  return entryOf(new URL('./wall/worker-main.ts', import.meta.url));
 }
 
 /** The arguments with which Node runs the command line itself. */
 export function cliEntry(): readonly string[] {
-  return built ? [pathOf('../bin/run.js')] : [...sourceFlags, pathOf('../bin/dev.ts')];
+  const bin = fileURLToPath(new URL('../bin', import.meta.url));
+  return startsBuilt ? [join(bin, 'run.js')] : [...sourceFlags, join(bin, 'dev.ts')];
 }
 
 /** The built file with the hooks for the module loader. */
 export function hooksUrl(): URL {
-  return new URL('role-hooks.js', import.meta.url);
+  return builtOf(new URL('./role-hooks.ts', import.meta.url));
 }
 
-function pathOf(file: string): string {
-  return fileURLToPath(new URL(file, import.meta.url));
+function entryOf(source: URL): readonly string[] {
+  return startsBuilt ? [fileURLToPath(builtOf(source))] : [...sourceFlags, fileURLToPath(source)];
+}
+
+/** The build finds each source that is named by a URL, and gives it the same place in `dist`. */
+function builtOf(source: URL): URL {
+  const name = source.href.slice(new URL('.', import.meta.url).href.length).replace(/\.ts$/, '.js');
+  return new URL(`../dist/${name}`, import.meta.url);
 }
