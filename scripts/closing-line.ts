@@ -1,35 +1,57 @@
-import type { Reporter, SerializedError, TestModule } from 'vitest/node';
+import type { Reporter, SerializedError, TestModule, TestRunEndReason } from 'vitest/node';
 
 const slowFiles = 10;
 
 /**
  * Ends a run with what its reader looks for: the files that take longest, the tests that passed at the second try
- * only, with the first error of each, and the plain line that scripts can read, `N passed, N failed`.
- * With `GRP_NO_RETRY=1`, such a test counts as failed, also if it asks for further tries itself.
+ * only, everything that failed, each with its first error, and the plain line that scripts can read,
+ * `N passed, N failed`. The exit code is 0 only if that line has no failure.
+ * With `GRP_NO_RETRY=1`, a test that needed a second try counts as failed.
  */
 export default class ClosingLine implements Reporter {
-  onTestRunEnd(modules: readonly TestModule[], errors: readonly SerializedError[]): void {
-    const count = { passed: 0, failed: errors.length, skipped: 0, pending: 0 };
+  onTestRunEnd(modules: readonly TestModule[], errors: readonly SerializedError[], reason?: TestRunEndReason): void {
+    const count = { passed: 0, skipped: 0 };
+    const failed = errors.map((error) => entry('outside any test', [error]));
     const repeated: string[] = [];
     for (const module of modules) {
-      count.failed += module.errors().length;
+      const file = module.relativeModuleId;
+      const failedBefore = failed.length;
+      if (module.errors().length > 0) failed.push(entry(file, module.errors()));
+      for (const suite of module.children.allSuites())
+        if (suite.errors().length > 0) failed.push(entry(`${file} > ${suite.fullName}`, suite.errors()));
       for (const test of module.children.allTests()) {
-        count[test.result().state]++;
-        const [why] = test.result().errors ?? [];
-        if (test.diagnostic()?.flaky === true)
-          repeated.push(`${module.relativeModuleId} > ${test.fullName}\n  ${why?.message.split('\n', 1)[0]}`);
+        const { state, errors: why } = test.result();
+        const name = `${file} > ${test.fullName}`;
+        if (state === 'failed') failed.push(entry(name, why));
+        else if (state === 'pending') failed.push(entry(name, [{ message: 'It has not ended.' }]));
+        else count[state]++;
+        if (test.diagnostic()?.flaky === true) repeated.push(entry(name, why));
       }
+      if (!module.ok() && failed.length === failedBefore) failed.push(entry(file, []));
     }
-    if (process.env['GRP_NO_RETRY'] && repeated.length > 0) {
+    if (process.env['GRP_NO_RETRY']) {
       count.passed -= repeated.length;
-      count.failed += repeated.length;
-      process.exitCode = 1;
+      failed.push(...repeated);
     }
-    if (modules.length > slowFiles) process.stdout.write(`\nSlowest files:\n${slowest(modules).join('\n')}\n`);
-    if (repeated.length > 0) process.stdout.write(`\nPassed at the second try only:\n${repeated.join('\n')}\n`);
+    if (failed.length === 0 && (reason === 'failed' || reason === 'interrupted'))
+      failed.push(
+        entry('the run', [{ message: reason === 'failed' ? 'See the lines above.' : 'It was interrupted.' }]),
+      );
+    if (failed.length > 0) process.exitCode ||= 1;
+    if (modules.length > slowFiles) section('Slowest files', slowest(modules));
+    section('Passed at the second try only', repeated);
+    section('Failed', failed);
     const skipped = count.skipped > 0 ? `, ${count.skipped} skipped` : '';
-    process.stdout.write(`\n${count.passed} passed, ${count.failed} failed${skipped}\n`);
+    process.stdout.write(`\n${count.passed} passed, ${failed.length} failed${skipped}\n`);
   }
+}
+
+function entry(name: string, errors: readonly { readonly message: string }[] = []): string {
+  return `${name}\n  ${errors[0]?.message.split('\n', 1)[0]?.slice(0, 300) ?? 'It names no error.'}`;
+}
+
+function section(title: string, lines: readonly string[]): void {
+  if (lines.length > 0) process.stdout.write(`\n${title}:\n${lines.join('\n')}\n`);
 }
 
 function slowest(modules: readonly TestModule[]): string[] {
