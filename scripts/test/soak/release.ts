@@ -6,7 +6,7 @@
 // STEP: links, clone, tarball, git, library, pnpm, examples, readmes, versions. Each Node runs with the first npm, and the first Node with each
 // further npm.
 // These steps try the last release (or COMMIT) against today's packages, once: old-settings accepts every setting that it accepted,
-// old-readmes runs the programs of its READMEs, old-tests its tests that use only public names (those whose path matches REGEX).
+// old-readmes runs the programs of its READMEs, old-tests its tests (those whose path matches REGEX).
 // One JSON document on stdout, progress on stderr. Exit code 0, or 8 when something does not work; 2: usage.
 import { execFileSync } from 'node:child_process';
 import {

@@ -8,10 +8,11 @@ import {
   readdirSync,
   readFileSync,
   realpathSync,
+  rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { basename, dirname, join, relative, resolve } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { publicPackages } from '../../../packages.ts';
 import { meantDifferences } from './meant-differences.ts';
@@ -48,15 +49,13 @@ interface Entry {
   /** Such as `@grp/dfs/node`. */
   readonly name: string;
   readonly source: string;
-  readonly built: string;
 }
 
 function entriesOf(root: string): readonly Entry[] {
   return publicPackages(root).flatMap(({ folder, manifest: { name, exports = {} } }) =>
     Object.entries(exports).flatMap(([path, target]) => {
-      const { '@grp/source': source, default: built } = target as Partial<Record<string, string>>;
-      if (source === undefined || built === undefined) return [];
-      return [{ name: name + path.slice(1), source: join(folder, source), built: join(folder, built) }];
+      const { '@grp/source': source } = target as Partial<Record<string, string>>;
+      return source === undefined ? [] : [{ name: name + path.slice(1), source: join(folder, source) }];
     }),
   );
 }
@@ -110,17 +109,23 @@ function refusal(settings: Settings | undefined, given: object): string | undefi
   }
 }
 
-/** Whether a test and its helpers reach the sources only through the entries of packages. */
-function usesOnlyPublicNames(test: string, entries: ReadonlySet<string>): boolean {
-  const files = new Set([test]);
-  for (const file of files) {
-    if (entries.has(file) || !existsSync(file)) continue;
-    if (!/\/(?:test|examples)\//.test(file)) return false;
-    const code = readFileSync(file, 'utf8').replaceAll(/^import type [^;]*;/gm, '');
-    for (const [, path = ''] of code.matchAll(/(?:from |\b(?!URL)\w+\()'(\.[^']+\.tsx?)'/g))
-      files.add(resolve(dirname(file), path));
+/**
+ * Replaces each source file of a release by today's file at the same place, and each entry by today's entry. A file that
+ * has no successor stays, and imports today's files.
+ */
+function replaceSources(root: string, release: string): void {
+  const today = new Map(entriesOf(root).map(({ name, source }) => [name, source]));
+  const successors = new Map([
+    ...globSync('packages/*/src/**/*.ts', { cwd: release }).map(
+      (file) => [join(release, file), join(root, file)] as const,
+    ),
+    ...entriesOf(release).map(({ name, source }) => [source, today.get(name) ?? ''] as const),
+  ]);
+  for (const [source, successor] of successors) {
+    if (!existsSync(successor)) continue;
+    rmSync(source);
+    symlinkSync(successor, source);
   }
-  return true;
 }
 
 interface TestReport {
@@ -136,7 +141,7 @@ interface TestReport {
 }
 
 /**
- * Runs those tests of a release that use only public names. Each entry of its packages is replaced by today's built one.
+ * Runs the tests of a release's packages with today's sources and today's command.
  * @param options.only runs the files whose path matches this regular expression
  * @throws Error with the tests that fail, except those of `meantDifferences`
  */
@@ -146,17 +151,14 @@ export async function checkTests(
   { commit, only = '' }: { readonly commit: string; readonly only?: string | undefined },
 ): Promise<string> {
   linkDependencies(root, release, root);
-  const entries = entriesOf(release);
-  const sources = new Set(entries.map(({ source }) => source));
   const meant = meantDifferences[commit.slice(0, 7)] ?? [];
   const titles = meant.flatMap(({ title }) => title?.replaceAll(/[^\w ]/g, '\\$&') ?? []);
   const tests = publicPackages(release)
     .flatMap(({ folder }) => globSync(join(folder, 'test/**/*.test.ts')))
-    .filter((file) => new RegExp(only).test(file) && usesOnlyPublicNames(file, sources))
+    .filter((file) => new RegExp(only).test(file))
     .filter((file) => !meant.some((one) => one.title === undefined && file.endsWith(one.file)))
     .map((file) => relative(release, file));
-  const today = new Map(entriesOf(root).map(({ name, built }) => [name, built]));
-  for (const { name, source } of entries) writeFileSync(source, `export * from '${today.get(name)}';\n`);
+  replaceSources(root, release);
   // With these, a package would find itself by its name, and not today's.
   for (const { folder, manifest } of publicPackages(release))
     writeFileSync(join(folder, 'package.json'), JSON.stringify({ ...manifest, exports: undefined }));
@@ -168,7 +170,7 @@ export async function checkTests(
     ...(titles.length > 0 && { testNamePattern: `^(?!.*(?:${titles.join('|')}))` }),
     env: { TEST_BUILT: '1', TEST_GRP: JSON.stringify([join(root, 'packages/cli/bin/run.js')]) },
     experimental: { viteModuleRunner: false, nodeLoader: false },
-    execArgv: ['--disable-warning=ExperimentalWarning'],
+    execArgv: ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'],
     disableConsoleIntercept: true,
     maxWorkers: 2,
     retry: process.env['GRP_NO_RETRY'] ? 0 : 1,
