@@ -23,6 +23,8 @@ export async function runCli(given: readonly string[], { root, pjson }: CliOptio
   const argv = await wordsFirst(given);
   // A starting node must not end when logs are rotated. Later it has its own listener.
   if (argv[0] === 'node' && argv[1] === 'start') process.on('SIGHUP', ignore);
+  // These load oclif's plugins, which would warn of Node.js 20 although they work there.
+  if (['completion', 'autocomplete', 'help'].includes(argv[0] ?? '')) process.env['OCLIF_DISABLE_ENGINE_WARNING'] = '1';
   const restoreColours = colourChoice(argv);
   const exitCodeBefore = process.exitCode;
   process.exitCode = undefined;
