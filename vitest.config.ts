@@ -7,10 +7,6 @@ const sources = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarn
 // Node.js loads the modules itself. Vite would make each use of an import a call, which costs 15 % in simulations.
 const native = { experimental: { viteModuleRunner: false, nodeLoader: false }, execArgv: sources };
 
-// How tests start the command `grp` as a process: `npm test` has built it, which saves a third of each start.
-const grp = process.env['TEST_BUILT'] ? ['packages/cli/bin/run.js'] : [...sources, 'packages/cli/bin/dev.ts'];
-const entry = join(import.meta.dirname, grp.pop() as string);
-
 export default defineConfig({
   resolve: { conditions },
   ssr: { resolve: { conditions, externalConditions: conditions } },
@@ -41,14 +37,15 @@ export default defineConfig({
           ...native,
           include: ['packages/*/test/**/*.e2e.test.ts', 'scripts/test/**/*.e2e.test.ts'],
           pool: 'forks',
+          globalSetup: './scripts/test-run.ts',
+          setupFiles: './scripts/test-file.ts',
           env: {
-            TEST_GRP: JSON.stringify([...grp, entry]),
             // Processes that run from sources start in two thirds of the time.
             NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/compiled'),
           },
           maxWorkers: 5,
           isolate: false, // as above
-          retry: process.env['CI'] && !process.env['GRP_NO_RETRY'] ? 1 : 0, // the last lines of a run name each test that needed it
+          retry: process.env['GRP_NO_RETRY'] ? 0 : 1, // the last lines of a run name each test that needed it
           testTimeout: 120_000,
           hookTimeout: 60_000,
           expect: { poll: { timeout: 60_000, interval: 100 } },

@@ -1,5 +1,7 @@
-import { readFileSync } from 'node:fs';
 import { freePorts } from '@grp/testkit/free-ports';
+import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join } from 'node:path';
 
 /** A program of a README. */
 interface ReadmeProgram {
@@ -62,4 +64,23 @@ export async function withFreePorts(code: string): Promise<string> {
   return code.replaceAll(/:(\d+)/g, (found, port: string) =>
     named.includes(port) ? `:${free[named.indexOf(port)]}` : found,
   );
+}
+
+/** Makes a temporary project in which programs can import our packages, and all that these import or are tested with. */
+export function projectForPrograms(): string {
+  const root = dirname(import.meta.dirname);
+  const folder = mkdtempSync(join(tmpdir(), 'grp-programs-'));
+  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }\n');
+  const link = (name: string, source: string): void => {
+    const target = join(folder, 'node_modules', name);
+    mkdirSync(dirname(target), { recursive: true });
+    if (!existsSync(target)) symlinkSync(source, target);
+  };
+  link('@types/node', join(root, 'node_modules/@types/node'));
+  for (const own of globSync(join(root, 'packages/*'))) {
+    link(`@grp/${basename(own)}`, own);
+    for (const name of globSync('{[a-z]*,@*/*}', { cwd: join(own, 'node_modules') }))
+      link(name, join(own, 'node_modules', name));
+  }
+  return folder;
 }

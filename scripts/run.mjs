@@ -53,9 +53,9 @@ if (task === undefined || !Object.hasOwn(tasks, task))
 
 // How hints spell the command, for whoever types it through npm.
 const invocation = ['grp', 'demo'].includes(task) ? { GRP_INVOCATION: 'npm run grp --' } : {};
-// All tests together start the built command some thousand times. A single file is quicker from sources.
+// All tests together start the installed command some thousand times. A single file is quicker from sources.
 const isWholeTest = task === 'test' && rest.length === 0;
-const steps = isWholeTest ? [['turbo', 'run', 'build', '--filter=@grp/cli'], ...tasks.test] : tasks[task];
+const steps = isWholeTest ? [...tasks.build, ...tasks.test] : tasks[task];
 const env = {
   ...setUp({ needsSite: !['grp', 'demo'].includes(task) }),
   ...invocation,

@@ -1,20 +1,17 @@
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { programsOf, withFreePorts } from '../readme-programs.ts';
+import { programsOf, projectForPrograms, withFreePorts } from '../readme-programs.ts';
 
 const root = join(import.meta.dirname, '../..');
-/** Inside a package that depends on those of the programs, so that imports are found, and where Git does not look. */
-const parent = join(root, 'packages/node/.tools');
 /** `npm test` has built the packages, which then load faster. */
 const conditions = process.env['TEST_BUILT'] === undefined ? ['--conditions=@grp/source'] : [];
 
 /** Runs a program of a page in a folder of its own, and returns what it has printed. */
 async function outputOf(code: string): Promise<string> {
-  mkdirSync(parent, { recursive: true });
-  const cwd = mkdtempSync(join(parent, 'manual-'));
+  const cwd = projectForPrograms();
   onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
   writeFileSync(join(cwd, 'program.ts'), await withFreePorts(code));
   const { stdout } = await promisify(execFile)(process.execPath, [...conditions, 'program.ts'], {

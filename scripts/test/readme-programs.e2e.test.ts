@@ -5,12 +5,10 @@ import { once } from 'node:events';
 import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { importsOf, installedBy, programsOf, withFreePorts } from '../readme-programs.ts';
+import { importsOf, installedBy, programsOf, projectForPrograms, withFreePorts } from '../readme-programs.ts';
 
 const root = resolve(import.meta.dirname, '..', '..');
 const runMs = 150_000;
-/** The programs of these packages import a package that depends on them, so they run in the folder of that one. */
-const hosts: Readonly<Record<string, string>> = { dfs: 'dfs-server', jobs: 'kv-server', kv: 'kv-server' };
 
 const readmes = globSync(['packages/*/README.md', 'docs/packages/*.md'], { cwd: root })
   .map((page) => {
@@ -21,10 +19,10 @@ const readmes = globSync(['packages/*/README.md', 'docs/packages/*.md'], { cwd: 
   .filter(({ programs }) => programs.length > 0)
   .toSorted((one, other) => one.name.localeCompare(other.name));
 
-/** Inside the package, so that its imports are found, and where neither Git nor the checks of the sources look. */
-const folderOf = (name: string): string => join(root, 'packages', hosts[name] ?? name, '.tools', 'readme', name);
+const project = projectForPrograms();
+const folderOf = (name: string): string => join(project, name);
 const fileOf = (name: string, kind: string, line: number): string => join(folderOf(name), `${kind}-${line}.ts`);
-const settings = join(root, '.tools', 'readme', 'tsconfig.json');
+const settings = join(project, 'tsconfig.json');
 let problems: readonly string[] = [];
 /** The tests of their packages run these, and read what they print. */
 const examples = globSync(join(root, 'packages/*/examples/*.ts')).map((file) => readFileSync(file, 'utf8'));
@@ -40,18 +38,14 @@ beforeAll(() => {
       return fileOf(name, kind, line);
     });
   });
-  mkdirSync(dirname(settings), { recursive: true });
   const compilerOptions = { noEmit: true, customConditions: conditions, noUnusedLocals: false };
   writeFileSync(settings, JSON.stringify({ extends: join(root, 'tsconfig.base.json'), compilerOptions, files }));
   const tsc = join(root, 'node_modules', '.bin', 'tsc');
-  const { stdout } = spawnSync(tsc, ['--pretty', 'false', '-p', settings], { cwd: root, encoding: 'utf8' });
+  const { stdout } = spawnSync(tsc, ['--pretty', 'false', '-p', settings], { cwd: project, encoding: 'utf8' });
   problems = stdout.split('\n');
 }, 300_000);
 
-afterAll(() => {
-  for (const { name } of readmes) rmSync(folderOf(name), { recursive: true, force: true });
-  rmSync(dirname(settings), { recursive: true, force: true });
-});
+afterAll(() => rmSync(project, { recursive: true, force: true }));
 
 describe.each(readmes)('the $kind of $name', ({ name, kind, file, programs }) => {
   test.runIf(kind === 'README')('installs all that its programs import', () => {
@@ -62,10 +56,9 @@ describe.each(readmes)('the $kind of $name', ({ name, kind, file, programs }) =>
 
   test.each(programs)(
     'has a program on line $line that compiles, runs and ends by itself',
-    // On an overloaded machine, a program can reach the time limit of a call.
-    { timeout: 480_000, retry: 2 },
+    { timeout: 480_000 },
     async ({ line }) => {
-      const path = relative(root, fileOf(name, kind, line));
+      const path = relative(project, fileOf(name, kind, line));
       expect(problems.filter((problem) => problem.startsWith(path))).toEqual([]);
       const code = readFileSync(fileOf(name, kind, line), 'utf8');
       if (examples.some((text) => text.includes(code.trim()))) return;
@@ -77,7 +70,7 @@ describe.each(readmes)('the $kind of $name', ({ name, kind, file, programs }) =>
   );
 });
 
-test('the program of the README runs as it is', { timeout: 480_000, retry: 2 }, async () => {
+test('the program of the README runs as it is', { timeout: 480_000 }, async () => {
   const [program] = programsOf(join(root, 'README.md'));
   const folder = join(folderOf('swim'), 'first');
   mkdirSync(folder, { recursive: true });

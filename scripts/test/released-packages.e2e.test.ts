@@ -19,7 +19,9 @@ beforeAll(async () => {
   const needed = placeDependencies(libraries.map((one) => one.folder));
   const ours = needed.filter(({ manifest }) => manifest.name.startsWith('@grp/'));
   const names = ours.map(({ manifest }) => manifest.name.replace('@grp/', ''));
-  await run('node', ['scripts/run.mjs', 'pack', ...names, '--to', folder], { cwd: root, maxBuffer: 2 ** 26 });
+  // `npm test` has built everything. To build again would replace files that other tests read.
+  const pack = process.env['TEST_BUILT'] ? ['scripts/pack.ts'] : ['scripts/run.mjs', 'pack'];
+  await run('node', [...pack, ...names, '--to', folder], { cwd: root, maxBuffer: 2 ** 26 });
 
   // Each package goes where npm puts it. What others have written is installed already, so this needs no registry.
   for (const one of needed) {

@@ -204,6 +204,7 @@ const environmentRows: readonly (readonly [name: string, meaning: string])[] = [
   ['GRP_NODE, GRP_DIR', 'the node to ask; the folder of the local cluster'],
   ['GRP_CONFIG', 'a YAML or JSON file with values for flags, and settings of swim under "swim:"'],
   ['GRP_KEY_FILE, GRP_TOKEN_FILE', 'files with secrets'],
+  ['GRP_FREE_PORTS', 'the range from which --base-port 0 and the demo take ports (default: 12000-31999)'],
   ['NO_COLOR, FORCE_COLOR', 'no colours; colours even without a terminal'],
   ['GRP_DEBUG', 'stack traces with errors'],
 ];

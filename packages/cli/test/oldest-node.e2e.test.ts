@@ -1,16 +1,16 @@
-// What users get, on the oldest Node.js that `engines` allows: the built libraries with their installed dependencies, and
-// the packed command. This test decides whether a dependency works there, whatever its own `engines` says.
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
+// What users get, on the oldest Node.js that `engines` allows: the built libraries with their installed dependencies.
+// This test decides whether a dependency works there, whatever its own `engines` says.
+import { execFile } from 'node:child_process';
 import { globSync, mkdtempSync, readFileSync } from 'node:fs';
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { installed, nodeVersion } from './support/installed.ts';
 
 interface Manifest {
-  readonly engines: { readonly node: string };
+  readonly private?: boolean;
   readonly exports?: Readonly<Record<string, string | { readonly default: string }>>;
 }
 
@@ -19,30 +19,26 @@ const manifests = globSync(join(root, 'packages/*/package.json')).map((file) => 
   folder: dirname(file),
   ...(JSON.parse(readFileSync(file, 'utf8')) as Manifest),
 }));
-const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest;
-/** `npm run soak -- node-versions` names a version. */
-const named = process.env['GRP_TEST_NODE'];
-const version = named ?? `${/\d+\.\d+/.exec(engines.node)?.[0]}.0`;
+const version = nodeVersion;
 const roles = ['swim', 'gms', 'raft', 'chat', 'dfs', 'kv', 'tracker'];
 const run = promisify(execFile);
 
 describe(`on Node ${version}`, () => {
   const dir = mkdtempSync(join(tmpdir(), 'grp-oldest-'));
-  const grp = join(dir, 'package/dist/grp.js');
   const options = { cwd: dir, env: { PATH: process.env['PATH'], HOME: dir } };
   let node = '';
 
   beforeAll(async () => {
-    node = (await run(process.execPath, ['scripts/bring.mjs', 'node', version], { cwd: root })).stdout;
-    await run(process.execPath, ['scripts/run.mjs', 'pack', 'cli', '--to', dir], { cwd: root, maxBuffer: 2 ** 26 });
-    await run('tar', ['-xzf', ...globSync('*.tgz', { cwd: dir })], options);
+    ({ node } = await installed());
   }, 600_000);
   afterAll(() => rm(dir, { recursive: true, force: true, maxRetries: 3 }));
 
   test('every entry of every package can be imported, without a warning', async () => {
-    const files = manifests.flatMap(({ folder, exports = {} }) =>
-      Object.values(exports).flatMap((target) => (typeof target === 'string' ? [] : join(folder, target.default))),
-    );
+    const files = manifests
+      .filter((one) => one.private !== true)
+      .flatMap(({ folder, exports = {} }) =>
+        Object.values(exports).flatMap((target) => (typeof target === 'string' ? [] : join(folder, target.default))),
+      );
     const program = `for (const file of ${JSON.stringify(files)}) await import(file); console.log(process.version);`;
     const printed = await run(node, ['--input-type=module', '-e', program], options);
     expect(printed).toEqual({ stdout: `v${version}\n`, stderr: '' });
@@ -99,31 +95,10 @@ describe(`on Node ${version}`, () => {
     expect(stdout).toBe('blue 200\n');
   });
 
-  test('the packed command starts every role, registers an account and stores a file', async () => {
-    const place = ['--bind', '127.0.0.1:0', '--http', '127.0.0.1:0', '--data-dir', 'command'];
-    const argv = ['node', 'start', '--name', 'n1', '--role', roles.join(), ...place, '--json'];
-    const server = spawn(node, [grp, ...argv], { ...options, stdio: ['ignore', 'pipe', 'ignore'] });
-    onTestFinished(() => void server.kill('SIGKILL'));
-    const [line] = (await once(server.stdout, 'data')) as [Buffer];
-    const { ports } = JSON.parse(line.toString('utf8')) as { readonly ports: Readonly<Record<string, number>> };
-    expect(Object.keys(ports)).toEqual(expect.arrayContaining(roles));
-    const ask = (...args: readonly string[]) => run(node, [grp, ...args, '--timeout', '60s', '--json'], options);
-
-    const registered = ask('chat', 'register', 'ann', '--password-stdin', '--servers', `127.0.0.1:${ports['chat']}`);
-    registered.child.stdin?.end('password of ann\n');
-    expect(JSON.parse((await registered).stdout)).toMatchObject({ name: 'ann' });
-
-    const content = 'grp '.repeat(100_000);
-    await writeFile(join(dir, 'sent'), content);
-    await ask('dfs', 'put', 'sent', 'file', '--replicas', '1', '--node', `127.0.0.1:${ports['http']}`);
-    await ask('dfs', 'get', 'file', 'received', '--node', `127.0.0.1:${ports['http']}`);
-    expect(await readFile(join(dir, 'received'), 'utf8')).toBe(content);
-  });
-
-  test.runIf(named !== undefined)(
+  test.runIf(process.env['GRP_TEST_NODE'] !== undefined)(
     'the demo keeps its promises (npm run soak -- node-versions)',
     async () => {
-      const { stdout } = await run(node, [grp, 'demo', '--json'], options);
+      const { stdout } = await (await installed()).start('grp demo --json', { cwd: dir }).ended;
       expect(JSON.parse(stdout)).toMatchObject({ ok: true });
     },
     600_000,

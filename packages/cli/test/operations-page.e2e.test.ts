@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { installed, type Installed } from './support/installed.ts';
 import { Machines } from './support/machines.ts';
 import { startCommand, startForms } from './support/operations-page.ts';
 import { Servers, until } from './support/servers.ts';
@@ -21,12 +22,14 @@ test.each(startForms)('the operations page starts a node the same way everywhere
 describe.skipIf(!hasHosts)('three hosts (needs root, ip, nft and unshare)', () => {
   const servers = new Servers(new Machines('grp-page', 3));
   const hosts = servers.machines.numbers;
+  let grp: Installed;
 
   beforeAll(async () => {
-    await servers.machines.layOut();
+    grp = await installed();
+    await servers.machines.layOut(grp);
     servers.machines.writeSecret('cluster.key', `${randomBytes(32).toString('base64')}\n`);
     await servers.openDoors(hosts);
-  });
+  }, 600_000);
 
   afterAll(async () => {
     await servers.close();
@@ -40,5 +43,6 @@ describe.skipIf(!hasHosts)('three hosts (needs root, ip, nft and unshare)', () =
     );
     const views = await Promise.all(hosts.map(async (host) => (await servers.ask(host, 'GET', '/v1/gms/view')).body));
     for (const view of views) for (const host of hosts) expect(view).toContain(servers.machines.nameOf(host));
+    expect(grp.warnings()).toBe('');
   });
 });

@@ -1,9 +1,11 @@
-// The commands of the README and of docs/systems run as their readers run them: on hosts of their own, from top to bottom.
+// The commands of the README and of docs/systems run as their readers run them: installed, on hosts of their own, from top
+// to bottom.
 import { spawnSync, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { foreignOutput, installed } from './support/installed.ts';
 import { Machines } from './support/machines.ts';
 import { hostCountOf, stepsOf, type Step } from './support/page-steps.ts';
 
@@ -38,15 +40,18 @@ async function untilStarted(nodes: readonly Running[]): Promise<void> {
 
 /** A reader repeats a command while the nodes elect a leader or notice a crash. */
 async function runUntilRight(machines: Machines, host: number, { line, exitCode, prints }: Step): Promise<void> {
+  const said: string[] = [];
   const attempt = async (): Promise<object> => {
     const running = start(machines, host, line, false);
     const [code] = (await once(running.child, 'close')) as [number | null];
+    said.push(running.said);
     return { code, said: running.said };
   };
   const message = `on ${machines.nameOf(host)}: ${line}`;
   await expect
     .poll(attempt, { ...patience, message })
     .toEqual({ code: exitCode, said: expect.stringContaining(prints) });
+  expect(said.join('\n')).not.toMatch(foreignOutput);
 }
 
 test.each([readme, ...systems])('%s starts nodes on several hosts and uses them', (_, page) => {
@@ -66,7 +71,8 @@ describe.skipIf(!hasHosts)('on hosts (needs root, ip, nft and unshare; all pages
       await machines.tearDown();
       rmSync(machines.folder, { recursive: true, force: true, maxRetries: 5 });
     });
-    await machines.layOut();
+    const grp = await installed();
+    await machines.layOut(grp);
     machines.writeSecret('cluster.key', `${randomBytes(32).toString('base64')}\n`);
     const starting: Running[] = [];
     expect.hasAssertions();
@@ -80,5 +86,6 @@ describe.skipIf(!hasHosts)('on hosts (needs root, ip, nft and unshare; all pages
       }
     }
     await untilStarted(starting);
+    expect(grp.warnings()).toBe('');
   });
 });

@@ -4,8 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { startGrp } from './support/process.ts';
-import { grp } from './support/run.ts';
+import { foreignOutput, installed, type Installed } from './support/installed.ts';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
@@ -19,37 +18,27 @@ function commandsOf(name: string): readonly string[] {
   return blocks.flatMap((lines) => lines.trim().split('\n'));
 }
 
-/** The command after `--` writes to the descriptors of its parent, so that needs a process of its own. */
-async function asProcess(words: readonly string[]) {
-  const { ended, stdout, stderr } = startGrp(words);
-  return { code: await ended, stdout: stdout(), stderr: stderr() };
-}
-
 // Three clusters and forty commands take a minute: a student's page now, all of them by the long run.
 const pages = process.env['GRP_LONG'] === undefined ? ['student'] : ['cron', 'developer', 'operator', 'student'];
 
 describe.each(pages)('the tutorial of the %s (all: npm run soak -- long-tests)', (name) => {
   const folder = mkdtempSync(join(tmpdir(), 'grp-tutorial-'));
-  const before = process.cwd();
+  let grp: Installed;
 
-  beforeAll(() => {
-    process.chdir(folder);
-    process.env['GRP_BASE_PORT'] = '0'; // whoever else runs tests here has the usual ports
-  });
-
+  beforeAll(async () => void (grp = await installed()), 600_000);
   afterAll(async () => {
-    await grp('cluster', 'down'); // whatever a failure has left
-    process.chdir(before);
-    delete process.env['GRP_BASE_PORT'];
+    await grp.start('grp cluster down', { cwd: folder }).ended; // whatever a failure has left
     rmSync(folder, { recursive: true, force: true });
   });
 
   test.each(commandsOf(name))('%s', async (line) => {
-    const [command, ...words] = (line.match(/'[^']*'|\S+/g) ?? []).map((word) => word.replaceAll("'", ''));
-    expect(command).toBe('grp');
-    const { code, stdout, stderr } = await (words.includes('--') ? asProcess(words) : grp(...words));
+    const { child, ended } = grp.start(line, { cwd: folder });
+    child.stdin.end();
+    const { code, stdout, stderr } = await ended;
     expect({ code, stderr: code === 0 ? '' : stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout + stderr).not.toBe('');
+    expect(stderr).not.toMatch(foreignOutput);
+    expect(grp.warnings()).toBe('');
   });
 });
 

@@ -9,7 +9,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { delimiter, dirname, resolve } from 'node:path';
 import { runCommand } from './support/run-command.ts';
 
-const ofBuiltFiles = 'packages/cli/test/oldest-node.e2e.test.ts';
+const ofBuiltFiles = ['oldest-node', 'every-command'].map((name) => `packages/cli/test/${name}.e2e.test.ts`);
 const examples = globSync('packages/*/test/{,*/}*examples.e2e.test.ts').toSorted();
 const testMs = 1_800_000;
 
@@ -21,7 +21,7 @@ for (const version of given.length > 0 ? given : ['20.19.0', '22.12.0', process.
   const node = runsSources
     ? execFileSync(process.execPath, ['scripts/bring.mjs', 'node', version], { encoding: 'utf8' })
     : process.execPath;
-  const tests = runsSources ? [ofBuiltFiles, ...examples] : [ofBuiltFiles];
+  const tests = runsSources ? [...ofBuiltFiles, ...examples] : ofBuiltFiles;
   const { code, output } = await runCommand(
     node,
     ['node_modules/vitest/vitest.mjs', 'run', '--project', 'e2e', '--reporter=default', ...tests],

@@ -9,7 +9,7 @@ import {
   type RepairDocument,
   type ViewDocument,
 } from '@grp/node/api';
-import { formatAddress, GrpError, parseAddress, shellWord } from '@grp/core';
+import { formatAddress, GrpError, parseAddress, shellWord, shuffle, systemRandom } from '@grp/core';
 import { NodeClient } from '../client/http-client.ts';
 import { cliError } from '../frame/errors.ts';
 import { waitFor } from '../frame/wait.ts';
@@ -72,16 +72,23 @@ export async function takenPort(host: string, base: number, count = portsPerNode
 }
 
 /**
- * Base ports with all their ports free, below the range for outgoing connections (from 32,768 on Linux), so that they
- * are still free after a restart.
+ * Base ports with all their ports free. By default, they are below the range for outgoing connections (from 32,768 on
+ * Linux), so that they are still free after a restart.
+ * @throws GrpError CLUSTER_NO_FREE_PORTS
  */
 export async function freeBasePorts(host: string, count: number, step = portsPerNode): Promise<readonly number[]> {
-  const found = new Set<number>();
-  for (let attempt = 0; found.size < count && attempt < count * 100; attempt++) {
-    const base = 12_000 + Math.floor((Math.random() * 20_000) / step) * step;
-    if (!found.has(base) && (await takenPort(host, base, step)) === undefined) found.add(base);
+  const range = process.env['GRP_FREE_PORTS'] || '12000-31999';
+  const [lowest = 0, highest = 0] = /^(\d+)-(\d+)$/.exec(range)?.slice(1).map(Number) ?? [];
+  const first = Math.ceil(lowest / step) * step;
+  const slotCount = lowest > 0 && highest <= 65_535 ? Math.max(0, Math.floor((highest + 1 - first) / step)) : 0;
+  const slots = Array.from({ length: slotCount }, (_, index) => first + index * step);
+  const found: number[] = [];
+  for (const base of shuffle(systemRandom(), slots)) {
+    if (found.length === count) break;
+    if ((await takenPort(host, base, step)) === undefined) found.push(base);
   }
-  return [...found];
+  if (found.length < count) throw cliError('CLUSTER_NO_FREE_PORTS', { context: { range, count: count * step } });
+  return found;
 }
 
 type ListTarget = Pick<ClusterNode, 'id' | 'http' | 'roles' | 'hasOwnLog'>;

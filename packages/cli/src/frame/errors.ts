@@ -153,6 +153,11 @@ export const cliError = defineErrors({
     message: 'Node $id is $state. This command needs a node that is $wanted.',
     hint: `To see its state: ${grp} cluster status`,
   },
+  CLUSTER_NO_FREE_PORTS: {
+    kind: 'usage',
+    message: 'The range $range does not have $count free ports.',
+    hint: 'Set GRP_FREE_PORTS to a larger range, such as 12000-31999, or choose a --base-port.',
+  },
   CLUSTER_PORT_IN_USE: {
     kind: 'conflict',
     message: 'Port $port on $host is in use.',

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { cliEntry } from '../../src/entry.ts';
 import { Hosts } from '@grp/testkit/namespaces';
+import type { Installed } from './installed.ts';
 
 const ownCheckout = fileURLToPath(new URL('../../../../', import.meta.url));
 
@@ -28,6 +29,8 @@ export class Machines {
   readonly #hosts: Hosts;
   readonly #addresses = new Map<number, string>();
 
+  #installed: Installed | undefined;
+
   constructor(name: string, count: number) {
     this.#hosts = new Hosts(name, count, '10.98.0');
     this.numbers = this.#hosts.numbers;
@@ -37,7 +40,9 @@ export class Machines {
     return `server${host}`;
   }
 
-  async layOut(): Promise<void> {
+  /** @param installed the `grp` of the servers (default: that of a checkout) */
+  async layOut(installed?: Installed): Promise<void> {
+    this.#installed = installed;
     await this.#hosts.layOut();
     for (const host of this.numbers) {
       this.#addresses.set(host, this.#hosts.addressOf(host));
@@ -99,13 +104,13 @@ export class Machines {
     { stdio = 'ignore', env = {}, checkout = ownCheckout }: RunOptions = {},
   ): ChildProcess {
     const kept = Object.entries(process.env).filter(([name]) => !/^(GRP_|HOSTNAME$|NODE_EXTRA_CA_CERTS$)/.test(name));
-    const path = `${this.#commandOf(checkout)}:${process.env['PATH'] ?? ''}`;
+    const command = this.#installed?.env ?? { PATH: `${this.#commandOf(checkout)}:${process.env['PATH'] ?? ''}` };
     const home = join(this.folder, this.nameOf(host));
     const shell = ['sh', '-c', `exec ${line}`];
     const inside = ['unshare', '--mount', '--uts', 'sh', '-c', enter, 'sh', this.nameOf(host), home, ...shell];
     return spawn('ip', [...this.#hosts.inside(host), ...inside], {
       stdio,
-      env: { ...Object.fromEntries(kept), HOME: '/var/lib', NO_COLOR: '1', ...env, PATH: path },
+      env: { ...Object.fromEntries(kept), HOME: '/var/lib', NO_COLOR: '1', ...env, ...command },
     });
   }
 

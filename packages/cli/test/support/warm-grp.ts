@@ -1,13 +1,16 @@
 // Runs one command line of grp after the other, for `runGrp`: most of the time of a short command is its start.
+import { pathToFileURL } from 'node:url';
 import type { runCli as Run, sourceOptions as Options } from '../../src/main.ts';
 
-const isBuilt = process.env['TEST_BUILT'] !== undefined;
-const main = isBuilt ? '../../dist/main.js' : '../../src/main.ts';
+const isBuilt = Boolean(process.env['TEST_BUILT']);
+const [installed = ''] = JSON.parse(process.env['TEST_GRP'] ?? '[]') as readonly string[];
+const root = new URL('node_modules/@grp/cli/', pathToFileURL(installed));
+const main = isBuilt ? new URL('dist/main.js', root).href : '../../src/main.ts';
 const { runCli, sourceOptions } = (await import(main)) as { runCli: typeof Run; sourceOptions: typeof Options };
 
 process.on('message', async (argv: readonly string[]) => {
   const [stdout, stderr] = [capture(process.stdout), capture(process.stderr)];
-  const code = await runCli(argv, isBuilt ? { root: new URL('../..', import.meta.url) } : sourceOptions(argv));
+  const code = await runCli(argv, isBuilt ? { root } : sourceOptions(argv));
   process.send?.({ code, stdout: stdout(), stderr: stderr() });
 });
 

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 const root = fileURLToPath(new URL('../../../..', import.meta.url));
 
 const sources = '["--conditions=@grp/source","--disable-warning=ExperimentalWarning","packages/cli/bin/dev.ts"]';
-/** The arguments with which Node.js runs `grp`: the built one in a run of all tests, and else the sources. */
+/** The arguments with which Node.js runs `grp`: the installed one in a run of all tests, and else the sources. */
 export const grpArgs = JSON.parse(process.env['TEST_GRP'] ?? sources) as readonly string[];
 
 /** Runs a command of grp; its document. */
