@@ -6,7 +6,7 @@ import { frameBytes } from '../store/config.ts';
 import { memoryOf, storable } from './budget.ts';
 import type { WireCopy } from './frames.ts';
 import { IncomingGet } from './incoming-get.ts';
-import type { ServerParts } from './server-connection.ts';
+import type { ServerParts } from './server-parts.ts';
 
 /** Why a copy from another server failed. */
 export const copyError = defineErrors({

@@ -8,7 +8,8 @@ import { Budget } from './budget.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
 import { Peers } from './peer.ts';
 import { Readers } from './readers.ts';
-import { ServerConnection, type ServerParts } from './server-connection.ts';
+import { ServerConnection } from './server-connection.ts';
+import type { TransferParts } from './transfers.ts';
 
 /** Options of `createFileServer`. */
 export interface FileServerOptions {
@@ -68,7 +69,7 @@ export function createFileServer(options: FileServerOptions): FileServer {
   const readers = new Readers(store, clock, config.keptBlobsMax);
   const answer = (request: MetaRequest): Promise<MetaReply> =>
     answerHere({ store, onDamaged, readers }, request, options.answer);
-  const parts: ServerParts = {
+  const parts: TransferParts = {
     node,
     store,
     config,
@@ -112,7 +113,7 @@ export function createFileServer(options: FileServerOptions): FileServer {
 }
 
 /** Adds new connections, until it is cancelled. */
-function acceptPeers(streams: Streams, parts: ServerParts, connections: Set<ServerConnection>, logger: Logger): Cancel {
+function acceptPeers(streams: Streams, parts: TransferParts, connections: Set<ServerConnection>, logger: Logger): Cancel {
   const { config, count } = parts;
   return streams.onAccept((stream) => {
     if (connections.size >= config.connectionsMax) {
@@ -150,7 +151,7 @@ const altered = failed('DFS_CORRUPT', 'the content does not fit its SHA-256');
  * file to the answer of a lookup if this server has a copy.
  */
 async function answerHere(
-  { store, onDamaged, readers }: Pick<ServerParts, 'store' | 'onDamaged'> & { readonly readers: Readers },
+  { store, onDamaged, readers }: Pick<TransferParts, 'store' | 'onDamaged'> & { readonly readers: Readers },
   request: MetaRequest,
   answer: (request: MetaRequest) => Promise<MetaReply>,
 ): Promise<MetaReply> {

@@ -1,7 +1,7 @@
 import type { Frame } from '../store/frame-buffers.ts';
 import { bodies, encodeDataHead, kinds, type Kind, type RelayOrder } from './frames.ts';
 import type { Connection } from './peer.ts';
-import type { ServerParts } from './server-connection.ts';
+import type { ServerParts } from './server-parts.ts';
 
 interface Outgoing {
   readonly kind: Kind;

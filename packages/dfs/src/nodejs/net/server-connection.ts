@@ -1,46 +1,15 @@
-import { GrpError, type Clock, type Millis } from '@grp/core';
+import { GrpError, type Millis } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { dfsError } from '../../errors.ts';
-import type { BlobStore } from '../store/blob-store.ts';
-import type { FrameBuffers } from '../store/frame-buffers.ts';
 import { deepDigest } from '../store/scrub.ts';
-import type { Budget } from './budget.ts';
-import type { TransferConfig } from './config.ts';
 import { awaitPut, fetchBlob } from './fetch-blob.ts';
 import { bodies, itemsMax, joined, kinds, type WireFrame } from './frames.ts';
-import type { Peers } from './peer.ts';
 import { sendKeepalives, Session } from './session.ts';
-import { FeedTransfer, GetTransfer, PutTransfer, type Transfer } from './transfers.ts';
-
-/** What the connections of one file server share. */
-export interface ServerParts {
-  readonly node: string;
-  readonly store: BlobStore;
-  readonly config: TransferConfig;
-  readonly clock: Clock;
-  readonly budget: Budget;
-  readonly buffers: FrameBuffers;
-  /** For fetching blobs from other servers. */
-  readonly peers: Peers;
-  /** Copies that are being fetched, by blob and source. Each resolves with the epoch of its order. */
-  readonly fetching: Map<string, Promise<number>>;
-  /** The puts in progress, by blob. Of several for one blob, the last. */
-  readonly puts: Map<string, PutTransfer>;
-  /** Puts with content in memory. */
-  readonly retaining: Set<{ spill(): void }>;
-  /** Adds to a counter. Names never come from outside, so there are few. */
-  readonly count: (name: string, by?: number) => void;
-  /** The present incarnation of the server. 0: it has not joined. */
-  readonly incarnation: () => number;
-  /** Answers a request for the metadata. */
-  readonly answer: (request: Uint8Array) => Promise<Uint8Array>;
-  /** Called for each damaged blob. */
-  readonly onDamaged: (blob: string) => void;
-}
+import { FeedTransfer, GetTransfer, PutTransfer, type Transfer, type TransferLine, type TransferParts } from './transfers.ts';
 
 /** Handles the requests of a client or another server on one connection. */
-export class ServerConnection {
-  readonly parts: ServerParts;
+export class ServerConnection implements TransferLine {
+  readonly parts: TransferParts;
   readonly session: Session;
   /** Resolves when the connection has ended. */
   readonly gone: Promise<void>;
@@ -52,7 +21,7 @@ export class ServerConnection {
   /** When the peer last asked for a list. A client that has nothing else to send does this twice a second. */
   #heardAt: Millis = -Infinity;
 
-  constructor(parts: ServerParts, onGone: (why: string | undefined) => void) {
+  constructor(parts: TransferParts, onGone: (why: string | undefined) => void) {
     const { promise: gone, resolve: tellGone } = withResolvers<void>();
     this.parts = parts;
     this.gone = gone;

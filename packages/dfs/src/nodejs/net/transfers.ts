@@ -19,20 +19,36 @@ import {
   type WireFrame,
 } from './frames.ts';
 import { Relay } from './relay.ts';
-import type { ServerConnection, ServerParts } from './server-connection.ts';
+import type { ServerParts } from './server-parts.ts';
+import type { Session } from './session.ts';
+
+/** What the transfers of one file server share. */
+export interface TransferParts extends ServerParts {
+  /** The puts in progress, by blob. Of several for one blob, the last. */
+  readonly puts: Map<string, PutTransfer>;
+}
+
+/** What a transfer needs of its connection. */
+export interface TransferLine {
+  readonly parts: TransferParts;
+  readonly session: Session;
+  readonly transfers: Map<number, Transfer>;
+  heedBudget(): void;
+  tell(request: number, error: { readonly code: string; readonly message: string }): void;
+}
 
 /** A put or a get in progress. */
 export abstract class Transfer<Order = unknown> {
   protected abstract readonly name: 'put' | 'feed' | 'get';
-  protected readonly parts: ServerParts;
-  protected readonly connection: ServerConnection;
+  protected readonly parts: TransferParts;
+  protected readonly connection: TransferLine;
   protected readonly request: number;
   protected readonly order: Order;
   protected isEnded = false;
   /** When the peer last sent something. */
   movedAt: Millis = 0;
 
-  constructor(connection: ServerConnection, request: number, order: Order) {
+  constructor(connection: TransferLine, request: number, order: Order) {
     this.parts = connection.parts;
     this.connection = connection;
     this.request = request;
@@ -119,7 +135,7 @@ export class PutTransfer extends Transfer<PutOrder> {
   }
 
   /** Takes the next frame of content, or its end. Returns what is wrong with it. */
-  take(frame: WireFrame, from: ServerConnection): string | undefined {
+  take(frame: WireFrame, from: TransferLine): string | undefined {
     this.moved();
     if (frame.kind === kinds.data) return this.#data(frame, from);
     return frame.kind === kinds.finish ? this.#onFinish(frame) : 'unexpected-frame';
@@ -162,7 +178,7 @@ export class PutTransfer extends Transfer<PutOrder> {
     this.#relay = next === undefined || this.#isFinishing ? undefined : new Relay(this.parts, next, order);
   }
 
-  #data(frame: WireFrame, from: ServerConnection): string | undefined {
+  #data(frame: WireFrame, from: TransferLine): string | undefined {
     const found = split(frame, dataHeadBytes);
     const writer = this.#writer;
     if (found === undefined || writer === undefined) return 'short-frame';

@@ -5,7 +5,6 @@ import { frameBytes } from './config.ts';
 import { isTransient, storeError } from './errors.ts';
 import type { StoreFile } from './files.ts';
 import { frameCount, frameCrc, frameLength } from './frame-buffers.ts';
-import type { RemovedBlob } from './kept-blobs.ts';
 import {
   decodeHeader,
   headerBytesMax,
@@ -138,6 +137,13 @@ export class BlobReader {
   #damaged(frame: number, cause?: unknown): GrpError {
     return storeError('DFS_BLOB_DAMAGED', { context: { blob: this.blob, frame }, cause });
   }
+}
+
+/** The content of a blob that the store no longer has. It does not survive a restart. */
+export interface RemovedBlob {
+  open(): Promise<BlobReader>;
+  /** Frees its space. Open readers continue. */
+  free(): Promise<void>;
 }
 
 interface Content {

@@ -1,11 +1,4 @@
-import type { BlobReader } from './blob-reader.ts';
-
-/** The content of a blob that the store no longer has. It does not survive a restart. */
-export interface RemovedBlob {
-  open(): Promise<BlobReader>;
-  /** Frees its space. Open readers continue. */
-  free(): Promise<void>;
-}
+import type { RemovedBlob } from './blob-reader.ts';
 
 /** Blobs that readers still need, and the content of those that were removed meanwhile. */
 export class KeptBlobs {
