@@ -100,14 +100,14 @@ test('each header and parameter of a supported request is obeyed, is refused, or
   expect(listed.filter((field) => !manual.includes(`\`${field}\``))).toEqual([]);
 });
 
-test('a parameter or header that the model does not have yet is refused', () => {
-  for (const { name, least } of supported) {
+test('a header that the model does not have yet is refused, and so is such a parameter in a change', () => {
+  for (const { name, method, least } of supported) {
     const answers = [
-      answerTo({ ...least, query: new Map([...least.query, ['newThing', '']]) }),
       answerTo({ ...least, headers: { ...least.headers, 'x-amz-new-thing': '1' } }),
+      answerTo({ ...least, query: new Map([...least.query, ['newThing', '']]) }),
       answerTo({ ...least, query: new Map([...least.query, ['v', '3']]) }),
     ];
-    const ofCaches = ['GetObject', 'HeadObject'].includes(name) ? name : 'NotImplemented';
-    expect([name, ...answers]).toEqual([name, 'NotImplemented', 'NotImplemented', ofCaches]);
+    const ofParameter = ['GET', 'HEAD'].includes(method) ? name : 'NotImplemented';
+    expect([name, ...answers]).toEqual([name, 'NotImplemented', ofParameter, ofParameter]);
   }
 });

@@ -227,7 +227,8 @@ export class Access {
       if (file === undefined) throw s3Error('S3_BUCKET_UNKNOWN', { context: { name } });
       const { name: _name, ...changed } = { ...bucketOf(file), ...change(bucketOf(file)) };
       try {
-        await this.#write(file.name, changed, file.version);
+        if (JSON.stringify(changed) === file.attributes) this.#note(file.name, file.version);
+        else await this.#write(file.name, changed, file.version);
         return { ...changed, name };
       } catch (cause) {
         if (tries === triesMax || !(cause instanceof GrpError) || cause.kind !== 'conflict') throw cause;

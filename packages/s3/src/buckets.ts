@@ -1,6 +1,6 @@
 import { defined } from '@grp/core';
 import { bucketNameRule, isBucketName, hasRight, orConflict, type Bucket } from './access.ts';
-import { infoOf } from './attributes.ts';
+import { infoOf, type CannedAcl } from './attributes.ts';
 import {
   aclIn,
   browse,
@@ -48,11 +48,11 @@ export async function listBuckets({ access }: S3, { user, query }: Call): Promis
 /** Headers of CreateBucket, and their values that need no other kind of bucket. */
 const bucketsAre = {
   'x-amz-bucket-object-lock-enabled': ['false'],
-  'x-amz-object-ownership': ['BucketOwnerPreferred', 'ObjectWriter'],
+  'x-amz-object-ownership': ['BucketOwnerEnforced', 'BucketOwnerPreferred', 'ObjectWriter'],
   'x-amz-bucket-namespace': ['global'],
 };
 
-/** To create an own bucket again changes nothing, because many clients do it before each upload. */
+/** To create an own bucket again only sets the ACL that the request names, because many clients do it before each upload. */
 export async function createBucket(s3: S3, call: Call): Promise<Answer> {
   const { bucket: name, user } = call;
   if (user === '') throw new S3Error('AccessDenied', 'Sign the request to create a bucket.');
@@ -72,7 +72,8 @@ export async function createBucket(s3: S3, call: Call): Promise<Answer> {
       'AccessDenied',
       `This key cannot create buckets. To create it: grp dfs bucket ${name} --owner ${user}`,
     );
-  const wanted = { name, owner: user, ...defined({ acl: aclIn(call), location }) };
+  const acl = aclIn(call);
+  const wanted = { name, owner: user, ...defined({ acl, location }) };
   const created = call.createsBuckets ? await s3.access.createBucket(wanted, false) : undefined;
   const known = created ?? (await s3.access.bucket(name));
   if (known === undefined)
@@ -80,8 +81,24 @@ export async function createBucket(s3: S3, call: Call): Promise<Answer> {
       'BucketAlreadyExists',
       `The store has files, or versions of removed files, in ${name}/. To use them: grp dfs bucket ${name} --owner ${user}`,
     );
-  if (known.owner !== user) throw new S3Error('BucketAlreadyExists', 'Somebody else has a bucket with this name.');
+  checkOwner(known, user);
+  if (created === undefined && acl !== undefined) await s3.access.changeBucket(name, (now) => withAcl(now, user, acl));
   return { status: 200, headers: { location: `/${name}` } };
+}
+
+function checkOwner({ owner }: Bucket, user: string): void {
+  if (owner !== user) throw new S3Error('BucketAlreadyExists', 'Somebody else has a bucket with this name.');
+}
+
+/** The change to a bucket that is created again with an ACL. An ACL cannot take back what an operator has given. */
+function withAcl(bucket: Bucket, user: string, acl: CannedAcl): Partial<Bucket> {
+  checkOwner(bucket, user);
+  if (!acl.startsWith('public-') && bucket.rights?.['*'] !== undefined)
+    throw new S3Error(
+      'BucketAlreadyOwnedByYou',
+      `You have this bucket already, and it is open to everybody. To close it: grp dfs bucket ${bucket.name} --allow '*=none'`,
+    );
+  return acl === (bucket.acl ?? 'private') ? {} : { acl };
 }
 
 export async function deleteBucket(s3: S3, call: Call): Promise<Answer> {

@@ -154,13 +154,14 @@ export function onlyCanned({ bucket }: Pick<Call, 'bucket'>): S3Error {
   return new S3Error('NotImplemented', `An ACL cannot name single people. Give them rights to the bucket: ${how}`);
 }
 
-/** @throws S3Error NotImplemented for rights of single people, which only buckets have */
+/** @throws S3Error InvalidArgument; NotImplemented for the ACLs of S3 that name a service of AWS */
 export function aclIn(call: Call): CannedAcl | undefined {
   const acl = header(call, 'x-amz-acl');
   if (acl === undefined) return undefined;
   if (acl === 'bucket-owner-full-control' || acl === 'bucket-owner-read') return 'private';
   if (cannedAcls.includes(acl as CannedAcl)) return acl as CannedAcl;
-  throw onlyCanned(call);
+  if (acl === 'aws-exec-read' || acl === 'log-delivery-write') throw onlyCanned(call);
+  throw new S3Error('InvalidArgument', `The ACL ${acl.slice(0, 64)} is none of ${cannedAcls.join(', ')}.`);
 }
 
 /** The conditions of a request about a version. `match`: the headers with a prefix, such as that of a copy's source. */

@@ -87,8 +87,10 @@ export function corsHeaders(
   if (rule === undefined && isAsked)
     throw new S3Error('AccessForbidden', `No CORS rule of the bucket allows ${wanted} for pages of ${origin}.`);
   if (rule === undefined) return {};
+  const isForAll = rule.origins.includes('*');
   return defined({
-    'access-control-allow-origin': rule.origins.includes('*') ? '*' : origin,
+    'access-control-allow-origin': isForAll ? '*' : origin,
+    'access-control-allow-credentials': isForAll ? undefined : 'true',
     'access-control-allow-methods': isAsked ? rule.methods.join(', ') : undefined,
     'access-control-allow-headers': names.length === 0 ? undefined : names.join(', '),
     'access-control-expose-headers': rule.exposed?.join(', '),

@@ -8,7 +8,7 @@ import * as multipart from './multipart.ts';
 import * as objects from './objects.ts';
 
 // The requests that the server knows. Many requests of S3 differ from PutObject or DeleteObject only by a parameter or a header,
-// and there are new ones every year. So everything that is not listed here is refused.
+// and there are new ones every year. So everything that is not listed here is refused, except for unknown parameters of reads.
 
 /** A request of S3. */
 export interface Operation {
@@ -333,15 +333,45 @@ export function operationOf(request: Request): Operation {
   return operation;
 }
 
-function takesParameter({ chosenBy, parameters = [], run }: Operation, name: string, value: string): boolean {
+/** The words that make a read another request of S3, which the server does not have. */
+const otherReads: Readonly<Record<Operation['about'], readonly string[]>> = {
+  store: [],
+  bucket: [
+    'abac',
+    'accelerate',
+    'analytics',
+    'defaultStorageClass',
+    'encryption',
+    'intelligent-tiering',
+    'inventory',
+    'lifecycle',
+    'logging',
+    'metadataConfiguration',
+    'metadataTable',
+    'metrics',
+    'notification',
+    'object-lock',
+    'ownershipControls',
+    'policy',
+    'policyStatus',
+    'publicAccessBlock',
+    'replication',
+    'requestPayment',
+    'session',
+    'website',
+  ],
+  object: ['annotation', 'legal-hold', 'retention', 'torrent'],
+};
+
+function takesParameter(operation: Operation, name: string, value: string): boolean {
+  const { about, chosenBy, parameters = [], run } = operation;
   if (name === chosenBy || parameters.includes(name)) return true;
-  if (/^x-amz-|^response-/i.test(name)) return false;
+  if (/^x-amz-/i.test(name)) return false;
   // S3 leaves the names with `x-` to its clients.
   if (name.startsWith('x-')) return true;
-  if (run === buckets.listBuckets || run === buckets.listObjects || run === buckets.listVersions)
-    return (withoutEffect.parameters as readonly string[]).includes(name);
-  // Web pages add `?v=3` or `?1700000000` to the URL of a file to get past caches. Requests of S3 are words without a value.
-  return run === objects.getObject && (value !== '' || !/^[a-z][a-z-]*$/i.test(name));
+  // A read changes nothing, and web pages add `?download` or `?v=3` to the URL of a file.
+  const isRequest = choices.has(name) || otherReads[about].includes(name);
+  return isRead(operation) && (!isRequest || (run === objects.getObject && value !== ''));
 }
 
 /** Headers of HTTP that would limit a change. A read that does not obey them only answers with more than is needed. */

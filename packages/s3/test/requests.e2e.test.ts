@@ -86,10 +86,60 @@ describe('a request that the server does not know', () => {
       ann.send('DELETE', bucket, { query: { metadataConfiguration: '' } }),
       ann.send('POST', bucket, { body: 'a form' }),
       ann.send('PUT', '/new', { body: tags }),
-      ann.send('PUT', '/new', { headers: { 'x-amz-object-ownership': 'BucketOwnerEnforced' } }),
+      ann.send('PUT', '/new', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } }),
     ];
     expect(await Promise.all(refused.map(codeOf))).toEqual(refused.map(() => '501 NotImplemented'));
     expect([await codeOf(ann.send('HEAD', bucket)), await codeOf(ann.send('HEAD', '/new'))]).toEqual(['200', '404']);
+  });
+});
+
+test('a read ignores words that S3 does not know', async () => {
+  const bucket = await newBucket({ rights: { '*': 'read' } });
+  await ann.send('PUT', `${bucket}/a`, { body: 'content' });
+  const read = async (path: string) => (await fetch(`http://127.0.0.1:${port}${bucket}${path}`)).text();
+  for (const word of ['download', 'nocache', 'raw&v=3', 'session', 'torrent=1'])
+    expect(await read(`/a?${word}`)).toBe('content');
+  expect(await read('?nocache')).toContain('<Key>a</Key>');
+  for (const path of ['?policy', '/a?torrent', '/a?acl&tagging']) expect(await read(path)).toContain('NotImplemented');
+});
+
+describe('a bucket', () => {
+  const create = (bucket: string, acl?: string) =>
+    codeOf(ann.send('PUT', bucket, { headers: acl === undefined ? {} : { 'x-amz-acl': acl } }));
+  const isPublic = async (bucket: string) => (await fetch(`http://127.0.0.1:${port}${bucket}`)).ok;
+
+  test('can be created with the ownership that is the default of AWS', async () => {
+    const headers = { 'x-amz-object-ownership': 'BucketOwnerEnforced' };
+    expect(await codeOf(ann.send('PUT', '/enforced', { headers }))).toBe('200');
+  });
+
+  test('that is created again gets the ACL of the request, if that has one', async () => {
+    expect([await create('/again', 'public-read'), await isPublic('/again')]).toEqual(['200', true]);
+    expect([await create('/again'), await isPublic('/again')]).toEqual(['200', true]);
+    expect([await create('/again', 'private'), await isPublic('/again')]).toEqual(['200', false]);
+    const { version } = (await store.find('/s3/bucket/again')) ?? {};
+    expect(await create('/again', 'private')).toBe('200');
+    expect(await store.find('/s3/bucket/again')).toMatchObject({ version });
+  });
+
+  test('that an operator has opened to everybody cannot be created again as private', async () => {
+    expect(await create(await newBucket({ rights: { '*': 'read' } }), 'private')).toBe('409 BucketAlreadyOwnedByYou');
+  });
+
+  test('is not created with a mistyped ACL, and the answer names the right ones', async () => {
+    const { status, text } = await ann.send('PUT', '/mistyped', { headers: { 'x-amz-acl': 'public_read' } });
+    expect([status, text]).toEqual([400, expect.stringContaining('public_read is none of private, public-read')]);
+    expect(await create('/mistyped', 'log-delivery-write')).toBe('501 NotImplemented');
+  });
+
+  test.each([
+    ['https://app.example.org', 'true'],
+    ['*', null],
+  ])('with the CORS origin %s answers Access-Control-Allow-Credentials: %s', async (allowed, expected) => {
+    const url = `http://127.0.0.1:${port}${await newBucket({ cors: [{ origins: [allowed], methods: ['GET'] }] })}/a`;
+    const headers = { origin: 'https://app.example.org', 'access-control-request-method': 'GET' };
+    for (const method of ['OPTIONS', 'GET'])
+      expect((await fetch(url, { method, headers })).headers.get('access-control-allow-credentials')).toBe(expected);
   });
 });
 

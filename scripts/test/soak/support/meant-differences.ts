@@ -43,4 +43,16 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       why: 'There are more settings.',
     },
   ],
+  ceb86d0: [
+    {
+      file: 'cli/test/s3-model.test.ts',
+      title: 'a parameter or header that the model does not have yet is refused',
+      why: 'Reads ignore unknown parameters again, as S3 and 508310f0 do.',
+    },
+    {
+      file: 's3/test/requests.e2e.test.ts',
+      title: 'neither deletes nor creates a bucket',
+      why: 'CreateBucket takes BucketOwnerEnforced again, which is the default of AWS.',
+    },
+  ],
 };

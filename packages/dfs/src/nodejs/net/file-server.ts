@@ -113,7 +113,12 @@ export function createFileServer(options: FileServerOptions): FileServer {
 }
 
 /** Adds new connections, until it is cancelled. */
-function acceptPeers(streams: Streams, parts: TransferParts, connections: Set<ServerConnection>, logger: Logger): Cancel {
+function acceptPeers(
+  streams: Streams,
+  parts: TransferParts,
+  connections: Set<ServerConnection>,
+  logger: Logger,
+): Cancel {
   const { config, count } = parts;
   return streams.onAccept((stream) => {
     if (connections.size >= config.connectionsMax) {

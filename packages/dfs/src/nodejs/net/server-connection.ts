@@ -5,7 +5,14 @@ import { deepDigest } from '../store/scrub.ts';
 import { awaitPut, fetchBlob } from './fetch-blob.ts';
 import { bodies, itemsMax, joined, kinds, type WireFrame } from './frames.ts';
 import { sendKeepalives, Session } from './session.ts';
-import { FeedTransfer, GetTransfer, PutTransfer, type Transfer, type TransferLine, type TransferParts } from './transfers.ts';
+import {
+  FeedTransfer,
+  GetTransfer,
+  PutTransfer,
+  type Transfer,
+  type TransferLine,
+  type TransferParts,
+} from './transfers.ts';
 
 /** Handles the requests of a client or another server on one connection. */
 export class ServerConnection implements TransferLine {

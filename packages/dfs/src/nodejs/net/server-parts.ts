@@ -28,4 +28,3 @@ export interface ServerParts {
   /** Called for each damaged blob. */
   readonly onDamaged: (blob: string) => void;
 }
-
