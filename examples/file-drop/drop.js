@@ -4,7 +4,7 @@
 //   node drop.js b 7201 8002 127.0.0.1:7101
 //   node drop.js c 7301 8003 127.0.0.1:7101
 import { createServer } from 'node:http';
-import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { DfsClient } from '@grp/dfs/node';
 import { createNode } from '@grp/node';
 import { page } from './page.js';
@@ -36,16 +36,12 @@ async function serve(request, response) {
     response.writeHead(200, { 'content-type': 'text/html; charset=utf-8' }).end(page(name, found));
   } else if (request.method === 'GET') {
     const { stream, found } = files.get(file);
-    // An error before the first byte also rejects `found`, and is answered below.
-    stream.on('error', () => response.headersSent && response.destroy());
     const { length } = await found;
     // As a download: a page that somebody dropped must not run as part of this one.
     response.writeHead(200, { 'content-length': length, 'content-disposition': 'attachment' });
-    stream.pipe(response);
+    await pipeline(stream, response);
   } else if (request.method === 'PUT') {
-    // The request stays open if the file cannot be stored: its sender must hear why.
-    const content = Readable.from(request.iterator({ destroyOnReturn: false }));
-    const { bytes, replicas } = await files.put(file, content);
+    const { bytes, replicas } = await files.put(file, request);
     response.writeHead(201).end(`${bytes} bytes on ${replicas.join(', ')}\n`);
   } else if (request.method === 'DELETE') {
     await files.remove(file);
@@ -57,7 +53,7 @@ const statuses = { DFS_NOT_FOUND: 404, DFS_NAME_INVALID: 400, DFS_NO_SERVERS: 50
 
 const http = createServer((request, response) => {
   serve(request, response).catch((error) => {
-    request.resume();
+    request.resume(); // drops the rest of an upload, so that its sender reads the answer
     if (!response.headersSent) response.writeHead(statuses[error.code] ?? 500).end(`${error.message}\n`);
   });
 });

@@ -253,9 +253,9 @@ export class DfsPart {
     if (how.leave) await this.group.handOver().catch(() => {});
     await closing;
     await Promise.all([this.client.close(), this.objects.client.close(), this.local.client.close()]);
-    await Promise.all([this.registration.stop(), this.scrubber.stop(), this.#inline.stop(), this.server.close()]);
+    await Promise.all([this.registration.stop(), this.scrubber.stop(), this.#inline.close(), this.server.close()]);
     this.#transfers.close();
-    this.service.stop();
+    await this.service.close();
     await this.#starting;
     await this.group.stop(how);
     await this.store.close();

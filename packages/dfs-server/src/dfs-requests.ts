@@ -165,7 +165,7 @@ export class DfsRequests {
     const { stream, found } = client.get(name, { version });
     stream.on('error', () => {}); // `put` reads the stream and reports its error
     const { manifest } = await found;
-    return putDocument(await client.put(name, stream, { author: manifest.author }));
+    return putDocument(await client.put(name, stream, { author: manifest.author }).finally(() => stream.destroy()));
   }
 
   #ask<Kind extends MetaReply['kind']>(request: MetaRequest, kind: Kind, { local, signal }: Asking) {

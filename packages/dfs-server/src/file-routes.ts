@@ -223,6 +223,7 @@ async function putFile(ask: Ask<'put'>): Promise<object> {
     reply.code(201).headers({ etag: `"${done.sha256}"`, 'grp-version': String(done.version) });
     return putDocument(done);
   } catch (cause) {
+    source.destroy();
     // Reads and drops the rest of the body, so that a client that is still sending receives the error.
     request.raw.resume();
     throw wrong === undefined ? cause : dfsError('DFS_REQUEST_INVALID', { context: { problem: wrong } });

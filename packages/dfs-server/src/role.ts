@@ -31,7 +31,7 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
   if (dataDir === undefined) throw nodeError('NODE_DATA_DIR_NEEDED', { context: { group: folder } });
   invariant(member !== undefined, 'swim is opened before the roles that need it');
   // The data folder is locked already.
-  const store = await openBlobStore({ dir: dataDir.file(folder), exclusive: false, logger });
+  const store = await openBlobStore({ dataDir: dataDir.file(folder), exclusive: false, logger });
   const newDiskFile = dataDir.file('dfs-new-disk');
   if (store.status().blobs === 0) await markNewDisk(newDiskFile);
   const part = new DfsPart(context, member, store, newDiskFile);

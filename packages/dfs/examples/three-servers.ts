@@ -35,7 +35,7 @@ const service = createMetaService({
 });
 const servers = await Promise.all(
   ids.map(async (node, at) => {
-    const store = await openBlobStore({ dir: join(folder, node) });
+    const store = await openBlobStore({ dataDir: join(folder, node) });
     const own = streams[at] as (typeof streams)[0];
     let incarnation = 0;
     const answer = service.answer.bind(service);
@@ -59,7 +59,7 @@ await servers[1]?.close();
 console.log(`one server less: ${await text(client.get('notes/today.txt').stream)}`);
 
 await client.close();
-service.stop();
+await service.close();
 peers.close();
 await Promise.all([servers[0]?.close(), servers[2]?.close()]);
 rmSync(folder, { recursive: true });

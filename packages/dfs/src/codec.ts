@@ -10,6 +10,7 @@ import {
 import { inlineBytesMax } from './meta/inline-content.ts';
 import { keepsAll } from './meta/records.ts';
 import { ownPrefix, storedNameProblem } from './names.ts';
+import { typeProblem } from './request-types.ts';
 
 /** Encodes a request. */
 export function encodeRequest(request: MetaRequest): Uint8Array {
@@ -35,16 +36,18 @@ export function decodeReply(bytes: Uint8Array): MetaReply | undefined {
 export const messageBytesMax = 4_194_304;
 
 export const listLimitMax = 10_000;
-const requestIdMax = 64;
-const authorMax = 64;
-const replicasMax = 16;
+export const requestIdMax = 64;
+export const authorMax = 64;
+export const replicasMax = 16;
 /** S3 allows 2 KB of metadata and ten tags. */
-const attributesMax = 16_384;
+export const attributesMax = 16_384;
 const textMax = 256;
 const itemsMax = 10_000;
 
 /** Why a request is invalid, as part of a sentence, and the error code. Undefined: it is valid. */
 export function requestProblem(request: MetaRequest): { readonly code: string; readonly problem: string } | undefined {
+  const wrongType = typeProblem(request);
+  if (wrongType !== undefined) return { code: 'DFS_REQUEST_INVALID', problem: wrongType };
   if ('name' in request) {
     const problem = storedNameProblem(request.name);
     if (problem !== undefined) return { code: 'DFS_NAME_INVALID', problem };

@@ -53,6 +53,11 @@ const errorOf = defineErrors({
     hint: 'Nothing was stored. Try again when no program writes to the source.',
   },
   DFS_ABORTED: { kind: 'failure', message: 'The request was cancelled.' },
+  DFS_TIMEOUT: {
+    kind: 'unreachable',
+    message: '$call did not end within $timeoutMs ms.',
+    hint: 'A put or removal may still take effect: repeat it with the same request id. Otherwise, try again with a longer timeoutMs.',
+  },
   DFS_FULL: {
     kind: 'failure',
     message: 'The store has reached a limit: $problem.',

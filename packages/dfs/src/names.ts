@@ -12,6 +12,7 @@ const encoder = new TextEncoder();
  * and a lone surrogate because it is not valid UTF-8. Names are compared byte by byte, without normalisation.
  */
 export function nameProblem(name: string): string | undefined {
+  if (typeof name !== 'string') return 'it is not a string';
   if (name === '') return 'it is empty';
   if (!name.isWellFormed()) return 'it is not valid UTF-8';
   if (isLonger(name, nameBytesMax)) return `it is longer than ${nameBytesMax} bytes`;
@@ -32,6 +33,7 @@ const ownNameBytesMax = 1_200;
  * key.
  */
 export function storedNameProblem(name: string): string | undefined {
+  if (typeof name !== 'string') return nameProblem(name);
   const [, key] = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]\/([^]+)$/.exec(name) ?? [];
   const isOwn = name.startsWith(ownPrefix);
   if ((key === undefined && !isOwn) || !name.isWellFormed()) return nameProblem(name);
@@ -46,14 +48,17 @@ function isLonger(text: string, bytesMax: number): boolean {
 
 /** @throws GrpError DFS_NAME_INVALID */
 export function assertName(name: string): void {
-  const problem = nameProblem(name);
-  if (problem !== undefined) throw dfsError('DFS_NAME_INVALID', { context: { name, problem } });
+  refuse(name, nameProblem(name));
 }
 
 /** As `assertName`, for all names that the store can have. @throws GrpError DFS_NAME_INVALID */
 export function assertStoredName(name: string): void {
-  const problem = storedNameProblem(name);
-  if (problem !== undefined) throw dfsError('DFS_NAME_INVALID', { context: { name, problem } });
+  refuse(name, storedNameProblem(name));
+}
+
+function refuse(name: unknown, problem: string | undefined): void {
+  if (problem === undefined) return;
+  throw dfsError('DFS_NAME_INVALID', { context: typeof name === 'string' ? { name, problem } : { problem } });
 }
 
 /**

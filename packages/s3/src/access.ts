@@ -1,5 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { defineErrors, defined, GrpError, isGranted, type Clock, type Right } from '@grp/core';
+import { callNow, checkOptions, checkValue, is } from '@grp/core/edge';
+import { bucketChecks, isBucket, isClock, isRight, isRightOrList, isStore, limitChecks } from './checks.ts';
 import { S3Error } from './errors.ts';
 import { infoOf, type CannedAcl } from './attributes.ts';
 import { bytesIn, filesWith, versionsWith, type ObjectStore, type StoredVersion } from './ports.ts';
@@ -104,7 +106,9 @@ const triesMax = 100;
 /** Whether S3 allows this name for a bucket. */
 export function isBucketName(name: string): boolean {
   return (
-    /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(name) && !/\.[.-]|-\.|^\d+\.\d+\.\d+\.\d+$|^xn--|-s3alias$/.test(name)
+    typeof name === 'string' &&
+    /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(name) &&
+    !/\.[.-]|-\.|^\d+\.\d+\.\d+\.\d+$|^xn--|-s3alias$/.test(name)
   );
 }
 
@@ -118,6 +122,9 @@ const openedBy: Readonly<Record<CannedAcl, readonly (Right | 'list')[]>> = {
 
 /** Whether somebody has this right to a bucket, or a higher one. `user` is empty without a key. */
 export function hasRight(bucket: Bucket, user: string, right: Right | 'list'): boolean {
+  checkValue('hasRight', 'bucket', bucket, isBucket);
+  checkValue('hasRight', 'user', user, is.string);
+  checkValue('hasRight', 'right', right, isRightOrList);
   const { owner, rights = {}, acl = 'private' } = bucket;
   if (openedBy[acl].includes(right) && (acl !== 'authenticated-read' || user !== '')) return true;
   const person = user === '' ? undefined : user === owner ? 'owner' : rights[user];
@@ -142,12 +149,16 @@ export class Access {
   readonly #storing = new Map<string, number>();
 
   constructor(store: ObjectStore, clock: Clock) {
+    checkValue('new Access', 'store', store, isStore);
+    checkValue('new Access', 'clock', clock, isClock);
     this.#store = store;
     this.#clock = clock;
   }
 
   /** Creates a key with a new secret. It is not shown again. @throws GrpError S3_USER_NAME */
-  async createKey(user: string, { readOnly = false, createsBuckets = !readOnly }: KeyLimits = {}): Promise<SecretKey> {
+  async createKey(user: string, given?: KeyLimits): Promise<SecretKey> {
+    checkValue('createKey', 'user', user, is.string);
+    const { readOnly = false, createsBuckets = !readOnly } = checkOptions('createKey', given, limitChecks);
     if (!/^[\w.@-]{1,64}$/.test(user)) throw s3Error('S3_USER_NAME', { context: { user } });
     // The same forms as those of AWS, because some clients check them.
     const id = `GRP${randomBytes(11).toString('hex').slice(0, 17).toUpperCase()}`;
@@ -163,6 +174,7 @@ export class Access {
 
   /** @throws GrpError S3_KEY_UNKNOWN */
   async removeKey(id: string): Promise<void> {
+    checkValue('removeKey', 'id', id, is.string);
     if (!(await this.#remove(keyPrefix + id))) throw s3Error('S3_KEY_UNKNOWN', { context: { id } });
   }
 
@@ -176,11 +188,13 @@ export class Access {
   }
 
   async key(id: string): Promise<SecretKey | undefined> {
+    checkValue('key', 'id', id, is.string);
     const file = /^[\w-]{1,128}$/.test(id) ? await this.#find(keyPrefix + id) : undefined;
     return file && keyOf(file);
   }
 
   async bucket(name: string): Promise<Bucket | undefined> {
+    checkValue('bucket', 'name', name, is.string);
     const file = isBucketName(name) ? await this.#find(bucketPrefix + name) : undefined;
     return file && bucketOf(file);
   }
@@ -194,6 +208,10 @@ export class Access {
    * @param version to read (default: the newest)
    */
   async allows(user: string, name: string, right: Right, version?: number): Promise<boolean> {
+    checkValue('allows', 'user', user, is.string);
+    checkValue('allows', 'name', name, is.string);
+    checkValue('allows', 'right', right, isRight);
+    if (version !== undefined) checkValue('allows', 'version', version, is.whole());
     const end = name.indexOf('/');
     const bucket = end === -1 ? undefined : await this.bucket(name.slice(0, end));
     if (bucket === undefined || hasRight(bucket, user, right)) return true;
@@ -207,8 +225,10 @@ export class Access {
    * @throws GrpError S3_BUCKET_NAME
    */
   async createBucket(bucket: Omit<Bucket, 'createdAt'>, adopts: boolean): Promise<Bucket | undefined> {
-    const { name, ...record } = bucket;
+    const { name, ...record } = checkOptions('createBucket', bucket, bucketChecks);
     if (!isBucketName(name)) throw s3Error('S3_BUCKET_NAME', { context: { name } });
+    checkValue('createBucket', 'owner', record.owner, is.string);
+    if (adopts !== undefined) checkValue('createBucket', 'adopts', adopts, is.boolean);
     const created = { ...record, createdAt: this.#clock.wallMs() };
     if (!adopts && !(await this.isEmpty(name, true))) return undefined;
     try {
@@ -222,10 +242,14 @@ export class Access {
 
   /** Changes a bucket. @throws GrpError S3_BUCKET_UNKNOWN */
   async changeBucket(name: string, change: (bucket: Bucket) => Partial<Bucket>): Promise<Bucket> {
+    checkValue('changeBucket', 'name', name, is.string);
+    checkValue('changeBucket', 'change', change, is.function);
     for (let tries = 1; ; tries++) {
       const file = isBucketName(name) ? await this.#store.find(bucketPrefix + name) : undefined;
       if (file === undefined) throw s3Error('S3_BUCKET_UNKNOWN', { context: { name } });
-      const { name: _name, ...changed } = { ...bucketOf(file), ...change(bucketOf(file)) };
+      const wanted = callNow('The function of changeBucket', () => change(bucketOf(file)));
+      const { name: _name, ...changed } = { ...bucketOf(file), ...checkOptions('changeBucket', wanted, bucketChecks) };
+      checkValue('changeBucket', 'owner', changed.owner, is.string);
       try {
         if (JSON.stringify(changed) === file.attributes) this.#note(file.name, file.version);
         else await this.#write(file.name, changed, file.version);
@@ -237,6 +261,7 @@ export class Access {
   }
 
   async space(bucket: string): Promise<BucketSpace> {
+    checkValue('space', 'bucket', bucket, is.string);
     let objects = 0;
     let bytes = 0;
     let olderBytes = 0;
@@ -262,11 +287,15 @@ export class Access {
    * @throws S3Error QuotaExceeded, MissingContentLength
    */
   async withinQuota<Result>(
-    { name, quota }: Bucket,
-    { bytes, replaced }: { readonly bytes: number | undefined; readonly replaced: string | undefined },
+    bucket: Bucket,
+    put: { readonly bytes: number | undefined; readonly replaced: string | undefined },
     store: () => Promise<Result>,
   ): Promise<Result> {
+    checkValue('withinQuota', 'bucket', bucket, isBucket);
+    checkValue('withinQuota', 'store', store, is.function);
+    const { name, quota } = bucket;
     if (quota === undefined) return store();
+    const { bytes, replaced } = checkOptions('withinQuota', put, { bytes: is.whole(), replaced: is.string });
     if (bytes === undefined)
       throw new S3Error('MissingContentLength', `The bucket ${name} has a quota, so a put must say its length.`);
     const others = this.#storing.get(name) ?? 0;
@@ -292,11 +321,13 @@ export class Access {
 
   /** Its objects become ordinary files; S3 only deletes buckets without objects. */
   async removeBucket(name: string): Promise<void> {
+    checkValue('removeBucket', 'name', name, is.string);
     if (!(await this.#remove(bucketPrefix + name))) throw s3Error('S3_BUCKET_UNKNOWN', { context: { name } });
   }
 
   /** Whether the bucket has no object; with `history`, also no older version of one. */
   async isEmpty(name: string, history: boolean): Promise<boolean> {
+    checkValue('isEmpty', 'name', name, is.string);
     const { versions } = await this.#store.browse({ prefix: `${name}/`, limit: 1, history });
     return versions.length === 0;
   }

@@ -4,4 +4,4 @@ export type { Browse, Browsed, ByteRange, ObjectStore, StoreCondition, StoredPar
 export type { StoredVersion, StorePut, StoreRemoval } from './ports.ts';
 export { versionIdOf } from './object-info.ts';
 export { restoredAttributes, type BackedUpVersion } from './restore.ts';
-export { S3Server, s3Config, type S3ServerOptions, type S3Status } from './server.ts';
+export { S3Server, s3Config, type S3Event, type S3ServerOptions, type S3Status } from './server.ts';

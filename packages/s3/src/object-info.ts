@@ -1,6 +1,8 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { defined } from '@grp/core';
+import { defined, isRecord } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 import { infoOf, type ObjectChecksum, type ObjectInfo, type Tags } from './attributes.ts';
+import { isVersion } from './checks.ts';
 import type { ChecksumAlgorithm } from './checksums.ts';
 import { S3Error } from './errors.ts';
 import type { StoredVersion } from './ports.ts';
@@ -16,6 +18,7 @@ const keptHeaders = [
 ] as const;
 const metadataBytesMax = 2_048;
 const tagsMax = 10;
+const isNumbering = is.such('a bucket', isRecord);
 
 /** What the headers of a put say about the object, each byte as one character. @throws S3Error MetadataTooLarge, InvalidTag */
 export function infoIn(headers: IncomingHttpHeaders): ObjectInfo {
@@ -105,6 +108,8 @@ export function idOfNumber(version: number, { restored }: Numbering): string {
 
 /** The id of a version. Those from a time without versions are called `null`. */
 export function versionIdOf(version: Pick<StoredVersion, 'version' | 'attributes'>, bucket: Numbering): string {
+  checkValue('versionIdOf', 'version', version, isVersion);
+  checkValue('versionIdOf', 'bucket', bucket, isNumbering);
   const { isVersioned, versionId } = infoOf(version);
   return version.attributes === undefined || isVersioned ? (versionId ?? idOfNumber(version.version, bucket)) : 'null';
 }

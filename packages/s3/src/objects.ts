@@ -108,8 +108,10 @@ async function send({ store }: S3, { name, payload, info }: Content, put: Put): 
   }
   const content = Readable.from(payload.blocks(), { objectMode: false, highWaterMark: 2 * gatheredBytesMax });
   const { version } = await store.put(name, content, { ...options, attributes }).catch((cause: unknown) => {
+    const { errored } = content;
+    content.on('error', () => {}).destroy();
     // The store only knows that the content has ended too early.
-    throw content.errored instanceof S3Error || content.errored instanceof GrpError ? content.errored : cause;
+    throw errored instanceof S3Error || errored instanceof GrpError ? errored : cause;
   });
   return { version, digests: payload.digests };
 }

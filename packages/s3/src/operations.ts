@@ -340,7 +340,7 @@ const otherReads: Readonly<Record<Operation['about'], readonly string[]>> = {
     'abac',
     'accelerate',
     'analytics',
-    'defaultStorageClass',
+    'default-storage-class',
     'encryption',
     'intelligent-tiering',
     'inventory',
@@ -360,7 +360,7 @@ const otherReads: Readonly<Record<Operation['about'], readonly string[]>> = {
     'session',
     'website',
   ],
-  object: ['annotation', 'legal-hold', 'retention', 'torrent'],
+  object: ['annotation', 'legal-hold', 'part', 'retention', 'torrent'],
 };
 
 function takesParameter(operation: Operation, name: string, value: string): boolean {

@@ -1,7 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { defined } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 import { bucketPrefix } from './access.ts';
 import { attributesOf, infoOf, parseAttributes } from './attributes.ts';
+import { isVersion } from './checks.ts';
 import { etagOf } from './object-info.ts';
 import type { StoredVersion } from './ports.ts';
 
@@ -18,7 +20,9 @@ export interface BackedUpVersion extends Pick<StoredVersion, 'name' | 'version' 
  * no later version gets an id that they know.
  */
 export function restoredAttributes(backedUp: BackedUpVersion): string | undefined {
+  checkValue('restoredAttributes', 'backedUp', backedUp, isVersion);
   const { name, version, sha256, attributes, id, partBytes } = backedUp;
+  checkValue('restoredAttributes', 'name', name, is.string);
   if (name.startsWith(bucketPrefix))
     return JSON.stringify({ ...parseAttributes(attributes), restored: randomBytes(4).toString('hex') });
   // A file that no S3 client has stored.

@@ -1,11 +1,42 @@
 import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Server as TlsServer } from 'node:https';
 import { finished } from 'node:stream/promises';
 import { setTimeout as pause } from 'node:timers/promises';
-import { defineConfig, freeMemory, setting, type Clock, type ConfigOf, type Logger } from '@grp/core';
+import {
+  causeText,
+  defineConfig,
+  Events,
+  freeMemory,
+  GrpError,
+  setting,
+  systemClock,
+  type Clock,
+  type Closable,
+  type ConfigOf,
+  type IterateOptions,
+  type Listenable,
+  type Logger,
+  type OpenOptions,
+} from '@grp/core';
+import {
+  callbackError,
+  checkOptions,
+  checkValue,
+  Ending,
+  guardedLogger,
+  is,
+  openChecks,
+  reporterOf,
+  required,
+  secret,
+  type OptionChecks,
+  type Report,
+} from '@grp/core/edge';
 import { Access, type AccessKey } from './access.ts';
 import type { Answer, Call, S3 } from './calls.ts';
+import { isClock, isStore } from './checks.ts';
 import { corsHeaders } from './cors.ts';
 import { S3Error, s3ErrorOf } from './errors.ts';
 import { Md5Thread } from './md5.ts';
@@ -38,15 +69,48 @@ export const s3Config = defineConfig({
 });
 
 /** What an S3 server needs. */
-export interface S3ServerOptions {
+export interface S3ServerOptions extends OpenOptions {
+  /** If one of its functions throws anything but a `GrpError`, the client gets the status 500, and `onError` the error. */
   readonly store: ObjectStore;
-  readonly clock: Clock;
-  readonly logger: Logger;
+  /** Default: the system's. */
+  readonly clock?: Clock | undefined;
   readonly config?: Partial<ConfigOf<typeof s3Config.table>> | undefined;
   /** Names of this server: `BUCKET.NAME` is then the host of a bucket. `localhost` always is one. */
   readonly domains?: readonly string[] | undefined;
   /** In PEM. Without them, the server speaks plain HTTP. */
   readonly tls?: { readonly cert: string | Buffer; readonly key: string | Buffer } | undefined;
+}
+
+// Node.js gets the whole object, so it may have further options of TLS.
+const isTls = secret(
+  is.such('an object with cert and key in PEM', (value) => {
+    const { cert, key, pfx } = (value ?? {}) as Readonly<Record<string, unknown>>;
+    return Boolean((cert && key) || pfx);
+  }),
+);
+
+const serverChecks: OptionChecks<S3ServerOptions> = {
+  ...openChecks,
+  store: required(isStore),
+  clock: isClock,
+  config: is.recordOf(is.anything),
+  domains: is.listOf(is.string),
+  tls: isTls,
+};
+
+/** Programs take it from the environment as digits. */
+const isPort = is.such('a port from 0 to 65535', (value) => /^\d{1,5}$/.test(String(value)) && Number(value) <= 65_535);
+
+/** What an S3 server tells. */
+export interface S3Event {
+  /** A request has ended. */
+  readonly type: 'request';
+  /** The header `x-amz-request-id` of its answer. */
+  readonly id: string;
+  readonly method: string;
+  /** Without the parameters, which can contain a signature. */
+  readonly path: string;
+  readonly status: number;
 }
 
 /** Bucket and key, from `/BUCKET/KEY` or from the host `BUCKET.DOMAIN`. */
@@ -69,6 +133,8 @@ const drainMs = 1_000;
 const expiryMs = 3_600_000;
 /** Clients wait 30 s or more for the next byte of an answer. */
 const silenceMsMax = 10_000;
+/** A timer of Node.js with a longer time ends at once. */
+const timerMsMax = 2_147_483_647;
 
 interface Refusal {
   readonly status: number;
@@ -83,8 +149,15 @@ export interface S3Status {
 }
 
 /** Answers requests of S3 clients with the files of a store. */
-export class S3Server {
+export class S3Server implements Closable, Listenable<S3Event> {
   readonly access: Access;
+  /** Calls the listener for each event with this name, until the returned function is called. */
+  readonly on: Listenable<S3Event>['on'];
+  readonly #ending = new Ending();
+  /** Resolves after `close`. It never rejects. */
+  readonly closed: Promise<Error | undefined> = this.#ending.closed;
+  readonly #events: Events<S3Event>;
+  readonly #report: Report;
   readonly #s3: S3;
   readonly #config: ConfigOf<typeof s3Config.table>;
   readonly #logger: Logger;
@@ -97,13 +170,19 @@ export class S3Server {
   readonly #md5Thread = new Md5Thread();
   #running = 0;
 
-  /** @throws GrpError CONFIG_INVALID */
-  constructor({ store, clock, logger, config, domains = [], tls }: S3ServerOptions) {
+  /** @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN, CONFIG_INVALID */
+  constructor(given: S3ServerOptions) {
+    const checked = checkOptions('new S3Server', given, serverChecks, { meant: { cert: 'tls', https: 'tls' } });
+    const { store, clock = systemClock(), config, domains = [], tls, signal, onError } = checked;
+    signal?.throwIfAborted();
+    this.#report = reporterOf({ onError });
+    this.#events = new Events((cause) => this.#report(callbackError('A listener', cause)), ['request']);
+    this.on = this.#events.on.bind(this.#events);
     this.access = new Access(store, clock);
     this.#config = s3Config.resolve(config);
     this.#s3 = { store, access: this.access, clock, silenceMsMax: Math.min(silenceMsMax, this.#config.stallMs / 2) };
     this.#hasTls = tls !== undefined;
-    this.#logger = logger;
+    this.#logger = guardedLogger(checked.logger);
     this.#domains = [...domains.map((name) => name.toLowerCase()), 'localhost'];
     // Large objects take longer than the usual limit for a request, so only connections without data are closed.
     const options = { requestTimeout: 0, keepAliveTimeout: this.#config.stallMs, noDelay: true };
@@ -121,17 +200,25 @@ export class S3Server {
 
   /** Resolves with the port. */
   async listen(host: string, port: number): Promise<number> {
-    await new Promise<void>((resolve, reject) => {
-      this.#server.once('error', reject);
-      this.#server.listen({ host, port }, resolve);
-    });
+    if (host !== undefined) checkValue('listen', 'host', host, is.string);
+    checkValue('listen', 'port', port, isPort);
+    await once(this.#server.listen({ host, port }), 'listening');
+    // For example, the process has no descriptor for a new connection. The server goes on.
+    this.#server.on('error', (cause) => this.#report(callbackError('Accepting a connection', cause)));
     void this.#expire();
     return (this.#server.address() as { readonly port: number }).port;
   }
 
   /** New connections get this certificate. Does nothing on a server that speaks plain HTTP. */
-  setTls({ cert, key }: NonNullable<S3ServerOptions['tls']>): void {
+  setTls(tls: NonNullable<S3ServerOptions['tls']>): void {
+    checkValue('setTls', 'tls', tls, isTls);
+    const { cert, key } = tls;
     if (this.#hasTls) (this.#server as TlsServer).setSecureContext({ cert, key });
+  }
+
+  /** The events from now on. The iteration ends when the server does. */
+  events(options?: IterateOptions): AsyncIterableIterator<S3Event> {
+    return this.#events.iterate(options);
   }
 
   status(): S3Status {
@@ -144,12 +231,20 @@ export class S3Server {
 
   /** Accepts no more connections, and closes each after its present request, at the latest after `graceMs`. */
   async close(graceMs = 0): Promise<void> {
+    checkValue('close', 'graceMs', graceMs, is.number({ min: -Infinity, max: Infinity }));
     this.#closed.abort();
     const closed = new Promise((resolve) => this.#server.close(resolve));
-    if (graceMs > 0) await Promise.race([closed, pause(graceMs, undefined, { ref: false })]);
+    if (graceMs > 0) await Promise.race([closed, pause(Math.min(graceMs, timerMsMax), undefined, { ref: false })]);
     this.#server.closeAllConnections();
     await closed;
-    await this.#md5Thread.close();
+    await this.#ending.end(async () => {
+      await this.#md5Thread.close();
+      this.#events.close();
+    });
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   /** Deletes abandoned uploads now and every hour. All servers do it, which does no harm. */
@@ -158,8 +253,9 @@ export class S3Server {
     while (!signal.aborted) {
       try {
         await expireUploads(this.#s3, this.#s3.clock.wallMs() - this.#config.uploadKeepMs);
-      } catch {
-        // The store has no majority at the moment.
+      } catch (cause) {
+        // After a `GrpError`, the store has no majority at the moment.
+        if (!(cause instanceof GrpError)) this.#report(callbackError('Deleting abandoned uploads', cause));
       }
       await pause(expiryMs, undefined, { signal, ref: false }).catch(() => {});
     }
@@ -199,6 +295,10 @@ export class S3Server {
       // Node.js accepts only known methods, so there are few kinds.
       const kind = `${request.method} ${response.statusCode}`;
       this.#requests.set(kind, (this.#requests.get(kind) ?? 0) + 1);
+      if (this.#events.listenerCount > 0) {
+        const [path = ''] = (request.url ?? '').split('?', 1);
+        this.#events.emit({ type: 'request', id, method: request.method ?? '', path, status: response.statusCode });
+      }
     }
   }
 
@@ -286,8 +386,10 @@ export class S3Server {
   #refusal(request: IncomingMessage, cause: unknown, id: string, gone: AbortSignal): Refusal {
     const { code, message, status, headers } = s3ErrorOf(cause);
     if (status >= 500 && !gone.aborted) {
-      const problem = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
+      const problem = cause instanceof Error ? (cause.stack ?? cause.message) : causeText(cause);
       this.#logger.log(code === 'InternalError' ? 'error' : 'debug', 's3.failed', { code, request: id, problem });
+      if (code === 'InternalError' && !(cause instanceof GrpError))
+        this.#report(callbackError(`The S3 request ${id}`, cause));
     }
     const fields = { Code: code, Message: message, Resource: request.url, RequestId: id, HostId: 'grp' };
     return { status, headers, body: xmlDocument('Error', fields, true) };

@@ -480,3 +480,50 @@ test('a server that stops finishes what was begun, and sends clients to other se
   await closed;
   expect((await ann.send('GET', `${bucket}/a`)).text).toBe('beef');
 });
+
+test('a server tells of requests and of errors of its store, also if a listener throws', async () => {
+  const own = new MemoryStore();
+  const errors: Error[] = [];
+  const other = new S3Server({ store: own, onError: (error) => errors.push(error) });
+  await other.access.createBucket({ name: 'open', owner: 'ann', rights: { '*': 'read' } }, false);
+  const events = Readable.from(other.events()).toArray();
+  other.on('request', () => expect.unreachable('a listener'));
+  const url = `http://127.0.0.1:${await other.listen('127.0.0.1', 0)}/open`;
+  own.browse = ({ prefix }) =>
+    prefix === 'open/'
+      ? Promise.reject(new Error('the store'))
+      : Promise.resolve({ versions: [], prefixes: [], more: false });
+  expect([(await fetch(`${url}?secret`)).status, (await fetch(`${url}/a`)).status]).toEqual([500, 404]);
+  await other.close();
+  expect(await events).toMatchObject([
+    { type: 'request', method: 'GET', path: '/open', status: 500 },
+    { path: '/open/a', status: 404 },
+  ]);
+  expect(errors.map(({ message }) => /the store|a listener/.exec(message)?.[0])).toEqual([
+    'the store',
+    'a listener',
+    'a listener',
+  ]);
+  expect(await other.closed).toBeUndefined();
+});
+
+test('wrong values for the server, its keys and its buckets are refused, and nothing is stored', async () => {
+  const { access } = server;
+  const name = (await newBucket()).slice(1);
+  const before = [await access.keys(), await access.buckets()];
+  const calls: readonly (readonly [string, () => unknown])[] = [
+    ['ARGUMENT_INVALID', () => new S3Server({} as never)],
+    ['ARGUMENT_INVALID', () => new S3Server({ store, domains: 'example.org' as never })],
+    ['OPTION_UNKNOWN', () => new S3Server({ store, ssl: { cert: 'c', key: 'k' } } as never)],
+    ['ARGUMENT_INVALID', () => server.listen('127.0.0.1', undefined as never)],
+    ['ARGUMENT_INVALID', () => access.createKey(undefined as never)],
+    ['OPTION_UNKNOWN', () => access.createKey('ann', { readonly: true } as never)],
+    ['ARGUMENT_INVALID', () => access.createBucket({ name: 'ownerless' } as never, false)],
+    ['ARGUMENT_INVALID', () => access.changeBucket(name, () => ({ acl: 'public' as never }))],
+    ['ARGUMENT_INVALID', () => access.changeBucket(name, () => ({ rights: new Map() as never }))],
+    ['CALLBACK_ASYNC', () => access.changeBucket(name, (async () => ({ acl: 'private' })) as never)],
+    ['ARGUMENT_INVALID', () => access.allows(undefined as never, `${name}/a`, 'read')],
+  ];
+  for (const [code, call] of calls) await expect(async () => call()).rejects.toMatchObject({ code });
+  expect([await access.keys(), await access.buckets()]).toEqual(before);
+});

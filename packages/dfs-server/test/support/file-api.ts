@@ -45,7 +45,7 @@ export function fileApi() {
     },
     remove: () => new Promise(() => {}), // in a pause between two questions
     async request(_request: MetaRequest, signal) {
-      return state.answer ?? (await aborted(signal).catch(() => undefined));
+      return state.answer ?? (await aborted(signal as AbortSignal | undefined).catch(() => undefined));
     },
   };
   const raft = { status: () => ({ leader: state.leader }) };

@@ -1,6 +1,8 @@
 import { invariant } from '@grp/core';
+import { checkValue, guarded, is, warn } from '@grp/core/edge';
 import { joined } from '@grp/core/wire';
 import { metaConfig, type MetaConfig } from '../config.ts';
+import { isSettings } from '../port-checks.ts';
 import { applyCommand } from './apply.ts';
 import { decodeCommands, encodeResults, encodeCommands, type Command } from './commands.ts';
 import { safeRules, type MetaRules } from './records.ts';
@@ -9,6 +11,7 @@ import { MetaState } from './state.ts';
 
 /** A start applies fewer changes in about a second. */
 const snapshotChangesMin = 250_000;
+const isWhole = is.whole();
 
 /**
  * The metadata as the state machine of a replicated log: names, versions, holders, and the incarnations of the servers.
@@ -25,6 +28,8 @@ export class DfsMeta {
 
   /** @throws GrpError CONFIG_INVALID */
   constructor(config: Partial<MetaConfig> = {}, rules: Partial<MetaRules> = {}) {
+    checkValue('new DfsMeta', 'config', config, isSettings);
+    checkValue('new DfsMeta', 'rules', rules, is.recordOf(is.boolean));
     this.#config = metaConfig.resolve(config);
     this.#rules = { ...safeRules, ...rules };
     this.#state = new MetaState(this.#config, this.#rules);
@@ -52,6 +57,7 @@ export class DfsMeta {
 
   /** Call it when the log applies the entry that raises its format level. */
   raiseLevel(level: number): void {
+    checkValue('raiseLevel', 'level', level, isWhole);
     // This changes only the format of snapshots.
     if (level >= 2) this.#state.files.hasLong = true;
   }
@@ -61,6 +67,8 @@ export class DfsMeta {
    * small files in them are not copied.
    */
   apply(entry: Uint8Array, index: number): Uint8Array {
+    checkValue('apply', 'entry', entry, is.bytes);
+    checkValue('apply', 'index', index, isWhole);
     const state = this.#state;
     const commands = decodeCommands(entry) ?? [];
     const results = commands.map((command) => {
@@ -94,6 +102,7 @@ export class DfsMeta {
    * @throws GrpError DFS_SNAPSHOT_INVALID; the state is then as before
    */
   restorePiece(piece: Uint8Array, { isFirst, isLast }: { readonly isFirst: boolean; readonly isLast: boolean }): void {
+    checkValue('restore', 'the snapshot', piece, is.bytes);
     const restorer = isFirst ? new SnapshotRestorer(new MetaState(this.#config, this.#rules)) : this.#restorer;
     this.#restorer = undefined; // after an invalid piece, the rest is of no use
     restorer?.push(piece);
@@ -106,8 +115,11 @@ export class DfsMeta {
 
   /** Calls the listener after every entry and every restore. The returned function removes it. */
   onApplied(listener: () => void): () => void {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    checkValue('onApplied', 'listener', listener, is.function);
+    // An error must not reach the log, which has applied the entry.
+    const own = guarded(warn, 'A listener of onApplied', listener);
+    this.#listeners.add(own);
+    return () => void this.#listeners.delete(own);
   }
 }
 

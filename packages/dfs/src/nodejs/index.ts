@@ -1,12 +1,15 @@
 export { openBlobStore, type BlobStore, type OpenBlobStoreOptions } from './store/blob-store.ts';
-export type { StoredBlob, StoreStatus } from './store/blob-store.ts';
+export type { BlobStoreEvent, StoredBlob, StoreStatus } from './store/blob-store.ts';
 export { scrub, type ScrubOptions, type ScrubReport } from './store/scrub.ts';
 export { InlineWriter, type InlineWriterOptions } from './store/inline-writer.ts';
 export { storeConfig, type StoreConfig } from './store/config.ts';
 export { createFileServer, type FileServer, type FileServerOptions, type FileServerStatus } from './net/file-server.ts';
+export type { FileServerEvent } from './net/file-server.ts';
 export { transferConfig, type TransferConfig } from './net/config.ts';
 export { fileServerOrders } from './net/peer.ts';
 export { Peers, type PeersOptions } from './net/peer.ts';
-export { DfsClient, type DfsClientOptions, type FileStream, type GetFileOptions } from './client/dfs-client.ts';
-export type { PutFileOptions, PutFileResult, ReadFileOptions, RemoveFileOptions } from './client/dfs-client.ts';
+export { DfsClient } from './client/dfs-client.ts';
+export type { DfsClientEvent, DfsClientOptions, FileStream, GetFileOptions } from './client/options.ts';
+export type { ListFilesOptions, PutFileOptions, PutFileResult, ReadFileOptions } from './client/options.ts';
+export type { RemoveFileOptions, VersionsOptions } from './client/options.ts';
 export type { GetFound } from './client/get-run.ts';

@@ -29,6 +29,8 @@ export interface RequestMachineOptions {
 
 /** What one of many copies in a command counts, compared with content. */
 const itemBytes = 128;
+/** Of names and attributes. With three bytes for each, an entry stays far below the 1 MiB that raft takes. */
+const entryCharactersMax = 65_536;
 
 /** A request that waits for the result of a command. Without a request, the master waits. */
 interface Waiter {
@@ -206,8 +208,12 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   #nextCount(): number {
     const { entryCommandsMax, entryBytesMax } = this.#options.config;
     let count = 0;
+    let characters = 0;
     for (let bytes = 0; count < Math.min(entryCommandsMax, this.#waiting.length) && bytes < entryBytesMax; count++) {
       const { command } = this.#waiting[count] as Waiter;
+      if ('name' in command) characters += command.name.length;
+      if ('attributes' in command) characters += command.attributes?.length ?? 0;
+      if (count > 0 && characters > entryCharactersMax) break;
       if (command.kind === 'put') bytes += command.content?.length ?? 0;
       // A node does nothing else while it applies an entry, so a report of very many copies needs several.
       else if ('items' in command) bytes += command.items.length * itemBytes;

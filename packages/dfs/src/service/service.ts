@@ -1,4 +1,27 @@
-import { drive, GrpError, type Clock, type Driver, type Random } from '@grp/core';
+import {
+  drive,
+  GrpError,
+  isRecord,
+  type Clock,
+  type Closable,
+  type Driver,
+  type OpenOptions,
+  type Random,
+} from '@grp/core';
+import {
+  callbackError,
+  checkOptions,
+  Ending,
+  guarded,
+  guardedLogger,
+  is,
+  openChecks,
+  reporterOf,
+  required,
+  type Check,
+  type OptionChecks,
+  type Report,
+} from '@grp/core/edge';
 import { requestProblem } from '../codec.ts';
 import { masterConfig, serviceConfig, type MasterConfig, type ServiceConfig } from '../config.ts';
 import { MasterMachine } from '../master/machine.ts';
@@ -14,7 +37,9 @@ import type {
 import type { DfsMeta } from '../meta/meta.ts';
 import { failed, type MetaReply, type MetaRequest } from '../messages.ts';
 import type { Ack, RepairStatus, ServerId } from '../model.ts';
+import { answering, isClock, isMeta, isMissing, isRandom, isSettings, resolving } from '../port-checks.ts';
 import type { Membership, ReplicatedLog } from '../ports.ts';
+import { refusalOf } from '../request-types.ts';
 import { levelOf } from './levels.ts';
 import { failureReply, RequestMachine } from './request-machine.ts';
 import type { LogFailure, RequestEffect, RequestInput } from './requests.ts';
@@ -33,7 +58,7 @@ export interface FileServerOrders {
 }
 
 /** What the metadata service of one node runs on. */
-export interface MetaServiceOptions {
+export interface MetaServiceOptions extends OpenOptions {
   readonly log: ReplicatedLog;
   /** The state machine that `log` applies its entries to. */
   readonly meta: DfsMeta;
@@ -53,7 +78,7 @@ export interface MetaServiceOptions {
 }
 
 /** The metadata service of one node. It answers requests, and acts as the master while this node leads the log. */
-export interface MetaService {
+export interface MetaService extends Closable {
   /** Never rejects. Errors are replies, too. */
   answer(request: MetaRequest): Promise<MetaReply>;
   /** Call it when the log starts or stops leading or serving, and when it knows another leader. */
@@ -61,64 +86,144 @@ export interface MetaService {
   /** @deprecated It is called `leadershipChanged`. */
   standingChanged(): void;
   /** Ends the timers. Waiting requests get the reply `failed`. Idempotent. */
+  close(): Promise<void>;
+  /** @deprecated It is called `close`. */
   stop(): void;
 }
 
-/** @throws GrpError CONFIG_INVALID */
-export function createMetaService(options: MetaServiceOptions): MetaService {
-  const { log, membership, orders } = options;
+const serviceChecks: OptionChecks<MetaServiceOptions> = {
+  ...openChecks,
+  log: required(is.objectWith('propose', 'readBarrier', 'leader')),
+  meta: required(isMeta),
+  membership: required(is.objectWith('up', 'onChange')),
+  orders: required(is.objectWith('copy', 'verify', 'remove')),
+  clock: required(isClock),
+  random: required(isRandom),
+  onFatal: is.function,
+  config: isSettings,
+  master: isSettings,
+  retiring: is.function,
+  defer: is.function,
+};
+
+/** The functions of the program. If one fails, the error is reported, and the cautious answer counts. */
+function guardedPorts({ log, membership, orders, retiring }: MetaServiceOptions, report: Report) {
+  const giving = <const Result>(what: string, gives: Check, otherwise: Result) => ({ what, gives, otherwise, report });
+  const ids = is.listOf(is.string);
+  const isOutcome = is.such('an acknowledgement or a problem', (value) => typeof value === 'string' || isRecord(value));
+  let lastUp: readonly ServerId[] = [];
+  const up = answering<readonly ServerId[] | undefined>(giving('membership.up', ids, undefined), () => membership.up());
+  return {
+    leader: answering(
+      giving('log.leader', is.either(is.string, isMissing), undefined),
+      () => log.leader() ?? undefined,
+    ),
+    isCurrent: answering(giving('log.isCurrent', is.anything, false), () => log.isCurrent?.()),
+    up: () => (lastUp = up() ?? lastUp),
+    retiring: retiring && answering(giving('retiring', ids, []), retiring),
+    copy: resolving(giving('orders.copy', isOutcome, 'target-unreachable'), (order: CopyOrder) => orders.copy(order)),
+    verify: resolving(giving('orders.verify', is.string, 'unknown'), (order: VerifyOrder) => orders.verify(order)),
+    remove: resolving(giving('orders.remove', is.boolean, false), (order: DeletionOrder) => orders.remove(order)),
+  };
+}
+
+/** @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID */
+export function createMetaService(given: MetaServiceOptions): MetaService {
+  const options = checkOptions('createMetaService', given, serviceChecks);
+  options.signal?.throwIfAborted();
+  const { log, membership } = options;
+  const report = reporterOf({ onError: options.onError, logger: guardedLogger(options.logger) });
+  const { retiring, ...ports } = guardedPorts(options, report);
+  const ending = new Ending();
   const leadershipChanged = (): void => {
     const { leading, serving } = log;
-    machines.lead({ leading, serving, leader: log.leader() });
+    machines.lead({ leading, serving, leader: ports.leader() });
   };
+  const failureOf = (cause: unknown): LogFailure => {
+    if (cause instanceof GrpError) return logFailureOf(cause);
+    report(callbackError('The log', cause));
+    return 'unknown';
+  };
+  const onFatal = (cause: unknown): void => {
+    void ending.end(release, cause as Error);
+    (options.onFatal ?? ((bug) => report(callbackError('The metadata service', bug))))(cause);
+  };
+  const machines = new MetaMachines(
+    { ...options, ...(retiring && { retiring }), onFatal },
+    machinePorts(log, { ...ports, failureOf, onFailed: leadershipChanged }),
+  );
+  const tellUp = (): void => machines.up(ports.up());
+  const ignoreMembership = guarded(report, 'The result of membership.onChange', membership.onChange(tellUp));
+  function release(): void {
+    ignoreMembership();
+    machines.stop();
+  }
+  tellUp();
+  leadershipChanged();
+  const answer = (request: MetaRequest): Promise<MetaReply> =>
+    new Promise((resolve) => machines.answer(request, ports.isCurrent() === true, resolve));
+  const answerAt = async (level: number, request: MetaRequest): Promise<MetaReply> => {
+    try {
+      const refusal = await log.levels?.raise(level);
+      if (refusal !== undefined) return failed(refusal.isFinal ? 'DFS_REQUEST_INVALID' : 'DFS_BUSY', refusal.problem);
+    } catch (cause) {
+      return failureReply(failureOf(cause), ports.leader());
+    }
+    return answer(request);
+  };
+  return {
+    answer(request) {
+      const refusal = refusalOf(request);
+      if (refusal !== undefined) return Promise.resolve(refusal);
+      const level = levelOf(request);
+      const isRaised = level > (log.levels?.current ?? Infinity) && requestProblem(request) === undefined;
+      return isRaised ? answerAt(level, request) : answer(request);
+    },
+    leadershipChanged,
+    standingChanged: leadershipChanged,
+    close: () => ending.end(release),
+    closed: ending.closed,
+    stop: () => void ending.end(release),
+  };
+}
+
+interface PortParts extends FileServerOrders {
+  readonly failureOf: (cause: unknown) => LogFailure;
+  /** Called after a request to the log has failed. */
+  readonly onFailed: () => void;
+}
+
+/** The log and the file servers, with callbacks instead of promises. */
+function machinePorts(log: ReplicatedLog, parts: PortParts): MetaPorts {
   const fromLog = async <Answer>(ask: () => Promise<Answer>, done: (answer: Answer | LogFailure) => void) => {
     let answer: Answer | LogFailure;
     try {
       answer = await ask();
     } catch (cause) {
-      done(failureOf(cause));
-      return leadershipChanged();
+      done(parts.failureOf(cause));
+      return parts.onFailed();
     }
     return done(answer);
   };
-  const machines = new MetaMachines(options, {
+  const proposed = (answer: Uint8Array | LogFailure): Uint8Array | LogFailure =>
+    typeof answer === 'string' || is.bytes.holds(answer)
+      ? answer
+      : parts.failureOf(new TypeError('propose must resolve with the result of DfsMeta.apply'));
+  return {
     hasLevels: log.levels !== undefined,
-    propose: (entry, done) => void fromLog(() => log.propose(entry, {}), done),
+    propose: (entry, done) =>
+      void fromLog(
+        () => log.propose(entry, {}),
+        (answer) => done(proposed(answer)),
+      ),
     barrier: (done) =>
       void fromLog(
         () => log.readBarrier({}),
-        (failure) => done(failure ?? undefined),
+        (failure) => done(typeof failure === 'string' ? failure : undefined),
       ),
-    copy: (order, done) => void orders.copy(order).then(done),
-    verify: (order, done) => void orders.verify(order).then(done),
-    remove: (order, done) => void orders.remove(order).then(done),
-  });
-  const tellUp = (): void => machines.up(membership.up());
-  const ignoreMembership = membership.onChange(tellUp);
-  tellUp();
-  leadershipChanged();
-  const answer = (request: MetaRequest): Promise<MetaReply> =>
-    new Promise((resolve) => machines.answer(request, log.isCurrent?.() === true, resolve));
-  return {
-    answer(request) {
-      const { levels } = log;
-      const level = levelOf(request);
-      if (levels === undefined || level <= levels.current || requestProblem(request) !== undefined)
-        return answer(request);
-      return levels.raise(level).then(
-        (refusal) =>
-          refusal === undefined
-            ? answer(request)
-            : failed(refusal.isFinal ? 'DFS_REQUEST_INVALID' : 'DFS_BUSY', refusal.problem),
-        (cause: unknown) => failureReply(failureOf(cause), log.leader()),
-      );
-    },
-    leadershipChanged,
-    standingChanged: leadershipChanged,
-    stop() {
-      ignoreMembership();
-      machines.stop();
-    },
+    copy: (order, done) => void parts.copy(order).then(done),
+    verify: (order, done) => void parts.verify(order).then(done),
+    remove: (order, done) => void parts.remove(order).then(done),
   };
 }
 
@@ -266,8 +371,7 @@ export class MetaMachines {
 
 const stopped = failed('DFS_META_UNREACHABLE', 'this node is stopping', true);
 
-function failureOf(cause: unknown): LogFailure {
-  if (!(cause instanceof GrpError)) return 'unknown';
+function logFailureOf(cause: GrpError): LogFailure {
   if (cause.kind === 'conflict') return 'not-leader';
   if (cause.kind === 'no-quorum') return 'no-quorum';
   return cause.kind === 'failure' && cause.context['retryAfterMs'] !== undefined ? 'busy' : 'unknown';

@@ -9,7 +9,8 @@ import { tempFolder } from './store-support.ts';
 
 test('with a key, files go in and out for who has it; without, nobody hears anything', async () => {
   const folder = tempFolder();
-  const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [randomBytes(32)] });
+  const key = randomBytes(32);
+  const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [key] });
   const cluster = await startCluster(folder.above, 3, {}, keyring);
   const streams = sealStreams({ streams: dialStreams(), keyring });
   try {
@@ -17,6 +18,8 @@ test('with a key, files go in and out for who has it; without, nobody hears anyt
     const content = randomBytes(3_000_000);
     expect(await client.put('secret', content)).toMatchObject({ bytes: content.length });
     expect((await buffer(client.get('secret').stream)).equals(content)).toBe(true);
+    for (const keys of [[key], [key.toString('base64')]])
+      expect(await cluster.client({ keys }).stat('secret')).toMatchObject({ kind: 'found' });
     const stranger = cluster.client({ transfer: { requestMs: 300 } });
     await expect(stranger.stat('secret')).rejects.toMatchObject({ code: 'DFS_META_UNREACHABLE' });
   } finally {

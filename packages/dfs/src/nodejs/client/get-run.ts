@@ -116,6 +116,8 @@ export class GetRun {
   readonly #begun = withResolvers<GetFound>();
   /** Resolves with the version and the length when its first bytes have arrived. */
   readonly found = this.#begun.promise;
+  /** `found` has resolved. */
+  isFound = false;
   readonly #context: ClientContext;
   readonly #options: GetRunOptions;
   readonly #driver: Driver<GetInput>;
@@ -161,7 +163,7 @@ export class GetRun {
       clock: context.clock,
       perform: (effect) => this.#perform(effect),
       onFatal: (cause) => {
-        this.#fail(cause);
+        this.fail(cause);
         context.onFatal(cause);
       },
     });
@@ -204,7 +206,7 @@ export class GetRun {
       case 'done':
         return this.#end();
       case 'failed':
-        return this.#fail(failureOf(effect.failure, this.#options.get.name, this.#options.signal));
+        return this.fail(failureOf(effect.failure, this.#options.get.name, this.#options.signal));
       case 'closed':
         this.#options.signal.removeEventListener('abort', this.#onAbort);
         return this.#driver.stop();
@@ -249,7 +251,7 @@ export class GetRun {
         }
       this.#end();
     } catch (cause) {
-      this.#fail(cause);
+      this.fail(cause);
     }
   }
 
@@ -367,17 +369,18 @@ export class GetRun {
       const end = this.#pushedBytes + bytes;
       if (into === undefined || end <= into.length) return into?.subarray(this.#pushedBytes, end);
       const problem = `the file has more than the ${into.length} bytes of the given memory`;
-      this.#fail(failureOf({ code: 'DFS_REQUEST_INVALID', context: { problem } }, this.#options.get.name));
+      this.fail(failureOf({ code: 'DFS_REQUEST_INVALID', context: { problem } }, this.#options.get.name));
     } catch (cause) {
-      this.#fail(cause); // the file is larger than any memory
+      this.fail(cause); // the file is larger than any memory
     }
-    this.#onAbort();
     return undefined;
   }
 
   /** The version no longer changes. */
   #tellFound(): void {
-    if (this.#found !== undefined) this.#begun.resolve(this.#found);
+    if (this.#found === undefined || this.stream.destroyed) return;
+    this.isFound = true;
+    this.#begun.resolve(this.#found);
   }
 
   /** The consumer wants more. */
@@ -417,9 +420,11 @@ export class GetRun {
     }
   }
 
-  #fail(cause: unknown): void {
+  /** Ends the get with an error. */
+  fail(cause: unknown): void {
     this.#isOver = true;
     this.#begun.reject(cause);
     this.stream.destroy(cause as Error);
+    this.#onAbort();
   }
 }

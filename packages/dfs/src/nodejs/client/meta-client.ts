@@ -146,7 +146,11 @@ export class MetaClient {
  * Creates the error of a put, a get or another request. It contains the name of the file, and the reason of an aborted
  * signal.
  */
-export function failureOf({ code, context }: Failure, name?: string, signal?: AbortSignal): GrpError {
-  const cause: unknown = code === 'DFS_ABORTED' && signal?.aborted === true ? signal.reason : undefined;
+export function failureOf(
+  { code, context, cause: given }: Failure & { readonly cause?: unknown },
+  name?: string,
+  signal?: AbortSignal,
+): GrpError {
+  const cause: unknown = code === 'DFS_ABORTED' && signal?.aborted === true ? signal.reason : given;
   return dfsError(code, { context: name === undefined ? context : { ...context, name }, cause });
 }

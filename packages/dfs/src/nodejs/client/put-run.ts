@@ -1,5 +1,6 @@
-import { drive, type Driver } from '@grp/core';
+import { drive, GrpError, type Driver } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
+import { callbackError, callNow, checkValue } from '@grp/core/edge';
 import {
   PutMachine,
   type PutEffect,
@@ -12,6 +13,7 @@ import type { Ack, BlobId, ServerId } from '../../model.ts';
 import { bufferedBytesMin } from '../net/frames.ts';
 import { OutgoingPut, putHere, type ActivePut, type OutgoingPutEvents } from '../net/outgoing-put.ts';
 import { frameCrc, type Frame, type FrameBuffers } from '../store/frame-buffers.ts';
+import { attributesCheck } from './options.ts';
 import { chainBytesMin, PutChain } from './put-chain.ts';
 import type { PutSource, SourceFrame } from './put-source.ts';
 
@@ -56,9 +58,12 @@ export class PutRun {
   readonly #streams = new Map<number, Stream>();
   readonly #taken = new Map<number, number>();
   readonly #onAbort = (): void => void this.#driver.push({ type: 'abort' });
+  #sourceCause: unknown;
   #frameCount = 0;
   #sourceBytes = 0;
   #isFailed = false;
+  /** What the function `attributes` has returned. */
+  #attributes: string | undefined;
   #whole: { readonly bytes: number; readonly sha256: string } | undefined;
 
   constructor(context: ClientContext, options: PutRunOptions) {
@@ -66,12 +71,14 @@ export class PutRun {
     this.#options = options;
     const onFatal = (cause: unknown): void => {
       this.#result.reject(cause);
+      options.source.stop();
       context.onFatal(cause);
     };
-    const { bytesHint = Infinity, replicas } = options.put;
+    const { bytesHint = Infinity, replicas, attributes, inline } = options.put;
+    const made = (): string => this.#attributes as string;
     this.#chain = bytesHint >= chainBytesMin && replicas > 1 ? new PutChain(context, onFatal) : undefined;
     this.#driver = drive({
-      machine: new PutMachine(options.put),
+      machine: new PutMachine(typeof attributes === 'function' ? { ...options.put, attributes: made } : options.put),
       clock: context.clock,
       perform: (effect) => this.#perform(effect),
       onFatal,
@@ -80,11 +87,31 @@ export class PutRun {
     source.start({
       onFrame: (frame) => this.#onFrame(frame),
       onEnd: (bytes, sha256) => this.#onEnd(bytes, sha256),
-      onFailed: (problem) => this.#driver.push({ type: 'source-failed', problem }),
+      onFailed: (problem, cause) => {
+        this.#sourceCause = cause;
+        this.#driver.push({ type: 'source-failed', problem });
+      },
     });
     if (signal.aborted) this.#onAbort();
     signal.addEventListener('abort', this.#onAbort, { once: true });
+    if (inline !== undefined) this.#describe();
     this.#driver.push({ type: 'start' });
+  }
+
+  /** Calls the program's function `attributes` outside of the machine. If it fails, so does the put. */
+  #describe(): void {
+    const { attributes } = this.#options.put;
+    if (typeof attributes !== 'function' || this.#attributes !== undefined) return;
+    const what = 'The function attributes';
+    try {
+      const text: unknown = callNow(what, attributes);
+      if (text !== undefined) checkValue(what, 'its result', text, attributesCheck);
+      this.#attributes = text as string | undefined;
+    } catch (cause) {
+      const isMistake = cause instanceof GrpError && cause.code === 'CALLBACK_ASYNC';
+      this.#result.reject(isMistake ? cause : callbackError(what, cause));
+      this.#onAbort();
+    }
   }
 
   #perform(effect: PutEffect): void {
@@ -106,10 +133,12 @@ export class PutRun {
         if (!hasStreamed) this.#options.onProgress?.(bytes);
         return this.#result.resolve({ version, holders, serversChangedAt, bytes, sha256, hasStreamed });
       }
-      case 'failed':
+      case 'failed': {
+        const { put, signal } = this.#options;
         this.#isFailed = true;
         this.#chain?.stop();
-        return this.#result.reject(failureOf(effect.failure, this.#options.put.name, this.#options.signal));
+        return this.#result.reject(failureOf({ ...effect.failure, cause: this.#sourceCause }, put.name, signal));
+      }
       case 'closed':
         return this.#closed();
     }
@@ -177,6 +206,7 @@ export class PutRun {
   }
 
   #onEnd(bytes: number, sha256: string): void {
+    this.#describe();
     this.#whole = { bytes, sha256 };
     this.#chain?.read(bytes, true);
     for (const { put } of this.#streams.values()) put.finish(bytes, sha256);

@@ -1,6 +1,7 @@
 import { createHash, hash, type Hash } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { freeMemory } from '@grp/core';
+import { causeText, freeMemory } from '@grp/core';
+import { is } from '@grp/core/edge';
 import { dfsError } from '../../errors.ts';
 import { frameBytes } from '../store/config.ts';
 
@@ -14,7 +15,7 @@ export interface SourceEvents {
   /** The next frame, in order. Its parts are valid until the call returns. */
   onFrame(frame: SourceFrame): void;
   onEnd(bytes: number, sha256: string): void;
-  onFailed(problem: string): void;
+  onFailed(problem: string, cause?: unknown): void;
 }
 
 /** The content of a put. It is read only as far as `demand` allows. */
@@ -32,31 +33,75 @@ export interface PutSource {
 const readHint =
   'A stream can be read only once. If a body parser has read it, put the bytes that the parser returned.';
 
+/** Streams of which a failed put has taken a part. Another put would store the rest as if it were all. */
+const begun = new WeakSet<object>();
+
+interface SourceOptions {
+  readonly name: string;
+  /** The memory of each piece of a stream is freed after its use. */
+  readonly frees: boolean;
+  /** The program's signal. */
+  readonly signal: AbortSignal | undefined;
+}
+
 /**
  * The source for the content of a put: bytes, a Node.js or web stream, or an async iterable.
- * @param frees the memory of each piece of a stream is freed after its use
  * @throws GrpError DFS_REQUEST_INVALID if it is something else; DFS_SOURCE_CHANGED if the stream can no longer be read
  */
-export function sourceOf(from: unknown, name: string, frees = false): PutSource {
-  if (from instanceof Uint8Array) return bytesSource(from);
-  const changed = (problem: string): Error =>
-    dfsError('DFS_SOURCE_CHANGED', { context: { name, problem }, hint: readHint });
+export function sourceOf(from: unknown, { name, frees, signal }: SourceOptions): PutSource {
+  if (is.bytes.holds(from)) return bytesSource(from as Uint8Array);
+  const changed = (problem: string, cause?: unknown): Error =>
+    dfsError('DFS_SOURCE_CHANGED', { context: { name, problem }, hint: readHint, cause });
+  if (begun.has(from as object)) throw changed('a put that failed has already read from it');
   if (isStream(from)) {
     const problem = problemOf(from);
-    if (problem !== undefined) throw changed(problem);
-    return streamSource(from, frees);
+    if (problem !== undefined) throw changed(problem, from.errored ?? undefined);
+    const onLeft = (readBytes: number): void => {
+      if (readBytes > 0) begun.add(from);
+      // As in `stream.pipeline`: a signal destroys streams, but the request of a server still needs its answer.
+      if (signal?.aborted === true && !isServerRequest(from)) from.destroy();
+    };
+    return streamSource(from, { frees, wasRead: false, onLeft });
   }
   if (typeof from !== 'object' || from === null || !(Symbol.asyncIterator in from)) {
     const problem = 'the content is not a Uint8Array, a stream or an async iterable';
     throw dfsError('DFS_REQUEST_INVALID', { context: { name, problem }, hint: 'For a text, put Buffer.from(text).' });
   }
-  const wasRead = from instanceof ReadableStream && Readable.isDisturbed(from as never);
   try {
-    // Fails if somebody else is reading a web stream.
-    return streamSource(Readable.from(from as AsyncIterable<Uint8Array>, { highWaterMark: 1 }), frees, wasRead);
+    return iterableSource(from as AsyncIterable<unknown>, frees);
   } catch (cause) {
-    throw changed((cause as Error).message);
+    throw changed(causeText(cause), cause);
   }
+}
+
+/** Throws if somebody else is reading a web stream. */
+function iterableSource(from: AsyncIterable<unknown>, frees: boolean): PutSource {
+  const web = 'getReader' in from ? (from as ReadableStream<unknown>) : undefined;
+  const wasRead = web !== undefined && Readable.isDisturbed(web as never);
+  const iterator = web?.values({ preventCancel: true }) ?? from[Symbol.asyncIterator]();
+  const isCopied = web === undefined && !frees;
+  const pieces: AsyncIterableIterator<unknown> = {
+    [Symbol.asyncIterator]: () => pieces,
+    async next() {
+      const next = await iterator.next();
+      // A generator may fill the same memory again.
+      const { value } = next as { readonly value: unknown };
+      return isCopied && is.bytes.holds(value) ? { ...next, value: Buffer.from(value as Uint8Array) } : next;
+    },
+    return: async () => (await iterator.return?.()) ?? { done: true, value: undefined },
+  };
+  const stream = Readable.from(pieces, { highWaterMark: 1 });
+  const onLeft = (): void => {
+    // Other iterables begin again for each reader.
+    if (web !== undefined || (iterator as object) === from) begun.add(from);
+    stream.destroy();
+  };
+  return streamSource(stream, { frees, wasRead, onLeft });
+}
+
+/** Of `node:http` or `node:http2`. The answer that a client gets has no method. */
+function isServerRequest(stream: Readable): boolean {
+  return 'httpVersion' in stream && typeof (stream as { readonly method?: unknown }).method === 'string';
 }
 
 /** Also for streams of other implementations, such as the package readable-stream. */
@@ -67,7 +112,7 @@ function isStream(from: unknown): from is Readable {
 
 /** Why nothing more comes from a stream. Its events have already happened, so nobody would learn it from them. */
 function problemOf(stream: Readable): string | undefined {
-  if (stream.errored) return stream.errored.message;
+  if (stream.errored) return causeText(stream.errored);
   if (stream.readableEnded) return 'the stream was already read';
   return stream.destroyed ? 'the stream was closed before its end' : undefined;
 }
@@ -100,11 +145,16 @@ function bytesSource(content: Uint8Array): PutSource {
   };
 }
 
-/**
- * A stream, read once.
- * @param wasRead somebody has read from the web stream before. If nothing is left, this was not an empty file
- */
-function streamSource(stream: Readable, frees: boolean, wasRead = false): PutSource {
+interface StreamOptions {
+  readonly frees: boolean;
+  /** Somebody has read from the web stream before. If nothing is left, this was not an empty file. */
+  readonly wasRead: boolean;
+  /** Called if the put no longer reads the stream, although it has not ended. */
+  readonly onLeft: (readBytes: number) => void;
+}
+
+/** A stream, read once. */
+function streamSource(stream: Readable, { frees, wasRead, onLeft }: StreamOptions): PutSource {
   const digest = createHash('sha256');
   let events: SourceEvents | undefined;
   let parts: Uint8Array[] = [];
@@ -115,13 +165,16 @@ function streamSource(stream: Readable, frees: boolean, wasRead = false): PutSou
   const stop = (): void => {
     if (isOver) return;
     isOver = true;
-    stream.destroy();
+    if (events !== undefined) stream.off('data', onChunk).off('end', onEnd).off('close', onClose).pause();
+    parts = [];
+    onLeft(readBytes);
   };
-  const fail = (problem: string): void => {
+  const fail = (problem: string, cause?: unknown): void => {
     if (isOver) return;
     stop();
-    events?.onFailed(problem);
+    events?.onFailed(problem, cause);
   };
+  const onClose = (): void => fail('the stream was closed before its end');
   const emit = (): void => {
     const frame = { parts, bytes: partBytes };
     parts = [];
@@ -131,8 +184,9 @@ function streamSource(stream: Readable, frees: boolean, wasRead = false): PutSou
   };
   const onChunk = (chunk: unknown): void => {
     if (isOver) return;
-    const bytes = typeof chunk === 'string' ? Buffer.from(chunk, stream.readableEncoding ?? 'utf8') : chunk;
-    if (!(bytes instanceof Uint8Array)) return fail('it gave something else than bytes');
+    const bytes =
+      typeof chunk === 'string' ? Buffer.from(chunk, stream.readableEncoding ?? 'utf8') : (chunk as Uint8Array);
+    if (!is.bytes.holds(bytes)) return fail('it gave something else than bytes');
     digest.update(bytes);
     readBytes += bytes.length;
     for (let at = 0; at < bytes.length;) {
@@ -142,7 +196,7 @@ function streamSource(stream: Readable, frees: boolean, wasRead = false): PutSou
       at += part.length;
       if (partBytes === frameBytes) emit();
     }
-    if (readBytes >= demanded) stream.pause();
+    if (!isOver && readBytes >= demanded) stream.pause();
   };
   const onEnd = (): void => {
     if (wasRead && readBytes === 0) return fail('the stream was already read');
@@ -151,17 +205,16 @@ function streamSource(stream: Readable, frees: boolean, wasRead = false): PutSou
     if (partBytes > 0) emit();
     events?.onEnd(readBytes, digest.digest('hex'));
   };
-  // If the stream fails before `start`, nobody else listens, and Node would end the process.
-  stream.on('error', () => {});
+  // Also before `start` and after the put, because nobody else may listen, and Node.js would end the process.
+  stream.on('error', (cause) => (events === undefined ? undefined : fail(causeText(cause), cause)));
   return {
     frames: undefined,
     start(given) {
       events = given;
       const problem = problemOf(stream);
-      if (problem !== undefined) return fail(problem);
-      stream.on('error', (cause) => fail(cause.message));
+      if (problem !== undefined) return fail(problem, stream.errored ?? undefined);
       stream.on('end', onEnd);
-      stream.on('close', () => fail('the stream was closed before its end'));
+      stream.on('close', onClose);
       stream.on('data', onChunk);
       stream.pause();
     },

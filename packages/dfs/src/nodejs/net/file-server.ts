@@ -1,7 +1,32 @@
 import { hash } from 'node:crypto';
-import { GrpError, silentLogger, systemClock, type Cancel, type Clock, type Logger, type Streams } from '@grp/core';
+import {
+  Events,
+  GrpError,
+  systemClock,
+  type Cancel,
+  type Clock,
+  type Closable,
+  type Listenable,
+  type Logger,
+  type OpenOptions,
+  type Streams,
+} from '@grp/core';
+import {
+  callbackError,
+  checkOptions,
+  Ending,
+  guarded,
+  guardedLogger,
+  is,
+  openChecks,
+  reporterOf,
+  required,
+  type OptionChecks,
+} from '@grp/core/edge';
 import { decodeRequest, encodeReply } from '../../codec.ts';
 import { failed, type MetaReply, type MetaRequest } from '../../messages.ts';
+import { answering, isClock, isReply, isSettings, isStore, resolving } from '../../port-checks.ts';
+import { refusalOf } from '../../request-types.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import { FrameBuffers } from '../store/frame-buffers.ts';
 import { Budget } from './budget.ts';
@@ -12,7 +37,7 @@ import { ServerConnection } from './server-connection.ts';
 import type { TransferParts } from './transfers.ts';
 
 /** Options of `createFileServer`. */
-export interface FileServerOptions {
+export interface FileServerOptions extends OpenOptions {
   /** This server's id, as the metadata knows it. */
   readonly node: string;
   readonly store: BlobStore;
@@ -22,11 +47,29 @@ export interface FileServerOptions {
   readonly incarnation: () => number;
   /** Answers requests for the metadata. Never rejects. */
   readonly answer: (request: MetaRequest) => Promise<MetaReply>;
-  /** Called for each damaged blob. The program should send a `rot-report`. */
+  /** A listener for the event `damaged`, which gets only the blob. */
   readonly onDamaged?: (blob: string) => void;
   readonly config?: Partial<TransferConfig>;
   readonly clock?: Clock;
-  readonly logger?: Logger;
+}
+
+const serverChecks: OptionChecks<FileServerOptions> = {
+  ...openChecks,
+  node: required(is.name),
+  store: required(isStore),
+  streams: required(is.objectWith('dial', 'onAccept')),
+  incarnation: required(is.function),
+  answer: required(is.function),
+  onDamaged: is.function,
+  config: isSettings,
+  clock: isClock,
+};
+
+/** What a file server tells. */
+export interface FileServerEvent {
+  /** A reader has found a damaged blob. The program should send a `rot-report`. */
+  readonly type: 'damaged';
+  readonly blob: string;
 }
 
 /** The state and the counters of a file server. */
@@ -40,7 +83,7 @@ export interface FileServerStatus {
 }
 
 /** A server for the blobs of one store. */
-export interface FileServer {
+export interface FileServer extends Closable, Listenable<FileServerEvent> {
   /** Its address, `host:port`. */
   readonly address: string;
   /** Answers a metadata request as for a client, with the content of a small file. Never rejects. */
@@ -51,9 +94,12 @@ export interface FileServer {
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** Serves the blobs of a store, and passes on requests for the metadata. @throws GrpError CONFIG_INVALID */
-export function createFileServer(options: FileServerOptions): FileServer {
-  const { node, store, streams, incarnation, logger = silentLogger, clock = systemClock() } = options;
+/** Serves the blobs of a store, and passes on requests for the metadata. @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID */
+export function createFileServer(given: FileServerOptions): FileServer {
+  const options = checkOptions('createFileServer', given, serverChecks);
+  options.signal?.throwIfAborted();
+  const { node, store, streams, clock = systemClock() } = options;
+  const { logger, incarnation, ask, tellDamaged, events } = guardedParts(options);
   const config = transferConfig.resolve(options.config);
   const counters = new Map<string, number>();
   const count = (name: string, by = 1): void => void counters.set(name, (counters.get(name) ?? 0) + by);
@@ -64,11 +110,11 @@ export function createFileServer(options: FileServerOptions): FileServer {
   const onDamaged = (blob: string): void => {
     count('damaged');
     logger.log('warn', 'dfs.blob-damaged', { blob });
-    options.onDamaged?.(blob);
+    tellDamaged?.(blob);
+    events.emit({ type: 'damaged', blob });
   };
   const readers = new Readers(store, clock, config.keptBlobsMax);
-  const answer = (request: MetaRequest): Promise<MetaReply> =>
-    answerHere({ store, onDamaged, readers }, request, options.answer);
+  const answer = (request: MetaRequest): Promise<MetaReply> => answerHere({ store, onDamaged, readers }, request, ask);
   const parts: TransferParts = {
     node,
     store,
@@ -90,7 +136,10 @@ export function createFileServer(options: FileServerOptions): FileServer {
   };
   const stopAccepting = acceptPeers(streams, parts, connections, logger);
   const stopWatching = watchStalls(connections, clock, config.stallMs);
-  const close = async (): Promise<void> => {
+  const ending = new Ending();
+  const close = (): Promise<void> => ending.end(release);
+  const release = async (): Promise<void> => {
+    events.close();
     stopWatching();
     stopAccepting();
     peers.close();
@@ -107,9 +156,23 @@ export function createFileServer(options: FileServerOptions): FileServer {
       budgetUsedBytes: budget.usedBytes,
       counters: Object.fromEntries(counters),
     }),
+    on: events.on.bind(events),
+    events: (how) => events.iterate(how),
     close,
+    closed: ending.closed,
     [Symbol.asyncDispose]: close,
   };
+}
+
+/** The functions of the program, and its listeners. */
+function guardedParts(options: FileServerOptions) {
+  const logger = guardedLogger(options.logger);
+  const report = reporterOf({ onError: options.onError, logger });
+  const incarnation = answering({ what: 'incarnation', gives: is.whole(), otherwise: 0, report }, options.incarnation);
+  const ask = resolving({ what: 'answer', gives: isReply, otherwise: unanswered, report }, options.answer);
+  const tellDamaged = options.onDamaged && guarded(report, 'onDamaged', options.onDamaged);
+  const events = new Events<FileServerEvent>((cause) => report(callbackError('A listener', cause)), ['damaged']);
+  return { logger, incarnation, ask, tellDamaged, events };
 }
 
 /** Adds new connections, until it is cancelled. */
@@ -149,6 +212,7 @@ function watchStalls(connections: ReadonlySet<ServerConnection>, clock: Clock, s
 }
 
 const notUnderstood = failed('DFS_REQUEST_INVALID', 'The request is invalid.');
+const unanswered = failed('DFS_META_UNREACHABLE', 'the metadata service of this server has failed', true);
 const altered = failed('DFS_CORRUPT', 'the content does not fit its SHA-256');
 
 /**
@@ -160,6 +224,8 @@ async function answerHere(
   request: MetaRequest,
   answer: (request: MetaRequest) => Promise<MetaReply>,
 ): Promise<MetaReply> {
+  const refusal = refusalOf(request);
+  if (refusal !== undefined) return refusal;
   if (request.kind === 'keep-blobs') return readers.keep(request);
   if (request.kind === 'commit-put' && request.content !== undefined) {
     const isGood = hash('sha256', request.content, 'hex') === request.sha256;

@@ -1,6 +1,8 @@
 import { GrpError, systemClock, type Address, type Cancel, type Clock, type Millis, type Streams } from '@grp/core';
+import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/edge';
 import type { CopyFinding, CopyOrder, CopyProblem, DeletionOrder, VerifyOrder } from '../../master/context.ts';
 import type { Ack } from '../../model.ts';
+import { isClock, isSettings, isStreams } from '../../port-checks.ts';
 import type { FileServerOrders } from '../../service/service.ts';
 import { dfsError } from '../../errors.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
@@ -16,7 +18,7 @@ import {
   type WireCopy,
   type WireFrame,
 } from './frames.ts';
-import type { TransferConfig } from './config.ts';
+import { transferConfig, type TransferConfig } from './config.ts';
 import { awaitHello, keepAlive, Session } from './session.ts';
 
 /** Receives the frames of a request, and the end of the connection. */
@@ -113,6 +115,14 @@ export interface PeersOptions {
   readonly clock?: Clock;
 }
 
+const peersChecks: OptionChecks<PeersOptions> = {
+  streams: required(isStreams),
+  config: required(isSettings),
+  node: is.string,
+  buffers: is.objectWith('giveBack'),
+  clock: isClock,
+};
+
 /** The file servers with which this process has connections. */
 export class Peers {
   readonly #options: PeersOptions;
@@ -120,11 +130,14 @@ export class Peers {
   /** Whether `close` was called. */
   isClosed = false;
 
-  constructor(options: PeersOptions) {
-    this.#options = options;
+  /** @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID */
+  constructor(given: PeersOptions) {
+    const options = checkOptions('new Peers', given, peersChecks);
+    this.#options = { ...options, config: transferConfig.resolve(options.config) };
   }
 
   at(address: string): Peer {
+    checkValue('peers.at', 'address', address, is.string);
     let peer = this.#peers.get(address);
     if (peer === undefined) this.#peers.set(address, (peer = new Peer(address, this.#options)));
     return peer;
@@ -350,6 +363,7 @@ const copyMs = 600_000;
 
 /** Sends the orders of the master to file servers, over their normal port. */
 export function fileServerOrders(peers: Peers): FileServerOrders {
+  checkValue('fileServerOrders', 'peers', peers, is.objectWith('at'));
   return {
     async copy({ blob, bytes, sha256, from, to, epoch }: CopyOrder): Promise<Ack | CopyProblem> {
       try {

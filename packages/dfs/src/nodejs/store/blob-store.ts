@@ -1,8 +1,24 @@
 import { access, constants, mkdir } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { GrpError, loggerOf, type AnyLogger } from '@grp/core';
+import { Events, GrpError, type Closable, type IterateOptions, type Listenable, type OpenOptions } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
+import {
+  callbackError,
+  checkOptions,
+  checkValue,
+  guarded,
+  guardedLogger,
+  is,
+  openChecks,
+  opening,
+  reporterOf,
+  warn,
+  type OptionChecks,
+  type Report,
+} from '@grp/core/edge';
 import { lockFolder } from '@grp/storage/node';
 import { dfsError } from '../../errors.ts';
+import { isSettings } from '../../port-checks.ts';
 import { BlobReader } from './blob-reader.ts';
 import { BlobWriter } from './blob-writer.ts';
 import { frameBytes, storeConfig, type StoreConfig } from './config.ts';
@@ -26,13 +42,33 @@ import { recover } from './recovery.ts';
 import { Lane, StoreState, type Segment } from './segments.ts';
 
 /** Options of `openBlobStore`. */
-export interface OpenBlobStoreOptions {
+export interface OpenBlobStoreOptions extends OpenOptions {
   /** The folder. It is created if it does not exist. */
-  readonly dir: string;
+  readonly dataDir?: string;
+  /** @deprecated It is called `dataDir`. */
+  readonly dir?: string;
   readonly config?: Partial<StoreConfig>;
-  readonly logger?: AnyLogger;
   /** Locks the folder (default true). False when the caller holds the lock of a folder above. */
   readonly exclusive?: boolean;
+}
+
+const storeChecks: OptionChecks<OpenBlobStoreOptions> = {
+  ...openChecks,
+  dataDir: is.name,
+  dir: is.string,
+  config: isSettings,
+  exclusive: is.boolean,
+};
+
+const isBlob = is.such('32 hex digits', (value) => typeof value === 'string' && /^[0-9a-f]{32}$/.test(value));
+const isEpoch = is.whole();
+const isCount = is.whole({ max: Infinity });
+
+/** What a blob store tells. */
+export interface BlobStoreEvent {
+  /** The disk has failed. The store acknowledges nothing more; close it. */
+  readonly type: 'failed';
+  readonly error: Error;
 }
 
 /** A stored blob, according to its record. */
@@ -65,10 +101,16 @@ const latelyMax = 256;
 const recentOverheadBytes = 512;
 
 /** Opens a store and reads what is in it. @throws GrpError DISK_LOCKED, DFS_STORE_UNUSABLE, DFS_STORE_NEWER, CONFIG_INVALID */
-export async function openBlobStore(options: OpenBlobStoreOptions): Promise<BlobStore> {
-  const { dir, exclusive = true } = options;
-  const logger = loggerOf(options.logger);
-  const folder = resolve(dir);
+export async function openBlobStore(given: OpenBlobStoreOptions): Promise<BlobStore> {
+  const options = checkOptions('openBlobStore', given, storeChecks);
+  const dataDir = options.dataDir ?? options.dir;
+  checkValue('openBlobStore', 'dataDir', dataDir, is.string);
+  return opening(options.signal, () => openFolder(resolve(dataDir as string), options));
+}
+
+async function openFolder(folder: string, options: OpenBlobStoreOptions): Promise<BlobStore> {
+  const { exclusive = true, onError } = options;
+  const logger = guardedLogger(options.logger);
   const config = storeConfig.resolve(options.config);
   let unlock = async (): Promise<void> => {};
   try {
@@ -77,7 +119,11 @@ export async function openBlobStore(options: OpenBlobStoreOptions): Promise<Blob
     await access(folder, constants.W_OK);
     await mkdir(`${folder}/${largeFolder}`, { recursive: true, mode: 0o700 });
     if (exclusive) unlock = await lockFolder(folder);
-    const store = new BlobStore(new StoreState(systemFolder(folder), config, logger), unlock);
+    const store = new BlobStore(
+      new StoreState(systemFolder(folder), config, logger),
+      unlock,
+      reporterOf({ onError, logger }),
+    );
     await store.recover();
     return store;
   } catch (cause) {
@@ -91,7 +137,15 @@ export async function openBlobStore(options: OpenBlobStoreOptions): Promise<Blob
  * Stores blobs on a disk, each completely or not at all. Many small ones share a sync, and large ones have their own
  * files. After a failed sync, the store stops and acknowledges nothing more.
  */
-export class BlobStore {
+export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
+  readonly #ended = withResolvers<Error | undefined>();
+  /** Resolves with the error if the disk fails, or with `undefined` after `close`. It never rejects. */
+  readonly closed: Promise<Error | undefined> = this.#ended.promise;
+  /** Calls the listener for each event with this name, until the returned function is called. */
+  readonly on: Listenable<BlobStoreEvent>['on'];
+  readonly #events: Events<BlobStoreEvent>;
+  readonly #report: Report;
+  #onFailed: (error: Error) => void = () => {};
   readonly #state: StoreState;
   readonly #unlock: () => Promise<void>;
   readonly #compaction: Compaction;
@@ -108,11 +162,24 @@ export class BlobStore {
   #recentBytes = 0;
 
   /** Use `openBlobStore`. */
-  constructor(state: StoreState, unlock: () => Promise<void>) {
+  constructor(state: StoreState, unlock: () => Promise<void>, report: Report = warn) {
+    this.#report = report;
+    this.#events = new Events((cause) => report(callbackError('A listener', cause)), ['failed']);
+    this.on = this.#events.on.bind(this.#events);
     this.#state = state;
     this.#unlock = unlock;
     this.#compaction = new Compaction(state);
     state.onSealed = () => this.#compaction.start();
+    state.onFailed = (error) => {
+      this.#onFailed(error);
+      this.#events.emit({ type: 'failed', error });
+      this.#end(error);
+    };
+  }
+
+  /** The events from now on. The iteration ends when the store does. */
+  events(options?: IterateOptions): AsyncIterableIterator<BlobStoreEvent> {
+    return this.#events.iterate(options);
   }
 
   get folder(): string {
@@ -121,8 +188,9 @@ export class BlobStore {
 
   /** Called once if the disk has failed. */
   set onFailed(listener: (error: Error) => void) {
-    this.#state.onFailed = listener;
-    if (this.#state.failure !== undefined) listener(this.#state.failure);
+    checkValue('store.onFailed', 'the listener', listener, is.function);
+    this.#onFailed = guarded(this.#report, 'onFailed', listener);
+    if (this.#state.failure !== undefined) this.#onFailed(this.#state.failure);
   }
 
   /** Reads the folder. Called once, by `openBlobStore`. */
@@ -158,6 +226,9 @@ export class BlobStore {
    * DFS_STORE_FAILED, DFS_STORE_CLOSED
    */
   create(blob: string, epoch: number, bytesHint = 0): BlobWriter {
+    checkValue('store.create', 'blob', blob, isBlob);
+    checkValue('store.create', 'epoch', epoch, isEpoch);
+    checkValue('store.create', 'bytesHint', bytesHint, isCount);
     this.#state.openLanes();
     void this.#refresh();
     if (this.#free.bytes <= bytesHint) throw dfsError('DFS_DISK_FULL', { context: { folder: this.folder } });
@@ -185,7 +256,8 @@ export class BlobStore {
    * the store is closed. Call it once.
    */
   keep(blobs: readonly string[]): () => void {
-    return this.#kept.keep(blobs);
+    checkValue('store.keep', 'blobs', blobs, is.listOf(is.string));
+    return this.#kept.keep([...blobs]);
   }
 
   has(blob: string): boolean {
@@ -240,6 +312,7 @@ export class BlobStore {
    * @throws GrpError DFS_DISK_FULL, DFS_STORE_FAILED
    */
   async remove(blob: string, upToEpoch: number = Number.MAX_SAFE_INTEGER): Promise<boolean> {
+    checkValue('store.remove', 'upToEpoch', upToEpoch, isCount);
     const state = this.#state;
     state.openLanes();
     const reader = this.#kept.has(blob) && this.has(blob) ? await this.open(blob).catch(() => undefined) : undefined;
@@ -281,6 +354,8 @@ export class BlobStore {
 
   /** Lists blobs in the order of their ids, after `after` (default: from the first). */
   list(limit: number, after = ''): readonly StoredBlob[] {
+    checkValue('store.list', 'limit', limit, isCount);
+    checkValue('store.list', 'after', after, is.string);
     const { index } = this.#state;
     return index.page(after, limit).flatMap((blob) => this.find(blob) ?? []);
   }
@@ -299,7 +374,20 @@ export class BlobStore {
   }
 
   /** Closes the store. Unfinished blobs are dropped. Idempotent. */
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    return this.#close().finally(() => this.#end(undefined));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #end(error: Error | undefined): void {
+    this.#events.close();
+    this.#ended.resolve(error);
+  }
+
+  async #close(): Promise<void> {
     const { lanes } = this.#state;
     if (lanes === undefined) return;
     await Promise.all([...this.#writers].map((writer) => writer.abort()));

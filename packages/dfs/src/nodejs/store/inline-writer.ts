@@ -1,13 +1,24 @@
-import type { Clock, Logger } from '@grp/core';
+import type { Clock, Closable, Logger, OpenOptions } from '@grp/core';
+import {
+  checkOptions,
+  Ending,
+  guardedLogger,
+  is,
+  openChecks,
+  reporterOf,
+  required,
+  type OptionChecks,
+} from '@grp/core/edge';
 import type { MetaReply, MetaRequest } from '../../messages.ts';
 import type { DfsMeta } from '../../meta/meta.ts';
 import { inlineFor, type InlineBlob } from '../../meta/reads.ts';
 import type { Ack, ServerId } from '../../model.ts';
+import { answering, isClock, isMeta, isStore, resolving } from '../../port-checks.ts';
 import type { BlobStore } from './blob-store.ts';
 import { frameCrc } from './frame-buffers.ts';
 
 /** Options of `InlineWriter`. */
-export interface InlineWriterOptions {
+export interface InlineWriterOptions extends OpenOptions {
   /** This file server's id. */
   readonly node: ServerId;
   /** This node's copy of the metadata. */
@@ -18,8 +29,17 @@ export interface InlineWriterOptions {
   /** Sends a request to the leader of the metadata service. Never rejects. */
   readonly ask: (request: MetaRequest) => Promise<MetaReply | undefined>;
   readonly clock: Clock;
-  readonly logger: Logger;
 }
+
+const writerChecks: OptionChecks<InlineWriterOptions> = {
+  ...openChecks,
+  node: required(is.name),
+  meta: required(isMeta),
+  store: required(isStore),
+  incarnation: required(is.function),
+  ask: required(is.function),
+  clock: required(isClock),
+};
 
 /** Files that arrive within this time share one sync. */
 const gatherMs = 200;
@@ -32,30 +52,48 @@ const blobsPerPass = 2_000;
  * Stores the small files whose content came in log entries. Nobody waits for it, because the log has the content; when all
  * servers have stored a file, the log need not keep it.
  */
-export class InlineWriter {
-  readonly #options: InlineWriterOptions;
+export class InlineWriter implements Closable {
+  readonly #ending = new Ending();
+  /** Resolves after `close`. */
+  readonly closed: Promise<Error | undefined> = this.#ending.closed;
+  readonly #options: InlineWriterOptions & { readonly logger: Logger };
   readonly #unsubscribe: () => void;
   #cancel: (() => void) | undefined;
   #writing: Promise<void> | undefined;
-  #isStopped = false;
 
-  constructor(options: InlineWriterOptions) {
-    this.#options = options;
+  /** @throws GrpError ARGUMENT_INVALID */
+  constructor(given: InlineWriterOptions) {
+    const options = checkOptions('new InlineWriter', given, writerChecks);
+    options.signal?.throwIfAborted();
+    const logger = guardedLogger(options.logger);
+    const report = reporterOf({ onError: options.onError, logger });
+    this.#options = {
+      ...options,
+      logger,
+      incarnation: answering({ what: 'incarnation', gives: is.whole(), otherwise: 0, report }, options.incarnation),
+      ask: resolving({ what: 'ask', gives: is.anything, otherwise: undefined, report }, options.ask),
+    };
     this.#unsubscribe = options.meta.onApplied(() => this.#schedule());
   }
 
   /** Resolves when all writes have ended. */
-  async stop(): Promise<void> {
-    this.#isStopped = true;
-    this.#unsubscribe();
-    this.#cancel?.();
-    await this.#writing;
+  close(): Promise<void> {
+    return this.#ending.end(() => {
+      this.#unsubscribe();
+      this.#cancel?.();
+      return this.#writing;
+    });
+  }
+
+  /** @deprecated It is called `close`. */
+  stop(): Promise<void> {
+    return this.close();
   }
 
   #schedule(): void {
     const { meta, clock } = this.#options;
     const { size, bytes } = meta.state.inline;
-    if (this.#isStopped || this.#cancel !== undefined || size === 0) return;
+    if (this.#ending.isBegun || this.#cancel !== undefined || size === 0) return;
     this.#cancel = clock.wakeAt(clock.now() + (bytes < hurryBytes ? gatherMs : hurryMs), () => {
       this.#writing = this.#write().finally(() => {
         this.#cancel = undefined;

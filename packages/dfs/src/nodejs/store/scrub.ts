@@ -1,6 +1,8 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import { freeMemory, GrpError } from '@grp/core';
+import { freeMemory, GrpError, type OpenOptions } from '@grp/core';
+import { checkOptions, checkValue, guarded, is, reporterOf, type OptionChecks } from '@grp/core/edge';
+import { isStore } from '../../port-checks.ts';
 import type { BlobReader } from './blob-reader.ts';
 import type { BlobStore } from './blob-store.ts';
 import { frameBytes } from './config.ts';
@@ -25,13 +27,20 @@ export async function deepDigest(
 }
 
 /** Options of `scrub`. */
-export interface ScrubOptions {
+export interface ScrubOptions extends Pick<OpenOptions, 'onError'> {
   /** How many bytes are read per second (default 20 MiB). Clients should not notice it. */
   readonly bytesPerSecond?: number;
   /** Called for each damaged blob. */
   readonly onDamaged: (blob: string) => void;
   readonly signal?: AbortSignal;
 }
+
+const scrubChecks: OptionChecks<ScrubOptions> = {
+  bytesPerSecond: is.number({ min: 1, max: Infinity }),
+  onDamaged: is.function,
+  onError: is.function,
+  signal: is.signal,
+};
 
 /** The result of reading a store once. */
 export interface ScrubReport {
@@ -45,8 +54,11 @@ const pageBlobs = 1_000;
 const pauseMsMax = 60_000;
 
 /** Reads every blob of a store once, slowly, and compares it with its CRCs and its SHA-256. Resolves early when aborted. */
-export async function scrub(store: BlobStore, options: ScrubOptions): Promise<ScrubReport> {
-  const { bytesPerSecond = bytesPerSecondDefault, onDamaged, signal } = options;
+export async function scrub(store: BlobStore, given: ScrubOptions): Promise<ScrubReport> {
+  checkValue('scrub', 'store', store, isStore);
+  const options = checkOptions('scrub', given, scrubChecks);
+  const { bytesPerSecond = bytesPerSecondDefault, signal } = options;
+  const onDamaged = guarded(reporterOf(options), 'onDamaged', options.onDamaged);
   const report = { blobs: 0, bytes: 0, damaged: 0 };
   const startedAt = performance.now();
   const pace = async (bytes: number): Promise<void> => {

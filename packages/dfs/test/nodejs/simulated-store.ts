@@ -1,0 +1,102 @@
+// Real file servers and a real client with their default settings, in virtual time.
+import { type Clock, type Streams } from '@grp/core';
+import { createWorld } from '@grp/sim';
+import { expect } from 'vitest';
+import { createMetaService, DfsMeta, type MetaService } from '../../src/index.ts';
+import {
+  createFileServer,
+  DfsClient,
+  fileServerOrders,
+  Peers,
+  transferConfig,
+  type BlobStore,
+  type DfsClientOptions,
+} from '../../src/nodejs/index.ts';
+import { memoryLog } from './cluster.ts';
+import { openSimulated } from './simulated-folder.ts';
+
+const port = 7_952;
+const names = ['n1', 'n2'];
+
+export interface Scene {
+  readonly client: DfsClient;
+  /** Another client. */
+  readonly open: (options: Partial<DfsClientOptions>) => DfsClient;
+  readonly service: MetaService;
+  readonly clock: Clock;
+  readonly stores: readonly BlobStore[];
+  /** How many of these blobs can be read on all servers together. */
+  readonly readable: (blobs: readonly string[]) => Promise<number>;
+}
+
+/** Runs a story with two file servers. */
+export async function inStore(
+  story: (scene: Scene) => Promise<void>,
+  clientStreams = (streams: Streams, _clock: Clock): Streams => streams,
+): Promise<void> {
+  const world = createWorld({ seed: 1 });
+  const meta = new DfsMeta();
+  const stores: BlobStore[] = [];
+  let service: MetaService;
+  world.addNode('meta', ({ streams, clock, random }) => {
+    const orders = fileServerOrders(new Peers({ streams: streams(port), config: transferConfig.defaults, clock }));
+    const membership = { up: () => names, onChange: () => () => {} };
+    service = createMetaService({
+      meta,
+      log: memoryLog(meta),
+      membership,
+      orders,
+      clock,
+      random,
+      onFatal: (cause) => expect.unreachable(String(cause)),
+    });
+  });
+  await world.run(10);
+  for (const node of names)
+    world.addNode(node, async (host) => {
+      const store = await openSimulated(host);
+      const streams = host.streams(port);
+      const joined = await service.answer({
+        kind: 'join',
+        node,
+        life: node,
+        address: streams.self,
+        zone: '',
+        freeBytes: 1e12,
+      });
+      const incarnation = (): number => (joined.kind === 'joined' ? joined.incarnation : 0);
+      createFileServer({
+        node,
+        store,
+        streams,
+        clock: host.clock,
+        incarnation,
+        answer: (request) => service.answer(request),
+      });
+      await service.answer({
+        kind: 'heartbeat',
+        node,
+        incarnation: incarnation(),
+        freeBytes: 1e12,
+        keepsDetails: true,
+      });
+      stores.push(store);
+    });
+  await world.runUntil(() => stores.length === names.length);
+  const readable = async (blobs: readonly string[]): Promise<number> => {
+    const opened = await Promise.allSettled(stores.flatMap((store) => blobs.map((blob) => store.open(blob))));
+    return opened.flatMap((one) => (one.status === 'fulfilled' ? [one.value.close()] : [])).length;
+  };
+  let told: Promise<void> | undefined;
+  let isOver = false;
+  world.addNode('client', ({ streams, clock, random }) => {
+    const servers = names.map((name) => world.address(name, port));
+    const own = clientStreams(streams(0), clock);
+    const open: Scene['open'] = (options) =>
+      new DfsClient({ servers, streams: own, clock, random, replicas: 2, anyNames: true, ...options });
+    told = story({ client: open({}), open, service, clock, stores, readable }).finally(() => (isOver = true));
+    told.catch(() => {});
+  });
+  await world.runUntil(() => isOver, { withinMs: 7_200_000 });
+  await told;
+}
