@@ -1,6 +1,7 @@
 // Revisions are fencing tokens, so they must also grow when a store loses its newest entries, or all of them. Only the
 // clock knows how far the lost ones can have come: no store makes a revision each microsecond.
 import { sleep, type Clock, type Millis } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 import { decodeShape, encodeShape, message, uint } from '@grp/core/wire';
 import type { ReplicatedLog } from './backend.ts';
 import type { Store } from './store.ts';
@@ -18,12 +19,13 @@ const lostRevisionsMax = 1e9;
 
 /**
  * Gives the store of a backup, or of the last server of a group, a revision that is greater than all that were lost.
- * Its history ends, so that watchers learn that they have missed changes. Only for a state that is then written as the
- * first snapshot of a new group.
+ * Its history can still be read, but not watched, so that watchers learn that they have missed changes. Only for a state
+ * that is then written as the first snapshot of a new group.
  */
 export function skipLostRevisions(store: Store, wallMs: Millis): void {
-  store.revision = Math.max(revisionAt(wallMs), store.revision + lostRevisionsMax);
-  store.compact(store.revision);
+  checkValue('skipLostRevisions', 'store', store, is.objectWith('skipTo'));
+  checkValue('skipLostRevisions', 'wallMs', wallMs, is.number({ max: Number.MAX_SAFE_INTEGER / 1_000 }));
+  store.skipTo(Math.max(revisionAt(wallMs), store.revision + lostRevisionsMax));
 }
 
 const clockRevisionField = 11;

@@ -84,6 +84,8 @@ export class Store {
   liveBytes = 0;
   #historyBytes = 0;
   #hasChanged = false;
+  /** Revisions that a restore or a recovery has skipped, oldest first. */
+  readonly #lost: { readonly first: number; readonly last: number }[] = [];
   /** The number of snapshots that are being read. */
   #captures = 0;
   /** Versions whose previous version is removed when no snapshot needs it any more. */
@@ -135,6 +137,30 @@ export class Store {
       throw kvError('KV_COMPACTED', { context: { revision, oldest: this.compactedRevision } });
   }
 
+  /**
+   * Continues at this revision, because those in between may have been given out and lost. The history notes this as
+   * the deletion of a key that never existed, with the first lost revision where other deletions have 0. Every release
+   * keeps that note in its snapshots, and drops it at the same compaction.
+   */
+  skipTo(revision: number): void {
+    const note = { key: `\0lost/${revision}`, content: '', lease: 0n, version: 0 };
+    this.restore({ ...note, createdRevision: this.revision + 1, revision: revision - 1 });
+    this.revision = revision;
+  }
+
+  /** Not for commands of the log, because 0.1.0 answers them. @throws GrpError KV_COMPACTED if the revision was lost */
+  checkNotLost(revision: number): void {
+    for (const { first, last } of this.#lost)
+      if (revision >= first && revision <= last)
+        throw kvError('KV_COMPACTED', { context: { revision, oldest: Math.max(this.compactedRevision, last + 1) } });
+  }
+
+  /** @throws GrpError KV_COMPACTED unless the store has all changes from this revision on */
+  checkWatchable(revision: number): void {
+    const oldest = Math.max(this.compactedRevision, (this.#lost.at(-1)?.last ?? -1) + 1);
+    if (revision < oldest) throw kvError('KV_COMPACTED', { context: { revision, oldest } });
+  }
+
   /** Writes a key. All changes before `commit` belong to the next revision. */
   put(key: string, content: Content, lease: bigint): void {
     const revision = this.revision + 1;
@@ -178,8 +204,7 @@ export class Store {
     from: number,
     countMax: number,
   ): { readonly found: StoredVersion[]; readonly next: number } {
-    if (from < this.compactedRevision)
-      throw kvError('KV_COMPACTED', { context: { revision: from, oldest: this.compactedRevision } });
+    this.checkWatchable(from);
     const found: StoredVersion[] = [];
     for (let at = this.#indexOf(from); at < this.#changes.length; at++) {
       const change = this.#changes[at] as StoredVersion;
@@ -247,6 +272,8 @@ export class Store {
     const stored = 'content' in version ? version : { ...version, content: contentOf(version.value) };
     this.#add(new StoredVersion(stored, this.#tips.get(version.key)));
     this.#hasChanged = false;
+    if (version.version === 0 && version.createdRevision > 0)
+      this.#lost.push({ first: version.createdRevision, last: version.revision });
   }
 
   #add(added: StoredVersion): void {
