@@ -108,6 +108,13 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   b3ef1ef: [
+    ...values('kv/src/client/live-lease', 'export declare class KvLease implements AsyncDisposable {', [
+      'ttlMs',
+      'close',
+      'closed',
+      'on',
+      'events',
+    ]),
     ...values('node/src/http/node-routes', 'export interface NodeHandle {', ['departure']),
     // Only a node makes and uses its raft groups.
     { file: 'node/src/http/raft-requests', before: 'undefined): HostedGroup', after: 'undefined): any' },
@@ -236,7 +243,24 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     { file: 'kv/src/backend', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
     { file: 'kv/src/service', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
   ],
-  ceb86d0: [{ file: 'lab/src/protocols', before: 'GmsScenario = keyof', after: "GmsScenario = 'path' | keyof" }],
+  ceb86d0: [
+    ...values('kv/src/store', 'export declare class Store {', ['skipTo', 'checkNotLost', 'checkWatchable']),
+    ...values('kv/src/client/kv', 'export declare class Kv implements AsyncDisposable {', ['closed', 'on', 'events']),
+    ...values('kv/src/client/lock', 'export declare class KvLock implements AsyncDisposable {', [
+      'close',
+      'closed',
+      'on',
+      'events',
+    ]),
+    ...values('kv/src/client/lock', 'export declare class KvLease implements AsyncDisposable {', [
+      'ttlMs',
+      'close',
+      'closed',
+      'on',
+      'events',
+    ]),
+    { file: 'lab/src/protocols', before: 'GmsScenario = keyof', after: "GmsScenario = 'path' | keyof" },
+  ],
 };
 
 function values(file: string, before: string, names: readonly string[]): readonly Addition[] {

@@ -69,7 +69,7 @@ export class KvLog implements ReplicatedLog {
     try {
       // The store's requests have their own ids, so they need no session.
       const timeoutMs = Math.min(options.timeoutMs ?? attemptMs, attemptMs);
-      return await client.propose(command, { session: 'none', timeoutMs });
+      return await client.propose(command, { ...options, session: 'none', timeoutMs });
     } catch (cause) {
       throw cause instanceof GrpError && cause.code === 'RAFT_OVERLOADED' ? overloaded(cause) : cause;
     }

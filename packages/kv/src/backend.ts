@@ -52,6 +52,8 @@ export interface WatchedEvents {
   /** All changes up to this revision were reported. */
   readonly revision: number;
   readonly events: readonly Event[];
+  /** True at the start of each connection after the first. The store may have been restored or replaced meanwhile. */
+  readonly isResumed?: boolean | undefined;
 }
 
 /** A server of the store. */

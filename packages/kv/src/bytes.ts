@@ -36,13 +36,34 @@ export function contentOf(bytes: Uint8Array): Content {
   return contentAt(bufferOf(bytes), 0, bytes.length);
 }
 
-/** Converts the user's value: text to UTF-8; bytes stay unchanged. @throws GrpError KV_REQUEST_INVALID */
+/** Converts the user's value: text to UTF-8; bytes are copied. @throws GrpError KV_REQUEST_INVALID */
 export function utf8(text: string | Uint8Array): Uint8Array<ArrayBuffer> {
-  if (typeof text === 'string') return encoder.encode(text);
-  // An array of numbers and a plain buffer also work. Of any other value, an array would be empty or have only zeros.
-  const isBytes = ArrayBuffer.isView(text) || Array.isArray(text) || (text as unknown) instanceof ArrayBuffer;
-  if (isBytes) return new Uint8Array(text);
-  throw kvError('KV_REQUEST_INVALID', { context: { problem: `text or bytes are needed, not ${typeof text}` } });
+  if (typeof text === 'string') return encoder.encode(wellFormed(text));
+  // Not `instanceof`, which fails for values of another realm, as under Jest.
+  const tag = Object.prototype.toString.call(text);
+  if (tag === '[object Uint8Array]') return new Uint8Array(text);
+  if (tag === '[object ArrayBuffer]') return new Uint8Array(text).slice();
+  if (tag === '[object DataView]') return new Uint8Array(text.buffer, text.byteOffset, text.byteLength).slice();
+  // Other lists work if each number is a byte.
+  const isList = Array.isArray(text) || ArrayBuffer.isView(text);
+  if (isList && Array.from<unknown>(text).every(isByte)) return new Uint8Array(text);
+  const problem = `text or bytes are needed, not ${isList ? 'a list of other values' : typeof text}`;
+  throw kvError('KV_REQUEST_INVALID', { context: { problem } });
+}
+
+function isByte(value: unknown): boolean {
+  return typeof value === 'number' && Number.isInteger(value) && value >= -128 && value <= 255;
+}
+
+/** The same as `utf8`. Buffers of short texts share memory, which is much faster than an array for each. */
+export function pooledUtf8(text: string | Uint8Array): Uint8Array<ArrayBuffer> {
+  return typeof text === 'string' ? Buffer.from(wellFormed(text)) : utf8(text);
+}
+
+function wellFormed(text: string): string {
+  if (text.isWellFormed()) return text;
+  const problem = 'a text has half of a surrogate pair, which UTF-8 cannot store; toWellFormed() replaces it';
+  throw kvError('KV_REQUEST_INVALID', { context: { problem } });
 }
 
 /** Decodes bytes as text. Invalid UTF-8 becomes U+FFFD. */

@@ -112,6 +112,16 @@ const texts = {
     message: 'The lock $name was lost: its lease was revoked or could not be renewed in time.',
     hint: 'Stop the work that it protects. Another process may hold the lock now.',
   },
+  KV_LEASE_LOST: {
+    kind: 'conflict',
+    message: 'The lease $id was lost: it was revoked or could not be renewed in time.',
+    hint: 'Its keys are deleted. Create a new lease, and write them again.',
+  },
+  KV_BARRIER_TIMEOUT: {
+    kind: 'conflict',
+    message: 'Only $waiting of $count processes have reached the barrier $name in time.',
+    hint: 'Start the others, or allow more time. This process no longer counts.',
+  },
   KV_LOCK_TAKEN: {
     kind: 'conflict',
     message: 'The lock $name is held by another process.',
@@ -120,7 +130,7 @@ const texts = {
   KV_NAME_HELD: {
     kind: 'conflict',
     message: 'This program itself holds the lock $name or leads the election $name, so it would wait for ever.',
-    hint: 'Give the job another name, or release the lock first. With the option wait, it waits for that many seconds.',
+    hint: 'Give the job another name, or release the lock first. With the option waitMs, it waits for that long.',
   },
   KV_PORT_UNUSABLE: {
     kind: 'failure',

@@ -10,7 +10,18 @@ export type {
   WatchedRange,
   WatchOptions,
 } from './backend.ts';
-export type { BarrierOptions, KvElection, KvLease, KvLock, LeaderContext, LockOptions } from './client/lock.ts';
+export type { KvElection, LeaderContext } from './client/election.ts';
+export type { KvEvent, KvLease, KvLostEvent } from './client/lease.ts';
+export type { KvLock } from './client/lock.ts';
+export type {
+  BarrierOptions,
+  KvLeaseOptions,
+  KvListOptions,
+  KvPutOptions,
+  KvReadOptions,
+  KvWatchOptions,
+  LockOptions,
+} from './client/options.ts';
 export type {
   KvChange,
   KvChanges,
@@ -22,14 +33,7 @@ export type {
   KvTransaction,
   KvTransactionResult,
 } from './client/transactions.ts';
-export {
-  Kv,
-  type KvListOptions,
-  type KvOptions,
-  type KvPutOptions,
-  type KvReadOptions,
-  type KvWatchOptions,
-} from './client/kv.ts';
+export { Kv, type KvOptions } from './client/kv.ts';
 export { skipLostRevisions } from './clock-revisions.ts';
 export type { CommandRequest } from './codec.ts';
 export { kvConfig, type KvConfig, kvServiceConfig, type KvServiceConfig } from './config.ts';
@@ -37,14 +41,13 @@ export type { EtcdCluster, EtcdLogStatus, EtcdMember } from './etcd/ports.ts';
 export { EtcdServer, type EtcdServerOptions, type EtcdServerTls } from './etcd/server.ts';
 export { kvError } from './errors.ts';
 export {
-  connectKv,
   httpTransport,
   type HttpTransportOptions,
-  type KvClientOptions,
   linesOf,
   type KvTransport,
   type TransportOptions,
-} from './http/client.ts';
+} from './http/transport.ts';
+export { connectKv, type KvClientOptions } from './http/connect.ts';
 export { answerKvRequest, kvRequestNames, watchLines, type JsonObject } from './http/documents.ts';
 export { KvMachine, type AppliedCommand } from './kv-machine.ts';
 export type { ReplicatedLog } from './backend.ts';

@@ -1,5 +1,6 @@
 import { GrpError, systemRandom, type Clock, type Millis, type Random, sleep, Deadlines, type Cancel } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
+import { checkOptions, is, required, type OptionChecks } from '@grp/core/edge';
 import { encodeShape } from '@grp/core/wire';
 import type {
   AtRevision,
@@ -15,6 +16,7 @@ import type {
 } from './backend.ts';
 import { Batcher, carriedOf, hasLongAnswer, isReadOnly, operationsOf } from './batcher.ts';
 import { bytesOf, eventTypes } from './bytes.ts';
+import { clockCheck, randomCheck } from './client/options.ts';
 import { ClockStart } from './clock-revisions.ts';
 import * as codec from './codec.ts';
 import type { CommandRequest, EncodedKind } from './codec.ts';
@@ -48,6 +50,16 @@ export interface KvServiceOptions {
   readonly leaseRoute?: () => Promise<LeaseRoute>;
 }
 
+const serviceChecks: OptionChecks<KvServiceOptions> = {
+  machine: required(is.objectWith('onApplied', 'onRestored')),
+  log: required(is.objectWith('propose')),
+  clock: required(clockCheck),
+  random: randomCheck,
+  config: is.anything,
+  clockRevisions: is.boolean,
+  leaseRoute: is.function,
+};
+
 /** Space for the request id and the other bytes before the first command. */
 const batchHeadBytes = 64;
 const smallestEntryBytes = sizeOf({ key: '', content: '' });
@@ -68,7 +80,9 @@ export class KvService implements KvBackend {
   /** A barrier that has not begun. */
   #nextBarrier: Promise<void> | undefined;
 
-  constructor({ machine, log, clock, random = systemRandom(), config, clockRevisions, leaseRoute }: KvServiceOptions) {
+  constructor(options: KvServiceOptions) {
+    const checked = checkOptions('new KvService', options, serviceChecks);
+    const { machine, log, clock, random = systemRandom(), config, clockRevisions, leaseRoute } = checked;
     this.leaseRoute = leaseRoute ?? (async () => undefined);
     this.#machine = machine;
     this.#log = log;
@@ -149,6 +163,8 @@ export class KvService implements KvBackend {
       ({ request }) => request.case === 'requestRange' && request.value.serializable,
     );
     await this.mayRead({ serializable: isLocal }, options);
+    for (const { request } of operationsOf(txn))
+      if (request.case === 'requestRange') this.store.checkNotLost(Number(request.value.revision));
     const { answer } = this.#machine.state.apply({ case: 'txn', value: txn });
     if (answer.case === 'refusal') throw codec.errorOfRefusal(answer.value);
     return { revision: this.revision, value: answer.value as TxnResponse };
@@ -189,6 +205,7 @@ export class KvService implements KvBackend {
     const { store, config } = this.#machine.state;
     if (request.key.length === 0 || request.key.length > config.keyBytesMax)
       throw kvError('KV_KEY_INVALID', { context: { bytes: request.key.length, max: config.keyBytesMax } });
+    if (request.revision > 0n) store.checkNotLost(Number(request.revision));
     return { revision: store.revision, value: readRange(store, request, config.answerBytesMax) };
   }
 
@@ -222,8 +239,7 @@ export class KvService implements KvBackend {
       fromRevision = this.revision + 1;
     }
     // Before the first line, because HTTP cannot report an error after it: the client would only connect again.
-    const { compactedRevision: oldest } = this.store;
-    if (fromRevision < oldest) throw kvError('KV_COMPACTED', { context: { revision: fromRevision, oldest } });
+    this.store.checkWatchable(fromRevision);
     const watcher = this.openWatcher({ ...range, fromRevision });
     const over = signal === undefined ? this.#over.signal : anySignal([signal, this.#over.signal]);
     let wakeUp: () => void = () => {};

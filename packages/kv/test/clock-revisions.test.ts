@@ -3,7 +3,8 @@ import { sleep, type Clock } from '@grp/core';
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { Kv, KvMachine, KvService, skipLostRevisions } from '../src/index.ts';
-import { apply, clone, del, put } from './support.ts';
+import { localService } from './local-log.ts';
+import { apply, clone, del, op, put, range, snapshotBytes, txn } from './support.ts';
 
 const today = Date.UTC(2027, 0, 1);
 
@@ -19,6 +20,35 @@ test('a restored store goes on above all lost revisions, keeps its keys, and tel
   skipLostRevisions(store, today - 3_600_000);
   expect(store.revision, 'also if the clock is behind').toBeGreaterThan(today * 1_000 + 1e6);
   expect(Number.isSafeInteger(Date.UTC(2250, 0) * 1_000)).toBe(true);
+});
+
+test('the revisions of a backup can be read after a restore, but neither watched nor mixed up with lost ones', async () => {
+  const machine = new KvMachine();
+  for (const command of [put('a', 'right'), put('a', 'wrong')]) apply(machine, command);
+  skipLostRevisions(machine.state.store, today);
+  const local = localService();
+  clone(clone(machine, new KvMachine()), local.machine);
+  await using kv = new Kv(local.service);
+  const first = today * 1_000;
+  const compacted = { code: 'KV_COMPACTED', context: { oldest: first } };
+  expect(await kv.get('a', { revision: 2 })).toMatchObject({ value: 'right' });
+  expect(await kv.list({ prefix: '' }, { revision: first })).toMatchObject([{ value: 'wrong' }]);
+  await expect(kv.get('a', { revision: 4 })).rejects.toMatchObject(compacted);
+  for (const fromRevision of [2, 4, first - 1])
+    await expect(kv.watch('a', { fromRevision }).next()).rejects.toMatchObject(compacted);
+  await kv.put('a', 'new');
+  const { value } = await kv.watch({ prefix: '' }, { fromRevision: first }).next();
+  expect(value?.changes).toMatchObject([{ entry: { value: 'new' } }]);
+  await kv.compact(first);
+  expect(Buffer.from(snapshotBytes(local.machine)).includes('lost/'), 'the note ends with the history').toBe(false);
+});
+
+test('a command of the log that reads a lost revision takes effect, as on a server of 0.1.0', () => {
+  const machine = new KvMachine();
+  apply(machine, put('a', '1'));
+  skipLostRevisions(machine.state.store, today);
+  const command = txn([], [op(range('a', { revision: 50n })), op(put('b', ''))]);
+  expect(apply(machine, command).revision).toBe(today * 1_000 + 1);
 });
 
 /** One server with the option, whose clock shows `wallMs` at first. */

@@ -35,7 +35,7 @@ async function readQueue({ signal }: { readonly signal: AbortSignal }): Promise<
 async function answer(path: string | undefined, response: ServerResponse): Promise<void> {
   if (path !== '/import') return void response.end(greeting);
   const lock = await kv.lock('import');
-  await lock.release();
+  await lock.close();
   response.end('imported');
 }
 

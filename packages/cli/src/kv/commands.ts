@@ -220,11 +220,10 @@ abstract class HoldingCommand extends KvCommand {
     const interruption = this.armSignals();
     const { signal } = interruption;
     const ttl = Math.max(1, Math.ceil((flags.ttl ?? ttlMsDefault) / 1_000));
-    const wait = flags.wait === undefined ? undefined : flags.wait / 1_000;
-    const options = { ttl, wait, value, signal };
+    const options = { ttlMs: ttl * 1_000, waitMs: flags.wait, value, signal };
     try {
       await this.withKv(flags, async (kv) => {
-        if (wait === undefined) await refuseOwnLock(kv, name);
+        if (flags.wait === undefined) await refuseOwnLock(kv, name);
         let wasStopped = false;
         const work = async (lock: KvLock): Promise<void> => {
           if (command.length > 0) {
@@ -241,7 +240,7 @@ abstract class HoldingCommand extends KvCommand {
           try {
             return await work(lock);
           } finally {
-            await lock.release();
+            await lock.close();
           }
         }
         const every = Math.max(1, Math.ceil(flags.once / 1_000));

@@ -1,7 +1,29 @@
+import {
+  systemClock,
+  type Clock,
+  type Closable,
+  type Events,
+  type IterateOptions,
+  type Listenable,
+  type Millis,
+  type OpenOptions,
+} from '@grp/core';
+import {
+  callbackError,
+  checkOptions,
+  checkValue,
+  Ending,
+  guardedLogger,
+  is,
+  openChecks,
+  reporterOf,
+  waitChecks,
+  type OptionChecks,
+} from '@grp/core/edge';
 import { create } from '@grp/core/wire';
-import { systemClock, type Clock, type Millis } from '@grp/core';
 import type { KvBackend, KvMember, ReadOptions, WatchOptions } from '../backend.ts';
-import { utf8 } from '../bytes.ts';
+import { pooledUtf8 } from '../bytes.ts';
+import { kvConfig } from '../config.ts';
 import { kvError } from '../errors.ts';
 import {
   CompactionRequest,
@@ -9,19 +31,36 @@ import {
   LeaseKeepAliveRequest,
   LeaseRevokeRequest,
   RangeRequest,
+  type RangeResponse,
 } from '../messages.ts';
-import {
-  waitForAll,
-  type BarrierOptions,
-  KvElection,
-  grantLease,
-  KvLease,
-  observed,
-  acquire,
-  type KvLock,
-  type LockOptions,
-} from './lock.ts';
+import { compareBytes } from '../reads.ts';
+import { waitForAll } from './barrier.ts';
 import { FinishingBackend } from './closing.ts';
+import { KvElection } from './election.ts';
+import { codeOf, observed } from './following.ts';
+import { grantLease, KvLease, newEvents, type Client, type KvEvent } from './lease.ts';
+import { acquire, type KvLock } from './lock.ts';
+import { runOnce, type OnceOptions } from './once.ts';
+import {
+  barrierChecks,
+  checkName,
+  clockCheck,
+  isSet,
+  leaseArguments,
+  lockChecks,
+  putChecks,
+  readChecks,
+  signalChecks,
+  ttlOf,
+  watchChecks,
+  type BarrierOptions,
+  type KvLeaseOptions,
+  type KvListOptions,
+  type KvPutOptions,
+  type KvReadOptions,
+  type KvWatchOptions,
+  type LockOptions,
+} from './options.ts';
 import {
   changeOf,
   entryOf,
@@ -35,66 +74,88 @@ import {
   type KvTransaction,
   type KvTransactionResult,
 } from './transactions.ts';
-import { runOnce, type OnceOptions } from './once.ts';
-
-/** The options of a read. */
-export interface KvReadOptions extends ReadOptions {
-  /** True: the server answers from its own copy. This needs no majority, but the copy may be outdated. */
-  readonly local?: boolean | undefined;
-  /** Reads the state at this revision. */
-  readonly revision?: number | undefined;
-}
-
-/** The options of `list`. */
-export interface KvListOptions extends KvReadOptions {
-  readonly limit?: number | undefined;
-  readonly keysOnly?: boolean | undefined;
-}
-
-/** The options of a write. */
-export interface KvPutOptions extends ReadOptions {
-  /** The key is deleted when this lease ends. */
-  readonly lease?: bigint | undefined;
-}
-
-/** The options of a watch. */
-export interface KvWatchOptions extends WatchOptions {
-  /** The first revision (default: the next one). */
-  readonly fromRevision?: number | undefined;
-  /** Include the entries before each change. */
-  readonly previous?: boolean | undefined;
-}
 
 /** The options of `Kv`. */
-export interface KvOptions {
-  readonly clock?: Clock;
-  /** Called at the end of `close`. */
+export interface KvOptions extends Omit<OpenOptions, 'signal'> {
+  readonly clock?: Clock | undefined;
+  /** Called once, when the store ends. */
   readonly onClose?: () => Promise<void>;
+  /**
+   * The end of what the backend runs on, such as `closed` of its host. The store then closes, and its `closed` gives the
+   * same error (default: the end of the backend).
+   */
+  readonly ended?: Promise<Error | undefined> | undefined;
 }
+
+const kvChecks: OptionChecks<KvOptions> = {
+  logger: openChecks.logger,
+  onError: openChecks.onError,
+  clock: clockCheck,
+  onClose: is.function,
+  ended: is.such('a promise', (value) => typeof (value as Partial<Promise<void>>).then === 'function'),
+};
 
 /** After this time, `once` warns that it waits for a lock of its own process, which may be a deadlock. */
 const ownLockMs: Millis = 10_000;
 
 /** A replicated key-value store, for applications. */
-export class Kv implements AsyncDisposable {
+export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   /** For requests in the form of etcd's API. */
   readonly backend: KvBackend;
   readonly #calls: FinishingBackend;
   readonly #clock: Clock;
+  readonly #client: Client;
+  readonly #events: Events<KvEvent>;
+  readonly #ending = new Ending();
   readonly #onClose: () => Promise<void>;
   /** The locks and terms of this process. True: a term of `lead`, which is meant to last as long as the process. */
   readonly #held = new Map<KvLock, boolean>();
 
-  constructor(backend: KvBackend, { clock = systemClock(), onClose = async () => {} }: KvOptions = {}) {
+  constructor(backend: KvBackend, options: KvOptions = {}) {
+    checkValue('new Kv', 'backend', backend, is.objectWith('execute', 'range', 'watch', 'close'));
+    const {
+      clock = systemClock(),
+      onClose = async () => {},
+      ended,
+      ...rest
+    } = checkOptions('new Kv', options, kvChecks);
+    const logger = guardedLogger(rest.logger);
+    const report = reporterOf({ onError: rest.onError, logger });
+    const tell = (event: KvEvent): void => {
+      logger.log('warn', 'kv.lost', { cause: event.error.message });
+      this.#events.emit(event);
+    };
     this.backend = backend;
     this.#calls = new FinishingBackend(backend, clock);
     this.#clock = clock;
+    this.#client = { backend: this.#calls, clock, report, tell };
+    this.#events = newEvents(report);
     this.#onClose = onClose;
+    const end = (error: Error | undefined): void => {
+      if (!this.#ending.isBegun) this.#end(error).catch((cause: unknown) => report(callbackError('onClose', cause)));
+    };
+    const { closed } = backend;
+    if (ended !== undefined) ended.then(end, end);
+    else
+      closed?.addEventListener('abort', () => end(codeOf(closed.reason) === 'KV_CLOSED' ? undefined : closed.reason));
+  }
+
+  /** Resolves when the store has ended: with the error that has stopped its server, or with `undefined` after `close`. */
+  get closed(): Promise<Error | undefined> {
+    return this.#ending.closed;
+  }
+
+  /** `lost`: this process has lost one of its locks, terms or leases. */
+  readonly on: Listenable<KvEvent>['on'] = (...given: unknown[]) => this.#events.on(...(given as [never]));
+
+  /** The events from now on, until the store has ended. For changes of keys, use `watch` or `observe`. */
+  events(options?: IterateOptions): AsyncIterableIterator<KvEvent> {
+    return this.#events.iterate(options);
   }
 
   /** Returns the entry of a key; undefined: there is no such key. @throws GrpError KV_UNAVAILABLE */
   async get(key: string, options: KvReadOptions = {}): Promise<KvEntry | undefined> {
-    const [entry] = await this.list(key, options);
+    const [entry] = await this.#list(key, checkOptions('kv.get', options, readChecks));
     return entry;
   }
 
@@ -103,9 +164,18 @@ export class Kv implements AsyncDisposable {
    * @throws GrpError KV_UNAVAILABLE, KV_ANSWER_TOO_LARGE, KV_COMPACTED
    */
   async list(keys: KvKeys, options: KvListOptions = {}): Promise<readonly KvEntry[]> {
-    const { local = false, revision = 0, limit = 0, keysOnly = false } = options;
-    const numbers = { revision: whole(revision), limit: whole(limit) };
-    const request = create(RangeRequest, { ...rangeOfKeys(keys), ...numbers, serializable: local, keysOnly });
+    return this.#list(keys, checkOptions('kv.list', options, readChecks));
+  }
+
+  async #list(keys: KvKeys, options: KvListOptions): Promise<readonly KvEntry[]> {
+    const { local, revision = 0, limit = 0, keysOnly } = options;
+    const numbers = { revision: whole('revision', revision), limit: whole('limit', limit) };
+    const request = create(RangeRequest, {
+      ...rangeOfKeys(keys),
+      ...numbers,
+      serializable: isSet(local),
+      keysOnly: isSet(keysOnly),
+    });
     return (await this.#calls.range(request, options)).value.kvs.map(entryOf);
   }
 
@@ -114,34 +184,49 @@ export class Kv implements AsyncDisposable {
    * @throws GrpError KV_UNAVAILABLE, KV_FULL, KV_VALUE_TOO_LARGE, KV_LEASE_NOT_FOUND
    */
   async put(key: string, value: string | Uint8Array, options: KvPutOptions = {}): Promise<number> {
-    // Buffers of short texts share memory, which is much faster than an array for each.
-    const bytes = typeof value === 'string' ? Buffer.from(value) : utf8(value);
+    const checked = checkOptions('kv.put', options, putChecks);
     const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
-    const request = { key: Buffer.from(key), value: bytes, lease: whole(options.lease ?? 0n), ...flags };
-    return (await this.#calls.execute({ case: 'put', value: request }, options)).revision;
+    const request = {
+      key: pooledUtf8(key),
+      value: pooledUtf8(value),
+      lease: whole('lease', checked.lease ?? 0n),
+      ...flags,
+    };
+    const ttl = ttlOf(checked) ?? undefined;
+    if (ttl === undefined) return (await this.#calls.execute({ case: 'put', value: request }, checked)).revision;
+    if (request.lease !== 0n)
+      throw kvError('KV_REQUEST_INVALID', { context: { problem: 'a key has a time to live or a lease, not both' } });
+    const { signal, timeoutMs } = checked;
+    const startedAt = this.#clock.now();
+    // If the put fails, this lease ends by itself.
+    const { id: lease } = await grantLease(this.#calls, ttl, { signal, timeoutMs });
+    const left = { signal, timeoutMs: timeoutMs && Math.max(0, startedAt + timeoutMs - this.#clock.now()) };
+    return (await this.#calls.execute({ case: 'put', value: { ...request, lease } }, left)).revision;
   }
 
   /** Deletes keys and returns their number. @throws GrpError KV_UNAVAILABLE */
   async delete(keys: KvKeys, options: ReadOptions = {}): Promise<number> {
     const request = create(DeleteRangeRequest, rangeOfKeys(keys));
-    return Number((await this.#calls.execute({ case: 'deleteRange', value: request }, options)).value.deleted);
+    return Number(
+      (await this.#calls.execute({ case: 'deleteRange', value: request }, waitOf('kv.delete', options))).value.deleted,
+    );
   }
 
   /** Carries out a transaction. @throws GrpError KV_UNAVAILABLE, KV_TXN_TOO_LONG, KV_KEY_TWICE */
   async txn(transaction: KvTransaction, options: ReadOptions = {}): Promise<KvTransactionResult> {
     const request = txnRequestOf(transaction);
-    const { revision, value } = await this.#calls.execute({ case: 'txn', value: request }, options);
+    const { revision, value } = await this.#calls.execute({ case: 'txn', value: request }, waitOf('kv.txn', options));
     return { succeeded: value.succeeded, revision, results: value.responses.map(operationResultOf) };
   }
 
   /**
    * Returns each change once and in order, also after failovers.
-   * @throws GrpError KV_COMPACTED if the watcher was disconnected for too long
+   * @throws GrpError KV_COMPACTED if changes were missed: the watcher was away for too long, or the store was restored
    */
   async *watch(keys: KvKeys, options: KvWatchOptions = {}): AsyncGenerator<KvChanges, void, void> {
-    const { fromRevision, previous, signal } = options;
-    const from = fromRevision === undefined ? undefined : Number(whole(fromRevision));
-    const range = { ...rangeOfKeys(keys), fromRevision: from, prevKv: previous };
+    const { fromRevision, previous, signal } = checkOptions('kv.watch', options, watchChecks);
+    const from = fromRevision === undefined ? undefined : Number(whole('fromRevision', fromRevision));
+    const range = { ...rangeOfKeys(keys), fromRevision: from, prevKv: isSet(previous) };
     for await (const { revision, events } of this.#calls.watch(range, { signal }))
       if (events.length > 0) yield { revision, changes: events.map(changeOf) };
   }
@@ -153,54 +238,68 @@ export class Kv implements AsyncDisposable {
    * @example
    * for await (const [entry] of kv.observe('limit')) limit = Number(entry?.value ?? 100);
    */
-  async *observe(keys: KvKeys, { signal }: WatchOptions = {}): AsyncGenerator<readonly KvEntry[], void, void> {
+  async *observe(keys: KvKeys, options: WatchOptions = {}): AsyncGenerator<readonly KvEntry[], void, void> {
+    const { signal } = checkOptions('kv.observe', options, signalChecks);
     const range = rangeOfKeys(keys);
     const request = create(RangeRequest, range);
     const read = async () => ({ range, ...(await this.#calls.range(request, { signal })) });
-    for await (const { value } of observed(this.#calls, this.#clock, read, signal)) yield value.kvs.map(entryOf);
+    for await (const { value } of observed(this.#client, { read, isSame: hasSameEntries }, signal))
+      yield value.kvs.map(entryOf);
   }
 
-  /** Creates a lease of this many seconds. This process renews it until `revoke`. */
-  lease(ttl: number, options: ReadOptions = {}): Promise<KvLease> {
-    return KvLease.open(this.#calls, this.#clock, ttl, options);
+  /**
+   * Creates a lease. This process renews it until its `close`.
+   * @param ttl `{ ttlMs }` with the options of the request. A number is in seconds.
+   */
+  async lease(ttl: KvLeaseOptions | number, options?: ReadOptions): Promise<KvLease> {
+    return KvLease.open(this.#client, ...leaseArguments('kv.lease', ttl, options));
   }
 
-  /** Creates a lease that is not renewed automatically, for keys that should end after some time. */
-  grantLease(ttl: number, options: ReadOptions = {}): Promise<{ readonly id: bigint; readonly ttl: number }> {
-    return grantLease(this.#calls, ttl, options);
+  /** Like `lease`, but the lease is not renewed automatically. The result has its time to live in seconds. */
+  async grantLease(
+    ttl: KvLeaseOptions | number,
+    options?: ReadOptions,
+  ): Promise<{ readonly id: bigint; readonly ttl: number }> {
+    return grantLease(this.#calls, ...leaseArguments('kv.grantLease', ttl, options));
   }
 
   /** Renews a lease. Returns its time to live in seconds. @throws GrpError KV_LEASE_NOT_FOUND */
   async renewLease(id: bigint, options: ReadOptions = {}): Promise<number> {
-    const request = create(LeaseKeepAliveRequest, { ID: whole(id) });
-    const { value } = await this.#calls.execute({ case: 'leaseKeepAlive', value: request }, options);
+    const request = create(LeaseKeepAliveRequest, { ID: whole('id', id) });
+    const { value } = await this.#calls.execute(
+      { case: 'leaseKeepAlive', value: request },
+      waitOf('kv.renewLease', options),
+    );
     if (value.TTL === 0n) throw kvError('KV_LEASE_NOT_FOUND', { context: { id: request.ID.toString(16) } });
     return Number(value.TTL);
   }
 
   /** Ends a lease, and deletes its keys. @throws GrpError KV_LEASE_NOT_FOUND */
   async revokeLease(id: bigint, options: ReadOptions = {}): Promise<void> {
-    const request = create(LeaseRevokeRequest, { ID: whole(id) });
-    await this.#calls.execute({ case: 'leaseRevoke', value: request }, options);
+    const request = create(LeaseRevokeRequest, { ID: whole('id', id) });
+    await this.#calls.execute({ case: 'leaseRevoke', value: request }, waitOf('kv.revokeLease', options));
   }
 
   /** The ids of all leases. */
-  leases(options: ReadOptions = {}): Promise<readonly bigint[]> {
-    return this.#calls.leases(options);
+  async leases(options: ReadOptions = {}): Promise<readonly bigint[]> {
+    return this.#calls.leases(waitOf('kv.leases', options));
   }
 
   /**
    * Waits until nobody else holds the lock. Use it with `await using`, and stop the work when `signal` aborts. Locks,
    * elections, jobs and barriers wait for each other if they have the same name, also within one process.
-   * @throws GrpError as the store refuses it; the reason of `options.signal`
+   * @throws GrpError KV_LOCK_TAKEN after `waitMs` or `timeoutMs`, and as the store refuses it; the reason of `options.signal`
    */
-  lock(name: string, options: LockOptions = {}): Promise<KvLock> {
-    return this.#note(acquire(this.#calls, this.#clock, { name, permits: 1 }, options));
+  async lock(name: string, options: LockOptions = {}): Promise<KvLock> {
+    checkName('kv.lock', name);
+    return this.#note(acquire(this.#client, { name, permits: 1 }, checkOptions('kv.lock', options, lockChecks)));
   }
 
   /** Like `lock`, for up to `permits` holders at the same time. All processes must pass the same number. */
   async semaphore(name: string, permits: number, options: LockOptions = {}): Promise<KvLock> {
-    return this.#note(acquire(this.#calls, this.#clock, { name, permits: Number(whole(permits, 1)) }, options));
+    checkName('kv.semaphore', name);
+    const semaphore = { name, permits: Number(whole('permits', permits, 1)) };
+    return this.#note(acquire(this.#client, semaphore, checkOptions('kv.semaphore', options, lockChecks)));
   }
 
   /**
@@ -208,13 +307,20 @@ export class Kv implements AsyncDisposable {
    * If that process crashes, or if the job throws an error or returns false, another process runs the job. True: this
    * process has done the job.
    * @deprecated Use `openJobs` from `@grp/jobs`. Its `schedule` and `once` know the schedule, and make up for a missed run.
-   * @throws GrpError KV_NAME_HELD if this process leads an election of this name with `lead`, and `wait` is not set;
+   * @throws GrpError KV_NAME_HELD if this process leads an election of this name with `lead`, and waits without a limit;
    *   KV_LOCK_LOST, KV_UNAVAILABLE; the error of the job
    */
-  async once(name: string, options: OnceOptions, job: (lock: KvLock) => Promise<unknown>): Promise<boolean> {
-    const run = () => runOnce(this.#calls, this.#clock, { ...options, name }, job);
+  async once(name: string, given: OnceOptions, job: (lock: KvLock) => Promise<unknown>): Promise<boolean> {
+    checkName('kv.once', name);
+    const options = checkOptions('kv.once', given, { ...lockChecks, every: is.anything });
+    checkValue('kv.once', 'job', job, is.function);
+    // Before the job, because its lease is only created afterwards.
+    if (whole('every', typeof options.every === 'bigint' ? options.every : Math.ceil(options.every)) < 1n)
+      throw kvError('KV_LEASE_TTL_INVALID', { context: { ttl: options.every, max: kvConfig.resolve().leaseTtlMax } });
+    const run = () => runOnce(this.#client, { ...options, name }, job);
     const [own, lasts] = [...this.#held].find(([lock]) => lock.name === name && lock.isHeld) ?? [];
-    if (own === undefined || options.wait !== undefined) return run();
+    if (own === undefined || [options.wait, options.waitMs, options.timeoutMs].some((ms) => ms !== undefined))
+      return run();
     if (lasts === true) throw kvError('KV_NAME_HELD', { context: { name } });
     const cancel = this.#clock.wakeAt(this.#clock.now() + ownLockMs, () => {
       const text = `The job ${name} waits for the lock ${name}, which this process itself holds. Give it another name.`;
@@ -223,39 +329,53 @@ export class Kv implements AsyncDisposable {
     return run().finally(cancel);
   }
 
-  /** Resolves when `count` processes wait at this barrier. @throws GrpError KV_UNAVAILABLE; the reason of `options.signal` */
+  /**
+   * Resolves when `count` processes wait at this barrier.
+   * @throws GrpError KV_BARRIER_TIMEOUT, KV_LEASE_LOST, KV_COMPACTED, KV_UNAVAILABLE; the reason of `options.signal`
+   */
   async barrier(name: string, count: number, options: BarrierOptions = {}): Promise<void> {
-    const atLeast = Number(whole(typeof count === 'number' ? Math.ceil(count) : count));
-    return waitForAll(this.#calls, this.#clock, { name, count: atLeast }, options);
+    checkName('kv.barrier', name);
+    const atLeast = Number(whole('count', typeof count === 'number' ? Math.ceil(count) : count));
+    return waitForAll(this.#client, name, atLeast, checkOptions('kv.barrier', options, barrierChecks));
   }
 
   /** Returns an election with this name. */
   election(name: string): KvElection {
-    return new KvElection(this.#calls, this.#clock, name, (term, lasts) => this.#note(term, lasts));
+    checkName('kv.election', name);
+    return new KvElection(this.#client, name, (term, lasts) => this.#note(term, lasts));
   }
 
   /** The servers of the store, with those that are down. This needs no majority. @throws GrpError KV_UNAVAILABLE */
   async members(options: ReadOptions = {}): Promise<readonly KvMember[]> {
-    return (await this.backend.members?.(options)) ?? [];
+    const checked = waitOf('kv.members', options);
+    checked.signal?.throwIfAborted();
+    return (await this.backend.members?.(checked)) ?? [];
   }
 
   /** Removes the history before this revision. The history is limited anyway. */
   async compact(revision: number, options: ReadOptions = {}): Promise<void> {
-    const value = create(CompactionRequest, { revision: whole(revision) });
-    await this.#calls.execute({ case: 'compact', value }, options);
+    const value = create(CompactionRequest, { revision: whole('revision', revision) });
+    await this.#calls.execute({ case: 'compact', value }, waitOf('kv.compact', options));
   }
 
   /**
    * Ends all watches, and closes everything that was opened for this store. Requests that have begun get 3 seconds to
    * finish, and then reject with KV_CLOSED.
    */
-  async close(): Promise<void> {
-    await this.#calls.close();
-    await this.#onClose();
+  close(): Promise<void> {
+    return this.#end(undefined);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #end(error: Error | undefined): Promise<void> {
+    return this.#ending.end(async () => {
+      await this.#calls.close();
+      this.#events.close();
+      await this.#onClose();
+    }, error);
   }
 
   async #note(taken: Promise<KvLock>, lasts = false): Promise<KvLock> {
@@ -264,6 +384,22 @@ export class Kv implements AsyncDisposable {
     lock.signal.addEventListener('abort', () => this.#held.delete(lock), { once: true });
     return lock;
   }
+}
+
+function waitOf(call: string, options: ReadOptions): ReadOptions {
+  return checkOptions(call, options, waitChecks);
+}
+
+/** Revisions alone do not tell, because a new store uses the same ones again. */
+function hasSameEntries(one: { readonly value: RangeResponse }, other: { readonly value: RangeResponse }): boolean {
+  const { kvs } = other.value;
+  return (
+    one.value.kvs.length === kvs.length &&
+    one.value.kvs.every(({ key, value, modRevision }, at) => {
+      const kv = kvs[at];
+      return kv?.modRevision === modRevision && compareBytes(kv.key, key) === 0 && compareBytes(kv.value, value) === 0;
+    })
+  );
 }
 
 /** Hosts whose clocks differ by less than this do not run a task of node-cron twice. */
@@ -282,6 +418,7 @@ export interface RunCoordinator {
  * cron.schedule('0 3 * * *', backup, { name: 'backup', distributed: true, runCoordinator: runCoordinator(kv) });
  */
 export function runCoordinator(kv: Kv): RunCoordinator {
+  checkValue('runCoordinator', 'kv', kv, is.objectWith('grantLease', 'txn'));
   return {
     // The key names the task and the time of the run. The first process that writes it runs the task.
     async shouldRun(key, ttlMs) {

@@ -1,9 +1,10 @@
-import type { Clock, Millis } from '@grp/core';
+import type { Millis } from '@grp/core';
 import { create } from '@grp/core/wire';
-import type { KvBackend } from '../backend.ts';
 import { RangeRequest, type KeyValue } from '../messages.ts';
 import { textOf, utf8 } from '../bytes.ts';
-import { grantLease, acquire, type KvLock, type LockOptions } from './lock.ts';
+import { grantLease, type Client } from './lease.ts';
+import { acquire, type KvLock } from './lock.ts';
+import type { LockOptions } from './options.ts';
 import { txnRequestOf } from './transactions.ts';
 
 /** The options of `once`. */
@@ -21,14 +22,14 @@ export interface OnceOptions extends LockOptions {
  * the job.
  */
 export async function runOnce(
-  backend: KvBackend,
-  clock: Clock,
+  client: Client,
   { name, every, ...options }: OnceOptions & { readonly name: string },
   job: (lock: KvLock) => Promise<unknown>,
 ): Promise<boolean> {
+  const { backend, clock } = client;
   const calledAt = clock.wallMs();
   // Not `await using`, because the oldest supported version of Node.js does not have it.
-  const lock = await acquire(backend, clock, { name, permits: 1 }, options);
+  const lock = await acquire(client, { name, permits: 1 }, options);
   try {
     const done = `${name}.done`;
     const { signal } = lock;
@@ -43,7 +44,7 @@ export async function runOnce(
     await backend.execute({ case: 'txn', value: txnRequestOf({ if: [lock.condition], do: [put] }) }, { signal });
     return true;
   } finally {
-    await lock.release();
+    await lock.close();
   }
 }
 

@@ -1,3 +1,4 @@
+import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import { utf8, compareResults, compareTargets, prefixEnd, textOf, eventTypes } from '../bytes.ts';
 import {
@@ -13,15 +14,18 @@ import {
 } from '../messages.ts';
 import { kvError } from '../errors.ts';
 
-/** A condition for a key. If it has several properties, all of them must match. */
+/**
+ * A condition for a key. If it has several properties, all of them must match. If all that it has are `undefined`, as in
+ * `{ key, revision: entry?.revision }` without an entry, the key must not exist.
+ */
 export interface KvCondition {
   readonly key: string;
   readonly exists?: boolean;
-  readonly value?: string | Uint8Array;
+  readonly value?: string | Uint8Array | undefined;
   /** The revision of its last change. */
-  readonly revision?: number;
-  readonly createdRevision?: number;
-  readonly version?: number;
+  readonly revision?: number | undefined;
+  readonly createdRevision?: number | undefined;
+  readonly version?: number | undefined;
 }
 
 /** One step of a transaction. */
@@ -60,18 +64,56 @@ export interface KvTransactionResult {
  * database: as text or bigint.
  * @throws GrpError KV_REQUEST_INVALID
  */
-export function whole(value: number | bigint | string, min = -Infinity): bigint {
+export function whole(name: string, value: number | bigint | string, min = -Infinity): bigint {
   const isWhole =
     typeof value === 'string'
       ? /^\s*[+-]?\d+\s*$/.test(value)
       : typeof value === 'bigint' || Number.isSafeInteger(value);
-  if (isWhole && BigInt(value) >= min) return BigInt(value);
-  const given = typeof value === 'string' ? JSON.stringify(value) : String(value);
+  const number = isWhole ? BigInt(value) : undefined;
+  if (number !== undefined && number >= min && number >= int64Min && number <= uint64Max) return number;
+  const isShown = typeof value !== 'object' || value === null;
+  const given = typeof value === 'string' ? JSON.stringify(value) : isShown ? String(value) : 'an object';
   const wanted = min === -Infinity ? 'a whole number' : `a whole number from ${min} on`;
-  throw kvError('KV_REQUEST_INVALID', { context: { problem: `${wanted} is needed, not ${given}` } });
+  throw invalid(`for ${name}, ${wanted}${isWhole ? ' of 64 bits' : ''} is needed, not ${given}`);
 }
 
-export function txnRequestOf(transaction: KvTransaction): TxnRequest {
+const int64Min = -(2n ** 63n);
+const uint64Max = 2n ** 64n - 1n;
+
+function invalid(problem: string): Error {
+  return kvError('KV_REQUEST_INVALID', { context: { problem } });
+}
+
+// `utf8` and `whole` check the values.
+const { anything } = is;
+const anObject = is.such('an object', (value) => typeof value === 'object' && value !== null);
+const objects = is.listOf(anObject);
+const transactionChecks: OptionChecks<KvTransaction> = { if: objects, do: objects, else: objects };
+const conditionChecks: OptionChecks<KvCondition> = {
+  key: anything,
+  exists: is.such('true or false', (value) => [true, false, 0, 1, null].includes(value as boolean)),
+  value: anything,
+  revision: anything,
+  createdRevision: anything,
+  version: anything,
+};
+const putChecks = { put: anything, value: anything, lease: anything };
+/** The names of etcd and its clients. */
+const meant = Object.fromEntries([
+  ...['then', 'success'].map((name) => [name, 'do'] as const),
+  ['compare', 'if'] as const,
+  ['failure', 'else'] as const,
+]);
+
+/** @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN, KV_REQUEST_INVALID */
+export function txnRequestOf(given: KvTransaction): TxnRequest {
+  checkValue('kv.txn', 'the transaction', given, anObject);
+  // To leave out conditions or steps would write what should not be written.
+  const losesList = Object.entries(given).some(([name, list]) => !(name in transactionChecks) && Array.isArray(list));
+  const transaction = checkOptions('kv.txn', given, transactionChecks, {
+    meant,
+    unknown: losesList ? 'refuse' : 'warn',
+  });
   return {
     compare: (transaction.if ?? []).flatMap(comparesOf),
     success: (transaction.do ?? []).map(requestOpOf),
@@ -85,7 +127,9 @@ export function operationResultOf({ response }: ResponseOp): KvOperationResult {
   return { entries: [], deleted: 0 };
 }
 
-function comparesOf({ key, exists, value, revision, createdRevision, version }: KvCondition): Compare[] {
+function comparesOf(condition: KvCondition): Compare[] {
+  const call = 'A condition of kv.txn';
+  const { key, exists, value, revision, createdRevision, version } = checkOptions(call, condition, conditionChecks);
   const { equal, notEqual } = compareResults;
   const compares: Compare[] = [];
   const add = (target: number, targetUnion: Compare['targetUnion'], result: number = equal): void => {
@@ -94,22 +138,30 @@ function comparesOf({ key, exists, value, revision, createdRevision, version }: 
   if (exists !== undefined)
     add(compareTargets.create, { case: 'createRevision', value: 0n }, exists ? notEqual : equal);
   if (value !== undefined) add(compareTargets.value, { case: 'value', value: utf8(value) });
-  if (revision !== undefined) add(compareTargets.mod, { case: 'modRevision', value: whole(revision) });
+  if (revision !== undefined) add(compareTargets.mod, { case: 'modRevision', value: whole('revision', revision) });
   if (createdRevision !== undefined)
-    add(compareTargets.create, { case: 'createRevision', value: whole(createdRevision) });
-  if (version !== undefined) add(compareTargets.version, { case: 'version', value: whole(version) });
-  return compares;
+    add(compareTargets.create, { case: 'createRevision', value: whole('createdRevision', createdRevision) });
+  if (version !== undefined) add(compareTargets.version, { case: 'version', value: whole('version', version) });
+  if (compares.length > 0) return compares;
+  // `revision: entry?.revision` says that there was no entry.
+  if (['value', 'revision', 'createdRevision', 'version'].some((name) => name in condition))
+    return comparesOf({ key, exists: false });
+  throw invalid('a condition compares nothing; give it exists, value, revision, createdRevision or version');
 }
 
 function requestOpOf(operation: KvOperation): RequestOp {
+  const call = 'A step of kv.txn';
   if ('put' in operation) {
-    const { put, value, lease = 0n } = operation;
-    const request = { key: utf8(put), value: utf8(value), lease: whole(lease) };
+    const { put, value, lease = 0n } = checkOptions(call, operation, putChecks);
+    const request = { key: utf8(put), value: utf8(value), lease: whole('lease', lease) };
     return { request: { case: 'requestPut', value: create(PutRequest, request) } };
   }
-  if ('get' in operation)
-    return { request: { case: 'requestRange', value: create(RangeRequest, rangeOfKeys(operation.get)) } };
-  const range = create(DeleteRangeRequest, rangeOfKeys(operation.delete));
+  if ('get' in operation) {
+    const { get } = checkOptions(call, operation, { get: anything });
+    return { request: { case: 'requestRange', value: create(RangeRequest, rangeOfKeys(get)) } };
+  }
+  if (!('delete' in operation)) throw invalid('a step needs put, get or delete');
+  const range = create(DeleteRangeRequest, rangeOfKeys(checkOptions(call, operation, { delete: anything }).delete));
   return { request: { case: 'requestDeleteRange', value: range } };
 }
 
@@ -148,7 +200,8 @@ export function entryOf({ key, value, lease, ...numbers }: KeyValue): KvEntry {
   return {
     key: textOf(key),
     value: textOf(value),
-    bytes: value,
+    // A server in this process gives its own bytes.
+    bytes: Uint8Array.prototype.slice.call(value),
     revision: Number(numbers.modRevision),
     createdRevision: Number(numbers.createRevision),
     version: Number(numbers.version),
@@ -167,8 +220,13 @@ export function changeOf({ type, kv, prevKv }: Event): KvChange {
 /** Converts keys for a request. */
 export function rangeOfKeys(keys: KvKeys): { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } {
   if (typeof keys === 'string') return { key: utf8(keys), rangeEnd: new Uint8Array(0) };
-  if ('from' in keys) return { key: utf8(keys.from), rangeEnd: utf8(keys.to) };
-  const prefix = utf8(keys.prefix);
+  if (typeof keys !== 'object' || keys === null || !('from' in keys || 'prefix' in keys))
+    throw invalid('keys must be a string, { prefix } or { from, to }');
+  if ('from' in keys) {
+    const { from, to } = checkOptions('A range of keys', keys, { from: anything, to: anything });
+    return { key: utf8(from), rangeEnd: utf8(to) };
+  }
+  const prefix = utf8(checkOptions('A range of keys', keys, { prefix: anything }).prefix);
   if (prefix.length === 0) return { key: new Uint8Array(1), rangeEnd: new Uint8Array(1) };
   return { key: prefix, rangeEnd: prefixEnd(prefix) };
 }

@@ -16,31 +16,18 @@ import type {
   ExecuteOptions,
   KvBackend,
   KvMember,
-  LeaseRoute,
   ReadOptions,
   WatchedEvents,
   WatchedRange,
   WatchOptions,
 } from '../backend.ts';
 import { isReadOnly } from '../batcher.ts';
-import { Kv } from '../client/kv.ts';
 import type { CommandRequest } from '../codec.ts';
 import { kvError } from '../errors.ts';
 import * as etcd from '../etcd/messages.ts';
 import { newLeaseId } from '../leases.ts';
 import * as kv from '../messages.ts';
 import { decodeResponse, Endpoints, headerOf, refusalOf, type EtcdCall, type EtcdClientOptions } from './endpoints.ts';
-
-/**
- * Gives the same `Kv` as `openKv` and `connectKv` on a cluster of etcd 3.4 or later. Needs the package `@grpc/grpc-js`.
- * @throws GrpError KV_OPTION_INVALID; at the first request KV_UNAVAILABLE or KV_DENIED
- * @example
- * await using kv = connectEtcd({ endpoints: ['https://etcd1:2379'], tls: { ca }, user: 'app', password });
- */
-export function connectEtcd(options: EtcdClientOptions): Kv {
-  const { clock = systemClock() } = options;
-  return new Kv(new EtcdBackend(options, clock), { clock });
-}
 
 type Method = readonly [name: string, request: Shape<object>, response: Shape<object>];
 
@@ -58,15 +45,13 @@ const noBytes = new Uint8Array(0);
 /** A server that has not told its status by then counts as down. */
 const statusMs: Millis = 2_000;
 
-class EtcdBackend implements KvBackend {
-  readonly #options: EtcdClientOptions;
+export class EtcdBackend implements KvBackend {
   readonly #endpoints: Endpoints;
   readonly #clock: Clock;
   readonly #random: Random;
 
-  constructor(options: EtcdClientOptions, clock: Clock) {
-    const { random = systemRandom() } = options;
-    this.#options = options;
+  constructor(options: EtcdClientOptions) {
+    const { clock = systemClock(), random = systemRandom() } = options;
     this.#endpoints = new Endpoints({ ...options, clock, random });
     this.#clock = clock;
     this.#random = random;
@@ -114,7 +99,7 @@ class EtcdBackend implements KvBackend {
         this.#endpoints.askOne(server, { ...local, method: 'Maintenance/Status' }, signal),
       ),
     );
-    const statuses = answers.filter((answer) => answer instanceof Uint8Array);
+    const statuses = answers.filter((answer) => Buffer.isBuffer(answer));
     return value.members.map(({ ID, name, clientURLs: [address = ''] }) => {
       const own = statuses.find((response) => headerOf(response).memberId === ID);
       const leader = own !== undefined && decodeResponse(etcd.StatusResponse, own).leader === ID;
@@ -136,14 +121,6 @@ class EtcdBackend implements KvBackend {
       }
       await sleep(this.#clock, failoverDefaults.backoffMaxMs, over);
     }
-  }
-
-  /** A clock of the program cannot be passed to another thread. */
-  async leaseRoute(): Promise<LeaseRoute | undefined> {
-    const { clock, endpoints, tls, user, password } = this.#options;
-    if (clock !== undefined) return undefined;
-    const { route } = await import('./lease-etcd.ts');
-    return { module: route.module, target: () => ({ endpoints, tls, user, password }) };
   }
 
   get closed(): AbortSignal {

@@ -11,6 +11,7 @@ import {
   tryParseAddress,
   type Clock,
   type Millis,
+  type OpenOptions,
   type Random,
   type Setback,
 } from '@grp/core';
@@ -40,7 +41,7 @@ export interface EtcdClientTls {
 }
 
 /** Which servers of etcd to ask, and how. */
-export interface EtcdClientOptions {
+export interface EtcdClientOptions extends OpenOptions {
   /** Their addresses for clients, as `host:port` or URL. Only these are asked. */
   readonly endpoints: readonly string[];
   /** True for TLS, or the certificates for it (default: true if a URL begins with `https`). */
@@ -214,7 +215,7 @@ export class Endpoints {
   async openWatch(probe: EtcdCall, signal: AbortSignal): Promise<readonly [Stream, Buffer]> {
     const attempt = async (server: string, over: AbortSignal) => {
       const response = await this.askOne(server, probe, over);
-      return response instanceof Uint8Array ? ([server, response] as const) : response;
+      return Buffer.isBuffer(response) ? ([server, response] as const) : response;
     };
     const [server, response] = await this.#failOver(attempt, true, { signal, timeoutMs: Infinity });
     const endpoint = this.#endpoints.get(server) as Endpoint;

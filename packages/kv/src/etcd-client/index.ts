@@ -1,2 +1,2 @@
-export { connectEtcd } from './backend.ts';
+export { connectEtcd } from './connect.ts';
 export type { EtcdClientOptions, EtcdClientTls } from './endpoints.ts';

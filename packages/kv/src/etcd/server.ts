@@ -1,4 +1,5 @@
-import { GrpError, silentLogger, type Address, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
+import { GrpError, type Address, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
+import { checkOptions, guardedLogger, is, openChecks, required, secret, type OptionChecks } from '@grp/core/edge';
 import {
   GrpcServer,
   Health,
@@ -11,6 +12,7 @@ import {
   type GrpcStatus,
   type UnaryResponse,
 } from '@grp/grpc';
+import { clockCheck } from '../client/options.ts';
 import { kvError } from '../errors.ts';
 import { leaderlessMs } from '../http/documents.ts';
 import type { KvService } from '../service.ts';
@@ -37,6 +39,16 @@ export interface EtcdServerOptions {
   /** The password that clients need, with any user name (default: none). Asked for each call: it may change. */
   readonly token?: (() => string | undefined) | undefined;
 }
+
+const checks: OptionChecks<EtcdServerOptions> = {
+  bind: required(is.name),
+  service: required(is.objectWith('execute', 'openWatcher')),
+  cluster: required(is.objectWith('status', 'members')),
+  clock: required(clockCheck),
+  logger: openChecks.logger,
+  tls: secret(is.recordOf(is.anything)),
+  token: secret(is.function),
+};
 
 /** A request has a command, with some room for what stands around it. */
 const requestBytesMax = 2_000_000;
@@ -77,10 +89,11 @@ export class EtcdServer {
   #cancelLook: Cancel = () => {};
   #responses: Responses | undefined;
 
-  constructor(options: EtcdServerOptions) {
-    const { service, cluster, clock, tls, token = () => undefined, logger = silentLogger } = options;
+  constructor(given: EtcdServerOptions) {
+    const options = checkOptions('new EtcdServer', given, checks);
+    const { service, cluster, clock, tls, token = () => undefined, logger } = options;
     this.#options = options;
-    this.#logger = logger;
+    this.#logger = guardedLogger(logger);
     const scheme = tls === undefined ? 'http' : 'https';
     const parts = { service, cluster, token, scheme } as const;
     this.#parts = parts;

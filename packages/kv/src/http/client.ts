@@ -1,16 +1,13 @@
-import type * as Https from 'node:https';
-import type { SecureContextOptions } from 'node:tls';
 import {
   callServers,
+  causeText,
   failoverDefaults,
   FailoverServers,
   GrpError,
-  httpStatuses,
   sleep,
   systemClock,
   systemRandom,
   type Clock,
-  type ErrorKind,
   type Millis,
   type Random,
   type Setback,
@@ -28,7 +25,6 @@ import type {
   WatchedRange,
   WatchOptions,
 } from '../backend.ts';
-import { Kv } from '../client/kv.ts';
 import { Batcher, carriedOf as answerOf, hasLongAnswer, isReadOnly } from '../batcher.ts';
 import { encodeCommand, type CommandRequest } from '../codec.ts';
 import { kvError } from '../errors.ts';
@@ -49,24 +45,17 @@ import {
   jsonOf,
   type JsonObject,
 } from './documents.ts';
+import { jsonFrom, type KvTransport, type TransportOptions } from './transport.ts';
 
-/** Which nodes to ask, and how. */
-export interface KvClientOptions {
-  /**
-   * The HTTP API of nodes with the role kv, as `host:port` or URL. One that runs is enough: it tells where the others
-   * are.
-   */
+interface KvHttpOptions {
+  /** As `host:port`. */
   readonly servers: readonly string[];
-  /** The bearer token of the HTTP API. */
-  readonly token?: string | undefined;
-  /** Ask by https (default: if a URL says so). Node trusts further authorities by `NODE_EXTRA_CA_CERTS`. */
-  readonly tls?: boolean | undefined;
-  /** For all attempts of one request (default 10 s). */
+  readonly transport: KvTransport;
   readonly timeoutMs?: number | undefined;
-  /** Sends the requests (default: `httpTransport`). */
-  readonly transport?: KvTransport | undefined;
-  readonly clock?: Clock;
-  readonly random?: Random;
+  readonly clock?: Clock | undefined;
+  readonly random?: Random | undefined;
+  /** Gets a function that returns the servers that this client knows. */
+  readonly leaseRoute?: ((servers: () => readonly string[]) => Promise<LeaseRoute>) | undefined;
 }
 
 /** Part of the answer to `/v1/kv/status`. Earlier versions do not send all of it. */
@@ -101,24 +90,11 @@ function isShared(request: CommandRequest): boolean {
 }
 const sharedKinds: readonly string[] = ['put', 'deleteRange', 'leaseKeepAlive'];
 
-/** Speaks to the servers of a store as if they were one. @throws GrpError KV_UNAVAILABLE, at the first request */
-export function connectKv(options: KvClientOptions): Kv {
-  const { tls = options.servers.some((server) => server.startsWith('https:')), clock } = options;
-  const servers = options.servers.map(placeOf);
-  return new Kv(new KvHttpClient({ ...options, servers, tls }), clock === undefined ? {} : { clock });
-}
-
-/** `host:port` of a URL. */
-function placeOf(server: string): string {
-  if (!/^https?:\/\//.test(server)) return server;
-  const { protocol, hostname, port } = new URL(server);
-  return `${hostname}:${port || (protocol === 'https:' ? 443 : 80)}`;
-}
-
 /** What a server of `kind` says when another one may do better. */
 const passingCodes = /^(?:KV_UNAVAILABLE|KV_CLOSED|KV_WATCHERS_FULL|NODE_STOPPED|NODE_ROLE_ABSENT|RAFT_\w+)$/;
 
-class KvHttpClient implements KvBackend {
+/** Speaks to the servers of a store as if they were one. */
+export class KvHttpClient implements KvBackend {
   readonly #servers: FailoverServers;
   readonly #transport: KvTransport;
   readonly #clock: Clock;
@@ -126,16 +102,16 @@ class KvHttpClient implements KvBackend {
   readonly #timeoutMs: number;
   readonly #over = sharedAbortController();
   readonly #batcher: Batcher;
-  readonly #options: KvClientOptions;
+  readonly #options: KvHttpOptions;
   #learntAt = -Infinity;
   /** Until then, each command is sent alone. */
   #aloneUntil = -Infinity;
 
-  constructor(options: KvClientOptions) {
+  constructor(options: KvHttpOptions) {
     const { servers, clock = systemClock(), random = systemRandom(), timeoutMs = timeoutMsDefault } = options;
     this.#options = options;
     this.#servers = new FailoverServers({ servers, random });
-    this.#transport = options.transport ?? httpTransport(options);
+    this.#transport = options.transport;
     this.#clock = clock;
     this.#random = random;
     this.#timeoutMs = timeoutMs;
@@ -223,12 +199,8 @@ class KvHttpClient implements KvBackend {
     }
   }
 
-  /** A transport or a clock of the program cannot be passed to another thread. */
   async leaseRoute(): Promise<LeaseRoute | undefined> {
-    const { transport, clock, token, tls } = this.#options;
-    if (transport !== undefined || clock !== undefined) return undefined;
-    const { route } = await import('./lease-route.ts');
-    return { module: route.module, target: () => ({ servers: this.#servers.all, token, tls }) };
+    return this.#options.leaseRoute?.(() => this.#servers.all);
   }
 
   get closed(): AbortSignal {
@@ -343,112 +315,16 @@ class KvHttpClient implements KvBackend {
 
 /** @throws what no other server would do better */
 function setbackOf(server: string, cause: unknown): Setback {
-  if (!(cause instanceof GrpError)) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
-    return { type: 'setback', outcome: 'unknown', problem: `${server} cannot be reached (${reason})` };
-  }
+  if (!(cause instanceof GrpError))
+    return { type: 'setback', outcome: 'unknown', problem: `${server} cannot be reached (${causeText(cause)})` };
   if (!passingCodes.test(cause.code)) throw cause;
   const isLasting = cause.code === 'NODE_ROLE_ABSENT';
   const noQuorum = cause.code === 'KV_UNAVAILABLE';
-  const problem = `${reasonIn(cause.message)} (${server})`;
+  const problem = `${cause.message.replace(/\.$/, '')} (${server})`;
   return { type: 'setback', outcome: 'refused', problem, noQuorum, isLasting };
-}
-
-/** The reason in the message of a server, which may be KV_UNAVAILABLE of this or an earlier version. */
-function reasonIn(message: string): string {
-  const [, reason = message] =
-    /^The store (?:cannot answer, because|did not answer in time:) (.*)$/s.exec(message) ?? [];
-  return reason.replace(/\.+$/, '');
 }
 
 function withoutHead(document: object): JsonObject {
   const { schema: _schema, revision: _revision, ...rest } = document as JsonObject;
   return rest;
-}
-
-/** How long one request may take, and what ends it. */
-export interface TransportOptions {
-  readonly signal: AbortSignal;
-  readonly timeoutMs?: number | undefined;
-}
-
-/**
- * Sends requests to the HTTP API of nodes, for programs that have their own way to do so. The answer is given line by line, as it
- * comes. What a node refuses is thrown as a GrpError with its code; any other error means that there was no connection.
- */
-export interface KvTransport {
-  post(server: string, path: string, body: object, options: TransportOptions): Promise<AsyncIterable<string>>;
-  get(server: string, path: string, options: TransportOptions): Promise<AsyncIterable<string>>;
-}
-
-/** The options of `httpTransport`. */
-export interface HttpTransportOptions {
-  readonly token?: string | undefined;
-  /** True for https, or the certificates for it. */
-  readonly tls?: boolean | Pick<SecureContextOptions, 'ca' | 'cert' | 'key'> | undefined;
-  /** Makes the error of an answer that refuses a request from its status and its JSON. */
-  readonly errorOf?: (status: number, body: unknown, url: string) => Error;
-}
-
-/** Speaks to the HTTP API of nodes over connections that stay open. */
-export function httpTransport({ token, tls = false, errorOf = refusalOf }: HttpTransportOptions = {}): KvTransport {
-  // An `import` of these modules would also load `fetch`, which slows each start.
-  const builtIn = process.getBuiltinModule(tls === false ? 'node:http' : 'node:https') as typeof Https;
-  const send = (server: string, path: string, { signal, timeoutMs = Infinity }: TransportOptions, body?: object) =>
-    new Promise<AsyncIterable<string>>((resolve, reject) => {
-      const url = `${tls === false ? 'http' : 'https'}://${server}${path}`;
-      const headers = {
-        ...(body !== undefined && { 'content-type': 'application/json' }),
-        ...(token !== undefined && { authorization: `Bearer ${token}` }),
-        ...(timeoutMs < Infinity && { 'grp-timeout-ms': `${Math.max(1, Math.ceil(timeoutMs))}` }),
-      };
-      const options = { method: body === undefined ? 'GET' : 'POST', headers, signal, ...(tls !== true && tls) };
-      const sent = builtIn.request(url, options, (answer) => {
-        const { statusCode = 0 } = answer;
-        if (statusCode === 200) resolve(linesOf(answer));
-        else
-          jsonFrom(linesOf(answer))
-            .catch(() => undefined)
-            .then((refusal) => reject(errorOf(statusCode, refusal, url)))
-            .catch(reject);
-      });
-      sent.on('error', reject);
-      sent.end(body === undefined ? undefined : JSON.stringify(body));
-    });
-  return {
-    post: (server, path, body, options) => send(server, path, options, body),
-    get: (server, path, options) => send(server, path, options),
-  };
-}
-
-function refusalOf(status: number, body: unknown): GrpError {
-  const { error } = (body ?? {}) as { readonly error?: Partial<Record<string, string>> };
-  const kinds = Object.keys(httpStatuses) as ErrorKind[];
-  const kind = kinds.find((one) => httpStatuses[one] === status) ?? (status === 401 ? 'denied' : 'failure');
-  const { code = 'KV_UNAVAILABLE', message = `The server answered with status ${status}.`, hint } = error ?? {};
-  return new GrpError({ code, kind, message, hint });
-}
-
-async function jsonFrom(lines: AsyncIterable<string>): Promise<object> {
-  let text = '';
-  for await (const line of lines) text += line;
-  return JSON.parse(text) as object;
-}
-
-/** The lines of a stream, with their ends; the last one may have none. */
-export async function* linesOf(
-  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-): AsyncGenerator<string, void, void> {
-  const decoder = new TextDecoder();
-  let rest: string[] = [];
-  for await (const chunk of chunks) {
-    const parts = decoder.decode(chunk, { stream: true }).split('\n');
-    for (const part of parts.slice(0, -1)) {
-      yield `${rest.join('')}${part}\n`;
-      rest = [];
-    }
-    rest.push(parts.at(-1) ?? '');
-  }
-  const last = rest.join('') + decoder.decode();
-  if (last !== '') yield last;
 }

@@ -188,7 +188,7 @@ export function jsonOf<Value extends object>({ fields = {} }: Shape<Value>, mess
 
 function jsonOfContent({ shape }: Field<unknown>, content: unknown): unknown {
   if (shape !== undefined) return jsonOf(shape as Shape<object>, content as object);
-  if (content instanceof Uint8Array) return Buffer.from(content).toString('base64');
+  if (ArrayBuffer.isView(content)) return Buffer.from(content as Uint8Array).toString('base64');
   return typeof content === 'bigint' ? String(content) : content;
 }
 
@@ -232,7 +232,7 @@ function contentOfJson(field: Field<unknown>, name: string, json: unknown, ignor
     if (typeof json !== 'object' || json === null) throw new Error(`${name} must be an object`);
     return messageOfJson(shape as Shape<object>, json as JsonObject, ignoresUnknown);
   }
-  if (empty instanceof Uint8Array) {
+  if (ArrayBuffer.isView(empty)) {
     if (typeof json === 'string' && /^[\w+/-]*={0,2}$/.test(json)) return new Uint8Array(Buffer.from(json, 'base64'));
     throw new Error(`${name} must be base64`);
   }

@@ -1,8 +1,10 @@
 import type { KvBackend } from '../backend.ts';
-import { connectKv, type KvClientOptions } from './client.ts';
+import { KvHttpClient } from './client.ts';
+import { httpTransport, type HttpTransportOptions } from './transport.ts';
 
 /** How the thread that renews a lease reaches the servers of `connectKv`. The thread loads this file by `module`. */
 export const route = {
   module: import.meta.url,
-  connect: (target: Pick<KvClientOptions, 'servers' | 'token' | 'tls'>): KvBackend => connectKv(target).backend,
+  connect: ({ servers, ...access }: HttpTransportOptions & { readonly servers: readonly string[] }): KvBackend =>
+    new KvHttpClient({ servers, transport: httpTransport(access) }),
 };

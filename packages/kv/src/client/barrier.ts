@@ -1,0 +1,69 @@
+import { anySignal } from '@grp/core/compat';
+import { create } from '@grp/core/wire';
+import type { KvBackend } from '../backend.ts';
+import { eventTypes, keyOf, utf8 } from '../bytes.ts';
+import { kvError } from '../errors.ts';
+import { leaseText } from '../leases.ts';
+import { PutRequest, RangeRequest } from '../messages.ts';
+import { defaultTtl, KvLease, type Client } from './lease.ts';
+import { isQueued } from './lock.ts';
+import { lateError, timed, ttlOf, type BarrierOptions } from './options.ts';
+import { rangeOfKeys } from './transactions.ts';
+
+interface Barrier {
+  readonly name: string;
+  readonly count: number;
+  /** The keys of the processes that wait, as far as this one knows. */
+  readonly waiting: Set<string>;
+}
+
+/**
+ * Waits until `count` processes wait at the same time. Each creates a key, and all read the same history of these keys.
+ * So they agree on the revision at which there were enough, even if the first ones have already left.
+ */
+export async function waitForAll(client: Client, name: string, count: number, options: BarrierOptions): Promise<void> {
+  const ttl = ttlOf(options);
+  const waiting = new Set<string>();
+  const timedOut = (): Error =>
+    waiting.size === 0
+      ? lateError(options.timeoutMs)
+      : kvError('KV_BARRIER_TIMEOUT', { context: { name, count, waiting: waiting.size } });
+  return timed(client.clock, options, timedOut, async (signal) => {
+    const lease = await KvLease.open(client, ttl === undefined ? defaultTtl : ttl, { signal }, name);
+    const over = signal === undefined ? lease.signal : anySignal([signal, lease.signal]);
+    try {
+      if (await isReached(client.backend, { name, count, waiting }, lease.id, over)) return;
+    } catch (cause) {
+      if (!over.aborted) throw cause;
+    } finally {
+      await lease.close();
+    }
+    signal?.throwIfAborted();
+    client.backend.closed?.throwIfAborted();
+    throw kvError('KV_LEASE_LOST', { context: { id: leaseText(lease.id) } });
+  });
+}
+
+/** False: the signal has aborted, or the key of this process was deleted. */
+async function isReached(
+  backend: KvBackend,
+  { name, count, waiting }: Barrier,
+  lease: bigint,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const key = utf8(`${name}/${leaseText(lease)}`);
+  const { revision } = await backend.execute({ case: 'put', value: create(PutRequest, { key, lease }) }, { signal });
+  const range = rangeOfKeys({ prefix: `${name}/` });
+  const request = create(RangeRequest, { ...range, revision: BigInt(revision), keysOnly: true });
+  const { value } = await backend.range(request, { signal });
+  for (const one of value.kvs) if (isQueued(name, one)) waiting.add(keyOf(one.key));
+  if (waiting.size >= count) return true;
+  for await (const { events } of backend.watch({ ...range, fromRevision: revision + 1 }, { signal }))
+    for (const { type, kv } of events) {
+      if (type === eventTypes.delete) waiting.delete(keyOf(kv?.key ?? range.key));
+      else if (kv !== undefined && isQueued(name, kv)) waiting.add(keyOf(kv.key));
+      if (!waiting.has(keyOf(key))) return false;
+      if (waiting.size >= count) return true;
+    }
+  return false;
+}

@@ -1,0 +1,112 @@
+import { sleep } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
+import { callbackError, checkOptions, checkValue, is, waitChecks } from '@grp/core/edge';
+import type { ReadOptions, WatchOptions } from '../backend.ts';
+import { utf8 } from '../bytes.ts';
+import { againMs, codeOf, observed } from './following.ts';
+import type { Client } from './lease.ts';
+import { acquire, leaderOf, type KvLock } from './lock.ts';
+import { campaignChecks, signalChecks, type LockOptions } from './options.ts';
+import { entryOf, type KvEntry } from './transactions.ts';
+
+const { timeoutMs: _timeoutMs, waitMs: _waitMs, ...leadChecks } = campaignChecks;
+
+/** What the work of a leader gets. */
+export interface LeaderContext {
+  /** Aborts when this process leads no more, or is to stop. Stop the work then. */
+  readonly signal: AbortSignal;
+  readonly term: KvLock;
+}
+
+/** Chooses one leader among several processes. */
+export class KvElection {
+  readonly name: string;
+  readonly #client: Client;
+  readonly #note: (term: Promise<KvLock>, lasts?: boolean) => Promise<KvLock>;
+
+  constructor(client: Client, name: string, note: (term: Promise<KvLock>, lasts?: boolean) => Promise<KvLock>) {
+    this.#client = client;
+    this.#note = note;
+    this.name = name;
+  }
+
+  /**
+   * Waits until this process is the leader. `close` of the result lets the next one lead.
+   * @throws GrpError if the store refuses it; the reason of `signal`
+   */
+  async campaign(value: string | Uint8Array, options: Omit<LockOptions, 'value'> = {}): Promise<KvLock> {
+    const checked = checkOptions('election.campaign', options, campaignChecks);
+    return this.#note(acquire(this.#client, { name: this.name, permits: 1 }, { ...checked, value }));
+  }
+
+  /**
+   * Calls `work` each time this process becomes the leader, until `signal` aborts or the store is closed. While no
+   * majority of the servers runs, it tries again. When `work` returns, the next process leads, and this one waits again.
+   * @throws GrpError if the store refuses it; the error of `work` if this process still leads. A later
+   *   one goes to `onError`.
+   */
+  async lead(
+    value: string | Uint8Array,
+    work: (context: LeaderContext) => Promise<unknown>,
+    options: Omit<LockOptions, 'value' | 'wait' | 'waitMs' | 'timeoutMs'> = {},
+  ): Promise<void> {
+    checkValue('election.lead', 'work', work, is.function);
+    const { signal, ttl, ttlMs, wait } = checkOptions<Pick<LockOptions, keyof typeof leadChecks>>(
+      'election.lead',
+      options,
+      leadChecks,
+    );
+    const own = { signal, ttl, ttlMs, wait, value: value === undefined ? '' : utf8(value) };
+    const { clock, report } = this.#client;
+    const isOver = (): boolean => signal?.aborted === true;
+    while (!isOver()) {
+      let term: KvLock;
+      try {
+        term = await this.#note(acquire(this.#client, { name: this.name, permits: 1 }, own), true);
+      } catch (cause) {
+        const code = codeOf(cause);
+        if (isOver() || code === 'KV_CLOSED') return;
+        if (code !== 'KV_UNAVAILABLE' && code !== 'KV_LOCK_LOST') throw cause;
+        await sleep(clock, againMs, signal);
+        continue;
+      }
+      const over = signal === undefined ? term.signal : anySignal([signal, term.signal]);
+      try {
+        await work({ signal: over, term });
+      } catch (cause) {
+        if (!over.aborted) throw cause;
+        if (!isStop(cause, over)) report(callbackError(`The work of the leader of ${this.name}`, cause));
+      } finally {
+        await term.close();
+      }
+    }
+  }
+
+  /** Returns the leader's entry with its value; undefined: there is no leader. */
+  async leader(options: ReadOptions = {}): Promise<KvEntry | undefined> {
+    return (await this.#read(checkOptions('election.leader', options, waitChecks))).leader;
+  }
+
+  /** Returns the current leader, and then each new leader or new value. Undefined: there is no leader. */
+  async *observe(options: WatchOptions = {}): AsyncGenerator<KvEntry | undefined, void, void> {
+    const { signal } = checkOptions('election.observe', options, signalChecks);
+    const states = observed(this.#client, { read: () => this.#read({ signal }), isSame: () => false }, signal);
+    let told: string | undefined;
+    for await (const { leader } of states) {
+      const mark = `${leader?.revision} ${leader?.key}`;
+      if (told !== mark) yield leader;
+      told = mark;
+    }
+  }
+
+  async #read(options: ReadOptions) {
+    const { kv, ...rest } = await leaderOf(this.#client.backend, this.name, options);
+    return { leader: kv && entryOf(kv), ...rest };
+  }
+}
+
+/** Whether work has only thrown because it was told to stop. */
+function isStop(cause: unknown, signal: AbortSignal): boolean {
+  const isAbort = cause === signal.reason || (cause as Partial<Error> | null | undefined)?.name === 'AbortError';
+  return isAbort || codeOf(cause) === 'KV_LOCK_LOST' || codeOf(cause) === 'KV_CLOSED';
+}

@@ -1,0 +1,79 @@
+import type { Clock, OpenOptions, Random } from '@grp/core';
+import { checkOptions, is, openChecks, required, warn, type OptionChecks } from '@grp/core/edge';
+import type { LeaseRoute } from '../backend.ts';
+import { Kv } from '../client/kv.ts';
+import { clockCheck, randomCheck } from '../client/options.ts';
+import { kvError } from '../errors.ts';
+import { KvHttpClient } from './client.ts';
+import { httpTransport, transportChecks, type HttpTransportOptions, type KvTransport } from './transport.ts';
+
+/** Which nodes to ask, and how. */
+export interface KvClientOptions extends OpenOptions {
+  /**
+   * The HTTP API of nodes with the role kv, as `host:port` or URL. One that runs is enough: it tells where the others
+   * are.
+   */
+  readonly servers: readonly string[];
+  /** The bearer token of the HTTP API. */
+  readonly token?: string | undefined;
+  /** True for https, or the certificates for it (default: true if a URL begins with `https`). */
+  readonly tls?: HttpTransportOptions['tls'];
+  /** For all attempts of one request (default 10 s). */
+  readonly timeoutMs?: number | undefined;
+  /** Sends the requests in place of `httpTransport`, which takes `token` and `tls`. */
+  readonly transport?: KvTransport | undefined;
+  readonly clock?: Clock;
+  readonly random?: Random;
+}
+
+const isUrl = (server: string): boolean => /^https?:\/\//.test(server);
+
+const checks: OptionChecks<KvClientOptions> = {
+  ...openChecks,
+  servers: required(
+    is.listOf(
+      is.such(
+        'host:port or a URL',
+        (one) => typeof one === 'string' && URL.canParse(isUrl(one) ? one : `http://${one}`),
+      ),
+    ),
+  ),
+  token: transportChecks.token,
+  tls: transportChecks.tls,
+  timeoutMs: is.duration,
+  transport: is.objectWith('post'),
+  clock: clockCheck,
+  random: randomCheck,
+};
+
+/** Speaks to the servers of a store as if they were one. @throws GrpError KV_UNAVAILABLE, at the first request */
+export function connectKv(given: KvClientOptions): Kv {
+  const options = checkOptions('connectKv', given, checks, { meant: { endpoints: 'servers', hosts: 'servers' } });
+  const { token, timeoutMs, transport, clock, random, signal, logger, onError } = options;
+  const { tls = options.servers.some((server) => server.startsWith('https:')) } = options;
+  signal?.throwIfAborted();
+  for (const option of ['token', 'tls'] as const)
+    if (transport !== undefined && options[option] !== undefined)
+      warn(kvError('KV_OPTION_INVALID', { context: { option, problem: 'with a transport, it has no effect' } }));
+  const leaseRoute = async (servers: () => readonly string[]): Promise<LeaseRoute> => {
+    const { route } = await import('./lease-route.ts');
+    return { module: route.module, target: () => ({ servers: servers(), token: token?.toString(), tls }) };
+  };
+  const backend = new KvHttpClient({
+    servers: options.servers.map(placeOf),
+    transport: transport ?? httpTransport({ token, tls }),
+    timeoutMs,
+    clock,
+    random,
+    // A transport or a clock of the program cannot be passed to another thread.
+    leaseRoute: transport === undefined && clock === undefined ? leaseRoute : undefined,
+  });
+  return new Kv(backend, { clock, logger, onError });
+}
+
+/** `host:port` of a URL. */
+function placeOf(server: string): string {
+  if (!isUrl(server)) return server;
+  const { protocol, hostname, port } = new URL(server);
+  return `${hostname}:${port || (protocol === 'https:' ? 443 : 80)}`;
+}

@@ -1,0 +1,102 @@
+// How requests reach the HTTP API of a node.
+import type * as Https from 'node:https';
+import type { SecureContextOptions } from 'node:tls';
+import { GrpError, httpStatuses, type ErrorKind } from '@grp/core';
+import { checkOptions, is, secret, type OptionChecks } from '@grp/core/edge';
+
+/** How long one request may take, and what ends it. */
+export interface TransportOptions {
+  readonly signal: AbortSignal;
+  readonly timeoutMs?: number | undefined;
+}
+
+/**
+ * Sends requests to the HTTP API of nodes, for programs that have their own way to do so. The answer is given line by line, as it
+ * comes. What a node refuses is thrown as a GrpError with its code; any other error means that there was no connection.
+ */
+export interface KvTransport {
+  post(server: string, path: string, body: object, options: TransportOptions): Promise<AsyncIterable<string>>;
+  get(server: string, path: string, options: TransportOptions): Promise<AsyncIterable<string>>;
+}
+
+/** The options of `httpTransport`. */
+export interface HttpTransportOptions {
+  readonly token?: string | undefined;
+  /** True for https, or the certificates for it. */
+  readonly tls?: boolean | Pick<SecureContextOptions, 'ca' | 'cert' | 'key'> | undefined;
+  /** Makes the error of an answer that refuses a request from its status and its JSON. */
+  readonly errorOf?: (status: number, body: unknown, url: string) => Error;
+}
+
+export const transportChecks: OptionChecks<HttpTransportOptions> = {
+  // The content of a file and a number also work, as their text.
+  token: secret(
+    is.such('a string', (token) => typeof token === 'string' || Number.isFinite(token) || Buffer.isBuffer(token)),
+  ),
+  tls: secret(is.either(is.boolean, is.recordOf(is.anything))),
+  errorOf: is.function,
+};
+
+/** Speaks to the HTTP API of nodes over connections that stay open. */
+export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
+  const { token, tls = false, errorOf = refusalOf } = checkOptions('httpTransport', given, transportChecks);
+  // An `import` of these modules would also load `fetch`, which slows each start.
+  const builtIn = process.getBuiltinModule(tls === false ? 'node:http' : 'node:https') as typeof Https;
+  const send = (server: string, path: string, { signal, timeoutMs = Infinity }: TransportOptions, body?: object) =>
+    new Promise<AsyncIterable<string>>((resolve, reject) => {
+      const url = `${tls === false ? 'http' : 'https'}://${server}${path}`;
+      const headers = {
+        ...(body !== undefined && { 'content-type': 'application/json' }),
+        ...(token !== undefined && { authorization: `Bearer ${token}` }),
+        ...(timeoutMs < Infinity && { 'grp-timeout-ms': `${Math.max(1, Math.ceil(timeoutMs))}` }),
+      };
+      const options = { method: body === undefined ? 'GET' : 'POST', headers, signal, ...(tls !== true && tls) };
+      const sent = builtIn.request(url, options, (answer) => {
+        const { statusCode = 0 } = answer;
+        if (statusCode === 200) resolve(linesOf(answer));
+        else
+          jsonFrom(linesOf(answer))
+            .catch(() => undefined)
+            .then((refusal) => reject(errorOf(statusCode, refusal, url)))
+            .catch(reject);
+      });
+      sent.on('error', reject);
+      sent.end(body === undefined ? undefined : JSON.stringify(body));
+    });
+  return {
+    post: (server, path, body, options) => send(server, path, options, body),
+    get: (server, path, options) => send(server, path, options),
+  };
+}
+
+function refusalOf(status: number, body: unknown): GrpError {
+  const { error } = (body ?? {}) as { readonly error?: Partial<Record<string, string>> };
+  const kinds = Object.keys(httpStatuses) as ErrorKind[];
+  const kind = kinds.find((one) => httpStatuses[one] === status) ?? (status === 401 ? 'denied' : 'failure');
+  const { code = 'KV_UNAVAILABLE', message = `The server answered with status ${status}.`, hint } = error ?? {};
+  return new GrpError({ code, kind, message, hint });
+}
+
+export async function jsonFrom(lines: AsyncIterable<string>): Promise<object> {
+  let text = '';
+  for await (const line of lines) text += line;
+  return JSON.parse(text) as object;
+}
+
+/** The lines of a stream, with their ends; the last one may have none. */
+export async function* linesOf(
+  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): AsyncGenerator<string, void, void> {
+  const decoder = new TextDecoder();
+  let rest: string[] = [];
+  for await (const chunk of chunks) {
+    const parts = decoder.decode(chunk, { stream: true }).split('\n');
+    for (const part of parts.slice(0, -1)) {
+      yield `${rest.join('')}${part}\n`;
+      rest = [];
+    }
+    rest.push(parts.at(-1) ?? '');
+  }
+  const last = rest.join('') + decoder.decode();
+  if (last !== '') yield last;
+}

@@ -1,0 +1,300 @@
+// The client as a program meets it: wrong values, every option, and how its handles listen and end.
+import { Readable } from 'node:stream';
+import { runInNewContext } from 'node:vm';
+import type { GrpError } from '@grp/core';
+import { ManualClock, settle } from '@grp/testkit/manual-clock';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { connectEtcd } from '../src/etcd-client/index.ts';
+import { connectKv, Kv, kvError, KvMachine, KvService, type KvOptions, type ReadOptions } from '../src/index.ts';
+
+function start(options: KvOptions = {}) {
+  const clock = new ManualClock();
+  const machine = new KvMachine();
+  const state = { hasMajority: true };
+  const majority = ({ signal }: ReadOptions): Promise<void> =>
+    new Promise((resolve, reject) => {
+      if (state.hasMajority) resolve();
+      else signal?.addEventListener('abort', () => reject(signal.reason));
+    });
+  const log = {
+    propose: (command: Uint8Array, how: ReadOptions) => majority(how).then(() => machine.apply(command)),
+    readBarrier: majority,
+    leading: true,
+    serving: true,
+  };
+  const service = new KvService({ machine, log, clock });
+  const errors: GrpError[] = [];
+  const kv = new Kv(service, { clock, onError: (error) => errors.push(error), ...options });
+  /** The result, or the code of the error, after this time. */
+  const after = async (ms: number, call: Promise<unknown>): Promise<unknown> => {
+    let outcome: unknown = 'pending';
+    call.then(
+      (value) => (outcome = value),
+      (error: GrpError) => (outcome = error.code ?? error),
+    );
+    await settle();
+    await clock.advance(ms);
+    return outcome;
+  };
+  return { clock, kv, service, state, errors, after };
+}
+
+function spyOnWarnings() {
+  const warnings = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => warnings.mockRestore());
+  return () => warnings.mock.calls.map(([text]) => String(text));
+}
+
+const wrong = (value: unknown): never => value as never;
+
+test('of two writers that have found no entry, one wins', async () => {
+  const { kv } = start();
+  for (const name of ['revision', 'value', 'version', 'createdRevision']) {
+    const write = () => kv.txn({ if: [{ key: name, [name]: undefined }], do: [{ put: name, value: '' }] });
+    expect([(await write()).succeeded, (await write()).succeeded]).toEqual([true, false]);
+  }
+  expect(await kv.txn({ if: [{ key: 'value', exists: true, revision: undefined }] })).toMatchObject({
+    succeeded: true,
+  });
+});
+
+test('a wrong value is refused at the call, and nothing is stored', async () => {
+  const { kv, service } = start();
+  const step = { put: 'a', value: '' };
+  const calls: readonly (() => unknown)[] = [
+    () => kv.txn({ if: [{ key: 'a' }], do: [step] }),
+    () => kv.txn({ if: [{ key: 'a', exists: wrong('false') }], do: [step] }),
+    () => kv.txn(wrong({ when: [{ key: 'a', exists: true }], do: [step] })),
+    () => kv.txn({ if: wrong({ key: 'a', exists: true }), do: [step] }),
+    () => kv.txn({ do: [step, wrong({ set: 'a' })] }),
+    () => kv.txn(wrong([step])),
+    () => kv.txn(wrong(undefined)),
+    () => kv.put(wrong(undefined), ''),
+    () => kv.put('a', wrong(['one'])),
+    () => kv.put('a', wrong(Uint16Array.of(300))),
+    () => kv.put('a', wrong(Promise.resolve(''))),
+    () => kv.put('a', '😀'.slice(0, 1)),
+    () => kv.put('a', '', { lease: 2n ** 70n }),
+    () => kv.put('a', '', { lease: 1n, ttlMs: 1_000 }),
+    () => kv.put('a', '', { ttlMs: Number.NaN }),
+    () => kv.put('a', '', wrong(60)),
+    () => kv.get(wrong(undefined)),
+    () => kv.get('a', { local: wrong('false') }),
+    () => kv.delete({ prefix: wrong(undefined) }),
+    () => kv.delete('a', { timeoutMs: wrong('5s') }),
+    () => kv.watch(wrong(['a'])).next(),
+    () => kv.observe('a', { signal: wrong(new AbortController()) }).next(),
+    () => kv.lease(wrong({})),
+    () => kv.grantLease(wrong(true)),
+    () => kv.lock(wrong(undefined)),
+    () =>
+      kv.lock(
+        'a',
+        wrong(async () => {}),
+      ),
+    () => kv.lock('a', { wait: Number.NaN }),
+    () => kv.lock('a', { ttl: 5, ttlMs: 5_000 }),
+    () => kv.lock('a', { value: wrong({}) }),
+    () => kv.barrier(wrong({}), 1),
+    () => kv.election(wrong(null)),
+    () => kv.election('a').lead('', wrong(undefined)),
+    () => kv.once('a', wrong({}), async () => expect.unreachable()),
+    () => kv.on(wrong('change'), () => {}),
+    () => connectKv(wrong(undefined)),
+    () => connectKv({ servers: wrong('a:1') }),
+    () => connectKv(wrong({ servers: ['a:1'], tokenFile: 'token' })),
+    () => connectEtcd({ endpoints: [wrong(2379)] }),
+    () => connectEtcd({ endpoints: ['a:1'], tls: wrong({ caFile: 'ca.pem' }) }),
+  ];
+  for (const call of calls)
+    await expect((async () => call())(), `at ${call.toString()}`).rejects.toMatchObject({ kind: 'usage' });
+  expect([service.revision, await kv.leases()]).toEqual([1, []]);
+});
+
+test('bytes arrive as they were given, and neither the writer nor a reader can change them later', async () => {
+  const { kv } = start();
+  const bytes = new Uint8Array(1_000).fill(7);
+  const forms = [
+    bytes,
+    bytes.buffer,
+    new DataView(bytes.buffer),
+    runInNewContext('new Uint8Array(1000).fill(7).buffer'),
+  ];
+  const written = Promise.all([
+    ...forms.map((form, at) => kv.put(`${at}`, wrong(form))),
+    kv.lock('l', { value: bytes }),
+  ]);
+  bytes.fill(0);
+  await written;
+  for (const entry of await kv.list({ prefix: '' })) entry.bytes.fill(1);
+  const values = (await kv.list({ prefix: '' })).map(({ value }) => value);
+  expect(values).toEqual(Array.from({ length: 5 }, () => '\u0007'.repeat(1_000)));
+});
+
+test('an unknown option gives a warning with the nearest name', async () => {
+  const warnings = spyOnWarnings();
+  const { kv } = start();
+  await kv.lock('a', wrong({ timeout: 5 }));
+  await kv.txn({ do: [wrong({ put: 'a', value: '', ttl: 5 })] });
+  expect(warnings()).toEqual([expect.stringMatching(/Did you mean timeoutMs/), expect.stringMatching(/no option ttl/)]);
+});
+
+test('the options of reads and watches take effect', async () => {
+  const { kv, state } = start();
+  const revision = await kv.put('a', '1');
+  await Promise.all([kv.put('a', '2'), kv.put('b', '')]);
+  expect(await kv.get('a', { revision })).toMatchObject({ value: '1' });
+  expect(await kv.list({ from: 'a', to: 'c' }, { limit: 1, keysOnly: true })).toMatchObject([{ key: 'a', value: '' }]);
+  const { value } = await kv.watch('a', { fromRevision: revision + 1, previous: true }).next();
+  expect(value?.changes).toMatchObject([{ previous: { value: '1' } }]);
+  state.hasMajority = false;
+  expect(await kv.get('a', { local: true })).toMatchObject({ value: '2' });
+});
+
+test('a key or a lease ends after its time to live', async () => {
+  const { kv, clock } = start();
+  await kv.put('ms', '', { ttlMs: 1_500 });
+  await kv.put('seconds', '', { ttl: 4 });
+  await kv.put('lease', '', { lease: (await kv.grantLease({ ttlMs: 6_000 })).id });
+  const lease = await kv.lease({ ttlMs: 3_000 });
+  const lock = await kv.lock('l', { ttlMs: 30_000, value: 'me' });
+  const counts: number[] = [];
+  for (const ms of [1_900, 400, 2_000, 2_000]) {
+    await clock.advance(ms);
+    counts.push((await kv.list({ prefix: '' })).length);
+  }
+  const entry = await kv.get(lock.key);
+  expect(counts).toEqual([4, 3, 2, 1]);
+  expect([lease.ttlMs, lease.isLost, entry?.value]).toEqual([3_000, false, 'me']);
+  expect(await kv.renewLease(entry?.lease ?? 0n)).toBe(30);
+});
+
+test('a wait for others ends after waitMs or timeoutMs, and leaves no key', async () => {
+  const { kv, after } = start();
+  await kv.lock('a');
+  const waits = [
+    ['KV_LOCK_TAKEN', () => kv.lock('a', { waitMs: 500 })],
+    ['KV_LOCK_TAKEN', () => kv.lock('a', { timeoutMs: 500 })],
+    ['KV_LOCK_TAKEN', () => kv.semaphore('a', 1, { timeoutMs: 500 })],
+    ['KV_LOCK_TAKEN', () => kv.election('a').campaign('', { waitMs: 500 })],
+    ['KV_BARRIER_TIMEOUT', () => kv.barrier('b', 2, { timeoutMs: 500 })],
+  ] as const;
+  for (const [code, wait] of waits) {
+    const call = wait();
+    expect([await after(450, call), await after(100, call)], `at ${wait.toString()}`).toEqual(['pending', code]);
+  }
+  expect(await after(0, kv.lock('a', { waitMs: 0 }))).toBe('KV_LOCK_TAKEN');
+  expect(await kv.list({ prefix: '' })).toHaveLength(1);
+});
+
+test('without a majority, each request ends with its timeoutMs or its signal', async () => {
+  const { kv, state, after } = start();
+  const lock = await kv.lock('held', { ttlMs: 600_000 });
+  state.hasMajority = false;
+  const calls: readonly ((options: ReadOptions) => Promise<unknown>)[] = [
+    (options) => kv.get('a', options),
+    (options) => kv.list('a', options),
+    (options) => kv.put('a', '', options),
+    (options) => kv.put('a', '', { ...options, ttlMs: 1 }),
+    (options) => kv.delete('a', options),
+    (options) => kv.txn({}, options),
+    (options) => kv.lease({ ...options, ttlMs: 1 }),
+    (options) => kv.grantLease(1, options),
+    (options) => kv.renewLease(1n, options),
+    (options) => kv.revokeLease(1n, options),
+    (options) => kv.leases(options),
+    (options) => kv.compact(1, options),
+    (options) => kv.lock('a', options),
+    (options) => kv.barrier('a', 1, options),
+    (options) => kv.election('a').leader(options),
+    (options) => lock.setValue('', options),
+  ];
+  for (const call of calls) {
+    expect(await after(600, call({ timeoutMs: 500 })), `at ${call.toString()}`).toBe('KV_UNAVAILABLE');
+    const stop = new AbortController();
+    const waiting = call({ signal: stop.signal });
+    stop.abort('enough');
+    expect(await after(0, waiting), `at ${call.toString()}`).toBe('enough');
+  }
+});
+
+test('a lost lock is told to its listeners, its store and its logger, and closed says why', async () => {
+  const lines: string[] = [];
+  const { kv, errors } = start({ logger: { log: (_, event) => void lines.push(event) } });
+  const [lost, released] = [await kv.lock('lost'), await kv.lock('released')];
+  const heard: unknown[] = [];
+  for (const source of [kv, lost, released]) source.on('lost', ({ name }) => heard.push(name));
+  lost.on('lost', () => Promise.reject(new Error('no mail')));
+  const all = [kv, lost, released].map((source) => Readable.from(source.events()).toArray());
+  await Promise.all([kv.delete(lost.key), released.close()]);
+  expect([await lost.closed, await released.closed]).toMatchObject([{ code: 'KV_LOCK_LOST' }, undefined]);
+  const lease = await kv.lease({ ttlMs: 5_000 });
+  await kv.close();
+  expect([await lease.closed, await kv.closed]).toMatchObject([{ code: 'KV_CLOSED' }, undefined]);
+  expect((await Promise.all(all)).map(({ length }) => length)).toEqual([1, 1, 0]);
+  expect([heard, lines]).toEqual([
+    ['lost', 'lost'],
+    ['kv.lost', 'callback-failed'],
+  ]);
+  expect(errors).toMatchObject([{ code: 'CALLBACK_FAILED', cause: { message: 'no mail' } }]);
+});
+
+test('a store ends once with what it runs on, and gives its error', async () => {
+  const fault = new Error('the disk is gone');
+  const onClose = vi.fn<() => Promise<void>>(async () => {});
+  const { kv } = start({ ended: Promise.resolve(fault), onClose });
+  expect(await kv.closed).toBe(fault);
+  await kv.close();
+  expect(onClose).toHaveBeenCalledOnce();
+  const plain = start();
+  plain.service.close();
+  expect(await plain.kv.closed).toBeUndefined();
+});
+
+test('an error of a leader that has lost its term goes to onError, unless it only says so', async () => {
+  const { kv, errors, after } = start();
+  const stop = new AbortController();
+  let terms = 0;
+  const leading = kv.election('e').lead(
+    '',
+    async ({ term, signal }) => {
+      await kv.delete(term.key);
+      await term.closed;
+      if (++terms === 1) signal.throwIfAborted();
+      stop.abort();
+      throw new Error('half written');
+    },
+    { signal: stop.signal },
+  );
+  expect(await after(100, leading)).toBeUndefined();
+  expect(errors).toMatchObject([{ cause: { message: 'half written' } }]);
+});
+
+test('a holder whose watch fails reads its key, and gives up if it cannot know', async () => {
+  const { kv, service, after } = start();
+  service.watch = () => {
+    throw kvError('KV_WATCHERS_FULL');
+  };
+  const [deleted, denied] = [await kv.lock('a'), await kv.lock('b')];
+  await kv.delete(deleted.key);
+  expect([await after(1_100, deleted.closed), denied.isHeld]).toMatchObject([{ code: 'KV_LOCK_LOST' }, true]);
+  service.range = () => Promise.reject(kvError('KV_DENIED'));
+  expect(await after(1_100, denied.closed)).toMatchObject({ code: 'KV_LOCK_LOST', cause: { code: 'KV_DENIED' } });
+});
+
+test('a process whose key at a barrier is deleted does not wait for ever', async () => {
+  const { kv, after } = start();
+  const waiting = kv.barrier('b', 2);
+  await after(10, waiting);
+  await kv.delete({ prefix: 'b/' });
+  expect(await after(10, waiting)).toBe('KV_LEASE_LOST');
+});
+
+test('an opener throws the reason of its signal, and warns of a token that its transport replaces', () => {
+  const warnings = spyOnWarnings();
+  const signal = AbortSignal.abort(new Error('enough'));
+  expect(() => connectKv({ servers: ['127.0.0.1:1'], signal })).toThrow('enough');
+  expect(() => connectEtcd({ endpoints: ['127.0.0.1:1'], signal })).toThrow('enough');
+  connectKv({ servers: ['127.0.0.1:1'], token: 'secret', transport: wrong({ post() {} }) });
+  expect(warnings()).toEqual([expect.stringContaining('option token')]);
+});
