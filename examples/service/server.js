@@ -45,7 +45,7 @@ async function stop() {
   isStopping = true;
   setTimeout(() => server.closeAllConnections(), 10_000).unref();
   await new Promise((resolve) => server.close(resolve));
-  await jobs.close({ wait: 10 }); // a running job may finish
+  await jobs.close({ waitMs: 10_000 }); // a running job may finish
   await kv.close(); // hands the vote of this server to another one
 }
 for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, stop);

@@ -18,7 +18,7 @@ const texts = {
   },
   JOB_TIME_INVALID: {
     kind: 'usage',
-    message: 'The option $option is $value, which is not a number of seconds.',
+    message: 'The option $option is $value, which cannot be used as this duration.',
     hint: 'Use 0 or more.',
   },
   JOB_NAME_INVALID: {
@@ -49,12 +49,17 @@ const texts = {
   JOB_TIMEOUT: {
     kind: 'failure',
     message: 'The job $name has reached its time limit of $seconds s.',
-    hint: 'Make the job faster, or raise its option timeLimit.',
+    hint: 'Make the job faster, or raise its option timeLimitMs.',
   },
   JOB_STOPPED: {
     kind: 'conflict',
     message: 'The job $name was stopped, because its next run is due or this program is closing.',
     hint: 'Stop the work.',
+  },
+  JOB_WAIT_TIMEOUT: {
+    kind: 'unreachable',
+    message: '$call has waited for $timeoutMs ms.',
+    hint: 'The jobs go on. Check that a majority of the servers of the store runs, or allow more time.',
   },
   JOB_STUCK: {
     kind: 'failure',

@@ -17,6 +17,7 @@ export {
   type JobOptions,
   type JobsOptions,
 } from './options.ts';
+export type { JobEvent } from './reporter.ts';
 export { changeJob, listJobs, listRuns, type JobStatus } from './records.ts';
 export { parseSchedule, type Schedule, type ScheduleText } from './schedule.ts';
 export type { JobPolicy, JobRecord, JobRun, RunResult } from './state.ts';

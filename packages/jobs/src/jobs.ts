@@ -1,14 +1,29 @@
 import { hostname } from 'node:os';
-import { GrpError, sleep, systemClock, type Cancel, type Clock, type Millis } from '@grp/core';
+import {
+  causeText,
+  GrpError,
+  sleep,
+  systemClock,
+  type Cancel,
+  type Clock,
+  type Closable,
+  type IterateOptions,
+  type Listenable,
+  type Millis,
+  type WaitOptions,
+} from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
+import { checkOptions, checkValue, Ending, is, waitChecks, within } from '@grp/core/edge';
 import { zoneOfStart } from './crontab.ts';
 import { jobError } from './errors.ts';
 import { hostZones } from './host-zones.ts';
 import { JobsMachine, type HostTime, type JobsEffect, type JobsInput, type JobView } from './machine.ts';
 import {
   checkJob,
-  millisOf,
+  closeWaitMs,
+  jobMillis,
   policyOf,
+  resolveOptions,
   type CloseOptions,
   type JobFunction,
   type JobOptions,
@@ -16,21 +31,19 @@ import {
 } from './options.ts';
 import type { JobStore, JobStoreLease } from './ports.ts';
 import * as records from './records.ts';
-import { Reporter } from './reporter.ts';
+import { Reporter, type JobEvent } from './reporter.ts';
 import type { AttemptEnd } from './rules.ts';
 import { lastDue, parseSchedule } from './schedule.ts';
 import type { JobRecord, JobRun } from './state.ts';
 
 interface Scheduled {
   readonly work: JobFunction;
-  readonly timeLimit: number | undefined;
+  readonly timeLimitMs: Millis | undefined;
   abort?: AbortController;
   /** Ends the renewal of the lease by the thread. */
   release?: Cancel | undefined;
 }
 
-const ttlDefault = 10;
-const blockLimitDefault = 120;
 /** A function is reported if it has not returned so long after its signal aborted. Commands are killed after 10 s. */
 const stuckSeconds = 12;
 /** The machine looks at the clock at least this often, because the clock may be changed. */
@@ -42,13 +55,12 @@ const closeMs = 3_000;
 const outputMax = 4_000;
 
 /** The jobs of this process. */
-export class Jobs implements AsyncDisposable {
+export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   readonly #store: JobStore;
   readonly #clock: Clock;
-  readonly #options: JobsOptions;
+  readonly #options: ReturnType<typeof resolveOptions>;
   readonly #machine: JobsMachine;
   readonly #reporter: Reporter;
-  readonly #blockLimitMs: Millis;
   readonly #jobs = new Map<string, Scheduled>();
   readonly #inbox: JobsInput[] = [];
   readonly #closed = sharedAbortController();
@@ -60,19 +72,38 @@ export class Jobs implements AsyncDisposable {
   #isAway = false;
   /** The program has closed the store before the jobs, so nothing more can be written. */
   #isStoreClosed = false;
-  #closing: Promise<void> | undefined;
-  /** Cancel the timers that stop the jobs at the end of `wait`. */
+  readonly #ending = new Ending();
+  /** The greatest revision of the store that this host has seen. */
+  #revision = 0;
+  /** Makes this host read all jobs again. */
+  #following = new AbortController();
+  /** Cancel the timers that stop the jobs at the end of `waitMs`. */
   readonly #cancelWaits: Cancel[] = [];
 
-  constructor(store: JobStore, options: JobsOptions = {}) {
+  constructor(store: JobStore, given: JobsOptions = {}) {
+    checkValue('openJobs', 'store', store, is.objectWith('txn', 'watch', 'lease'));
+    const options = resolveOptions(given);
+    options.signal?.throwIfAborted();
     this.#store = store;
     this.#options = options;
     this.#clock = options.clock ?? systemClock();
     this.#reporter = new Reporter(options);
-    this.#blockLimitMs = millisOf('blockLimit', options.blockLimit ?? blockLimitDefault);
     this.#machine = new JobsMachine(options.host ?? hostname());
     void this.#keep(() => this.#holdLease());
     void this.#keep(() => this.#follow());
+  }
+
+  /** Resolves when the jobs have ended: with `undefined` after `close`, or with KV_CLOSED if their store has ended first. */
+  get closed(): Promise<Error | undefined> {
+    return this.#ending.closed;
+  }
+
+  /** `started` and `ended` for each attempt on this host; `failing` and `working` as for `onChange`. */
+  readonly on: Listenable<JobEvent>['on'] = (...given: unknown[]) => this.#reporter.events.on(...(given as [never]));
+
+  /** The events from now on, until the jobs have ended. */
+  events(options?: IterateOptions): AsyncIterableIterator<JobEvent> {
+    return this.#reporter.events.iterate(options);
   }
 
   /**
@@ -82,6 +113,8 @@ export class Jobs implements AsyncDisposable {
    */
   readonly schedule = (name: string, options: JobOptions, work: JobFunction): void => {
     this.#define(name, options, work);
+    // No error, because a program may get its SIGTERM while it starts.
+    if (this.#ending.isBegun) this.#reporter.error(jobError('JOB_STOPPED', { context: { name } }), name);
   };
 
   /**
@@ -89,38 +122,64 @@ export class Jobs implements AsyncDisposable {
    * still to be done, and otherwise waits until another host has ended it. So this host takes over if that one crashes.
    * Without `timeZone`, the schedule counts in the zone of the host, as for cron.
    * Returns the last run; undefined: the job is paused and has never run.
-   * @throws GrpError as `schedule`; JOB_STOPPED if the jobs are closed meanwhile
+   * @throws GrpError as `schedule`; JOB_STOPPED if the jobs are closed meanwhile; JOB_WAIT_TIMEOUT
+   * @param wait ends only the wait. To stop the run, too, close the jobs.
    */
-  async once(name: string, options: JobOptions, work: JobFunction): Promise<JobRun | undefined> {
+  async once(name: string, options: JobOptions, work: JobFunction, wait?: WaitOptions): Promise<JobRun | undefined> {
     checkJob(name, options);
+    checkValue('jobs.once', 'work', work, is.function);
+    return this.#within('jobs.once', wait, (signal) => this.#once(name, { ...options }, work, signal));
+  }
+
+  async #once(name: string, options: JobOptions, work: JobFunction, signal?: AbortSignal): Promise<JobRun | undefined> {
     const now = this.#clock.wallMs();
     const { cron } = options;
     const timeZone =
       options.timeZone ?? zoneOfStart({ cron, now, hostZones: hostZones(), record: await this.#readRecord(name) });
     const due = lastDue(parseSchedule({ cron, timeZone }), now) ?? 0;
+    signal?.throwIfAborted();
     this.#define(name, { ...options, timeZone }, work, due);
     while (!this.#machine.isOver(name, due, this.#time())) {
       if (this.#closed.signal.aborted) throw jobError('JOB_STOPPED', { context: { name } });
       await this.#nextStep();
     }
-    return this.#machine.lastRun(name);
+    const run = this.#machine.lastRun(name);
+    return run && { ...run };
   }
 
   /**
    * Resolves when the store has all jobs that were scheduled here, so that `listJobs` and `changeJob` find them. It also
    * resolves if the jobs are closed before.
+   * @throws GrpError JOB_WAIT_TIMEOUT
    */
-  async ready(): Promise<void> {
-    while (!this.#machine.isRegistered && !this.#closed.signal.aborted) await this.#nextStep();
+  async ready(options?: WaitOptions): Promise<void> {
+    return this.#within('jobs.ready', options, async (signal) => {
+      while (!this.#machine.isRegistered && !this.#closed.signal.aborted) {
+        signal?.throwIfAborted();
+        await this.#nextStep();
+      }
+    });
+  }
+
+  #within<Result>(
+    call: string,
+    options: WaitOptions | undefined,
+    work: (signal?: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    const timedOut = (timeoutMs: Millis): Error => jobError('JOB_WAIT_TIMEOUT', { context: { call, timeoutMs } });
+    return within(checkOptions(call, options, waitChecks), { clock: this.#clock, timedOut }, work);
   }
 
   #define(name: string, options: JobOptions, work: JobFunction, only?: Millis): void {
     checkJob(name, options);
+    checkValue('jobs.schedule', 'work', work, is.function);
     if (this.#jobs.has(name)) throw jobError('JOB_NAME_TWICE', { context: { name } });
     const policy = policyOf(name, options);
-    const { cron, timeZone = 'UTC', timeLimit, on = {} } = options;
+    const { cron } = options;
+    const timeZone = options.timeZone ?? 'UTC';
+    const on = { ...options.on };
     const mayRun = Object.entries(on).every(([tag, value]) => this.#options.tags?.[tag] === value);
-    this.#jobs.set(name, { work, timeLimit });
+    this.#jobs.set(name, { work, timeLimitMs: jobMillis(options, 'timeLimit') });
     this.#push({ type: 'define', job: { name, cron, timeZone, mayRun, on, only, ...policy } });
     void this.#read(name, 'view');
   }
@@ -130,22 +189,25 @@ export class Jobs implements AsyncDisposable {
   }
 
   /**
-   * Begins no further runs. Aborts the signals of the jobs that run here, at once or after `wait`, and waits until their
+   * Begins no further runs. Aborts the signals of the jobs that run here, at once or after `waitMs`, and waits until their
    * functions have returned. Other hosts then start the aborted runs again, at the latest when the lease of this host
    * ends. The store stays open. A second call can shorten the wait.
    * @throws GrpError JOB_TIME_INVALID
    * @example
-   * process.once('SIGTERM', () => jobs.close({ wait: 25 }).then(() => kv.close()));
+   * process.once('SIGTERM', () => jobs.close({ waitMs: 25_000 }).then(() => kv.close()));
    */
   close(options?: CloseOptions): Promise<void> {
-    const waitMs = millisOf('wait', options?.wait ?? 0);
+    return this.#end(closeWaitMs(options), undefined);
+  }
+
+  #end(waitMs: Millis, error: Error | undefined): Promise<void> {
     const stop = (): void => this.#push({ type: 'close' });
     if (waitMs === 0) stop();
     else {
       this.#push({ type: 'drain' });
       if (this.#machine.isWorking) this.#cancelWaits.push(this.#clock.wakeAt(this.#clock.now() + waitMs, stop));
     }
-    return (this.#closing ??= this.#close());
+    return this.#ending.end(() => this.#close(), error);
   }
 
   async #close(): Promise<void> {
@@ -160,6 +222,7 @@ export class Jobs implements AsyncDisposable {
     for (const tell of this.#onStep.splice(0)) tell();
     await Promise.race([this.#lease?.revoke(), late]);
     isDone.abort();
+    this.#reporter.events.close();
   }
 
   async #allWritten(): Promise<void> {
@@ -175,6 +238,7 @@ export class Jobs implements AsyncDisposable {
   }
 
   #push(input: JobsInput): void {
+    if ('view' in input) this.#revision = Math.max(this.#revision, input.view.revision);
     this.#inbox.push(input);
     this.#step();
   }
@@ -251,7 +315,7 @@ export class Jobs implements AsyncDisposable {
     const abort = new AbortController();
     const { signal } = abort;
     job.abort = abort;
-    const cancelLimits = this.#limit(name, job.timeLimit, abort);
+    const cancelLimits = this.#limit(name, job.timeLimitMs, abort);
     let end: AttemptEnd = { result: 'ok' };
     try {
       job.release?.();
@@ -282,23 +346,25 @@ export class Jobs implements AsyncDisposable {
   }
 
   async #keepWhileBlocked(name: string): Promise<Cancel | undefined> {
-    const limitMs = this.#blockLimitMs;
+    const limitMs = this.#options.blockLimitMs;
     return limitMs === 0 ? undefined : this.#lease?.keepWhileBlocked?.({ name: `the job ${name}`, limitMs });
   }
 
   /** Aborts an attempt at its time limit, and reports it if it does not end after any abort. */
-  #limit(name: string, seconds: number | undefined, abort: AbortController): Cancel {
-    const after = (delay: number, action: () => void): Cancel =>
-      this.#clock.wakeAt(this.#clock.now() + delay * 1_000, action);
+  #limit(name: string, limitMs: Millis | undefined, abort: AbortController): Cancel {
+    const after = (delayMs: Millis, action: () => void): Cancel =>
+      this.#clock.wakeAt(this.#clock.now() + delayMs, action);
     const reportStuck = (): void => {
       this.#reporter.error(jobError('JOB_STUCK', { context: { name, seconds: stuckSeconds } }), name);
       this.#push({ type: 'stuck', name, problem: 'its function does not return, although its signal has aborted' });
     };
     const cancels: Cancel[] = [];
-    const onAbort = (): void => void cancels.push(after(stuckSeconds, reportStuck));
+    const onAbort = (): void => void cancels.push(after(stuckSeconds * 1_000, reportStuck));
     abort.signal.addEventListener('abort', onAbort, { once: true });
-    if (seconds !== undefined)
-      cancels.push(after(seconds, () => abort.abort(jobError('JOB_TIMEOUT', { context: { name, seconds } }))));
+    if (limitMs !== undefined) {
+      const context = { name, seconds: limitMs / 1_000 };
+      cancels.push(after(limitMs, () => abort.abort(jobError('JOB_TIMEOUT', { context }))));
+    }
     return () => {
       abort.signal.removeEventListener('abort', onAbort);
       for (const cancel of cancels) cancel();
@@ -330,16 +396,18 @@ export class Jobs implements AsyncDisposable {
   #endWith(reason: unknown): boolean {
     if (codeOf(reason) !== 'KV_CLOSED') return false;
     this.#isStoreClosed = true;
-    void this.close();
+    void this.#end(0, reason as Error);
     this.#step();
     return true;
   }
 
   async #holdLease(): Promise<boolean> {
     const { signal } = this.#closed;
-    const lease = await this.#store.lease(this.#options.ttl ?? ttlDefault, { signal });
+    const lease = await this.#store.lease(this.#options.ttlMs / 1_000, { signal });
     if (signal.aborted) void lease.revoke(); // the answer came too late for `close`
     const session = lease.id.toString(16);
+    // The last lease may have ended because the store was restored or replaced.
+    if (this.#lease !== undefined) this.#following.abort();
     this.#lease = lease;
     this.#isAway = false;
     const over = anySignal([signal, lease.signal]);
@@ -361,21 +429,34 @@ export class Jobs implements AsyncDisposable {
     return signal.aborted;
   }
 
-  /** Passes all changes of the store to the machine. */
+  /** Reads all jobs, and passes the later changes to the machine, until it may have missed some. */
   async #follow(): Promise<boolean> {
-    const { signal } = this.#closed;
-    const { revision, walls } = await records.readClocks(this.#store, { signal });
+    const closed = this.#closed.signal;
+    this.#following = new AbortController();
+    const signal = anySignal([closed, this.#following.signal]);
+    const seen = this.#revision;
+    const { revision, walls } = await records.readClocks(this.#store, { signal: closed });
+    if (revision < seen) {
+      this.#revision = revision;
+      this.#inbox.push({ type: 'went-back' });
+    }
     this.#push({ type: 'clocks', walls });
     for (const name of this.#jobs.keys()) void this.#read(name, 'view');
     const changes = this.#store.watch({ prefix: records.statePrefix }, { signal, fromRevision: revision + 1 });
-    for await (const { revision: at, changes: list } of changes) {
-      for (const change of list) {
-        const input = records.changeOf(change.key, change.type === 'put' ? change.entry : undefined, at);
-        if (input !== undefined) this.#inbox.push(input);
+    try {
+      for await (const { revision: at, changes: list } of changes) {
+        this.#revision = Math.max(this.#revision, at);
+        for (const change of list) {
+          const input = records.changeOf(change.key, change.type === 'put' ? change.entry : undefined, at);
+          if (input !== undefined) this.#inbox.push(input);
+        }
+        this.#step();
       }
-      this.#step();
+    } catch (cause) {
+      if (codeOf(cause) !== 'KV_COMPACTED') throw cause;
+      await sleep(this.#clock, retryMs, signal);
     }
-    return signal.aborted;
+    return closed.aborted;
   }
 }
 
@@ -383,7 +464,7 @@ const codeOf = (reason: unknown): string | undefined => (reason instanceof GrpEr
 
 function endOf(error: unknown, signal: AbortSignal): AttemptEnd {
   const code = codeOf(signal.reason);
-  const message = error instanceof Error ? error.message : String(error);
+  const message = causeText(error);
   const output = (error as { readonly output?: unknown } | undefined)?.output;
   const rest = {
     error: message.slice(0, 500),

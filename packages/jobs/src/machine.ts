@@ -55,6 +55,8 @@ export type JobsInput =
   | { readonly type: 'clocks'; readonly walls: readonly (readonly [session: string, wall: Millis])[] }
   /** Another host's clock at this moment. Undefined: the host has gone. */
   | { readonly type: 'clock'; readonly session: string; readonly wall: Millis | undefined }
+  /** The store was restored or replaced, and its revisions have gone back. Views of any revision count again. */
+  | { readonly type: 'went-back' }
   /** No further attempt begins here. */
   | { readonly type: 'drain' }
   /** The same, and those that work are stopped. */
@@ -257,6 +259,12 @@ export class JobsMachine {
         return;
       case 'close':
         this.#phase = 'closing';
+        return;
+      case 'went-back':
+        for (const job of this.#jobs.values()) {
+          job.record = undefined;
+          job.hold = { value: undefined, seenAt: 0 };
+        }
         return;
       case 'drain':
         if (this.#phase === 'open') this.#phase = 'draining';

@@ -33,9 +33,10 @@ export type JobStoreOperation =
 /** The options of a request. */
 export interface JobStoreOptions {
   readonly signal?: AbortSignal | undefined;
+  readonly timeoutMs?: number | undefined;
 }
 
-/** The key-value store that jobs need. `openKv` of `@grp/node` and `connectKv` of `@grp/kv` return one. */
+/** The key-value store that jobs need. `openKv` of `@grp/kv-server` and `connectKv` of `@grp/kv` return one. */
 export interface JobStore {
   txn(
     transaction: {

@@ -1,4 +1,5 @@
 import { isRecord, type Millis } from '@grp/core';
+import { checkOptions, checkValue, is, waitChecks } from '@grp/core/edge';
 import { jobError } from './errors.ts';
 import type { JobView, JobWrite } from './machine.ts';
 import type { JobStore, JobStoreEntry, JobStoreOperation, JobStoreOptions } from './ports.ts';
@@ -22,8 +23,13 @@ const runKey = (name: string, number: number): string =>
 
 /** @throws GrpError JOB_NAME_INVALID */
 export function checkName(name: string): void {
-  if (!/^[\w.-]{1,100}$/.test(name)) throw jobError('JOB_NAME_INVALID', { context: { name: JSON.stringify(name) } });
+  if (typeof name === 'string' && /^[\w.-]{1,100}$/.test(name)) return;
+  const shown = typeof name === 'string' ? JSON.stringify(name) : `of the type ${typeof name}`;
+  throw jobError('JOB_NAME_INVALID', { context: { name: shown } });
 }
+
+const storeCheck = is.objectWith('txn');
+const timedChecks = { ...waitChecks, now: is.number() };
 
 /** A change of a key below `statePrefix`. */
 export type StateChange =
@@ -130,8 +136,10 @@ export interface JobStatus extends Omit<JobRecord, 'shifted' | 'rules'> {
 /** Lists all jobs that a host has ever scheduled, sorted by name. @throws as the store */
 export async function listJobs(
   store: Pick<JobStore, 'txn'>,
-  { now = Date.now(), ...options }: JobStoreOptions & { readonly now?: Millis | undefined } = {},
+  given: JobStoreOptions & { readonly now?: Millis | undefined } = {},
 ): Promise<readonly JobStatus[]> {
+  checkValue('listJobs', 'store', store, storeCheck);
+  const { now = Date.now(), ...options } = checkOptions('listJobs', given, timedChecks);
   const { results } = await store.txn({ do: [{ get: { prefix: statePrefix } }] }, options);
   const entries = results[0]?.entries ?? [];
   const held = new Set(
@@ -161,9 +169,11 @@ function nextOf(record: JobRecord): Millis | undefined {
 export async function listRuns(
   store: Pick<JobStore, 'txn'>,
   name: string,
-  options?: JobStoreOptions,
+  given?: JobStoreOptions,
 ): Promise<readonly JobRun[]> {
+  checkValue('listRuns', 'store', store, storeCheck);
   checkName(name);
+  const options = checkOptions('listRuns', given, waitChecks);
   const runs = { get: { prefix: `${root}runs/${name}/` } };
   const { results } = await store.txn({ do: [runs, { get: stateKey(name) }] }, options);
   if (results[1]?.entries.length === 0) throw jobError('JOB_NOT_FOUND', { context: { name } });
@@ -181,9 +191,12 @@ export async function changeJob(
   store: JobStore,
   name: string,
   action: 'run' | 'pause' | 'resume' | 'remove',
-  { now, ...options }: JobStoreOptions & { readonly now: Millis },
+  given: JobStoreOptions & { readonly now?: Millis | undefined } = {},
 ): Promise<void> {
+  checkValue('changeJob', 'store', store, storeCheck);
   checkName(name);
+  checkValue('changeJob', 'action', action, is.oneOf('run', 'pause', 'resume', 'remove'));
+  const { now = Date.now(), ...options } = checkOptions('changeJob', given, timedChecks);
   for (let tries = 0; tries < changeTriesMax; tries++) {
     const { record } = await readJob(store, name, options);
     if (record?.value === undefined) throw jobError('JOB_NOT_FOUND', { context: { name } });

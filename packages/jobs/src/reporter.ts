@@ -1,4 +1,5 @@
-import { causeText, GrpError, loggerOf, type LogFields, type Logger, type LogLevel } from '@grp/core';
+import { causeText, Events, GrpError, type Logger } from '@grp/core';
+import { callbackError, guarded, guardedLogger, warn as warnOf } from '@grp/core/edge';
 import { jobError } from './errors.ts';
 import type { JobNews, JobNotice } from './machine.ts';
 import type { JobsOptions } from './options.ts';
@@ -7,31 +8,41 @@ import type { JobRun, RunResult } from './state.ts';
 /** The messages of these errors name the job and say what has happened, so a stack would add nothing. */
 const explained: ReadonlySet<string> = new Set(['JOB_LOST', 'JOB_STUCK', 'JOB_NO_HOST', 'JOB_TIMEOUT']);
 
+/** What happens to the jobs of this process. `failing` and `working` come on one host, as for `onChange`. */
+export type JobEvent =
+  | { readonly type: 'started' | 'failing' | 'working'; readonly name: string; readonly run: JobRun }
+  | { readonly type: 'ended'; readonly name: string; readonly run: JobRun; readonly result: RunResult };
+
 /** Tells the program what happens to its jobs. A callback or logger that fails never stops them. */
 export class Reporter {
+  readonly events: Events<JobEvent>;
   readonly #options: JobsOptions;
   readonly #logger: Logger;
 
   constructor(options: JobsOptions) {
     this.#options = options;
-    this.#logger = loggerOf(options.logger);
+    this.#logger = guardedLogger(options.logger);
+    const failed = (cause: unknown): void => this.#listenerFailed(callbackError('A listener of the jobs', cause));
+    this.events = new Events(failed, ['started', 'ended', 'failing', 'working']);
   }
 
-  started(job: string, { number, attempt }: JobRun): void {
-    this.#log('info', 'job.started', { job, run: number, attempt });
+  started(job: string, run: JobRun): void {
+    this.#logger.log('info', 'job.started', { job, run: run.number, attempt: run.attempt });
+    this.events.emit({ type: 'started', name: job, run: { ...run } });
   }
 
-  ended(job: string, { number }: JobRun, result: RunResult): void {
-    this.#log('info', result === 'ok' ? 'job.ended' : 'job.attempt-ended', { job, run: number, result });
+  ended(job: string, run: JobRun, result: RunResult): void {
+    this.#logger.log('info', result === 'ok' ? 'job.ended' : 'job.attempt-ended', { job, run: run.number, result });
+    this.events.emit({ type: 'ended', name: job, run: { ...run }, result });
   }
 
   news(news: JobNews): void {
-    const { name, state } = news;
-    this.#log(state === 'failing' ? 'error' : 'info', `job.${state}`, { job: name });
-    call(
-      () => this.#options.onChange?.(news),
-      (error) => this.error(error, name),
-    );
+    const { name, state, run } = news;
+    const { onChange } = this.#options;
+    this.#logger.log(state === 'failing' ? 'error' : 'info', `job.${state}`, { job: name });
+    if (onChange !== undefined)
+      guarded(({ cause }) => this.error(cause, name), 'onChange', onChange)({ name, state, run: { ...run } });
+    this.events.emit({ type: state, name, run: { ...run } });
   }
 
   notice(notice: JobNotice): void {
@@ -52,15 +63,11 @@ export class Reporter {
   error(error: unknown, job: string | undefined): void {
     const { onError, logger } = this.#options;
     const code = (error as Partial<GrpError> | null | undefined)?.code;
-    if (onError !== undefined)
-      call(
-        () => onError(error, job),
-        (cause) => warn(`onError has failed: ${String(cause)}`),
-      );
+    if (onError !== undefined) guarded(warnOf, 'onError', onError)(error, job);
     else if (logger === undefined) warn(errorText(error, job), code);
     else {
       const stack = error instanceof Error && !(error instanceof GrpError) ? error.stack : undefined;
-      this.#log('warn', 'job.failed', {
+      this.#logger.log('warn', 'job.failed', {
         job: job ?? '',
         error: causeText(error),
         ...(stack !== undefined && { stack }),
@@ -68,26 +75,15 @@ export class Reporter {
     }
   }
 
+  #listenerFailed(error: GrpError): void {
+    if (this.#options.onError === undefined) warnOf(error);
+    else this.error(error, undefined);
+  }
+
   #warn(event: string, { code, message, hint = '', context }: GrpError): void {
     const text = `${message} ${hint}`;
     if (this.#options.logger === undefined) warn(text, code);
-    else this.#log('warn', event, { job: String(context['name'] ?? ''), text });
-  }
-
-  #log(level: LogLevel, event: string, fields: LogFields): void {
-    call(
-      () => this.#logger.log(level, event, fields),
-      (cause) => warn(`The logger has failed: ${String(cause)}`),
-    );
-  }
-}
-
-/** Calls a function of the program, which may throw or return a promise that rejects. */
-function call(callback: () => unknown, onFailure: (cause: unknown) => void): void {
-  try {
-    Promise.resolve(callback()).catch(onFailure);
-  } catch (cause) {
-    onFailure(cause);
+    else this.#logger.log('warn', event, { job: String(context['name'] ?? ''), text });
   }
 }
 
@@ -98,5 +94,5 @@ function warn(text: string, code?: unknown): void {
 function errorText(error: unknown, job: string | undefined): string {
   if (job === undefined) return `No job can start here now. ${causeText(error)}`;
   if (error instanceof GrpError && explained.has(error.code)) return `${error.message} ${error.hint ?? ''}`;
-  return `The job ${job} has failed: ${(error instanceof Error ? error.stack : undefined) ?? String(error)}`;
+  return `The job ${job} has failed: ${(error instanceof Error ? error.stack : undefined) ?? causeText(error)}`;
 }

@@ -1,4 +1,5 @@
 import type { Millis } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 import { Cron } from 'croner';
 import { jobError } from './errors.ts';
 
@@ -24,6 +25,8 @@ const dayMs = 864e5;
  * @throws GrpError JOB_SCHEDULE_INVALID, JOB_TIME_ZONE_INVALID
  */
 export function parseSchedule(text: ScheduleText): Schedule {
+  checkValue('parseSchedule', 'the schedule', text, is.recordOf(is.anything));
+  if (typeof text.cron !== 'string') throw wrong(typeof text.cron, 'the option cron must be a string');
   const offsetOf = zoneOffsets(text.timeZone ?? 'UTC');
   const periodMs = periodOf(text.cron);
   if (periodMs !== undefined) return { next: (after) => (Math.floor(after / periodMs) + 1) * periodMs };
