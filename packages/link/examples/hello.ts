@@ -3,15 +3,15 @@ import { openLinks } from '@grp/link/node';
 
 const [ann, bob] = [await openLinks({ bind: '127.0.0.1:0' }), await openLinks({ bind: '127.0.0.1:0' })];
 let count = 0;
-bob.onReceive((from, message) => {
+bob.on('message', ({ from, message }) => {
   const number = Number(new TextDecoder().decode(message));
   if (number !== count++) throw new Error('out of order');
   if (count === 1_000) bob.send(from, new TextEncoder().encode('all 1000, in order'));
 });
 const answer = new Promise<string>((resolve) => {
-  ann.onReceive((_, message) => resolve(new TextDecoder().decode(message)));
+  ann.on('message', ({ message }) => resolve(new TextDecoder().decode(message)));
 });
-ann.onReset((peer) => console.log(`${peer} restarted: earlier messages to it may be lost`));
+ann.on('reset', ({ peer }) => console.log(`${peer} restarted: earlier messages to it may be lost`));
 
 for (let number = 0; number < 1_000; number++) ann.send(bob.self, new TextEncoder().encode(`${number}`));
 console.log(`bob has ${await answer}`);

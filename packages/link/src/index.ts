@@ -1,4 +1,11 @@
-export { createLinks, type Links, type LinksOptions, type RefusingTransport } from './links.ts';
+export {
+  createLinks,
+  type LinkEvent,
+  type Links,
+  type LinksOptions,
+  type OpenedLinks,
+  type RefusingTransport,
+} from './links.ts';
 export { linkConfig, type LinkSettings } from './config.ts';
 export type { Trouble } from './event-queue.ts';
 export { sealTransport, type SealOptions } from './sealed.ts';

@@ -1,19 +1,36 @@
 import {
   causeText,
   Events,
-  silentLogger,
   systemClock,
   systemRandom,
   type Address,
   type Cancel,
   type Clock,
+  type Closable,
   type FifoTransport,
+  type GrpError,
+  type IterateOptions,
+  type Listenable,
   type Logger,
   type Millis,
   type Random,
   type Streams,
   type Transport,
 } from '@grp/core';
+import {
+  callbackError,
+  checkOptions,
+  checkValue,
+  Ending,
+  guardedLogger,
+  is,
+  isThenable,
+  openChecks,
+  reporterOf,
+  required,
+  secret,
+  type OptionChecks,
+} from '@grp/core/edge';
 import { linkConfig, type LinkSettings } from './config.ts';
 import { Engine, type LinkStats } from './engine.ts';
 import type { LinkListeners, Trouble } from './event-queue.ts';
@@ -45,7 +62,30 @@ export interface LinksOptions {
    */
   readonly defer?: (callback: () => void) => void;
   readonly config?: Partial<LinkSettings>;
+  /** Gets the errors of listeners. Default: a process warning. */
+  readonly onError?: ((error: GrpError) => void) | undefined;
 }
+
+const linksChecks: OptionChecks<LinksOptions & { readonly keys?: never }> = {
+  transport: required(is.objectWith('send', 'onReceive')),
+  streams: is.objectWith('dial', 'onAccept'),
+  clock: is.objectWith('now', 'wakeAt'),
+  random: is.objectWith('nextU32'),
+  logger: openChecks.logger,
+  defer: is.function,
+  config: is.recordOf(is.anything),
+  onError: openChecks.onError,
+  keys: secret(is.such('left out (use sealTransport, or openLinks)', () => false)),
+};
+
+/** An event of links. `Links` describes them. */
+export type LinkEvent =
+  | { readonly type: 'message'; readonly from: Address; readonly message: Uint8Array }
+  | { readonly type: 'reset'; readonly peer: Address }
+  | { readonly type: 'writable'; readonly peer: Address }
+  | { readonly type: 'trouble'; readonly peer: Address; readonly reason: Trouble };
+
+const eventNames: readonly LinkEvent['type'][] = ['message', 'reset', 'writable', 'trouble'];
 
 /** Sends messages to any peer, in order and exactly once, until the peer restarts. */
 export interface Links extends FifoTransport {
@@ -66,30 +106,40 @@ export interface Links extends FifoTransport {
   stats(): LinkStats;
 }
 
+/** What `createLinks` and `openLinks` return. */
+export interface OpenedLinks extends Links, Listenable<LinkEvent>, AsyncDisposable {
+  readonly closed: Closable['closed'];
+}
+
 /**
  * Creates links on a datagram transport. The README says what they guarantee.
  * @throws GrpError CONFIG_INVALID
  * @example
  * const links = createLinks({ transport, defer: setImmediate });
- * links.onReceive((from, message) => links.send(from, message));
+ * links.on('message', ({ from, message }) => links.send(from, message));
  */
-export function createLinks(options: LinksOptions): Links {
-  return new LinkDriver(options);
+export function createLinks(options: LinksOptions): OpenedLinks {
+  return new LinkDriver(checkOptions('createLinks', options, linksChecks));
 }
 
-class LinkDriver implements Links {
+class LinkDriver implements OpenedLinks {
   readonly self: Address;
   readonly maxPayloadBytes: number;
   readonly frameBytes: number;
   readonly delivery = 'fifo';
   readonly copies = true;
+  readonly on: OpenedLinks['on'];
+  readonly #ending = new Ending();
+  readonly closed = this.#ending.closed;
   readonly #transport: Transport;
   readonly #clock: Clock;
   readonly #defer: ((callback: () => void) => void) | undefined;
   readonly #settings: LinkSettings;
   readonly #engine: Engine;
   readonly #streams: PeerStreams | undefined;
-  #receiver: { readonly listener: (from: Address, message: Uint8Array) => void } | undefined;
+  #receiver: { readonly listener: (from: Address, message: Uint8Array) => unknown } | undefined;
+  /** For `on` and `events`. The others are apart, so that a message needs no object without such a listener. */
+  readonly #events: Events<LinkEvent>;
   readonly #resets: Events<Address>;
   readonly #writables: Events<Address>;
   readonly #troubles: Events<{ readonly peer: Address; readonly reason: Trouble }>;
@@ -97,14 +147,15 @@ class LinkDriver implements Links {
   /** For events of the engine, which concern the streams of a peer, too. */
   readonly #listeners: LinkListeners;
   #state: 'open' | 'closing' | 'closed' = 'open';
-  #closing: Promise<void> | undefined;
   #onFlushed: () => void = () => {};
   #isScheduled = false;
   #armedAt: Millis = Infinity;
   #cancelTimer: Cancel = () => {};
 
   constructor(options: LinksOptions) {
-    const { transport, clock = systemClock(), random = systemRandom(), logger = silentLogger, defer } = options;
+    const { transport, clock = systemClock(), random = systemRandom(), defer } = options;
+    const logger = guardedLogger(options.logger);
+    const report = reporterOf({ onError: options.onError });
     this.#settings = linkConfig.resolve(options.config);
     this.#transport = transport;
     this.#clock = clock;
@@ -112,7 +163,12 @@ class LinkDriver implements Links {
     this.self = transport.self;
     this.maxPayloadBytes = this.#settings.maxPayloadBytes;
     this.frameBytes = frameBytesOf(transport.maxPayloadBytes);
-    this.#onListenerError = (cause) => logger.log('error', 'link.listener-failed', { reason: causeText(cause) });
+    this.#onListenerError = (cause) => {
+      logger.log('error', 'link.listener-failed', { reason: causeText(cause) });
+      report(callbackError('A listener of the links', cause));
+    };
+    this.#events = new Events(this.#onListenerError, eventNames);
+    this.on = this.#events.on.bind(this.#events);
     this.#resets = new Events(this.#onListenerError);
     this.#writables = new Events(this.#onListenerError);
     this.#troubles = new Events(this.#onListenerError);
@@ -123,11 +179,18 @@ class LinkDriver implements Links {
       transmit: (to, packet) => transport.send(to, packet),
     });
     const user: LinkListeners = {
-      deliver: (from, message) => this.#receiver?.listener(from, message),
+      deliver: (from, message) => {
+        if (this.#events.listenerCount > 0) this.#events.emit({ type: 'message', from, message });
+        const result = this.#receiver?.listener(from, message);
+        if (isThenable(result)) result.then(undefined, this.#onListenerError);
+      },
       reset: (peer) => this.#resets.emit(peer),
       writable: (peer) => this.#writables.emit(peer),
       trouble: (peer, reason) => this.#troubles.emit({ peer, reason }),
     };
+    this.onReset((peer) => this.#events.emit({ type: 'reset', peer }));
+    this.onWritable((peer) => this.#events.emit({ type: 'writable', peer }));
+    this.onTrouble((peer, reason) => this.#events.emit({ type: 'trouble', peer, reason }));
     const streams = options.streams && this.#openStreams(options.streams, random, user);
     this.#streams = streams;
     this.#listeners = streams === undefined ? user : alsoFor(streams, user);
@@ -144,6 +207,8 @@ class LinkDriver implements Links {
   }
 
   send(to: string, message: Uint8Array): boolean {
+    if (typeof to !== 'string') checkValue('links.send', 'the address', to, is.string);
+    if (!(message instanceof Uint8Array)) checkValue('links.send', 'the message', message, is.bytes);
     if (this.#state !== 'open') return false;
     const peer = to as Address;
     const isStreamed = this.#streams?.send(peer, message);
@@ -162,6 +227,7 @@ class LinkDriver implements Links {
 
   /** A new listener replaces the old one; after that, `cancel` of the old one has no effect. */
   onReceive(listener: (from: Address, message: Uint8Array) => void): Cancel {
+    checkValue('links.onReceive', 'the listener', listener, is.function);
     const receiver = { listener };
     this.#receiver = receiver;
     return () => {
@@ -178,10 +244,16 @@ class LinkDriver implements Links {
   }
 
   onTrouble(listener: (peer: Address, reason: Trouble) => void): Cancel {
+    checkValue('links.onTrouble', 'the listener', listener, is.function);
     return this.#troubles.on(({ peer, reason }) => listener(peer, reason));
   }
 
+  events(options?: IterateOptions): AsyncIterableIterator<LinkEvent> {
+    return this.#events.iterate(options);
+  }
+
   forget(peer: string): void {
+    checkValue('links.forget', 'the address', peer, is.string);
     if (this.#state !== 'open') return;
     this.#streams?.drop(peer as Address);
     this.#engine.forget(peer as Address);
@@ -192,14 +264,17 @@ class LinkDriver implements Links {
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#close();
-    return this.#closing;
+    return this.#ending.end(() => this.#close());
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   async #close(): Promise<void> {
     this.#state = 'closing';
     this.#receiver = undefined;
-    for (const events of [this.#resets, this.#writables, this.#troubles]) events.close();
+    for (const events of [this.#events, this.#resets, this.#writables, this.#troubles]) events.close();
     this.flush();
     if (!this.#isFlushed)
       await new Promise<void>((resolve) => {

@@ -1,4 +1,5 @@
 import type { Address, Keyring, Transport } from '@grp/core';
+import { checkOptions, checkValue, guarded, is, required, secret, warn } from '@grp/core/edge';
 import type { RefusingTransport } from './links.ts';
 
 /** Nonce and tag of AES-GCM. */
@@ -18,20 +19,26 @@ export interface SealOptions {
  * Seals all datagrams of a transport, and drops those that no key of the ring opens, also unsealed ones. Replayed
  * datagrams open, but the links reject them, because they accept each packet number once per session.
  */
-export function sealTransport({ transport, keyring, onUnopened }: SealOptions): RefusingTransport {
+export function sealTransport(options: SealOptions): RefusingTransport {
+  const { transport, keyring } = checkOptions('sealTransport', options, {
+    transport: required(is.objectWith('send', 'onReceive')),
+    keyring: required(secret(is.objectWith('seal', 'open'))),
+    onUnopened: is.function,
+  });
+  const onUnopened = options.onUnopened && guarded(warn, 'onUnopened', options.onUnopened);
   const maxPayloadBytes = transport.maxPayloadBytes - overheadBytes;
   return {
     self: transport.self,
     maxPayloadBytes,
     delivery: 'best-effort',
     send(to, payload) {
+      if (!(payload instanceof Uint8Array)) checkValue('transport.send', 'the payload', payload, is.bytes);
       if (payload.length <= maxPayloadBytes) transport.send(to, keyring.seal(payload, purpose));
     },
     onReceive: (listener) =>
       transport.onReceive((from, sealed) => {
         const payload = keyring.open(sealed, purpose);
-        if (payload === undefined) onUnopened?.(from);
-        else listener(from, payload);
+        return payload === undefined ? onUnopened?.(from) : listener(from, payload);
       }),
     // Reports closed ports, if the transport notices them.
     onRefused: (listener) => ('onRefused' in transport ? transport.onRefused(listener) : () => {}),

@@ -2,10 +2,10 @@
 import { openUdp } from '@grp/transport-udp';
 
 const server = await openUdp<string>({ bind: '127.0.0.1:0' }); // port 0: a free port
-server.onMessage((text, from) => server.send(from, `${text}-pong`));
+server.on('message', ({ message, from }) => server.send(from, `${message}-pong`));
 
 const client = await openUdp<string>({ bind: '127.0.0.1:0', faults: { loss: 0.5 } });
 const asking = setInterval(() => void client.send(server.self, 'ping'), 20);
-console.log(await new Promise((resolve) => client.onMessage(resolve)));
+console.log(await new Promise((resolve) => client.on('message', ({ message }) => resolve(message))));
 clearInterval(asking);
 await Promise.all([client.close(), server.close()]);

@@ -1,5 +1,7 @@
 import type { RemoteInfo, Socket } from 'node:dgram';
 import type { Address, BandwidthMeter, Cancel, Clock, Logger, Millis, Transport } from '@grp/core';
+import { checkValue, is, warn, type Report } from '@grp/core/edge';
+import { guardedListener } from './edge.ts';
 import { Endpoints, type Endpoint, type Family, type Origins } from './endpoints.ts';
 import { systemCode } from './errors.ts';
 import type { NetworkSettings } from './options.ts';
@@ -25,6 +27,8 @@ export interface DatagramOptions {
   readonly origins: Origins;
   readonly meter: BandwidthMeter;
   readonly logger: Logger;
+  /** Gets the errors of listeners. Default: a process warning. */
+  readonly report?: Report;
   readonly settings: NetworkSettings;
 }
 
@@ -90,14 +94,15 @@ export class UdpTransport implements RefusingTransport {
 
   send(to: Address, payload: Uint8Array): void {
     const { meter, settings } = this.#options;
+    if (typeof to !== 'string' || !(payload instanceof Uint8Array)) checkSend(to, payload);
     if (this.#closing !== undefined) return meter.drop('send.closed');
     if (payload.length > this.maxPayloadBytes) return meter.drop('send.too-long');
     const traffic = this.#traffic.get(to);
     const own = traffic?.outlet;
     const endpoint = own === undefined ? this.#endpoint(to) : undefined;
     if (own === undefined && endpoint === undefined) return;
-    const { socket, afterSend } = own ?? this.#shared;
-    const waitingBytes = socket.getSendQueueSize();
+    const { socket, afterSend, hasQueueSize } = own ?? this.#shared;
+    const waitingBytes = hasQueueSize ? socket.getSendQueueSize() : 0;
     if (waitingBytes > settings.sendQueueBytesMax) return meter.drop('send.queue-full');
     try {
       const staged = (own ?? this.#shared).stage(payload, waitingBytes);
@@ -112,14 +117,16 @@ export class UdpTransport implements RefusingTransport {
     if (endpoint !== undefined) this.#note(to, traffic, endpoint);
   }
 
-  onRefused(listener: (peer: Address) => void): Cancel {
+  onRefused(given: (peer: Address) => void): Cancel {
+    const listener = this.#guarded('onRefused', given);
     this.#refusedListener = listener;
     return () => {
       if (this.#refusedListener === listener) this.#refusedListener = undefined;
     };
   }
 
-  onReceive(listener: Listener): Cancel {
+  onReceive(given: Listener): Cancel {
+    const listener = this.#guarded('onReceive', given);
     this.#listener = listener;
     return () => {
       if (this.#listener === listener) this.#listener = undefined;
@@ -129,6 +136,11 @@ export class UdpTransport implements RefusingTransport {
   close(): Promise<void> {
     this.#closing ??= this.#release();
     return this.#closing;
+  }
+
+  #guarded<Args extends readonly unknown[]>(call: string, listener: (...args: Args) => void): (...args: Args) => void {
+    checkValue(call, 'the listener', listener, is.function);
+    return guardedListener(this.#options.report ?? warn, `The listener of ${call}`, listener);
   }
 
   async #release(): Promise<void> {
@@ -260,6 +272,12 @@ export class UdpTransport implements RefusingTransport {
   }
 }
 
+/** @throws GrpError ARGUMENT_INVALID */
+export function checkSend(to: unknown, payload: unknown): void {
+  checkValue('transport.send', 'the address', to, is.string);
+  checkValue('transport.send', 'the payload', payload, is.bytes);
+}
+
 /**
  * Sends over one socket. Copies each datagram, because the caller may reuse its buffer. While nothing waits in the
  * socket, all earlier datagrams were sent, so one buffer is enough. A new buffer for each datagram would need 0.4 of 1.4
@@ -268,6 +286,8 @@ export class UdpTransport implements RefusingTransport {
 class Outlet {
   readonly socket: Socket;
   readonly afterSend: (error: Error | null) => void;
+  /** Deno does not say how many bytes wait in a socket. */
+  readonly hasQueueSize: boolean;
   readonly #area: Buffer;
   #view: Buffer;
   /** Sends since errors were last checked. */
@@ -277,13 +297,14 @@ class Outlet {
   constructor(socket: Socket, datagramBytes: number, afterSend: (error: Error | null) => void) {
     this.socket = socket;
     this.afterSend = afterSend;
+    this.hasQueueSize = typeof socket.getSendQueueSize === 'function';
     this.#area = Buffer.alloc(datagramBytes);
     this.#view = this.#area;
   }
 
   /** @param waitingBytes bytes that the socket has not passed to the system yet */
   stage(payload: Uint8Array, waitingBytes: number): Buffer {
-    if (waitingBytes > 0) return Buffer.from(payload);
+    if (waitingBytes > 0 || !this.hasQueueSize) return Buffer.from(payload);
     if (this.#view.length !== payload.length) this.#view = this.#area.subarray(0, payload.length);
     this.#view.set(payload);
     return this.#view;

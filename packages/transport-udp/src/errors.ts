@@ -47,6 +47,16 @@ export const networkError = defineErrors({
     message: 'The option oldHandshake cannot be "$value".',
     hint: 'Use "accept" or "refuse".',
   },
+  NETWORK_TLS_UNSUPPORTED: {
+    kind: 'usage',
+    message: 'Encrypted streams do not work on $runtime, because they need TLS with a pre-shared key.',
+    hint: 'Run this program with Node.js.',
+  },
+  NETWORK_TIMEOUT: {
+    kind: 'unreachable',
+    message: 'The name in $to was not looked up within $timeoutMs ms.',
+    hint: 'Nothing was sent. Check the name service, or write the IP address.',
+  },
   NETWORK_DATAGRAM_TOO_LONG: {
     kind: 'usage',
     message: 'The message has $bytes bytes, but a datagram has at most $max.',

@@ -19,7 +19,9 @@ import {
   type Streams,
   type Transport,
 } from '@grp/core';
-import type { RefusingTransport } from './datagrams.ts';
+import { checkOptions, checkValue, is } from '@grp/core/edge';
+import { checkSend, type RefusingTransport } from './datagrams.ts';
+import { clockCheck } from './edge.ts';
 
 /** The settings of simulated faults. */
 export const faultConfig = defineConfig({
@@ -76,6 +78,18 @@ export interface FaultyParts {
   close(): Promise<void>;
 }
 
+const networkCheck = is.such('a network, as from openNetwork', (value) =>
+  is.objectWith('send').holds((value as Partial<FaultyParts> | undefined)?.transport),
+);
+/** `faultConfig` checks the names and values. */
+const settingsCheck = is.recordOf(is.anything);
+const ownChecks = {
+  clock: clockCheck,
+  random: is.objectWith('fork'),
+  pendingMax: is.whole({ max: Infinity }),
+  stallTimeoutMs: is.duration,
+};
+
 /**
  * Returns the same network with simulated faults. Works with any `Transport` and `Streams`. Streams stay reliable: a
  * lost segment causes a retransmission after 200 ms, and after twice as long each further time.
@@ -93,8 +107,11 @@ export function injectFaults<Parts extends FaultyParts>(
   network: Parts,
   options: FaultOptions = {},
 ): Parts & { readonly faults: Faults } {
+  checkValue('injectFaults', 'the network', network, networkCheck);
+  checkValue('injectFaults', 'options', options, settingsCheck);
   const { clock = systemClock(), random = systemRandom(), ...rest } = options;
   const { pendingMax = 4_096, stallTimeoutMs = 40_000, ...given } = rest;
+  checkOptions('injectFaults', { clock, random, pendingMax, stallTimeoutMs }, ownChecks);
   const drop = (what: string): void => network.meter?.drop(`fault.${what}`);
   const blocked = new Set<Address>();
   const state: FaultState = { settings: faultConfig.resolve(given), blocked, clock, pendingMax, stallTimeoutMs, drop };
@@ -103,9 +120,12 @@ export function injectFaults<Parts extends FaultyParts>(
   const faults: Faults = {
     get: () => state.settings,
     set(changes) {
+      checkValue('faults.set', 'the changes', changes, settingsCheck);
       state.settings = faultConfig.resolve({ ...state.settings, ...changes });
     },
     block(addresses) {
+      const list: unknown = addresses instanceof Set ? [...addresses] : addresses;
+      checkValue('faults.block', 'the addresses', list, is.listOf(is.string));
       for (const address of addresses) blocked.add(address as Address);
       streams.review();
     },
@@ -160,6 +180,7 @@ function faultTransport(inner: Transport | RefusingTransport, state: FaultState,
     self: inner.self,
     maxPayloadBytes: inner.maxPayloadBytes,
     send(to, payload) {
+      if (typeof to !== 'string' || !(payload instanceof Uint8Array)) checkSend(to, payload);
       if (blocked.has(to)) return drop('blocked');
       if (chance(random, state.settings.loss)) return drop('loss');
       depart(to, payload);
@@ -171,7 +192,7 @@ function faultTransport(inner: Transport | RefusingTransport, state: FaultState,
       inner.onReceive((from, payload) => {
         if (blocked.has(from)) return drop('blocked');
         if (chance(random, state.settings.lossIncoming)) return drop('loss-incoming');
-        listener(from, payload);
+        return listener(from, payload);
       }),
     // Not called for blocked peers, because there are no answers in a partition.
     onRefused: (listener) =>

@@ -2,8 +2,14 @@ export { nodeAead } from './aead.ts';
 export type { RefusingTransport } from './datagrams.ts';
 export { faultConfig, injectFaults } from './faults.ts';
 export type { FaultSettings, FaultOptions, Faults, FaultyParts } from './faults.ts';
-export { openNetwork, resolveAddress, type Network, type ResolveAddressOptions } from './network.ts';
-export { openUdp, type OpenedUdp, type OpenUdpOptions } from './open-udp.ts';
+export {
+  openNetwork,
+  resolveAddress,
+  type Network,
+  type OpenedNetwork,
+  type ResolveAddressOptions,
+} from './network.ts';
+export { openUdp, type OpenedUdp, type OpenUdpOptions, type UdpEvent } from './open-udp.ts';
 export { networkConfig, type NetworkOptions, type NetworkSettings } from './options.ts';
 export { HandshakeMeter, type HandshakeReport } from './sealed/meter.ts';
 export { sealStreams, type SealedStreams, type SealStreamsOptions } from './sealed/port.ts';

@@ -2,12 +2,14 @@ import { networkInterfaces } from 'node:os';
 import {
   BandwidthMeter,
   formatAddress,
-  loggerOf,
   parseAddress,
   systemClock,
   type Address,
+  type Closable,
   type Streams,
 } from '@grp/core';
+import { checkOptions, checkValue, Ending, guardedLogger, is, opening, reporterOf } from '@grp/core/edge';
+import { checkOpenOptions } from './edge.ts';
 import { allowList, Origins, canonicalHost, type Endpoint, type Family } from './endpoints.ts';
 import { bindPair, sharedPort } from './bind.ts';
 import { UdpTransport, type RefusingTransport } from './datagrams.ts';
@@ -32,6 +34,11 @@ export interface Network {
   close(): Promise<void>;
 }
 
+/** What `openNetwork` returns. */
+export interface OpenedNetwork extends Network, AsyncDisposable {
+  readonly closed: Closable['closed'];
+}
+
 /**
  * Opens a UDP socket and a TCP server on one port. Checks all options first. If it fails, no socket stays open.
  * @throws GrpError CONFIG_INVALID, ADDRESS_INVALID, NETWORK_CIDR_INVALID, NETWORK_HOST_UNKNOWN,
@@ -42,9 +49,15 @@ export interface Network {
  * network.transport.onReceive((from, payload) => network.transport.send(from, payload));
  * await network.close();
  */
-export async function openNetwork(options: NetworkOptions): Promise<Network> {
-  const { bind, advertise, allow, clock = systemClock(), logger: anyLogger, ...given } = options;
-  const logger = loggerOf(anyLogger);
+export async function openNetwork(options: NetworkOptions): Promise<OpenedNetwork> {
+  const { signal, ...checked } = checkOpenOptions('openNetwork', options, {});
+  return opening(signal, () => bindNetwork(checked));
+}
+
+async function bindNetwork(options: Omit<NetworkOptions, 'signal'>): Promise<OpenedNetwork> {
+  const { bind, advertise, allow, clock = systemClock(), logger: anyLogger, onError, ...given } = options;
+  const logger = guardedLogger(anyLogger);
+  const report = reporterOf({ onError, logger }, 'network.listener-failed');
   const { meter = new BandwidthMeter(clock), ...numbers } = given;
   const settings: NetworkSettings = networkConfig.resolve(numbers);
   const origins = new Origins(allowList(allow));
@@ -57,19 +70,21 @@ export async function openNetwork(options: NetworkOptions): Promise<Network> {
   const self = advertised(port);
   const { host, family } = wanted;
   const localHost = isWildcard(host) ? undefined : host;
-  const shared = { self, family, origins, meter, logger, settings };
+  const shared = { self, family, origins, meter, logger, report, settings };
   const streams = new TcpStreams({ ...shared, server: tcp, localHost, clock });
   const connected = isShared ? { clock, local: { host, port, family } } : undefined;
   const transport = new UdpTransport({ ...shared, socket: udp, connected });
+  const ending = new Ending();
+  const close = (): Promise<void> => ending.end(() => Promise.all([transport.close(), streams.close()]));
   return {
     transport,
     streams,
     meter,
     self,
     bound: formatAddress(host, port),
-    async close() {
-      await Promise.all([transport.close(), streams.close()]);
-    },
+    close,
+    closed: ending.closed,
+    [Symbol.asyncDispose]: close,
   };
 }
 
@@ -127,10 +142,12 @@ export interface ResolveAddressOptions {
  * Converts `host:port` to the `Address` that transports and streams take. Looks up a host name.
  * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN
  */
-export async function resolveAddress(
-  text: string,
-  { defaultPort, family }: ResolveAddressOptions = {},
-): Promise<Address> {
+export async function resolveAddress(text: string, options: ResolveAddressOptions = {}): Promise<Address> {
+  checkValue('resolveAddress', 'the address', text, is.string);
+  const { defaultPort, family } = checkOptions('resolveAddress', options, {
+    defaultPort: is.whole({ max: 65_535 }),
+    family: is.oneOf(4, 6),
+  });
   const { host, port } = parseAddress(text, defaultPort);
   return formatAddress((await resolveHost(host, family)).host, port);
 }

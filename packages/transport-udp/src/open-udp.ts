@@ -1,48 +1,71 @@
 import { isIP } from 'node:net';
 import {
-  causeText,
   Events,
   formatAddress,
   jsonCodec,
-  loggerOf,
   parseAddress,
+  systemClock,
   type Address,
   type BandwidthMeter,
   type Cancel,
+  type Closable,
   type Codec,
+  type Listenable,
+  type WaitOptions,
 } from '@grp/core';
+import {
+  callbackError,
+  callNow,
+  checkOptions,
+  checkValue,
+  Ending,
+  guardedLogger,
+  is,
+  reporterOf,
+  waitChecks,
+  within,
+} from '@grp/core/edge';
+import { utf8 } from '@grp/core/wire';
+import { checkOpenOptions, keyringOf, keysCheck } from './edge.ts';
 import { canonicalHost, type Family } from './endpoints.ts';
 import { networkError } from './errors.ts';
 import { injectFaults, type Faults, type FaultSettings } from './faults.ts';
-import { openNetwork, resolveAddress } from './network.ts';
+import { openNetwork, resolveAddress, type Network } from './network.ts';
 import type { NetworkOptions } from './options.ts';
 
 /** The options of `openUdp`. Only `bind` is required. */
 export interface OpenUdpOptions extends NetworkOptions {
   /** Converts messages to bytes and back (default: JSON). */
   readonly codec?: Codec | undefined;
+  /** Keys of 16, 24 or 32 bytes, or their base64, that encrypt every datagram. The first one encrypts, all decrypt. */
+  readonly keys?: readonly (Uint8Array | string)[] | undefined;
   /** Network faults from the start, such as `{ loss: 0.2 }`. */
   readonly faults?: Partial<FaultSettings> | undefined;
 }
 
+/** A received datagram. Those that cannot be decrypted or decoded are dropped, and counted as `unopened` or `undecoded`. */
+export interface UdpEvent<Message = unknown> {
+  readonly type: 'message';
+  readonly message: Message;
+  readonly from: Address;
+}
+
 /** A UDP socket whose messages are values. */
-export interface OpenedUdp<Message = unknown> extends AsyncDisposable {
+export interface OpenedUdp<Message = unknown> extends Listenable<UdpEvent<Message>>, Closable, AsyncDisposable {
   /** The address at which peers reach this socket. */
   readonly self: Address;
   /**
    * Sends one datagram to `host:port`. It can be lost, repeated or overtaken. A host name is looked up each time.
-   * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, NETWORK_DATAGRAM_TOO_LONG, NETWORK_CLOSED, and the errors of
-   * the codec
+   * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, NETWORK_DATAGRAM_TOO_LONG, NETWORK_CLOSED, NETWORK_TIMEOUT,
+   * and the errors of the codec
    */
-  send(to: string, message: Message): Promise<void>;
-  /** Datagrams that the codec cannot decode are dropped and counted as `undecoded`. Errors of listeners are logged. */
+  send(to: string, message: Message, options?: WaitOptions): Promise<void>;
+  /** @deprecated Use `on('message', listener)`. */
   onMessage(listener: (message: Message, from: Address) => unknown): Cancel;
   /** Changes loss and delay, or blocks peers. */
   readonly faults: Faults;
   /** Counts sent, received and dropped datagrams. */
   readonly meter: BandwidthMeter;
-  /** Releases the socket, so that the process can end. Can be called again. */
-  close(): Promise<void>;
 }
 
 /**
@@ -50,57 +73,103 @@ export interface OpenedUdp<Message = unknown> extends AsyncDisposable {
  * @throws GrpError as `openNetwork`
  * @example
  * const udp = await openUdp<string>({ bind: '127.0.0.1:0' });
- * udp.onMessage((text, from) => console.log(`${from} says ${text}`));
+ * udp.on('message', ({ message, from }) => console.log(`${from} says ${message}`));
  * await udp.send('127.0.0.1:7000', 'hello');
  * await udp.close();
  */
 export async function openUdp<Message = unknown>(options: OpenUdpOptions): Promise<OpenedUdp<Message>> {
-  const { codec = jsonCodec, faults: wanted, ...given } = options;
-  const { clock } = given;
-  const logger = loggerOf(given.logger);
+  const {
+    codec = jsonCodec,
+    keys,
+    faults,
+    ...given
+  } = checkOpenOptions('openUdp', options, {
+    codec: is.objectWith('encode', 'decode'),
+    keys: keysCheck,
+    faults: is.recordOf(is.anything),
+  });
+  const keyring = keyringOf(keys);
   const network = await openNetwork(given);
   try {
     await network.streams.close();
-    const { transport, faults, meter, self } = injectFaults(network, { ...wanted, clock });
-    const family = isIP(parseAddress(self).host) as Family;
-    const logError = (cause: unknown): void => logger.log('error', 'udp.listener', { message: causeText(cause) });
-    const received = new Events<{ readonly message: Message; readonly from: Address }>(logError);
-    let isClosed = false;
-    transport.onReceive((from, payload) => {
-      let message: Message;
-      try {
-        message = codec.decode(payload) as Message;
-      } catch {
-        return meter.drop('undecoded');
-      }
-      received.emit({ message, from });
-    });
-    const close = async (): Promise<void> => {
-      isClosed = true;
-      received.close();
-      await transport.close();
-    };
-    return {
-      self,
-      faults,
-      meter,
-      async send(to, message) {
-        const { host, port } = parseAddress(to);
-        const payload = codec.encode(message);
-        const context = { bytes: payload.length, max: transport.maxPayloadBytes };
-        if (context.bytes > context.max) throw networkError('NETWORK_DATAGRAM_TOO_LONG', { context });
-        const known = canonicalHost(host);
-        const address = known === undefined ? await resolveAddress(to, { family }) : formatAddress(known, port);
-        if (isClosed) throw networkError('NETWORK_CLOSED');
-        transport.send(address, payload);
-      },
-      onMessage: (listener) =>
-        received.on(({ message, from }) => void Promise.resolve(listener(message, from)).catch(logError)),
-      close,
-      [Symbol.asyncDispose]: close,
-    };
+    return udpOn(injectFaults(network, { ...faults, clock: given.clock }), { ...given, codec, keyring });
   } catch (cause) {
     await network.close();
     throw cause;
   }
+}
+
+/** Part of every seal, so that datagrams of another protocol with the same key are dropped. */
+const purpose = utf8('grp udp 1');
+
+interface UdpParts extends NetworkOptions {
+  readonly codec: Codec;
+  readonly keyring: ReturnType<typeof keyringOf>;
+}
+
+function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: UdpParts): OpenedUdp<Message> {
+  const { transport, faults, meter, self } = network;
+  const { codec, keyring, clock = systemClock(), onError } = parts;
+  const family = isIP(parseAddress(self).host) as Family;
+  const report = reporterOf({ onError, logger: guardedLogger(parts.logger) }, 'udp.listener');
+  const events = new Events<UdpEvent<Message>>((cause) => report(callbackError('A listener', cause)), ['message']);
+  const ending = new Ending();
+  // Anybody can send garbage. So only the first error of a codec is reported, and only if it is the program's own.
+  let reportsCodec = codec !== jsonCodec;
+  transport.onReceive((from, datagram) => {
+    const payload = keyring === undefined ? datagram : keyring.open(datagram, purpose);
+    if (payload === undefined) return meter.drop('unopened');
+    let message: Message;
+    try {
+      message = callNow('codec.decode', () => codec.decode(payload)) as Message;
+    } catch (cause) {
+      if (reportsCodec) report(callbackError('codec.decode', cause));
+      reportsCodec = false;
+      return meter.drop('undecoded');
+    }
+    events.emit({ type: 'message', message, from });
+  });
+  const datagramOf = (message: Message): Uint8Array => {
+    const payload = callNow('codec.encode', () => codec.encode(message));
+    checkValue('udp.send', 'the result of codec.encode', payload, is.bytes);
+    const datagram = keyring?.seal(payload, purpose) ?? payload;
+    const context = { bytes: payload.length, max: transport.maxPayloadBytes - (datagram.length - payload.length) };
+    if (context.bytes > context.max) throw networkError('NETWORK_DATAGRAM_TOO_LONG', { context });
+    return datagram;
+  };
+  const close = (): Promise<void> =>
+    ending.end(() => {
+      events.close();
+      return transport.close();
+    });
+  return {
+    self,
+    faults,
+    meter,
+    async send(to, message, options) {
+      checkValue('udp.send', 'the address', to, is.string);
+      const wait = checkOptions('udp.send', options, waitChecks);
+      wait.signal?.throwIfAborted();
+      const { host, port } = parseAddress(to);
+      const known = canonicalHost(host);
+      // A copy if the name is looked up, because the caller may reuse its bytes meanwhile.
+      const datagram = known === undefined ? new Uint8Array(datagramOf(message)) : datagramOf(message);
+      const timedOut = (timeoutMs: number): Error => networkError('NETWORK_TIMEOUT', { context: { to, timeoutMs } });
+      const address =
+        known === undefined
+          ? await within(wait, { clock, timedOut }, () => resolveAddress(to, { family }))
+          : formatAddress(known, port);
+      if (ending.isBegun) throw networkError('NETWORK_CLOSED');
+      transport.send(address, datagram);
+    },
+    on: events.on.bind(events),
+    events: (options) => events.iterate(options),
+    onMessage(listener) {
+      checkValue('udp.onMessage', 'the listener', listener, is.function);
+      return events.on(({ message, from }) => listener(message, from));
+    },
+    close,
+    closed: ending.closed,
+    [Symbol.asyncDispose]: close,
+  };
 }

@@ -1,4 +1,12 @@
-import { defineConfig, flag, setting, type AnyLogger, type BandwidthMeter, type Clock, type ConfigOf } from '@grp/core';
+import {
+  defineConfig,
+  flag,
+  setting,
+  type BandwidthMeter,
+  type Clock,
+  type ConfigOf,
+  type OpenOptions,
+} from '@grp/core';
 
 /** The settings of a network. */
 export const networkConfig = defineConfig({
@@ -33,7 +41,7 @@ export const networkConfig = defineConfig({
 export type NetworkSettings = ConfigOf<typeof networkConfig.table>;
 
 /** The options of `openNetwork`. Only `bind` is required. */
-export interface NetworkOptions extends Partial<NetworkSettings> {
+export interface NetworkOptions extends Partial<NetworkSettings>, OpenOptions {
   /**
    * `host:port`. Port 0 means a port that is free for both UDP and TCP. `0.0.0.0` means all IPv4 addresses, and `[::]`
    * all IPv6 addresses without IPv4, on every system. For a host name with addresses of both families, IPv4 is used.
@@ -47,6 +55,4 @@ export interface NetworkOptions extends Partial<NetworkSettings> {
   readonly meter?: BandwidthMeter | undefined;
   /** Default: the system's. */
   readonly clock?: Clock | undefined;
-  /** Also a logger of pino, or `console` (default: silent). */
-  readonly logger?: AnyLogger | undefined;
 }

@@ -1,6 +1,8 @@
 import { lookup, resolveSrv } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { defineErrors, formatAddress, sleep, systemClock, tryParseAddress, type Address, type Clock } from '@grp/core';
+import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
+import { clockCheck } from './edge.ts';
 import { canonicalHost, type Family } from './endpoints.ts';
 import { systemCode } from './errors.ts';
 
@@ -47,6 +49,14 @@ export interface SeedsResult {
   readonly failures: readonly SeedFailure[];
 }
 
+const seedChecks: OptionChecks<ResolveSeedsOptions> = {
+  defaultPort: is.whole({ max: 65_535 }),
+  family: is.oneOf(4, 6),
+  timeoutMs: is.duration,
+  resolver: is.either(is.objectWith('host'), is.objectWith('srv')),
+  clock: clockCheck,
+};
+
 const seedsMax = 256;
 const addressesMax = 1_024;
 const srvTargetsMax = 32;
@@ -54,10 +64,12 @@ const systemResolver: SeedResolver = { host: (name) => lookup(name, { all: true,
 
 /**
  * Looks up the addresses of seeds: `10.0.0.1:7946`, `[::1]:7946`, `node.example` (every address that it has),
- * `srv:_swim._udp.example` or `_swim._udp.example` (every target and port that it names). Never rejects. `failures`
+ * `srv:_swim._udp.example` or `_swim._udp.example` (every target and port that it names). Rejects only wrong types. `failures`
  * contains the seeds without an address. At most 256 seeds and 1,024 addresses are used.
  */
-export async function resolveSeeds(text: readonly string[], options: ResolveSeedsOptions): Promise<SeedsResult> {
+export async function resolveSeeds(text: readonly string[], given: ResolveSeedsOptions): Promise<SeedsResult> {
+  checkValue('resolveSeeds', 'seeds', text, is.listOf(is.string));
+  const options = checkOptions('resolveSeeds', given, seedChecks);
   const seeds = [...new Set(text.map((seed) => seed.trim()).filter((seed) => seed !== ''))];
   const outcomes = await Promise.all(seeds.slice(0, seedsMax).map((seed) => resolveOne(seed, options)));
   const failures = outcomes.flatMap((outcome) => ('code' in outcome ? [outcome] : []));

@@ -2,7 +2,6 @@ import { connect, type OnReadOpts, type Server, type Socket } from 'node:net';
 import {
   BandwidthMeter,
   formatAddress,
-  loggerOf,
   systemClock,
   tryParseAddress,
   type Address,
@@ -14,6 +13,8 @@ import {
   type StreamHandlers,
   type Streams,
 } from '@grp/core';
+import { checkOptions, checkValue, guardedLogger, is, openChecks, reporterOf, type Report } from '@grp/core/edge';
+import { acceptedBy, clockCheck, guardedHandlers, handlersCheck, meterCheck } from './edge.ts';
 import { allowList, Endpoints, Origins, type Endpoint, type Family } from './endpoints.ts';
 import { systemCode } from './errors.ts';
 import { networkConfig, type NetworkOptions, type NetworkSettings } from './options.ts';
@@ -33,6 +34,8 @@ export interface StreamsOptions {
   readonly meter: BandwidthMeter;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Gets the errors of handlers. */
+  readonly report: Report;
   readonly settings: NetworkSettings;
 }
 
@@ -67,10 +70,12 @@ export class TcpStreams implements Streams {
   }
 
   dial(to: Address, handlers: StreamHandlers, options: { readonly timeoutMs?: number } = {}): ByteStream {
-    if (this.#closing !== undefined) return deadStream(to, handlers, 'aborted');
+    checkDial(to, handlers, options);
+    const { report } = this.#options;
+    if (this.#closing !== undefined) return deadStream(report, to, handlers, 'aborted');
     const endpoint = this.#endpoints.find(to) ?? this.#named(to);
     const { family = endpoint?.family } = this.#options;
-    if (endpoint === undefined || endpoint.family !== family) return deadStream(to, handlers, 'unreachable');
+    if (endpoint === undefined || endpoint.family !== family) return deadStream(report, to, handlers, 'unreachable');
     const { readInto } = handlers;
     const onread: OnReadOpts | undefined = readInto && {
       buffer: () => readInto(),
@@ -83,7 +88,7 @@ export class TcpStreams implements Streams {
     try {
       socket = this.#connect(endpoint, onread);
     } catch {
-      return deadStream(to, handlers, 'unreachable');
+      return deadStream(report, to, handlers, 'unreachable');
     }
     const stream = this.#track(socket, to);
     const { clock } = this.#options;
@@ -91,11 +96,12 @@ export class TcpStreams implements Streams {
     const cancelTimeout = clock.wakeAt(clock.now() + timeoutMs, () => stream.fail('timeout'));
     socket.once('connect', cancelTimeout);
     socket.once('close', cancelTimeout);
-    stream.attach(handlers);
+    stream.attach(guardedHandlers(report, handlers, stream));
     return stream;
   }
 
   onAccept(accept: Accept): Cancel {
+    checkValue('onAccept', 'the listener', accept, is.function);
     this.#accept = accept;
     return () => {
       if (this.#accept === accept) this.#accept = undefined;
@@ -121,7 +127,7 @@ export class TcpStreams implements Streams {
 
   #arrive(socket: Socket): void {
     const { remoteAddress: host, remotePort: port } = socket;
-    const { origins, meter } = this.#options;
+    const { origins, meter, report } = this.#options;
     const peer = host === undefined || port === undefined ? undefined : origins.find(host, port);
     const refusal = this.#refusal(host, peer);
     if (peer === undefined || host === undefined || refusal !== undefined) {
@@ -133,13 +139,13 @@ export class TcpStreams implements Streams {
     this.#count(host, 1);
     socket.once('close', () => this.#count(host, -1));
     const stream = this.#track(socket, peer);
-    const handlers = this.#accept?.(stream);
+    const handlers = acceptedBy(report, () => this.#accept?.(stream));
     if (handlers === undefined) {
       meter.drop('stream.refused');
       stream.abort();
       return;
     }
-    stream.attach(handlers);
+    stream.attach(guardedHandlers(report, handlers, stream));
   }
 
   #refusal(host: string | undefined, peer: Address | undefined): string | undefined {
@@ -182,19 +188,31 @@ export class TcpStreams implements Streams {
 }
 
 /** Byte streams for a program that only connects to others. It opens no port. */
-export function dialStreams(options: Pick<NetworkOptions, 'meter' | 'clock' | 'logger'> = {}): Streams {
-  const { clock = systemClock() } = options;
-  const logger = loggerOf(options.logger);
-  const { meter = new BandwidthMeter(clock) } = options;
+export function dialStreams(options: Pick<NetworkOptions, 'meter' | 'clock' | 'logger' | 'onError'> = {}): Streams {
+  const checks = { meter: meterCheck, clock: clockCheck, logger: openChecks.logger, onError: openChecks.onError };
+  const checked = checkOptions('dialStreams', options, checks);
+  const { clock = systemClock(), onError } = checked;
+  const logger = guardedLogger(checked.logger);
+  const report = reporterOf({ onError, logger }, 'network.listener-failed');
+  const { meter = new BandwidthMeter(clock) } = checked;
   const self = formatAddress('0.0.0.0', 0);
   const nobody = { server: undefined, family: undefined, localHost: undefined, origins: new Origins(allowList([])) };
-  return new TcpStreams({ ...nobody, self, meter, clock, logger, settings: networkConfig.defaults });
+  return new TcpStreams({ ...nobody, self, meter, clock, logger, report, settings: networkConfig.defaults });
+}
+
+const dialChecks = { timeoutMs: is.number({ min: -Infinity, max: Infinity }) }; // below 0, it counts as 0
+
+/** @throws GrpError ARGUMENT_INVALID */
+export function checkDial(to: unknown, handlers: unknown, options: { readonly timeoutMs?: number }): void {
+  checkValue('dial', 'the address', to, is.string);
+  checkValue('dial', 'the handlers', handlers, handlersCheck);
+  checkOptions('dial', options, dialChecks);
 }
 
 /** A stream that could not be opened. The reason is reported after the current call. */
-function deadStream(peer: Address, handlers: StreamHandlers, reason: StreamEnd): ByteStream {
-  queueMicrotask(() => handlers.onClose?.(reason));
+function deadStream(report: Report, peer: Address, handlers: StreamHandlers, reason: StreamEnd): ByteStream {
   const nothing = (): void => {};
+  queueMicrotask(() => guardedHandlers(report, handlers, { abort: nothing }).onClose?.(reason));
   return { peer, write: () => false, pause: nothing, resume: nothing, end: nothing, abort: nothing };
 }
 

@@ -25,7 +25,7 @@ test('a datagram that the codec cannot read is dropped and counted', async () =>
 
 test('a listener that rejects is logged, and does not end the process', async () => {
   const logged: string[] = [];
-  const ann = await open({ logger: { log: (_, event) => void logged.push(event) } });
+  const ann = await open({ logger: { log: (_, event) => void logged.push(event) }, onError() {} });
   ann.onMessage(() => Promise.reject(new Error('no')));
   await ann.send(ann.self, 1);
   await expect.poll(() => logged).toContain('udp.listener');

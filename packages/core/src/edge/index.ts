@@ -4,3 +4,4 @@ export type { Check, OptionChecks, OptionRules } from './checks.ts';
 export { edgeError } from './errors.ts';
 export { callbackError, callNow, guarded, guardedLogger, isThenable, reporterOf, warn, type Report } from './guard.ts';
 export { Ending, openChecks, opening, waitChecks, within } from './handle.ts';
+export { keyBytes, keyCheck } from './keys.ts';

@@ -1,13 +1,14 @@
-import { Keyring, loggerOf, systemRandom } from '@grp/core';
-import { nodeAead, openNetwork, sealStreams, type NetworkOptions } from '@grp/transport-udp';
+import { is, secret, guardedLogger } from '@grp/core/edge';
+import { openNetwork, sealStreams, type NetworkOptions } from '@grp/transport-udp';
+import { checkOpenOptions, keyringOf, keysCheck, runtimeWithoutTls } from '@grp/transport-udp/internal';
 import type { LinkSettings } from '../config.ts';
-import { createLinks, type Links } from '../links.ts';
+import { createLinks, type OpenedLinks } from '../links.ts';
 import { sealTransport } from '../sealed.ts';
 
 /** Where links listen, and what protects them. All but `bind` has a default. */
 export interface OpenLinksOptions extends NetworkOptions {
-  /** Keys of 16, 24 or 32 bytes that encrypt every message; all peers need the same. The first one encrypts, all of them decrypt. */
-  readonly keys?: readonly Uint8Array[] | undefined;
+  /** Keys of 16, 24 or 32 bytes, or their base64, that encrypt every message; all peers need the same. The first one encrypts, all of them decrypt. */
+  readonly keys?: readonly (Uint8Array | string)[] | undefined;
   readonly config?: Partial<LinkSettings> | undefined;
   /** Use TCP for peers that get many messages, on the same port. Default: false. */
   readonly streams?: boolean | undefined;
@@ -17,32 +18,35 @@ export interface OpenLinksOptions extends NetworkOptions {
 
 /**
  * Opens a UDP socket with links on it. `close()` releases the socket, and the process can end.
- * @throws GrpError as `openNetwork` and `createLinks`, and KEYRING_* for keys of another length
+ * @throws GrpError as `openNetwork` and `createLinks`, and KEY_SIZE for keys of another length
  * @example
  * const links = await openLinks({ bind: '127.0.0.1:0' });
- * links.onReceive((from, message) => links.send(from, message));
+ * links.on('message', ({ from, message }) => links.send(from, message));
  * await links.close();
  */
-export async function openLinks({
-  keys,
-  config,
-  oldHandshake,
-  streams: usesStreams = false,
-  ...given
-}: OpenLinksOptions): Promise<Links> {
-  const random = systemRandom();
-  const keyring = keys && new Keyring({ aead: nodeAead(), random, keys });
+export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks> {
+  const checked = checkOpenOptions('openLinks', options, {
+    keys: keysCheck,
+    config: is.recordOf(is.anything),
+    streams: is.boolean,
+    oldHandshake: secret(is.anything), // `sealStreams` checks it
+  });
+  const { keys, config, oldHandshake, streams: wantsStreams = false, ...given } = checked;
+  const { onError } = given;
+  const keyring = keyringOf(keys);
+  // Streams only save processor time, so a runtime that cannot encrypt them sends datagrams.
+  const usesStreams = wantsStreams && (keyring === undefined || runtimeWithoutTls() === undefined);
   const { transport, streams } = await openNetwork({ connect: true, ...given });
   if (!usesStreams) await streams.close();
   try {
     return createLinks({
       transport: keyring === undefined ? transport : sealTransport({ transport, keyring }),
       ...(usesStreams && {
-        streams: keyring === undefined ? streams : sealStreams({ streams, keyring, oldHandshake }),
+        streams: keyring === undefined ? streams : sealStreams({ streams, keyring, oldHandshake, onError }),
       }),
-      random,
+      onError,
       ...(given.clock && { clock: given.clock }),
-      logger: loggerOf(given.logger),
+      logger: guardedLogger(given.logger),
       ...(config && { config }),
       defer: (flush) => void setImmediate(flush),
     });

@@ -1,11 +1,11 @@
 import type { SecureContext } from 'node:tls';
 import {
-  silentLogger,
   systemClock,
   type Address,
   type ByteStream,
   type Cancel,
   type Clock,
+  type GrpError,
   type Keyring,
   type LogFields,
   type Logger,
@@ -13,10 +13,25 @@ import {
   type StreamHandlers,
   type Streams,
 } from '@grp/core';
+import {
+  checkOptions,
+  checkValue,
+  guarded,
+  guardedLogger,
+  is,
+  openChecks,
+  reporterOf,
+  required,
+  secret,
+  type OptionChecks,
+  type Report,
+} from '@grp/core/edge';
+import { acceptedBy, clockCheck, guardedHandlers } from '../edge.ts';
 import { networkError } from '../errors.ts';
+import { checkDial } from '../streams.ts';
 import { HandshakeMeter } from './meter.ts';
 import { SealedStream, type SealingPort } from './stream.ts';
-import { tlsContext } from './tls.ts';
+import { runtimeWithoutTls, tlsContext } from './tls.ts';
 
 /** The options of `sealStreams`. */
 export interface SealStreamsOptions {
@@ -38,7 +53,20 @@ export interface SealStreamsOptions {
    * once a minute and with their number (default: silent).
    */
   readonly logger?: Logger;
+  /** Gets the errors of handlers and listeners. Default: a process warning. */
+  readonly onError?: ((error: GrpError) => void) | undefined;
 }
+
+const sealChecks: OptionChecks<SealStreamsOptions> = {
+  streams: required(is.objectWith('dial', 'onAccept')),
+  keyring: required(secret(is.objectWith('keys'))),
+  oldHandshake: secret(is.anything),
+  meter: is.objectWith('opened'),
+  onRefused: is.function,
+  clock: clockCheck,
+  logger: openChecks.logger,
+  onError: openChecks.onError,
+};
 
 /** Encrypted streams, and the unencrypted ones on the same port. */
 export interface SealedStreams extends Streams {
@@ -63,12 +91,17 @@ const quietMs = 60_000;
  * it (forward secrecy). Records cannot be repeated, reordered or sent to others. The dialer uses the primary key, and the
  * acceptor the same key as the dialer, so keys can be changed without interruption. A removed key opens no new stream.
  * A stream is reported only after its dialer has proved that it has a key. Unencrypted streams are refused.
- * @throws GrpError NETWORK_HANDSHAKE_INVALID if `oldHandshake` has another value
+ * @throws GrpError NETWORK_HANDSHAKE_INVALID if `oldHandshake` has another value; NETWORK_TLS_UNSUPPORTED
  */
-export function sealStreams(options: SealStreamsOptions): SealedStreams {
+export function sealStreams(wanted: SealStreamsOptions): SealedStreams {
+  const options = checkOptions('sealStreams', wanted, sealChecks);
   const { streams, keyring, clock = systemClock(), oldHandshake = 'accept' } = options;
   if (oldHandshake !== 'accept' && oldHandshake !== 'refuse')
     throw networkError('NETWORK_HANDSHAKE_INVALID', { context: { value: String(oldHandshake) } });
+  const runtime = runtimeWithoutTls();
+  if (runtime !== undefined) throw networkError('NETWORK_TLS_UNSUPPORTED', { context: { runtime } });
+  const logger = guardedLogger(options.logger);
+  const report = reporterOf({ onError: options.onError, logger }, 'network.listener-failed');
   const { self } = streams;
   const listeners: { sealed?: Accept | undefined; plain?: Accept | undefined } = {};
   const unproven = new Set<SealedStream>(); // sorted by arrival
@@ -79,13 +112,13 @@ export function sealStreams(options: SealStreamsOptions): SealedStreams {
     clock,
     allowsOld: oldHandshake === 'accept',
     tlsContext: () => (context ??= tlsContext()),
-    ...reports(options, clock),
+    ...reports({ ...options, logger }, clock, report),
     closed: (stream) => unproven.delete(stream),
     proven(stream) {
       unproven.delete(stream);
-      const handlers = listeners.sealed?.(stream);
+      const handlers = acceptedBy(report, () => listeners.sealed?.(stream));
       if (handlers === undefined) stream.abort();
-      else stream.attach(handlers);
+      else stream.attach(guardedHandlers(report, handlers, stream));
     },
   };
   const arrived = (inner: ByteStream): StreamHandlers => {
@@ -96,6 +129,7 @@ export function sealStreams(options: SealStreamsOptions): SealedStreams {
     return sealed.accept(inner, () => listeners.plain?.(inner));
   };
   const listen = (kind: keyof typeof listeners, accept: Accept): Cancel => {
+    checkValue('onAccept', 'the listener', accept, is.function);
     listeners[kind] = accept;
     cancelInner ??= streams.onAccept(arrived);
     return () => {
@@ -114,8 +148,9 @@ export function sealStreams(options: SealStreamsOptions): SealedStreams {
       close: () => streams.close(),
     },
     dial(to, handlers, given = {}) {
+      checkDial(to, handlers, given);
       const stream = new SealedStream(port, to);
-      stream.attach(handlers);
+      stream.attach(guardedHandlers(report, handlers, stream));
       stream.dial({ connect: (inner) => streams.dial(to, inner, given), timeoutMs: given.timeoutMs ?? dialMsDefault });
       return stream;
     },
@@ -125,8 +160,13 @@ export function sealStreams(options: SealStreamsOptions): SealedStreams {
 }
 
 /** Counts opened and refused streams, and logs some of them. */
-function reports(options: SealStreamsOptions, clock: Clock): Pick<SealingPort, 'opened' | 'refused'> {
-  const { logger = silentLogger, meter = new HandshakeMeter(), onRefused } = options;
+function reports(
+  options: SealStreamsOptions & { readonly logger: Logger },
+  clock: Clock,
+  report: Report,
+): Pick<SealingPort, 'opened' | 'refused'> {
+  const { logger, meter = new HandshakeMeter() } = options;
+  const onRefused = options.onRefused && guarded(report, 'onRefused', options.onRefused);
   const logOld = rarely(clock, (fields) => logger.log('info', 'network.old-handshake', fields));
   const logRefused = rarely(clock, (fields) => logger.log('warn', 'network.unsealed', fields));
   return {

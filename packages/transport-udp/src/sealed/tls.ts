@@ -13,6 +13,11 @@ const handshakeBytesMax = 16_384;
 const unsentBytesMax = 67_108_864;
 const keyBytes = 32;
 
+/** The name of this runtime if its `node:tls` has no pre-shared keys. */
+export function runtimeWithoutTls(): string | undefined {
+  return ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions);
+}
+
 /** Creates the settings that all sessions of a port share. */
 export function tlsContext(): SecureContext {
   return createSecureContext({

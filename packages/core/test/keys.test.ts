@@ -1,0 +1,21 @@
+import { expect, test } from 'vitest';
+import { keyBytes } from '../src/edge/index.ts';
+
+test.each([16, 24, 32])('a key of %i bytes is the same as base64, also with a line break', (length) => {
+  const key = Buffer.alloc(length, 0xfb);
+  expect(keyBytes(`${key.toString('base64')}\n`)).toEqual(new Uint8Array(key));
+});
+
+test('a Buffer is copied', () => {
+  const key = Buffer.alloc(16, 1);
+  const copy = keyBytes(key);
+  key.fill(0);
+  expect(copy).toEqual(new Uint8Array(16).fill(1));
+});
+
+test.each(['sixteen-letters!', '0123456789abcdef'])(
+  'the text %s is no base64 of a key, and counts as its bytes',
+  (text) => {
+    expect(keyBytes(text)).toEqual(new TextEncoder().encode(text));
+  },
+);

@@ -1,0 +1,116 @@
+// Checks of options, and guards of listeners, for everything that opens a network.
+import { GrpError, InvariantError, Keyring, systemRandom, type StreamHandlers } from '@grp/core';
+import {
+  callNow,
+  checkOptions,
+  checkValue,
+  guarded,
+  is,
+  keyBytes,
+  keyCheck,
+  nearestName,
+  openChecks,
+  required,
+  secret,
+  type Check,
+  type OptionChecks,
+  type Report,
+} from '@grp/core/edge';
+import { nodeAead } from './aead.ts';
+import { networkConfig, type NetworkOptions, type NetworkSettings } from './options.ts';
+
+export const clockCheck: Check = is.objectWith('now', 'wakeAt');
+export const meterCheck: Check = is.objectWith('drop');
+/** The option `keys` of an opener. */
+export const keysCheck: Check = secret(is.listOf(keyCheck));
+
+const networkChecks: OptionChecks<NetworkOptions> = {
+  ...openChecks,
+  bind: required(is.string),
+  advertise: is.string,
+  allow: is.listOf(is.string),
+  meter: meterCheck,
+  clock: clockCheck,
+  // `networkConfig` checks these.
+  ...(Object.fromEntries(
+    Object.keys(networkConfig.table).map((name) => [name, is.anything]),
+  ) as OptionChecks<NetworkSettings>),
+};
+
+/**
+ * Checks the options of an opener: its own, and those of `openNetwork`. Settings of the network stand among them, so an
+ * unknown name is refused like an unknown setting.
+ * @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID
+ */
+export function checkOpenOptions<Options extends NetworkOptions>(
+  call: string,
+  options: Options,
+  own: OptionChecks<Omit<NoInfer<Options>, keyof NetworkOptions>>,
+): Options {
+  const table = { ...networkChecks, ...own };
+  checkValue(call, 'options', options, is.recordOf(is.anything));
+  const problems = Object.entries(options).flatMap(([name, value]) => {
+    if (value === undefined || Object.hasOwn(table, name)) return [];
+    const near = nearestName(name, Object.keys(table));
+    return [`${name} is not a setting${near === undefined ? '' : `; did you mean ${near}?`}`];
+  });
+  if (problems.length === 0) return checkOptions(call, options, table as OptionChecks<Options>);
+  const hint = `The options of ${call} are ${Object.keys(table).join(', ')}.`;
+  const context = { problemCount: problems.length };
+  throw new GrpError({ code: 'CONFIG_INVALID', kind: 'usage', message: problems.join('; '), hint, context });
+}
+
+/** The keyring for the option `keys`. @throws GrpError KEY_SIZE, KEY_LIMIT */
+export function keyringOf(keys: readonly (Uint8Array | string)[] | undefined): Keyring | undefined {
+  return keys && new Keyring({ aead: nodeAead(), random: systemRandom(), keys: keys.map(keyBytes) });
+}
+
+/** Like `guarded`. Listeners of a network also run the protocols of grp, whose bugs must still end the process. */
+export function guardedListener<Args extends readonly unknown[]>(
+  report: Report,
+  what: string,
+  listener: (...args: Args) => unknown,
+): (...args: Args) => void {
+  const reportUnlessBug: Report = (error) => {
+    if (error.cause instanceof InvariantError) throw error.cause;
+    report(error);
+  };
+  return guarded(reportUnlessBug, what, listener);
+}
+
+export const handlersCheck: Check = is.such(
+  'an object with handlers such as onData',
+  (value) =>
+    is.objectWith().holds(value) &&
+    ['onOpen', 'onData', 'onEnd', 'onDrain', 'onClose', 'readInto'].every((name) =>
+      ['undefined', 'function'].includes(typeof (value as Record<string, unknown>)[name]),
+    ),
+);
+
+/** If a handler fails, it may have lost bytes. So the stream is aborted. */
+export function guardedHandlers(report: Report, handlers: StreamHandlers, stream: { abort(): void }): StreamHandlers {
+  const fail: Report = (error) => {
+    report(error);
+    stream.abort();
+  };
+  const guard = <Args extends readonly unknown[]>(handler: (...args: Args) => unknown) =>
+    guardedListener(fail, 'A handler of a stream', handler);
+  return {
+    onOpen: guard(() => handlers.onOpen?.()),
+    onData: guard((bytes: Uint8Array) => handlers.onData?.(bytes)),
+    onEnd: guard(() => handlers.onEnd?.()),
+    onDrain: guard(() => handlers.onDrain?.()),
+    onClose: guardedListener(report, 'A handler of a stream', (reason) => handlers.onClose?.(reason)),
+  };
+}
+
+/** The handlers that `accept` gives. Undefined: it has refused the stream, or failed. */
+export function acceptedBy(report: Report, accept: () => StreamHandlers | undefined): StreamHandlers | undefined {
+  let handlers: StreamHandlers | undefined;
+  guardedListener(report, 'The listener of onAccept', () => {
+    const given = callNow('The listener of onAccept', accept);
+    if (given !== undefined) checkValue('onAccept', 'the result of the listener', given, handlersCheck);
+    handlers = given;
+  })();
+  return handlers;
+}
