@@ -25,7 +25,7 @@ export function parseWireAddress(address: Address): WireAddress {
   const host = parsed?.host.replace(/%.*$/, '') ?? '';
   const ip = parseIpv4(host) ?? parseIpv6(host);
   if (parsed === undefined || ip === undefined)
-    throw wireError('WIRE_ADDRESS', { context: { address: address.slice(0, 80) } });
+    throw wireError('WIRE_ADDRESS', { context: { address: String(address).slice(0, 80) } });
   const found = { ip, port: parsed.port };
   if (known.size >= knownMax) known.clear();
   known.set(address, found);

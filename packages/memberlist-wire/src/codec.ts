@@ -1,11 +1,23 @@
 import type { Address } from '@grp/core';
 import { formatWireAddress, parseWireAddress, type WireAddress } from './address.ts';
+import { typeCheck } from './checks.ts';
 import { isMalformed, malformed, type Malformed } from './malformed.ts';
 import { messageTypes, type Endpoint, type Message, type NodeState } from './messages.ts';
 import * as msgpack from './msgpack.ts';
 import type { Codec, Writer } from './msgpack.ts';
 
 type Body<Type extends Message['type']> = Omit<Extract<Message, { type: Type }>, 'type'>;
+
+const checkType = typeCheck('encodeMessage', [
+  'ping',
+  'indirect-ping',
+  'ack',
+  'nack',
+  'suspect',
+  'alive',
+  'dead',
+  'user',
+]);
 
 export const u32 = msgpack.uint(0xffff_ffff);
 export const u16 = msgpack.uint(0xffff);
@@ -204,6 +216,7 @@ const types = Object.keys(codecs).reduce<Mapped['type'][]>((found, name) => {
  * @throws GrpError WIRE_ADDRESS, WIRE_NUMBER
  */
 export function encodeMessage(message: Message): Uint8Array {
+  checkType(message);
   return msgpack.written((writer) => {
     if (message.type === 'user') writer.u8(messageTypes.user).raw(message.body);
     else writeMessage(writer, message);

@@ -1,5 +1,7 @@
 import { invariant, type Keyring } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 import { crc32, utf8 } from '@grp/core/wire';
+import { checkBytes, checkedWrapping } from './checks.ts';
 import { decodeMessage } from './codec.ts';
 import { compressed, readCompressed } from './compress.ts';
 import { isMalformed, malformed, type Malformed, wireError } from './malformed.ts';
@@ -26,7 +28,8 @@ export interface SealOptions extends Wrapping {
 }
 
 /** The additional bytes for encryption and label. @throws GrpError WIRE_LABEL_SIZE */
-export function datagramOverheadBytes(wrapping: Wrapping): number {
+export function datagramOverheadBytes(given: Wrapping): number {
+  const wrapping = checkedWrapping('datagramOverheadBytes', given);
   return labelOverheadBytes(labelBytes(wrapping)) + (wrapping.keyring === undefined ? 0 : sealOverheadBytes);
 }
 
@@ -36,7 +39,10 @@ export function datagramOverheadBytes(wrapping: Wrapping): number {
  * encryption, label. If nothing is added, a single part is returned without a copy.
  * @throws GrpError WIRE_LABEL_SIZE
  */
-export function sealDatagram(parts: readonly Uint8Array[], options: SealOptions): Uint8Array {
+export function sealDatagram(parts: readonly Uint8Array[], given: SealOptions): Uint8Array {
+  if (!Array.isArray(parts)) checkValue('sealDatagram', 'parts', parts, is.listOf(is.bytes));
+  for (const part of parts) checkBytes('sealDatagram', 'a part', part);
+  const options = checkedWrapping('sealDatagram', given);
   const { keyring, crc = false, compress = false } = options;
   const body = compress ? packed([compressed(packed(parts, false))], crc) : packed(parts, crc);
   const label = labelBytes(options);
@@ -91,7 +97,9 @@ function writeCrc(datagram: Uint8Array): void {
  * applies to labels.
  * @throws GrpError WIRE_LABEL_SIZE, for this node's own label
  */
-export function openDatagram(bytes: Uint8Array, wrapping: Wrapping): readonly Part[] | Malformed {
+export function openDatagram(bytes: Uint8Array, given: Wrapping): readonly Part[] | Malformed {
+  checkBytes('openDatagram', 'the datagram', bytes);
+  const wrapping = checkedWrapping('openDatagram', given);
   if (bytes.length === 0) return malformed('empty');
   if (bytes.length > datagramBytesMax) return malformed('too-long');
   const { keyring, label = '' } = wrapping;

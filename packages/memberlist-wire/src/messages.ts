@@ -1,4 +1,5 @@
 import type { Address, Keyring } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 
 /** The address and the name of a node. */
 export interface Endpoint {
@@ -110,5 +111,6 @@ for (const [name, code] of Object.entries(messageTypes)) names[code] = name;
 
 /** The type of an encoded message, for people and for metrics. */
 export function typeNameOf(part: Uint8Array): string {
+  if (!(part instanceof Uint8Array)) checkValue('typeNameOf', 'the argument', part, is.bytes);
   return names[part[0] as number] ?? 'other';
 }

@@ -1,6 +1,9 @@
+import { checkValue, is } from '@grp/core/edge';
 import { ByteWriter, fromUtf8, utf8 } from '@grp/core/wire';
+import { checkBytes, textCheck } from './checks.ts';
 import { type MalformedReason, wireError } from './malformed.ts';
 
+const encoding = 'Encoding a message';
 const nil = 0xc0;
 const nothing = new Uint8Array(0);
 
@@ -312,6 +315,7 @@ export function list<Item>(item: Codec<Item>, max: number): Codec<readonly Item[
   return {
     empty: [],
     write(writer, items) {
+      if (!Array.isArray(items)) checkValue(encoding, 'a list', items, is.listOf(is.anything));
       writer.array(items.length);
       for (const one of items) item.write(writer, one);
     },
@@ -431,17 +435,25 @@ export class Writer extends ByteWriter {
   }
 
   float(value: number): void {
+    if (typeof value !== 'number') checkValue(encoding, 'a number field', value, is.number());
     this.u8(0xcb).f64(value);
   }
 
   /** A text as UTF-8, '' as a raw of no bytes. */
   override text(value: string): this {
+    if (typeof value !== 'string') checkValue(encoding, 'a text field', value, textCheck);
     return this.#withLength(utf8(value));
   }
 
   /** Bytes, empty ones as nil. */
   override bytes(value: Uint8Array): this {
+    checkBytes(encoding, 'a payload', value);
     return value.length === 0 ? this.u8(0xc0) : this.#withLength(value);
+  }
+
+  override raw(value: Uint8Array): this {
+    checkBytes(encoding, 'a body', value);
+    return super.raw(value);
   }
 
   #withLength(bytes: Uint8Array): this {

@@ -1,4 +1,6 @@
 import type { Address } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
+import { checkBytes, typeCheck } from './checks.ts';
 import { parseWireAddress, type WireAddress } from './address.ts';
 import { readAddress, u16, u32 } from './codec.ts';
 import { malformed, type Malformed } from './malformed.ts';
@@ -106,6 +108,10 @@ const serfTypes = {
   relay: 9,
 } as const satisfies Record<SerfMessage['type'], number>;
 
+const checkType = typeCheck('encodeSerf', Object.keys(serfTypes));
+const checkFilterType = typeCheck('encodeFilter', ['nodes', 'tag']);
+const vectorCheck = is.such('an array of numbers', Array.isArray);
+
 /** In the order of their codes. */
 const serfStatuses = ['none', 'alive', 'leaving', 'left', 'failed'] as const;
 
@@ -125,6 +131,7 @@ const tagMark = 0xff;
  * the caller must check.
  */
 export function encodeTags(tags: Readonly<Record<string, string>>): Uint8Array {
+  checkValue('encodeTags', 'the tags', tags, is.recordOf(is.anything));
   return msgpack.written((writer) => {
     writer.u8(tagMark);
     writeTags(writer, tags);
@@ -136,7 +143,7 @@ function writeTags(writer: Writer, tags: Readonly<Record<string, string>>): void
   writer.map(names.length);
   for (const name of names) {
     writer.text(name);
-    writer.text(tags[name] as string);
+    writer.text(tags[name] ?? '');
   }
 }
 
@@ -145,6 +152,7 @@ function writeTags(writer: Writer, tags: Readonly<Record<string, string>>): void
  * prototype, so a tag named `__proto__` is harmless. Never throws.
  */
 export function decodeTags(meta: Uint8Array): Record<string, string> | Malformed {
+  checkBytes('decodeTags', 'the argument', meta);
   if (meta.length === 0) return emptyTags();
   if (meta[0] !== tagMark) return malformed('unknown-type');
   const reader = new msgpack.Reader(meta, 1, meta.length);
@@ -186,6 +194,7 @@ const body = msgpack.struct<Coordinate>({
 
 /** Encodes a coordinate for acks, as Serf agents do: a version byte and a map. */
 export function encodeCoordinatePayload(coordinate: Coordinate): Uint8Array {
+  checkValue('encodeCoordinatePayload', 'the vector', (coordinate as Coordinate | undefined)?.vector, vectorCheck);
   return msgpack.written((writer) => {
     writer.u8(payloadVersion);
     body.write(writer, coordinate);
@@ -198,6 +207,7 @@ export function encodeCoordinatePayload(coordinate: Coordinate): Uint8Array {
  * throws.
  */
 export function decodeCoordinatePayload(payload: Uint8Array): Coordinate | undefined {
+  checkBytes('decodeCoordinatePayload', 'the argument', payload);
   if (payload[0] !== payloadVersion) return undefined;
   const reader = new msgpack.Reader(payload, 1, payload.length);
   const coordinate = body.read(reader);
@@ -414,6 +424,7 @@ const types = Object.keys(serfTypes) as readonly SerfMessage['type'][];
  * @throws GrpError WIRE_ADDRESS, WIRE_NUMBER
  */
 export function encodeSerf(message: SerfMessage): Uint8Array {
+  checkType(message);
   return msgpack.written((writer) => {
     writer.u8(serfTypes[message.type]);
     (codecs[message.type] as Codec<SerfMessage>).write(writer, message);
@@ -425,6 +436,7 @@ export function encodeSerf(message: SerfMessage): Uint8Array {
  * so it needs at most a few times the memory of the body.
  */
 export function decodeSerf(body: Uint8Array): SerfMessage | Malformed {
+  checkBytes('decodeSerf', 'the argument', body);
   if (body.length === 0) return malformed('empty');
   const type = types.find((one) => serfTypes[one] === body[0]);
   if (type === undefined) return malformed('unknown-type');
@@ -448,6 +460,7 @@ const tagFilter = msgpack.struct<Omit<Extract<SerfFilter, { type: 'tag' }>, 'typ
 
 /** One filter of a query. */
 export function encodeFilter(filter: SerfFilter): Uint8Array {
+  checkFilterType(filter);
   return msgpack.written((writer) => {
     writer.u8(filter.type === 'nodes' ? nodesType : tagType);
     if (filter.type === 'nodes') names.write(writer, filter.names);
@@ -457,6 +470,7 @@ export function encodeFilter(filter: SerfFilter): Uint8Array {
 
 /** Never throws. The expression comes from a peer, so only run it with a limit. */
 export function decodeFilter(bytes: Uint8Array): SerfFilter | Malformed {
+  checkBytes('decodeFilter', 'the argument', bytes);
   if (bytes.length === 0) return malformed('empty');
   const [type] = bytes;
   if (type !== nodesType && type !== tagType) return malformed('unknown-type');

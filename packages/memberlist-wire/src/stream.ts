@@ -1,5 +1,7 @@
 import { type ConfigOf, defineConfig, setting } from '@grp/core';
 import { joined } from '@grp/core/wire';
+import { checkValue, is } from '@grp/core/edge';
+import { checkBytes, checkedWrapping, typeCheck } from './checks.ts';
 import { ack, decodeNode, encodeNode, ping, pushPullHeader, streamError, userHeader, writeMessage } from './codec.ts';
 import { compressed, readCompressed } from './compress.ts';
 import { isMalformed, malformed, type Malformed } from './malformed.ts';
@@ -29,7 +31,9 @@ export class StreamReader {
   #refusal: Malformed | undefined;
 
   /** @throws GrpError CONFIG_INVALID, WIRE_LABEL_SIZE */
-  constructor(wrapping: Wrapping, given: Partial<StreamLimits> = {}) {
+  constructor(options: Wrapping, given: Partial<StreamLimits> = {}) {
+    const wrapping = checkedWrapping('new StreamReader', options);
+    checkValue('new StreamReader', 'the limits', given, is.recordOf(is.anything));
     const limits = definition.resolve(given);
     this.#bytesMax = longestOf(limits) + 2 * itemBytesMax;
     const { keyring } = wrapping;
@@ -46,6 +50,7 @@ export class StreamReader {
    * after the message are ignored. After a refusal, all further bytes are refused.
    */
   push(bytes: Uint8Array): StreamMessage | Malformed | undefined {
+    checkBytes('StreamReader.push', 'the argument', bytes);
     if (this.#reading === undefined) return this.#refusal;
     const isComplete = this.#append(bytes);
     const result = this.#reading.next().value ?? (isComplete ? undefined : malformed('too-long'));
@@ -251,11 +256,20 @@ export interface EncodeStreamOptions extends Wrapping {
   readonly compress?: boolean | undefined;
 }
 
+const checkType = typeCheck('encodeStream', ['ping', 'ack', 'user', 'push-pull', 'error']);
+
 /**
  * Encodes a message for a stream. The steps are: message, compression, encryption with the length before it, label.
  * @throws GrpError WIRE_ADDRESS, WIRE_NUMBER, WIRE_LABEL_SIZE
  */
-export function encodeStream(message: StreamMessage, options: EncodeStreamOptions): Uint8Array {
+export function encodeStream(message: StreamMessage, given: EncodeStreamOptions): Uint8Array {
+  checkType(message);
+  if (message.type === 'user') checkBytes('encodeStream', 'body', message.body);
+  if (message.type === 'push-pull') {
+    checkValue('encodeStream', 'nodes', message.nodes, is.such('an array', Array.isArray));
+    checkBytes('encodeStream', 'userState', message.userState);
+  }
+  const options = checkedWrapping('encodeStream', given);
   const { keyring, compress = false } = options;
   const plain = encodeBody(message);
   const body = compress ? compressed(plain) : plain;

@@ -3,9 +3,8 @@ import { openSwim } from '@grp/swim/node';
 
 async function startMember(name: string, seeds: string[]) {
   const swim = await openSwim({ name, bind: '127.0.0.1:0', tags: { role: 'web' }, preset: 'local' }); // port 0: a free port
-  swim.on((event) => {
-    if ('member' in event) console.log(`${name}: ${event.type} ${event.member.name}`);
-  });
+  swim.on('join', ({ member }) => console.log(`${name}: join ${member.name}`));
+  swim.on('leave', ({ member }) => console.log(`${name}: leave ${member.name}`));
   await swim.join(seeds);
   return swim;
 }

@@ -1,4 +1,13 @@
-import type { Address, BandwidthReport, Cancel, IterateOptions, NodeId } from '@grp/core';
+import type {
+  Address,
+  BandwidthReport,
+  Cancel,
+  Closable,
+  IterateOptions,
+  Listenable,
+  NodeId,
+  WaitOptions,
+} from '@grp/core';
 
 /** `suspect`: still a member. `left`: has left by itself. `down`: was declared failed. */
 export type MemberStatus = 'alive' | 'suspect' | 'down' | 'left';
@@ -166,10 +175,25 @@ export interface Swim {
   hint(member: NodeId | string): void;
 }
 
-/** A member with its own sockets. `leave()`, `close()` and `stop()` release them. */
+/** What `openSwim` and `createSwim` return. `leave()` and `close()` release the sockets of `openSwim`. */
 export interface OpenedSwim extends Swim, AsyncDisposable {
-  /** Like `stop()`; resolves when the sockets are closed. */
+  on: Listenable<SwimEvent>['on'];
+  events(options?: IterateOptions): AsyncIterableIterator<SwimEvent>;
+  /** `signal` and `timeoutMs` end the wait for the others. The member stops in any case. */
+  leave(options?: WaitOptions): Promise<void>;
+  /** The payload is empty by default. */
+  sendEvent(name: string, payload?: Uint8Array, options?: { readonly coalesce?: boolean }): void;
+  /** A key is bytes or base64. @throws GrpError SWIM_NO_KEYRING, SWIM_TIMEOUT */
+  readonly keys: {
+    list(options?: WaitOptions): Promise<KeyReport>;
+    install(key: Uint8Array | string, options?: WaitOptions): Promise<KeyReport>;
+    use(key: Uint8Array | string, options?: WaitOptions): Promise<KeyReport>;
+    remove(key: Uint8Array | string, options?: WaitOptions): Promise<KeyReport>;
+  };
+  /** Stops without telling the others, like a crash. Resolves when the sockets are closed. */
   close(): Promise<void>;
+  /** Resolves when this member has stopped: with SWIM_NAME_TAKEN or SWIM_BUG, or else with `undefined`. */
+  readonly closed: Closable['closed'];
   /** Calls `leave()` at the end of a block with `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }

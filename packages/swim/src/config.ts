@@ -6,6 +6,7 @@ import {
   type BandwidthMeter,
   type Clock,
   type ConfigOf,
+  type GrpError,
   type Keyring,
   type Logger,
   type Random,
@@ -136,6 +137,8 @@ export interface SwimOptions {
   readonly label?: string | undefined;
   readonly preset?: SwimPreset | undefined;
   readonly config?: Partial<SwimConfig> | undefined;
+  /** Gets errors that no call waits for, such as those of listeners. Default: a process warning. */
+  readonly onError?: ((error: GrpError) => void) | undefined;
 }
 
 /** The addresses of seeds, and the seeds without an address. */

@@ -1,14 +1,31 @@
 import {
   BandwidthMeter,
+  causeText,
   drive,
   Events,
-  silentLogger,
   systemClock,
   systemRandom,
   type Driver,
+  type GrpError,
+  type IterateOptions,
   type NodeId,
   type Transport,
+  type WaitOptions,
 } from '@grp/core';
+import {
+  callbackError,
+  checkOptions,
+  checkValue,
+  Ending,
+  guardedLogger,
+  is,
+  keyBytes,
+  keyCheck,
+  reporterOf,
+  waitChecks,
+  within,
+  type Report,
+} from '@grp/core/edge';
 import {
   compoundOverheadBytes,
   datagramOverheadBytes,
@@ -29,13 +46,14 @@ import type {
   SwimEvent,
   Tags,
 } from './api.ts';
+import { eventNames, optionChecks, portChecks, queryChecks, seedsCheck, tagsCheck, textCheck } from './checks.ts';
 import { swimConfig, type SwimConfig, type SwimOptions, type SwimPorts, swimPresets } from './config.ts';
 import type { Effect, Input } from './effects.ts';
 import { swimError } from './errors.ts';
 import { SwimMachine } from './machine.ts';
 import { Requests } from './requests.ts';
 import { userEventBytes } from './serf/events.ts';
-import { eventBytesMax, queryBytesMax } from './serf/limits.ts';
+import { eventBytesMax, queryBytesMax, responseBytes, responseBytesMax } from './serf/limits.ts';
 import { StreamEdge } from './streams.ts';
 import { metaBytesMax, writeMeta } from './members.ts';
 
@@ -48,12 +66,18 @@ import { metaBytesMax, writeMeta } from './members.ts';
  * swim.start();
  * await swim.join(['127.0.0.1:7946']);
  */
-export function createSwim(ports: SwimPorts, options: SwimOptions = {}): Swim {
-  return new SwimNode(ports, options);
+export function createSwim(ports: SwimPorts, options: SwimOptions = {}): OpenedSwim {
+  return new SwimNode(checkOptions('createSwim', ports, portChecks), checkOptions('createSwim', options, optionChecks));
 }
+
+const noBytes = new Uint8Array(0);
 
 /** The member behind `createSwim` and `openSwim`. */
 export class SwimNode implements OpenedSwim {
+  readonly on: OpenedSwim['on'];
+  readonly #ending = new Ending();
+  readonly closed = this.#ending.closed;
+  readonly #report: Report;
   readonly #ports: SwimPorts & Required<Pick<SwimPorts, 'clock' | 'logger' | 'meter'>>;
   /** How datagrams are wrapped. */
   readonly #wrapping: Wrapping;
@@ -68,12 +92,13 @@ export class SwimNode implements OpenedSwim {
   #phase: 'new' | 'running' | 'leaving' | 'stopped' = 'new';
   #told: Promise<void> | undefined;
   readonly #release: () => Promise<void>;
-  #released: Promise<void> | undefined;
   #cancelReceive: () => void = () => {};
 
   /** `release` closes what this member alone uses, once it has stopped. */
   constructor(ports: SwimPorts, options: SwimOptions, release: () => Promise<void> = () => Promise.resolve()) {
-    const { transport, keyring, clock = systemClock(), random = systemRandom(), logger = silentLogger } = ports;
+    const { transport, keyring, clock = systemClock(), random = systemRandom() } = ports;
+    const logger = guardedLogger(ports.logger);
+    this.#report = reporterOf({ onError: options.onError });
     const { meter = new BandwidthMeter(clock) } = ports;
     this.#ports = { ...ports, clock, logger, meter };
     this.#release = release;
@@ -101,7 +126,11 @@ export class SwimNode implements OpenedSwim {
       perform: (effect) => this.#perform(effect),
       onFatal: (cause) => this.#onFatal(cause),
     });
-    this.#events = new Events((cause) => this.#fault('SWIM_LISTENER', String(cause)));
+    this.#events = new Events((cause) => {
+      this.#fault('SWIM_LISTENER', cause instanceof Error ? String(cause) : causeText(cause));
+      this.#report(callbackError('A listener of swim', cause));
+    }, eventNames);
+    this.on = this.#events.on.bind(this.#events);
     const push = (input: Input): boolean => this.#push(input);
     this.#requests = new Requests(clock, push, ports.resolve);
     this.#streams = new StreamEdge(this.#ports, this.#wrapping, this.#config, push);
@@ -124,23 +153,27 @@ export class SwimNode implements OpenedSwim {
     this.#push({ type: 'start' });
   }
 
-  join(seeds: readonly string[], options: { timeoutMs?: number; signal?: AbortSignal } = {}): Promise<JoinResult> {
-    return this.#running(() => this.#requests.join(seeds, { timeoutMs: this.#config.streamTimeoutMs, ...options }));
+  join(seeds: readonly string[], options: WaitOptions = {}): Promise<JoinResult> {
+    return this.#running(() => {
+      checkValue('swim.join', 'seeds', seeds, seedsCheck);
+      const { signal, timeoutMs = this.#config.streamTimeoutMs } = checkOptions('swim.join', options, waitChecks);
+      return this.#requests.join([...seeds], { timeoutMs, signal });
+    });
   }
 
-  async leave({ timeoutMs = 5_000 }: { timeoutMs?: number } = {}): Promise<void> {
+  async leave(options: WaitOptions = {}): Promise<void> {
+    const { signal, timeoutMs = 5_000 } = checkOptions('swim.leave', options, waitChecks);
     if (this.#phase === 'running') {
       this.#phase = 'leaving';
-      this.#told = this.#requests.leave(timeoutMs);
+      this.#told = this.#requests.leave(timeoutMs, signal);
       this.#push({ type: 'leave' });
     }
     await this.#told; // a second call waits for the first
     await this.close();
   }
 
-  async close(): Promise<void> {
-    this.stop();
-    await this.#released;
+  close(): Promise<void> {
+    return this.#ending.end(() => this.#halt());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -148,38 +181,39 @@ export class SwimNode implements OpenedSwim {
   }
 
   stop(): void {
-    if (this.#phase === 'stopped') return;
-    this.#phase = 'stopped';
-    this.#cancelReceive();
-    this.#driver.stop();
-    this.#streams.stop();
-    this.#requests.failAll(swimError('SWIM_STOPPED'));
-    this.#events.close();
-    this.#released = this.#release();
-    this.#released.catch((cause: unknown) => this.#fault('SWIM_RELEASE', String(cause)));
+    this.#end();
   }
 
   setTags(tags: Tags): void {
+    checkValue('swim.setTags', 'tags', tags, tagsCheck);
     const meta = checkedMeta(tags, this.#startedAt);
-    this.#requireStarted();
-    this.#push({ type: 'set-meta', meta });
+    this.#submit({ type: 'set-meta', meta });
   }
 
-  sendEvent(name: string, payload: Uint8Array, { coalesce = false }: { coalesce?: boolean } = {}): void {
+  sendEvent(given: string | number, payload: Uint8Array = noBytes, options: { coalesce?: boolean } = {}): void {
     this.#requireStarted();
+    checkValue('swim.sendEvent', 'the name', given, textCheck);
+    const name = String(given);
+    checkValue('swim.sendEvent', 'the payload', payload, is.bytes);
+    const { coalesce = false } = checkOptions('swim.sendEvent', options, { coalesce: is.boolean });
     checkSize('SWIM_EVENT_TOO_LONG', userEventBytes(name, payload), eventBytesMax);
-    this.#push({ type: 'send-event', name, payload, coalesce });
+    this.#submit({ type: 'send-event', name, payload: new Uint8Array(payload), coalesce });
   }
 
-  query(name: string, options: QueryOptions = {}): Promise<QueryResult> {
-    return this.#running(() => this.#requests.query(name, options));
+  query(name: string | number, options: QueryOptions = {}): Promise<QueryResult> {
+    return this.#running(() => {
+      checkValue('swim.query', 'the name', name, textCheck);
+      const { payload = noBytes, names = [], tags, ...rest } = checkOptions('swim.query', options, queryChecks);
+      const copies = { payload: new Uint8Array(payload), names: [...names], tags: { ...tags } };
+      return this.#requests.query(String(name), { ...rest, ...copies });
+    });
   }
 
-  readonly keys: Swim['keys'] = {
-    list: () => this.#manageKeys('list'),
-    install: (key) => this.#manageKeys('install', key),
-    use: (key) => this.#manageKeys('use', key),
-    remove: (key) => this.#manageKeys('remove', key),
+  readonly keys: OpenedSwim['keys'] = {
+    list: (options) => this.#manageKeys('list', undefined, options),
+    install: (key, options) => this.#manageKeys('install', key, options),
+    use: (key, options) => this.#manageKeys('use', key, options),
+    remove: (key, options) => this.#manageKeys('remove', key, options),
   };
 
   rtt(): ReturnType<Swim['rtt']> {
@@ -202,35 +236,64 @@ export class SwimNode implements OpenedSwim {
     this.#ports.meter.reset();
   }
 
-  on(listener: (event: SwimEvent) => void): () => void {
-    return this.#events.on(listener);
-  }
-
-  events(options?: Parameters<Swim['events']>[0]): AsyncIterable<SwimEvent> {
+  events(options?: IterateOptions): AsyncIterableIterator<SwimEvent> {
     return this.#events.iterate(options);
   }
 
   onSuspect(listener: (member: NodeId) => void): () => void {
-    return this.on((event) => {
-      if (event.type === 'down' || event.type === 'leave') listener(event.member.id);
-    });
+    checkValue('swim.onSuspect', 'the listener', listener, is.function);
+    return this.on((event) =>
+      event.type === 'down' || event.type === 'leave' ? listener(event.member.id) : undefined,
+    );
   }
 
   onTrust(listener: (member: NodeId) => void): () => void {
-    return this.on((event) => {
-      if (event.type === 'join' || event.type === 'alive') listener(event.member.id);
-    });
+    checkValue('swim.onTrust', 'the listener', listener, is.function);
+    return this.on((event) =>
+      event.type === 'join' || event.type === 'alive' ? listener(event.member.id) : undefined,
+    );
   }
 
   hint(member: string): void {
+    checkValue('swim.hint', 'the member', member, is.string);
     this.#push({ type: 'hint', member });
   }
 
-  #manageKeys(action: 'list' | 'install' | 'use' | 'remove', key?: Uint8Array): Promise<KeyReport> {
+  #manageKeys(
+    action: 'list' | 'install' | 'use' | 'remove',
+    key: Uint8Array | string | undefined,
+    options: WaitOptions | undefined,
+  ): Promise<KeyReport> {
     return this.#running(() => {
+      const call = `swim.keys.${action}`;
       if (this.#ports.keyring === undefined) throw swimError('SWIM_NO_KEYRING');
-      return this.#requests.manageKeys(action, key);
+      if (action !== 'list') checkValue(call, 'the key', key, keyCheck);
+      const timedOut = (timeoutMs: number): Error => swimError('SWIM_TIMEOUT', { context: { timeoutMs } });
+      return within(checkOptions(call, options, waitChecks), { clock: this.#ports.clock, timedOut }, () =>
+        this.#requests.manageKeys(action, key === undefined ? undefined : keyBytes(key)),
+      );
     });
+  }
+
+  /** Stops now. `error`: why, unless the program has asked for it. */
+  #end(error?: GrpError): void {
+    this.#ending.end(() => this.#halt(), error).catch((cause: unknown) => this.#fault('SWIM_RELEASE', String(cause)));
+  }
+
+  #halt(): Promise<void> {
+    this.#phase = 'stopped';
+    this.#cancelReceive();
+    this.#driver.stop();
+    this.#streams.stop();
+    this.#requests.failAll(swimError('SWIM_STOPPED'));
+    this.#events.close();
+    return this.#release();
+  }
+
+  /** For a change that has no promise. */
+  #submit(input: Input): void {
+    this.#requireStarted();
+    if (!this.#push(input)) throw swimError('SWIM_BUSY', { context: { what: 'inputs' } });
   }
 
   /** Runs a request of a started member; whatever is wrong with it becomes a rejection, never a throw. */
@@ -300,8 +363,11 @@ export class SwimNode implements OpenedSwim {
     if (output.type === 'user-event') return this.#events.emit(output);
     if (output.type === 'query') {
       const { queryKey, name, payload, from } = output;
-      const respond = (answer: Uint8Array): void => {
-        this.#push({ type: 'respond', queryKey, payload: answer });
+      const respond = (answer: Uint8Array = noBytes): void => {
+        checkValue('respond', 'the payload', answer, is.bytes);
+        const context = { name, bytes: responseBytes(this.self.name, answer), max: responseBytesMax };
+        if (context.bytes > context.max) this.#report(swimError('SWIM_RESPONSE_TOO_LONG', { context }));
+        this.#push({ type: 'respond', queryKey, payload: new Uint8Array(answer) });
       };
       return this.#events.emit({ type: 'query', name, payload, from, respond });
     }
@@ -321,14 +387,16 @@ export class SwimNode implements OpenedSwim {
     this.#ports.logger.log('error', 'swim.conflict', { name, address });
     this.#requests.failAll(error);
     this.#events.emit({ type: 'conflict', name, address });
-    this.stop();
+    this.#end(error);
   }
 
   #onFatal(cause: unknown): void {
     const message = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
     this.#ports.logger.log('error', 'swim.bug', { message });
     this.#events.emit({ type: 'fault', code: 'SWIM_BUG', message });
-    this.stop();
+    const error = swimError('SWIM_BUG', { context: { reason: causeText(cause) }, cause });
+    this.#report(error);
+    this.#end(error);
   }
 
   #fault(code: string, message: string): void {

@@ -25,6 +25,20 @@ export const swimError = defineErrors({
   },
   SWIM_EVENT_TOO_LONG: { kind: 'usage', message: 'The encoded event has $bytes bytes; the limit is $max.' },
   SWIM_QUERY_TOO_LONG: { kind: 'usage', message: 'The encoded query has $bytes bytes; the limit is $max.' },
+  SWIM_RESPONSE_TOO_LONG: {
+    kind: 'usage',
+    message: 'The encoded response to the query $name has $bytes bytes; the limit is $max.',
+    hint: 'It was not sent. Answer with fewer bytes.',
+  },
+  SWIM_TIMEOUT: {
+    kind: 'unreachable',
+    message: 'Not all members answered within $timeoutMs ms.',
+    hint: 'Some of them may have made the change. List the keys to see which.',
+  },
+  SWIM_BUG: {
+    kind: 'violated',
+    message: 'This member has stopped because of a bug in grp: $reason.',
+  },
   SWIM_NO_KEYRING: {
     kind: 'usage',
     message: 'This member has no keyring, so there are no keys to manage.',

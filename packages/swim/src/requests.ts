@@ -26,7 +26,7 @@ export class Requests {
   }
 
   /** Contacts seeds that are addresses during this call, and names after a lookup. `timeoutMs` includes both. */
-  async join(seeds: readonly string[], { timeoutMs, signal }: { timeoutMs: number; signal?: AbortSignal }) {
+  async join(seeds: readonly string[], { timeoutMs, signal }: { timeoutMs: number; signal: AbortSignal | undefined }) {
     let failures: ResolvedSeeds['failures'] = [];
     let cancelTimer: Cancel = () => {};
     const joined = this.#ask<Extract<Effect, { type: 'joined' }>>((ticket) => {
@@ -37,7 +37,7 @@ export class Requests {
         if (this.#waiting.has(ticket)) this.#push({ type: 'join', ticket, addresses: resolved.addresses });
       };
       if (this.#resolve === undefined) dial(resolveLiteral(seeds));
-      else void this.#resolve(seeds).then(dial, (cause: Error) => this.fail(ticket, cause));
+      else void (async () => this.#resolve?.(seeds).then(dial))().catch((cause: Error) => this.fail(ticket, cause));
     }, signal);
     const { contacted, failed } = await joined.finally(cancelTimer);
     const unreached = failed.map(({ address, reason }) => ({ seed: address, code: 'SWIM_SEED', message: reason }));
@@ -48,14 +48,18 @@ export class Requests {
     return { contacted, failed: allFailed };
   }
 
-  /** Resolves when the machine has told the other members, or after `timeoutMs`. */
-  leave(timeoutMs: number): Promise<void> {
+  /** Resolves when the machine has told the other members, after `timeoutMs`, or when `signal` aborts. */
+  leave(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
-      const cancel = this.#clock.wakeAt(this.#clock.now() + timeoutMs, resolve);
-      this.#onLeft = () => {
+      const end = (): void => {
         cancel();
+        signal?.removeEventListener('abort', end);
         resolve();
       };
+      const cancel = this.#clock.wakeAt(this.#clock.now() + timeoutMs, end);
+      this.#onLeft = end;
+      signal?.addEventListener('abort', end, { once: true });
+      if (signal?.aborted === true) end();
     });
   }
 

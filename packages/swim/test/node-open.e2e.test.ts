@@ -50,3 +50,32 @@ test('a name that is no member name leaves no socket open', async () => {
   await expect(failed).rejects.toMatchObject({ code: 'SWIM_NAME_INVALID' });
   expect(await isFree('127.0.0.1:34011')).toBe(true);
 });
+
+test('each option of openSwim takes effect', async () => {
+  const [key, next] = [new Uint8Array(32).fill(7), new Uint8Array(16).fill(8)];
+  const [logged, errors]: [string[], unknown[]] = [[], []];
+  const common = { bind: '127.0.0.1:0', label: 'blue', preset: 'local', config: { streamTimeoutMs: 5_000 } } as const;
+  await using ann = await openSwim({
+    ...common,
+    name: 'ann',
+    tags: { role: 'web' },
+    keys: [Buffer.from(key).toString('base64')],
+    logger: { log: (_, event) => void logged.push(event) },
+    onError: (error) => void errors.push(error.cause),
+  });
+  ann.on('join', () => Promise.reject(7));
+  const seeds = [ann.self.address];
+  await using bob = await openSwim({ ...common, keys: [key] });
+  await bob.join(seeds);
+  expect(bob.members()[1]).toMatchObject({ name: 'ann', tags: { role: 'web' } });
+  await expect.poll(() => [logged.includes('swim.join'), errors[0]]).toEqual([true, 7]);
+  await bob.keys.install(Buffer.from(next).toString('base64'), { timeoutMs: 10_000 });
+  expect((await ann.keys.list()).keys).toHaveProperty([Buffer.from(next).toString('base64')]);
+  for (const other of [{ keys: undefined }, { label: 'red' }]) {
+    await using eve = await openSwim({ ...common, keys: [key], ...other });
+    await expect(eve.join(seeds, { timeoutMs: 200 })).rejects.toMatchObject({ code: 'SWIM_JOIN_FAILED' });
+  }
+  await expect(openSwim({ ...common, config: { probeIntervalMs: 400 } })).rejects.toThrow('less than half');
+  await (await openSwim({ ...common, config: { probeIntervalMs: 401 } })).close(); // too short for the preset lan
+  await expect(openSwim({ ...common, signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
+});

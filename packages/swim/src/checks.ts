@@ -1,0 +1,70 @@
+// What a program may pass to a member.
+import type { WaitOptions } from '@grp/core';
+import { is, openChecks, required, secret, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
+import type { QueryOptions, SwimEvent } from './api.ts';
+import type { SwimOptions, SwimPorts } from './config.ts';
+
+/** Numbers and booleans arrive as their text. */
+export const textCheck: Check = is.such('a string', (value) => ['string', 'number', 'boolean'].includes(typeof value));
+/** A tag without a value is empty. */
+export const tagsCheck: Check = is.recordOf(
+  is.such('a string', (value) => value === undefined || textCheck.holds(value)),
+);
+export const seedsCheck: Check = is.listOf(is.string);
+
+/** `query` brings the number into its range. */
+const amount = is.such(
+  'a number',
+  (value) => (typeof value === 'number' || (typeof value === 'string' && value !== '')) && !Number.isNaN(Number(value)),
+);
+
+export const memberChecks: OptionChecks<Omit<SwimOptions, 'onError'>> = {
+  name: is.string,
+  tags: tagsCheck,
+  label: textCheck,
+  preset: is.oneOf('local', 'lan', 'wan'),
+  config: is.recordOf(is.anything),
+};
+
+export const optionChecks: OptionChecks<SwimOptions & { readonly keys?: never }> = {
+  ...memberChecks,
+  onError: openChecks.onError,
+  keys: secret(is.such('left out (pass a keyring with the ports, or use openSwim)', () => false)),
+};
+
+export const portChecks: OptionChecks<SwimPorts> & Readonly<Record<string, Check>> = {
+  transport: required(is.objectWith('send', 'onReceive')),
+  streams: required(is.objectWith('dial', 'onAccept')),
+  clock: is.objectWith('now', 'wallMs', 'wakeAt'),
+  random: is.objectWith('fork'),
+  logger: openChecks.logger,
+  meter: is.objectWith('drop'),
+  keyring: secret(is.objectWith('seal', 'open')),
+  resolve: is.function,
+  // A whole network can be passed.
+  ...Object.fromEntries(['self', 'bound', 'faults', 'close', 'closed'].map((name) => [name, is.anything])),
+};
+
+export const queryChecks: OptionChecks<QueryOptions & WaitOptions> = {
+  ...waitChecks,
+  timeoutMs: amount,
+  payload: is.bytes,
+  names: is.listOf(is.string),
+  tags: tagsCheck,
+  acknowledge: is.boolean,
+  relayCount: amount,
+};
+
+export const eventNames: readonly SwimEvent['type'][] = [
+  'join',
+  'alive',
+  'suspect',
+  'down',
+  'leave',
+  'update',
+  'forget',
+  'user-event',
+  'query',
+  'conflict',
+  'fault',
+];
