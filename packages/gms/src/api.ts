@@ -1,4 +1,17 @@
-import type { Address, Cancel, Clock, Codec, FifoTransport, IterateOptions, Logger, NodeId, Random } from '@grp/core';
+import type {
+  Address,
+  Cancel,
+  Clock,
+  Closable,
+  Codec,
+  FifoTransport,
+  GrpError,
+  IterateOptions,
+  Listenable,
+  Logger,
+  NodeId,
+  Random,
+} from '@grp/core';
 import type { GmsConfig } from './config.ts';
 
 /** A member. After a restart it has a new `id`, even at the same address. */
@@ -82,10 +95,15 @@ export interface GroupEvents<Message = Uint8Array> {
   readonly yielded: { readonly view: number; readonly to: Address };
 }
 
+/** Any event of a group, with its name in `type`. */
+export type GroupEvent<Message = Uint8Array> = {
+  [Name in keyof GroupEvents]: { readonly type: Name } & GroupEvents<Message>[Name];
+}[keyof GroupEvents];
+
 /**
  * The application's state, for new members. `capture` is called between two deliveries and must return the state after
  * exactly these deliveries. Its chunks are read while later messages are delivered, so copy a state that can change.
- * `restore` is called before the first delivery.
+ * `restore` is called before the first delivery. Both wait until the readers of `messages()` and `events()` have caught up.
  */
 export interface StateTransfer {
   capture(): Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
@@ -149,7 +167,7 @@ export interface Group<Message = Uint8Array> {
   /** Like `multicast`, but without a promise, for many messages. False: the queue is full. */
   post(payload: Message): boolean;
   on<Name extends keyof GroupEvents>(event: Name, listener: (value: GroupEvents<Message>[Name]) => void): Cancel;
-  /** Deliveries from now on, in order. Throws an error if the reader falls behind by more than the limit. */
+  /** Deliveries from now on, in order, until this member ends. Throws an error if the reader has lost one. */
   messages(options?: IterateOptions): AsyncIterableIterator<Delivery<Message>>;
   /**
    * Leaves after all messages that this member has sent are delivered. Resolves when the others have a view without
@@ -222,6 +240,8 @@ export interface GroupOptions {
    */
   readonly hasUniqueNames?: boolean | undefined;
   readonly config?: Partial<GmsConfig> | undefined;
+  /** Gets errors that no call waits for, such as those of listeners and of `capture`. Default: a process warning. */
+  readonly onError?: ((error: GrpError) => void) | undefined;
 }
 
 /** The same, for a group whose messages are values. All members need the same codec. */
@@ -272,8 +292,13 @@ export interface GroupHandle<Message = Uint8Array> extends Group<Message> {
   crashAfterSends(count: number, crash: () => void): void;
 }
 
-/** A member with its own socket. `leave()` and `close()` release it. */
+/** What `openGroup` and `createGroup` return. `leave()` and `close()` release the socket of `openGroup`. */
 export interface OpenedGroup<Message = Uint8Array> extends GroupHandle<Message>, AsyncDisposable {
+  on: Listenable<GroupEvent<Message>>['on'] & Group<Message>['on'];
+  /** All events from now on. Without `onDropped`, it throws GMS_READER_BEHIND if the reader has lost one. */
+  events(options?: IterateOptions): AsyncIterableIterator<GroupEvent<Message>>;
+  /** Resolves when this member has ended: with GMS_STATE_REFUSED or GMS_BUG, or else with `undefined`. */
+  readonly closed: Closable['closed'];
   /** Like `leave()`, at the end of a block with `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }

@@ -1,14 +1,18 @@
-import { jsonCodec, type Codec, causeText } from '@grp/core';
+import { jsonCodec, type Codec, causeText, type Cancel, type GrpError } from '@grp/core';
+import { callbackError, callNow, checkOptions, checkValue, is, isThenable, type Report } from '@grp/core/edge';
 import { joined } from '@grp/core/wire';
 import type { StateTransfer } from './api.ts';
+import { codecCheck } from './checks.ts';
+import { gmsError } from './errors.ts';
+import type { Listeners } from './listeners.ts';
 import type { Input } from './state.ts';
 
 /** An application's state that is one value, for new members. */
 export interface ValueState<State> {
   /** Called between two deliveries. */
   capture(): State;
-  /** Called before the first delivery, with the state that another member has captured. */
-  restore(state: State): void;
+  /** Called before the first delivery, with the state that another member has captured. It may return a promise. */
+  restore(state: State): unknown;
   /** Default: JSON. */
   readonly codec?: Codec;
 }
@@ -25,13 +29,20 @@ export interface ValueState<State> {
  * const group = createGroup(ports, { state });
  */
 export function valueState<State>(state: ValueState<State>): StateTransfer {
-  const { codec = jsonCodec } = state;
+  checkValue('valueState', 'the argument', state, is.objectWith('capture', 'restore'));
+  // The object may have further members, as the instance of a class has.
+  const { codec = jsonCodec } = checkOptions('valueState', { codec: state.codec }, { codec: codecCheck });
   return {
-    capture: () => [codec.encode(state.capture())],
+    capture() {
+      const value = callNow('capture', () => state.capture());
+      const bytes = callNow('codec.encode', () => codec.encode(value));
+      checkValue('valueState', 'the result of codec.encode', bytes, is.bytes);
+      return [new Uint8Array(bytes)]; // a copy, because it is sent while the state changes
+    },
     async restore(chunks) {
       const parts: Uint8Array[] = [];
       for await (const chunk of chunks) parts.push(chunk);
-      state.restore(codec.decode(joined(parts)) as State);
+      await state.restore((await codec.decode(joined(parts))) as State);
     },
   };
 }
@@ -40,112 +51,221 @@ type Chunks = Iterator<Uint8Array> | AsyncIterator<Uint8Array>;
 
 const nothing = new Uint8Array(0);
 
-/** Captures states of the application, which are read chunk by chunk for new members. */
-export function capturing(state: StateTransfer | undefined, push: (input: Input) => void) {
-  const open = new Map<number, Chunks>();
-
-  function take(donation: number, { done, value }: IteratorResult<Uint8Array, unknown>): void {
-    if (open.has(donation))
-      push({ type: 'chunk', donation, bytes: done === true ? nothing : value, isLast: done === true });
-  }
-
-  function fail(donation: number): void {
-    if (open.delete(donation)) push({ type: 'capture-failed', donation });
-  }
-
-  return {
-    /** Called between two deliveries. */
-    capture(donation: number): void {
-      try {
-        open.set(donation, iteratorOf(state?.capture() ?? []));
-      } catch {
-        push({ type: 'capture-failed', donation });
-      }
-    },
-    draw(donation: number): void {
-      try {
-        const next = open.get(donation)?.next();
-        if (next instanceof Promise)
-          next.then(
-            (result) => take(donation, result),
-            () => fail(donation),
-          );
-        else if (next !== undefined) take(donation, next);
-      } catch {
-        fail(donation);
-      }
-    },
-    end(donation: number): void {
-      const chunks = open.get(donation);
-      open.delete(donation);
-      try {
-        void Promise.resolve(chunks?.return?.()).catch(() => {}); // lets a generator clean up
-      } catch {
-        // an error of the application
-      }
-    },
-  };
+/** What a transfer of the state needs of its member. */
+interface TransferPorts {
+  readonly state: StateTransfer | undefined;
+  readonly push: (input: Input) => void;
+  readonly report: Report;
+  readonly listeners: Listeners;
 }
 
-function iteratorOf(chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Chunks {
-  return Symbol.asyncIterator in chunks ? chunks[Symbol.asyncIterator]() : chunks[Symbol.iterator]();
+const chunksCheck = is.such(
+  'a list or an iterator of Uint8Arrays (for a state that is one value, use valueState)',
+  (value) => typeof value === 'object' && value !== null && (Symbol.asyncIterator in value || Symbol.iterator in value),
+);
+const chunkCheck = { ...is.bytes, wanted: 'a Uint8Array (for a state that is one value, use valueState)' };
+
+/** Captures states of the application, which are read chunk by chunk for new members. */
+export class Captures {
+  readonly #ports: TransferPorts;
+  readonly #open = new Map<number, Chunks>();
+  /** Donations whose state is captured when the readers have caught up. */
+  readonly #waiting = new Map<number, { cancel: Cancel; isAsked: boolean }>();
+  /** A new member asks again every 50 ms, so an error is reported once until a transfer succeeds. */
+  #reported: string | undefined;
+
+  constructor(ports: TransferPorts) {
+    this.#ports = ports;
+  }
+
+  /** Called between two deliveries. The application has the state at this position when its readers get there. */
+  capture(donation: number): void {
+    const { state, listeners } = this.#ports;
+    if (state === undefined || listeners.areReadersDone) return this.#begin(donation);
+    const wait = { cancel: () => {}, isAsked: false };
+    this.#waiting.set(donation, wait);
+    wait.cancel = listeners.whenRead((isInStep) => {
+      this.#waiting.delete(donation);
+      // It is unknown whether the listeners or the readers keep the state. The new member asks again.
+      if (!isInStep) return this.#fail(donation, gmsError('GMS_READER_BUSY'));
+      this.#begin(donation);
+      if (wait.isAsked) this.draw(donation);
+    });
+  }
+
+  draw(donation: number): void {
+    const wait = this.#waiting.get(donation);
+    if (wait !== undefined) wait.isAsked = true;
+    const failed = (cause: unknown): void => {
+      if (this.#open.has(donation)) this.#fail(donation, captureError(cause));
+    };
+    try {
+      const next = this.#open.get(donation)?.next();
+      if (isThenable(next))
+        void Promise.resolve(next)
+          .then((result) => this.#take(donation, result))
+          .catch(failed);
+      else if (next !== undefined) this.#take(donation, next);
+    } catch (cause) {
+      failed(cause);
+    }
+  }
+
+  end(donation: number): void {
+    this.#waiting.get(donation)?.cancel();
+    if (this.#waiting.delete(donation)) this.#tell(gmsError('GMS_READER_BUSY')); // the new member has given up
+    const chunks = this.#open.get(donation);
+    this.#open.delete(donation);
+    const cleanUp = async (): Promise<unknown> => chunks?.return?.(); // of a generator
+    cleanUp().catch((cause: unknown) => this.#tell(captureError(cause)));
+  }
+
+  stop(): void {
+    for (const donation of this.#open.keys()) this.end(donation);
+  }
+
+  #begin(donation: number): void {
+    const { state } = this.#ports;
+    try {
+      const chunks = state === undefined ? [] : callNow('capture', () => state.capture());
+      checkValue('state', 'the result of capture', chunks, chunksCheck);
+      const iterator = Symbol.asyncIterator in chunks ? chunks[Symbol.asyncIterator]() : chunks[Symbol.iterator]();
+      this.#open.set(donation, iterator);
+    } catch (cause) {
+      this.#fail(donation, captureError(cause));
+    }
+  }
+
+  #take(donation: number, { done, value }: IteratorResult<Uint8Array, unknown>): void {
+    if (!this.#open.has(donation)) return;
+    if (done === true) this.#reported = undefined;
+    else checkValue('state', 'a chunk of capture', value, chunkCheck);
+    this.#ports.push({ type: 'chunk', donation, bytes: done === true ? nothing : value, isLast: done === true });
+  }
+
+  #fail(donation: number, error: GrpError): void {
+    this.end(donation);
+    this.#tell(error);
+    this.#ports.push({ type: 'capture-failed', donation });
+  }
+
+  #tell(error: GrpError): void {
+    if (error.message !== this.#reported) this.#ports.report(error);
+    this.#reported = error.message;
+  }
+}
+
+function captureError(cause: unknown): GrpError {
+  return callbackError('Capturing the state', cause);
 }
 
 /** Passes the received state of the group to the application, one attempt after the other. */
-export function restoring(state: StateTransfer | undefined, push: (input: Input) => void) {
-  let feed: Feed | undefined;
+export class Restores {
+  /** What the application threw when it last refused a state. */
+  lastCause: unknown;
+  readonly #ports: TransferPorts;
+  #feed: Feed | undefined;
   /** The current transfer, if the application restores the state without promises. */
-  let direct: { readonly transfer: number; isFirst: boolean } | undefined;
+  #direct: { readonly transfer: number; isFirst: boolean } | undefined;
   /** The application restores one state at a time. */
-  let last: Promise<unknown> = Promise.resolve();
+  #last: Promise<unknown> = Promise.resolve();
+  /** Set while the state waits for the readers. */
+  #endWait: Cancel | undefined;
 
-  const succeed = (transfer: number): void => push({ type: 'restored', transfer, isOk: true, reason: '' });
-  const fail = (transfer: number, cause: unknown): void =>
-    push({ type: 'restored', transfer, isOk: false, reason: causeText(cause) });
-
-  function abort(): void {
-    feed?.abort();
-    feed = undefined;
-    direct = undefined;
+  constructor(ports: TransferPorts) {
+    this.#ports = ports;
   }
 
-  return {
-    abort,
-    begin(transfer: number): void {
-      abort();
-      if (state?.restoreChunk !== undefined) {
-        direct = { transfer, isFirst: true };
-        return;
-      }
-      const own = new Feed((bytes) => push({ type: 'consumed', transfer, bytes }));
-      feed = own;
-      // Without a promise, so that members without a state join at once.
-      if (state === undefined) return own.skip(() => succeed(transfer));
-      const attempt = last.then(async () => {
-        if (own.isAborted) return;
-        await state.restore(own);
-        await new Promise<void>((resolve) => own.skip(resolve));
-        succeed(transfer);
-      });
-      last = attempt.catch((cause: unknown) => {
-        if (!own.isAborted) fail(transfer, cause);
-      });
-    },
-    chunk(bytes: Uint8Array, isLast: boolean): void {
-      feed?.add(bytes, isLast);
-      if (direct === undefined) return;
-      const { transfer, isFirst } = direct;
-      direct.isFirst = false;
-      try {
-        state?.restoreChunk?.(bytes, { isFirst, isLast });
-      } catch (cause) {
-        direct = undefined;
-        return fail(transfer, cause);
-      }
-      if (bytes.length > 0) push({ type: 'consumed', transfer, bytes: bytes.length });
-      if (isLast) succeed(transfer);
-    },
-  };
+  begin(transfer: number): void {
+    const { state, push, listeners } = this.#ports;
+    this.abort();
+    const mustWait = !listeners.areReadersDone;
+    if (state?.restoreChunk !== undefined && !mustWait) {
+      this.#direct = { transfer, isFirst: true };
+      return;
+    }
+    const feed = new Feed((bytes) => push({ type: 'consumed', transfer, bytes }));
+    this.#feed = feed;
+    // Without a promise, so that members without a state join at once.
+    if (state === undefined) return feed.skip(() => this.#succeed(transfer));
+    const attempt = (mustWait ? Promise.all([this.#last, this.#readersDone()]) : this.#last).then(async () => {
+      if (feed.isAborted) return;
+      await restoreFrom(state, feed);
+      await feed.skipRest();
+      this.#succeed(transfer);
+    });
+    this.#last = attempt.catch((cause: unknown) => {
+      if (!feed.isAborted) this.#fail(transfer, cause);
+    });
+  }
+
+  chunk(bytes: Uint8Array, isLast: boolean): void {
+    const { state, push } = this.#ports;
+    this.#feed?.add(bytes, isLast);
+    if (this.#direct === undefined) return;
+    const { transfer, isFirst } = this.#direct;
+    this.#direct.isFirst = false;
+    try {
+      restoreChunk(state, bytes, { isFirst, isLast });
+    } catch (cause) {
+      this.#direct = undefined;
+      return this.#fail(transfer, cause);
+    }
+    if (bytes.length > 0) push({ type: 'consumed', transfer, bytes: bytes.length });
+    if (isLast) this.#succeed(transfer);
+  }
+
+  /** The transfer is given up, and another one follows. */
+  abort(): void {
+    if (this.#endWait !== undefined) this.#ports.report(gmsError('GMS_READER_BUSY'));
+    this.stop();
+  }
+
+  stop(): void {
+    this.#feed?.abort();
+    this.#endWait?.();
+    this.#feed = undefined;
+    this.#direct = undefined;
+  }
+
+  // Messages from before an exclusion must not be applied to the new state.
+  #readersDone(): Promise<void> {
+    return new Promise((resolve) => {
+      const done = (): void => {
+        this.#endWait = undefined;
+        resolve();
+      };
+      const cancel = this.#ports.listeners.whenRead(done);
+      this.#endWait = () => {
+        cancel();
+        done();
+      };
+    });
+  }
+
+  #succeed(transfer: number): void {
+    this.#ports.push({ type: 'restored', transfer, isOk: true, reason: '' });
+  }
+
+  #fail(transfer: number, cause: unknown): void {
+    this.lastCause = cause;
+    this.#ports.push({ type: 'restored', transfer, isOk: false, reason: causeText(cause) });
+  }
+}
+
+async function restoreFrom(state: StateTransfer, chunks: Feed): Promise<void> {
+  if (state.restoreChunk === undefined) return state.restore(chunks);
+  let count = 0;
+  for await (const bytes of chunks) restoreChunk(state, bytes, { isFirst: count++ === 0, isLast: false });
+  restoreChunk(state, nothing, { isFirst: count === 0, isLast: true });
+}
+
+function restoreChunk(
+  state: StateTransfer | undefined,
+  bytes: Uint8Array,
+  position: { isFirst: boolean; isLast: boolean },
+): void {
+  callNow('restoreChunk', () => state?.restoreChunk?.(bytes, position));
 }
 
 /** The chunks of one state, as they arrive. The donor sends more when the application has read some. */
@@ -156,6 +276,7 @@ class Feed implements AsyncIterable<Uint8Array> {
   #isComplete = false;
   #wakeUp: () => void = () => {};
   #onEnd: (() => void) | undefined;
+  #onAbort: () => void = () => {};
 
   constructor(consumed: (bytes: number) => void) {
     this.#consumed = consumed;
@@ -171,6 +292,7 @@ class Feed implements AsyncIterable<Uint8Array> {
 
   abort(): void {
     this.isAborted = true;
+    this.#onAbort();
     this.#wakeUp();
   }
 
@@ -179,6 +301,15 @@ class Feed implements AsyncIterable<Uint8Array> {
     this.#onEnd = onEnd;
     for (const bytes of this.#chunks.splice(0)) this.#consumed(bytes.length);
     if (this.#isComplete) onEnd();
+  }
+
+  /** Like `skip`. Resolves at the end of the state, or when the transfer is given up. */
+  skipRest(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onAbort = resolve;
+      if (this.isAborted) resolve();
+      else this.skip(resolve);
+    });
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void, void> {

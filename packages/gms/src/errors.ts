@@ -56,6 +56,12 @@ export const gmsError = defineErrors({
     message: 'The state of the group could not be restored: $reason',
     hint: 'The group continues without this member. Its version may not understand the state of the others.',
   },
+  GMS_READER_BUSY: {
+    kind: 'failure',
+    message: 'A transfer of the state must wait, because a reader of messages() or events() has not caught up.',
+    hint: 'The state must fit one position in the messages. End readers that you do not use, or use on("message") only.',
+  },
+  GMS_BUG: { kind: 'violated', message: 'This member has stopped because of a bug in grp: $reason.' },
   GMS_CLOSED: { kind: 'unreachable', message: 'This member has left or was closed.', hint: 'Create a new one.' },
   GMS_EVENT_UNKNOWN: {
     kind: 'usage',

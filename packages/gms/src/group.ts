@@ -1,45 +1,59 @@
 import {
   causeText,
   drive,
-  Events,
-  silentLogger,
   systemClock,
   systemRandom,
   type Address,
   type Cancel,
   type Codec,
   type Driver,
+  type GrpError,
   type IterateOptions,
   type Logger,
   type NodeId,
 } from '@grp/core';
+import {
+  callbackError,
+  callNow,
+  checkOptions,
+  checkValue,
+  Ending,
+  guarded,
+  guardedLogger,
+  is,
+  reporterOf,
+  waitChecks,
+  type Report,
+} from '@grp/core/edge';
 import { freeBytes } from '@grp/core/wire';
 import type {
   BatchOptions,
   DeliveredBatch,
   DeliveredMark,
   Delivery,
-  GroupEvents,
+  GroupEvent,
   GroupHandle,
   GroupMember,
   GroupOptions,
   GroupPorts,
   GroupStatus,
   JoinOptions,
-  Links,
   MulticastOptions,
   OpenedGroup,
   Receipt,
   TypedGroupOptions,
   View,
 } from './api.ts';
-import { capturing, restoring } from './application-state.ts';
+import { Captures, Restores } from './application-state.ts';
+import { addressesCheck, joinChecks, optionChecks, portChecks } from './checks.ts';
 import { gmsConfig, type GmsConfig } from './config.ts';
-import type { Effect, Input } from './state.ts';
+import type { Effect, Input, JoinFailure } from './state.ts';
 import { gmsError } from './errors.ts';
+import { Listeners } from './listeners.ts';
 import { GroupMachine } from './machine.ts';
 import { decode, eachPayload, encode, frameBytesMin } from './messages.ts';
-import { Joining, Receipts } from './promises.ts';
+import { Outbox } from './outbox.ts';
+import { failureOf, Joining, Receipts } from './promises.ts';
 import type { Batch } from './log.ts';
 
 /**
@@ -51,11 +65,12 @@ import type { Batch } from './log.ts';
  * await group.join(['127.0.0.1:7947']);
  * await group.multicast(new TextEncoder().encode('hello'));
  */
-export function createGroup(ports: GroupPorts, options?: GroupOptions): GroupHandle;
+export function createGroup(ports: GroupPorts, options?: GroupOptions): OpenedGroup;
 /** With a codec, messages are values: `createGroup<Item>(ports, { codec: jsonCodec })`. */
-export function createGroup<Message>(ports: GroupPorts, options: TypedGroupOptions): GroupHandle<Message>;
-export function createGroup(ports: GroupPorts, options: GroupOptions & Partial<TypedGroupOptions> = {}): GroupHandle {
-  return groupOf(ports, options, () => Promise.resolve());
+export function createGroup<Message>(ports: GroupPorts, options: TypedGroupOptions): OpenedGroup<Message>;
+export function createGroup(ports: GroupPorts, options: GroupOptions & Partial<TypedGroupOptions> = {}): OpenedGroup {
+  const checked = checkOptions('createGroup', ports, portChecks);
+  return groupOf(checked, checkOptions('createGroup', options, optionChecks), () => Promise.resolve());
 }
 
 /** `release` is called after this member has left or was closed. It closes the member's own socket. */
@@ -67,27 +82,30 @@ export function groupOf<Message>(
   return new GroupNode(ports, options, release) as OpenedGroup<Message>;
 }
 
-/** For groups whose messages are bytes. */
-const bytesCodec: Codec = { encode: (message) => message as Uint8Array, decode: (bytes) => bytes };
+const bytesCheck = { ...is.bytes, wanted: 'a Uint8Array or Buffer, because the group has no codec' };
+const countCheck = is.number({ min: -Infinity, max: Infinity });
 
 const leftOut = 'it was left out of the group meanwhile';
 
 class GroupNode implements OpenedGroup<unknown> {
   readonly self: GroupMember;
+  readonly #ending = new Ending();
+  readonly closed = this.#ending.closed;
+  readonly #report: Report;
   readonly #config: GmsConfig;
   readonly #ports: GroupPorts;
-  readonly #codec: Codec;
+  /** Undefined: messages are bytes. */
+  readonly #codec: Codec | undefined;
   readonly #logger: Logger;
   readonly #machine: GroupMachine;
   readonly #driver: Driver<Input>;
   readonly #outbox: Outbox;
   readonly #receipts: Receipts;
-  readonly #captures: ReturnType<typeof capturing>;
-  readonly #restores: ReturnType<typeof restoring>;
+  readonly #captures: Captures;
+  readonly #restores: Restores;
   readonly #joining: Joining;
   readonly #release: () => Promise<void>;
-  readonly #events: GroupListeners;
-  readonly #batches: Events<DeliveredBatch>;
+  readonly #listeners: Listeners;
   readonly #cancels: Cancel[] = [];
   /** Frames that the application may read after their delivery. */
   readonly #kept = new WeakSet<Uint8Array>();
@@ -97,18 +115,21 @@ class GroupNode implements OpenedGroup<unknown> {
   /** Why this member is no longer in the view. Callers that wait for a delivery get it as the reason. */
   #whyOut = leftOut;
   #isClosed = false;
+  /** Why this member leaves although the program has not asked for it. */
+  #failure: GrpError | undefined;
   #view: View | undefined;
   #hasFannedOut = false;
   #crash: { sends: number; readonly perform: () => void } | undefined;
 
   constructor(ports: GroupPorts, options: GroupOptions & Partial<TypedGroupOptions>, release: () => Promise<void>) {
     this.#release = release;
-    const { links, clock = systemClock(), random = systemRandom(), logger = silentLogger } = ports;
+    const { links, clock = systemClock(), random = systemRandom() } = ports;
+    const logger = guardedLogger(ports.logger);
     const { name = links.self, group = 'default', delivery = 'agreed', quorum = 'majority', state } = options;
     const id = (options.id ?? `${name}#${Math.round(clock.wallMs())}`) as NodeId;
     this.self = { id, name, address: links.self };
     this.#ports = ports;
-    this.#codec = options.codec ?? bytesCodec;
+    this.#codec = options.codec;
     this.#logger = logger;
     this.#config = gmsConfig.resolve(options.config);
     const { self } = this;
@@ -125,17 +146,17 @@ class GroupNode implements OpenedGroup<unknown> {
     });
     this.#machine = machine;
     const push = (input: Input): void => void this.#driver.push(input);
-    const onListenerError = (cause: unknown): void => this.#fault('gms.listener-failed', cause);
-    this.#events = listenersOf(onListenerError);
-    this.#batches = new Events(onListenerError);
+    this.#report = reporterOf({ onError: options.onError });
+    const report = reporterOf({ onError: options.onError, logger }, 'gms.listener-failed');
+    this.#listeners = new Listeners(report);
     this.#outbox = new Outbox({
       links,
       bytesMax: config.outboxBytesMax,
       onOverflow: (peer) => push({ type: 'reset', peer }),
     });
     this.#receipts = new Receipts(clock);
-    this.#captures = capturing(state, push);
-    this.#restores = restoring(state, push);
+    this.#captures = new Captures({ state, push, report, listeners: this.#listeners });
+    this.#restores = new Restores({ state, push, report, listeners: this.#listeners });
     this.#joining = new Joining({ clock, config, push, resolve: ports.resolve, view: () => this.#view });
     this.#driver = drive<Input, Effect>({
       machine: {
@@ -178,17 +199,21 @@ class GroupNode implements OpenedGroup<unknown> {
   }
 
   learn(addresses: readonly string[]): void {
-    if (!this.#isClosed) this.#driver.push({ type: 'contacts', addresses: addresses as readonly Address[] });
+    checkValue('group.learn', 'addresses', addresses, addressesCheck);
+    this.#driver.push({ type: 'contacts', addresses: [...addresses] as Address[] });
   }
 
-  async join(seeds: readonly string[] = [], options: JoinOptions = {}): Promise<View> {
+  async join(seeds: readonly string[] = [], given: JoinOptions = {}): Promise<View> {
     if (this.#isClosed || this.#machine.status === 'left') throw gmsError('GMS_CLOSED');
+    checkValue('group.join', 'seeds', seeds, addressesCheck);
+    const options = checkOptions('group.join', given, joinChecks);
     options.signal?.throwIfAborted();
-    return this.#joining.join(seeds, options);
+    return this.#joining.join([...seeds], options);
   }
 
-  async multicast(message: unknown, options: MulticastOptions = {}): Promise<Receipt> {
-    options.signal?.throwIfAborted();
+  async multicast(message: unknown, given?: MulticastOptions): Promise<Receipt> {
+    const options = given === undefined ? undefined : checkOptions('group.multicast', given, waitChecks);
+    options?.signal?.throwIfAborted();
     if (this.#receipts.count >= this.#config.pendingMax)
       throw gmsError('GMS_BUSY', { context: { what: 'multicasts' } });
     const number = this.#append(message);
@@ -200,28 +225,31 @@ class GroupNode implements OpenedGroup<unknown> {
     return this.#append(message) !== undefined;
   }
 
-  on<Name extends keyof GroupEvents>(event: Name, listener: (value: GroupEvents<unknown>[Name]) => void): Cancel {
-    if (!Object.hasOwn(this.#events, event)) throw gmsError('GMS_EVENT_UNKNOWN', { context: { event } });
-    return this.#events[event].on(listener);
+  on(first: unknown, second?: unknown): Cancel {
+    return this.#listeners.on(first, second);
   }
 
-  onBatch(listener: (batch: DeliveredBatch) => void, { isReadOnce = false }: BatchOptions = {}): Cancel {
-    return this.#batches.on((batch) => {
+  onBatch(listener: (batch: DeliveredBatch) => void, options: BatchOptions = {}): Cancel {
+    checkValue('group.onBatch', 'the listener', listener, is.function);
+    const { isReadOnce = false } = checkOptions('group.onBatch', options, { isReadOnce: is.boolean });
+    return this.#listeners.batches.on((batch) => {
       if (!isReadOnce) this.#mayReadLater = true;
-      listener(batch);
+      return listener(batch);
     });
   }
 
   messages(options?: IterateOptions): AsyncIterableIterator<Delivery<unknown>> {
-    return readMessages(this.#events.message, options);
+    return this.#listeners.messages(options);
+  }
+
+  events(options?: IterateOptions): AsyncIterableIterator<GroupEvent<unknown>> {
+    return this.#listeners.events(options);
   }
 
   async leave(options: MulticastOptions = {}): Promise<void> {
-    if (this.#isClosed) return;
-    await this.#joining.leave({ timeoutMs: this.#config.leaveTimeoutMs, ...options });
-    this.#receipts.rejectAll(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: 'this member has left' } }));
-    this.#driver.stop(); // its timers would keep the process alive
-    await this.#release();
+    const { timeoutMs = this.#config.leaveTimeoutMs, ...rest } = checkOptions('group.leave', options, waitChecks);
+    if (!this.#ending.isBegun) await this.#joining.leave({ timeoutMs, ...rest });
+    await this.#end('this member has left');
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -230,16 +258,8 @@ class GroupNode implements OpenedGroup<unknown> {
   }
 
   close(): Promise<void> {
-    if (this.#isClosed) return Promise.resolve();
     this.#isClosed = true;
-    this.#driver.stop();
-    for (const cancel of this.#cancels) cancel();
-    this.#restores.abort();
-    this.#joining.failAll(gmsError('GMS_CLOSED'));
-    this.#receipts.rejectAll(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: 'this member was closed' } }));
-    for (const events of Object.values(this.#events)) events.close();
-    this.#batches.close();
-    return this.#release();
+    return this.#end('this member was closed');
   }
 
   figures(): ReturnType<GroupHandle['figures']> {
@@ -247,8 +267,24 @@ class GroupNode implements OpenedGroup<unknown> {
   }
 
   crashAfterSends(count: number, crash: () => void): void {
+    checkValue('group.crashAfterSends', 'count', count, countCheck);
+    checkValue('group.crashAfterSends', 'crash', crash, is.function);
     if (count <= 0) crash();
-    else this.#crash = { sends: count, perform: crash };
+    else this.#crash = { sends: count, perform: guarded(this.#report, 'The function of crashAfterSends', crash) };
+  }
+
+  /** @param reason for multicasts that still wait */
+  #end(reason: string): Promise<void> {
+    return this.#ending.end(() => {
+      this.#driver.stop();
+      for (const cancel of this.#cancels) cancel();
+      this.#restores.stop();
+      this.#captures.stop();
+      this.#joining.failAll(gmsError('GMS_CLOSED'));
+      this.#receipts.rejectAll(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason } }));
+      this.#listeners.close();
+      return this.#release();
+    }, this.#failure);
   }
 
   #listen(push: (input: Input) => void): void {
@@ -282,13 +318,22 @@ class GroupNode implements OpenedGroup<unknown> {
 
   /** @throws GrpError as `#checkSend`, and what the codec throws */
   #append(message: unknown): number | undefined {
-    const payload = this.#codec.encode(message);
+    const payload = this.#encode(message);
     this.#checkSend(payload);
     const number = this.#machine.post(payload);
     if (this.#isFlushAsked) return number;
     this.#isFlushAsked = true;
     this.#driver.push({ type: 'flush' });
     return number;
+  }
+
+  #encode(message: unknown): Uint8Array {
+    const codec = this.#codec;
+    const payload = codec === undefined ? message : callNow('codec.encode', () => codec.encode(message));
+    if (payload instanceof Uint8Array) return payload;
+    if (codec === undefined) checkValue('group.multicast', 'the message', payload, bytesCheck);
+    else checkValue('group.multicast', 'the result of codec.encode', payload, is.bytes);
+    return payload as Uint8Array;
   }
 
   #perform(effect: Effect): void {
@@ -303,9 +348,9 @@ class GroupNode implements OpenedGroup<unknown> {
         return this.#free(effect.frames);
       case 'view':
         this.#view = effect.change.view;
-        return this.#events.view.emit(effect.change);
+        return this.#listeners.emit({ type: 'view', ...effect.change });
       case 'stable':
-        return this.#events.stable.emit({ sequence: effect.sequence });
+        return this.#listeners.emit({ type: 'stable', sequence: effect.sequence });
       case 'hint':
         return this.#ports.detector.hint(effect.member);
       case 'watch':
@@ -327,17 +372,17 @@ class GroupNode implements OpenedGroup<unknown> {
           this.#receipts.rejectAll(
             gmsError('GMS_NO_QUORUM', { hint: 'It may still be delivered when the network heals.' }),
           );
-        return this.#events.blocked.emit({ reason: effect.reason });
+        return this.#listeners.emit({ type: 'blocked', reason: effect.reason });
       case 'unblocked':
-        return this.#view && this.#events.unblocked.emit({ view: this.#view });
+        return this.#view && this.#listeners.emit({ type: 'unblocked', view: this.#view });
       case 'excluded':
-        return this.#events.excluded.emit({ view: effect.view });
+        return this.#listeners.emit({ type: 'excluded', view: effect.view });
       case 'yielded': {
         const { view, to } = effect;
         const hint = 'another group of this name continues, with its own state';
         this.#logger.log('warn', 'gms.yielded', { view, to, hint });
         this.#whyOut = 'its group gave way to another one of the same name';
-        return this.#events.yielded.emit({ view, to });
+        return this.#listeners.emit({ type: 'yielded', view, to });
       }
       case 'covered': {
         const context = { reason: this.#whyOut };
@@ -345,9 +390,15 @@ class GroupNode implements OpenedGroup<unknown> {
         return this.#receipts.covered(effect.next, gmsError('GMS_OUTCOME_UNKNOWN', { context }));
       }
       case 'joined':
+        return this.#joining.onJoined();
       case 'join-failed':
+        return this.#onJoinFailed(effect.failure);
       case 'left':
-        return this.#joining.onEffect(effect);
+        // After the other effects of this step, which may tell the others.
+        void Promise.resolve()
+          .then(() => this.#end('this member has left'))
+          .catch(() => {}); // `closed` has the error
+        return this.#joining.failAll(gmsError('GMS_CLOSED'));
       case 'capture':
         return this.#captures.capture(effect.donation);
       case 'draw':
@@ -355,6 +406,9 @@ class GroupNode implements OpenedGroup<unknown> {
       case 'end-capture':
         return this.#captures.end(effect.donation);
       case 'restore':
+        // The state waits for the readers, and one of them may wait for its multicast.
+        if (!this.#listeners.areReadersDone)
+          this.#receipts.rejectAll(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: this.#whyOut } }));
         return this.#restores.begin(effect.transfer);
       case 'restore-chunk':
         return this.#restores.chunk(effect.bytes, effect.isLast);
@@ -363,6 +417,12 @@ class GroupNode implements OpenedGroup<unknown> {
       default:
         return;
     }
+  }
+
+  #onJoinFailed(failure: JoinFailure): void {
+    const error = failureOf(failure, this.#restores.lastCause);
+    if (failure.kind === 'state') this.#failure = error;
+    if (!this.#joining.failJoin(error)) this.#report(error); // after an exclusion, no call waits
   }
 
   #fanOut(to: readonly Address[], bytes: Uint8Array): void {
@@ -390,23 +450,25 @@ class GroupNode implements OpenedGroup<unknown> {
         sequence += count;
       }
     }
-    const isHeard = this.#events.message.listenerCount > 0;
+    const isHeard = this.#listeners.wantsMessages;
     this.#mayReadLater = isHeard;
-    if (this.#batches.listenerCount > 0) this.#batches.emit(deliveredBatch(batch));
+    const { batches } = this.#listeners;
+    if (batches.listenerCount > 0) batches.emit(deliveredBatch(batch));
     if (this.#mayReadLater) this.#kept.add(batch.message.frame);
     if (isHeard) eachDelivery(batch, (delivery) => this.#emitMessage(delivery));
   }
 
-  #emitMessage(delivery: Delivery): void {
-    let payload: unknown;
+  #emitMessage({ sequence, view, sender, payload: bytes }: Delivery): void {
+    const codec = this.#codec;
+    let payload: unknown = bytes;
     try {
-      payload = this.#codec.decode(delivery.payload);
+      if (codec !== undefined) payload = callNow('codec.decode', () => codec.decode(bytes));
     } catch (cause) {
-      const { sequence, sender } = delivery;
       this.#logger.log('warn', 'gms.undecoded', { sequence, sender, reason: causeText(cause) });
+      this.#report(callbackError(`Decoding message ${sequence} of ${sender}`, cause));
       return this.#machine.noteDropped('undecoded');
     }
-    this.#events.message.emit({ ...delivery, payload });
+    this.#listeners.emit({ type: 'message', sequence, view, sender, payload });
   }
 
   /** With messages of 1 KB, half of the processor time goes into garbage collections if they have to free the frames. */
@@ -415,13 +477,12 @@ class GroupNode implements OpenedGroup<unknown> {
     for (const frame of frames) if (!this.#kept.has(frame)) freeBytes(frame);
   }
 
-  #fault(event: string, cause: unknown): void {
-    this.#logger.log('error', event, { reason: causeText(cause) });
-  }
-
   // A bug. A member with an invalid state must not send anything.
   #onFatal(cause: unknown): void {
-    this.#fault('gms.fatal', cause);
+    const reason = causeText(cause);
+    this.#logger.log('error', 'gms.fatal', { reason });
+    this.#failure = gmsError('GMS_BUG', { context: { reason }, cause });
+    this.#report(this.#failure);
     void this.close();
   }
 }
@@ -455,108 +516,5 @@ function eachMessage({ first, message, segments, table }: Batch, visit: Paramete
   for (const segment of segments) {
     const sender = members[segment.rank]?.id ?? ('' as NodeId);
     eachPayload(frame, segment, (start, end) => visit(sequence++, sender, frame, start, end));
-  }
-}
-
-/** One list of listeners for each event of a group. Messages are bytes, or values if the group has a codec. */
-type GroupListeners = { readonly [Name in keyof GroupEvents]: Events<GroupEvents<unknown>[Name]> };
-
-function listenersOf(onListenerError: (cause: unknown) => void): GroupListeners {
-  return {
-    view: new Events<GroupEvents['view']>(onListenerError),
-    message: new Events<GroupEvents<unknown>['message']>(onListenerError),
-    stable: new Events<GroupEvents['stable']>(onListenerError),
-    blocked: new Events<GroupEvents['blocked']>(onListenerError),
-    unblocked: new Events<GroupEvents['unblocked']>(onListenerError),
-    excluded: new Events<GroupEvents['excluded']>(onListenerError),
-    yielded: new Events<GroupEvents['yielded']>(onListenerError),
-  };
-}
-
-/** Messages from now on, in order. A reader that has missed one gets an error instead of the next one. */
-function readMessages(
-  messages: Events<Delivery<unknown>>,
-  options: IterateOptions = {},
-): AsyncIterableIterator<Delivery<unknown>> {
-  let behind = 0;
-  const onDropped = (count: number): void => {
-    behind += count;
-    options.onDropped?.(count);
-  };
-  const deliveries = messages.iterate({ ...options, onDropped });
-  return (async function* read(): AsyncGenerator<Delivery<unknown>, void, void> {
-    for await (const delivery of deliveries) {
-      if (behind > 0) throw gmsError('GMS_READER_BEHIND', { context: { count: behind } });
-      yield delivery;
-    }
-  })();
-}
-
-interface Box {
-  readonly waiting: Uint8Array[];
-  bytes: number;
-}
-
-interface OutboxOptions {
-  readonly links: Links;
-  /** The most bytes that may wait for one peer. */
-  readonly bytesMax: number;
-  /** Called when too many bytes waited for a peer. All its messages were dropped, as if the links had a new session. */
-  readonly onOverflow: (peer: Address) => void;
-}
-
-/**
- * Messages for which the links have no room yet, in order, for each peer. They share memory with the log, and flow
- * control limits them. The limit here is for a peer that accepts no messages at all.
- */
-class Outbox {
-  readonly #options: OutboxOptions;
-  readonly #boxes = new Map<Address, Box>();
-
-  constructor(options: OutboxOptions) {
-    this.#options = options;
-  }
-
-  /** `isRetry`: dropped if older messages wait, because it repeats one of them. */
-  send(to: Address, bytes: Uint8Array, isRetry: boolean): void {
-    const box = this.#boxes.get(to);
-    if (box === undefined) {
-      if (!this.#options.links.send(to, bytes)) this.#boxes.set(to, { waiting: [bytes], bytes: bytes.length });
-      return;
-    }
-    if (isRetry) return;
-    box.waiting.push(bytes);
-    box.bytes += bytes.length;
-    if (box.bytes <= this.#options.bytesMax) return;
-    this.#boxes.delete(to);
-    this.#options.onOverflow(to);
-  }
-
-  /** The links have room for this peer again. */
-  drain(peer: Address): void {
-    const box = this.#boxes.get(peer);
-    if (box === undefined) return;
-    let count = 0;
-    for (const bytes of box.waiting) {
-      if (!this.#options.links.send(peer, bytes)) break;
-      box.bytes -= bytes.length;
-      count++;
-    }
-    if (count === box.waiting.length) this.#boxes.delete(peer);
-    else box.waiting.splice(0, count);
-  }
-
-  forget(peer: Address): void {
-    this.#boxes.delete(peer);
-  }
-
-  get isEmpty(): boolean {
-    return this.#boxes.size === 0;
-  }
-
-  get bytes(): number {
-    let sum = 0;
-    for (const box of this.#boxes.values()) sum += box.bytes;
-    return sum;
   }
 }

@@ -1,4 +1,5 @@
 import {
+  causeText,
   Deadlines,
   defineConfig,
   drive,
@@ -13,7 +14,10 @@ import {
   type NodeId,
   type Wake,
 } from '@grp/core';
+import { checkOptions, checkValue, is, required, warn } from '@grp/core/edge';
 import type { GroupMember, FailureDetector, Links } from './api.ts';
+import { clockCheck, idCheck } from './checks.ts';
+import { gmsError } from './errors.ts';
 
 /** The timings of a heartbeat detector. */
 export const heartbeatConfig = defineConfig(
@@ -61,7 +65,7 @@ export interface HeartbeatDetector extends FailureDetector {
  * const group = createGroup({ links: detector.links, detector }, { id, name: 'ann' });
  */
 export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDetector {
-  const { links, clock = systemClock(), config } = options;
+  const { links, clock = systemClock(), config } = checkOptions('createHeartbeatDetector', options, heartbeatChecks);
   const id = options.id as NodeId;
   const suspects = new Events<NodeId>();
   const trusts = new Events<NodeId>();
@@ -76,7 +80,7 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
       if (effect.type === 'send') links.send(effect.to, effect.isAsking ? asking : plain);
       else (effect.type === 'suspect' ? suspects : trusts).emit(effect.member);
     },
-    onFatal() {},
+    onFatal: (cause) => warn(gmsError('GMS_BUG', { context: { reason: causeText(cause) }, cause })),
   });
   links.onReceive((from, message) => {
     if (message[0] !== tag) {
@@ -111,13 +115,33 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
         return links.close();
       },
     },
-    watch: (members) => driver.push({ type: 'watch', members }),
+    watch(members) {
+      checkValue('detector.watch', 'members', members, membersCheck);
+      driver.push({ type: 'watch', members });
+    },
     onSuspect: (listener) => suspects.on(listener),
     onTrust: (listener) => trusts.on(listener),
-    hint: (member) => driver.push({ type: 'hint', member }),
+    hint(member) {
+      checkValue('detector.hint', 'the member', member, is.string);
+      driver.push({ type: 'hint', member });
+    },
     close: () => driver.stop(),
   };
 }
+
+const heartbeatChecks = {
+  links: required(is.objectWith('send', 'onReceive', 'onReset')),
+  id: required(idCheck),
+  clock: clockCheck,
+  config: is.recordOf(is.anything),
+};
+
+const membersCheck = is.listOf(
+  is.such('a member with an id and an address', (value) => {
+    const { id, address } = (value ?? {}) as Partial<GroupMember>;
+    return typeof id === 'string' && typeof address === 'string';
+  }),
+);
 
 /** The first byte of a heartbeat. The group's messages start with other bytes. */
 const tag = 0x31;

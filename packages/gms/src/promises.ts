@@ -2,7 +2,7 @@ import type { Address, Cancel, Clock, GrpError } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import type { JoinOptions, MulticastOptions, Receipt, SeedResolver, View } from './api.ts';
 import type { GmsConfig } from './config.ts';
-import type { Effect, Input, JoinFailure } from './state.ts';
+import type { Input, JoinFailure } from './state.ts';
 import { gmsError } from './errors.ts';
 
 interface Pending {
@@ -136,18 +136,20 @@ export class Joining {
     const context = { timeoutMs: ms, seeds: seeds.join(', ') };
     this.#bound(waiting.promise, signal, ms, giveUp, () => gmsError('GMS_JOIN_TIMEOUT', { context }));
     const foundWith = options.foundWith?.slice() as Address[] | undefined;
-    const founding = expect === undefined ? undefined : { expect, nodes, joinOnly, foundWith };
+    const founding =
+      expect === undefined ? undefined : { expect: countOf(expect), nodes: countOf(nodes), joinOnly, foundWith };
     const ask = (addresses: readonly Address[]): void =>
       this.#options.push({ type: 'join', seeds: addresses, founding });
     const { resolve } = this.#options;
     if (resolve === undefined || seeds.length === 0) ask(seeds as readonly Address[]);
     else
-      void resolve(seeds).then(({ addresses, failures }) => {
+      void (async () => {
+        const { addresses, failures } = await resolve(seeds);
         if (this.#join !== waiting) return;
         if (addresses.length > 0) return ask(addresses);
         const problems = failures.map(({ seed, message }) => `${seed} (${message})`).join(', ');
         giveUp(gmsError('GMS_SEEDS_INVALID', { context: { problems } }));
-      }, giveUp);
+      })().catch(giveUp);
     return waiting.promise;
   }
 
@@ -167,29 +169,24 @@ export class Joining {
     return waiting.promise;
   }
 
-  onEffect(effect: Extract<Effect, { type: 'joined' | 'join-failed' | 'left' }>): void {
-    if (effect.type === 'joined') this.#settleJoin();
-    else if (effect.type === 'join-failed') this.#failJoin(failureOf(effect.failure));
-    else {
-      this.#failJoin(gmsError('GMS_CLOSED'));
-      this.#leave?.resolve();
-    }
-  }
-
-  failAll(cause: GrpError): void {
-    this.#failJoin(cause);
-    this.#leave?.resolve();
-  }
-
-  #settleJoin(): void {
+  onJoined(): void {
     const view = this.#options.view();
     if (view !== undefined) this.#join?.resolve(view);
     this.#join = undefined;
   }
 
-  #failJoin(cause: GrpError): void {
-    this.#join?.reject(cause);
+  /** False: no call of `join` waits. */
+  failJoin(cause: GrpError): boolean {
+    const waiting = this.#join;
     this.#join = undefined;
+    waiting?.reject(cause);
+    return waiting !== undefined;
+  }
+
+  /** The member has ended. */
+  failAll(cause: GrpError): void {
+    this.failJoin(cause);
+    this.#leave?.resolve();
   }
 
   #bound(
@@ -212,7 +209,12 @@ export class Joining {
   }
 }
 
-function failureOf(failure: JoinFailure): GrpError {
-  if (failure.kind === 'state') return gmsError('GMS_STATE_REFUSED', { context: { reason: failure.reason } });
+/** @param cause what the application threw when it refused the state */
+export function failureOf(failure: JoinFailure, cause: unknown): GrpError {
+  if (failure.kind === 'state') return gmsError('GMS_STATE_REFUSED', { context: { reason: failure.reason }, cause });
   return gmsError('GMS_JOIN_REFUSED', { context: { reason: refusalTexts[failure.reason] } });
+}
+
+function countOf(given: number | string): number {
+  return Number(given);
 }

@@ -35,7 +35,7 @@ test('messages are values for members with a codec, and whoever joins gets the s
 });
 
 test('a message that the codec does not understand is dropped and counted once', async () => {
-  await using ann = await openGroup<Item>({ name: 'ann', bind, codec: jsonCodec });
+  await using ann = await openGroup<Item>({ name: 'ann', bind, codec: jsonCodec, onError() {} });
   await ann.join();
   await using other = await openGroup({ name: 'other', bind });
   await other.join([ann.self.address]);
@@ -64,4 +64,39 @@ test('a join that fails says where it looked', async () => {
     code: 'GMS_SEEDS_INVALID',
     message: expect.stringContaining('no where ('),
   });
+});
+
+test('each option of openGroup takes effect', async () => {
+  const key = new Uint8Array(32).fill(7);
+  const [logged, errors]: [string[], unknown[]] = [[], []];
+  const common = { bind, group: 'blue', delivery: 'safe', quorum: 'none' } as const;
+  await using ann = await openGroup({
+    ...common,
+    name: 'ann',
+    id: 'first',
+    keys: [Buffer.from(key).toString('base64')],
+    config: { payloadBytesMax: 3 },
+    logger: { log: (_, event) => void logged.push(event) },
+    onError: (error) => void errors.push(error.cause),
+  });
+  ann.on('view', () => Promise.reject(7));
+  await ann.join();
+  expect(ann.self).toMatchObject({ name: 'ann', id: 'first' });
+  expect(() => ann.post(new Uint8Array(4))).toThrow('at most 3');
+  const joinWith = async (options: object, timeoutMs = 10_000): Promise<unknown> => {
+    const other = await openGroup({ ...common, keys: [key], ...options });
+    const joining = other.join([ann.self.address], { timeoutMs }).finally(() => other.close());
+    return joining.then(({ members }) => members.length).catch((error: { code: string }) => error.code);
+  };
+  expect(await joinWith({ group: 'red' })).toBe('GMS_JOIN_REFUSED');
+  expect(await joinWith({ delivery: 'agreed' })).toBe('GMS_JOIN_REFUSED');
+  expect(await joinWith({ keys: undefined }, 100)).toBe('GMS_JOIN_TIMEOUT');
+  expect(await joinWith({ allow: [] }, 100)).toBe('GMS_JOIN_TIMEOUT');
+  expect(await joinWith({})).toBe(2);
+  await expect.poll(() => ann.view?.members.length, { timeout: 10_000 }).toBe(1); // no majority is needed
+  expect([logged.includes('gms.view'), errors[0]]).toEqual([true, 7]);
+  await using far = await openGroup({ bind, advertise: '127.0.0.2:7' });
+  expect(far.self.address).toBe('127.0.0.2:7');
+  await expect(openGroup({ bind, signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
+  await expect(openGroup({ bind, key } as never)).rejects.toThrow('did you mean keys?');
 });

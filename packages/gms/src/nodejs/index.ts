@@ -1,6 +1,9 @@
-import { loggerOf, systemClock } from '@grp/core';
+import { systemClock } from '@grp/core';
+import { guardedLogger, is, secret } from '@grp/core/edge';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
 import { resolveSeeds } from '@grp/transport-udp';
+import { checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
+import { memberChecks } from '../checks.ts';
 import { groupOf } from '../group.ts';
 import { createHeartbeatDetector } from '../heartbeat.ts';
 import type { GroupOptions, OpenedGroup, TypedGroupOptions } from '../api.ts';
@@ -31,20 +34,22 @@ export async function openGroup(options: OpenGroupOptions): Promise<OpenedGroup>
 /** With a codec, messages are values. */
 export async function openGroup<Message>(options: OpenTypedGroupOptions): Promise<OpenedGroup<Message>>;
 export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGroupOptions>): Promise<OpenedGroup> {
-  const { name, group, delivery, quorum, state, hasUniqueNames, config, codec, id: givenId, ...given } = options;
-  const { clock = systemClock() } = given;
+  const checks = { ...memberChecks, keys: keysCheck, oldHandshake: secret(is.anything) };
+  const checked = checkOpenOptions('openGroup', options, checks);
+  const { name, group, delivery, quorum, state, hasUniqueNames, config, codec, id: givenId, ...given } = checked;
+  const { clock = systemClock(), onError } = given;
   const own = await openLinks({ ...given, streams: true });
   const id = givenId ?? `${name ?? own.self}#${Math.round(clock.wallMs())}`;
   const detector = createHeartbeatDetector({ links: own, id, clock });
   const defer = (callback: () => void): void => void setImmediate(callback);
   const resolve = (seeds: readonly string[]) => resolveSeeds(seeds, { defaultPort });
-  const ports = { links: detector.links, detector, clock, defer, resolve, logger: loggerOf(given.logger) };
+  const ports = { links: detector.links, detector, clock, defer, resolve, logger: guardedLogger(given.logger) };
   const release = async (): Promise<void> => {
     detector.close();
     await own.close();
   };
   try {
-    const who = { name, id, group, delivery, quorum, state, hasUniqueNames, config };
+    const who = { name, id, group, delivery, quorum, state, hasUniqueNames, config, onError };
     return groupOf(ports, codec === undefined ? who : { ...who, codec }, release);
   } catch (cause) {
     await release();

@@ -1,4 +1,5 @@
 import { GrpError, type NodeId } from '@grp/core';
+import { checkOptions, checkValue, guarded, is, warn } from '@grp/core/edge';
 import {
   ClusterAdapterWithHeartbeat,
   MessageType,
@@ -29,7 +30,9 @@ export function gmsAdapter(
   group: Group,
   options: GmsAdapterOptions = {},
 ): (namespace: { readonly name: string }) => Adapter {
-  const { onError = (error: Error) => process.emitWarning(error) } = options;
+  checkValue('gmsAdapter', 'the group', group, is.objectWith('on', 'post'));
+  const checked = checkOptions('gmsAdapter', options, { onError: is.function });
+  const onError = guarded(warn, 'onError', checked.onError ?? ((error: Error) => process.emitWarning(error)));
   const adapters = new Set<GmsAdapter>();
   const joiner = new Joiner();
   const report = (cause: unknown): void => onError(cause instanceof Error ? cause : new Error(String(cause)));

@@ -1,0 +1,58 @@
+// What a program may pass to a member.
+import { is, openChecks, required, secret, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
+import type { GroupPorts, JoinOptions, TypedGroupOptions } from './api.ts';
+
+/** Other members drop messages with an id or a name of more than 512 characters. An id is a name with the time. */
+function textCheck(max: number): Check {
+  return is.such(
+    `a string of 1 to ${max} characters`,
+    (value) => is.name.holds(value) && (value as string).length <= max,
+  );
+}
+
+export const idCheck: Check = textCheck(510);
+export const codecCheck: Check = is.objectWith('encode', 'decode');
+export const addressesCheck: Check = is.listOf(is.string);
+export const clockCheck: Check = is.objectWith('now', 'wakeAt');
+
+export const memberChecks: OptionChecks<Omit<TypedGroupOptions, 'onError'>> = {
+  name: textCheck(496),
+  id: idCheck,
+  group: is.string,
+  delivery: is.oneOf('agreed', 'safe'),
+  quorum: is.oneOf('majority', 'none'),
+  state: is.either(is.objectWith('capture', 'restore'), is.objectWith('capture', 'restoreChunk')),
+  hasUniqueNames: is.boolean,
+  config: is.recordOf(is.anything),
+  codec: codecCheck,
+};
+
+export const optionChecks: OptionChecks<TypedGroupOptions & { readonly keys?: never }> = {
+  ...memberChecks,
+  onError: openChecks.onError,
+  keys: secret(is.such('left out (encrypt the links, or use openGroup)', () => false)),
+};
+
+export const portChecks: OptionChecks<GroupPorts> = {
+  links: required(is.objectWith('send', 'onReceive', 'onReset', 'onTrouble', 'onWritable')),
+  detector: required(is.objectWith('onSuspect', 'onTrust', 'hint')),
+  clock: clockCheck,
+  random: is.objectWith('fork'),
+  logger: openChecks.logger,
+  defer: is.function,
+  resolve: is.function,
+};
+
+/** Also as digits, as from an environment variable. */
+const countCheck = is.such(
+  'a whole number',
+  (value) => is.whole().holds(value) || (typeof value === 'string' && /^\d+$/.test(value)),
+);
+
+export const joinChecks: OptionChecks<JoinOptions> = {
+  ...waitChecks,
+  expect: countCheck,
+  nodes: countCheck,
+  joinOnly: is.boolean,
+  foundWith: addressesCheck,
+};
