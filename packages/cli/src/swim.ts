@@ -91,7 +91,7 @@ export const swimCommands = {
   'swim:keys': SwimKeys,
   'swim:members': command(GrpCommand, {
     summary: swimApi.members.summary,
-    description: `Status: alive, suspect, down (failed) or left. The lists of two nodes can differ for a moment.
+    description: `Status: alive, suspect, down (failed) or left. An ID is the name and the start time, in ms since 1970. The lists of two nodes can differ for a moment.
 With --watch, the list is updated. Without a terminal or with --json, each change is one line of JSON.`,
     examples: {
       'The list of the first local node': 'grp swim members',
@@ -116,7 +116,7 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
         );
         return { ...list, members };
       };
-      const draw = (list: MembersDocument): string => membersText(list, this.terminal);
+      const draw = (list: MembersDocument): string => membersText(list, this.terminal, { showsIds: true });
       // Round trips change all the time, so they do not count as a change.
       const key = ({ members }: MembersDocument) =>
         JSON.stringify(members.map((member) => ({ ...member, rttMs: null })));

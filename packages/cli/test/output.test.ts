@@ -127,6 +127,7 @@ test('a list counts its members and marks the node that was asked', () => {
   });
   const list = { self: 'n1#1', members: [member('n1', 'alive'), member('n2', 'down')] } as unknown as MembersDocument;
   const text = membersText(list, terminalOf(plain));
+  expect(membersText(list, terminalOf(plain), { showsIds: true })).toContain(list.self);
   expect(text).toContain('n1 *');
   expect(text).toContain('1 alive, 1 down');
 });

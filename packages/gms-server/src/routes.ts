@@ -1,4 +1,4 @@
-import { anySignal } from '@grp/core/compat';
+import { GrpError } from '@grp/core';
 import type { Delivery, Group, GroupHandle, GroupMember, Receipt, View, Worker } from '@grp/gms';
 import {
   asDocument,
@@ -98,17 +98,40 @@ export interface GmsRouteOptions {
 /** Undelivered messages at the same time: enough to fill the batches, but too few to fill the group's queue. */
 const outstandingMax = 256;
 
+interface Multicasts {
+  readonly payload: Uint8Array;
+  readonly count: number;
+  readonly signal: AbortSignal;
+  readonly timeoutMs: number;
+}
+
 /** Multicasts the same payload `count` times, and resolves when the last one has been delivered here. */
-async function multicastMany(group: Group, payload: Uint8Array, count: number, signal: AbortSignal) {
+async function multicastMany(group: Group, { payload, count, signal, timeoutMs }: Multicasts) {
+  const endsAt = performance.now() + timeoutMs;
   let first: Receipt | undefined;
   let last: Receipt | undefined;
   for (let sent = 0; sent < count; sent += outstandingMax) {
     const size = Math.min(outstandingMax, count - sent);
-    const receipts = await Promise.all(Array.from({ length: size }, () => group.multicast(payload, { signal })));
+    // They are delivered in order, so only the last one needs a timer.
+    const wait = { signal, timeoutMs: sent === 0 ? timeoutMs : Math.max(0, Math.ceil(endsAt - performance.now())) };
+    const batch = Array.from({ length: size }, (_, index) => group.multicast(payload, index === size - 1 ? wait : {}));
+    const receipts = await Promise.all(batch).catch((cause: unknown) => {
+      throw count === 1 ? cause : partFailure(cause, { sent, count, timeoutMs });
+    });
     first ??= receipts[0];
     last = receipts.at(-1);
   }
   return { first: first as Receipt, last: last as Receipt };
+}
+
+/** The error of one message would say "Nothing was sent", although others were. */
+function partFailure(cause: unknown, context: Readonly<Record<'sent' | 'count' | 'timeoutMs', number>>): unknown {
+  if (!(cause instanceof GrpError) || cause.kind === 'usage') return cause;
+  const { code, kind } = cause;
+  const { sent, count, timeoutMs } = context;
+  const message = code === 'GMS_TIMEOUT' ? `Not all messages were delivered within ${timeoutMs} ms.` : cause.message;
+  const hint = `At least ${sent} of the ${count} messages were delivered, and more may follow. To see the group: grp gms view`;
+  return new GrpError({ code, kind, message, hint, context, cause });
 }
 
 /** `/v1/gms/…`, except `tail`, which is a stream. */
@@ -129,8 +152,8 @@ export const gmsApi = {
     bodyBytesMax: 8 * 1_048_576,
     answer: async ({ facts, multicastTimeoutMs }: GmsRouteOptions, input, { signal }) => {
       const { count = 1, timeoutMs = multicastTimeoutMs } = input;
-      const limit = anySignal([signal, AbortSignal.timeout(timeoutMs)]);
-      const { first, last } = await multicastMany(facts.group, payloadBytes(input), count, limit);
+      const multicasts = { payload: payloadBytes(input), count, signal, timeoutMs };
+      const { first, last } = await multicastMany(facts.group, multicasts);
       return asDocument('gms.mcast', { sender: facts.group.self.id, count, ...last, first });
     },
   }),

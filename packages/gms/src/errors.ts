@@ -9,7 +9,7 @@ export const gmsError = defineErrors({
   GMS_NOT_JOINED: {
     kind: 'unreachable',
     message: 'This member is not in the group ($status).',
-    hint: 'Call join() and wait for its promise.',
+    hint: 'Nothing was sent. Wait until it has joined. If that takes long, check that it can reach the leader of the group.',
   },
   GMS_NO_QUORUM: {
     kind: 'no-quorum',
@@ -62,7 +62,11 @@ export const gmsError = defineErrors({
     hint: 'The state must fit one position in the messages. End readers that you do not use, or use on("message") only.',
   },
   GMS_BUG: { kind: 'violated', message: 'This member has stopped because of a bug in grp: $reason.' },
-  GMS_CLOSED: { kind: 'unreachable', message: 'This member has left or was closed.', hint: 'Create a new one.' },
+  GMS_CLOSED: {
+    kind: 'unreachable',
+    message: 'This member has left or was closed.',
+    hint: 'Use another member, or start a new one.',
+  },
   GMS_EVENT_UNKNOWN: {
     kind: 'usage',
     message: 'A group has no event "$event".',

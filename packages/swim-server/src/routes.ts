@@ -144,8 +144,12 @@ export const swimApi = {
   }),
 };
 
-/** A member list as a table with a line of totals. */
-export function membersText({ self, members }: MembersDocument, { table, dim, state }: Terminal): string {
+/** A member list as a table with a line of totals. An id is the name and the start time. */
+export function membersText(
+  { self, members }: MembersDocument,
+  { table, dim, state }: Terminal,
+  { showsIds = false } = {},
+): string {
   const count = (status: string): number => members.filter((member) => member.status === status).length;
   const totals = ['alive', 'suspect', 'down', 'left']
     .map((status) => [status, count(status)] as const)
@@ -156,6 +160,7 @@ export function membersText({ self, members }: MembersDocument, { table, dim, st
     { title: 'ADDRESS', text: ({ address }) => address },
     { title: 'STATUS', text: ({ status }) => status, paint: state },
     { title: 'RTT', text: ({ rttMs }) => (typeof rttMs === 'number' ? `${rttMs.toFixed(1)} ms` : ''), align: 'right' },
+    ...(showsIds ? [{ title: 'ID', text: ({ id }: { readonly id: string }) => id }] : []),
     { title: 'TAGS', text: ({ tags }) => tagsText(tags) },
   ]);
   return `${drawn}\n${dim(`${totals.join(', ')}   (* the node that was asked)`)}`;

@@ -1,0 +1,65 @@
+import { GrpError } from '@grp/core';
+import { createGroup, type GroupHandle } from '@grp/gms';
+import { expect, onTestFinished, test } from 'vitest';
+import { gmsApi } from '../src/routes.ts';
+
+/** A member without peers, whose machine runs only while `isRunning` says so. */
+function member(isRunning: (group: GroupHandle) => boolean): GroupHandle {
+  const never = () => () => {};
+  const links = { self: '127.0.0.1:1', frameBytes: 1_400, send: () => true, forget() {} };
+  const ports = {
+    links: { ...links, onReceive: never, onReset: never, onTrouble: never, onWritable: never } as never,
+    detector: { onSuspect: never, onTrust: never, hint() {} },
+    defer: (run: () => void) => queueMicrotask(() => isRunning(group) && run()),
+  };
+  const group = createGroup(ports);
+  onTestFinished(() => group.close());
+  return group;
+}
+
+async function mcast(group: GroupHandle, input: { count?: number; timeoutMs?: number }): Promise<unknown> {
+  const options = { facts: { group }, multicastTimeoutMs: 60_000 } as never;
+  const call = { signal: new AbortController().signal } as never;
+  try {
+    return await gmsApi.mcast.answer(options, { payload: 'red', ...input }, call);
+  } catch (error) {
+    return error instanceof GrpError ? error.toJSON() : error;
+  }
+}
+
+test('many messages are delivered in batches', async () => {
+  const group = member(() => true);
+  await group.join();
+  expect(await mcast(group, { count: 600 })).toMatchObject({ first: { sequence: 1 }, sequence: 600 });
+});
+
+test('a late message is a timeout, and may still be delivered', async () => {
+  const group = member(({ status }) => status !== 'joined');
+  await group.join();
+  expect(await mcast(group, { timeoutMs: 5 })).toEqual({
+    code: 'GMS_TIMEOUT',
+    message: 'No answer within 5 ms.',
+    hint: 'The message may still be delivered.',
+  });
+});
+
+test('a timeout after some messages says how many were delivered', async () => {
+  const group = member(({ delivered }) => delivered.sequence < 256);
+  await group.join();
+  expect(await mcast(group, { count: 300, timeoutMs: 50 })).toMatchObject({
+    code: 'GMS_TIMEOUT',
+    hint: expect.stringContaining('At least 256 of the 300'),
+  });
+});
+
+test('a node outside the group gives a hint that names no function', async () => {
+  expect(
+    await mcast(
+      member(() => true),
+      {},
+    ),
+  ).toMatchObject({
+    code: 'GMS_NOT_JOINED',
+    hint: expect.not.stringContaining('()'),
+  });
+});
