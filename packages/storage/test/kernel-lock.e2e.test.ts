@@ -1,9 +1,11 @@
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished, test } from 'vitest';
+import { lockFolder } from '../src/nodejs/folder-lock.ts';
 import { lockByKernel, type KernelLock } from '../src/nodejs/kernel-lock.ts';
 
 async function lockedFile(): Promise<{ folder: string; file: string }> {
@@ -61,4 +63,25 @@ test.each([
 test('a folder that is not there is named as the reason', async () => {
   const { folder } = await lockedFile();
   await expect(lockByKernel(join(folder, 'none', 'lock'))).rejects.toMatchObject({ code: 'ENOENT' });
+});
+
+test('a process that copies its own folder keeps it until it ends, and the copy is free', async () => {
+  const { folder } = await lockedFile();
+  const [data, copy] = [join(folder, 'data'), join(folder, 'copy')];
+  const copying = `
+    import { cp } from 'node:fs/promises';
+    import { lockFolder } from '${new URL('../src/nodejs/folder-lock.ts', import.meta.url).href}';
+    globalThis.release = await lockFolder(process.argv[1]);
+    await cp(process.argv[1], process.argv[2], { recursive: true });
+    console.log('copied');
+    process.stdin.resume();`;
+  const flags = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', '--input-type=module'];
+  const child = spawn(process.execPath, [...flags, '-e', copying, data, copy], { stdio: ['pipe', 'pipe', 'inherit'] });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  await once(child.stdout, 'data');
+  await expect(lockFolder(data)).rejects.toMatchObject({ code: 'DISK_LOCKED', context: { pid: child.pid } });
+  await lockFolder(copy).then((unlock) => unlock());
+  child.kill('SIGKILL');
+  await once(child, 'exit');
+  await lockFolder(data).then((unlock) => unlock());
 });

@@ -1,7 +1,7 @@
 import { createHash, randomUUID } from 'node:crypto';
-import { link, readFile, readlink, rename, rm, writeFile } from 'node:fs/promises';
+import { link, readFile, readlink, rename, rm, stat as statOf, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { defined, defineErrors, systemErrorCode, unlessMissing, type GrpError } from '@grp/core';
 import { lockByKernel } from './kernel-lock.ts';
 import { hasEnded, openLivenessSocket, removeLivenessSocket } from './liveness-socket.ts';
@@ -65,6 +65,8 @@ interface Holder {
   readonly id: string;
   /** The token of its `LivenessSocket`, if it has one. */
   readonly socket?: string;
+  /** Device and inode of the folder, which tell it from a copy that contains this record. */
+  readonly inode?: string;
 }
 
 /**
@@ -75,7 +77,7 @@ const kernelMark = 'kernel:';
 
 /**
  * Writes into the file `record` that this process holds the folder. If several processes try at once, one succeeds.
- * @param hasKernelLock this process has the kernel's lock, so a record whose writer also had it is outdated
+ * @param hasKernelLock this process has the kernel's lock, so a record whose writer also had it is usually outdated
  * @returns a function that removes the record, or the process that holds the folder
  */
 async function claimRecord(
@@ -83,7 +85,7 @@ async function claimRecord(
   hasKernelLock: boolean,
   socket: string | undefined,
 ): Promise<{ readonly release: () => Promise<void> } | { readonly holder: Partial<Holder> }> {
-  const self = await describeSelf();
+  const self = { ...(await describeSelf()), inode: await inodeOf(record) };
   const mine = signed(hasKernelLock ? { ...self, id: `${kernelMark}${self.id}` } : { ...self, ...defined({ socket }) });
   const holder = await claim(record, { lock: record, mine, hasKernelLock });
   if (holder !== undefined) return { holder };
@@ -206,7 +208,7 @@ function plainId({ id }: Partial<Holder>): string | undefined {
 /** Whether the process of a record may be running. In case of doubt, it is. */
 async function mayLive(holder: Partial<Holder>, { lock, hasKernelLock }: Claimant): Promise<boolean> {
   if (plainId(holder) === undefined) return true;
-  if (hasKernelLock && holder.id?.startsWith(kernelMark) === true) return false;
+  if (hasKernelLock && holder.id?.startsWith(kernelMark) === true) return hasLostKernelLock(holder, lock);
   if (await hasEnded(lock, holder.socket)) return false;
   const self = await describeSelf();
   if (typeof holder.pid !== 'number' || !Number.isInteger(holder.pid) || holder.pid <= 0) return true;
@@ -220,6 +222,24 @@ async function mayLive(holder: Partial<Holder>, { lock, hasKernelLock }: Claiman
   // the exit code.
   const stat = await readStat(holder.pid);
   return !stat.ended && holder.started === stat.started;
+}
+
+/**
+ * Whether the writer of a record visibly runs, although the kernel has given its lock away. A process loses that lock
+ * when it closes any descriptor of the file (fcntl(2)), as it does when it copies its own folder.
+ */
+async function hasLostKernelLock({ pid, boot, pidNamespace, started, inode }: Partial<Holder>, lock: string) {
+  const self = await describeSelf();
+  // Within one process, `lockByKernel` knows the holders. So a record of this one is that of a thread that has ended.
+  if (!Number.isInteger(pid) || pid === self.pid || inode !== (await inodeOf(lock))) return false;
+  if (self.started === '' || boot !== self.boot || pidNamespace !== self.pidNamespace) return false;
+  const stat = await readStat(pid as number);
+  return !stat.ended && stat.started === started;
+}
+
+async function inodeOf(record: string): Promise<string> {
+  const { dev, ino } = await statOf(dirname(record), { bigint: true });
+  return `${dev}:${ino}`;
 }
 
 function processExists(pid: number): boolean {
