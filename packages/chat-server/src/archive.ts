@@ -13,12 +13,14 @@ export async function* chatLines(
   parts: AsyncGenerator<BackupPart>,
   { file, ...options }: ArchiveOptions & { readonly file: string },
 ): AsyncGenerator<object> {
-  const { archiveLines, ChatMachine } = await import('@grp/chat');
+  const { archiveLines } = await import('@grp/chat');
+  const { LimitedState } = await import('@grp/host/raft');
+  const { limitedChat } = await import('./limits.ts');
   const { SessionedStateMachine } = await import('@grp/raft');
   raftFactsOf(file, await firstPart(parts));
-  const machine = new ChatMachine();
-  await new SessionedStateMachine(machine).restore(contentOf(parts));
-  yield* archiveLines(machine.view, options);
+  const chat = limitedChat();
+  await new SessionedStateMachine(new LimitedState(chat)).restore(contentOf(parts));
+  yield* archiveLines(chat.machine.view, options);
 }
 
 /** The result of an import. */

@@ -1,12 +1,19 @@
 import { defineRole } from '@grp/host';
+import type { ChatRoleOptions } from './options.ts';
 
 export { chatLines, importChat, type ImportedChat } from './archive.ts';
+export type { ChatRoleOptions } from './options.ts';
 
 /** The role chat: one of the servers of a replicated chat, for gRPC clients. */
-export const chat = defineRole({
+export const chat = defineRole<ChatRoleOptions>({
   name: 'chat',
   summary: 'A replicated chat',
+  settings: {
+    limits: async () => (await import('@grp/chat')).stateConfig,
+    config: async () => (await import('@grp/chat')).serverConfig,
+  },
+  options: {},
   port: { offset: 5, protectedBy: 'tls', isOpenedByRole: true, isInClusterFile: true },
-  replicated: { group: 'chat', offline: async () => ({ stateMachine: new (await import('@grp/chat')).ChatMachine() }) },
-  open: async (context) => (await import('./role.ts')).openChatRole(context),
+  replicated: { group: 'chat', offline: async () => (await import('./role.ts')).offlineChat() },
+  open: async (context, options) => (await import('./role.ts')).openChatRole(context, options),
 });

@@ -1,7 +1,10 @@
-import { ChatMachine, createChatServer, type ChatServer } from '@grp/chat';
-import { formatAddress } from '@grp/core';
+import { createChatServer, type ChatMachine, type ChatServer } from '@grp/chat';
+import { defined, formatAddress } from '@grp/core';
 import type { Registry, RoleContext, RoleStop, RunningRole } from '@grp/host';
-import { lifecycleOf, replicatedLog, type HostedGroup } from '@grp/host/raft';
+import type { OfflineState } from '@grp/host/internal';
+import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
+import { limitedChat } from './limits.ts';
+import type { ChatRoleOptions } from './options.ts';
 import { chatRoutes } from './routes.ts';
 
 const chatGroup = 'chat';
@@ -13,13 +16,17 @@ const graceMs = 300;
 const cacheBytesMax = 131_072;
 
 /** Connects the chat's state machine with its raft group and the gRPC port. */
-export async function openChatRole(context: RoleContext): Promise<RunningRole<undefined>> {
-  const machine = new ChatMachine();
+export async function openChatRole(context: RoleContext, own: ChatRoleOptions): Promise<RunningRole<undefined>> {
+  const parts = limitedChat();
+  const { machine } = parts;
   const leveled = { level: () => machine.view.version, raise: (level: number) => machine.raiseLevel(level) };
-  const group = context
-    .raft()
-    .open(chatGroup, machine, { clientRole: 'chat', cacheBytesMax, commandVersion: 2, leveled });
-  const server = createServer(context, machine, group);
+  const limits = new AgreedLimits(
+    context,
+    { ...parts, group: chatGroup, given: own.limits },
+    { clientRole: 'chat', cacheBytesMax, commandVersion: 2, leveled },
+  );
+  const { group } = limits;
+  const server = createServer(context, own, machine, group);
   group.on(({ type }) => {
     if (type !== 'applied') server.noteServing();
   });
@@ -33,7 +40,12 @@ export async function openChatRole(context: RoleContext): Promise<RunningRole<un
       const nobodyWaits = (): void => {};
       group.running.then(() => server.noteServing()).catch(nobodyWaits);
     },
-    stop: (how) => stop(group, server, how),
+    async stop(how) {
+      await limits.stop();
+      await stop(group, server, how);
+    },
+    notReady: () => group.notReady() ?? limits.notReady(),
+    warning: () => limits.warning(),
     reload: ({ cert, key, ca }) => server.setTls({ cert, key, ...(ca && { ca }) }),
     routes(app) {
       const resetPassword: ChatServer['resetPassword'] = (...given) => server.resetPassword(...given);
@@ -44,12 +56,18 @@ export async function openChatRole(context: RoleContext): Promise<RunningRole<un
   };
 }
 
-function createServer(context: RoleContext, machine: ChatMachine, group: HostedGroup) {
+/** The chat without a running node. */
+export function offlineChat(): OfflineState {
+  return { stateMachine: new LimitedState(limitedChat()) };
+}
+
+function createServer(context: RoleContext, own: ChatRoleOptions, machine: ChatMachine, group: HostedGroup) {
   const { options, clock, logger } = context;
   const { tls } = options;
   return createChatServer({
     bind: formatAddress(options.hostOf('chat'), options.portOf('chat')),
     machine,
+    config: defined({ textBytesMax: own.limits?.textBytesMax, ...defined(own.config ?? {}) }),
     log: replicatedLog(group, {
       clock,
       leader: () => group.leaderClientAddress(),

@@ -77,7 +77,7 @@ const texts = {
   CHAT_FULL: {
     kind: 'failure',
     message: 'The chat has reached its memory limit and accepts no more data. Nothing was lost.',
-    hint: 'Make room on the disks of the servers.',
+    hint: 'Raise chat.limits.stateBytesMax, accountsMax or roomsMax on all servers.',
   },
   CHAT_REQUEST_INVALID: {
     kind: 'usage',

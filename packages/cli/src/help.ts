@@ -202,7 +202,7 @@ const exitCodeRows: readonly (readonly [code: string, meaning: string])[] = [
 const environmentRows: readonly (readonly [name: string, meaning: string])[] = [
   ['GRP_<FLAG>', 'a value for any flag: GRP_BASE_PORT for --base-port; 1 or true for switches; commas in lists'],
   ['GRP_NODE, GRP_DIR', 'the node to ask; the folder of the local cluster'],
-  ['GRP_CONFIG', 'a YAML or JSON file with values for flags, and settings of swim under "swim:"'],
+  ['GRP_CONFIG', 'a YAML or JSON file with values for flags, and a section of settings for each role'],
   ['GRP_KEY_FILE, GRP_TOKEN_FILE', 'files with secrets'],
   ['GRP_FREE_PORTS', 'the range from which --base-port 0 and the demo take ports (default: 12000-31999)'],
   ['NO_COLOR, FORCE_COLOR', 'no colours; colours even without a terminal'],

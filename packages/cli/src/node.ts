@@ -4,13 +4,14 @@ import { Flags } from './frame/oclif.ts';
 import { exitCodes, sanitizeText } from '@grp/core';
 import { bytesText, nodeApi, timeText } from '@grp/node/api';
 import { command, GrpCommand } from './frame/base.ts';
-import { type NodeSpec, type NodeTemplate, type OwnRoleSpec, runNode, type ReadyDocument } from './run-node.ts';
+import { type NodeSpec, type NodeTemplate, runNode, type ReadyDocument } from './run-node.ts';
 import { choice, deprecated, duration, inGroup, list, share, text, toggle, whole } from './frame/flags.ts';
 import { document, statusText } from './frame/output.ts';
 import type { NodeStatusDocument, NodeClient } from './client/http-client.ts';
 import { cliError, usageError } from './frame/errors.ts';
 import { departureCommands } from './node-departure.ts';
-import { builtInRoleFlags, builtInRoleOptions, ownRoleOptions } from './roles/flags.ts';
+import { builtInRoleFlags } from './roles/flags.ts';
+import { builtInOptions, ownRoleSpecs } from './roles/options.ts';
 import { waitFor } from './frame/wait.ts';
 import { routeCommands } from './frame/route-command.ts';
 
@@ -48,11 +49,14 @@ export const nodeFlags = {
   }),
 };
 
-/** Converts these flags, and those of grp's roles, to options. `@grp/node` checks the roles. */
-export function sharedOptions(grp: GrpCommand, flags: Interfaces.InferredFlags<typeof nodeFlags>): NodeTemplate {
+/** Converts these flags, those of grp's roles and the sections of the config file to options. `@grp/node` checks the roles. */
+export async function sharedOptions(
+  grp: GrpCommand,
+  flags: Interfaces.InferredFlags<typeof nodeFlags>,
+): Promise<NodeTemplate> {
   const roles = (flags.role ?? ['swim']).filter((name) => !grp.ownRoles.some(({ given }) => given === name.trim()));
   return {
-    ...builtInRoleOptions(flags),
+    ...(await builtInOptions(grp, flags)),
     roles: roles as NodeTemplate['roles'],
     preset: flags.preset,
     label: flags.label,
@@ -65,22 +69,7 @@ export function sharedOptions(grp: GrpCommand, flags: Interfaces.InferredFlags<t
     delayMs: flags.delay,
     duplicate: flags.dup,
     seed: flags.seed,
-    swim: grp.swimSettings,
   };
-}
-
-/** Describes other people's roles for the process of a node. @throws GrpError CLI_FLAG_VALUE */
-export function ownRoleSpecs(grp: GrpCommand, flags: Readonly<Record<string, unknown>>): readonly OwnRoleSpec[] {
-  return grp.ownRoles.map((role) => {
-    const { name, replicated = false, port } = role.factory.definition;
-    return {
-      name,
-      url: role.url,
-      options: ownRoleOptions(role, flags),
-      isReplicated: replicated !== false,
-      portOffset: port?.offset,
-    };
-  });
 }
 
 const joinTimeoutMsDefault = 30_000;
@@ -89,7 +78,8 @@ export const NodeStart = command(GrpCommand, {
   summary: 'Run a node until Ctrl-C',
   description: `Logs to stderr or --log-file. stdout gets one line when the node works. On Ctrl-C, the node leaves the cluster.
 On SIGHUP, the node opens its log file again and reads log level, keys, token and certificates again.
-With --join, the node tries the seeds until one answers, and gives up after --timeout (30s; 0: never).
+With --join, the node tries the seeds until one answers, and gives up after --timeout (30s; 0: never). It waits as long for an address, a name or a disk that is not there yet.
+In the file of --config, each role has a section with its options and settings, such as "dfs: { limits: { filesMax: 2000000 } }". Those of the node itself are under "host:".
 A role of your own is a module whose default export comes from defineRole of @grp/host. To see its flags, add its --role to --help.`,
   usage: 'node start [--role ROLE,...] [FLAGS]',
   examples: {
@@ -145,7 +135,7 @@ A role of your own is a module whose default export comes from defineRole of @gr
   async run({ flags }) {
     const isChatFile = this.argv.some((word) => /^--config-file(?:=|$)/.test(word));
     const role = flags.role ?? (isChatFile ? ['chat'] : undefined);
-    const shared = sharedOptions(this, { ...flags, role });
+    const shared = await sharedOptions(this, { ...flags, role });
     if (flags['shutdown-wait'] !== undefined && flags.jobs === undefined)
       throw usageError('--shutdown-wait is only for the jobs of a file.', 'Add --jobs FILE, or leave it out.');
     const spec: NodeSpec = {
@@ -171,7 +161,7 @@ A role of your own is a module whose default export comes from defineRole of @gr
         tlsCa: flags['tls-ca'],
         tokenFile: flags['token-file'],
       },
-      ownRoles: ownRoleSpecs(this, flags),
+      ownRoles: await ownRoleSpecs(this, flags),
       logFormat: flags['log-format'] ?? 'pretty',
       logLevel: flags['log-level'],
       logFile: flags['log-file'],
@@ -180,7 +170,7 @@ A role of your own is a module whose default export comes from defineRole of @gr
       shutdownWaitMs: flags['shutdown-wait'],
       joinTimeoutMs: flags.timeout ?? joinTimeoutMsDefault,
     };
-    if (shared.web !== undefined) await buildPage(this);
+    if (shared.roleOptions?.web?.address !== undefined) await buildPage(this);
     await runNode(spec, {
       onReady: (ready) => announce(this, ready),
       readLogLevel: async () => (await this.flagsNow<typeof flags>())['log-level'],

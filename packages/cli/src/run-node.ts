@@ -2,12 +2,13 @@ import { writeFile, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { mkdirSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
-import { type LogLevel, defined } from '@grp/core';
+import { type LogLevel, defined, systemClock } from '@grp/core';
 import type { Node, NodeLogger, NodeOptions, Role } from '@grp/node';
 import { consoleFolder } from './console/page.ts';
 import { cliError } from './frame/errors.ts';
 import { toGrpError, armSignals } from './frame/exit.ts';
 import { isBusy } from './entry.ts';
+import { whenPresent } from './late-start.ts';
 
 /**
  * Garbage is collected when the heap has grown by this share of the used memory. By default, V8 lets the heap grow to a
@@ -18,7 +19,7 @@ const garbagePercent = { usual: 20, dfs: 60 };
 
 /** The options of a node process as JSON. It has no secrets, only the names of their files. */
 export interface NodeSpec {
-  readonly options: Omit<NodeOptions, 'logger' | 'keyring' | 'extraRoles'>;
+  readonly options: Omit<NodeOptions, 'logger' | 'keys' | 'keyring' | 'extraRoles' | 'signal' | 'onError'>;
   readonly ownRoles?: readonly OwnRoleSpec[] | undefined;
   readonly logFormat: 'pretty' | 'json';
   /** Default: `info`. */
@@ -31,7 +32,7 @@ export interface NodeSpec {
   readonly jobsFile?: string | undefined;
   /** How long running jobs may continue when the node is asked to stop (default 0). */
   readonly shutdownWaitMs?: number | undefined;
-  /** The node ends if no seed answers within this time. 0: it never ends. */
+  /** The node ends if no seed answers within this time, or if its address, name or disk does not come. 0: it never ends. */
   readonly joinTimeoutMs: number;
 }
 
@@ -91,11 +92,13 @@ export async function runNode(spec: NodeSpec, { onReady, readLogLevel }: RunHook
     const extraRoles = await Promise.all((spec.ownRoles ?? []).map(makeRole));
     const { createNode, createLogger } = await import('@grp/node');
     const logger = createLogger({ format: spec.logFormat, level: spec.logLevel, file: spec.logFile });
-    const node = await createNode({ console: consoleFolder(), ...spec.options, extraRoles, logger });
+    // The log has each error that `onError` gets.
+    const options = { console: consoleFolder(), ...spec.options, extraRoles, logger, onError: () => {} };
+    const patience = { timeoutMs: spec.joinTimeoutMs, signal: interruption.signal, clock: systemClock(), logger };
+    const node = await whenPresent(() => createNode(options), patience);
+    if (node === undefined) return;
     reload = () => reloadNode(node, logger, readLogLevel);
-    const stopped = new Promise<void>((resolve, reject) => {
-      node.onStopped((cause) => (cause === undefined ? resolve() : reject(cause)));
-    });
+    const stopped = node.closed.then((cause) => cause && Promise.reject(cause));
     stopped.catch(() => {}); // awaited below, perhaps after it has rejected
     const asked = interruption.wait();
     try {
@@ -107,12 +110,14 @@ export async function runNode(spec: NodeSpec, { onReady, readLogLevel }: RunHook
         const ready = readyDocument(node);
         if (spec.readyFile !== undefined) await writeReady(spec.readyFile, ready);
         onReady(ready);
-        const running = jobs && scheduled?.startJobs(jobs, { node, logger, tags: spec.options.tags });
+        const running =
+          jobs &&
+          scheduled?.startJobs(jobs, { node, logger, tags: spec.options.roleOptions?.swim?.tags ?? spec.options.tags });
         await Promise.race([asked, stopped]);
         await running?.close(spec.shutdownWaitMs);
       }
     } finally {
-      await node.stop();
+      await node.close();
     }
     await stopped;
   } finally {
@@ -151,7 +156,8 @@ async function untilReady(node: Node, { options, joinTimeoutMs }: NodeSpec): Pro
   const late = new Promise<never>((_, reject) => {
     if (joinTimeoutMs === 0) return;
     const giveUp = (): void => {
-      const context = { seeds, timeoutMs: joinTimeoutMs, group: options.group ?? 'default' };
+      const group = options.roleOptions?.gms?.group ?? options.group ?? 'default';
+      const context = { seeds, timeoutMs: joinTimeoutMs, group };
       const hasAnswered = (node.swim?.members().length ?? 0) > 1;
       reject(cliError(hasAnswered ? 'GMS_NO_GROUP' : 'CLI_JOIN_TIMEOUT', { context }));
     };

@@ -5,10 +5,12 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { type ConfigTable, readConfigFile, settingsOf } from '../src/frame/config-file.ts';
 import { completeArgv, givenFlags, wantsJson } from '../src/frame/values.ts';
 import { sourceOptions } from '../src/main.ts';
+import { sectionFlags } from '../src/roles/flags.ts';
+import { builtInOptions } from '../src/roles/options.ts';
 import { grp } from './support/run.ts';
 
 async function readSettings(path: string, known: readonly string[]) {
-  return settingsOf((await readConfigFile(['--config', path], {})) as ConfigTable, known);
+  return settingsOf((await readConfigFile(['--config', path], {})) as ConfigTable, known, sectionFlags([]));
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-cli-'));
@@ -78,7 +80,7 @@ describe('the config file', () => {
       'base-port: 8000\nrole: [swim]\ntag: { rack: a, zone: 2 }\ndetach: true\nloss: 2%\nswim: { probePeriodMs: 500 }\n';
     const expected = {
       flags: { 'base-port': '8000', role: ['swim'], tag: ['rack=a', 'zone=2'], detach: 'true', loss: '2%' },
-      swim: { probePeriodMs: 500 },
+      sections: { swim: { probePeriodMs: 500 } },
     };
     expect(await readSettings(file('a.yaml', yaml), known)).toEqual(expected);
     const json = JSON.stringify({
@@ -90,7 +92,37 @@ describe('the config file', () => {
       swim: { probePeriodMs: 500 },
     });
     expect(await readSettings(file('a.json', json), known)).toEqual(expected);
-    expect(await readSettings(file('empty.yaml', ''), known)).toEqual({ flags: {}, swim: undefined });
+    expect(await readSettings(file('empty.yaml', ''), known)).toEqual({ flags: {}, sections: {} });
+  });
+
+  test('has a section for each role, with the options that its function takes', async () => {
+    const yaml = `
+host: { bodyBytesMax: 2048, network: { maxStreams: 9 } }
+dfs: { replicas: 1, transfersMax: 2, limits: { filesMax: 3 } }
+gms: { group: 1.10 }
+web: { address: '127.0.0.1:80' }`;
+    const { flags: values, sections } = await readSettings(file('sections.yaml', yaml), ['web']);
+    expect(values).toEqual({ 'dfs-replicas': '1', group: '1.10', web: '127.0.0.1:80' });
+    expect(await builtInOptions({ sections, ownRoles: [] }, { 'dfs-replicas': 1 })).toEqual({
+      config: { bodyBytesMax: 2_048 },
+      network: { maxStreams: 9 },
+      roleOptions: { dfs: { replicas: 1, config: { transfersMax: 2 }, limits: { filesMax: 3 } } },
+    });
+  });
+
+  test.each([
+    ['dfs: { filesMax: 5 }', 'filesMax belongs under dfs.limits'],
+    ['dfs: { limits: { fileMax: 5 } }', 'dfs.limits: fileMax is not a setting; did you mean filesMax?'],
+    ['kv: { limits: { leasesMax: 0 } }', 'kv.limits: leasesMax must be 1 to'],
+    ['chat: { limts: { roomsMax: 5 } }', 'chat.limts is not a setting'],
+    ['dfs: { limits: 5 }', 'dfs.limits is not a setting'],
+    ['dfs-replicas: 1\ndfs: { replicas: 2 }', 'dfs-replicas is given twice'],
+  ])('a node does not start with the section %j', async (text, problem) => {
+    const { code, stderr } = await grp('node', 'start', '--config', file('section.yaml', text));
+    expect({ code, stderr: stderr.replaceAll(/\s+/g, ' ') }).toEqual({
+      code: 2,
+      stderr: expect.stringContaining(problem),
+    });
   });
 
   test('keeps values as they were written, as flags do', async () => {

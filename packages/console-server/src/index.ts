@@ -1,3 +1,4 @@
+import { is } from '@grp/core/edge';
 import { defineRole } from '@grp/host';
 import { httpApi } from '@grp/http-server';
 import type { ConsoleOptions } from './options.ts';
@@ -9,6 +10,8 @@ export { provePeer, type PeerRequest } from './peers.ts';
 export const webConsole = defineRole<ConsoleOptions>({
   name: 'console',
   summary: 'The state of the whole cluster',
+  options: { page: is.string, dfsReplicas: is.anything },
+  aliases: { console: 'page' },
   isFrontEnd: true,
   needs: [httpApi],
   open: async (context, options) => (await import('./role.ts')).openConsoleRole(context, options),

@@ -1,4 +1,5 @@
 import { tryParseAddress } from '@grp/core';
+import { is } from '@grp/core/edge';
 import type { DfsClient } from '@grp/dfs/node';
 import { defineRole } from '@grp/host';
 import { invalidOption } from '@grp/host/api';
@@ -9,6 +10,18 @@ import { dfsHelp, type DfsRoleOptions } from './options.ts';
 /** The role dfs: a file server, and one of the servers of the metadata. Its service is a `DfsClient`. */
 export const dfs = defineRole<DfsRoleOptions, DfsClient>({
   ...dfsHelp,
+  settings: {
+    limits: async () => (await import('@grp/dfs')).metaConfig,
+    config: dfsServerConfig,
+    service: async () => (await import('@grp/dfs')).serviceConfig,
+    master: async () => (await import('@grp/dfs')).masterConfig,
+    client: async () => (await import('@grp/dfs')).clientConfig,
+    transfer: async () => (await import('@grp/dfs/node')).transferConfig,
+    store: async () => (await import('@grp/dfs/node')).storeConfig,
+    s3Server: async () => (await import('@grp/s3')).s3Config,
+  },
+  // The metadata service checks the number of copies, and `check` the address.
+  options: { replicas: is.anything, s3: is.string },
   // Each client of the file store has two connections to each server.
   port: { offset: 6, protectedBy: 'key', streams: { maxStreams: 2_048, maxStreamsPerPeer: 1_024 } },
   replicated: {
@@ -17,10 +30,9 @@ export const dfs = defineRole<DfsRoleOptions, DfsClient>({
     offline: async () => (await import('./role.ts')).offlineMetadata(),
   },
   needs: [swim],
-  check(_host, { s3, config }) {
+  check(_host, { s3 }) {
     if (s3 !== undefined && tryParseAddress(s3) === undefined)
       throw invalidOption('s3', `${JSON.stringify(s3)} is not host:port`);
-    dfsServerConfig.resolve(config);
   },
   open: async (context, options) => (await import('./role.ts')).openDfsRole(context, options),
 });

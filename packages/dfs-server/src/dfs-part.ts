@@ -33,13 +33,20 @@ import {
 } from '@grp/dfs/protocol';
 import type { RoleContext, RoleStop, Unready } from '@grp/host';
 import { encrypted, isLoopback, listenError, type Endpoints, type ResolvedOptions } from '@grp/host/internal';
-import { newcomer, replicatedLog, type Beginning, type GroupLevel, type HostedGroup } from '@grp/host/raft';
-import type { StateMachine } from '@grp/raft';
+import {
+  AgreedLimits,
+  newcomer,
+  replicatedLog,
+  type Beginning,
+  type GroupLevel,
+  type HostedGroup,
+} from '@grp/host/raft';
 import { Access, S3Server, type ObjectStore } from '@grp/s3';
 import type { Swim } from '@grp/swim';
 import type { Network } from '@grp/transport-udp';
 import type { DfsSource } from './asked.ts';
 import type { DfsServerConfig } from './config.ts';
+import { limitedMeta } from './limits.ts';
 import { NewDisk } from './new-disk.ts';
 import { objectStore } from './object-store.ts';
 import type { DfsRoleOptions } from './options.ts';
@@ -74,6 +81,7 @@ const noAnswer: MetaReply = {
  */
 export class DfsPart {
   readonly meta = new DfsMeta();
+  readonly limits: AgreedLimits;
   readonly group: HostedGroup;
   readonly peers: DfsPeers;
   readonly service: MetaService;
@@ -111,8 +119,9 @@ export class DfsPart {
     this.#streams = streams;
     this.store = store;
     this.peers = new DfsPeers(swim);
-    this.#transfers = new Peers({ streams, config: transferConfig.resolve({}), node: name });
-    this.group = this.#openGroup();
+    this.#transfers = new Peers({ streams, config: transferConfig.resolve(own.transfer), node: name });
+    this.limits = this.#openGroup();
+    this.group = this.limits.group;
     const orders = fileServerOrders(this.#transfers);
     const { reads, s3Domains: domains } = own;
     const levels = context.raft().levelOf(metaGroup);
@@ -121,8 +130,8 @@ export class DfsPart {
       meta: this.meta,
       membership: this.peers,
       retiring: () => this.registration.retiring(),
-      config: defined({ replicasDefault: own.replicas }),
-      master: { smallCopiesAsOne: 16 },
+      config: { ...own.service, ...defined({ replicasDefault: own.replicas }) },
+      master: { smallCopiesAsOne: 16, ...defined(own.master ?? {}) },
       orders: recorder === undefined ? orders : tapOrders(orders, recorder),
       clock,
       random: random.fork('dfs'),
@@ -135,6 +144,7 @@ export class DfsPart {
       node: name,
       store,
       streams,
+      config: own.transfer ?? {},
       incarnation: () => this.registration.incarnation,
       answer: (request) => this.service.answer(request),
       onDamaged: (blob) => this.registration.damaged(blob),
@@ -144,7 +154,9 @@ export class DfsPart {
     this.objects = { client: this.#openClient({ anyNames: true }), group: this.group };
     const objects = guardingQuotas(objectStore({ ...this.objects, meta: this.meta, clock }), levels);
     this.s3 =
-      own.s3 === undefined ? undefined : new S3Server({ store: objects, clock, logger, domains, tls: options.tls });
+      own.s3 === undefined
+        ? undefined
+        : new S3Server({ store: objects, clock, logger, domains, tls: options.tls, config: own.s3Server });
     // The S3 server at once knows the changes that are made here.
     this.access = this.s3?.access ?? new Access(objects, clock);
     this.local = { client: this.#openLocalClient(), group: this.group };
@@ -204,7 +216,7 @@ export class DfsPart {
     if (found !== undefined) return { ...found, reason: `metadata: ${found.reason}` };
     if (this.registration.incarnation === 0)
       return { code: 'no-store', reason: 'its file server has not joined the store yet' };
-    if (this.#openS3 === undefined) return this.#newDisk.notReady();
+    if (this.#openS3 === undefined) return this.limits.notReady() ?? this.#newDisk.notReady();
     return { code: 'starting', reason: 'its port for S3 clients is not open yet' };
   }
 
@@ -252,11 +264,13 @@ export class DfsPart {
     const closing = this.s3?.close(how.leave ? how.timeoutMs / 2 : 0);
     if (how.leave) await this.group.handOver().catch(() => {});
     await closing;
-    await Promise.all([this.client.close(), this.objects.client.close(), this.local.client.close()]);
+    const ending = how.cause === undefined ? this.client.close() : this.client.destroy(how.cause);
+    await Promise.all([ending, this.objects.client.close(), this.local.client.close()]);
     await Promise.all([this.registration.stop(), this.scrubber.stop(), this.#inline.close(), this.server.close()]);
     this.#transfers.close();
     await this.service.close();
     await this.#starting;
+    await this.limits.stop();
     await this.group.stop(how);
     await this.store.close();
   }
@@ -271,7 +285,7 @@ export class DfsPart {
 
   #openLocalClient(): DfsClient {
     const local = async (request: MetaRequest) => answerLocally(this.meta.state, request, this.#reached());
-    return this.#openClient({ servers: [], local, config: { getTimeoutMs } });
+    return this.#openClient({ servers: [], local, config: { ...this.#context.own.client, getTimeoutMs } });
   }
 
   /** The running file servers, this one first. */
@@ -284,8 +298,9 @@ export class DfsPart {
     return [serverAt(name, network.self), ...others];
   }
 
-  #openGroup(): HostedGroup {
-    return this.#context.raft().open(metaGroup, inPieces(this.meta), {
+  #openGroup(): AgreedLimits {
+    const limited = { ...limitedMeta(this.meta), group: metaGroup, given: this.#context.own.limits };
+    return new AgreedLimits(this.#context, limited, {
       begin: (server) => this.#begin(server),
       describe: describeEntry,
       cacheBytesMax: metaCacheBytes,
@@ -301,7 +316,9 @@ export class DfsPart {
     const { peers } = this;
     const { name, clock, own } = this.#context;
     return new DfsClient({
-      replicas: own.replicas,
+      replicas: own.replicas ?? own.service?.replicasDefault,
+      config: own.client ?? {},
+      transfer: own.transfer ?? {},
       // Determined for each request, because nodes change.
       get servers() {
         return peers.others();
@@ -312,6 +329,7 @@ export class DfsPart {
       store: this.store,
       incarnation: () => this.registration.incarnation,
       clock,
+      onError: this.#context.report,
       onFatal: this.#context.fail,
       ...options,
     });
@@ -406,16 +424,6 @@ function guardingQuotas(store: ObjectStore, levels: GroupLevel): ObjectStore {
       hasQuota({ name, attributes: how.attributes })
         ? requireLevel().then(() => store.put(name, content, how))
         : store.put(name, content, how),
-  };
-}
-
-/** The metadata as a state machine with snapshots in pieces, so that they do not block the process. */
-function inPieces(meta: DfsMeta): StateMachine {
-  return {
-    apply: (entry, index) => meta.apply(entry, index),
-    snapshot: () => meta.snapshotPieces(),
-    restore: (piece, position) => meta.restorePiece(piece, position),
-    inPieces: true,
   };
 }
 

@@ -1,16 +1,22 @@
-import { invariant, sleep, systemClock } from '@grp/core';
+import { invariant, sleep, systemClock, type Closable } from '@grp/core';
+import { opening } from '@grp/core/edge';
 import type { DfsClient } from '@grp/dfs/node';
 import { createHost, type Host, type HostOptions, type Role } from '@grp/host';
 import { nodeError } from '@grp/host/api';
+import { isRoleList, isWaitMs, splitOptions } from '@grp/host/internal';
+import { dfsServerConfig } from './config.ts';
 import { dfs } from './definition.ts';
 import type { DfsRoleOptions } from './options.ts';
 
-/** The options of a server of the file store. The others are those of `createHost`. */
-export interface OpenDfsOptions extends Omit<HostOptions, 'roles' | 'dataDir'>, Omit<DfsRoleOptions, 'config'> {
+/** The options of a server of the file store: those of `createHost`, those of the role `dfs`, and these. */
+export interface OpenDfsOptions
+  extends Omit<HostOptions, 'roles' | 'dataDir' | 'config'>, Omit<DfsRoleOptions, 'config' | 'limits'> {
   /** The folder for this server's copies and metadata. Only one process can use it. */
   readonly dataDir: string;
-  /** Settings of `dfsServerConfig`. */
-  readonly limits?: DfsRoleOptions['config'];
+  /** Settings of `hostConfig` and `dfsServerConfig`. */
+  readonly config?: (HostOptions['config'] & DfsRoleOptions['config']) | undefined;
+  /** Limits of the file store: `metaConfig`. Give all servers the same. Settings of `dfsServerConfig` work here, too. */
+  readonly limits?: (DfsRoleOptions['limits'] & DfsRoleOptions['config']) | undefined;
   /** Further roles, such as `httpApi()` for the command line, or `swim()` with options (default: none). */
   readonly roles?: readonly Role[] | undefined;
   /** How long to wait for the other servers (default 60 s). */
@@ -19,7 +25,10 @@ export interface OpenDfsOptions extends Omit<HostOptions, 'roles' | 'dataDir'>, 
 
 /** A file store, as the program of one of its servers uses it. */
 export interface Dfs
-  extends AsyncDisposable, Pick<DfsClient, 'put' | 'get' | 'read' | 'list' | 'versions' | 'stat' | 'remove'> {
+  extends
+    AsyncDisposable,
+    Closable,
+    Pick<DfsClient, 'put' | 'get' | 'read' | 'list' | 'versions' | 'stat' | 'remove' | 'on' | 'events'> {
   /** The node that serves it, with its status and its ports. */
   readonly host: Host;
   /** Leaves the cluster and closes the ports. The files stay in the data folder. */
@@ -36,14 +45,25 @@ const lookMs = 20;
  * await files.put('hello.txt', Buffer.from('Hello'));
  */
 export async function openDfs(options: OpenDfsOptions): Promise<Dfs> {
-  const { replicas, voters, reads, s3, s3Domains, limits, roles = [], timeoutMs = 60_000, ...shared } = options;
-  const host = await createHost({
-    ...shared,
-    roles: [dfs({ replicas, voters, reads, s3, s3Domains, config: limits }), ...roles],
+  const own = { roles: isRoleList, timeoutMs: isWaitMs };
+  const { all, host, role } = await splitOptions('openDfs', options, dfs.definition, own);
+  const { roles = [], timeoutMs = 60_000, limits = {}, signal } = all;
+  const settings = Object.entries(limits);
+  const isOfServer = (name: string): boolean => Object.hasOwn(dfsServerConfig.table, name);
+  const main = dfs({
+    ...role,
+    limits: Object.fromEntries(settings.filter(([name]) => !isOfServer(name))),
+    config: { ...Object.fromEntries(settings.filter(([name]) => isOfServer(name))), ...(role['config'] as {}) },
   });
+  return opening(signal, async () =>
+    started(await createHost({ ...host, roles: [main, ...roles] }), timeoutMs, signal),
+  );
+}
+
+async function started(host: Host, timeoutMs: number, signal: AbortSignal | undefined): Promise<Dfs> {
   try {
-    await host.start();
-    await untilReady(host, timeoutMs);
+    await host.start({ signal });
+    await untilReady(host, timeoutMs, signal);
   } catch (cause) {
     await host.stop({ leave: false });
     throw cause;
@@ -59,21 +79,24 @@ export async function openDfs(options: OpenDfsOptions): Promise<Dfs> {
     versions: client.versions.bind(client),
     stat: client.stat.bind(client),
     remove: client.remove.bind(client),
-    close: () => host.stop(),
-    [Symbol.asyncDispose]: () => host.stop(),
+    on: client.on.bind(client),
+    events: client.events.bind(client),
+    close: () => host.close(),
+    closed: host.closed,
+    [Symbol.asyncDispose]: () => host.close(),
   };
 }
 
-async function untilReady(host: Host, timeoutMs: number): Promise<void> {
+async function untilReady(host: Host, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
   const clock = systemClock();
   const deadline = clock.now() + timeoutMs;
   for (let status = host.status(); !status.ready; status = host.status()) {
-    if (status.state !== 'running')
-      throw (await new Promise((resolve) => host.onStopped(resolve))) ?? nodeError('NODE_STOPPED');
+    if (status.state !== 'running') throw (await host.closed) ?? nodeError('NODE_STOPPED');
     if (clock.now() >= deadline) {
       const reasons = status.notReady.map(({ role, reason }) => `${role}: ${reason}`).join('; ');
       throw nodeError('NODE_NOT_READY', { context: { timeoutMs, reasons } });
     }
-    await sleep(clock, lookMs);
+    await sleep(clock, lookMs, signal);
+    signal?.throwIfAborted();
   }
 }

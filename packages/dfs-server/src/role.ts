@@ -4,6 +4,7 @@ import { openBlobStore, type DfsClient } from '@grp/dfs/node';
 import { serve, type Registry, type RoleContext, type Router, type RunningRole } from '@grp/host';
 import { byLabel, httpError, nodeError } from '@grp/host/api';
 import type { OfflineState } from '@grp/host/internal';
+import { LimitedState } from '@grp/host/raft';
 import { hasRight, type Access } from '@grp/s3';
 import { swim } from '@grp/swim-server';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
@@ -13,6 +14,7 @@ import { DfsPart, type DfsContext } from './dfs-part.ts';
 import { DfsRequests, type ListDocument } from './dfs-requests.ts';
 import { fileIn, fileRoutes, Transfers } from './file-routes.ts';
 import { inventoryRoute } from './inventory.ts';
+import { limitedMeta } from './limits.ts';
 import { markNewDisk } from './new-disk.ts';
 import type { DfsRoleOptions } from './options.ts';
 import { dfsApi } from './routes.ts';
@@ -31,7 +33,12 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
   if (dataDir === undefined) throw nodeError('NODE_DATA_DIR_NEEDED', { context: { group: folder } });
   invariant(member !== undefined, 'swim is opened before the roles that need it');
   // The data folder is locked already.
-  const store = await openBlobStore({ dataDir: dataDir.file(folder), exclusive: false, logger });
+  const store = await openBlobStore({
+    dataDir: dataDir.file(folder),
+    exclusive: false,
+    logger,
+    config: own.store ?? {},
+  });
   const newDiskFile = dataDir.file('dfs-new-disk');
   if (store.status().blobs === 0) await markNewDisk(newDiskFile);
   const part = new DfsPart(context, member, store, newDiskFile);
@@ -44,7 +51,7 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
     reload: (tls) => part.s3?.setTls(tls),
     started: () => part.hasStarted,
     notReady: () => part.notReady(),
-    warning: () => part.registration.warning(),
+    warning: () => part.registration.warning() ?? part.limits.warning(),
     obstacles: (name, intent) => obstaclesTo(part.client, name, intent),
     retire: (name, how) =>
       retire({ client: part.client, registration: part.registration, node: context.name }, name, how),
@@ -69,7 +76,7 @@ function fastifyOf(router: Router): FastifyInstance {
 export function offlineMetadata(): OfflineState {
   const meta = new DfsMeta();
   // Otherwise, the remaining server would count copies on lost servers and delete its own.
-  return { stateMachine: meta, lastCommands: () => declareAllDown(meta) };
+  return { stateMachine: new LimitedState(limitedMeta(meta)), lastCommands: () => declareAllDown(meta) };
 }
 
 /**

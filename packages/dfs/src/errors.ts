@@ -61,7 +61,7 @@ const errorOf = defineErrors({
   DFS_FULL: {
     kind: 'failure',
     message: 'The store has reached a limit: $problem.',
-    hint: 'Remove files, keep fewer versions (--keep), or raise the limit in the configuration of every node.',
+    hint: 'Remove files, keep fewer versions (--keep), or raise dfs.limits.filesMax, objectsMax or quotaBytes on all nodes.',
   },
   DFS_DISK_FULL: {
     kind: 'failure',

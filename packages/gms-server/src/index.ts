@@ -1,3 +1,4 @@
+import { is } from '@grp/core/edge';
 import type { Group } from '@grp/gms';
 import { defineRole } from '@grp/host';
 import { invalidOption } from '@grp/host/api';
@@ -10,10 +11,17 @@ export type { GmsRoleOptions } from './options.ts';
 /** The role gms: a member of a group with views and ordered multicast. Its service is a `Group`. */
 export const gms = defineRole<GmsRoleOptions, Group>({
   ...gmsHelp,
+  settings: {
+    config: gmsServerConfig,
+    member: async () => (await import('@grp/gms')).gmsConfig,
+    heartbeat: async () => (await import('@grp/gms')).heartbeatConfig,
+    link: async () => (await import('@grp/link')).linkConfig,
+  },
+  // The group checks its name, and `check` the quorum.
+  options: { group: is.string, quorum: is.string },
   port: { offset: gmsOffset, protectedBy: 'key', answersStatus: true, connects: true },
-  check(_host, { quorum = 'majority', config }) {
+  check(_host, { quorum = 'majority' }) {
     if (quorum !== 'majority' && quorum !== 'none') throw invalidOption('quorum', 'it must be majority or none');
-    gmsServerConfig.resolve(config);
   },
   open: async (context, options) => (await import('./role.ts')).openGmsRole(context, options),
 });

@@ -1,5 +1,6 @@
-import type { DeliveryLevel, QuorumRule } from '@grp/gms';
+import type { DeliveryLevel, GmsConfig, heartbeatConfig, QuorumRule } from '@grp/gms';
 import { choice, text } from '@grp/host/api';
+import type { LinkSettings } from '@grp/link';
 import type { GmsServerConfig } from './config.ts';
 
 /** The distance of the group's port from the base port. */
@@ -16,7 +17,14 @@ export interface GmsRoleOptions {
    * member, but also on each side of a partition.
    */
   readonly quorum?: QuorumRule | undefined;
+  /** Settings of the role's routes: `gmsServerConfig`. */
   readonly config?: Partial<GmsServerConfig> | undefined;
+  /** Settings of the member: `gmsConfig`. */
+  readonly member?: Partial<GmsConfig> | undefined;
+  /** Settings of the failure detector of a node without the role swim: `heartbeatConfig`. */
+  readonly heartbeat?: Partial<typeof heartbeatConfig.defaults> | undefined;
+  /** Settings of the links between members: `linkConfig`. */
+  readonly link?: Partial<LinkSettings> | undefined;
 }
 
 /** The role gms in the help of the command line. */
@@ -34,4 +42,5 @@ export const gmsHelp = {
       ['majority', 'none'],
     ),
   },
+  aliases: { group: 'group', delivery: 'delivery', quorum: 'quorum' },
 };

@@ -144,7 +144,14 @@ function peersFileOf({ own }: GmsContext): string {
 function createMember(context: GmsContext, worker: Worker) {
   const { name, id, own, clock, random, logger, recorder } = context;
   const defer = (callback: () => void): void => void setImmediate(callback);
-  const carried = createLinks({ ...carriersOf(context), clock, random: random.fork('gms-links'), logger, defer });
+  const carried = createLinks({
+    ...carriersOf(context),
+    clock,
+    random: random.fork('gms-links'),
+    logger,
+    defer,
+    config: own.link ?? {},
+  });
   const judge = detectorOf(context, carried);
   const { detector } = judge;
   const links = recorder === undefined ? judge.links : tapLinks(judge.links, recorder);
@@ -156,6 +163,7 @@ function createMember(context: GmsContext, worker: Worker) {
       group: own.group ?? defaultGroup,
       delivery: own.delivery ?? 'agreed',
       quorum: own.quorum,
+      config: own.member,
       state: workerState(worker),
       hasUniqueNames: true,
     },
@@ -183,10 +191,10 @@ function carriersOf(context: GmsContext) {
 }
 
 /** Uses swim as failure detector if the node has it; otherwise, heartbeats over the group's own links. */
-function detectorOf({ service, id, clock }: GmsContext, links: Links) {
+function detectorOf({ service, id, clock, own }: GmsContext, links: Links) {
   const member = service(swim);
   if (member !== undefined) return { detector: member, links, stop: () => {} };
-  const detector: HeartbeatDetector = createHeartbeatDetector({ links, id, clock });
+  const detector: HeartbeatDetector = createHeartbeatDetector({ links, id, clock, config: own.heartbeat ?? {} });
   return { detector, links: detector.links, stop: () => detector.close() };
 }
 

@@ -1,16 +1,7 @@
 // Where a node listens: from its options, from the cluster file, or by default.
-import { lookup } from 'node:dns/promises';
 import { readFile } from 'node:fs/promises';
 import { createServer as createTcpServer } from 'node:net';
-import {
-  decodeText,
-  formatAddress,
-  invariant,
-  parseAddress,
-  systemErrorCode,
-  type Address,
-  type HostPort,
-} from '@grp/core';
+import { decodeText, formatAddress, invariant, parseAddress, type HostPort } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
 import { unreadable } from './data-dir.ts';
 import { nodeError } from './errors.ts';
@@ -38,23 +29,7 @@ export async function readCluster(given: HostOptions): Promise<readonly ClusterS
       : `the cluster file has only ${names}. To add ${name} to these servers, also give --join with the host of one of them`;
   if (!servers.some(({ id }) => id === name) && (name === undefined || join.length === 0))
     throw nodeError('NODE_OPTION_INVALID', { context: { option: 'name', problem } });
-  return Promise.all(servers.map(async (server) => ({ ...server, peer: await resolved(server, name) })));
-}
-
-/**
- * Replaces the host name of a server by its address, because the log starts with addresses. If the name cannot be
- * resolved yet, it stays, and is looked up for each connection.
- */
-async function resolved({ id, peer }: ClusterServer, self: string | undefined): Promise<Address> {
-  const { host, port } = parseAddress(peer);
-  try {
-    const found = await lookup(host, { order: 'ipv4first' });
-    return formatAddress(found.address, port);
-  } catch (cause) {
-    if (id !== self) return peer;
-    const problem = `the name ${host} in it does not resolve (${systemErrorCode(cause) ?? 'unknown'})`;
-    throw nodeError('NODE_OPTION_INVALID', { context: { option: 'clusterConfig', problem }, cause });
-  }
+  return servers;
 }
 
 /** Distance between the base ports of several servers on one host that use the same file. */

@@ -1,7 +1,9 @@
 import { systemClock, systemRandom } from '@grp/core';
+import { opening } from '@grp/core/edge';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
 import { DataDisk, forbiddenIn, openDataDir } from './data-dir.ts';
 import { History } from './history.ts';
+import { checkHostOptions } from './host-options.ts';
 import type { Host, HostOptions } from './host.ts';
 import { openNetworks, type Networks } from './networks.ts';
 import { OpenHost, type Opened } from './open-host.ts';
@@ -21,8 +23,9 @@ import { arrangeRoles, isReplicated, listedRoles } from './role-list.ts';
  * await host.ready();
  * await host.service(kv)?.put('colour', 'blue');
  */
-export function createHost(options: HostOptions): Promise<Host> {
-  return assembleHost(options, realParts());
+export async function createHost(options: HostOptions): Promise<Host> {
+  const given = checkHostOptions(options);
+  return opening(given.signal, () => assembleHost(given, realParts()));
 }
 
 /** The parts of a host that is not in a test. */

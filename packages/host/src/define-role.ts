@@ -1,5 +1,8 @@
-import type { GrpError } from '@grp/core';
+import { isRecord, type GrpError } from '@grp/core';
+import { checkOptions, is, type OptionChecks } from '@grp/core/edge';
 import { nodeError } from './errors.ts';
+import type { RolePort } from './ports.ts';
+import { checkRoleOptions } from './role-options.ts';
 import type { RoleDefinition, RoleFactory } from './role.ts';
 
 const namePattern = /^[a-z][a-z0-9-]{1,31}$/;
@@ -8,7 +11,7 @@ const reserved: readonly string[] = ['node', 'disk', 'cluster', 'events'];
 
 /**
  * Defines a role. The result makes the values that `createHost` takes.
- * @throws GrpError NODE_ROLE_INVALID
+ * @throws GrpError NODE_ROLE_INVALID, ARGUMENT_INVALID
  * @example
  * const hello = defineRole({
  *   name: 'hello',
@@ -21,13 +24,47 @@ const reserved: readonly string[] = ['node', 'disk', 'cluster', 'events'];
 export function defineRole<Options extends object = {}, Service = undefined>(
   definition: RoleDefinition<Options, Service>,
 ): RoleFactory<Options, Service> {
-  const problem = problemIn(definition);
-  if (problem !== undefined) throw nodeError('NODE_ROLE_INVALID', { context: { role: definition.name, problem } });
-  return Object.assign((options: object = {}) => ({ definition, options }), { definition }) as RoleFactory<
-    Options,
-    Service
-  >;
+  const problem = problemIn(definition ?? {});
+  if (problem !== undefined)
+    throw nodeError('NODE_ROLE_INVALID', {
+      context: { role: typeof definition?.name === 'string' ? definition.name : 'without a name', problem },
+    });
+  checkOptions<RoleDefinition>('defineRole', definition, definitionChecks);
+  const make = (options?: Readonly<Record<string, unknown>>) => ({
+    definition,
+    options: checkRoleOptions(definition, options),
+  });
+  return Object.assign(make, { definition }) as RoleFactory<Options, Service>;
 }
+
+const portChecks: OptionChecks<RolePort> = {
+  offset: is.anything,
+  protectedBy: is.oneOf('key', 'tls'),
+  isOpenedByRole: is.boolean,
+  isInClusterFile: is.boolean,
+  answersStatus: is.boolean,
+  connects: is.boolean,
+  streams: is.options({ maxStreams: is.whole(), maxStreamsPerPeer: is.whole() }),
+};
+
+const isTable = is.such('a result of defineConfig', (value) => isRecord(value) && isRecord(value['table']));
+
+/** `is.anything`: `problemIn` checks it. */
+const definitionChecks: OptionChecks<RoleDefinition> = {
+  name: is.anything,
+  summary: is.anything,
+  open: is.anything,
+  flags: is.recordOf(is.anything),
+  settings: is.recordOf(is.either(isTable, is.function)),
+  options: is.recordOf(is.objectWith('holds')),
+  aliases: is.recordOf(is.name),
+  port: is.options(portChecks),
+  replicated: is.either(is.boolean, is.objectWith('offline')),
+  needs: is.listOf(is.function),
+  provides: is.oneOf('membership', 'api'),
+  isFrontEnd: is.boolean,
+  check: is.function,
+};
 
 function problemIn({ name, summary, port, open }: Partial<RoleDefinition>): string | undefined {
   if (typeof name !== 'string' || !namePattern.test(name))
@@ -35,7 +72,7 @@ function problemIn({ name, summary, port, open }: Partial<RoleDefinition>): stri
   if (reserved.includes(name)) return 'the host uses this name itself';
   if (typeof summary !== 'string') return 'it has no summary';
   if (typeof open !== 'function') return 'it has no function open';
-  if (port !== undefined && !(Number.isInteger(port.offset) && port.offset >= 0))
+  if (port !== undefined && !(Number.isInteger(port?.offset) && port.offset >= 0))
     return 'the offset of its port must be a whole number from 0';
   return undefined;
 }

@@ -18,6 +18,16 @@ export const nodeError = defineErrors({
     kind: 'conflict',
     message: 'The role $role has refused the command: $problem.',
   },
+  NODE_LIMITS_DIFFER: {
+    kind: 'failure',
+    message: 'This server has applied entries of the group $group with other limits than the leader: $difference.',
+    hint: 'Start it again: it then applies them with the limits of the leader. If it had other limits for a long time, replace it by a server with an empty folder.',
+  },
+  NODE_LIMITS_INVALID: {
+    kind: 'failure',
+    message: 'The limits of the replicated state cannot be used: $problem.',
+    hint: 'Run the same release as the other servers, and start this one again.',
+  },
   NODE_WEB_PLAIN: {
     kind: 'usage',
     message: 'The web page at $host would receive passwords from other hosts without encryption.',
@@ -59,6 +69,11 @@ export const nodeError = defineErrors({
     kind: 'usage',
     message: 'HTTP cannot listen on $address: $problem.',
     hint: 'Use an address of this host and a port above 1023.',
+  },
+  NODE_ADDRESS_LOOPBACK: {
+    kind: 'unreachable',
+    message: '$name is a loopback address on this host, which has no address that the other nodes can reach.',
+    hint: 'Connect this host to their network, or say which address they reach: --advertise ADDRESS:PORT.',
   },
   NODE_LOG_UNWRITABLE: {
     kind: 'failure',
@@ -199,7 +214,7 @@ export const httpError = defineErrors({
   NODE_BODY_TOO_LARGE: {
     kind: 'usage',
     message: 'The body has more than $max bytes.',
-    hint: 'Split the request, or increase bodyBytesMax.',
+    hint: 'Split the request, or raise the setting host.bodyBytesMax.',
   },
   NODE_RANGE_INVALID: {
     kind: 'usage',
@@ -249,7 +264,7 @@ export const httpError = defineErrors({
   NODE_EVENTS_FULL: {
     kind: 'failure',
     message: 'The node already has $max event streams.',
-    hint: 'Close one, or raise eventClientsMax.',
+    hint: 'Close one, or raise the setting host.eventClientsMax.',
   },
   NODE_INTERNAL: {
     kind: 'failure',

@@ -25,8 +25,7 @@ interface NodeMetricsOptions {
  * The metrics registry of a node, with metrics of the node and its process. Process metrics have the usual names of
  * Prometheus clients, so that existing dashboards work. Values are read only at a scrape.
  */
-export function createMetrics(options: NodeMetricsOptions): Registry {
-  const registry = new Registry();
+export function createMetrics(options: NodeMetricsOptions, registry = new Registry()): Registry {
   registry.add(() => options, {
     grp_node_info: ['Always 1; name and version of the node.', ({ name, version }) => [[{ name, version }, 1]]],
     grp_node_ready: ['1 when the node serves, as /readyz says.', ({ notReady }) => Number(notReady().length === 0)],

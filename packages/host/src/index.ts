@@ -1,11 +1,11 @@
-export { GrpError } from '@grp/core';
+export { defineConfig, flag, fractional, GrpError, setting } from '@grp/core';
 export { asDocument } from './api/documents.ts';
 export { choice, optional, pairs, text, texts, toggle, whole, type Field } from './api/fields.ts';
 export { get, post, type Route } from './api/route.ts';
 export { hostConfig, type HostConfig } from './config.ts';
 export { createHost } from './create-host.ts';
 export { defineRole, isRoleFactory } from './define-role.ts';
-export type { Host, HostOptions, StopOptions } from './host.ts';
+export type { Host, HostEvent, HostOptions, StopOptions } from './host.ts';
 export type { HttpReply, HttpRequest, Router } from './http/router.ts';
 export { serve } from './http/serve.ts';
 export type { ClusterMember, Membership } from './membership.ts';

@@ -1,6 +1,7 @@
 // For other packages of grp. These names can change in any release.
 export { readOwnText, writeAtomically, openDataDir } from './data-dir.ts';
 export { History, type HistoryKind } from './history.ts';
+export { commonChecks, commonRules, hostSettings, isRoleList, isWaitMs, picked, splitOptions } from './host-options.ts';
 export {
   checkQuery,
   goneSignal,
@@ -22,6 +23,7 @@ export { httpOffset, raftPort, type HostParts } from './ports.ts';
 export { digestOf, Recorder, type RecordedMark, type RecordedMessage, type RecordedRequest } from './record.ts';
 export { arrangeRoles, isReplicated, listedRoles, withDefault } from './role-list.ts';
 export type { OfflineState } from './role.ts';
+export { checkSettings, checksOf, optionsOfSection, tablesOf, type DeclaredOptions } from './role-options.ts';
 export type { Endpoints, Obstacle, Peer, RetireProgress } from './running-role.ts';
 export { keyFingerprint, parseKey, readKeyFile, readTokenFile, type TlsFiles } from './secrets.ts';
 export type { NodeState } from './status.ts';

@@ -63,6 +63,10 @@ export class Lifecycle {
     return this.#starting;
   }
 
+  get closed(): Promise<GrpError | undefined> {
+    return this.#stopped.promise;
+  }
+
   ready(): Promise<void> {
     return this.#ready.promise;
   }
@@ -127,7 +131,7 @@ export class Lifecycle {
     logger.log('info', 'node.stopping', { leave });
     onStopping();
     const { signal } = this.#hurry;
-    const leaving = { leave: leave && wasStarted, timeoutMs, signal };
+    const leaving = { leave: leave && wasStarted, timeoutMs, signal, ...(cause && { cause }) };
     const steps = [
       { what: 'leave', ms: timeoutMs + leaveSlackMs, run: () => lifetime.leave(leaving) },
       ...lifetime.closing().map((step) => ({ ms: closeStepMs, what: step.what, run: () => step.run() })),

@@ -1,3 +1,6 @@
+import type { Clock } from '@grp/core';
+import { callbackError, callNow, checkValue, is, isThenable, warn, within, type Report } from '@grp/core/edge';
+
 /** One value with its labels. */
 export type Sample = readonly [labels: Readonly<Record<string, string>>, value: number];
 
@@ -35,31 +38,88 @@ export class Histogram {
 
 type Histograms = () => readonly (readonly [labels: Sample[0], histogram: Histogram])[];
 
+/** A scrape waits this long for one metric. Prometheus waits 10 s for all. */
+const readMs = 5_000;
+
+const isMetrics = is.recordOf(
+  is.such(
+    'a help text and a function, in an array',
+    (value) => Array.isArray(value) && typeof value[0] === 'string' && typeof value[1] === 'function',
+  ),
+);
+
+/** Prometheus refuses all metrics of a node if one line is invalid. */
+function samplesIn(values: unknown): readonly Sample[] {
+  if (values === undefined) return [];
+  const samples = (Array.isArray(values) ? values : [[{}, values]]) as readonly (readonly [Sample[0], unknown])[];
+  return samples.map(([labels, value]) => {
+    if (typeof value !== 'number' && Number.isNaN(Number(value))) throw new TypeError('its value is no number');
+    for (const [name, text] of Object.entries(labels))
+      if (!/^[a-zA-Z_]\w*$/.test(name) || typeof text !== 'string')
+        throw new TypeError(`its label ${name} needs a valid name and a string`);
+    return [labels, Number(value)];
+  });
+}
+
 /** The metrics of a node in the text format of Prometheus 0.0.4. Their values are kept elsewhere and read at each scrape. */
 export class Registry {
   readonly contentType = 'text/plain; version=0.0.4; charset=utf-8';
   readonly #metrics = new Map<string, { readonly help: string; readonly read: () => Promise<readonly Sample[]> }>();
   readonly #histograms = new Map<string, { readonly help: string; readonly read: Histograms }>();
+  readonly #clock: Clock | undefined;
+  readonly #report: Report;
+
+  /** @param ports.report gets the error of a metric, which is then left out. With a clock, so is one that takes too long. */
+  constructor({ clock, report = warn }: { readonly clock?: Clock; readonly report?: Report } = {}) {
+    this.#clock = clock;
+    this.#report = report;
+  }
 
   /**
    * Names of counters end with `_total`; the others are gauges.
    * @param facts called for each metric at each scrape. Undefined: there are no values now
    */
   add<Facts>(facts: () => Facts | undefined | Promise<Facts | undefined>, metrics: Metrics<Facts>): void {
+    checkValue('registry.add', 'facts', facts, is.function);
+    checkValue('registry.add', 'metrics', metrics, isMetrics);
     for (const [name, [help, valuesOf]] of Object.entries(metrics)) {
       this.#requireNew(name);
       const read = async (): Promise<readonly Sample[]> => {
-        const found = await facts();
-        const values = found === undefined ? [] : await valuesOf(found);
-        return typeof values === 'number' ? [[{}, values]] : values;
+        try {
+          const found = await this.#inTime(facts());
+          return found === undefined ? [] : samplesIn(await this.#inTime(valuesOf(found)));
+        } catch (cause) {
+          this.#report(callbackError(`The metric ${name}`, cause));
+          return [];
+        }
       };
       this.#metrics.set(name, { help, read });
     }
   }
 
   addHistogram(name: string, help: string, read: Histograms): void {
+    checkValue('registry.addHistogram', 'help', help, is.string);
+    checkValue('registry.addHistogram', 'read', read, is.function);
     this.#requireNew(name);
-    this.#histograms.set(name, { help, read });
+    const guarded: Histograms = () => {
+      try {
+        return callNow(`The metric ${name}`, read).map(([labels, histogram]) => {
+          samplesIn([[labels, histogram.sum]]);
+          return [labels, histogram];
+        });
+      } catch (cause) {
+        this.#report(callbackError(`The metric ${name}`, cause));
+        return [];
+      }
+    };
+    this.#histograms.set(name, { help, read: guarded });
+  }
+
+  #inTime<Value>(value: Value | Promise<Value>): Value | Promise<Value> {
+    const clock = this.#clock;
+    if (clock === undefined || !isThenable(value)) return value;
+    const timedOut = (ms: number): Error => new Error(`it has no value after ${ms} ms`);
+    return within({ timeoutMs: readMs }, { clock, timedOut }, async () => value);
   }
 
   /** Prometheus refuses all metrics of a node if one name is invalid. */

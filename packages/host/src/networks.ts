@@ -158,11 +158,12 @@ async function openOne(
     allow,
     connect: connects,
     ...streams,
+    ...defined(given.network ?? {}),
     clock: parts.clock,
     logger,
   });
   try {
-    const faults = defined({ loss, delayMs, duplicate });
+    const faults = { ...defined(given.faults ?? {}), ...defined({ loss, delayMs, duplicate }) };
     return parts.injectFaults(network, { clock: parts.clock, random: chance.fork(`faults-${offset}`), ...faults });
   } catch (cause) {
     await network.close(); // a fault setting is out of bounds

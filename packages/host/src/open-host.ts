@@ -1,15 +1,17 @@
-import { invariant, type NodeId } from '@grp/core';
+import { invariant, type Events, type NodeId } from '@grp/core';
+import { checkValue, is, reporterOf, within, type Report } from '@grp/core/edge';
 import manifest from '../package.json' with { type: 'json' };
 import { unprotectedPorts } from './addresses.ts';
 import { forbiddenIn, type DataDir, type DataDisk } from './data-dir.ts';
 import { nodeError } from './errors.ts';
 import type { History } from './history.ts';
+import { hostEvents, hostHandle } from './host-handle.ts';
 import { createMetrics } from './host-metrics.ts';
-import type { Host } from './host.ts';
+import type { Host, HostEvent } from './host.ts';
 import { EventHub, type NodeEventBody } from './http/events.ts';
 import { Lifecycle } from './lifecycle.ts';
 import type { Membership } from './membership.ts';
-import type { Registry } from './metrics.ts';
+import { Registry } from './metrics.ts';
 import type { Networks } from './networks.ts';
 import type { HostContext, ResolvedOptions } from './options.ts';
 import type { HostParts, RoleStop } from './ports.ts';
@@ -18,12 +20,13 @@ import type { HostedGroup } from './raft/hosted-group.ts';
 import type { RaftHost } from './raft/raft-host.ts';
 import { noteEvent, type Recorder } from './record.ts';
 import { followSecrets, type LiveSecrets } from './reload.ts';
-import { blamed, guardRole } from './role-guard.ts';
+import { blamed, guardRole, onceEach } from './role-guard.ts';
 import { isReplicated, listedRoles } from './role-list.ts';
 import type { HostControl, Role, RoleContext, ServiceOf } from './role.ts';
 import { isRoleReady, type Endpoints, type RunningRole } from './running-role.ts';
 import { keyFingerprint } from './secrets.ts';
 import { Readiness, serviceCommand, type HostStatus } from './status.ts';
+import { settlesWithin } from './waiting.ts';
 
 /** Everything that was opened so far. It is closed in reverse order. */
 export type Opened = { readonly what: string; readonly run: () => Promise<void> }[];
@@ -43,6 +46,13 @@ interface Resources {
 
 /** The share of the time for leaving in which a node waits until others have taken its votes. */
 const votesShare = 0.7;
+/** If the opening fails or is cancelled, a role gets this time to finish what it does. */
+const graceMs = 2_000;
+
+const isEvent = is.such('an object with the strings noun and type', (value) => {
+  const { noun, type } = (value ?? {}) as Partial<NodeEventBody>;
+  return typeof noun === 'string' && typeof type === 'string';
+});
 
 /** Opens the roles of a node, takes them through their lifecycle, and puts their findings together. */
 export class OpenHost {
@@ -54,6 +64,8 @@ export class OpenHost {
   /** The port of each role. Roles that open their own port add it here. */
   readonly #ports: Record<string, number>;
   readonly #events: EventHub;
+  readonly #listeners: Events<HostEvent>;
+  readonly #report: Report;
   readonly #secrets: LiveSecrets;
   readonly #lifecycle: Lifecycle;
   readonly #readiness: Readiness;
@@ -73,14 +85,20 @@ export class OpenHost {
     this.#startedMs = clock.now();
     this.#startCommand = given.startCommand ?? serviceCommand() ?? null;
     this.#events = new EventHub(clock, config);
+    this.#report = reporterOf({ onError: given.onError, logger });
+    this.#listeners = hostEvents(this.#report);
     this.#secrets = followSecrets(options, () => this.#roles.values());
     this.#lifecycle = new Lifecycle({
       clock,
       logger,
       leaveTimeoutMs: config.leaveTimeoutMs,
       reasonOf: (cause) => forbiddenIn(given.dataDir, cause),
-      onRunning: () => this.#readiness.note(),
-      onStopping: () => this.#publish({ noun: 'node', type: 'stopping' }),
+      onRunning: () => {
+        // From now on, no call waits for the error that ends the node. The log has it already.
+        void this.#lifecycle.closed.then((cause) => cause && reporterOf({ onError: given.onError })(cause));
+        this.#readiness.note();
+      },
+      onStopping: () => this.#publish({ noun: 'node', type: 'stopping' }, { type: 'stopping' }),
       lifetime: {
         start: () => this.#start(),
         started: () => this.#all().every((role) => role.started?.() ?? isRoleReady(role)),
@@ -96,9 +114,15 @@ export class OpenHost {
       roles: this.#roles,
       disk,
       tls: this.#secrets.tls,
-      onChange: (event) => history.note(event),
+      onChange: (event) => {
+        history.note(event);
+        const { type, reasons } = event;
+        // Later, because the node is in the middle of a change, and a listener may stop it.
+        queueMicrotask(() => this.#listeners.emit((type === 'ready' ? { type } : { type, reasons }) as HostEvent));
+      },
     });
-    this.#registry = createMetrics({
+    this.#registry = new Registry({ clock, report: onceEach(this.#report) });
+    const facts = {
       name,
       version: manifest.version,
       startedAt: this.#startedAt,
@@ -109,7 +133,8 @@ export class OpenHost {
       handshakes: () => options.keyring && options.handshakes.meter.report(),
       eventClients: () => this.#events.clientCount,
       eventsDropped: () => this.#events.droppedCount,
-    });
+    };
+    createMetrics(facts, this.#registry);
     this.#registry.addHistogram(
       'grp_raft_sync_duration_seconds',
       'Time in which the disk has made a write to the log durable.',
@@ -124,29 +149,44 @@ export class OpenHost {
     for (const role of options.roles) await this.#openRole(role, control);
     opened.push({ what: 'event streams', run: async () => this.#events.close() });
     history.watch();
-    for (const role of this.#all()) this.#endpoints = { ...this.#endpoints, ...(await role.listen?.()) };
+    for (const role of this.#all())
+      this.#endpoints = { ...this.#endpoints, ...(await this.#unlessCancelled(role.listen?.())) };
     this.#logListening();
     this.#readiness.watch();
     opened.push({ what: 'readiness', run: async () => this.#readiness.stop() });
-    const lifecycle = this.#lifecycle;
-    return {
+    return hostHandle({
       name,
       service: this.#service,
       status: () => this.#status(),
-      start: () => lifecycle.start(),
-      ready: () => lifecycle.ready(),
-      joined: () => lifecycle.joined(),
       reload: this.#secrets.reload,
-      stop: (how) => lifecycle.stop(how),
-      onStopped: (listener) => lifecycle.onStopped(listener),
-      [Symbol.asyncDispose]: () => lifecycle.stop(),
-    };
+      lifecycle: this.#lifecycle,
+      events: this.#listeners,
+      clock: this.#resources.parts.clock,
+      report: this.#report,
+    });
   }
 
   /** Stops the roles of a node that could not be opened, because they may have ports and timers. */
   async abandon(): Promise<void> {
     const how = { leave: false, timeoutMs: 0, signal: AbortSignal.abort() };
-    for (const role of this.#all().toReversed()) await role.stop?.(how).catch(() => {});
+    for (const role of this.#all().toReversed()) await this.#briefly(role.stop?.(how));
+  }
+
+  /** False: the work has not ended in time. */
+  #briefly(work: unknown): Promise<boolean> {
+    const ended = Promise.allSettled([work]);
+    return settlesWithin(this.#resources.parts.clock, ended, { ms: graceMs });
+  }
+
+  /** A role that never finishes its work must not keep `signal` from ending the opening. */
+  async #unlessCancelled<Result>(work: Result | Promise<Result>): Promise<Result> {
+    const { options, parts } = this.#resources;
+    const { signal } = options.given;
+    const limits = { clock: parts.clock, timedOut: () => nodeError('NODE_STOPPED') };
+    await within({ signal }, limits, async () => work).catch(async (cause: unknown) => {
+      if (!(await this.#briefly(work))) throw cause;
+    });
+    return work;
   }
 
   async #openRole(role: Role, host: HostControl): Promise<void> {
@@ -171,8 +211,9 @@ export class OpenHost {
         return state;
       },
     };
-    const given = await blamed(name, () => role.definition.open(context, role.options as never));
-    const own = guardRole(name, given ?? lacks('open has returned no object'));
+    const given = await this.#unlessCancelled(blamed(name, () => role.definition.open(context, role.options as never)));
+    if (typeof given !== 'object' || given === null) lacks('open has returned no object');
+    const own = guardRole(name, given, onceEach(this.#report));
     const running = withGroup?.(own) ?? own;
     this.#roles.set(name, running);
     if (running.close !== undefined) opened.push({ what: name, run: async () => running.close?.() });
@@ -207,8 +248,12 @@ export class OpenHost {
       membership: this.#membership,
       recorder,
       token: this.#secrets.token,
-      publish: (event) => this.#publish(event),
+      publish: (event) => {
+        checkValue('context.publish', 'event', event, isEvent);
+        this.#publish(event);
+      },
       fail: (cause) => this.#lifecycle.fail(cause),
+      report: this.#report,
       noteReady: () => {
         if (this.#groups().some(({ needsNoSeed }) => needsNoSeed)) for (const role of this.#all()) role.noteJoined?.();
         this.#lifecycle.noteStarted();
@@ -233,6 +278,7 @@ export class OpenHost {
         this.#raft?.routes(router);
         for (const role of this.#all()) role.routes?.(router);
       },
+      closed: this.#lifecycle.closed,
       stop: (how) => void this.#lifecycle.stop(how),
     };
   }
@@ -291,11 +337,12 @@ export class OpenHost {
     });
   }
 
-  #publish(event: NodeEventBody): void {
+  #publish(event: NodeEventBody, told: HostEvent = { type: 'published', event }): void {
     const { recorder, history } = this.#resources;
     if (recorder !== undefined) noteEvent(recorder, event);
     history.note(event);
     this.#events.publish(event);
+    if (this.#listeners.listenerCount > 0) queueMicrotask(() => this.#listeners.emit(told));
   }
 
   /** The URLs of the endpoints that have one, by name. */

@@ -1,6 +1,7 @@
-import type { AnyLogger, Clock, ConfigOf, HostPort, Keyring, Logger, NodeId, Random } from '@grp/core';
+import type { Clock, ConfigOf, HostPort, Keyring, Logger, NodeId, OpenOptions, Random } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
-import type { HandshakeMeter, Network } from '@grp/transport-udp';
+import type { Report } from '@grp/core/edge';
+import type { FaultSettings, HandshakeMeter, Network, NetworkSettings } from '@grp/transport-udp';
 import type { HostConfig, hostConfig } from './config.ts';
 import type { DataDir } from './data-dir.ts';
 import type { NodeEventBody } from './http/events.ts';
@@ -25,7 +26,7 @@ export interface ListedRole {
 }
 
 /** The options of a host apart from its roles. */
-export interface CommonOptions {
+export interface CommonOptions extends OpenOptions {
   /**
    * Unique among the running members, `[A-Za-z0-9.-]{1,63}`. Default: the name of the servers in the data folder, otherwise
    * the advertised host and port joined by `-`.
@@ -52,9 +53,12 @@ export interface CommonOptions {
    * one process can use it. Without it, the node writes nothing to disk.
    */
   readonly dataDir?: string | undefined;
-  /** The keys that encrypt all messages. Give this or `keyFile`. */
-  readonly keyring?: Keyring | undefined;
+  /** The keys that encrypt all messages, as base64 or bytes. The first one encrypts, and all decrypt. */
+  readonly keys?: readonly (string | Uint8Array)[] | undefined;
+  /** Instead of `keys`: a file with one key in each line. `reload` reads it again. */
   readonly keyFile?: string | undefined;
+  /** Instead of `keys`: a keyring, whose keys the program can change while the node runs. */
+  readonly keyring?: Keyring | undefined;
   /**
    * Whether this node, which has a key, has streams with nodes and client programs that do not know TLS (default
    * `accept`). Such streams have no forward secrecy. `handshakes` in the status shows whether there are any.
@@ -109,8 +113,10 @@ export interface CommonOptions {
   readonly record?: string | undefined;
   /** Limits and timings of the node itself: `hostConfig`. */
   readonly config?: Partial<HostConfig> | undefined;
-  /** Also a logger of pino, or `console` (default: silent). */
-  readonly logger?: AnyLogger | undefined;
+  /** Settings of all ports between nodes: `networkConfig`. They replace those that a role has chosen for its port. */
+  readonly network?: Partial<NetworkSettings> | undefined;
+  /** Further network faults for tests: `faultConfig`. */
+  readonly faults?: Partial<FaultSettings> | undefined;
 }
 
 /** Options that have been checked, with the defaults filled in and the files read. */
@@ -162,6 +168,8 @@ export interface HostContext {
   readonly publish: (event: NodeEventBody) => void;
   /** Stops the node because of this error. */
   readonly fail: (cause: unknown) => void;
+  /** Passes an error that no call waits for to the log and to `onError`. The node goes on. */
+  readonly report: Report;
   /** `ready` may have changed. */
   readonly noteReady: () => void;
 }

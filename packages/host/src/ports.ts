@@ -52,6 +52,8 @@ export interface RoleStop {
   readonly timeoutMs: number;
   /** Aborts when the caller no longer wants to wait for the leave. */
   readonly signal: AbortSignal;
+  /** The error that ends the node, if there is one. */
+  readonly cause?: Error;
 }
 
 /** Every kind of reason why a node is not ready. The console has a rule for each. */

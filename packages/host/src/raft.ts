@@ -8,3 +8,5 @@ export { RaftHost } from './raft/raft-host.ts';
 export { lifecycleOf, overloaded, replicatedLog } from './raft/replicated-log.ts';
 export type { ServerAddresses } from './raft/server-directory.ts';
 export { encodeAnswer } from './raft/questions.ts';
+export { AgreedLimits } from './agreed-limits.ts';
+export { LimitedState, type LimitedParts } from './limited-state.ts';

@@ -1,27 +1,36 @@
-import { Keyring, loggerOf, type HostPort } from '@grp/core';
+import { Keyring, type HostPort } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
+import { guardedLogger } from '@grp/core/edge';
 import { HandshakeMeter } from '@grp/transport-udp';
 import { ownAddresses, readCluster, roleAddresses } from './addresses.ts';
 import { hostConfig } from './config.ts';
 import { invalidOption } from './define-role.ts';
 import { nodeError } from './errors.ts';
+import { hostSettings } from './host-options.ts';
 import type { HostOptions } from './host.ts';
 import { isLoopback } from './http/sockets.ts';
+import { reachableAddresses } from './loopback-names.ts';
 import { isSeed } from './membership.ts';
 import type { ResolvedOptions } from './options.ts';
 import { httpOffset, type HostParts } from './ports.ts';
+import { blamed } from './role-guard.ts';
 import { arrangeRoles, isReplicated, portsOf } from './role-list.ts';
+import { checkSettings } from './role-options.ts';
 import type { Role } from './role.ts';
-import { readKeyFile, readTls, readTokenFile, readTrust } from './secrets.ts';
+import { parseKey, readKeyFile, readTls, readTokenFile, readTrust } from './secrets.ts';
 
 /** Checks everything that can be checked before a socket is opened. @throws GrpError naming the option */
 export async function resolveOptions(
-  given: HostOptions,
+  asked: HostOptions,
   parts: Pick<HostParts, 'aead' | 'random'>,
 ): Promise<ResolvedOptions<Role>> {
-  const roles = arrangeRoles(given.roles);
+  const roles = arrangeRoles(asked.roles);
   const ports = portsOf(roles);
-  const cluster = await readCluster(given);
+  const seeds = checkSeeds(asked.join ?? []);
+  await checkSettings(hostSettings, { ...asked });
+  const logger = guardedLogger(asked.logger);
+  const { cluster, listenAt, ...reachable } = await reachableAddresses(asked, await readCluster(asked), logger);
+  const given = { ...asked, ...reachable };
   const unlisted = [...ports].filter(([name, port]) => name !== 'raft' && port.isInClusterFile !== true);
   const { base, http } = await ownAddresses(
     given,
@@ -29,14 +38,11 @@ export async function resolveOptions(
     unlisted.map(([, { offset }]) => offset),
   );
   checkPorts(base, Math.max(...Array.from(ports.values(), ({ offset }) => offset)));
-  const seeds = given.join ?? [];
-  for (const seed of seeds) {
-    if (!isSeed(seed)) throw invalidOption('join', `${JSON.stringify(seed)} is not host:port`);
-  }
   checkExpect(given, roles, cluster);
   const token = given.tokenFile === undefined ? undefined : await readTokenFile(given.tokenFile);
   if (token === undefined && !isLoopback(http.host))
     throw nodeError('NODE_TOKEN_NEEDED', { context: { host: http.host } });
+  const { hostOf, portOf } = roleAddresses(given, base, cluster, ports);
   const options = {
     given,
     roles,
@@ -45,22 +51,38 @@ export async function resolveOptions(
     http,
     seeds,
     cluster,
-    ...roleAddresses(given, base, cluster, ports),
+    hostOf: (role: string) => (given.bind === undefined ? listenAt(hostOf(role)) : hostOf(role)),
+    portOf,
     token,
     tls: await readTls(given),
     keyring: await keyringOf(given, parts),
     handshakes: handshakesOf(given),
     trust: await readTrust(given),
     config: hostConfig.resolve(given.config),
-    logger: loggerOf(given.logger),
+    logger,
   };
-  for (const role of roles) role.definition.check?.(options, role.options as never);
+  for (const { definition, options: own } of roles) {
+    await blamed(definition.name, async () => {
+      await checkSettings(definition, own as {});
+      return definition.check?.(options, own as never);
+    });
+  }
   return options;
+}
+
+function checkSeeds(seeds: readonly string[]): readonly string[] {
+  if (typeof seeds === 'string' || typeof seeds[Symbol.iterator] !== 'function')
+    throw invalidOption('join', 'it must be an array of host:port');
+  for (const seed of seeds) {
+    if (typeof seed !== 'string') throw invalidOption('join', `it has a value of the type ${typeof seed}`);
+    if (!isSeed(seed)) throw invalidOption('join', `${JSON.stringify(seed)} is not host:port`);
+  }
+  return [...seeds];
 }
 
 function checkExpect({ expect = 1 }: HostOptions, roles: readonly Role[], cluster: readonly ClusterServer[]): void {
   if (!Number.isInteger(expect) || expect < 1 || expect > 1_000)
-    throw invalidOption('expect', `${expect} is not a number of nodes from 1 to 1000`);
+    throw invalidOption('expect', `${String(expect)} is not a number of nodes from 1 to 1000`);
   const hasMembership = roles.some(({ definition }) => definition.provides === 'membership');
   if (expect > 1 && roles.some(isReplicated) && cluster.length === 0 && !hasMembership)
     throw invalidOption(
@@ -82,7 +104,7 @@ function handshakesOf(given: HostOptions): ResolvedOptions['handshakes'] {
   const { oldHandshake = 'accept' } = given;
   if (oldHandshake !== 'accept' && oldHandshake !== 'refuse')
     throw invalidOption('oldHandshake', `${JSON.stringify(oldHandshake)} is neither accept nor refuse`);
-  if (oldHandshake === 'refuse' && given.keyFile === undefined && given.keyring === undefined)
+  if (oldHandshake === 'refuse' && (given.keys ?? given.keyFile ?? given.keyring) === undefined)
     throw invalidOption('oldHandshake', 'this node has no cluster key, so it encrypts nothing: give it a key file');
   if (oldHandshake === 'refuse' && given.raftPlaintext === 'accept')
     throw invalidOption('oldHandshake', 'refuse requires TLS, so raft cannot accept unencrypted messages');
@@ -90,6 +112,12 @@ function handshakesOf(given: HostOptions): ResolvedOptions['handshakes'] {
 }
 
 async function keyringOf(given: HostOptions, parts: Pick<HostParts, 'aead' | 'random'>): Promise<Keyring | undefined> {
+  if (given.keys !== undefined) {
+    if (given.keyFile !== undefined || given.keyring !== undefined)
+      throw invalidOption('keys', 'give only one of keys, keyFile and keyring');
+    const keys = given.keys.map((key) => (typeof key === 'string' ? (parseKey(key) ?? []) : key));
+    return new Keyring({ ...parts, keys: keys.map((key) => Uint8Array.from(key)) });
+  }
   if (given.keyFile === undefined) return given.keyring;
   if (given.keyring !== undefined) throw invalidOption('keyFile', 'give a key file or a keyring, not both');
   return new Keyring({ ...parts, keys: await readKeyFile(given.keyFile) });

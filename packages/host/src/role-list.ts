@@ -3,6 +3,7 @@ import { isRoleFactory } from './define-role.ts';
 import { nodeError } from './errors.ts';
 import type { ListedRole } from './options.ts';
 import { httpOffset, raftPort, type RolePort } from './ports.ts';
+import { blamed } from './role-guard.ts';
 import type { Role } from './role.ts';
 
 /**
@@ -16,14 +17,19 @@ export function arrangeRoles(given: readonly Role[]): readonly Role[] {
   for (const role of given) {
     if (isRoleFactory(role)) throw unusable(role.definition.name, 'call its function, with its options or without');
     if (typeof role?.definition?.open !== 'function')
-      throw unusable(JSON.stringify(role), 'defineRole has not made it');
+      throw unusable(
+        typeof role === 'string' ? JSON.stringify(role) : `of the type ${typeof role}`,
+        'defineRole has not made it',
+      );
     if (byName.has(role.definition.name)) throw unusable(role.definition.name, 'it is given twice');
     byName.set(role.definition.name, role);
   }
   const arranged = new Map<string, Role>();
   const add = (role: Role): void => {
     for (const make of role.definition.needs ?? []) {
-      const standard = make();
+      const standard = blamed(role.definition.name, make);
+      if (typeof standard?.definition?.open !== 'function')
+        throw unusable(role.definition.name, 'its needs must be results of defineRole');
       add(byName.get(standard.definition.name) ?? standard);
     }
     if (!arranged.has(role.definition.name)) arranged.set(role.definition.name, role);

@@ -1,7 +1,6 @@
 import type { Streams } from '@grp/core';
 import type { StateMachine } from '@grp/raft';
 import type { Network } from '@grp/transport-udp';
-import type { Fields } from './api/fields.ts';
 import type { History } from './history.ts';
 import type { EventHub } from './http/events.ts';
 import type { Router } from './http/router.ts';
@@ -13,17 +12,14 @@ import type { Departure } from './raft/departure.ts';
 import type { HostedGroup } from './raft/hosted-group.ts';
 import type { RaftHost } from './raft/raft-host.ts';
 import type { Replicated, ReplicatedMachine } from './raft/replicate.ts';
+import type { DeclaredOptions } from './role-options.ts';
 import type { RunningRole } from './running-role.ts';
 import type { HostStatus } from './status.ts';
 
 /** What a role is, before it has options. It must load fast: `open` can import the code that does the work. */
-export interface RoleDefinition<Options = never, Service = unknown> {
-  /** Lower-case letters, digits and `-`. By convention, its routes are below `/v1/NAME/`. */
-  readonly name: string;
+export interface RoleDefinition<Options = never, Service = unknown> extends DeclaredOptions {
   /** One line for the help. */
   readonly summary: string;
-  /** The options that the command line offers, by name. A flag has the name of its option, or `typedAs`. */
-  readonly flags?: Fields;
   /** A port of its own, for other nodes or for clients. */
   readonly port?: RolePort;
   /** It keeps a replicated log, so the host opens the port of raft and needs a data folder. */
@@ -103,6 +99,8 @@ export interface HostControl {
   departure(): Promise<Departure>;
   /** Adds the routes of raft and of all roles. */
   routes(router: Router): void;
+  /** As `closed` of the host. */
+  readonly closed: Promise<Error | undefined>;
   /** Begins to stop the node. */
   stop(how: { readonly leave: boolean; readonly timeoutMs?: number }): void;
 }

@@ -7,6 +7,7 @@ export type { HttpApi } from './role.ts';
 export const httpApi = defineRole<{}, HttpApi>({
   name: 'http',
   summary: 'The HTTP API',
+  options: {},
   provides: 'api',
   isFrontEnd: true,
   open: async (context) => (await import('./role.ts')).openHttpRole(context),

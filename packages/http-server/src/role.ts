@@ -18,9 +18,10 @@ export interface HttpApi {
 const graceMs = 1_000;
 
 /** Serves the routes of the host and of all its roles. */
-export function openHttpRole({ options, clock, logger, token, host, membership }: RoleContext): RunningRole<HttpApi> {
+export function openHttpRole(context: RoleContext): RunningRole<HttpApi> {
+  const { options, clock, logger, token, host, membership, report } = context;
   const { http: at, tls, config, given, base } = options;
-  const server = createServer({ host: at.host, token, tls, config, clock, logger });
+  const server = createServer({ host: at.host, token, tls, config, clock, logger, report });
   const { app } = server;
   let listening: Listening = { port: 0, url: '' };
   timeRequests(app, host.registry);

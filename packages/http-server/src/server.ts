@@ -12,6 +12,7 @@ import {
   type HostPort,
   type Logger,
 } from '@grp/core';
+import { callbackError, type Report } from '@grp/core/edge';
 import type { HostConfig, HttpRequest } from '@grp/host';
 import { httpError } from '@grp/host/api';
 import {
@@ -138,14 +139,16 @@ function httpStatusOf(error: GrpError): number {
 }
 
 /** Answers every error with `{"error":{code,message,hint}}` and its status. */
-function handleFailures(app: FastifyInstance, logger: Logger, bodyBytesMax: number): void {
+function handleFailures(app: FastifyInstance, { logger, config, report }: ServerOptions): void {
   app.setErrorHandler((cause: FastifyError | GrpError, request, reply) => {
-    const error = asGrpError(cause, bodyBytesMax);
+    // The route of a role may throw anything.
+    const error = asGrpError(cause ?? new Error(String(cause)), config.bodyBytesMax);
     // If the client has disconnected, its request was cancelled.
     if (error.code === 'NODE_INTERNAL' && !reply.raw.destroyed) {
       const { method, url } = request;
       const detail = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
       logger.log('error', 'node.http-failed', { method, url: url.slice(0, 200), detail });
+      report?.(callbackError(`The route ${method} ${request.routeOptions.url ?? ''}`, cause));
     }
     return send(reply, error);
   });
@@ -186,7 +189,7 @@ function asGrpError(cause: FastifyError | GrpError, bodyBytesMax: number): GrpEr
     const hint = 'Send {} when there is nothing to say.';
     return httpError('NODE_BODY_INVALID', { context: { problem: 'it is empty' }, hint });
   }
-  if (code === 'FST_ERR_CTP_INVALID_JSON_BODY' || cause instanceof SyntaxError)
+  if (code === 'FST_ERR_CTP_INVALID_JSON_BODY' || (cause instanceof SyntaxError && statusCode === 400))
     return httpError('NODE_BODY_INVALID', { context: { problem: 'it is not JSON' } });
   if (statusCode !== undefined && statusCode >= 400 && statusCode < 500)
     return httpError('NODE_REQUEST_INVALID', { context: { problem: cause.message } });
@@ -251,6 +254,8 @@ interface ServerOptions {
   readonly config: HostConfig;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Gets the errors of routes that are no errors of grp. */
+  readonly report?: Report;
   /** Replaces the check of the token. */
   readonly guard?: (app: FastifyInstance) => void;
   /** A proxy in front of the server sends the client's address and the host name. */
@@ -267,7 +272,7 @@ export function createServer(options: ServerOptions) {
   const { token } = options;
   if (options.guard === undefined) guard(app, options.host, token);
   else options.guard(app);
-  handleFailures(app, logger, config.bodyBytesMax);
+  handleFailures(app, options);
 
   let openCount = 0;
   let onIdle = (): void => {};

@@ -1,15 +1,19 @@
 import cluster from 'node:cluster';
-import { loggerOf, systemClock, type Clock } from '@grp/core';
+import { GrpError, systemClock, type Clock } from '@grp/core';
+import { guardedLogger, is, opening } from '@grp/core/edge';
 import { createHost, type HostOptions, type Role } from '@grp/host';
-import { httpOffset, withDefault } from '@grp/host/internal';
+import { httpOffset, isRoleList, isWaitMs, splitOptions, withDefault } from '@grp/host/internal';
 import type { Kv, KvService } from '@grp/kv';
 import { swim } from '@grp/swim-server';
 import { kv } from './definition.ts';
 import type { KvRoleOptions } from './options.ts';
 import type { OwnServer } from './shared-server.ts';
 
-/** The options of a server of the store. The others are those of `createHost`. */
-export interface OpenKvOptions extends Omit<HostOptions, 'roles' | 'dataDir'>, KvRoleOptions {
+/** The options of a server of the store: those of `createHost`, those of the role `kv`, and these. */
+export interface OpenKvOptions
+  extends Omit<HostOptions, 'roles' | 'dataDir' | 'config'>, Omit<KvRoleOptions, 'config'> {
+  /** Settings of `hostConfig` and `kvServiceConfig`. */
+  readonly config?: (HostOptions['config'] & KvRoleOptions['config']) | undefined;
   /** Further roles, such as `httpApi()` for the command line and `connectKv`, or `swim()` with options (default: none). */
   readonly roles?: readonly Role[] | undefined;
   /** The folder for this server's copy. Only one process can use it, unless they `share` it. */
@@ -30,7 +34,7 @@ const defaultBind = '127.0.0.1:7946';
 
 /** The address for `join` of a node that prints the URL of its HTTP API. Other addresses stay as they are. */
 function seedOf(address: string): string {
-  const url = /^https?:\/\//.test(address) ? URL.parse(address) : null;
+  const url = typeof address === 'string' && /^https?:\/\//.test(address) ? URL.parse(address) : null;
   const port = Number(url?.port) - httpOffset;
   return url !== null && port > 0 ? `${url.hostname}:${port}` : address;
 }
@@ -44,38 +48,62 @@ function seedOf(address: string): string {
  * await using kv = await openKv({ bind: '10.0.0.1:7946', join: seeds, expect: 3, dataDir: 'data' });
  * await kv.put('colour', 'blue');
  */
-export async function openKv({ share, ...options }: OpenKvOptions): Promise<Kv> {
+export async function openKv(given: OpenKvOptions): Promise<Kv> {
+  const own = { roles: isRoleList, share: is.boolean, timeoutMs: isWaitMs };
+  const { all, host, role } = await splitOptions('openKv', given, kv.definition, own);
+  const { share = cluster.isWorker, roles = [], join, signal } = all;
   const clock = systemClock();
-  const { timeoutMs = timeoutMsDefault } = options;
-  const build = (): Promise<OwnServer> => buildServer({ ...options, timeoutMs }, clock);
-  if (share ?? cluster.isWorker) {
-    // All workers wait during a takeover, so the code of the server is loaded now.
-    await Promise.all([import('./role.ts'), import('@grp/host/raft'), import('@grp/swim')]);
-    const { openShared } = await import('./shared-server.ts');
-    const { dataDir, name, bind, join, expect, limits } = options;
-    const settings = JSON.stringify({ name, bind, join, expect, limits });
-    const warn = (code: string, text: string): void =>
-      warnOf(options, { code, text, event: 'kv.shared', reason: text });
-    return openShared({ dataDir, address: bind ?? defaultBind, build, settings, timeoutMs, clock, warn });
-  }
+  const timeoutMs = all.timeoutMs ?? timeoutMsDefault;
+  let options: HostOptions = {
+    ...host,
+    join: Array.isArray(join) ? join.map(seedOf) : join,
+    roles: [...withDefault(roles, swim()), kv(role)],
+  };
+  const build = (): Promise<OwnServer> => buildServer(options, timeoutMs, clock);
+  const open = (): Promise<Kv> =>
+    share ? openWithOthers(all, { build, timeoutMs, clock }) : openAlone(all, build, clock);
+  // A new server of a store of release 0.1.0 learns the first limits from the log, and then reads it again.
+  const again = (cause: unknown): Promise<Kv> =>
+    cause instanceof GrpError && cause.code === 'NODE_LIMITS_DIFFER' ? open() : Promise.reject(cause);
+  const store = await opening(signal, () => open().catch(again));
+  options = { ...options, signal: undefined }; // a later takeover is no part of the opening
+  return store;
+}
+
+async function openAlone(
+  { logger, onError }: OpenKvOptions,
+  build: () => Promise<OwnServer>,
+  clock: Clock,
+): Promise<Kv> {
   const server = await build();
   try {
     await server.start();
     const { Kv: Client } = await import('@grp/kv');
-    return new Client(server.service, { clock, onClose: () => server.stop({ leave: true }) });
+    const onClose = (): Promise<void> => server.stop({ leave: true });
+    return new Client(server.service, { clock, logger, onError, onClose, ended: server.closed });
   } catch (cause) {
     await server.stop({ leave: false });
     throw cause;
   }
 }
 
+async function openWithOthers(
+  options: OpenKvOptions,
+  parts: { readonly build: () => Promise<OwnServer>; readonly timeoutMs: number; readonly clock: Clock },
+): Promise<Kv> {
+  // All workers wait during a takeover, so the code of the server is loaded now.
+  await Promise.all([import('./role.ts'), import('@grp/host/raft'), import('@grp/swim')]);
+  const { openShared } = await import('./shared-server.ts');
+  const { dataDir, name, bind, join, expect, limits, signal, logger, onError } = options;
+  const settings = JSON.stringify({ name, bind, join, expect, limits });
+  const warn = (code: string, text: string): void => warnOf(options, { code, text, event: 'kv.shared', reason: text });
+  return openShared({ ...parts, dataDir, address: bind ?? defaultBind, settings, warn, signal, logger, onError });
+}
+
 /** Locks the data folder, and opens the ports. */
-async function buildServer(
-  { limits, clockRevisions, roles = [], timeoutMs, join = [], ...options }: Omit<OpenKvOptions, 'share'>,
-  clock: Clock,
-): Promise<OwnServer> {
-  const all = [...withDefault(roles, swim()), kv({ limits, clockRevisions })];
-  const host = await createHost({ ...options, join: join.map(seedOf), roles: all });
+async function buildServer(options: HostOptions, timeoutMs: number, clock: Clock): Promise<OwnServer> {
+  const { signal } = options;
+  const host = await createHost(options);
   const service = host.service(kv)?.backend as KvService;
   const sayWhy = (): void => {
     const { notReady } = host.status();
@@ -83,18 +111,24 @@ async function buildServer(
     const text = `The store at ${options.bind ?? defaultBind} is not open yet, because ${reason}.`;
     warnOf(options, { code: 'KV_WAITING', text, event: 'kv.waiting', reason });
   };
+  const failure = async () => (host.status().state.startsWith('stop') ? host.closed : undefined);
   return {
     service,
     async start() {
       const cancel = clock.wakeAt(clock.now() + quietMs, sayWhy);
       try {
-        await host.start();
-        await service.barrier({ timeoutMs });
+        await host.start({ signal });
+        await service.barrier({ timeoutMs, signal });
+      } catch (cause) {
+        throw (await failure()) ?? cause;
       } finally {
         cancel();
       }
+      const cause = await failure();
+      if (cause !== undefined) throw cause;
     },
     stop: (how) => host.stop(how),
+    closed: host.closed,
   };
 }
 
@@ -104,5 +138,5 @@ function warnOf(
   { code, text, event, reason }: Readonly<Record<'code' | 'text' | 'event' | 'reason', string>>,
 ): void {
   if (logger === undefined) process.emitWarning(text, { type: 'GrpWarning', code });
-  else loggerOf(logger).log('warn', event, { reason });
+  else guardedLogger(logger).log('warn', event, { reason });
 }

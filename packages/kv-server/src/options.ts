@@ -1,10 +1,12 @@
 import { toggle } from '@grp/host/api';
-import type { KvConfig } from '@grp/kv';
+import type { KvConfig, KvServiceConfig } from '@grp/kv';
 
 /** The options of the role kv. Give the same to all servers. */
 export interface KvRoleOptions {
-  /** Limits of the store. */
+  /** Limits of the store: `kvConfig`. The leader writes its own to the log. */
   readonly limits?: Partial<KvConfig> | undefined;
+  /** Settings of this server: `kvServiceConfig`. */
+  readonly config?: Partial<KvServiceConfig> | undefined;
   /**
    * Whether a new store takes its first revision from the clock. Its fencing tokens are then greater than those of an
    * earlier store whose folders are lost (default false).
@@ -22,4 +24,5 @@ export const kvHelp = {
       typedAs: 'kv-clock-revisions',
     },
   },
+  aliases: { kvClockRevisions: 'clockRevisions' },
 };

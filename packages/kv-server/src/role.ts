@@ -1,8 +1,9 @@
 import { nodeOfServer } from '@grp/core';
 import type { Registry, RoleContext, RunningRole } from '@grp/host';
+import { nodeError } from '@grp/host/api';
 import { encrypted, type OfflineState } from '@grp/host/internal';
-import { lifecycleOf, type HostedGroup } from '@grp/host/raft';
-import { Kv, KvMachine, KvService, skipLostRevisions, type LeaseRoute } from '@grp/kv';
+import { AgreedLimits, lifecycleOf, LimitedState, type HostedGroup, type LimitedParts } from '@grp/host/raft';
+import { Kv, kvConfig, KvMachine, KvService, skipLostRevisions, type LeaseRoute } from '@grp/kv';
 import { etcdServer } from './etcd.ts';
 import { jobMetrics, jobRoutes } from './jobs.ts';
 import { KvLog } from './kv-log.ts';
@@ -33,51 +34,95 @@ function leaseTarget(
   return { servers: others.map(({ peer }) => peer), group: group.wireName, keys: keyring?.keys(), oldHandshake };
 }
 
+async function leaseRouteOf(group: HostedGroup, options: RoleContext['options']): Promise<LeaseRoute> {
+  const { route } = await import('./lease-route.ts');
+  return { module: route.module, target: () => leaseTarget(group, options) };
+}
+
 const kvGroup = 'kv';
+
+/** A store whose limits come from its log. */
+function limitedStore(machine: KvMachine): LimitedParts {
+  return {
+    machine,
+    table: kvConfig,
+    // All parts of the machine share this object, also after a restore.
+    use: (limits) => void Object.assign(machine.state.config, limits),
+    builtIn: ['requestsMax', 'requestBytesMax'],
+  };
+}
+
+/** Lets the first commands of a server wait until the log has its limits. The store repeats them meanwhile. */
+class LimitedLog extends KvLog {
+  readonly #limits: AgreedLimits;
+
+  constructor(options: ConstructorParameters<typeof KvLog>[0], limits: AgreedLimits) {
+    super(options);
+    this.#limits = limits;
+  }
+
+  override propose(...request: Parameters<KvLog['propose']>): Promise<Uint8Array> {
+    const reason = this.#limits.notReady()?.reason;
+    if (reason === undefined) return super.propose(...request);
+    return Promise.reject(nodeError('RAFT_STARTING', { context: { group: kvGroup, reason } }));
+  }
+}
 
 /** Connects the store's state machine with its raft group, and the store with the HTTP API. */
 export async function openKvRole(
   context: RoleContext,
-  { limits = {}, clockRevisions }: KvRoleOptions,
+  { limits: given, config = {}, clockRevisions }: KvRoleOptions,
 ): Promise<RunningRole<Kv>> {
   const { clock, random, options } = context;
   const host = context.raft();
-  const machine = new KvMachine(limits);
-  const group = host.open(kvGroup, machine, { servesClients: true, clientRole: 'kv' });
+  const machine = new KvMachine();
+  const limits = new AgreedLimits(
+    context,
+    { ...limitedStore(machine), group: kvGroup, given, wasGivenBefore: true },
+    { servesClients: true, clientRole: 'kv' },
+  );
+  const { group } = limits;
   const streams = encrypted(context, context.network().streams);
   const level = host.levelOf(kvGroup);
-  const log = new KvLog({
-    group,
-    level,
-    streams,
-    clock,
-    random: random.fork('kv-log'),
-    membership: context.membership,
-  });
-  const leaseRoute = async (): Promise<LeaseRoute> => {
-    const { route } = await import('./lease-route.ts');
-    return { module: route.module, target: () => leaseTarget(group, options) };
-  };
+  const log = new LimitedLog(
+    {
+      group,
+      level,
+      streams,
+      clock,
+      random: random.fork('kv-log'),
+      membership: context.membership,
+    },
+    limits,
+  );
   const service = new KvService({
     machine,
     log,
+    config,
     clockRevisions,
     clock,
     random: random.fork('kv'),
-    leaseRoute,
+    leaseRoute: () => leaseRouteOf(group, options),
   });
   const etcd = etcdServer(context, { group, service });
   const { port } = await etcd.start();
-  const kv = new Kv(service, { clock });
+  const kv = new Kv(service, { clock, onError: context.report, ended: context.host.closed });
   return {
     ...lifecycleOf(group),
     service: kv,
     port,
+    async start() {
+      await limits.prepare();
+      await group.start();
+    },
+    notReady: () => group.notReady() ?? limits.notReady(),
+    warning: () => limits.warning(),
     async stop(how) {
       if (how.leave) await group.handOver().catch(() => {});
       service.close();
       await etcd.close();
       log.close();
+      await limits.stop();
       await group.stop(how);
     },
     reload: (tls) => etcd.setTls(tls),
@@ -96,5 +141,8 @@ export async function openKvRole(
 export function offlineStore(): OfflineState {
   const machine = new KvMachine();
   // Holders of locks may have got fencing tokens that this state does not know.
-  return { stateMachine: machine, rewrite: () => skipLostRevisions(machine.state.store, Date.now()) };
+  return {
+    stateMachine: new LimitedState(limitedStore(machine)),
+    rewrite: () => skipLostRevisions(machine.state.store, Date.now()),
+  };
 }

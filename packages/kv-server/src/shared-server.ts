@@ -7,7 +7,17 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { causeText, GrpError, httpStatuses, parseRecord, sleep, type Clock, type Millis } from '@grp/core';
+import {
+  causeText,
+  GrpError,
+  httpStatuses,
+  parseRecord,
+  sleep,
+  type Clock,
+  type Millis,
+  type OpenOptions,
+} from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import { readWhole } from '@grp/host/api';
 import { readOwnText, writeAtomically } from '@grp/host/internal';
 import {
@@ -29,9 +39,10 @@ export interface OwnServer {
   /** Resolves when the store answers. */
   start(): Promise<void>;
   stop(how: { readonly leave: boolean }): Promise<void>;
+  readonly closed: Promise<Error | undefined>;
 }
 
-interface SharedOptions {
+interface SharedOptions extends OpenOptions {
   readonly dataDir: string;
   /** The name of the server in errors. */
   readonly address: string;
@@ -69,7 +80,7 @@ const togetherMs: Millis = 200;
  * @throws GrpError as `openKv`
  */
 export async function openShared(options: SharedOptions): Promise<Kv> {
-  const { clock, timeoutMs } = options;
+  const { clock, timeoutMs, signal, logger, onError } = options;
   const share = new Share(options);
   const deadline = clock.now() + Math.min(doorMs, timeoutMs);
   let found = await share.find();
@@ -78,13 +89,13 @@ export async function openShared(options: SharedOptions): Promise<Kv> {
     await sleep(clock, lookMs);
     found = await share.find();
   }
-  const onClose = (): Promise<void> => share.close();
-  if ('service' in found) return new Kv(found.service, { clock, onClose });
+  const common = { clock, logger, onError, onClose: () => share.close(), ended: share.failed.promise };
+  if ('service' in found) return new Kv(found.service, common);
   share.follow(found.ended);
   const { backend } = connectKv({ servers: [options.address], transport: share.transport, clock });
-  const kv = new Kv(Object.assign(backend, { leaseRoute: () => share.leaseRoute() }), { clock, onClose });
+  const kv = new Kv(Object.assign(backend, { leaseRoute: () => share.leaseRoute() }), common);
   try {
-    await kv.leases({ timeoutMs });
+    await kv.leases({ timeoutMs, signal });
     return kv;
   } catch (cause) {
     await kv.close();
@@ -94,6 +105,8 @@ export async function openShared(options: SharedOptions): Promise<Kv> {
 
 /** This process's part in the server of its host. */
 class Share {
+  /** Resolves if the server fails while this process runs it. The store then closes, and another process takes over. */
+  readonly failed = withResolvers<Error>();
   readonly #options: SharedOptions;
   readonly #file: string;
   readonly #closed = new AbortController();
@@ -212,6 +225,7 @@ class Share {
     } finally {
       cancel.abort();
     }
+    void own.closed.then((cause) => cause && this.failed.resolve(cause));
     this.#stopOwn = async () => {
       if (others.size > 0) await sleep(clock, togetherMs);
       // If another process goes on with this folder, the host keeps its place and its vote.

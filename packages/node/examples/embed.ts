@@ -15,5 +15,5 @@ const answer = await fetch(`${bob.http}/v1/swim/members`);
 const { members } = (await answer.json()) as { members: { name: string; status: string }[] };
 console.log(members.map(({ name, status }) => `${name} is ${status}`).join(', '));
 
-await bob.stop(); // tells ann that it leaves
-await ann.stop();
+await bob.close(); // tells ann that it leaves
+await ann.close();

@@ -11,8 +11,7 @@ export const nodeConfig = defineConfig({ ...hostConfig.table, ...gmsServerConfig
 /** The resolved settings of `nodeConfig`. */
 export type NodeConfig = ConfigOf<typeof nodeConfig.table>;
 
-/** The settings that belong to one table. */
-export function settingsOf<Table extends object>(config: NodeConfig, { table }: { readonly table: Table }) {
-  const own = Object.entries(config).filter(([name]) => Object.hasOwn(table, name));
-  return Object.fromEntries(own) as Pick<NodeConfig, keyof Table & keyof NodeConfig>;
+/** The given settings that belong to one table. */
+export function settingsOf(config: Partial<NodeConfig>, { table }: { readonly table: object }): Partial<NodeConfig> {
+  return Object.fromEntries(Object.entries(config).filter(([name]) => Object.hasOwn(table, name)));
 }

@@ -1,6 +1,6 @@
 export { chatLines, importChat, type ImportedChat } from '@grp/chat-server';
 export { provePeer, type PeerRequest } from '@grp/console-server';
-export { isRoleFactory, type Role, type RoleFactory, type StopOptions } from '@grp/host';
+export { isRoleFactory, type HostEvent, type Role, type RoleFactory, type StopOptions } from '@grp/host';
 export {
   httpOffset,
   keyFingerprint,
@@ -32,7 +32,7 @@ export { BackupEncoder } from '@grp/storage';
 export { nodeConfig, type NodeConfig } from './config.ts';
 export { createLogger, type LoggerOptions, type NodeLogger } from './logging.ts';
 export { createNode, openKv, type Node, type OpenKvOptions } from './node.ts';
-export type { NodeOptions, RoleName } from './options.ts';
+export type { NodeOptions, RoleName, RoleOptions } from './options.ts';
 export { goOnFromSurvivor, readRaftLog, restoreGroup, setAside } from './recovery.ts';
 export { roles, type RoleDefinition, type RoleTable } from './role-table.ts';
 export type { NodeStatus } from './status.ts';

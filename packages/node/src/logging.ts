@@ -1,6 +1,7 @@
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { styleText } from 'node:util';
 import { problemOf, sanitizeText, type LogFields, type Logger, type LogLevel } from '@grp/core';
+import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
 import { nodeError } from '@grp/host/api';
 import { pino, stdTimeFunctions, type DestinationStream } from 'pino';
 
@@ -28,12 +29,23 @@ export interface NodeLogger extends Logger {
   reopen(): void;
 }
 
+const isLevel = is.oneOf('trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent');
+const loggerChecks: OptionChecks<LoggerOptions> = {
+  format: is.oneOf('pretty', 'json'),
+  level: isLevel,
+  stream: is.objectWith('write'),
+  file: is.such('a path', (value) => typeof value === 'string' || value instanceof URL),
+  color: is.boolean,
+  fields: is.recordOf(is.anything),
+};
+
 /**
  * Creates a `Logger` that uses pino. In `pretty` lines, all texts are safe to print, because names and payloads come
  * from other nodes. In JSON, control characters are escaped; sanitise the fields before you print them.
  * @throws GrpError NODE_LOG_UNWRITABLE
  */
-export function createLogger(options: LoggerOptions = {}): NodeLogger {
+export function createLogger(given: LoggerOptions = {}): NodeLogger {
+  const options = checkOptions('createLogger', given, loggerChecks);
   const { format = 'pretty', level = 'info', fields = {} } = options;
   const file = options.file === undefined ? undefined : openLogFile(options.file);
   const stream = file ?? options.stream ?? stderr();
@@ -52,6 +64,7 @@ export function createLogger(options: LoggerOptions = {}): NodeLogger {
       log[lineLevel](lineFields ?? {}, event);
     },
     setLevel(next) {
+      checkValue('logger.setLevel', 'level', next, isLevel);
       log.level = next;
     },
     reopen: () => file?.reopen(),

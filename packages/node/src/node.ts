@@ -1,13 +1,15 @@
+import { checkOptions, is } from '@grp/core/edge';
 import type { Group } from '@grp/gms';
 import { gms } from '@grp/gms-server';
 import { createHost, type Host } from '@grp/host';
+import { checksOf, commonRules, isWaitMs, picked } from '@grp/host/internal';
 import { httpApi } from '@grp/http-server';
 import type { Kv } from '@grp/kv';
 import { kv, openKv as openStore, type OpenKvOptions as StoreOptions } from '@grp/kv-server';
 import type { Swim } from '@grp/swim';
 import { swim } from '@grp/swim-server';
 import type { NodeOptions } from './options.ts';
-import { hostOptions } from './roles.ts';
+import { hostOptions, nodeChecks, optionsOf } from './roles.ts';
 import type { NodeStatus } from './status.ts';
 
 /** A node with its roles, its HTTP API and its console. */
@@ -30,7 +32,7 @@ export interface Node extends Omit<Host, 'status' | 'service'> {
  * const node = await createNode({ roles: ['swim'], join: ['10.0.0.1:7946'] });
  * await node.start();
  * console.log(node.swim?.members().map(({ name }) => name));
- * await node.stop();
+ * await node.close();
  */
 export async function createNode(options: NodeOptions): Promise<Node> {
   return nodeOf(await createHost(hostOptions(options)));
@@ -52,7 +54,7 @@ export function nodeOf(host: Host): Node {
 export interface OpenKvOptions
   extends
     Omit<NodeOptions, 'roles' | 'dataDir' | 'config'>,
-    Pick<StoreOptions, 'dataDir' | 'share' | 'limits' | 'timeoutMs'> {}
+    Pick<StoreOptions, 'dataDir' | 'share' | 'limits' | 'clockRevisions' | 'timeoutMs'> {}
 
 /**
  * Starts one of the servers of a replicated store in this process, with the HTTP API and the console. Resolves when the
@@ -64,6 +66,18 @@ export interface OpenKvOptions
  * await kv.put('colour', 'blue');
  */
 export async function openKv(options: OpenKvOptions): Promise<Kv> {
-  const { dataDir, kvClockRevisions: clockRevisions } = options;
-  return openStore({ ...options, ...hostOptions({ ...options, roles: ['swim'] }), dataDir, clockRevisions });
+  const { config: _, ...ofRole } = checksOf(kv.definition);
+  const own = { ...ofRole, share: is.boolean, timeoutMs: isWaitMs };
+  const given = checkOptions<OpenKvOptions>('openKv', options, { ...nodeChecks, ...own } as never, commonRules);
+  const ofNode = picked(given, Object.keys(nodeChecks)) as Omit<NodeOptions, 'roles'>;
+  const { roles, config, ...ofHost } = hostOptions({ ...ofNode, roles: ['swim', 'kv'] });
+  const store = optionsOf(kv, ofNode);
+  return openStore({
+    ...ofHost,
+    ...store,
+    ...picked(given, Object.keys(own)),
+    config: { ...config, ...(store['config'] as {}) },
+    dataDir: given.dataDir,
+    roles: roles.filter(({ definition }) => definition !== kv.definition),
+  });
 }

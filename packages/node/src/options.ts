@@ -1,16 +1,42 @@
+import type { ChatRoleOptions } from '@grp/chat-server';
+import type { DfsRoleOptions } from '@grp/dfs-server';
 import type { DeliveryLevel, QuorumRule } from '@grp/gms';
+import type { GmsRoleOptions } from '@grp/gms-server';
 import type { HostOptions, Role } from '@grp/host';
+import type { KvRoleOptions } from '@grp/kv-server';
 import type { SwimConfig, Tags } from '@grp/swim';
+import type { SwimRoleOptions } from '@grp/swim-server';
+import type { TrackerRoleOptions } from '@grp/tracker-server';
+import type { WebPageOptions } from '@grp/web-server';
 import type { NodeConfig } from './config.ts';
 
 /** The names of grp's roles. `roles` contains those that this version can run. */
 export type RoleName = 'swim' | 'gms' | 'messenger' | 'tracker' | 'raft' | 'chat' | 'dfs' | 'kv';
 
-/** The options of a node: those of a host, and those of all roles of grp. Only `roles` is required. */
+/** The options of each role of grp, as its function takes them. */
+export interface RoleOptions {
+  readonly swim?: SwimRoleOptions | undefined;
+  readonly gms?: GmsRoleOptions | undefined;
+  readonly tracker?: TrackerRoleOptions | undefined;
+  readonly chat?: ChatRoleOptions | undefined;
+  readonly dfs?: DfsRoleOptions | undefined;
+  readonly kv?: KvRoleOptions | undefined;
+  /** With an `address`, the node serves the web page. */
+  readonly web?: Partial<WebPageOptions> | undefined;
+}
+
+/**
+ * The options of a node: those of a host, and those of all roles of grp. Only `roles` is required. The options after
+ * `console` are short names for some of `roleOptions`.
+ */
 export interface NodeOptions extends Omit<HostOptions, 'roles' | 'config'> {
   readonly roles: readonly RoleName[];
   /** Roles of your own, from `defineRole` of `@grp/host`. With them, `roles` can be empty. */
   readonly extraRoles?: readonly Role[] | undefined;
+  /** The options and settings of grp's roles, by role. */
+  readonly roleOptions?: RoleOptions | undefined;
+  /** Folder of the built console, which is then served at `/`. */
+  readonly console?: string | undefined;
   /** `host:port` for the web page of the chat (default: none). */
   readonly web?: string | undefined;
   /**
@@ -23,8 +49,6 @@ export interface NodeOptions extends Omit<HostOptions, 'roles' | 'config'> {
   readonly s3Domains?: readonly string[] | undefined;
   /** Whether a proxy in front of that page uses TLS to browsers (default false). */
   readonly webBehindProxy?: boolean | undefined;
-  /** Folder of the built console, which is then served at `/`. */
-  readonly console?: string | undefined;
   /** Tags of this member of swim. */
   readonly tags?: Tags | undefined;
   /** Name of the group of the role gms (default `default`). Nodes with different names form separate groups. */

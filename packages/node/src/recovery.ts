@@ -1,4 +1,5 @@
 // The recovery of raft groups, for a data folder with any roles of grp.
+import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import {
   goOnFromSurvivor as goOn,
   readRaftLog as readLog,
@@ -13,13 +14,16 @@ import {
 import { builtIn } from './roles.ts';
 
 const all = Object.values(builtIn);
+const inFolder = { dataDir: required(is.name), group: is.string };
 
 /**
  * Reads the raft log of a group without changing it, even while the node runs. Without `wanted`, it is the first group
  * of the node.
  * @throws GrpError RAFT_LOG_NONE, DISK_IO, STORAGE_NEWER
  */
-export function readRaftLog(dataDir: string, wanted?: string): Promise<LoggedGroup> {
+export async function readRaftLog(dataDir: string, wanted?: string): Promise<LoggedGroup> {
+  checkValue('readRaftLog', 'dataDir', dataDir, is.name);
+  if (wanted !== undefined) checkValue('readRaftLog', 'wanted', wanted, is.string);
   return readLog(dataDir, wanted, all);
 }
 
@@ -27,8 +31,14 @@ export function readRaftLog(dataDir: string, wanted?: string): Promise<LoggedGro
  * Creates a new group with one server from a backup. Servers of the old group cannot join it.
  * @throws GrpError RESTORE_FOLDER_TAKEN, NODE_DATA_DIR_LOCKED, and as `readBackup`
  */
-export function restoreGroup(options: RestoreOptions): Promise<RestoredGroup> {
-  return restore(options, all);
+export async function restoreGroup(options: RestoreOptions): Promise<RestoredGroup> {
+  const checks = {
+    dataDir: required(is.name),
+    file: required(is.name),
+    name: required(is.string),
+    onProgress: is.function,
+  };
+  return restore(checkOptions('restoreGroup', options, checks), all);
 }
 
 /**
@@ -36,8 +46,8 @@ export function restoreGroup(options: RestoreOptions): Promise<RestoredGroup> {
  * @throws GrpError RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED, RECOVERY_ROLE_UNKNOWN, NODE_DATA_DIR_LOCKED,
  * RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE
  */
-export function goOnFromSurvivor(options: GoOnOptions): Promise<ContinuedGroup> {
-  return goOn(options, all);
+export async function goOnFromSurvivor(options: GoOnOptions): Promise<ContinuedGroup> {
+  return goOn(checkOptions('goOnFromSurvivor', options, { ...inFolder, confirm: required(is.function) }), all);
 }
 
 /**
@@ -45,9 +55,9 @@ export function goOnFromSurvivor(options: GoOnOptions): Promise<ContinuedGroup> 
  * @param options.group default: all groups
  * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
  */
-export function setAside(options: {
+export async function setAside(options: {
   readonly dataDir: string;
   readonly group?: string | undefined;
 }): Promise<{ readonly groups: readonly string[]; readonly folder: string }> {
-  return moveAside(options, all);
+  return moveAside(checkOptions('setAside', options, inFolder), all);
 }

@@ -1,16 +1,26 @@
 import { chat } from '@grp/chat-server';
 import { webConsole } from '@grp/console-server';
+import { defined } from '@grp/core';
+import { checkOptions, guardedLogger, is, required, warn, type Check } from '@grp/core/edge';
 import { dfs, dfsServerConfig } from '@grp/dfs-server';
 import { gms, gmsServerConfig } from '@grp/gms-server';
 import { hostConfig, type HostOptions, type Role } from '@grp/host';
 import { invalidOption, nodeError } from '@grp/host/api';
-import { arrangeRoles, isReplicated } from '@grp/host/internal';
+import {
+  arrangeRoles,
+  checksOf,
+  commonChecks,
+  commonRules,
+  isReplicated,
+  isRoleList,
+  picked,
+} from '@grp/host/internal';
 import { httpApi } from '@grp/http-server';
 import { kv } from '@grp/kv-server';
 import { raftMap } from '@grp/raft-server';
 import { swim } from '@grp/swim-server';
 import { tracker } from '@grp/tracker-server';
-import { webPage } from '@grp/web-server';
+import { webPage, type WebPageOptions } from '@grp/web-server';
 import { nodeConfig, settingsOf } from './config.ts';
 import type { NodeOptions, RoleName } from './options.ts';
 
@@ -29,46 +39,106 @@ type BuiltInName = Exclude<RoleName, 'messenger'>;
 
 const available = Object.keys(builtIn) as BuiltInName[];
 
+type Options = Readonly<Record<string, unknown>>;
+type Factory = ((options: never) => Role) & Pick<Role, 'definition'>;
+
+/** The roles of grp that take options from `createNode`. */
+const configurable: readonly Factory[] = [swim, gms, tracker, chat, dfs, kv, webPage];
+
+/** Their definitions, which name their options and settings. */
+export const roleDefinitions: readonly Role['definition'][] = configurable.map(({ definition }) => definition);
+
+const optional = (checks: Readonly<Record<string, Check>>, names = Object.keys(checks)): Record<string, Check> =>
+  Object.fromEntries(names.map((name) => [name, { ...(checks[name] ?? is.anything), isRequired: false }]));
+
+/** The checks of the options that `createNode` and `openKv` share. */
+export const nodeChecks: Readonly<Record<string, Check>> = {
+  ...commonChecks,
+  ...Object.assign({}, ...roleDefinitions.map((one) => optional(checksOf(one), Object.keys(one.aliases ?? {})))),
+  extraRoles: isRoleList,
+  roleOptions: is.options(
+    Object.fromEntries(roleDefinitions.map((one) => [one.name, is.options(optional(checksOf(one)))])),
+  ),
+  console: is.string,
+  keepBlocks: is.anything,
+};
+
 /** The options of the host with these roles, the HTTP API and the console. @throws GrpError naming the option */
-export function hostOptions(given: NodeOptions): HostOptions {
-  const { extraRoles = [], clusterConfig, expect } = given;
-  const config = nodeConfig.resolve(given.config);
-  const values: Readonly<Record<BuiltInName, Role>> = {
-    swim: swim({ tags: given.tags, config: given.swim }),
-    gms: gms({
-      group: given.group,
-      delivery: given.delivery,
-      quorum: given.quorum,
-      config: settingsOf(config, gmsServerConfig),
-    }),
-    tracker: tracker(),
-    raft: raftMap(),
-    chat: chat(),
-    dfs: dfs({
-      replicas: given.dfsReplicas,
-      voters: given.dfsVoters,
-      reads: given.dfsReads,
-      s3: given.s3,
-      s3Domains: given.s3Domains,
-      config: settingsOf(config, dfsServerConfig),
-    }),
-    kv: kv({ clockRevisions: given.kvClockRevisions }),
-  };
-  const wanted = [...checkRoles(given.roles).map((name) => values[name]), ...extraRoles];
+export function hostOptions(options: NodeOptions): HostOptions {
+  const checks = { ...nodeChecks, roles: required(is.listOf(is.string)) };
+  const given = checkOptions<NodeOptions>('createNode', options, checks as never, commonRules);
+  const { extraRoles = [], clusterConfig, expect, config = {} } = given;
+  nodeConfig.resolve(config);
+  const made = (name: BuiltInName): Role => (builtIn[name] as Factory)(optionsOf(builtIn[name], given) as never);
+  const wanted = [...checkRoles(given.roles).map(made), ...extraRoles];
   const names = new Set(arrangeRoles(wanted).map(({ definition }) => definition.name));
   // Servers without a cluster file find each other by swim when they create their group together.
   if (expect !== undefined && clusterConfig === undefined && wanted.some(isReplicated)) names.add('swim');
-  if (given.quorum !== undefined && !names.has('gms')) throw invalidOption('quorum', 'only the role gms uses it');
-  if (given.s3 !== undefined && !names.has('dfs')) throw invalidOption('s3', 'only a node with the role dfs has files');
+  if (optionsOf(gms, given)['quorum'] !== undefined && !names.has('gms'))
+    throw invalidOption('quorum', 'only the role gms uses it');
+  if (optionsOf(dfs, given)['s3'] !== undefined && !names.has('dfs'))
+    throw invalidOption('s3', 'only a node with the role dfs has files');
   for (const { definition } of extraRoles) names.delete(definition.name);
-  const own = available.filter((name) => names.has(name)).map((name) => values[name]);
-  return { ...given, config: settingsOf(config, hostConfig), roles: [...own, ...extraRoles, ...frontEnds(given)] };
+  const roles = [...available.filter((name) => names.has(name)).map(made), ...frontEnds(given)];
+  tellUnused(given, roles);
+  return {
+    ...picked(given, Object.keys(commonChecks)),
+    config: settingsOf(config, hostConfig),
+    roles: roles.toSpliced(
+      roles.findIndex(({ definition }) => definition.isFrontEnd === true),
+      0,
+      ...extraRoles,
+    ),
+  };
 }
 
-function frontEnds({ console: page, dfsReplicas, web, webFiles, webBehindProxy }: NodeOptions): readonly Role[] {
-  const always = [httpApi(), webConsole({ page, dfsReplicas })];
-  if (web === undefined) return always;
-  return [...always, webPage({ address: web, page: page ?? '', files: webFiles, behindProxy: webBehindProxy })];
+/** The options of one role: those under its name, their short names, and its part of `nodeConfig`. */
+export function optionsOf({ definition }: Pick<Role, 'definition'>, given: Omit<NodeOptions, 'roles'>): Options {
+  const { name, aliases = {} } = definition;
+  const options = defined((given.roleOptions as Readonly<Record<string, Options>> | undefined)?.[name] ?? {});
+  for (const [alias, value] of Object.entries(picked(given, Object.keys(aliases)))) {
+    const main = aliases[alias] as string;
+    if (main in options)
+      throw invalidOption(alias, `it is a short name of roleOptions.${name}.${main}, so give only one`);
+    options[main] = value;
+  }
+  const table = { [gms.definition.name]: gmsServerConfig, [dfs.definition.name]: dfsServerConfig }[name];
+  const shared = table === undefined ? {} : settingsOf(given.config ?? {}, table);
+  return Object.keys(shared).length === 0
+    ? options
+    : { ...options, config: { ...shared, ...(options['config'] as {}) } };
+}
+
+function frontEnds(given: NodeOptions): readonly Role[] {
+  const { console: page } = given;
+  const { replicas } = optionsOf(dfs, given) as { readonly replicas?: number };
+  const always = [httpApi(), webConsole({ page, dfsReplicas: replicas })];
+  const web = optionsOf(webPage, given) as Partial<WebPageOptions>;
+  return web.address === undefined ? always : [...always, webPage({ page: page ?? '', ...web, address: web.address })];
+}
+
+/** Nodes with different roles can share their options, so this is no error. The console uses `replicas` on every node. */
+function tellUnused(given: NodeOptions, roles: readonly Role[]): void {
+  for (const role of configurable) {
+    if (roles.some(({ definition }) => definition === role.definition)) continue;
+    const unused = Object.entries(optionsOf(role, given))
+      .filter(([option, value]) => option !== 'replicas' && value !== false)
+      .map(([option]) => option);
+    if (unused.length === 0) continue;
+    const { name } = role.definition;
+    const advice = `The node does not run the role ${name}.`;
+    if (given.logger === undefined)
+      warn(
+        nodeError('NODE_OPTION_INVALID', { context: { option: unused.join(', '), problem: 'it is ignored' } }),
+        advice,
+      );
+    else
+      guardedLogger(given.logger).log('warn', 'node.options-unused', {
+        role: name,
+        options: unused.join(','),
+        hint: advice,
+      });
+  }
 }
 
 /** Returns the names, each once and in the order of `builtIn`. @throws GrpError NODE_ROLE_UNKNOWN, NODE_ROLE_UNAVAILABLE */

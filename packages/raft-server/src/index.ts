@@ -4,6 +4,7 @@ import { defineRole } from '@grp/host';
 export const raftMap = defineRole({
   name: 'raft',
   summary: 'A small replicated map',
+  options: {},
   replicated: { group: 'raft', offline: async () => (await import('./role.ts')).offlineMap() },
   open: async (context) => (await import('./role.ts')).openMapRole(context),
 });

@@ -1,3 +1,4 @@
+import { is } from '@grp/core/edge';
 import { defineRole } from '@grp/host';
 import type { Swim } from '@grp/swim';
 import { swimHelp, type SwimRoleOptions } from './options.ts';
@@ -7,6 +8,9 @@ export type { SwimRoleOptions } from './options.ts';
 /** The role swim: the membership of a host, on its base port. Its service is a `Swim`. */
 export const swim = defineRole<SwimRoleOptions, Swim>({
   ...swimHelp,
+  settings: { config: async () => (await import('@grp/swim')).swimConfig },
+  // The member checks the tags themselves.
+  options: { tags: is.recordOf(is.anything), create: is.function },
   port: { offset: 0, protectedBy: 'key', answersStatus: true },
   provides: 'membership',
   open: async (context, options) => (await import('./role.ts')).openSwimRole(context, options),

@@ -16,4 +16,5 @@ export const swimHelp = {
   name: 'swim',
   summary: 'Membership and failure detection',
   flags: { tags: { ...pairs('tags of the member, separated by commas'), typedAs: 'tag' } },
+  aliases: { tags: 'tags', swim: 'config' },
 };

@@ -4,7 +4,7 @@ import { serve, type Registry, type RoleContext, type RunningRole } from '@grp/h
 import { byLabel, type Sample } from '@grp/host/api';
 import { isLoopback } from '@grp/host/internal';
 import { nodeDisk } from '@grp/storage/node';
-import { createTracker, type Tracker, type TrackerMetrics } from '@grp/tracker';
+import { createTracker, type Tracker, type TrackerConfig, type TrackerMetrics } from '@grp/tracker';
 import { nodeCrypto, tlsStreams, type RenewableStreams } from '@grp/tracker/node';
 import type { Network } from '@grp/transport-udp';
 import { trackerApi } from './routes.ts';
@@ -13,7 +13,7 @@ import { TrackerRequests } from './tracker-requests.ts';
 const folder = 'tracker';
 
 /** Connects a tracker with its port, the data folder, the metrics and the HTTP API. */
-export function openTrackerRole(context: RoleContext): RunningRole<Tracker> {
+export function openTrackerRole(context: RoleContext, config: Partial<TrackerConfig> = {}): RunningRole<Tracker> {
   const { dataDir, logger, noteReady } = context;
   const disk = dataDir && nodeDisk(join(dataDir.folder, folder));
   if (disk === undefined) logger.log('warn', 'tracker.forgetful', { hint: 'give a --data-dir to keep groups' });
@@ -21,7 +21,7 @@ export function openTrackerRole(context: RoleContext): RunningRole<Tracker> {
   const streams = streamsOf(context, context.network());
   const { clock, random } = context;
   const crypto = nodeCrypto();
-  const tracker = createTracker({ streams, crypto, disk, clock, random: random.fork('tracker'), logger });
+  const tracker = createTracker({ streams, crypto, disk, clock, random: random.fork('tracker'), logger }, { config });
   const cancel = tracker.onFault(({ error }) => context.fail(error));
   let isReady = false;
   let why: string | undefined = 'it has not started yet';

@@ -1,4 +1,5 @@
 import { tryParseAddress } from '@grp/core';
+import { is, required } from '@grp/core/edge';
 import { defineRole } from '@grp/host';
 import { invalidOption, nodeError } from '@grp/host/api';
 import { isLoopback } from '@grp/host/internal';
@@ -9,6 +10,7 @@ export type { WebPageOptions } from './options.ts';
 /** The web page where people chat and share files. It uses the chat servers of the cluster, and the files of this node. */
 export const webPage = defineRole<WebPageOptions>({
   ...webHelp,
+  options: { address: required(is.string), page: required(is.string) },
   isFrontEnd: true,
   check({ tls }, { address, page, behindProxy = false }) {
     const at = tryParseAddress(address);

@@ -26,4 +26,5 @@ export const webHelp = {
     },
     behindProxy: { ...toggle('a proxy in front of that page uses TLS'), typedAs: 'web-behind-proxy' },
   },
+  aliases: { web: 'address', webFiles: 'files', webBehindProxy: 'behindProxy' },
 };

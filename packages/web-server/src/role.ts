@@ -44,6 +44,7 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
     config,
     clock,
     logger,
+    report: context.report,
     guard: guardPage,
     trustProxy: behindProxy,
   });

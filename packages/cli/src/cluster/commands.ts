@@ -25,8 +25,9 @@ import { isAlive, nodeFiles, requireState, lookUp, requireNode } from './state.t
 import { bringUp, type UpProgress, untilAllReady, untilComplete, untilLed } from './up.ts';
 import { consoleFolder, buildPage } from '../console/page.ts';
 import { choice, toggle, whole, argument, duration } from '../frame/flags.ts';
-import { nodeFlags, ownRoleSpecs, sharedOptions } from '../node.ts';
+import { nodeFlags, sharedOptions } from '../node.ts';
 import { builtInRoleFlags } from '../roles/flags.ts';
+import { ownRoleSpecs } from '../roles/options.ts';
 import type { Interruption } from '../frame/exit.ts';
 import { parseGroups } from '../frame/values.ts';
 
@@ -124,7 +125,7 @@ Logs, data and recordings are in --dir. "lab replay" and "lab export" read the r
     record: toggle('record all nodes, for "lab replay" and "lab export"'),
     ...nodeFlags,
     // Each node gets its own addresses for these.
-    ...builtInRoleFlags(['web', 'webFiles', 'webBehindProxy', 's3', 's3Domains']),
+    ...builtInRoleFlags(['web', 'web-files', 'web-behind-proxy', 's3', 's3-domain']),
   },
   async run({ flags }) {
     const dir = dirOf(flags);
@@ -138,8 +139,8 @@ Logs, data and recordings are in --dir. "lab replay" and "lab export" read the r
         dir,
         count: flags.nodes ?? 5,
         basePort: flags['base-port'] ?? 7_946,
-        template: sharedOptions(this, flags),
-        ownRoles: ownRoleSpecs(this, flags),
+        template: await sharedOptions(this, flags),
+        ownRoles: await ownRoleSpecs(this, flags),
         record: flags.record,
         logFormat: flags['log-format'] ?? 'pretty',
         timeoutMs: flags.timeout ?? 60_000,

@@ -5,7 +5,8 @@ import type { Interfaces, Config } from '@oclif/core';
 import { Command } from './oclif.ts';
 import { cliError } from './errors.ts';
 import { type FileValues, completeArgv, wantsJson, refuseTypographicFlags } from './values.ts';
-import { type ConfigTable, type ProtocolSettings, readConfigFile, settingsOf } from './config-file.ts';
+import { type ConfigTable, readConfigFile, type Section, settingsOf } from './config-file.ts';
+import { sectionFlags } from '../roles/flags.ts';
 import { type GivenRoles, loadGivenRoles, noRoles, startCommands } from '../roles/given.ts';
 import { otherRolesIn } from '../roles/names.ts';
 import { NodeClient, type NodeEvent } from '../client/http-client.ts';
@@ -38,8 +39,8 @@ export type GlobalFlags = Interfaces.InferredFlags<typeof globalFlags>;
  */
 export abstract class GrpCommand extends Command {
   static override readonly baseFlags = globalFlags;
-  /** Protocol settings from the config file. */
-  swimSettings: ProtocolSettings | undefined;
+  /** The settings in the config file, by role. */
+  sections: Readonly<Record<string, Section>> = {};
   /** Handles signals until the end of the command. */
   interruption: Interruption | undefined;
   #json = false;
@@ -88,9 +89,10 @@ export abstract class GrpCommand extends Command {
     for (const name of Object.keys(this.#given.flags)) known.add(name);
     // Other commands do not run the code of a role, so they cannot know its flags. Its node checks them.
     const hasRoleFlags = !this.#isStart && otherRolesIn([], process.env, config.table['role']).length > 0;
-    const entries = Object.entries(config.table).filter(([key]) => !hasRoleFlags || known.has(key) || key === 'swim');
-    const { flags, swim } = settingsOf({ ...config, table: Object.fromEntries(entries) }, [...known]);
-    this.swimSettings = swim;
+    const roles = sectionFlags(this.#given.roles);
+    const entries = Object.entries(config.table).filter(([key]) => !hasRoleFlags || known.has(key) || roles.has(key));
+    const { flags, sections } = settingsOf({ ...config, table: Object.fromEntries(entries) }, [...known], roles);
+    this.sections = sections;
     this.#checkUnused(Object.keys(flags), config, argv);
     return flags;
   }

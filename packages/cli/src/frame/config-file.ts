@@ -7,14 +7,17 @@ import { readSettings } from './yaml.ts';
 
 const sizeMax = 1_048_576;
 
-/** Settings of protocols in a config file, checked by the protocol itself. */
-export type ProtocolSettings = Readonly<Record<string, number | boolean>>;
+/** The settings in the section of a role, and its tables of settings. The role's definition checks their names. */
+export type Section = Readonly<Record<string, number | boolean | Readonly<Record<string, number | boolean>>>>;
+
+/** By the name of a section: the options that are flags, each with the name of its flag. */
+export type SectionFlags = ReadonlyMap<string, Readonly<Record<string, string>>>;
 
 interface ConfigFile {
   /** Values for flags, as on the command line. */
   readonly flags: FileValues;
-  /** The section `swim`, for `node start` and `cluster up`. */
-  readonly swim: ProtocolSettings | undefined;
+  /** By role, for `node start` and `cluster up`. */
+  readonly sections: Readonly<Record<string, Section>>;
 }
 
 /** The content of a config file, before its keys are checked. */
@@ -51,36 +54,43 @@ function invalid(file: string, problems: string): Error {
 }
 
 /**
- * The settings of a config file. Its keys are the names of flags of any command, and `swim`. Values are kept as written,
- * as those of flags are: `label: 1.10` is the text 1.10.
+ * The settings of a config file. Its keys are the names of flags of any command, and of roles. Values of flags are kept
+ * as written: `label: 1.10` is the text 1.10.
  * @param known the names of all flags of all commands
  * @throws GrpError CLI_CONFIG_INVALID with all problems
  */
-export function settingsOf({ file, table }: ConfigTable, known: readonly string[]): ConfigFile {
+export function settingsOf({ file, table }: ConfigTable, known: readonly string[], roles: SectionFlags): ConfigFile {
   const flags: Record<string, string | boolean | readonly string[]> = {};
+  const sections: Record<string, Section> = {};
   const problems: string[] = [];
-  let swim: ProtocolSettings | undefined;
+  const setFlag = (flag: string, key: string, value: unknown): void => {
+    const read = readValue(value);
+    if (Object.hasOwn(flags, flag)) problems.push(`${flag} is given twice, once in the section of its role`);
+    else if (read !== undefined) flags[flag] = read;
+    else if (value === null) problems.push(`${key} has no value`);
+    else problems.push(`${key} must be text, a number, true or false, a list, or key: value pairs`);
+  };
   for (const [key, value] of Object.entries(table)) {
+    const flagNames = roles.get(key);
     if (key === 'servers' && isRecord(value)) {
       problems.push('it is a cluster file: give it to --cluster-config instead of --config');
-    } else if (key === 'swim') {
-      if (isRecord(value)) swim = protocolSettings(value, problems);
-      else problems.push('swim must be a table of numbers and true or false');
-    } else if (key === 'config' || !known.includes(key)) {
+    } else if (flagNames !== undefined && isRecord(value)) {
+      const settings = Object.entries(value).filter(([option]) => !Object.hasOwn(flagNames, option));
+      for (const [option, flag] of Object.entries(flagNames))
+        if (Object.hasOwn(value, option)) setFlag(flag, `${key}.${option}`, value[option]);
+      if (settings.length > 0) sections[key] = numbersIn(key, settings, problems) as Section;
+    } else if (key !== 'config' && known.includes(key)) {
+      setFlag(key, key, value);
+    } else if (flagNames === undefined) {
       const near = nearest(
         key.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`),
-        [...known, 'swim'],
+        [...known, ...roles.keys()],
       );
       problems.push(`${key} is not a setting${near === undefined ? '' : `; did you mean ${near}?`}`);
-    } else {
-      const read = readValue(value);
-      if (read !== undefined) flags[key] = read;
-      else if (value === null) problems.push(`${key} has no value`);
-      else problems.push(`${key} must be text, a number, true or false, a list, or key: value pairs`);
-    }
+    } else problems.push(`${key} must be a table of options and settings`);
   }
   if (problems.length > 0) throw invalid(file, problems.join('; '));
-  return { flags, swim };
+  return { flags, sections };
 }
 
 function readValue(value: unknown): string | readonly string[] | undefined {
@@ -93,14 +103,14 @@ function readValue(value: unknown): string | readonly string[] | undefined {
     : undefined;
 }
 
-function protocolSettings(table: Record<string, unknown>, problems: string[]): ProtocolSettings {
-  const settings: Record<string, number | boolean> = {};
-  for (const [key, value] of Object.entries(table)) {
+function numbersIn(path: string, entries: readonly (readonly [string, unknown])[], problems: string[]): object {
+  const valueOf = (key: string, value: unknown): unknown => {
+    if (isRecord(value) && !path.includes('.')) return numbersIn(`${path}.${key}`, Object.entries(value), problems);
     const text = typeof value === 'string' ? value.trim() : '';
     const number = text === '' ? Number.NaN : Number(text);
-    if (/^(?:true|false)$/i.test(text)) settings[key] = text.toLowerCase() === 'true';
-    else if (Number.isFinite(number)) settings[key] = number;
-    else problems.push(`swim.${key} must be a number, true or false`);
-  }
-  return settings;
+    if (/^(?:true|false)$/i.test(text)) return text.toLowerCase() === 'true';
+    if (!Number.isFinite(number)) problems.push(`${path}.${key} must be a number, true or false, or is not a setting`);
+    return number;
+  };
+  return Object.fromEntries(entries.map(([key, value]) => [key, valueOf(key, value)]));
 }

@@ -27,7 +27,7 @@ export const cliError = defineErrors({
   CLI_CONFIG_INVALID: {
     kind: 'usage',
     message: 'The config file $file is invalid: $problems.',
-    hint: 'Keys are names of flags without the leading dashes (base-port: 7946), or `swim:` with settings of the membership.',
+    hint: 'Keys are names of flags without the leading dashes (base-port: 7946), or sections with the options and settings of a role (dfs:) or of the node itself (host:).',
   },
   CLI_JOBS_INVALID: {
     kind: 'usage',

@@ -1,30 +1,45 @@
 // The flags that roles bring to `node start` and `cluster up`, and the options that they give.
 import { isRecord } from '@grp/core';
-import type { NodeOptions } from '@grp/node';
-import { type Field, roleFlags } from '@grp/node/api';
+import { type Field, roleFlags, type RoleFlags } from '@grp/node/api';
 import type { Interfaces } from '@oclif/core';
+import type { SectionFlags } from '../frame/config-file.ts';
 import { cliError } from '../frame/errors.ts';
 import { choice, flagOf, inGroup, valueOf, withVariables } from '../frame/flags.ts';
 import type { OwnRole } from './load.ts';
+import { builtInRoles } from './names.ts';
 
 /** By the name of the option. */
 type RoleFields = Readonly<Record<string, Field<unknown> | undefined>>;
 /** The parsed flags of a command. */
 type FlagValues = Readonly<Record<string, unknown>>;
 
-/** The flags of grp's roles, without those for these options. */
-export function builtInRoleFlags(without: readonly (keyof NodeOptions)[] = []): {} {
-  const tables = roleFlags.map(({ role, flags }) => {
-    const kept = Object.entries(flags).filter(([option]) => !without.includes(option as keyof NodeOptions));
-    // `--web` switches the web page on, not `--role`.
-    return flagsOfRole(role === 'web' ? 'web page' : `role ${role}`, Object.fromEntries(kept));
-  });
-  return Object.assign({}, ...tables) as Interfaces.FlagInput;
+type WithFlags = Pick<RoleFlags, 'name'> & { readonly flags?: RoleFields };
+
+/** The flags of grp's roles, without these. */
+export function builtInRoleFlags(without: readonly string[] = []): {} {
+  // `--web` switches the web page on, not `--role`.
+  const tables = roleFlags.map(({ name, flags }) => flagsOfRole(name === 'web' ? 'web page' : `role ${name}`, flags));
+  return Object.fromEntries(
+    tables.flatMap((table) => Object.entries(table)).filter(([name]) => !without.includes(name)),
+  );
 }
 
-/** The options of `createNode` that these flags give. */
-export function builtInRoleOptions(values: FlagValues): Partial<NodeOptions> {
-  return Object.assign({}, ...roleFlags.map(({ flags }) => optionsOfRole(flags, values))) as Partial<NodeOptions>;
+/** The sections that a config file can have. */
+export function sectionFlags(own: readonly OwnRole[]): SectionFlags {
+  const others = own.map(({ factory }) => factory.definition);
+  // `labels: { a: b }` stays the value of a flag `--labels` that takes pairs.
+  const hasPairs = (role: string): boolean =>
+    others.some(({ flags = {} }) =>
+      typedFields(flags).some(({ name, field }) => name === role && field.schema.type === 'object'),
+    );
+  const all: readonly WithFlags[] = [
+    ...['host', ...builtInRoles].map((name) => ({ name })),
+    ...roleFlags,
+    ...others.filter(({ name }) => !hasPairs(name)),
+  ];
+  const namesOf = (flags: RoleFields) =>
+    Object.fromEntries(typedFields(flags).map(({ option, name }) => [option, name]));
+  return new Map(all.map(({ name, flags = {} }) => [name, namesOf(flags)]));
 }
 
 /**
@@ -54,15 +69,14 @@ export function ownRoleFlags(roles: readonly OwnRole[], taken: readonly string[]
   return all;
 }
 
-/** The options of somebody's role. @throws GrpError CLI_FLAG_VALUE */
-export function ownRoleOptions({ factory }: OwnRole, values: FlagValues): Readonly<Record<string, unknown>> {
+/** @throws GrpError CLI_FLAG_VALUE */
+export function checkOwnFlags({ factory }: OwnRole, values: FlagValues): void {
   const { flags: fields = {} } = factory.definition;
   // The roles of grp check their options themselves. For others, the limits of the field are all that there is.
   for (const { name, field } of typedFields(fields)) {
     const what = problemOfValue(field, values[name]);
     if (what !== undefined) throw cliError('CLI_FLAG_VALUE', { context: { flag: name, what } });
   }
-  return optionsOfRole(fields, values);
 }
 
 const fieldHint = 'Make each flag with text, whole, toggle, choice, texts or pairs of @grp/host.';
@@ -105,7 +119,7 @@ function flagsOfRole(heading: string, fields: RoleFields): Interfaces.FlagInput 
 }
 
 /** Has only the options whose flags were given, so that the defaults of the role apply. */
-function optionsOfRole(fields: RoleFields, values: FlagValues): Record<string, unknown> {
+export function optionsOfFlags({ flags: fields = {} }: WithFlags, values: FlagValues): Record<string, unknown> {
   const given = typedFields(fields).filter(({ name }) => Object.hasOwn(values, name) && values[name] !== undefined);
   return Object.fromEntries(given.map(({ option, name, field }) => [option, valueOf(field, values[name])]));
 }

@@ -12,6 +12,9 @@ const builtIn: Readonly<Record<RoleName, true>> = {
   kv: true,
 };
 
+/** The names of grp's roles. */
+export const builtInRoles: readonly string[] = Object.keys(builtIn);
+
 export function isBuiltInRole(name: string): name is RoleName {
   return Object.hasOwn(builtIn, name);
 }

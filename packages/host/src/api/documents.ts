@@ -1,8 +1,17 @@
+import { checkValue, is, isThenable } from '@grp/core/edge';
+
+const isBody = is.such(
+  'an object',
+  (value) => value === undefined || (typeof value === 'object' && !isThenable(value)),
+);
+
 /** A document of the HTTP API: `grp.<noun>.<what>/<version>` and its content. */
 type Document<Body extends object> = { readonly schema: string } & Body;
 
 /** Adds the schema `grp.<name>/1` to a body. */
 export function asDocument<Body extends object>(name: string, body: Body): Document<Body> {
+  checkValue('asDocument', 'name', name, is.name);
+  checkValue('asDocument', 'body', body, isBody);
   return { schema: `grp.${name}/1`, ...body };
 }
 

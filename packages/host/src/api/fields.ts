@@ -1,3 +1,5 @@
+import { checkValue, is, type Check } from '@grp/core/edge';
+
 /** One value of a request. The node checks it with `schema`. The command line turns it into an argument or a flag. */
 export interface Field<Value> {
   /** JSON Schema. */
@@ -39,13 +41,35 @@ export type Given<Args extends Fields, Flags extends Fields> = {
   readonly [Name in keyof Args]: ValueOf<Args[Name]>;
 } & { readonly [Name in keyof Flags]?: ValueOf<Flags[Name]> | undefined };
 
+/** A result of one of the functions below. */
+export const isField = is.such(
+  'a result of text, texts, whole, toggle, choice or pairs',
+  (value) => typeof (value as Partial<Field<unknown>> | null | undefined)?.schema === 'object',
+);
+
+const isLimit = is.such('a whole number', (value) => value === undefined || Math.floor(value as number) === value);
+
+function checkField(
+  call: string,
+  help: string,
+  limits: Readonly<Record<string, unknown>>,
+  check: Check = isLimit,
+): void {
+  checkValue(call, 'help', help, is.string);
+  for (const [name, value] of Object.entries(limits)) checkValue(call, name, value, check);
+}
+
 /** Text of 1 to `lengthMax` characters. */
 export function text(help: string, lengthMax: number, shown = 'NAME'): Field<string> {
+  checkField('text', help, { lengthMax });
+  checkValue('text', 'shown', shown, is.string);
   return { schema: { type: 'string', minLength: 1, maxLength: lengthMax }, help, shown, isOptional: false };
 }
 
 /** A whole number. */
 export function whole(help: string, minimum: number, maximum: number): Field<number> {
+  checkField('whole', help, { minimum, maximum });
+  if (maximum < minimum) checkValue('whole', 'maximum', maximum, is.whole({ min: minimum }));
   return { schema: { type: 'integer', minimum, maximum }, help, shown: 'N', isOptional: false };
 }
 
@@ -56,11 +80,13 @@ export function number(minimum: number, maximum: number): Field<number> {
 
 /** True or false. */
 export function toggle(help: string): Field<boolean> {
+  checkField('toggle', help, {});
   return { schema: { type: 'boolean' }, help, shown: '', isOptional: false };
 }
 
 /** Several texts; on the command line, separated by commas. */
 export function texts(help: string, shown: string, maxItems: number, minItems = 0): Field<readonly string[]> {
+  checkField('texts', help, { maxItems, minItems });
   const items = { type: 'string', minLength: 1, maxLength: 512 };
   const schema = { type: 'array', minItems, maxItems, items } as const;
   return { schema, help, shown, isOptional: false };
@@ -68,6 +94,7 @@ export function texts(help: string, shown: string, maxItems: number, minItems = 
 
 /** Names with values; on the command line: `rack=a,zone=b`. */
 export function pairs(help: string): Field<Readonly<Record<string, string>>> {
+  checkField('pairs', help, {});
   const additionalProperties = { type: 'string', maxLength: 512 };
   const schema = { type: 'object', maxProperties: 64, additionalProperties } as const;
   return { schema, help, shown: 'KEY=VALUE', isOptional: false };
@@ -75,11 +102,13 @@ export function pairs(help: string): Field<Readonly<Record<string, string>>> {
 
 /** One of these words. */
 export function choice<const Word extends string>(help: string, words: readonly Word[]): Field<Word> {
-  return { schema: { type: 'string', enum: words }, help, shown: '', isOptional: false };
+  checkField('choice', help, { words }, is.listOf(is.string, { min: 1 }));
+  return { schema: { type: 'string', enum: [...words] }, help, shown: '', isOptional: false };
 }
 
 /** An optional argument. */
 export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
+  checkValue('optional', 'field', field, isField);
   return { ...field, isOptional: true };
 }
 

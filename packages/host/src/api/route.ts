@@ -1,4 +1,5 @@
-import type { Fields, Input } from './fields.ts';
+import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/edge';
+import { isField, type Fields, type Input } from './fields.ts';
 
 type Path = `/v1/${string}/${string}`;
 
@@ -74,11 +75,35 @@ type Entry<Role, Args extends Fields, Flags extends Fields, Answer> = Omit<
   'method' | 'path'
 >;
 
+const isPath = is.such('a path such as /v1/seats/list', (value) => typeof value === 'string' && value.startsWith('/'));
+
+const entryChecks: OptionChecks<Entry<never, Fields, Fields, never>> = {
+  aliases: is.listOf(isPath),
+  summary: is.string,
+  description: is.string,
+  examples: is.recordOf(is.string),
+  args: is.recordOf(isField),
+  flags: is.recordOf(isField),
+  waitMs: is.duration,
+  asks: is.oneOf('leader'),
+  status: is.whole({ min: 100, max: 599 }),
+  bodyBytesMax: is.whole({ min: 1 }),
+  ignoresUnknown: is.boolean,
+  answer: required(is.function),
+  text: is.function,
+};
+
+function checkEntry(call: string, path: string, entry: object): void {
+  checkValue(call, 'path', path, isPath);
+  checkOptions(`${call}('${path}')`, entry, entryChecks);
+}
+
 /** A request that reads. Its input is in the query. */
 export function get<Role, Answer extends object, Args extends Fields = {}, Flags extends Fields = {}>(
   path: Path,
   entry: Entry<Role, Args, Flags, Answer>,
 ): Route<Role, Args, Flags, Answer> {
+  checkEntry('get', path, entry);
   return { method: 'GET', path, ...entry };
 }
 
@@ -87,5 +112,6 @@ export function post<Role, Answer extends object, Args extends Fields = {}, Flag
   path: Path,
   entry: Entry<Role, Args, Flags, Answer>,
 ): Route<Role, Args, Flags, Answer> {
+  checkEntry('post', path, entry);
   return { method: 'POST', path, ...entry };
 }

@@ -1,5 +1,6 @@
 import type { Clock } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
+import { checkValue, guarded, is, warn } from '@grp/core/edge';
 import type { Field, Fields } from '../api/fields.ts';
 import type { Route } from '../api/route.ts';
 import { httpError } from '../errors.ts';
@@ -117,15 +118,24 @@ type Api<Role> = Readonly<Record<string, AnyRoute<Role>>>;
 // eslint-disable-next-line typescript/no-explicit-any
 type AnyRoute<Role> = Route<Role, any, any, any>;
 
+// An instance of Fastify has a method `then`, so `is.objectWith` would take it for a promise.
+const isRouter = is.such('a router', (value) => typeof (value as Partial<Router> | undefined)?.get === 'function');
+const isRoute = is.such('a result of get or post', (value) => is.objectWith('answer').holds(value));
+const isApi = is.either(is.recordOf(isRoute), is.listOf(isRoute));
+
 /**
  * Serves the routes that one role answers.
  * @param clock if given, the signal of a request also aborts shortly before the client stops waiting
  */
 export function serve<Role>(router: Router, api: Api<Role>, role: Role, clock?: Clock): void {
+  checkValue('serve', 'router', router, isRouter);
+  checkValue('serve', 'api', api, isApi);
+  if (clock !== undefined) checkValue('serve', 'clock', clock, is.objectWith('now', 'wakeAt'));
   for (const route of Object.values(api)) {
     const { method, path, aliases = [], summary, status = 200, bodyBytesMax: bodyLimit, answer } = route;
     const handler = async (request: HttpRequest, reply: HttpReply): Promise<unknown> => {
-      const onAnswered = (run: () => void) => void reply.raw.once('finish', run);
+      const onAnswered = (run: () => void) =>
+        void reply.raw.once('finish', guarded(warn, `onAnswered of ${path}`, run));
       const signal = clock === undefined ? goneSignal(reply) : patienceOf(request, reply, clock).signal;
       const input = (method === 'GET' ? request.query : request.body) as Readonly<Record<string, unknown>>;
       return reply.code(status).send(await answer(role, input, { signal, onAnswered }));

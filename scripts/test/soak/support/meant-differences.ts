@@ -45,6 +45,11 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
   ],
   ceb86d0: [
     {
+      file: 'cli/test/precedence.test.ts',
+      title: 'the config file',
+      why: 'It calls a private function, which now also takes the sections of roles and returns them.',
+    },
+    {
       file: 'cli/test/s3-model.test.ts',
       title: 'a parameter or header that the model does not have yet is refused',
       why: 'Reads ignore unknown parameters again, as S3 and 508310f0 do.',

@@ -1,0 +1,14 @@
+import { ChatMachine, stateConfig } from '@grp/chat';
+import type { LimitedParts } from '@grp/host/raft';
+
+/** A chat whose limits come from its log. */
+export function limitedChat(): LimitedParts & { readonly machine: ChatMachine } {
+  // The machine reads this object each time that it restores a snapshot.
+  const config = {};
+  return {
+    machine: new ChatMachine(config),
+    table: stateConfig,
+    use: (limits) => void Object.assign(config, limits),
+    builtIn: Object.keys(stateConfig.table),
+  };
+}

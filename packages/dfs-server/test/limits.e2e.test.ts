@@ -1,0 +1,23 @@
+import { freePorts } from '@grp/testkit/free-ports';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { expect, test } from 'vitest';
+import { openDfs } from '../src/index.ts';
+
+const content = Buffer.from('x');
+
+test('the limits of a file store can rise, and earlier entries keep their results', async () => {
+  const [port] = await freePorts(1, 9);
+  const at = { bind: `127.0.0.1:${port}`, dataDir: await temporaryFolder(), service: { replicasDefault: 1 } };
+  {
+    await using files = await openDfs({ ...at, limits: { filesMax: 1, transfersMax: 8 } });
+    await files.put('a', content);
+    await expect(files.put('b', content)).rejects.toMatchObject({ code: 'DFS_FULL' });
+  }
+  await using files = await openDfs({ ...at, limits: { filesMax: 2, keepVersions: 2 } });
+  for (let count = 0; count < 3; count++) await files.put('c', content);
+  await expect(files.stat('b')).rejects.toMatchObject({ kind: 'not-found' });
+  expect((await files.versions('c')).length).toBe(2);
+  expect(await files.stat('a')).toBeDefined();
+  await files.close();
+  expect(await files.closed).toBeUndefined();
+});

@@ -1,0 +1,176 @@
+import { join } from 'node:path';
+import { causeText, defined, parseRecord, type Cancel, type Millis } from '@grp/core';
+import { makeFolder } from '@grp/storage/node';
+import { readOwnText, writeAtomically } from './data-dir.ts';
+import { nodeError } from './errors.ts';
+import { differing, LimitedState, limitsLevel, type LimitedParts, type Limits } from './limited-state.ts';
+import type { Impaired, Unready } from './ports.ts';
+import type { HostedGroup } from './raft/hosted-group.ts';
+import { logFolder, readIdentity } from './raft/identity.ts';
+import type { RaftHost } from './raft/raft-host.ts';
+import type { RoleContext } from './role.ts';
+
+type Context = Pick<RoleContext, 'raft' | 'clock' | 'logger' | 'dataDir' | 'fail' | 'noteReady'>;
+
+interface AgreedOptions extends LimitedParts {
+  /** The name of the raft group. */
+  readonly group: string;
+  /** The limits that this server was started with. Without any, it follows the log. */
+  readonly given: object | undefined;
+  /** Release 0.1.0 took the limits of this role from each server's options, so its entries need them. */
+  readonly wasGivenBefore?: boolean;
+}
+
+const lookMs: Millis = 500;
+/** With a leader, a server waits this long for its limits to be in the log. Then it works with those that are. */
+const patienceMs: Millis = 5_000;
+const firstFile = 'first-limits.json';
+const schema = 'grp.raft.first-limits/1';
+
+/** Opens a raft group whose limits are in its log. A leader writes those that it was given there. */
+export class AgreedLimits {
+  readonly group: HostedGroup;
+  readonly #context: Context;
+  readonly #options: AgreedOptions;
+  readonly #state: LimitedState;
+  readonly #wanted: Limits | undefined;
+  #isSettled: boolean;
+  #leaderSince: Millis | undefined;
+  #isProposing = false;
+  /** Why the last attempt has failed. */
+  #problem: string | undefined;
+  #cancelLook: Cancel = () => {};
+  #writing: Promise<void> | undefined;
+  #isStopped = false;
+
+  /** @throws GrpError CONFIG_INVALID, NODE_DATA_DIR_NEEDED */
+  constructor(context: Context, options: AgreedOptions, open: NonNullable<Parameters<RaftHost['open']>[2]>) {
+    const given = defined(options.given ?? {});
+    const state = new LimitedState(options);
+    this.#context = context;
+    this.#options = options;
+    this.#state = state;
+    this.#wanted = Object.keys(given).length === 0 ? undefined : options.table.resolve(given);
+    this.#isSettled = this.#wanted === undefined;
+    const leveled = {
+      level: () => Math.max(open.leveled?.level() ?? 1, state.isInLog ? limitsLevel : 1),
+      raise: (level: number) => open.leveled?.raise(level),
+    };
+    this.group = context.raft().open(options.group, state, { ...open, leveled });
+    state.onChange = () => this.#lookIn(0);
+    state.onDiverged = (leaders) => this.#refuse(leaders, state.limits);
+    this.group.on(({ type }) => type === 'role' && this.#lookIn(0));
+  }
+
+  /** Call it before the group starts. @throws GrpError NODE_DATA_DIR_UNUSABLE */
+  async prepare(): Promise<void> {
+    const { wasGivenBefore, table } = this.#options;
+    if (wasGivenBefore !== true) return;
+    const text = await readOwnText(join(this.#folder, firstFile), 65_536);
+    if (text !== undefined) return this.#state.beginWith(this.#firstIn(text));
+    const isOld = (await readIdentity(this.#folder)) !== undefined;
+    const first = (isOld ? this.#wanted : undefined) ?? table.defaults;
+    await this.#keepFirst(first);
+    this.#state.beginWith(first);
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#cancelLook();
+    await this.#writing;
+  }
+
+  /** Only after the start: a client of this server must not meet other limits than the given ones. */
+  notReady(): Unready | undefined {
+    return this.#isSettled ? undefined : { code: 'starting', reason: 'it waits for its limits to be in the log' };
+  }
+
+  warning(): Impaired | undefined {
+    const [wanted, { limits }] = [this.#wanted, this.#state];
+    if (wanted === undefined || !this.#isSettled || differing(wanted, limits).length === 0) return undefined;
+    const why = this.#problem ?? 'those of the leader count. Give all servers the same limits';
+    return { code: 'limits', reason: `${differenceText(wanted, limits, 'in the log')}, because ${why}` };
+  }
+
+  get #folder(): string {
+    return logFolder(this.#context.dataDir?.folder ?? '', this.#options.group);
+  }
+
+  /** The limits that this server would write to the log; undefined: the log has them. */
+  #missing(): Limits | undefined {
+    const { limits, isInLog } = this.#state;
+    const target = this.#wanted ?? limits;
+    const known = isInLog ? [limits] : [limits, this.#options.table.defaults];
+    return known.some((one) => differing(target, one).length > 0) ? target : undefined;
+  }
+
+  #lookIn(ms: Millis): void {
+    const { clock } = this.#context;
+    this.#cancelLook();
+    if (this.#isStopped || (this.#isSettled && this.#missing() === undefined)) return;
+    this.#cancelLook = clock.wakeAt(clock.now() + ms, () => this.#look());
+  }
+
+  #look(): void {
+    const { clock, logger, noteReady } = this.#context;
+    const status = this.group.serving ? this.group.raft.status() : undefined;
+    this.#leaderSince = status?.leader === undefined ? undefined : (this.#leaderSince ?? clock.now());
+    if (status?.role !== 'leader') this.#problem = undefined;
+    else if (!this.#isProposing && this.#missing() !== undefined) void this.#propose();
+    const isEqual = differing(this.#wanted ?? {}, this.#state.limits).length === 0;
+    if (!this.#isSettled && (isEqual || clock.now() - (this.#leaderSince ?? Infinity) >= patienceMs)) {
+      this.#isSettled = true;
+      const reason = this.warning()?.reason;
+      if (reason !== undefined) logger.log('warn', 'raft.limits-differ', { group: this.group.name, reason });
+      noteReady();
+    }
+    this.#lookIn(lookMs);
+  }
+
+  async #propose(): Promise<void> {
+    const { raft: groups, logger } = this.#context;
+    this.#isProposing = true;
+    try {
+      const { raft, name: group } = this.group;
+      await raft.read(() => undefined); // a new leader may not have applied the newest limits yet
+      if (this.#missing() === undefined) return;
+      this.#problem = (await groups().levelOf(group).raise(limitsLevel))?.problem;
+      const limits = this.#missing();
+      if (this.#problem !== undefined || limits === undefined) return;
+      const changed = differing(limits, this.#state.limits).map((name) => `${name}=${limits[name]}`);
+      await raft.propose(this.#state.entryFor(limits));
+      logger.log('info', 'raft.limits', { group, changed: changed.join(' ') });
+    } catch (cause) {
+      this.#problem = `the log has not taken them: ${causeText(cause)}`; // the next look tries again
+    } finally {
+      this.#isProposing = false;
+    }
+  }
+
+  /** Stops this server. Its next start applies the entries with the limits of the leader. */
+  #refuse(leaders: Limits, own: Limits): void {
+    const { fail } = this.#context;
+    const context = { group: this.group.name, difference: differenceText(own, leaders, 'on the leader') };
+    this.#writing = this.#keepFirst(leaders).catch(fail);
+    // Not within the entry that is being applied, but before any reader gets the state.
+    queueMicrotask(() => fail(nodeError('NODE_LIMITS_DIFFER', { context })));
+  }
+
+  async #keepFirst(limits: Limits): Promise<void> {
+    await makeFolder(this.#folder);
+    await writeAtomically(join(this.#folder, firstFile), `${JSON.stringify({ schema, limits })}\n`);
+  }
+
+  #firstIn(text: string): Limits {
+    const document = parseRecord(text);
+    if (document?.['schema'] === schema) return this.#options.table.resolve(document['limits'] ?? {});
+    const context = { folder: this.#folder, problem: `${firstFile} in it is damaged` };
+    throw nodeError('NODE_DATA_DIR_UNUSABLE', { context, hint: 'Copy this file from another server.' });
+  }
+}
+
+function differenceText(own: Limits, other: Limits, where: string): string {
+  return differing(own, other)
+    .map((name) => `${name} is ${own[name]} here and ${other[name]} ${where}`)
+    .join(', ');
+}

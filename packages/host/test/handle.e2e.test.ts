@@ -1,0 +1,57 @@
+// A host follows the convention of all handles.
+import type { GrpError } from '@grp/core';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { expect, test } from 'vitest';
+import { createHost, defineRole, type HostOptions, type RoleContext, type RunningRole } from '../src/index.ts';
+
+async function open(running: RunningRole = {}, options: Partial<HostOptions> = {}) {
+  const errors: GrpError[] = [];
+  const oven = defineRole<{}, RoleContext>({ name: 'oven', summary: '', open: (service) => ({ ...running, service }) });
+  const host = await createHost({ roles: [oven()], onError: (error) => void errors.push(error), ...options });
+  return { host, errors, context: host.service(oven) as RoleContext };
+}
+
+test('its events end with it, and a listener that throws reaches onError', async () => {
+  const { host, errors, context } = await open();
+  const events = host.events();
+  host.on('ready', () => {
+    throw new Error('oops');
+  });
+  expect(() => host.on('redy' as 'ready', () => {})).toThrow('"ready"');
+  await host.start();
+  context.publish({ noun: 'oven', type: 'hot' });
+  await host.close();
+  const seen = [];
+  for await (const { type } of events) seen.push(type);
+  expect([seen, await host.closed]).toEqual([['ready', 'published', 'stopping'], undefined]);
+  expect(errors).toMatchObject([{ code: 'CALLBACK_FAILED', cause: { message: 'oops' } }]);
+});
+
+test('closed and onError tell why it has ended', async () => {
+  const { host, errors, context } = await open();
+  await host.start();
+  context.fail(new Error('disk on fire'));
+  expect(await host.closed).toMatchObject({ code: 'NODE_FAILED' });
+  expect(errors).toMatchObject([{ code: 'NODE_FAILED' }]);
+});
+
+test('a wait ends with its time or its signal, and the node goes on', async () => {
+  const { host, errors } = await open({ notReady: () => ({ code: 'cold', reason: 'it is cold' }) });
+  await host.start({ timeoutMs: 60_000 });
+  await expect(host.ready({ timeoutMs: 1 })).rejects.toThrow('oven: it is cold');
+  await expect(host.ready({ signal: AbortSignal.abort('enough') })).rejects.toBe('enough');
+  expect(host.status().state).toBe('running');
+  await host.stop({ timeoutMs: 'soon' as never });
+  expect([host.status().state, errors]).toMatchObject(['stopped', [{ code: 'ARGUMENT_INVALID' }]]);
+});
+
+test('a signal cancels the opening, also of a role that never opens, and frees the folder', async () => {
+  const [dataDir, cancel] = [await temporaryFolder(), new AbortController()];
+  const stuck = defineRole({
+    name: 'stuck',
+    summary: '',
+    open: () => new Promise<never>(() => cancel.abort('enough')),
+  });
+  await expect(createHost({ roles: [stuck()], dataDir, signal: cancel.signal })).rejects.toBe('enough');
+  await (await open({}, { dataDir })).host.close();
+});

@@ -1,0 +1,8 @@
+// For the command line and the reference of grp. These names can change in any release.
+import { hostSettings, type DeclaredOptions } from '@grp/host/internal';
+import { roleDefinitions } from './roles.ts';
+
+export { optionsOfSection, tablesOf } from '@grp/host/internal';
+
+/** What names the options and settings of the host and of grp's roles. Each is a section of the config file. */
+export const definitions: readonly DeclaredOptions[] = [hostSettings, ...roleDefinitions];
