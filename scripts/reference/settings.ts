@@ -1,7 +1,7 @@
 import { TypeScript as ts } from 'typedoc';
 import { publicPackages } from '../packages.ts';
 import { code, linkTo, number, plain, sentence, table } from './markdown.ts';
-import { commentOf, find, parsed, root, stringOf, variablesOf, type Source } from './sources.ts';
+import { commentOf, find, importPackage, parsed, root, stringOf, variablesOf, type Source } from './sources.ts';
 
 interface Setting {
   readonly default: number | boolean;
@@ -22,6 +22,8 @@ export interface SettingsTable {
   readonly packageName: string;
   readonly name: string;
   readonly comment: string;
+  /** Of all its settings, also included and deprecated ones. */
+  readonly names: readonly string[];
   readonly settings: readonly (readonly [name: string, Setting])[];
   /** The names of the tables whose settings it also has. */
   readonly included: readonly string[];
@@ -53,6 +55,7 @@ async function tableOf(source: Source, variable: string, call: ts.CallExpression
     packageName: source.packageName,
     name,
     comment: declaration === undefined ? '' : commentOf(declaration.parent.parent),
+    names: Object.keys(settings),
     settings: Object.entries(settings).filter(
       ([key, { reason }]) => keys.includes(key) && !reason.includes('@deprecated'),
     ),
@@ -60,28 +63,88 @@ async function tableOf(source: Source, variable: string, call: ts.CallExpression
     rules: (rules === undefined ? [] : find(rules, ts.isArrayLiteralExpression))
       .filter(({ parent }) => parent === rules)
       .map(({ elements }) => stringOf(elements[0])),
-    presets: (values[name.replace(/Config$/, 'Presets')] ?? {}) as Presets,
+    presets: (name.endsWith('Config') ? (values[name.replace(/Config$/, 'Presets')] ?? {}) : {}) as Presets,
   };
+}
+
+/** The settings that people change first, each by its place in a config file, with the occasion. */
+const usual: Readonly<Record<string, string>> = {
+  'kv.limits.stateBytesMax': 'The store answers `KV_FULL`.',
+  'kv.limits.historyChangesMax': 'Watches that were disconnected end with `KV_COMPACTED`.',
+  'dfs.limits.filesMax': 'The file store answers `DFS_FULL`.',
+  'dfs.limits.objectsMax': 'The same, in a store that S3 clients have used.',
+  'dfs.limits.keepVersions': 'Earlier versions of files take too much space.',
+  'dfs.master.graceMs': 'A restart of a node should not start a repair.',
+  'dfs.master.repairBytesPerSecond': 'A repair leaves clients too little of the network.',
+  'chat.limits.stateBytesMax': 'The chat answers `CHAT_FULL`.',
+  'swim.probeIntervalMs': 'No `--preset` finds failures as fast or as slowly as you need.',
+  'host.leaveTimeoutMs': 'A node that stops needs longer to hand over its votes.',
+  'host.diskLowBytes': 'The warning of a full disk comes too early or too late.',
+};
+
+interface RoleDefinitions {
+  readonly definitions: readonly { readonly name: string }[];
+  tablesOf(definition: object): Promise<ReadonlyMap<string, object>>;
+}
+
+/** The tables of a node, by their place in a config file, such as `dfs.limits`. The definitions of the roles name them. */
+export async function nodeTables(tables: readonly SettingsTable[]): Promise<ReadonlyMap<string, SettingsTable>> {
+  const node = await importPackage<RoleDefinitions>('@grp/node', './internal');
+  const places = new Map<string, SettingsTable>();
+  for (const definition of node.definitions) {
+    for (const [option, settings] of await node.tablesOf(definition)) {
+      const place = option === 'config' ? definition.name : `${definition.name}.${option}`;
+      const found = tables.find(({ names }) => names.join() === Object.keys(settings).join());
+      if (found === undefined) throw new Error(`No call of defineConfig has the settings of ${place}.`);
+      places.set(place, found);
+    }
+  }
+  return places;
+}
+
+function usualRow(path: string, occasion: string, places: ReadonlyMap<string, SettingsTable>): readonly string[] {
+  const at = path.lastIndexOf('.');
+  const setting = places.get(path.slice(0, at))?.settings.find(([key]) => key === path.slice(at + 1))?.[1];
+  if (setting === undefined) throw new Error(`A config file has no setting ${path}.`);
+  return [code(path), valueText(setting.default, setting), occasion];
 }
 
 export async function settingsPage(): Promise<readonly string[]> {
   const tables = await settingsTables();
+  const places = await nodeTables(tables);
   const packages = publicPackages(root).map(({ manifest }) => manifest.name);
   const tablesOf = (name: string): readonly SettingsTable[] => tables.filter((one) => one.packageName === name);
   const configurable = packages.filter((name) => tablesOf(name).length > 0);
+  const placeOf = (one: SettingsTable): string | undefined => [...places].find(([, other]) => other === one)?.[0];
   return [
     '# Settings',
-    `Every timeout, size and limit that you can configure, with its default and its range. Pass the settings that you want to
-change to the function that creates the object, usually as its option \`config\`. Values are numbers of
-milliseconds or bytes, as their names say. An unknown name or a value outside its range
-throws \`CONFIG_INVALID\`. For the flags and the configuration file of a node, see
-${linkTo('grp node start', '`grp node start`', 'commands.md')}.`,
+    `Most clusters need no setting. Values are numbers of milliseconds or bytes, as their names say. An unknown name or a
+value outside its range gives \`CONFIG_INVALID\`.`,
+    '## Settings that people change first',
+    table(
+      ['Setting', 'Default', 'Change it if'],
+      Object.entries(usual).map(([path, occasion]) => usualRow(path, occasion, places)),
+    ),
+    `A name such as \`dfs.limits.filesMax\` is a place in the [config file](../packages/cli.md#sections-of-roles). In a program,
+it is \`dfs({ limits: { filesMax } })\`. A setting directly below its role belongs to the option \`config\`, and \`host\` stands
+for the options of \`createHost\`.`,
+    '## All other settings',
+    'A node has these tables:',
+    table(
+      ['In the config file', 'Table', 'Package'],
+      [...places].map(([place, one]) => [code(place), code(one.name), linkTo(one.packageName)]),
+    ),
+    `The others are for programs that use a package without a node. Pass them to the function that creates the object,
+usually as its option \`config\`.`,
     configurable.map((name) => linkTo(name)).join(' · '),
-    ...configurable.flatMap((name) => [`## ${name}`, ...tablesOf(name).flatMap(sectionOf)]),
+    ...configurable.flatMap((name) => [`## ${name}`, ...tablesOf(name).flatMap((one) => sectionOf(one, placeOf(one)))]),
   ];
 }
 
-function sectionOf({ name, comment, settings, included, rules, presets }: SettingsTable): readonly string[] {
+function sectionOf(
+  { name, comment, settings, included, rules, presets }: SettingsTable,
+  place?: string,
+): readonly string[] {
   const rows = settings.map(([key, setting]) => [
     code(key),
     valueText(setting.default, setting),
@@ -99,7 +162,7 @@ function sectionOf({ name, comment, settings, included, rules, presets }: Settin
     ]);
   return [
     name.endsWith('Config') ? `### ${name}` : '',
-    plain(comment),
+    [plain(comment), place === undefined ? '' : `In the config file: ${code(place)}.`].join(' ').trim(),
     included.length === 0 ? '' : `It has the settings of ${included.map((one) => linkTo(one, code(one))).join(', ')}.`,
     table(['Setting', 'Default', 'Range', 'Meaning'], rows),
     rules.length === 0 ? '' : `These rules must hold, too:\n\n${rules.map((rule) => `- ${plain(rule)}`).join('\n')}`,

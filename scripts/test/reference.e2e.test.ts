@@ -6,7 +6,7 @@ import { declaredMetrics } from '../reference/metrics.ts';
 import { observeNode, type ObservedNode } from '../reference/node.ts';
 import { referencePages } from '../reference/pages.ts';
 import { routeNotes } from '../reference/route-notes.ts';
-import { settingsTables } from '../reference/settings.ts';
+import { nodeTables, settingsTables } from '../reference/settings.ts';
 import { root, sources } from '../reference/sources.ts';
 
 let node: ObservedNode;
@@ -43,6 +43,20 @@ describe('the reference', () => {
     expect(missingIn('settings', names)).toEqual([]);
     const settings = (await settingsTables()).flatMap((table) => table.settings);
     expect(settings.filter(([, { reason }]) => reason === '').map(([name]) => name)).toEqual([]);
+  });
+
+  test('shows no object as text', () => {
+    expect([...pages.values()].join('').match(/.*\[object .*/g)).toBeNull();
+  });
+
+  test('has each setting of a node that a hint advises, at its place in the config file', async () => {
+    const places = await nodeTables(await settingsTables());
+    const paths = [...places].flatMap(([place, { names }]) => names.map((name) => `${place}.${name}`));
+    const advised = [
+      ...page('errors').matchAll(/\b(?:host|swim|gms|tracker|chat|dfs|kv)(?:\.[a-z]\w*)*\.[a-z]+[A-Z]\w+/g),
+    ];
+    expect(advised.length).toBeGreaterThan(4);
+    expect(advised.map(([path]) => path).filter((path) => !paths.includes(path))).toEqual([]);
   });
 
   test('has every error code that is thrown', () => {
