@@ -32,18 +32,24 @@ export interface Heard {
   onGone(problem: string): void;
 }
 
+/** A frame has 32 bits for the number of its request, and 0 is that of keepalives. After this one, numbers begin again. */
+const requestMax = 0xffff_ffff;
+
 /** One connection to a file server, and the requests on it. */
 export class Connection {
   readonly session: Session;
   readonly #heard = new Map<number, Heard>();
   readonly #onFree: () => void;
-  #next = 0;
+  /** The number of the last request. */
+  #last: number;
   #problem: string | undefined;
 
   constructor(
     session: (onFrame: (frame: WireFrame) => void, onGone: (problem: string) => void) => Session,
     onFree: () => void,
+    last = 0,
   ) {
+    this.#last = last;
     this.#onFree = onFree;
     this.session = session(
       (frame) => this.#heard.get(frame.request)?.onFrame(frame),
@@ -70,7 +76,9 @@ export class Connection {
 
   /** Starts a request, and returns its number. */
   begin(heard: Heard): number {
-    const request = ++this.#next;
+    do this.#last = (this.#last % requestMax) + 1;
+    while (this.#heard.has(this.#last));
+    const request = this.#last;
     if (this.#problem !== undefined) {
       const problem = this.#problem;
       queueMicrotask(() => heard.onGone(problem));

@@ -19,12 +19,14 @@ export interface Located extends Location {
 }
 
 const bucketCount = 1_024;
-/** Of one record: the id in four words, four numbers, and three words. A word has 32 bits, a number two words. */
+/** Of one record: the id in four words, four numbers, and four words. A word has 32 bits, a number two words. */
 const recordWords = 16;
 const idWords = 4;
 const field = { sequence: 2, epoch: 3, bytes: 4, offset: 5 } as const;
-const wordField = { segment: 12, recordBytes: 13, file: 14 } as const;
-const noFile = 0xffff_ffff;
+const wordField = { segment: 12, recordBytes: 13, file: 14, high: 15 } as const;
+/** The numbers of segments and files have twelve digits. `high` has bits 32 to 47 of both. */
+const wordSize = 2 ** 32;
+const noFile = 2 ** 48 - 1;
 const firstCapacity = 8;
 
 /** A blob id in words. They have the same order as the hexadecimal digits. */
@@ -52,9 +54,10 @@ class Bucket {
   located(at: number): Located {
     const numberAt = (at * recordWords) / 2;
     const wordAt = at * recordWords;
-    const file = this.#words[wordAt + wordField.file] as number;
+    const high = this.#words[wordAt + wordField.high] as number;
+    const file = (this.#words[wordAt + wordField.file] as number) + (high >>> 16) * wordSize;
     return {
-      segment: this.#words[wordAt + wordField.segment] as number,
+      segment: (this.#words[wordAt + wordField.segment] as number) + (high & 0xffff) * wordSize,
       offset: this.#numbers[numberAt + field.offset] as number,
       recordBytes: this.#words[wordAt + wordField.recordBytes] as number,
       sequence: this.#numbers[numberAt + field.sequence] as number,
@@ -85,7 +88,9 @@ class Bucket {
     this.#numbers[numberAt + field.offset] = located.offset;
     this.#words[wordAt + wordField.segment] = located.segment;
     this.#words[wordAt + wordField.recordBytes] = located.recordBytes;
-    this.#words[wordAt + wordField.file] = located.file ?? noFile;
+    const { segment, file = noFile } = located;
+    this.#words[wordAt + wordField.file] = file;
+    this.#words[wordAt + wordField.high] = ((file / wordSize) << 16) | (segment / wordSize);
   }
 
   remove(at: number): void {
