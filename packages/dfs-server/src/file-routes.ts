@@ -252,8 +252,8 @@ function detailsOf({ request, name, takesObjects }: Ask<'put'> | Ask<'delete'>):
 
 async function removeFile(ask: Ask<'delete'>): Promise<object> {
   const { part, request, name, patience } = ask;
-  // The marker of an object stays for ever. That of another file gets the present time: with an old one, the master would delete
-  // the file before its later versions are restored.
+  // The marker of an object stays for ever. That of another file gets the present time: with an old one, a master of 0.1.0 would
+  // delete the file before its later versions are restored.
   const { attributes, at } = detailsOf(ask);
   const isKept = ask.takesObjects && headerOf(request, 'grp-keeps-all') === 'true';
   const marker = isKept ? { attributes, at, keep: keepsAll } : {};

@@ -74,7 +74,7 @@ export function hasConditions(headers: IncomingHttpHeaders): boolean {
  * @param current undefined: the resource does not exist
  * @throws GrpError NODE_REQUEST_INVALID for an invalid list of tags, if ignoring it could destroy data
  */
-export function evaluate({ method, headers }: ConditionalRequest, current: Validators | undefined): Verdict {
+export function evaluate({ method, headers, nowMs }: ConditionalRequest, current: Validators | undefined): Verdict {
   const isRead = method === 'GET' || method === 'HEAD';
   const match = headers['if-match'];
   if (match !== undefined) {
@@ -86,7 +86,10 @@ export function evaluate({ method, headers }: ConditionalRequest, current: Valid
     if (!matches(tags, current, false)) return 'holds';
     return isRead ? 'not-modified' : 'failed';
   }
-  const isOld = isRead && isModifiedAfter(headers['if-modified-since'], current) === false;
+  const since = headers['if-modified-since'];
+  // A date in the future comes from a version that got a wrong time. It would hide all later versions from this cache.
+  const isPossible = (parseHttpDate(since ?? '') ?? 0) <= nowMs + clockErrorMsMax;
+  const isOld = isRead && isPossible && isModifiedAfter(since, current) === false;
   return isOld ? 'not-modified' : 'holds';
 }
 
@@ -155,3 +158,5 @@ export function parseHttpDate(text: string): number | undefined {
   const ms = httpDate.test(text) ? Date.parse(text.endsWith('GMT') ? text : `${text} GMT`) : Number.NaN;
   return Number.isNaN(ms) ? undefined : ms;
 }
+
+const clockErrorMsMax = 900_000;

@@ -75,7 +75,7 @@ export const masterConfig = defineConfig(
     deletionsPerRequestMax: setting(1_000, 'count', [1, 10_000]),
     /** Content that belongs to no version is deleted after this time, because its put has failed. */
     orphanGraceMs: setting(600_000, 'ms', [1, 86_400_000]),
-    /** Versions of a removed file stay readable for this time. Then their space is freed. */
+    /** Versions of a removed file stay readable for this time. Then a leader that has run for as long frees their space. */
     removedKeepMs: setting(3_600_000, 'ms', [0, 31_536_000_000]),
     /** How often the master checks whether some servers store much more than others. */
     rebalanceIntervalMs: setting(1_000, 'ms', [10, 86_400_000]),

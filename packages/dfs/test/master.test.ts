@@ -451,3 +451,40 @@ describe('a server that retires', () => {
     expect(departureOf(master, 'n1', 'discard-disk')).toMatchObject({ versions: 2 });
   });
 });
+
+describe('a removed file', () => {
+  const year = 365 * 86_400_000;
+  const purged = (master: Master): readonly string[] =>
+    master.of('propose').flatMap(({ command }) => (command.kind === 'purge' ? [command.name] : []));
+
+  function remove(master: Master, blob: number, at: number): void {
+    master.put(blob, 1, 2, 3);
+    master.log.do({ kind: 'remove', name: `f${blob}`, requestId: `remove-${blob}`, at });
+    master.give({ type: 'applied' });
+  }
+
+  test('is kept for its time and then purged, whatever the clock said at its removal', () => {
+    const master = new Master(3, { removedKeepMs: 160_000, rebalanceIntervalMs: 1_000 });
+    remove(master, 1, 1);
+    remove(master, 2, 100 * year);
+    master.wait(100_000);
+    remove(master, 3, 1);
+    master.give({ type: 'lead', leading: true, wallMs: 200 * year });
+    master.wait(59_000);
+    expect(purged(master)).toEqual([]);
+    master.wait(13_000);
+    expect(purged(master)).toEqual(['f1', 'f2']);
+    master.wait(100_000);
+    expect(purged(master)).toEqual(['f1', 'f2', 'f3']);
+  });
+
+  test('does not wait again for a new leader', () => {
+    const master = new Master(3, { removedKeepMs: 160_000, rebalanceIntervalMs: 1_000 });
+    master.give({ type: 'lead', leading: false });
+    master.now += 10_000;
+    remove(master, 1, 1);
+    master.now += 160_000;
+    master.give({ type: 'lead', leading: true });
+    expect(purged(master)).toEqual(['f1']);
+  });
+});

@@ -35,6 +35,8 @@ export interface Call {
   readonly user: string;
   /** False: the key of the request must not create buckets. */
   readonly createsBuckets: boolean;
+  /** When it arrived, in Unix ms. */
+  readonly nowMs: number;
   /** Aborted when the client is gone. */
   readonly signal: AbortSignal;
 }
@@ -164,6 +166,9 @@ export function aclIn(call: Call): CannedAcl | undefined {
   throw new S3Error('InvalidArgument', `The ACL ${acl.slice(0, 64)} is none of ${cannedAcls.join(', ')}.`);
 }
 
+/** As for signatures. */
+const clockErrorMsMax = 900_000;
+
 /** The conditions of a request about a version. `match`: the headers with a prefix, such as that of a copy's source. */
 function verdict(call: Call, version: StoredVersion | undefined, prefix: string): 'holds' | 'changed' | 'same' {
   const read = (name: string): string | undefined => header(call, prefix + name);
@@ -177,7 +182,9 @@ function verdict(call: Call, version: StoredVersion | undefined, prefix: string)
   if (match !== undefined && !isIn(match)) return 'changed';
   if (match === undefined && seconds > Date.parse(read('if-unmodified-since') ?? '')) return 'changed';
   if (noneMatch !== undefined && isIn(noneMatch)) return 'same';
-  return noneMatch === undefined && seconds <= Date.parse(read('if-modified-since') ?? '') ? 'same' : 'holds';
+  const since = Date.parse(read('if-modified-since') ?? '');
+  // A date in the future comes from a version that got a wrong time. It would hide all later versions from this cache.
+  return noneMatch === undefined && seconds <= since && since <= call.nowMs + clockErrorMsMax ? 'same' : 'holds';
 }
 
 function failed(): S3Error {

@@ -39,8 +39,8 @@ import type { Answer, Call, S3 } from './calls.ts';
 import { isClock, isStore } from './checks.ts';
 import { corsHeaders } from './cors.ts';
 import { S3Error, s3ErrorOf } from './errors.ts';
+import { UploadExpiry } from './expiry.ts';
 import { Md5Thread } from './md5.ts';
-import { expireUploads } from './multipart.ts';
 import { isRead, operationOf } from './operations.ts';
 import { Payload } from './payload.ts';
 import type { ObjectStore } from './ports.ts';
@@ -64,7 +64,7 @@ export const s3Config = defineConfig({
   connectionsMax: setting(2_048, 'count', [1, 1_000_000]),
   /** A client that sends or reads nothing for this time is disconnected. */
   stallMs: setting(60_000, 'ms', [1_000, 3_600_000]),
-  /** Multipart uploads that were not completed are deleted after this time. */
+  /** A multipart upload that was not completed is deleted after this time without a new part. */
   uploadKeepMs: setting(604_800_000, 'ms', [1_000, 31_536_000_000]),
 });
 
@@ -247,12 +247,13 @@ export class S3Server implements Closable, Listenable<S3Event> {
     return this.close();
   }
 
-  /** Deletes abandoned uploads now and every hour. All servers do it, which does no harm. */
+  /** Looks for abandoned uploads now and every hour. All servers do it, which does no harm. */
   async #expire(): Promise<void> {
     const { signal } = this.#closed;
+    const expiry = new UploadExpiry(this.#s3, this.#config.uploadKeepMs);
     while (!signal.aborted) {
       try {
-        await expireUploads(this.#s3, this.#s3.clock.wallMs() - this.#config.uploadKeepMs);
+        await expiry.look();
       } catch (cause) {
         // After a `GrpError`, the store has no majority at the moment.
         if (!(cause instanceof GrpError)) this.#report(callbackError('Deleting abandoned uploads', cause));
@@ -320,7 +321,8 @@ export class S3Server implements Closable, Listenable<S3Event> {
       for (const [name, value] of Object.entries(allowed)) response.setHeader(name, value);
     }
     const sent = { method, url, rawHeaders, hostBucket: isHost && target.bucket };
-    const authorization = authorizationOf(sent, this.#s3.clock.wallMs());
+    const nowMs = this.#s3.clock.wallMs();
+    const authorization = authorizationOf(sent, nowMs);
     let accessKey: AccessKey | undefined;
     let signer: Signer | undefined;
     if (authorization !== undefined) {
@@ -344,6 +346,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
       payload,
       user: accessKey?.user ?? '',
       createsBuckets: accessKey?.createsBuckets !== false,
+      nowMs,
       signal,
     };
     const operation = operationOf(call);

@@ -103,6 +103,17 @@ test('a read ignores words that S3 does not know', async () => {
   for (const path of ['?policy', '/a?torrent', '/a?acl&tagging']) expect(await read(path)).toContain('NotImplemented');
 });
 
+test('a cache that has got a time in the future gets the newest version', async () => {
+  const path = `${await newBucket()}/a`;
+  await ann.send('PUT', path, { body: 'x' });
+  const since = (aheadMs: number) => ({
+    headers: { 'if-modified-since': new Date(Date.now() + aheadMs).toUTCString() },
+  });
+  expect([await codeOf(ann.send('GET', path, since(5_000))), await codeOf(ann.send('GET', path, since(3e10)))]).toEqual(
+    ['304', '200'],
+  );
+});
+
 describe('a bucket', () => {
   const create = (bucket: string, acl?: string) =>
     codeOf(ann.send('PUT', bucket, { headers: acl === undefined ? {} : { 'x-amz-acl': acl } }));

@@ -17,7 +17,12 @@ export type CopyFinding = 'intact' | 'bad' | 'unknown';
 /** The inputs of the machine of the master. */
 export type MasterInput =
   /** This node starts or stops leading. */
-  | { readonly type: 'lead'; readonly leading: boolean; readonly wallMs: number }
+  | {
+      readonly type: 'lead';
+      readonly leading: boolean;
+      /** @deprecated It has no effect. */
+      readonly wallMs?: number;
+    }
   /** The file servers that run according to the failure detector. */
   | { readonly type: 'up'; readonly servers: readonly ServerId[] }
   /** This node's copy of the metadata has changed. */

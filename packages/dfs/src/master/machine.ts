@@ -5,6 +5,7 @@ import { viewOf, type FreeBytes } from '../meta/reads.ts';
 import { failed, type MetaReply, type RequestOf, type HeldBlob } from '../messages.ts';
 import type { Departure, FileServer, RepairStatus, ServerId, BlobId } from '../model.ts';
 import type { MasterRequest } from '../service/requests.ts';
+import { Ages } from './ages.ts';
 import {
   MasterContext,
   type CopyFinding,
@@ -35,7 +36,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   readonly #replicasDefault: number;
   readonly #absentSince = new Map<ServerId, Millis>();
   #isLeading = false;
-  #wallOffset = 0;
+  readonly #ages: Ages;
   #repair: Repair;
   #deletions = new Deletions();
   #reports = new Reports();
@@ -43,6 +44,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   #rebalanceAt: Millis = 0;
 
   constructor(options: MasterOptions) {
+    this.#ages = new Ages(options.config.removedKeepMs);
     this.#context = new MasterContext(options, (copy) => void this.#verifications.onReport(this.#context, copy));
     this.free = this.#context.free;
     this.#replicasDefault = options.service.replicasDefault ?? serviceConfig.defaults.replicasDefault;
@@ -67,6 +69,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   step(inputs: readonly (MasterInput | Wake)[], now: Millis): readonly MasterEffect[] {
     this.#context.begin(now);
     for (const input of inputs) this.#take(input);
+    this.#ages.note(this.#context.state.position, now);
     if (this.#isLeading) this.#work();
     return this.#context.effects;
   }
@@ -108,7 +111,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   #take(input: MasterInput | Wake): void {
     switch (input.type) {
       case 'lead':
-        return this.#onLead(input.leading, input.wallMs);
+        return this.#onLead(input.leading);
       case 'up':
         this.#context.up = new Set(input.servers);
         return;
@@ -131,8 +134,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     }
   }
 
-  #onLead(leading: boolean, wallMs: number): void {
-    this.#wallOffset = wallMs - this.#context.now;
+  #onLead(leading: boolean): void {
     if (leading === this.#isLeading) return;
     this.#isLeading = leading;
     this.#context.free.clear();
@@ -229,7 +231,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.#rebalanceAt = context.now + context.config.rebalanceIntervalMs;
     context.wakeAt(this.#rebalanceAt);
     rebalance(context, this.#repair);
-    purgeRemoved(context, context.now + this.#wallOffset);
+    purgeRemoved(context, this.#ages);
   }
 
   /**
@@ -452,15 +454,15 @@ function fullestHolder({ state, retiring }: MasterContext, holders: readonly Ser
 }
 
 /** Deletes removed files after their versions were kept long enough. */
-function purgeRemoved(context: MasterContext, wallMs: number): void {
-  const { state, config } = context;
+function purgeRemoved(context: MasterContext, ages: Ages): void {
+  const { state } = context;
   let seen = 0;
   for (const name of state.removed) {
     const newest = state.newest(name);
     // To purge what a long deletion has left takes longer.
     seen += newest?.at === 0 ? excessPerPass / 2 : 1;
     if (seen > excessPerPass) return;
-    if (newest === undefined || (newest.blob === undefined && wallMs - newest.at < config.removedKeepMs)) continue;
+    if (newest === undefined || (newest.blob === undefined && newest.at !== 0 && !ages.isOld(newest.version))) continue;
     context.propose(`purge ${name}`, { kind: 'purge', name, version: newest.version });
   }
 }

@@ -298,7 +298,7 @@ export class MetaMachines {
   /** Call it when the log starts or stops leading or serving, and when it knows another leader. */
   lead(now: { readonly leading: boolean; readonly serving: boolean; readonly leader: string | undefined }): void {
     this.#requests.push({ type: 'leadership', ...now });
-    this.#master.push({ type: 'lead', leading: now.leading && now.serving, wallMs: this.#clock.wallMs() });
+    this.#master.push({ type: 'lead', leading: now.leading && now.serving });
   }
 
   /** The file servers that probably run now. */
