@@ -244,6 +244,25 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     { file: 'kv/src/service', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
   ],
   ceb86d0: [
+    { file: 'dfs/src/errors', before: '"DFS_UNREADABLE"', after: '"DFS_UNREADABLE" | "DFS_TIMEOUT"' },
+    {
+      file: 'dfs/src/messages',
+      before: 'type MetaRequest =',
+      after: `type MetaRequest = { readonly kind: 'check-copies' } |`,
+    },
+    ...values('dfs/src/nodejs/store/blob-store', 'export declare class BlobStore {', [
+      'closed',
+      'on',
+      'events',
+      '[Symbol.asyncDispose]',
+    ]),
+    ...values('dfs/src/nodejs/client/dfs-client', 'export declare class DfsClient {', [
+      'closed',
+      'on',
+      'events',
+      'destroy',
+    ]),
+
     ...values('kv/src/store', 'export declare class Store {', ['skipTo', 'checkNotLost', 'checkWatchable']),
     ...values('kv/src/client/kv', 'export declare class Kv implements AsyncDisposable {', ['closed', 'on', 'events']),
     ...values('kv/src/client/lock', 'export declare class KvLock implements AsyncDisposable {', [

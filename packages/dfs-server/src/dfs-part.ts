@@ -146,7 +146,7 @@ export class DfsPart {
       streams,
       config: own.transfer ?? {},
       incarnation: () => this.registration.incarnation,
-      answer: (request) => this.service.answer(request),
+      answer: (request) => (request.kind === 'check-copies' ? this.#checkCopies() : this.service.answer(request)),
       onDamaged: (blob) => this.registration.damaged(blob),
       logger,
     });
@@ -246,6 +246,16 @@ export class DfsPart {
     this.scrubber.start();
     this.hasStarted = true;
     this.#context.noteReady();
+  }
+
+  /** Sends a request to exactly this server. Undefined: its answer is not understood. @throws GrpError */
+  async askAt(address: string, request: MetaRequest): Promise<MetaReply | undefined> {
+    return decodeReply(await this.#transfers.at(address).meta(encodeRequest(request)));
+  }
+
+  async #checkCopies(): Promise<MetaReply> {
+    this.scrubber.hurry();
+    return { kind: 'done' };
   }
 
   /** Asks a server to compute the SHA-256 of its stored copy. @throws GrpError */
@@ -398,9 +408,8 @@ export class DfsPart {
    * Whether another node's metadata contains a file server with this node's name. Then this node has lost its folder.
    */
   async #isRemembered(): Promise<boolean> {
-    const request = encodeRequest({ kind: 'servers' });
     const asked = this.peers.others().map(async (address) => {
-      const reply = decodeReply(await this.#transfers.at(address).meta(request));
+      const reply = await this.askAt(address, { kind: 'servers' });
       return reply?.kind === 'servers-listed' && reply.view.servers.some(({ id }) => id === this.#context.name);
     });
     const answers = await Promise.race([

@@ -16,6 +16,13 @@ export type StatDocument = Awaited<ReturnType<DfsRequests['stat']>>;
 /** Answer of `GET /v1/dfs/repair`. */
 export type RepairDocument = Awaited<ReturnType<DfsRequests['repair']>>;
 
+/** Which file servers have begun to read their copies. */
+export interface CheckReach {
+  readonly checking: readonly string[];
+  /** `silent`: it has not answered. `older`: its release, or that of the asked node, cannot pass a check on. */
+  readonly notAsked: readonly { readonly node: string; readonly problem: 'down' | 'silent' | 'older' }[];
+}
+
 /** The state of one copy: `live`, `down`, or after a check `missing` or `altered`. */
 export interface ReplicaState {
   readonly node: string;
@@ -155,9 +162,36 @@ export class DfsRequests {
     });
   }
 
-  checkAll() {
+  /** Begins the check of this node's copies; with `everywhere`, also of all other file servers that it knows. */
+  async checkAll(body: { readonly everywhere?: boolean } | null | undefined) {
+    const everywhere = body?.everywhere === true;
     this.#part.scrubber.hurry();
-    return asDocument('dfs.repair-begun', { node: this.#node });
+    return asDocument('dfs.repair-begun', { node: this.#node, ...(everywhere && (await this.#checkOthers())) });
+  }
+
+  async #checkOthers(): Promise<CheckReach> {
+    const { meta, peers } = this.#part;
+    const nodes = [...new Set([this.#node, ...meta.state.servers.keys(), ...peers.up()])].toSorted();
+    const problems = await Promise.all(nodes.map((node) => this.#checkAt(node)));
+    return {
+      checking: nodes.filter((_, index) => problems[index] === undefined),
+      notAsked: nodes.flatMap((node, index) => {
+        const problem = problems[index];
+        return problem === undefined ? [] : [{ node, problem }];
+      }),
+    };
+  }
+
+  /** Undefined: the server has begun its check. */
+  async #checkAt(node: string): Promise<CheckReach['notAsked'][number]['problem'] | undefined> {
+    if (node === this.#node) return undefined;
+    const address = this.#part.peers.address(node, 'dfs');
+    if (address === undefined) return 'down';
+    try {
+      return (await this.#part.askAt(address, { kind: 'check-copies' }))?.kind === 'done' ? undefined : 'older';
+    } catch {
+      return 'silent';
+    }
   }
 
   async restoreVersion({ name, version }: Named & { readonly version: number }): Promise<PutDocument> {

@@ -1,6 +1,6 @@
 import { sanitizeText } from '@grp/core';
 import { bytesText, get, optional, post, toggle, whole, type Field, type Terminal } from '@grp/host/api';
-import type { DfsRequests, RepairDocument } from './dfs-requests.ts';
+import type { CheckReach, DfsRequests, RepairDocument } from './dfs-requests.ts';
 
 /** The file store checks the name, and answers with its own error code. */
 function anyText(help: string, shown = 'NAME'): Field<string> {
@@ -137,8 +137,9 @@ Removing a file also creates a version. To save several: grp dfs get-versions NA
   }),
   checkAll: post('/v1/dfs/repair', {
     summary: 'Let this node check all its copies now',
+    flags: { everywhere: toggle('also ask all other file servers') },
     ignoresUnknown: true,
-    answer: (dfs: DfsRequests) => dfs.checkAll(),
+    answer: (dfs: DfsRequests, input) => dfs.checkAll(input),
   }),
   restoreVersion: post('/v1/dfs/restore-version', {
     summary: 'Make an earlier version of a file the newest one, also after the file was deleted',
@@ -154,10 +155,26 @@ export function ordinal(number: number): string {
   return `${number}${endings[new Intl.PluralRules('en', { type: 'ordinal' }).select(number)] ?? 'th'}`;
 }
 
-/** How many copies of files are still missing. */
-export function repairText(status: RepairDocument, { table }: Terminal): string {
+const notAskedTexts = {
+  down: 'it is down',
+  silent: 'it does not answer',
+  older: 'a node has an older release. Run "grp dfs repair" on that host',
+};
+
+function reachLines({ checking, notAsked = [] }: Partial<CheckReach>): readonly string[] {
+  if (checking === undefined) return [];
+  return [
+    `Now reading their copies: ${checking.map((node) => sanitizeText(node)).join(', ')}.`,
+    ...notAsked.map(({ node, problem }) => `NOT checked: ${sanitizeText(node)}, because ${notAskedTexts[problem]}.`),
+    'The check has not ended. "grp dfs repair --status" shows what it finds. The state so far:',
+  ];
+}
+
+/** How many copies of files are still missing, and which servers were asked to check theirs. */
+export function repairText(status: RepairDocument & Partial<CheckReach>, { table }: Terminal): string {
   const { idle, underReplicated, lost, copying, copiesDone, copyBytesDone, deletionsPending, rotReported } = status;
   return [
+    ...reachLines(status),
     idle ? 'Idle: every replica that is wanted is there.' : 'At work.',
     `files ${status.files}, versions ${status.versions}, under-replicated ${underReplicated}, lost ${lost}`,
     `copying ${copying}; copied ${copiesDone} (${bytesText(copyBytesDone)}); to delete ${deletionsPending}; rot found ${rotReported}`,

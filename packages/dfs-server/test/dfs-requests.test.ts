@@ -1,6 +1,7 @@
 import { checkQuery, switchOf, wholeOf } from '@grp/host/internal';
 import { expect, test } from 'vitest';
 import { filesPath, nameInUrl } from '../src/file-routes.ts';
+import { repairText } from '../src/routes.ts';
 import { fileApi } from './support/file-api.ts';
 
 test.each([
@@ -64,4 +65,20 @@ test('released programs begin a check without a body, and may ask for the state 
   state.answer = { kind: 'repair-status-reply', status: { idle: true, servers: [] } } as never;
   const status = await app.inject({ method: 'GET', url: '/v1/dfs/repair?pretty' });
   expect([status.statusCode, status.json()]).toMatchObject([200, { idle: true, servers: [] }]);
+});
+
+test('a check of all servers names those that it could not ask', async () => {
+  const begun = await fileApi().app.inject({ method: 'POST', url: '/v1/dfs/repair', body: { everywhere: true } });
+  expect(begun.json()).toMatchObject({
+    checking: ['n1', 'n2'],
+    notAsked: [
+      { node: 'n3', problem: 'older' },
+      { node: 'n4', problem: 'silent' },
+      { node: 'n5', problem: 'down' },
+    ],
+  });
+  const state = { ...begun.json<object>(), idle: true, servers: [], copyBytesDone: 0 };
+  expect(repairText(state as never, { table: () => '' } as never)).toMatch(
+    /^Now reading their copies: n1, n2\.\nNOT checked: n3, .*\nNOT checked: n4, .*\nNOT checked: n5, because it is down/,
+  );
 });

@@ -78,6 +78,8 @@ function wrongIn(request: MetaRequest): string | undefined {
       return tooMany(request.blobs.length, itemsMax) ?? first(request.blobs, ({ blob }) => wrongBlob(blob));
     case 'keep-blobs':
       return 'only a file server keeps blobs';
+    case 'check-copies':
+      return 'only a file server checks its copies';
     case 'rot-report':
       return wrongBlob(request.blob);
     case 'join':

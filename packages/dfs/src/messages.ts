@@ -205,6 +205,8 @@ export const requestShape = union({
    * request of this reader, so one without blobs frees them.
    */
   'keep-blobs': [30, message({ reader: hex(1), blobs: hexes(2) })],
+  /** The file server that gets it begins to read all its copies, and reports the damaged ones. */
+  'check-copies': [31, nothing],
 });
 
 /** A request of a client or a file server to the metadata service. Any node accepts it. */

@@ -113,6 +113,7 @@ const needed: { readonly [Request in MetaRequest as Request['kind']]: readonly F
   browse: ['prefix', 'limit'],
   annotate: ['name', 'version', 'attributes'],
   'keep-blobs': ['reader', 'blobs'],
+  'check-copies': [],
 };
 
 const holdsByField: ReadonlyMap<string, Holds> = new Map(Object.entries(fields));

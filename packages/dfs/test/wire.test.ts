@@ -71,6 +71,7 @@ const requests: readonly MetaRequest[] = [
     partsAt: 8,
     at: 1_700_000_000_000,
   },
+  { kind: 'check-copies' },
   { kind: 'keep-blobs', reader: blob, blobs: [blob, blob] },
   { kind: 'browse', prefix: 'b/', after: 'b/a', afterVersion: 7, delimiter: '/', limit: 3, history: true },
   { kind: 'remove', name: 'b/k', requestId: 'q', attributes: '', keep: 9, erase: 0, at: 5 },

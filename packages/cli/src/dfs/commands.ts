@@ -70,6 +70,24 @@ abstract class DfsCommand extends GrpCommand {
     return answer;
   }
 
+  /** Lets all file servers read their copies. The result says which of them do, given the state of the store. */
+  async beginCheck(flags: GlobalFlags) {
+    const begun = await this.ask(flags, (client) => client.ask(dfsApi.checkAll, { everywhere: true }));
+    const { checking, notAsked } = begun;
+    if (checking !== undefined && notAsked !== undefined) return () => ({ checking, notAsked });
+    // A node of 0.1.0 checks only itself.
+    const clients = await this.clients(flags);
+    const more =
+      clients.length === 1 ? [] : await Promise.allSettled(clients.map((one) => one.ask(dfsApi.checkAll, {})));
+    const asked = new Set([begun.node, ...more.flatMap((one) => (one.status === 'fulfilled' ? [one.value.node] : []))]);
+    return ({ servers }: RepairDocument) => ({
+      checking: [...asked],
+      notAsked: servers
+        .filter(({ node }) => !asked.has(node))
+        .map(({ node, up }) => ({ node, problem: up ? ('older' as const) : ('down' as const) })),
+    });
+  }
+
   /** Tells people that an answer comes from a single node. With --json, it has `local`. */
   sayIfLocal(isLocal: boolean | undefined): void {
     if (isLocal) this.say("Read from one node's own copy: the last changes may be missing.");
@@ -437,6 +455,7 @@ export const dfsCommands = {
   'dfs:repair': command(DfsCommand, {
     summary: 'Check all stored files, or show the state of the repair',
     description: `The nodes read every copy and replace damaged and missing ones. They also do this by themselves, when a node fails and in regular checks.
+The command names the nodes that have begun, and those that it could not ask. It does not wait for the end of the check.
 With --status, the command only shows the state. Idle means that no copy is missing.`,
     examples: {
       'Show the state': 'grp dfs repair --status',
@@ -450,8 +469,11 @@ With --status, the command only shows the state. Idle means that no copy is miss
     },
     async run({ flags }) {
       const { terminal } = this;
-      if (!flags.status) for (const client of await this.clients(flags)) await client.ask(dfsApi.checkAll, {});
-      const fetch = () => this.request(dfsApi.repair, {}, flags);
+      const reach = flags.status ? undefined : await this.beginCheck(flags);
+      const fetch = async () => {
+        const status = await this.request(dfsApi.repair, {}, flags);
+        return { ...status, ...reach?.(status) };
+      };
       const draw = (status: RepairDocument): string => repairText(status, terminal);
       return this.showLive(flags, {
         fetch,

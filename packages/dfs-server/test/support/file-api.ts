@@ -50,7 +50,13 @@ export function fileApi() {
   };
   const raft = { status: () => ({ leader: state.leader }) };
   const source = { client, group: { serving: true, raft } };
-  const part = { ...source, local: source, scrubber: { hurry() {} } } as unknown as DfsPart;
+  // Of the other file servers, n2 works, n3 has an older release, n4 hangs, and n5 is down.
+  const others = {
+    meta: { state: { servers: new Map(['n1', 'n2', 'n3', 'n5'].map((id) => [id, {}])) } },
+    peers: { up: () => ['n1', 'n2', 'n3', 'n4'], address: (node: string) => (node === 'n5' ? undefined : node) },
+    askAt: async (address: string) => (address === 'n4' ? gone() : { kind: address === 'n2' ? 'done' : 'failed' }),
+  };
+  const part = { ...source, ...others, local: source, scrubber: { hurry() {} } } as unknown as DfsPart;
   const server = createServer({ host: '127.0.0.1', token: () => undefined, tls: undefined, config, clock, logger });
   const context = { config: dfsServerConfig.resolve({}), clock, logger, recorder: undefined, name: 'n1' };
   server.app.addHook('onRequest', async ({ raw: { socket } }) => {
