@@ -9,8 +9,8 @@ const stepsMax = 16;
  */
 export class Ages {
   readonly #ageMs: number;
-  /** The position of the log at some times, oldest first. At most `stepsMax` + 1 of them are younger than the age. */
-  #marks: { readonly position: number; readonly at: Millis }[] = [];
+  /** The position that the log had reached at some times, oldest first. A mark moves on for one step after `from`. */
+  #marks: { readonly from: Millis; position: number; at: Millis }[] = [];
   #old = 0;
 
   constructor(ageMs: number) {
@@ -19,9 +19,13 @@ export class Ages {
 
   note(position: number, now: Millis): void {
     const last = this.#marks.at(-1);
-    // The node has started over with another log.
-    if (position < (last?.position ?? this.#old)) [this.#marks, this.#old] = [[], 0];
-    if (last === undefined || now - last.at >= this.#ageMs / stepsMax) this.#marks.push({ position, at: now });
+    const known = last?.position ?? this.#old;
+    // With a lower position, the node has started over with another log.
+    if (position < known) [this.#marks, this.#old] = [[{ from: now, position, at: now }], 0];
+    else if (position > known) {
+      if (last !== undefined && now - last.from < this.#ageMs / stepsMax) [last.position, last.at] = [position, now];
+      else this.#marks.push({ from: now, position, at: now });
+    }
     for (let [first] = this.#marks; first !== undefined && now - first.at >= this.#ageMs; [first] = this.#marks) {
       this.#old = first.position;
       this.#marks.shift();
