@@ -13,8 +13,9 @@ export const textCheck = is.such('a string', (value) => ['string', 'number', 'bo
 /** Returns a function that checks the field `type` of a message. It throws ARGUMENT_INVALID. */
 export function typeCheck(call: string, types: readonly string[]): (message: { readonly type: string }) => void {
   const check = is.oneOf(...types);
-  return (message: { readonly type: string } | undefined) =>
-    checkValue(call, 'the type of the message', message?.type, check);
+  return (message: { readonly type: string } | undefined) => {
+    if (!check.holds(message?.type)) checkValue(call, 'the type of the message', message?.type, check);
+  };
 }
 
 /** One object may serve all functions, so each accepts the options of the others. */
@@ -27,5 +28,15 @@ const wrappingChecks = {
 
 /** @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN for a name such as `keys`, which would leave messages unencrypted */
 export function checkedWrapping<Options extends Wrapping>(call: string, options: Options): Options {
-  return checkOptions<Wrapping>(call, options, wrappingChecks) as Options;
+  return isUsual(options) ? options : (checkOptions<Wrapping>(call, options, wrappingChecks) as Options);
+}
+
+/** A quick test of options that are right. */
+function isUsual(options: unknown): boolean {
+  if (typeof options !== 'object' || options === null || options.constructor !== Object) return false;
+  for (const name in options)
+    if (name !== 'keyring' && name !== 'label' && name !== 'crc' && name !== 'compress') return false;
+  const { keyring, label = '', crc = false, compress = false } = options as Wrapping & Record<string, unknown>;
+  const hasKeyring = keyring === undefined || (keyring !== null && typeof keyring.seal === 'function');
+  return hasKeyring && typeof label === 'string' && typeof crc === 'boolean' && typeof compress === 'boolean';
 }
