@@ -247,7 +247,8 @@ function invalid(call: string, name: string, wanted: string, given: string): Grp
   return edgeError('ARGUMENT_INVALID', { context: { call, name, wanted, given } });
 }
 
-function tagOf(value: unknown): string {
+/** The built-in class of a value, such as `Map`, in any realm. */
+export function tagOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice('[object '.length, -1);
 }
 

@@ -1,7 +1,8 @@
 // For the packages of grp: what stands between a program and a machine. `docs/conventions.md` describes it for users.
-export { checkOptions, checkValue, is, nearestName, required, secret } from './checks.ts';
+export { checkOptions, checkValue, is, nearestName, required, secret, tagOf } from './checks.ts';
 export type { Check, OptionChecks, OptionRules } from './checks.ts';
 export { edgeError } from './errors.ts';
 export { callbackError, callNow, guarded, guardedLogger, isThenable, reporterOf, warn, type Report } from './guard.ts';
 export { Ending, openChecks, opening, waitChecks, within } from './handle.ts';
 export { keyBytes, keyCheck } from './keys.ts';
+export { checkJson, jsonText } from '../values.ts';
