@@ -19,9 +19,7 @@ for (const note of ['milk', 'bread']) {
   }
   const payload = new TextEncoder().encode(note);
   const ticket = log.append([{ index: entries.lastIndex + 1, term: 1, payload }]);
-  await new Promise<void>((resolve) =>
-    log.on((event) => event.type === 'durable' && event.ticket >= ticket && resolve()),
-  );
+  await new Promise<void>((resolve) => log.on('durable', (event) => event.ticket >= ticket && resolve()));
   console.log(`durable: ${note}`);
   await log.close();
   disk.close();

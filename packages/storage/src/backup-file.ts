@@ -1,6 +1,8 @@
 // Encodes a backup as one stream of bytes: facts as JSON, content, and an end with the amounts. Each part has a
 // checksum.
+import { checkJson, checkValue, is, jsonText } from '@grp/core/edge';
 import { crc32, joined } from '@grp/core/wire';
+import { objectCheck } from './checks.ts';
 import { storageError } from './errors.ts';
 import { getUint53, setUint53, viewOf } from './frame.ts';
 
@@ -32,7 +34,9 @@ export class BackupEncoder {
 
   /** @throws GrpError STORAGE_TOO_LONG */
   facts(facts: object): Uint8Array {
-    const body = new TextEncoder().encode(JSON.stringify(facts));
+    checkValue('backup.facts', 'facts', facts, objectCheck);
+    checkJson(facts);
+    const body = new TextEncoder().encode(jsonText(facts));
     return joined([this.#head(kinds.facts, body), body]);
   }
 
@@ -41,8 +45,10 @@ export class BackupEncoder {
    * @throws GrpError STORAGE_TOO_LONG
    */
   headOf(bytes: Uint8Array): Uint8Array {
+    checkValue('backup.headOf', 'bytes', bytes, is.bytes);
+    const head = this.#head(kinds.bytes, bytes);
     this.#contentBytes += bytes.length;
-    return this.#head(kinds.bytes, bytes);
+    return head;
   }
 
   /** Returns the end of the file. A backup without it is incomplete. */
@@ -85,7 +91,8 @@ export class BackupDecoder {
 
   /** Returns the complete parts so far. @throws GrpError STORAGE_NO_BACKUP, STORAGE_NEWER, STORAGE_BACKUP_DAMAGED */
   push(bytes: Uint8Array): readonly BackupPart[] {
-    this.#chunks.push(bytes);
+    checkValue('backup.push', 'bytes', bytes, is.bytes);
+    this.#chunks.push(new Uint8Array(bytes)); // the caller may fill its bytes again
     this.#size += bytes.length;
     const parts: BackupPart[] = [];
     for (;;) {

@@ -1,4 +1,6 @@
 import type { Disk } from '@grp/core';
+import { checkOptions, checkValue, is } from '@grp/core/edge';
+import { diskCheck, folderCheck } from './checks.ts';
 import { ContainerWriter, openContainer } from './container.ts';
 import { storageError } from './errors.ts';
 
@@ -50,7 +52,9 @@ const suffix = '.blob';
  * @deprecated Use `openLog` from `@grp/storage` for records. Files belong in the file store.
  * @throws GrpError DISK_LOCKED, DISK_IO
  */
-export async function openBlobs({ disk, folder = 'blobs', exclusive = true }: OpenBlobsOptions): Promise<Blobs> {
+export async function openBlobs(options: OpenBlobsOptions): Promise<Blobs> {
+  const checks = { disk: diskCheck, folder: folderCheck, exclusive: is.boolean };
+  const { disk, folder = 'blobs', exclusive = true } = checkOptions('openBlobs', options, checks);
   const unlock = exclusive ? await disk.lock() : async (): Promise<void> => {};
   let draftCount = 0;
   const fileOf = (name: string): string => {
@@ -61,8 +65,9 @@ export async function openBlobs({ disk, folder = 'blobs', exclusive = true }: Op
   return {
     create(name, metadata = new Uint8Array(0)) {
       const file = fileOf(name);
+      checkValue('blobs.create', 'metadata', metadata, is.bytes);
       const draft = `${file}.${++draftCount}.tmp`;
-      return new ContainerWriter(disk, { file, draft }, { index: 0, term: 0, metadata });
+      return new ContainerWriter(disk, { file, draft }, { index: 0, term: 0, metadata: new Uint8Array(metadata) });
     },
     async open(name) {
       const file = fileOf(name);

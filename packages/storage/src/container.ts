@@ -1,7 +1,9 @@
 // Files that are complete or absent. They have chunks with checksums, and are written under another name, synced and
 // renamed.
 import type { Disk } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 import { crc32 } from '@grp/core/wire';
+import { limitCheck, wholeCheck } from './checks.ts';
 import { storageError } from './errors.ts';
 import { getUint53, setUint53, viewOf } from './frame.ts';
 import { formatVersion } from './segment.ts';
@@ -53,7 +55,9 @@ export class ContainerWriter {
     this.#label = label;
   }
 
-  async write(bytes: Uint8Array): Promise<void> {
+  async write(given: Uint8Array): Promise<void> {
+    checkValue('write', 'bytes', given, is.bytes);
+    const bytes = new Uint8Array(given); // the caller may fill its bytes again while the disk works
     await this.#begin();
     this.sizeBytes += bytes.length;
     for (let from = 0; from < bytes.length;) {
@@ -154,6 +158,8 @@ export async function openContainer(disk: Disk, file: string): Promise<Container
     ...label,
     sizeBytes,
     async read(offset, bytesMax) {
+      checkValue('read', 'offset', offset, wholeCheck);
+      checkValue('read', 'bytesMax', bytesMax, limitCheck);
       if (offset >= sizeBytes || bytesMax <= 0) return new Uint8Array(0);
       const number = Math.floor(offset / chunkSize);
       const { bytes } = await readChunk(number);

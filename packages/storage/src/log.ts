@@ -2,14 +2,40 @@ import {
   causeText,
   Events,
   invariant,
-  loggerOf,
-  type AnyLogger,
   type Cancel,
   type Clock,
+  type Closable,
   type Disk,
   type GrpError,
+  type IterateOptions,
+  type Listenable,
   type Logger,
+  type OpenOptions,
 } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
+import {
+  callbackError,
+  checkOptions,
+  checkValue,
+  guardedLogger,
+  is,
+  openChecks,
+  opening,
+  reporterOf,
+  required,
+  type OptionChecks,
+  type Report,
+} from '@grp/core/edge';
+import {
+  checkEntries,
+  checkPoint,
+  checkThat,
+  copyOfEntry,
+  diskCheck,
+  folderCheck,
+  limitCheck,
+  wholeCheck,
+} from './checks.ts';
 import { hardStateBytesMax, type LogConfig, logConfig } from './config.ts';
 import { storageError } from './errors.ts';
 import { frameBytes, frameTypes, numbers, type FrameContent } from './frame.ts';
@@ -45,18 +71,20 @@ export interface LogEntries {
  * ticket. The event `durable` with this ticket or a later one reports that the change is synced. No call waits for the
  * disk.
  */
-export interface Log {
+export interface Log extends Listenable<LogEvent>, Closable {
   /** The state of the log when it was opened. */
   readonly recovered: Recovered;
   readonly entries: LogEntries;
   readonly snapshots: Snapshots;
+  /** The setting `entryBytesMax`. */
+  readonly entryBytesMax?: number;
   /**
    * Adds entries after the last one, and stores hard state before them. Both are optional. It accepts everything or
-   * nothing. Do not change the payloads afterwards, because the log uses them.
+   * nothing. With `copy: false`, the log keeps the payloads themselves, so they must never change.
    * @throws GrpError STORAGE_FULL (hard state alone is still accepted), STORAGE_BUSY, STORAGE_TOO_LONG, STORAGE_FAILED,
    * STORAGE_CLOSED
    */
-  append(entries: readonly Entry[], hardState?: Uint8Array): Ticket;
+  append(entries: readonly Entry[], hardState?: Uint8Array, options?: AppendOptions): Ticket;
   /** Removes the entries from this index on. Never use it for committed entries. @throws as `append` */
   truncate(from: number): Ticket;
   /**
@@ -78,11 +106,20 @@ export interface Log {
   settle(): Ticket;
   /** Stores the commit index with the next batch, as a hint for the next start. */
   hintCommit(index: number): void;
-  on(listener: (event: LogEvent) => void): Cancel;
   /** Waits until everything is synced or the log has failed, and releases the folder. Further calls do nothing. */
   close(): Promise<void>;
+  /** As `close`. */
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
+/** How `append` keeps the entries. */
+interface AppendOptions {
+  /** Default true. */
+  readonly copy?: boolean;
+}
+
+const appendChecks: OptionChecks<AppendOptions> = { copy: is.boolean };
+const eventNames: readonly LogEvent['type'][] = ['durable', 'failed', 'full', 'room'];
 const noPayload = new Uint8Array(0);
 /** The size of a mark and of hard state. */
 const sideBytes = 2 * frameBytes(8 + hardStateBytesMax);
@@ -92,6 +129,10 @@ class OpenLog implements Log, LogOwner {
   readonly recovered: Recovered;
   readonly entries: LogEntries;
   readonly snapshots: SnapshotStore;
+  readonly entryBytesMax: number;
+  readonly #ended = withResolvers<Error | undefined>();
+  /** After a failure of the disk, this resolves at once. `close` still has to release the folder. */
+  readonly closed = this.#ended.promise;
   readonly #ground: LogGround;
   readonly #image: LogImage;
   readonly #cache: TailCache;
@@ -115,7 +156,7 @@ class OpenLog implements Log, LogOwner {
   #dropping: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(ground: LogGround, { found, snapshots, state }: Finding, unlock: () => Promise<void>) {
+  constructor(ground: LogGround, { found, snapshots, state }: Finding, unlock: () => Promise<void>, report: Report) {
     const { image, idMax, tail } = found;
     this.#ground = ground;
     this.#unlock = unlock;
@@ -127,9 +168,8 @@ class OpenLog implements Log, LogOwner {
     this.snapshots = snapshots;
     this.recovered = describe(image, snapshots.latest);
     this.#commitHint = image.commitHint;
-    this.#events = new Events((cause) =>
-      ground.logger.log('error', 'storage.listener-threw', { problem: String(cause) }),
-    );
+    this.#events = new Events((cause) => report(callbackError('A listener of the log', cause)), eventNames);
+    this.entryBytesMax = ground.config.entryBytesMax;
     this.entries = entriesOf(image, this.#cache, this.#reader, () => this.#check());
   }
 
@@ -153,23 +193,32 @@ class OpenLog implements Log, LogOwner {
     pool.prepare();
   }
 
-  on(listener: (event: LogEvent) => void): Cancel {
-    return this.#events.on(listener);
+  on(...args: [unknown, unknown?]): Cancel {
+    return this.#events.on(...(args as Parameters<Events<LogEvent>['on']>));
   }
 
-  append(entries: readonly Entry[], hardState?: Uint8Array): Ticket {
+  events(options?: IterateOptions): AsyncIterableIterator<LogEvent> {
+    return this.#events.iterate(options);
+  }
+
+  append(entries: readonly Entry[], hardState?: Uint8Array, options?: AppendOptions): Ticket {
     this.#check();
+    checkEntries('log.append', entries);
+    if (hardState !== undefined) checkValue('log.append', 'hardState', hardState, is.bytes);
+    const { copy = true } = checkOptions('log.append', options, appendChecks);
     const writer = this.#writer;
     let { last } = this.#image.index;
-    for (const { index } of entries) invariant(index === ++last, 'entries follow the last one');
+    for (const { index } of entries)
+      checkThat('log.append', 'index', index, index === ++last, 'such that the entries follow the last one');
     if (hardState !== undefined && hardState.length > hardStateBytesMax)
       throw tooLong('Hard state', hardState.length, hardStateBytesMax);
     if (entries.length > 0 || hardState === undefined) this.#admitEntries(entries);
     this.#mark();
     if (hardState !== undefined) this.#saveHardState(hardState);
     for (const entry of entries) {
-      writer.add({ type: frameTypes.entry, ...entry });
-      this.#cache.push(entry);
+      const { index, term, payload } = entry;
+      writer.add({ type: frameTypes.entry, index, term, payload });
+      this.#cache.push(copy ? copyOfEntry(entry) : entry);
       writer.split();
     }
     return writer.commit();
@@ -177,7 +226,8 @@ class OpenLog implements Log, LogOwner {
 
   truncate(from: number): Ticket {
     const image = this.#image;
-    invariant(from > image.compacted.index, 'what was compacted away stays');
+    checkValue('log.truncate', 'from', from, wholeCheck);
+    checkThat('log.truncate', 'from', from, from > image.compacted.index, 'after the last compacted entry');
     const term = image.term(from - 1) ?? 0;
     const ticket = this.#control({ type: frameTypes.truncate, index: from, term, payload: noPayload });
     this.#cache.truncate(from);
@@ -186,8 +236,9 @@ class OpenLog implements Log, LogOwner {
 
   compact(to: number): Ticket {
     const image = this.#image;
-    invariant(to <= (this.snapshots.latest?.index ?? 0), 'a snapshot stands for what is compacted');
-    invariant(to <= image.index.last, 'what is compacted is in the log');
+    checkValue('log.compact', 'to', to, is.whole({ min: -Infinity }));
+    checkThat('log.compact', 'to', to, to <= (this.snapshots.latest?.index ?? 0), 'an index that a snapshot covers');
+    checkThat('log.compact', 'to', to, to <= image.index.last, 'an index in the log');
     const term = image.term(to);
     if (to <= image.compacted.index || term === undefined) return this.#writer.commit();
     const ticket = this.#control({ type: frameTypes.compact, ...image.last, payload: numbers(to, term) });
@@ -196,8 +247,10 @@ class OpenLog implements Log, LogOwner {
   }
 
   reset(point: LogPoint): Ticket {
-    invariant(point.index <= (this.snapshots.latest?.index ?? 0), 'a snapshot stands for what is left out');
-    const ticket = this.#control({ type: frameTypes.reset, ...point, payload: noPayload });
+    checkPoint('log.reset', 'point', point);
+    const { index, term } = point;
+    checkThat('log.reset', 'index', index, index <= (this.snapshots.latest?.index ?? 0), 'one that a snapshot covers');
+    const ticket = this.#control({ type: frameTypes.reset, index, term, payload: noPayload });
     this.#cache.clear();
     this.#planDrop(ticket);
     return ticket;
@@ -206,10 +259,11 @@ class OpenLog implements Log, LogOwner {
   repair(entries: readonly Entry[]): Ticket {
     this.#check();
     const writer = this.#writer;
+    checkEntries('log.repair', entries);
     for (const { index } of entries)
-      invariant(this.#image.index.has(index), 'only an entry of the log can be repaired');
+      checkThat('log.repair', 'index', index, this.#image.index.has(index), 'in the log');
     this.#admitEntries(entries);
-    for (const entry of entries) {
+    for (const entry of entries.map(copyOfEntry)) {
       writer.add({ type: frameTypes.repair, ...entry });
       this.#cache.pin(entry);
       writer.split();
@@ -226,12 +280,17 @@ class OpenLog implements Log, LogOwner {
   }
 
   hintCommit(index: number): void {
+    checkValue('log.hintCommit', 'index', index, wholeCheck);
     this.#commitHint = Math.max(this.#commitHint, index);
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#close();
+    this.#closing ??= this.#close().finally(() => this.#end());
     return this.#closing;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   /** The disk has failed: nothing more is written. */
@@ -244,6 +303,7 @@ class OpenLog implements Log, LogOwner {
     this.#writer.stop();
     logger.log('error', 'storage.failed', { folder, problem });
     this.#events.emit({ type: 'failed', error: this.#failure });
+    this.#end();
   }
 
   onDurable(ticket: Ticket, lastIndex: number): void {
@@ -279,6 +339,11 @@ class OpenLog implements Log, LogOwner {
 
   get #isFull(): boolean {
     return this.#pool.isFull || this.#writer.isStalled;
+  }
+
+  #end(): void {
+    this.#events.close();
+    this.#ended.resolve(this.#failure);
   }
 
   #tellRoom(): void {
@@ -334,7 +399,7 @@ class OpenLog implements Log, LogOwner {
     payload.set(bytes, 8);
     const frame = frameBytes(payload.length);
     if (writer.hasRoom(frame, frame, 'control')) writer.add({ type: frameTypes.hardState, ...image.last, payload });
-    else writer.addToState(sequence, bytes.slice());
+    else writer.addToState(sequence, new Uint8Array(bytes));
   }
 
   #mark(): void {
@@ -396,7 +461,7 @@ function entriesOf(image: LogImage, cache: TailCache, reader: LogReader, check: 
       if (entry === undefined) break;
       if (found.length > 0) bytes += frameBytes(entry.payload.length);
       if (bytes > bytesMax) break;
-      found.push(entry);
+      found.push(copyOfEntry(entry));
     }
     return found.length === 0 ? undefined : found;
   };
@@ -411,13 +476,23 @@ function entriesOf(image: LogImage, cache: TailCache, reader: LogReader, check: 
       const term = image.term(index);
       return term === 0 && index > 0 ? undefined : term;
     },
-    peek,
+    peek(from, to, bytesMax) {
+      checkRange('entries.peek', from, to, bytesMax);
+      return peek(from, to, bytesMax);
+    },
     async read(from, to, bytesMax) {
       check();
-      invariant(image.index.has(from) && to >= from, 'the first entry is in the log');
+      checkRange('entries.read', from, to, bytesMax);
+      checkThat('entries.read', 'from', from, image.index.has(from) && to >= from, 'an index in the log, at most `to`');
       return peek(from, to, bytesMax) ?? (await reader.read(from, Math.min(to, image.index.last), bytesMax));
     },
   };
+}
+
+function checkRange(call: string, from: number, to: number, bytesMax = Infinity): void {
+  checkValue(call, 'from', from, wholeCheck);
+  checkValue(call, 'to', to, limitCheck);
+  checkValue(call, 'bytesMax', bytesMax, limitCheck);
 }
 
 function tooLong(what: string, bytes: number, bytesMax: number): GrpError {
@@ -428,16 +503,24 @@ function tooLong(what: string, bytes: number, bytesMax: number): GrpError {
 const unusedBytesMax = 65_536;
 
 /** The options of `openLog`. */
-export interface OpenLogOptions {
+export interface OpenLogOptions extends OpenOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  readonly logger?: AnyLogger;
   /** The folder below the disk's root (default `log`). Several logs can share a disk in different folders. */
   readonly folder?: string;
   readonly config?: Partial<LogConfig>;
   /** Locks the disk, so that no other process opens it (default true). Use false if the caller has the lock. */
   readonly exclusive?: boolean;
 }
+
+const optionChecks: OptionChecks<OpenLogOptions> = {
+  ...openChecks,
+  disk: diskCheck,
+  clock: required(is.objectWith('now', 'wakeAt')),
+  folder: folderCheck,
+  config: is.recordOf(is.anything),
+  exclusive: is.boolean,
+};
 
 /**
  * Opens or creates a log. `recovered` contains its state. If it has `damage`, nothing was repaired or removed. Resolves
@@ -446,15 +529,21 @@ export interface OpenLogOptions {
  * @throws GrpError DISK_LOCKED, DISK_FULL, DISK_IO, STORAGE_NEWER, CONFIG_INVALID
  */
 export async function openLog(options: OpenLogOptions): Promise<Log> {
-  const { disk, clock, folder = 'log', exclusive = true } = options;
-  const logger = loggerOf(options.logger);
+  const checked = checkOptions('openLog', options, optionChecks);
+  return opening(checked.signal, () => open(checked));
+}
+
+async function open(options: OpenLogOptions): Promise<Log> {
+  const { disk, clock, folder = 'log', exclusive = true, onError } = options;
+  const logger = guardedLogger(options.logger);
+  const report = reporterOf({ onError, logger }, 'storage.listener-threw');
   const config = logConfig.resolve(options.config);
   const unlock = exclusive ? await disk.lock() : async (): Promise<void> => {};
   try {
     const finding = await find(disk, folder, logger);
     await finding.snapshots.tidy(await disk.list(`${folder}/`));
     await finding.state.create();
-    const log = new OpenLog({ disk, clock, logger, folder, config }, finding, unlock);
+    const log = new OpenLog({ disk, clock, logger, folder, config }, finding, unlock, report);
     await log.begin(finding.found);
     return log;
   } catch (cause) {
@@ -490,8 +579,10 @@ export interface LogInspection extends Pick<Log, 'entries' | 'recovered'> {
  * @throws GrpError DISK_IO, STORAGE_NEWER
  */
 export async function inspectLog(options: Pick<OpenLogOptions, 'disk' | 'logger' | 'folder'>): Promise<LogInspection> {
-  const { disk, folder = 'log' } = options;
-  const { found, snapshots } = await find(disk, folder, loggerOf(options.logger));
+  // The options of `openLog` can be passed as they are.
+  const checks = { ...optionChecks, clock: is.anything };
+  const { disk, folder = 'log', logger } = checkOptions('inspectLog', options, checks);
+  const { found, snapshots } = await find(disk, folder, guardedLogger(logger));
   const { image } = found;
   const entries = entriesOf(image, new TailCache(0), new LogReader(disk, folder, image), () => {});
   return { recovered: describe(image, snapshots.latest), snapshots, entries };

@@ -1,4 +1,6 @@
-import { GrpError, invariant, type Disk, type Logger } from '@grp/core';
+import { GrpError, type Disk, type Logger } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
+import { checkPoint, checkThat } from './checks.ts';
 import { decodeLevelMark, levelMarkName, ContainerWriter, openContainer } from './container.ts';
 import { storageError } from './errors.ts';
 import type { SnapshotInfo } from './types.ts';
@@ -101,8 +103,11 @@ export class SnapshotStore implements Snapshots {
   }
 
   create(label: { readonly index: number; readonly term: number; readonly metadata?: Uint8Array }): SnapshotWriter {
-    const { index, term, metadata = new Uint8Array(0) } = label;
-    invariant(index > 0, 'a snapshot stands for at least one entry');
+    checkPoint('snapshots.create', 'label', label);
+    const { index, term, metadata: given = new Uint8Array(0) } = label;
+    checkThat('snapshots.create', 'index', index, index > 0, '1 or more');
+    checkValue('snapshots.create', 'metadata', given, is.bytes);
+    const metadata = new Uint8Array(given);
     const file = nameOf(this.#folder, index, term);
     const draft = `${file}.${++this.#draftCount}.tmp`;
     const writer = new ContainerWriter(this.#disk, { file, draft }, { index, term, metadata });

@@ -1,6 +1,7 @@
 import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { systemErrorCode } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 import { decodeLevelMark, encodeLevelMark, levelMarkName } from '../container.ts';
 
 /**
@@ -16,6 +17,7 @@ export interface LevelMark {
 
 /** The mark of the log that `openLog` has created on `nodeDisk(folder)`. */
 export function levelMark(folder: string): LevelMark {
+  checkValue('levelMark', 'folder', folder, is.string);
   const file = join(folder, 'log', levelMarkName);
   const syncFolder = (): void => {
     if (process.platform === 'win32') return; // it cannot open folders
@@ -36,6 +38,7 @@ export function levelMark(folder: string): LevelMark {
       }
     },
     write(level) {
+      checkValue('levelMark.write', 'level', level, is.whole({ min: 1, max: 255 }));
       writeFileSync(`${file}.tmp`, encodeLevelMark(level), { mode: 0o600, flush: true });
       renameSync(`${file}.tmp`, file);
       syncFolder();

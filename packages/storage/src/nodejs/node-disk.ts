@@ -2,6 +2,7 @@ import fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { GrpError, invariant, InvariantError, type Disk, unlessMissing } from '@grp/core';
+import { checkOptions, checkValue, is } from '@grp/core/edge';
 import { translated, isLockFile, lockFolder } from './folder-lock.ts';
 import { makeFolder, OpenFiles, syncFolder, type OpenFile } from './open-files.ts';
 
@@ -37,7 +38,8 @@ const readSome = promisify(fs.read);
 const writeSome = promisify(fs.write);
 
 /** Creates a `Disk` in a folder. The folder is created at the first write. Only the owner can read its files. */
-export function nodeDisk(path: string, { sync = 'background' }: NodeDiskOptions = {}): NodeDisk {
+export function nodeDisk(path: string, options?: NodeDiskOptions): NodeDisk {
+  const { sync = 'background' } = checked(path, options);
   const folder = resolve(path);
   const files = new OpenFiles(folder);
   const durable = new OpenFiles(folder, fs.constants.O_DSYNC);
@@ -108,6 +110,11 @@ export function nodeDisk(path: string, { sync = 'background' }: NodeDiskOptions 
       }),
     lock: () => does('lock', '', () => lockFolder(folder)),
   };
+}
+
+function checked(path: string, options: NodeDiskOptions | undefined): NodeDiskOptions {
+  checkValue('nodeDisk', 'path', path, is.string);
+  return checkOptions('nodeDisk', options, { sync: is.oneOf('background', 'inline') });
 }
 
 function check(file: string): void {

@@ -1,0 +1,46 @@
+// Checks of what a program passes. Numbers that are not whole would be stored as other numbers, and a text as zeros.
+import { checkValue, is, required, type Check } from '@grp/core/edge';
+import type { Entry, LogPoint } from './types.ts';
+
+export const wholeCheck: Check = is.whole();
+/** An upper limit, which may be `Infinity`. */
+export const limitCheck: Check = is.number({ min: 0, max: Infinity });
+export const objectCheck: Check = is.such('an object', (value) => typeof value === 'object' && value !== null);
+export const diskCheck: Check = required(is.objectWith('read', 'list'));
+export const folderCheck: Check = is.such(
+  "the name of a folder below the disk's root",
+  (value) => typeof value === 'string' && !/^$|^\/|\0|(?:^|\/)\.\.(?:\/|$)/.test(value),
+);
+const listCheck = is.such('an array', Array.isArray);
+
+/** Checks what depends on the state of the log. @throws GrpError ARGUMENT_INVALID */
+export function checkThat(call: string, name: string, value: number, holds: boolean, wanted: string): void {
+  if (!holds)
+    checkValue(
+      call,
+      name,
+      value,
+      is.such(wanted, () => false),
+    );
+}
+
+/** @throws GrpError ARGUMENT_INVALID */
+export function checkPoint(call: string, name: string, point: LogPoint): void {
+  checkValue(call, name, point, objectCheck);
+  checkValue(call, 'index', point.index, wholeCheck);
+  checkValue(call, 'term', point.term, wholeCheck);
+}
+
+/** @throws GrpError ARGUMENT_INVALID */
+export function checkEntries(call: string, entries: readonly Entry[]): void {
+  checkValue(call, 'entries', entries, listCheck);
+  for (const entry of entries) {
+    checkPoint(call, 'an entry', entry);
+    checkValue(call, 'payload', entry.payload, is.bytes);
+  }
+}
+
+/** An entry that shares nothing with the given one. */
+export function copyOfEntry({ index, term, payload }: Entry): Entry {
+  return { index, term, payload: new Uint8Array(payload) };
+}
