@@ -16,7 +16,7 @@ let counters = new Map();
 const raft = await openRaft({
   id,
   servers: Object.fromEntries(Object.entries(places).map(([name, place]) => [name, place.raft])),
-  folder: `data-${id}`,
+  dataDir: `data-${id}`,
   stateMachine: {
     apply({ name, add }) {
       const value = (counters.get(name) ?? 0) + add;
@@ -25,7 +25,7 @@ const raft = await openRaft({
       return value;
     },
     query: (name) => counters.get(name) ?? 0,
-    snapshot: () => [...counters], // as JSON
+    snapshot: () => counters,
     restore: (saved) => {
       counters = new Map(saved);
     },

@@ -262,6 +262,11 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       'events',
       'destroy',
     ]),
+    ...values('storage/src/log', 'export interface Log {', ['events', 'closed', '[Symbol.asyncDispose]']),
+    ...values('raft/src/node', 'export interface Raft {', ['events', 'close', 'closed']),
+    { file: 'storage/src/log', before: 'interface Log {', after: 'interface Log { on(name: any, listener: any): any;' },
+    { file: 'raft/src/node', before: 'interface Raft {', after: 'interface Raft { on(name: any, listener: any): any;' },
+    ...values('host/src/raft/group-level', 'export declare class GroupLevel {', ['obtain', 'hear']),
 
     ...values('kv/src/store', 'export declare class Store {', ['skipTo', 'checkNotLost', 'checkWatchable']),
     ...values('kv/src/client/kv', 'export declare class Kv implements AsyncDisposable {', ['closed', 'on', 'events']),

@@ -80,7 +80,7 @@ export class KvLog implements ReplicatedLog {
   }
 
   close(): void {
-    this.#forwarding?.client.close();
+    void this.#forwarding?.client.close();
     this.#forwarding = undefined;
   }
 
@@ -94,7 +94,7 @@ export class KvLog implements ReplicatedLog {
     const known = this.#forwarding;
     if (known?.group === group.wireName && known.servers === key) return known.client;
     // Unanswered commands of the old client end as unknown and are sent again.
-    known?.client.close();
+    void known?.client.close();
     const client = new RaftClient({ streams, clock, random }, { servers, group: group.wireName });
     this.#forwarding = { client, group: group.wireName, servers: key };
     return client;

@@ -40,7 +40,7 @@ function connect({ servers, group, keys, oldHandshake }: LeaseTarget): Pick<KvBa
     execute: (request, options) => service.execute(request, options),
     async close() {
       service.close();
-      client.close();
+      await client.close();
       await plain.close();
     },
   };

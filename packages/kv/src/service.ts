@@ -336,7 +336,7 @@ export class KvService implements KvBackend {
       signal?.throwIfAborted();
       if (this.#over.signal.aborted) throw kvError('KV_CLOSED');
       try {
-        return await ask(deadline - this.#clock.now());
+        return await ask(Math.max(0, deadline - this.#clock.now()));
       } catch (cause) {
         if (!isPassing(cause)) throw cause;
         if (this.#clock.now() + this.#config.retryMs >= deadline)

@@ -130,7 +130,7 @@ async function measureGaps(folder: string): Promise<Turns<number>> {
     }, 2);
     return () => {
       clearInterval(timer);
-      client.close();
+      void client.close();
     };
   };
   const writeToEtcd: StartWriting = (leader, note) => {

@@ -1,4 +1,5 @@
 import {
+  Events,
   FailoverBackoff,
   failoverDefaults,
   FailoverServers,
@@ -9,17 +10,52 @@ import {
   type ByteStream,
   type Cancel,
   type Clock,
+  type Closable,
   type Codec,
+  type EventName,
+  type EventNamed,
+  type IterateOptions,
+  type Listenable,
+  type Logger,
   type Millis,
+  type OpenOptions,
   type Random,
   type Streams,
 } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
+import {
+  callbackError,
+  checkOptions,
+  Ending,
+  guardedLogger,
+  is,
+  openChecks,
+  reporterOf,
+  required,
+  waitChecks,
+  type OptionChecks,
+} from '@grp/core/edge';
 import { FrameReader } from '@grp/core/wire';
-import { raftError } from './errors.ts';
+import { errorOfText } from './callbacks.ts';
+import {
+  answerTimeoutMs,
+  checkLength,
+  checkWait,
+  clientProposeChecks,
+  clientReadChecks,
+  clockCheck,
+  codecCheck,
+  commandBytesMax,
+  messageBytesMax,
+  nameCheck,
+  randomCheck,
+  type WaitOptions,
+} from './checks.ts';
+import { ClientSession, waitingMax, type Patience } from './client-session.ts';
+import { answerLost, raftError } from './errors.ts';
 import { dialer, type Dial, type ResolveAddress } from './dial.ts';
-import type { LogIndex, Command } from './types.ts';
-import { bytesOf, sessionLimits, valueOf } from './state-machine.ts';
+import type { LogIndex } from './types.ts';
+import { bytesOf, valueOf } from './value-machine.ts';
 import * as frames from './frames.ts';
 import type { ClientRefusal, ClientRequest, ClientResponse } from './frames.ts';
 import { PayloadCodec } from './payload.ts';
@@ -36,7 +72,7 @@ export interface RaftClientPorts {
 }
 
 /** Which servers a client asks, and in which group. */
-export interface RaftClientOptions {
+export interface RaftClientOptions extends Pick<OpenOptions, 'logger' | 'onError'> {
   /**
    * Addresses of servers, as `host:port`. One running server is enough, because it sends the addresses of the others.
    */
@@ -71,11 +107,35 @@ export interface ClientReadOptions {
    */
   readonly isStale?: boolean;
   readonly signal?: AbortSignal;
+  /** Longest time for the answer (default: that of the client). */
+  readonly timeoutMs?: Millis;
 }
+
+/** A connection of a client to a server has opened or broken. The client connects again by itself. */
+export interface RaftClientEvent {
+  readonly type: 'connected' | 'disconnected';
+  readonly address: string;
+}
+
+const portChecks: OptionChecks<RaftClientPorts> = {
+  streams: required(is.objectWith('dial')),
+  clock: required(clockCheck),
+  random: randomCheck,
+  resolve: is.function,
+  ownsStreams: is.boolean,
+};
+
+export const clientChecks: OptionChecks<RaftClientOptions> = {
+  servers: required(is.listOf(is.string)),
+  group: nameCheck,
+  timeoutMs: is.duration,
+  codec: codecCheck,
+  logger: openChecks.logger,
+  onError: is.function,
+};
 
 // All waiting requests share one attempt, so attempts can be frequent. An election takes a few hundred ms.
 const pauses = { firstMs: 10, maxMs: 40 };
-const waitingMax = 65_536;
 const noSession = { id: 0, sequence: 0, acknowledged: 0 };
 
 /**
@@ -88,7 +148,9 @@ const noSession = { id: 0, sequence: 0, acknowledged: 0 };
  * });
  * console.log(await client.propose({ add: 1 }));
  */
-export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Command> {
+export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Command>
+  implements Listenable<RaftClientEvent>, Closable
+{
   readonly #ports: RaftClientPorts;
   readonly #dial: Dial;
   readonly #servers: FailoverServers;
@@ -106,19 +168,31 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   #cancelPause: Cancel | undefined;
   #cancelSweep: Cancel | undefined;
   #isClosed = false;
+  readonly #logger: Logger;
+  readonly #events: Events<RaftClientEvent>;
+  readonly #ending = new Ending();
+  /** Resolves after `close`. A client does not end by itself. */
+  readonly closed: Promise<Error | undefined> = this.#ending.closed;
 
-  /** @throws GrpError ADDRESS_INVALID, RAFT_SERVERS_MISSING */
-  constructor(ports: RaftClientPorts, { servers, group = 'raft', timeoutMs = 5_000, codec }: RaftClientOptions) {
+  /** @throws GrpError ADDRESS_INVALID, RAFT_SERVERS_MISSING, ARGUMENT_INVALID */
+  constructor(givenPorts: RaftClientPorts, options: RaftClientOptions) {
+    const ports = checkOptions('new RaftClient', givenPorts, portChecks);
+    const checked = checkOptions('new RaftClient', options, clientChecks);
+    const { servers, group = 'raft', timeoutMs = answerTimeoutMs, codec, onError } = checked;
     const { random = systemRandom() } = ports;
     if (servers.length === 0) throw raftError('RAFT_SERVERS_MISSING', { context: { group } });
     for (const server of servers) parseAddress(server);
     this.#ports = ports;
     this.#dial = dialer(ports, ports.resolve);
-    this.#servers = new FailoverServers({ servers, random });
+    this.#servers = new FailoverServers({ servers: [...servers], random });
     this.#backoff = new FailoverBackoff({ ...pauses, random });
     this.#group = group;
     this.#timeoutMs = timeoutMs;
     this.#codec = codec;
+    this.#logger = guardedLogger(checked.logger);
+    const report = reporterOf({ onError, logger: this.#logger }, 'raft.error');
+    const failed = (cause: unknown): void => report(callbackError('A listener of a raft client', cause));
+    this.#events = new Events(failed, ['connected', 'disconnected']);
     this.#session = new ClientSession({
       clock: ports.clock,
       open: async (patience) => (await this.#ask({ type: 'register' }, patience)).index,
@@ -128,53 +202,99 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
 
   /**
    * Returns the state machine's answer when the command was applied.
-   * @throws GrpError RAFT_NO_LEADER, RAFT_OVERLOADED, RAFT_CLIENTS_REFUSED, RAFT_COMMAND_REFUSED (nothing was done),
-   * RAFT_OUTCOME_UNKNOWN, RAFT_SESSION_REFUSED
+   * @throws GrpError RAFT_NO_LEADER, RAFT_OVERLOADED, RAFT_CLIENTS_REFUSED, RAFT_COMMAND_TOO_LONG, VALUE_NOT_JSON (nothing
+   * was done); RAFT_COMMAND_REFUSED (`apply` has thrown); RAFT_ANSWER_LOST (it was applied); RAFT_OUTCOME_UNKNOWN,
+   * RAFT_SESSION_REFUSED
    */
-  async propose(command: Command, { session, signal, timeoutMs }: RequestOptions = {}): Promise<Answer> {
+  async propose(command: Command, options?: RequestOptions): Promise<Answer> {
+    const { session, signal, timeoutMs } = checkWait('raft.propose', options, clientProposeChecks);
+    signal?.throwIfAborted();
+    if (this.#isClosed) throw withReleasedCode(this.#closedError());
     const patience = this.#patience(signal, timeoutMs);
-    const bytes = bytesOf(command, this.#codec);
-    if (session === undefined) return valueOf(await this.#session.propose(bytes, patience), this.#codec) as Answer;
+    const codec = this.#codec;
+    const bytes = bytesOf(command, codec);
+    checkLength(bytes, commandBytesMax);
+    if (session === undefined) return valueOf(await this.#session.propose(bytes, patience), codec, 'command') as Answer;
     const { id, sequence, acknowledged } = session === 'none' ? noSession : session;
     const payload = { type: 'command', session: id, sequence, acknowledged, command: bytes } as const;
-    return valueOf((await this.#ask(payload, patience)).answer, this.#codec) as Answer;
+    return valueOf((await this.#ask(payload, patience)).answer, codec, 'command') as Answer;
   }
 
   /**
    * Asks the state machine's `query`, which changes nothing.
    * @throws GrpError RAFT_NO_LEADER, RAFT_CLIENTS_REFUSED, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED
    */
-  async read(query: Query, { isStale = false, signal }: ClientReadOptions = {}): Promise<Answer> {
+  async read(query: Query, options?: ClientReadOptions): Promise<Answer> {
+    const { isStale = false, signal, timeoutMs } = checkWait('raft.read', options, clientReadChecks);
+    const patience = this.#patience(signal, timeoutMs);
     const payload = { type: 'query', isStale, query: bytesOf(query, this.#codec) } as const;
-    return valueOf((await this.#ask(payload, this.#patience(signal))).answer, this.#codec) as Answer;
+    checkLength(payload.query, messageBytesMax);
+    return valueOf((await this.#ask(payload, patience)).answer, this.#codec, 'query') as Answer;
   }
 
   /**
    * Opens a session and returns its id. If you do not pass one, `propose` uses the client's own session.
    * @throws as `propose`
    */
-  async openSession({ signal }: { readonly signal?: AbortSignal } = {}): Promise<LogIndex> {
-    return (await this.#ask({ type: 'register' }, this.#patience(signal))).index;
+  async openSession(options?: WaitOptions): Promise<LogIndex> {
+    const { signal, timeoutMs } = checkWait('raft.openSession', options, waitChecks);
+    return (await this.#ask({ type: 'register' }, this.#patience(signal, timeoutMs))).index;
   }
 
-  /** Ends all connections. Unanswered commands fail with RAFT_OUTCOME_UNKNOWN. Close the `Streams` port yourself. */
-  close(): void {
-    this.#isClosed = true;
-    this.#cancelPause?.();
-    this.#cancelSweep?.();
-    for (const connection of [this.#current, ...this.#old]) connection?.close();
-    this.#old.clear();
-    for (const asked of this.#waiting.splice(0)) asked.fail(raftError('RAFT_OUTCOME_UNKNOWN'));
-    if (this.#ports.ownsStreams === true) void this.#ports.streams.close();
+  /** Calls the listener for each event with this name, until the returned function is called. */
+  on<Name extends EventName<RaftClientEvent>>(
+    name: Name,
+    listener: (event: EventNamed<RaftClientEvent, Name>) => void,
+  ): Cancel;
+  /** Calls the listener for every event. */
+  on(listener: (event: RaftClientEvent) => void): Cancel;
+  on(...args: [unknown, unknown?]): Cancel {
+    return this.#events.on(...(args as Parameters<Events<RaftClientEvent>['on']>));
+  }
+
+  /** The events from now on, until `close`. */
+  events(options?: IterateOptions): AsyncIterableIterator<RaftClientEvent> {
+    return this.#events.iterate(options);
+  }
+
+  /**
+   * Ends all connections at once. Unanswered commands fail with RAFT_OUTCOME_UNKNOWN. Later calls send nothing, and fail
+   * with RAFT_CLIENT_CLOSED; for `propose`, this is the `cause` of RAFT_OUTCOME_UNKNOWN. Close the `Streams` port yourself.
+   */
+  close(): Promise<void> {
+    return this.#ending.end(() => {
+      this.#isClosed = true;
+      this.#cancelPause?.();
+      this.#cancelSweep?.();
+      for (const connection of [this.#current, ...this.#old]) connection?.close();
+      this.#old.clear();
+      for (const asked of this.#waiting.splice(0)) asked.fail(raftError('RAFT_OUTCOME_UNKNOWN'));
+      this.#events.close();
+      return this.#ports.ownsStreams === true ? this.#ports.streams.close() : undefined;
+    });
   }
 
   [Symbol.dispose](): void {
-    this.close();
+    void this.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   #patience(signal: AbortSignal | undefined, timeoutMs = this.#timeoutMs): Patience {
     signal?.throwIfAborted();
+    if (this.#isClosed) throw this.#closedError();
     return { deadline: this.#ports.clock.now() + timeoutMs, signal };
+  }
+
+  #closedError(): GrpError {
+    return raftError('RAFT_CLIENT_CLOSED', { context: { group: this.#group } });
+  }
+
+  #tell(type: RaftClientEvent['type'], address: Address): void {
+    this.#logger.log('info', `raft.client-${type}`, { group: this.#group, address });
+    this.#events.emit({ type, address });
   }
 
   #ask(payload: Asked['payload'], { deadline, signal }: Patience): Promise<DoneResponse> {
@@ -207,10 +327,12 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#current = new ClientConnection(this.#dial, address, this.#group, {
       settle: (asked, response) => this.#settle(asked, response, address),
       learn: (servers) => this.#servers.learn(servers),
-      gone: (connection) => {
+      opened: () => this.#tell('connected', address),
+      gone: (connection, wasOpen) => {
         this.#old.delete(connection);
         this.#servers.failed(address);
         if (this.#current === connection) this.#current = undefined;
+        if (wasOpen) this.#tell('disconnected', address);
       },
     });
     return this.#current;
@@ -239,15 +361,18 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       this.#servers.worked(address);
       return asked.done(response);
     }
-    if (response.type === 'session-refused') {
-      const context = { reason: response.reason, isUncertain: asked.isUncertain };
-      return asked.fail(raftError('RAFT_SESSION_REFUSED', { context }));
-    }
+    if (response.type === 'session-refused') return asked.fail(sessionError(response.reason, asked));
     if (response.type === 'unknown') {
       asked.isUncertain = true;
       return isRepeatable(asked) ? this.#again(asked) : asked.fail(raftError('RAFT_OUTCOME_UNKNOWN'));
     }
     const { leader, reason } = response;
+    if (reason === 'query-failed') {
+      const cause = errorOfText(leader || 'its log has the error');
+      return asked.fail(
+        raftError('RAFT_QUERY_FAILED', { context: { group: this.#group, address, reason: cause.message }, cause }),
+      );
+    }
     const final = finalRefusals[reason];
     if (final !== undefined) return asked.fail(raftError(final, { context: { group: this.#group, address } }));
     this.#servers.lead(reason === 'not-leader' && leader !== '' && leader !== address ? leader : undefined);
@@ -302,8 +427,22 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
 const finalRefusals: Partial<Record<ClientRefusal, Parameters<typeof raftError>[0]>> = {
   'no-clients': 'RAFT_CLIENTS_REFUSED',
   'no-queries': 'RAFT_QUERIES_REFUSED',
-  'query-failed': 'RAFT_QUERY_FAILED',
 };
+
+/** Released programs know `propose` of a closed client by this code, and repeat the command with another client. */
+function withReleasedCode(cause: GrpError): GrpError {
+  const { message, hint, context } = cause;
+  return new GrpError({ code: 'RAFT_OUTCOME_UNKNOWN', kind: 'unreachable', message, hint, context, cause });
+}
+
+function sessionError(reason: string, { payload, isUncertain }: Asked): GrpError {
+  const [name] = reason.split(':', 1);
+  const detail = reason.slice(reason.indexOf(':') + 1);
+  if (name === frames.finalReasons.answerLost) return answerLost(new Error(detail));
+  if (name === frames.finalReasons.tooLong && payload.type === 'command')
+    return raftError('RAFT_COMMAND_TOO_LONG', { context: { bytes: payload.command.length, bytesMax: Number(detail) } });
+  return raftError('RAFT_SESSION_REFUSED', { context: { reason, isUncertain } });
+}
 
 /**
  * A command of a session is carried out once, even if it is sent again. Opening a session or sending a query twice
@@ -311,139 +450,6 @@ const finalRefusals: Partial<Record<ClientRefusal, Parameters<typeof raftError>[
  */
 function isRepeatable({ payload }: Asked): boolean {
   return payload.type !== 'command' || payload.session !== 0;
-}
-
-/** How long a request may take, and whether the caller still waits. */
-interface Patience {
-  readonly deadline: Millis;
-  readonly signal?: AbortSignal | undefined;
-}
-
-interface ClientSessionPorts {
-  readonly clock: Clock;
-  /** Opens a session and returns its id. */
-  readonly open: (patience: Patience) => Promise<LogIndex>;
-  /** Sends a command until it is answered. @throws GrpError RAFT_SESSION_REFUSED if the session has ended */
-  readonly send: (command: Command, patience: Patience) => Promise<Uint8Array>;
-}
-
-/** Keeps a client's session, so that each of its commands is carried out once, however often it is sent. */
-export class ClientSession {
-  readonly #ports: ClientSessionPorts;
-  #opening: Promise<CommandNumbers> | undefined;
-  /** The result of `#opening`, so that commands need not wait for a promise. */
-  #current: CommandNumbers | undefined;
-
-  constructor(ports: ClientSessionPorts) {
-    this.#ports = ports;
-  }
-
-  async propose(command: Uint8Array, patience: Patience): Promise<Uint8Array> {
-    for (;;) {
-      const numbers = this.#current ?? (await this.#numbers(patience));
-      const sequence = numbers.draw() ?? (await numbers.drawLater(patience, this.#ports.clock));
-      const { session, acknowledged } = numbers;
-      try {
-        return await this.#ports.send({ type: 'command', session, command, sequence, acknowledged }, patience);
-      } catch (cause) {
-        if (!(cause instanceof GrpError) || cause.context['reason'] !== 'session-expired') throw cause;
-        // The servers have closed the session because it was not used for a long time. A command that was not sent
-        // before is sent in a new one.
-        if (this.#current === numbers) this.#current = this.#opening = undefined;
-        if (cause.context['isUncertain'] === true) throw raftError('RAFT_OUTCOME_UNKNOWN', { cause });
-      } finally {
-        numbers.end(sequence);
-      }
-    }
-  }
-
-  /**
-   * The first commands wait for the same session. If it cannot be opened, each command tries again until its own
-   * timeout.
-   */
-  async #numbers({ deadline, signal }: Patience): Promise<CommandNumbers> {
-    const { clock, open } = this.#ports;
-    for (;;) {
-      const opening = (this.#opening ??= open({ deadline }).then((session) => new CommandNumbers(session)));
-      try {
-        return (this.#current = await orAborted(opening, signal));
-      } catch (cause) {
-        if (signal?.aborted === true) throw cause;
-        if (this.#opening === opening) this.#opening = undefined;
-        const isTemporary = cause instanceof GrpError && cause.code === 'RAFT_NO_LEADER';
-        if (!isTemporary || clock.now() >= deadline) throw cause;
-      }
-    }
-  }
-}
-
-function orAborted<Value>(promise: Promise<Value>, signal: AbortSignal | undefined): Promise<Value> {
-  if (signal === undefined) return promise;
-  const aborted = withResolvers<never>();
-  const abort = (): void => aborted.reject(signal.reason);
-  signal.addEventListener('abort', abort, { once: true });
-  return Promise.race([promise, aborted.promise]).finally(() => signal.removeEventListener('abort', abort));
-}
-
-/** Numbers the commands of one session, and holds back those that the servers would refuse because too many are open. */
-class CommandNumbers {
-  readonly session: LogIndex;
-  #last = 0;
-  /** In ascending order, as they were drawn. */
-  readonly #open = new Set<number>();
-  /** In the order in which they came. */
-  readonly #waiting = new Set<(sequence: number) => void>();
-
-  constructor(session: LogIndex) {
-    this.session = session;
-  }
-
-  /** All commands below this number are answered. */
-  get acknowledged(): number {
-    const [oldest = this.#last + 1] = this.#open;
-    return oldest;
-  }
-
-  /** Undefined: too many commands are open, or others wait already. */
-  draw(): number | undefined {
-    return this.#waiting.size > 0 ? undefined : this.#next();
-  }
-
-  /** Waits until earlier commands are answered. @throws GrpError RAFT_OVERLOADED (nothing was done) */
-  drawLater({ deadline, signal }: Patience, clock: Clock): Promise<number> {
-    const { promise, resolve, reject } = withResolvers<number>();
-    const stop = (cause: unknown): void => {
-      this.#waiting.delete(resolve);
-      reject(cause);
-    };
-    const refuse = (): void => stop(raftError('RAFT_OVERLOADED', { context: { id: 'the client' } }));
-    const abort = (): void => stop(signal?.reason);
-    if (this.#waiting.size < waitingMax) this.#waiting.add(resolve);
-    else refuse();
-    const cancel = clock.wakeAt(deadline, refuse);
-    signal?.addEventListener('abort', abort, { once: true });
-    return promise.finally(() => {
-      cancel();
-      signal?.removeEventListener('abort', abort);
-    });
-  }
-
-  /** The caller no longer waits for the answer. From now on, the servers refuse the command. */
-  end(sequence: number): void {
-    this.#open.delete(sequence);
-    for (const take of this.#waiting) {
-      const next = this.#next();
-      if (next === undefined) return;
-      this.#waiting.delete(take);
-      take(next);
-    }
-  }
-
-  #next(): number | undefined {
-    if (this.#last + 1 >= this.acknowledged + sessionLimits.windowMax) return undefined;
-    this.#open.add(++this.#last);
-    return this.#last;
-  }
 }
 
 type DoneResponse = Extract<ClientResponse, { type: 'done' }>;
@@ -470,8 +476,9 @@ interface ConnectionListener {
   readonly settle: (asked: Asked, response: ClientResponse | 'not-sent') => void;
   /** Receives the addresses of the group's servers. Servers of older versions do not send them. */
   readonly learn: (servers: readonly string[]) => void;
+  readonly opened: () => void;
   /** The connection has broken, and accepts no more requests. */
-  readonly gone: (connection: ClientConnection) => void;
+  readonly gone: (connection: ClientConnection, wasOpen: boolean) => void;
 }
 
 /**
@@ -507,6 +514,7 @@ class ClientConnection {
         onOpen: () => {
           this.#isOpen = true;
           this.#requests.drained();
+          listener.opened();
         },
         onData: (bytes) => {
           this.#ticksSilent = 0;
@@ -610,7 +618,7 @@ class ClientConnection {
   #broken(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#listener.gone(this);
+    this.#listener.gone(this, this.#isOpen);
     this.#end();
   }
 

@@ -50,7 +50,8 @@ export function dialer(
       stream = streams.dial(address, handlers, { timeoutMs: Math.max(1, deadline - clock.now()) });
       for (const action of calls) action(stream);
     };
-    resolve(to).then(connect, () => connect([]));
+    // A function of the program may also throw at once, or return something else.
+    (async () => [...(await resolve(to))])().then(connect, () => connect([]));
     return {
       peer: to as Address,
       write(bytes) {

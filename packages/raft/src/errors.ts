@@ -1,4 +1,4 @@
-import { defineErrors } from '@grp/core';
+import { causeText, defineErrors, type GrpError } from '@grp/core';
 
 export const raftError = defineErrors({
   RAFT_NOT_LEADER: {
@@ -59,7 +59,27 @@ export const raftError = defineErrors({
   RAFT_COMMAND_REFUSED: {
     kind: 'conflict',
     message: 'The state machine refused the command: $reason',
-    hint: 'Correct the command. Nothing was changed on any server.',
+    hint: 'Correct the command. The state is as before, unless apply changed it before it threw.',
+  },
+  RAFT_ANSWER_LOST: {
+    kind: 'failure',
+    message: 'The command was applied, but its answer cannot be delivered: $reason.',
+    hint: 'Do not repeat the command. Let apply return a short value that the codec can encode.',
+  },
+  RAFT_SNAPSHOT_FAILED: {
+    kind: 'failure',
+    message: '$id cannot take a snapshot: $reason.',
+    hint: 'No data is lost. The server keeps its log, which grows, and tries again.',
+  },
+  RAFT_CLIENT_CLOSED: {
+    kind: 'usage',
+    message: 'The client of the group $group is closed.',
+    hint: 'Nothing was sent. Create another client.',
+  },
+  RAFT_KEYS_UNSUPPORTED: {
+    kind: 'usage',
+    message: '$runtime cannot encrypt the streams of raft, because they use TLS with a pre-shared key.',
+    hint: 'Run the program with Node.js.',
   },
   RAFT_CLIENTS_REFUSED: {
     kind: 'denied',
@@ -73,8 +93,8 @@ export const raftError = defineErrors({
   },
   RAFT_QUERY_FAILED: {
     kind: 'failure',
-    message: 'The state machine of the server at $address threw an error while it answered the query.',
-    hint: 'The log of that server has the error (`raft.query-failed`).',
+    message: 'The state machine of the server at $address could not answer the query: $reason.',
+    hint: 'Correct the query or the state machine. The property cause has the error.',
   },
   RAFT_SERVERS_MISSING: {
     kind: 'usage',
@@ -108,3 +128,8 @@ export const raftError = defineErrors({
   },
   RAFT_NOT_STARTED: { kind: 'usage', message: '$id has not been started.', hint: 'Call start() first.' },
 });
+
+/** The error for a command that was applied, and whose answer does not reach the caller. */
+export function answerLost(cause: unknown): GrpError {
+  return raftError('RAFT_ANSWER_LOST', { context: { reason: causeText(cause) }, cause });
+}

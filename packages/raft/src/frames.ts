@@ -139,11 +139,14 @@ export function isClientRefusal(reason: string): reason is ClientRefusal {
 /** How a request ended. */
 export type ClientResponse =
   | { readonly type: 'done'; readonly index: LogIndex; readonly answer: Uint8Array }
-  /** The session has refused the command. */
+  /** The session has refused the command, or the reason is one of `finalReasons`. */
   | { readonly type: 'session-refused'; readonly reason: string }
-  /** Not carried out. `leader` is the address of the leader. */
+  /** Not carried out. `leader` is the address of the leader; after `query-failed`, it describes the error. */
   | { readonly type: 'not-done'; readonly reason: ClientRefusal; readonly leader: string }
   | { readonly type: 'unknown' };
+
+/** Sent as refusals of the session, because clients of all releases give up after these. A text follows a colon. */
+export const finalReasons = { tooLong: 'command-too-long', answerLost: 'applied-but-answer-lost' } as const;
 
 const responseTypes = ['done', 'session-refused', 'not-done', 'unknown'] as const;
 /** The next number after the types of responses. */

@@ -1,5 +1,11 @@
 export { RaftClient } from './client.ts';
-export type { ClientReadOptions, RaftClientOptions, RaftClientPorts, RequestOptions } from './client.ts';
+export type {
+  ClientReadOptions,
+  RaftClientEvent,
+  RaftClientOptions,
+  RaftClientPorts,
+  RequestOptions,
+} from './client.ts';
 export { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from './config.ts';
 export type { MembershipStep } from './effects.ts';
 export { MapStateMachine, type MapAnswer, type MapCommand } from './map-state-machine.ts';
@@ -8,8 +14,8 @@ export { RaftNetwork } from './network.ts';
 export { createRaft, type Raft, type RaftEvent, type RaftOptions, type RaftPorts } from './node.ts';
 export type { ProposeOptions, ReadOptions, WaitOptions } from './node.ts';
 export type { RaftStatus } from './protocol/machine.ts';
-export type { PiecePlace, SnapshotPieces, StateMachine } from './state-machine.ts';
-export { typedStateMachine, type TypedStateMachine } from './state-machine.ts';
+export type { PiecePlace, SnapshotPieces, StateMachine, TypedStateMachine } from './state-machine.ts';
+export { typedStateMachine } from './value-machine.ts';
 export type { Configuration, LogIndex, RoleName, ServerId, Term } from './types.ts';
 
 // Names that this entry keeps for released programs.

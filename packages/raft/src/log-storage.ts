@@ -18,6 +18,8 @@ import {
 } from './types.ts';
 import { readConfiguration, writeConfiguration, type PayloadCodec } from './payload.ts';
 
+/** Nothing changes an encoded payload, so the log needs no copy. */
+const handedOver = { copy: false } as const;
 const readBytes = 1_048_576;
 /** Bytes of a snapshot that the state machine restores at once. More would cause longer garbage collections. */
 const restoredBytes = 65_536;
@@ -97,6 +99,8 @@ export class LogStorage implements RaftStorage {
   #isHurried = false;
   /** Called when the disk is nearly full, and when there is space again. */
   onSpace: (isLow: boolean) => void = () => {};
+  /** Called when a snapshot could not be saved for a reason that is no bug, such as a full disk. */
+  onUnsaved: (error: GrpError) => void = () => {};
 
   constructor(
     log: Log,
@@ -133,6 +137,7 @@ export class LogStorage implements RaftStorage {
       return log.append(
         entries.map(({ index, term, payload }) => ({ index, term, payload: this.#payloads.encode(payload) })),
         hardState && writeHardState(hardState),
+        handedOver,
       );
     }, done);
   }
@@ -177,6 +182,7 @@ export class LogStorage implements RaftStorage {
         done(latestId(this.#log) === id ? { id, index, term, configuration, sizeBytes: writer.sizeBytes } : undefined),
       (cause: unknown) => {
         writer.abort().catch(() => {});
+        if (cause instanceof GrpError) this.onUnsaved(cause);
         done(undefined, cause instanceof GrpError ? undefined : cause);
       },
     );

@@ -1,4 +1,5 @@
 import { invariant } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import { type PiecePlace, RecordReader, type StateMachine } from './state-machine.ts';
 
@@ -26,8 +27,20 @@ export interface MapAnswer {
 
 const commandTypes = ['put', 'delete', 'compare-and-set', 'get'] as const;
 
-/** Encodes a command of the map. */
+const commandCheck = is.such('an object', (value) => typeof value === 'object' && value !== null);
+const typeCheck = is.oneOf(...commandTypes);
+/** UTF-8 cannot hold half of a surrogate pair. */
+const textCheck = is.such('a well-formed string', (value) => typeof value === 'string' && !/\p{Cs}/u.test(value));
+
+/** Encodes a command of the map. @throws GrpError ARGUMENT_INVALID */
 export function encodeMapCommand(command: MapCommand): Uint8Array {
+  const call = 'encodeMapCommand';
+  checkValue(call, 'command', command, commandCheck);
+  checkValue(call, 'type', command.type, typeCheck);
+  checkValue(call, 'key', command.key, textCheck);
+  if (command.type === 'put' || command.type === 'compare-and-set') checkValue(call, 'value', command.value, textCheck);
+  if (command.type === 'compare-and-set' && command.expected !== undefined)
+    checkValue(call, 'expected', command.expected, textCheck);
   const writer = new ByteWriter(64).varint(commandTypes.indexOf(command.type)).text(command.key);
   if (command.type === 'compare-and-set') {
     writer.varint(command.expected === undefined ? 0 : 1).text(command.expected ?? '');
@@ -38,6 +51,7 @@ export function encodeMapCommand(command: MapCommand): Uint8Array {
 
 /** Undefined: the bytes are not a command. */
 export function decodeMapCommand(bytes: Uint8Array): MapCommand | undefined {
+  checkValue('decodeMapCommand', 'bytes', bytes, is.bytes);
   const reader = new ByteReader(bytes);
   const type = commandTypes[reader.varint()];
   const key = reader.text();
@@ -53,6 +67,7 @@ export function decodeMapCommand(bytes: Uint8Array): MapCommand | undefined {
 
 /** Decodes an answer of the map. @throws GrpError if the bytes are not one */
 export function decodeMapAnswer(bytes: Uint8Array): MapAnswer {
+  checkValue('decodeMapAnswer', 'bytes', bytes, is.bytes);
   const reader = new ByteReader(bytes);
   const holds = reader.varint() === 1;
   const hasValue = reader.varint() === 1;

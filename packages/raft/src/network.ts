@@ -7,7 +7,9 @@ import {
   type StreamHandlers,
   type Streams,
 } from '@grp/core';
+import { checkOptions, checkValue, guardedLogger, is, openChecks, required, type OptionChecks } from '@grp/core/edge';
 import { FrameReader, frameOf } from '@grp/core/wire';
+import { clockCheck } from './checks.ts';
 import { decodeMessage, EntriesCodec, type Message, writeMessage } from './messages.ts';
 import { PeerRequests } from './peer-requests.ts';
 import type { RaftPeers } from './effects.ts';
@@ -50,6 +52,14 @@ interface NetworkPorts {
   readonly resolve?: ResolveAddress | undefined;
 }
 
+const portChecks: OptionChecks<NetworkPorts> = {
+  streams: required(is.objectWith('dial', 'onAccept')),
+  plaintext: is.objectWith('accepts', 'ended'),
+  clock: required(clockCheck),
+  logger: openChecks.logger,
+  resolve: is.function,
+};
+
 /** A stream after its hello. */
 interface Joined {
   /** The keep-alive that is sent from time to time while bytes arrive; none: other frames serve as answers. */
@@ -82,8 +92,9 @@ export class RaftNetwork {
   #cancelPlain: Cancel | undefined;
   #droppedCount = 0;
 
-  constructor(ports: NetworkPorts) {
-    this.#ports = ports;
+  constructor(given: NetworkPorts) {
+    const ports = checkOptions('new RaftNetwork', given, portChecks);
+    this.#ports = { ...ports, logger: guardedLogger(ports.logger) };
     this.#dial = dialer(ports, ports.resolve);
     this.requests = new PeerRequests({ dial: this.#dial, clock: ports.clock });
     this.#cancel = ports.streams.onAccept((stream) => this.#accept(stream));
@@ -120,7 +131,11 @@ export class RaftNetwork {
    * Sets the addresses of a server, the best first. They replace those of earlier calls. Names are looked up for each
    * connection. The group can join later, and the server need not be in its configuration.
    */
-  learn(group: string, id: ServerId, addresses: readonly string[]): void {
+  learn(group: string, id: ServerId, given: readonly string[]): void {
+    checkValue('network.learn', 'group', group, is.string);
+    checkValue('network.learn', 'id', id, is.string);
+    checkValue('network.learn', 'addresses', given, is.listOf(is.string));
+    const addresses = [...given];
     const learned = this.#learned.get(group) ?? new Map<ServerId, readonly string[]>();
     this.#learned.set(group, learned.set(id, addresses));
     if (addresses.length === 0) learned.delete(id);

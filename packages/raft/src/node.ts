@@ -1,32 +1,69 @@
 import {
+  causeText,
   Events,
-  silentLogger,
   systemClock,
   systemRandom,
   type Cancel,
   type Clock,
+  type Closable,
   type GrpError,
+  type IterateOptions,
+  type Listenable,
   type Logger,
   type Millis,
   type Random,
 } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
+import {
+  callbackError,
+  checkOptions,
+  checkValue,
+  Ending,
+  guardedLogger,
+  is,
+  isThenable,
+  openChecks,
+  reporterOf,
+  required,
+  waitChecks,
+  within,
+  type OptionChecks,
+  type Report,
+} from '@grp/core/edge';
 import type { Log } from '@grp/storage';
+import { checkedMachine, checkMachine, copyOfBytes, failureOf, lostAnswer, resultWithin } from './callbacks.ts';
+import {
+  answerTimeoutMs,
+  checkLength,
+  checkWait,
+  clockCheck,
+  commandBytesMax,
+  nameCheck,
+  randomCheck,
+  serverChecks,
+  sessionCheck,
+  stepsCheck,
+  type WaitOptions,
+} from './checks.ts';
 import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from './config.ts';
 import type { MembershipStep } from './effects.ts';
-import { raftError } from './errors.ts';
+import { answerLost, raftError } from './errors.ts';
 import { openRaftStorage, type LogStorage } from './log-storage.ts';
 import type { GroupGreeting, RaftNetwork } from './network.ts';
+import { commandHeadBytesMax, PayloadCodec } from './payload.ts';
 import { RaftMachine, type RaftStatus } from './protocol/machine.ts';
 import { Replica, type Ended, type ReadEnded } from './replica.ts';
+import { serveClient, type Serving } from './serve-client.ts';
 import { SessionedStateMachine, type StateMachine } from './state-machine.ts';
 import type { Configuration, LogIndex, RoleName, ServerId, Term } from './types.ts';
-import { type ClientRequest, type ClientResponse, isClientRefusal } from './frames.ts';
-import { PayloadCodec } from './payload.ts';
+import { commandBytes } from './value-machine.ts';
 
-/** Longest command. Longer ones would delay heartbeats. */
-export const commandBytesMax = 1_000_000;
-const answerTimeoutMs = 5_000;
+export type { WaitOptions };
+
+/** A snapshot that a program has asked for is tried again after this time. The machine repeats its own ones. */
+const snapshotRetryMs: Millis = 5_000;
+/** A snapshot that keeps failing for the same reason is reported this often. */
+const snapshotReportMs: Millis = 60_000;
 
 /** The ports of a server. */
 export interface RaftPorts {
@@ -59,6 +96,8 @@ export interface RaftOptions {
   readonly clients?: boolean;
   readonly preset?: RaftPreset;
   readonly config?: Partial<RaftConfig>;
+  /** Gets errors that no call waits for: of listeners and of snapshots. Default: a process warning. */
+  readonly onError?: ((error: GrpError) => void) | undefined;
 }
 
 /** An event of a server. */
@@ -92,28 +131,27 @@ export interface ReadOptions {
   readonly signal?: AbortSignal;
 }
 
-/** How long to wait. */
-export interface WaitOptions {
-  /** Default 5 s. */
-  readonly timeoutMs?: Millis;
-  readonly signal?: AbortSignal;
-}
-
 /** One server of a Raft group. */
-export interface Raft {
+export interface Raft extends Listenable<RaftEvent>, Closable {
   /** Reads the log, restores the state machine, and joins the group. */
   start(): Promise<void>;
   /** Hands over the leadership and stops. Pending requests fail. The log and the network stay open. */
+  close(): Promise<void>;
+  /** The same as `close`. */
   stop(): Promise<void>;
   /**
    * Returns the state machine's answer when the command was applied on this server.
    * @throws GrpError RAFT_NOT_LEADER, RAFT_NO_LEADER, RAFT_TRANSFERRING, RAFT_OVERLOADED, RAFT_LOW_ON_SPACE,
-   * RAFT_OVERWRITTEN (in all of these nothing was done), RAFT_OUTCOME_UNKNOWN, RAFT_SESSION_REFUSED
+   * RAFT_OVERWRITTEN, RAFT_COMMAND_TOO_LONG (in all of these nothing was done), RAFT_OUTCOME_UNKNOWN,
+   * RAFT_SESSION_REFUSED, RAFT_ANSWER_LOST
    */
   propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
   /** Opens a session; its id. @throws as `propose` */
   openSession(options?: WaitOptions): Promise<LogIndex>;
-  /** Calls `query` when it can read the state machine linearizably. Works on every server. @throws as `propose` */
+  /**
+   * Calls `query` when it can read the state machine linearizably. Works on every server.
+   * @throws as `propose`; CALLBACK_FAILED if `query` throws
+   */
   read<Value>(query: () => Value, options?: ReadOptions): Promise<Value>;
   /**
    * True on a leader with a valid lease: then the state machine can be read at once, linearizably and without a
@@ -126,22 +164,64 @@ export interface Raft {
    */
   change(steps: readonly MembershipStep[], options?: WaitOptions): Promise<void>;
   /** Hands over the leadership. False: no other server took over. */
-  transfer(to?: ServerId): Promise<boolean>;
+  transfer(to?: ServerId, options?: WaitOptions): Promise<boolean>;
   /** Starts a snapshot. When it is finished, `snapshotIndex` of the status changes. @throws GrpError RAFT_STOPPED */
   snapshot(): void;
   status(): RaftStatus;
-  on(listener: (event: RaftEvent) => void): Cancel;
-  /** As `stop`. */
+  /** As `close`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
 /**
  * Creates one server of a Raft group. Call `start()` afterwards.
- * @throws GrpError CONFIG_INVALID
+ * @throws GrpError CONFIG_INVALID, ARGUMENT_INVALID
  */
 export function createRaft(ports: RaftPorts, options: RaftOptions): Raft {
-  return new RaftNode(ports, options);
+  const checked = checkOptions('createRaft', options, optionChecks);
+  checkMachine('createRaft', 'stateMachine', checked.stateMachine);
+  if (checked.stateMachine.inPieces !== undefined)
+    checkValue('createRaft', 'stateMachine.inPieces', checked.stateMachine.inPieces, is.boolean);
+  return new RaftNode(checkOptions('createRaft', ports, portChecks), checked);
 }
+
+const portChecks: OptionChecks<RaftPorts> = {
+  log: required(is.objectWith('append', 'on')),
+  network: required(is.objectWith('join')),
+  clock: clockCheck,
+  random: randomCheck,
+  logger: openChecks.logger,
+  defer: is.function,
+};
+
+const optionChecks: OptionChecks<RaftOptions> = {
+  ...serverChecks,
+  id: required(nameCheck),
+  groupId: is.objectWith('greeting', 'admits', 'mayServe'),
+  stateMachine: is.anything,
+  address: nameCheck,
+  bootstrap: is.options({
+    voters: required(is.listOf(nameCheck)),
+    addresses: required(is.recordOf(is.string)),
+    // A whole configuration can be passed.
+    outgoing: is.listOf(nameCheck),
+    learners: is.listOf(nameCheck),
+  }),
+  clients: is.boolean,
+  onError: is.function,
+};
+
+const proposeChecks: OptionChecks<ProposeOptions> = { ...waitChecks, session: sessionCheck };
+const readChecks: OptionChecks<ReadOptions> = { ...waitChecks, mode: is.oneOf('read-index', 'lease') };
+
+const eventNames: readonly RaftEvent['type'][] = [
+  'role',
+  'configuration',
+  'applied',
+  'recovered',
+  'heard',
+  'called',
+  'fault',
+];
 
 interface RunningParts {
   readonly replica: Replica;
@@ -155,19 +235,46 @@ class RaftNode implements Raft {
   readonly #config: RaftConfig;
   readonly #events: Events<RaftEvent>;
   readonly #payloads = new PayloadCodec();
+  readonly #report: Report;
+  readonly #ending = new Ending();
+  /** The log may allow less than `commandBytesMax`. */
+  readonly #commandBytesMax: number;
   #parts: RunningParts | undefined;
   #endedFor: string | undefined;
+  #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
+  /** The index that a snapshot must reach for the last call of `snapshot`. */
+  #wantedSnapshot = 0;
+  #cancelSnapshot: Cancel = () => {};
+  #snapshotProblem = { reason: '', reportedAt: -Infinity };
+  readonly closed = this.#ending.closed;
 
   constructor(ports: RaftPorts, options: RaftOptions) {
-    const { clock = systemClock(), random = systemRandom(), logger = silentLogger } = ports;
+    const { clock = systemClock(), random = systemRandom(), log } = ports;
+    const { bootstrap, priority = 0, onError } = options;
+    const logger = guardedLogger(ports.logger);
     this.#ports = { ...ports, clock, random, logger };
-    this.#options = options;
+    this.#report = reporterOf({ onError, logger }, 'raft.error');
+    this.#options = {
+      ...options,
+      priority: priority * 1, // it may be a text
+      stateMachine: checkedMachine(options.stateMachine, this.#report),
+      ...(bootstrap && { bootstrap: { voters: [...bootstrap.voters], addresses: { ...bootstrap.addresses } } }),
+    };
     this.#config = raftConfig.resolve({ ...raftPresets[options.preset ?? 'lan'], ...options.config });
-    this.#events = new Events((cause) => logger.log('error', 'raft.listener-threw', { problem: String(cause) }));
+    this.#commandBytesMax = Math.min(commandBytesMax, (log.entryBytesMax ?? Infinity) - commandHeadBytesMax);
+    this.#events = new Events((cause) => this.#report(callbackError('A listener of raft', cause)), eventNames);
   }
 
-  async start(): Promise<void> {
+  start(): Promise<void> {
+    this.#starting ??= this.#start().catch((cause: unknown) => {
+      this.#starting = undefined;
+      throw cause;
+    });
+    return this.#starting;
+  }
+
+  async #start(): Promise<void> {
     const { id, group = 'raft', priority = 0, bootstrap, stateMachine, address } = this.#options;
     const { log, network, clock, defer } = this.#ports;
     const payloads = this.#payloads;
@@ -178,7 +285,13 @@ class RaftNode implements Raft {
       random: random.fork('snapshots'),
     });
     const sessioned = new SessionedStateMachine(stateMachine);
-    if (snapshot !== undefined) await sessioned.restore(snapshot);
+    try {
+      if (snapshot !== undefined) await sessioned.restore(snapshot);
+      this.#checkNotEnded();
+    } catch (cause) {
+      storage.close();
+      throw cause;
+    }
     const machine = new RaftMachine({
       id,
       priority,
@@ -198,7 +311,7 @@ class RaftNode implements Raft {
       disconnected: (peer) => replica.disconnected(peer),
       heard: (peer, heard) => this.#events.emit({ type: 'heard', peer, address: heard }),
       onStranger: (called) => this.#events.emit({ type: 'called', group: called }),
-      serveClient: (payload, answer) => this.#serve(replica, payload, answer),
+      serveClient: (payload, answer) => serveClient(serving, payload, answer),
     });
     const replica = new Replica({
       machine,
@@ -213,12 +326,15 @@ class RaftNode implements Raft {
           this.#events.emit({ type: 'applied', index: effect.entries.at(-1)?.index ?? 0 });
         else if (effect.type === 'stopped') this.#fault(effect.reason);
       },
-      onFatal: (cause) => this.#fault(String(cause), cause),
+      onSnapshotFailed: (cause) => this.#snapshotFailed(cause),
+      onFatal: (cause) => this.#fault(causeText(cause), cause),
       ...(defer && { defer }),
     });
+    const serving = this.#serving(replica);
     peers.configure(machine.status().configuration);
     this.#parts = { replica, storage, peers };
     storage.onSpace = (isLow) => replica.setLowOnSpace(isLow);
+    storage.onUnsaved = (error) => this.#snapshotFailed(error);
     replica.start();
   }
 
@@ -227,44 +343,69 @@ class RaftNode implements Raft {
     return this.#stopping;
   }
 
+  close(): Promise<void> {
+    return this.stop();
+  }
+
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }
 
-  async propose(command: Uint8Array, { session, ...wait }: ProposeOptions = {}): Promise<Uint8Array> {
-    if (command.length > commandBytesMax)
-      throw raftError('RAFT_COMMAND_TOO_LONG', { context: { bytes: command.length, bytesMax: commandBytesMax } });
-    const { id = 0, sequence = 0, acknowledged = 0 } = session ?? {};
+  async propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+    const wait = checkWait('raft.propose', options, proposeChecks);
+    checkLength(commandBytes(command), this.#commandBytesMax);
+    const { id = 0, sequence = 0, acknowledged = 0 } = wait.session ?? {};
     const payload = this.#payloads.prepare({ type: 'command', session: id, sequence, acknowledged, command });
-    return (await this.#ended(wait, (replica, done) => replica.propose(payload, done))).answer;
+    const { answer } = await this.#ended(wait, (replica, done) =>
+      // The next command may fill the same bytes, and a session may keep them.
+      replica.propose(payload, (ended) =>
+        done(
+          ended.type === 'done' && ended.answer.length > 0 ? { ...ended, answer: copyOfBytes(ended.answer) } : ended,
+        ),
+      ),
+    );
+    if (answer === lostAnswer) throw answerLost(new TypeError('apply has returned no Uint8Array'));
+    return answer;
   }
 
-  async openSession(wait: WaitOptions = {}): Promise<LogIndex> {
+  async openSession(options?: WaitOptions): Promise<LogIndex> {
+    const wait = checkWait('raft.openSession', options, waitChecks);
     return (await this.#ended(wait, (replica, done) => replica.propose({ type: 'register' }, done))).index;
   }
 
-  async change(steps: readonly MembershipStep[], wait: WaitOptions = {}): Promise<void> {
-    await this.#ended(wait, (replica, done) => replica.change(steps, done));
+  async change(steps: readonly MembershipStep[], options?: WaitOptions): Promise<void> {
+    checkValue('raft.change', 'steps', steps, stepsCheck);
+    const wait = checkWait('raft.change', options, waitChecks);
+    const copies = steps.map((step) => ({ ...step }));
+    await this.#ended(wait, (replica, done) => replica.change(copies, done));
   }
 
-  async read<Value>(query: () => Value, { mode = 'read-index', ...wait }: ReadOptions = {}): Promise<Value> {
+  async read<Value>(query: () => Value, options?: ReadOptions): Promise<Value> {
+    checkValue('raft.read', 'query', query, is.function);
+    const { mode = 'read-index', ...wait } = checkWait('raft.read', options, readChecks);
     const ended = await this.#ended<ReadEnded>(wait, (replica, done) =>
-      replica.read(mode, (answer) => answer(query()), done),
+      replica.read(mode, (answer) => answer(attempt(query)), done),
     );
-    return ended.value as Value;
+    const result = ended.value as Attempt<Value>;
+    if ('error' in result) throw result.error;
+    return resultWithin(result.value, { ...wait, timeoutMs: wait.timeoutMs ?? answerTimeoutMs }, this.#ports.clock);
   }
 
   isLeased(): boolean {
     return this.#endedFor === undefined && this.#parts?.replica.isLeased() === true;
   }
 
-  async transfer(to?: ServerId): Promise<boolean> {
+  async transfer(to?: ServerId, options?: WaitOptions): Promise<boolean> {
+    if (to !== undefined) checkValue('raft.transfer', 'to', to, is.string);
+    const wait = checkWait('raft.transfer', options, waitChecks);
     const { replica } = this.#running();
-    return new Promise((resolve) => replica.transfer(to, resolve));
+    const limits = { clock: this.#ports.clock, timedOut: () => raftError('RAFT_OUTCOME_UNKNOWN') };
+    return within(wait, limits, () => new Promise((resolve) => replica.transfer(to, resolve)));
   }
 
   snapshot(): void {
     const { replica, storage } = this.#running();
+    this.#wantedSnapshot = replica.status().appliedIndex;
     storage.hurry();
     replica.snapshot();
   }
@@ -273,20 +414,27 @@ class RaftNode implements Raft {
     return this.#running().replica.status();
   }
 
-  on(listener: (event: RaftEvent) => void): Cancel {
-    return this.#events.on(listener);
+  on(...args: [unknown, unknown?]): Cancel {
+    return this.#events.on(...(args as Parameters<Events<RaftEvent>['on']>));
+  }
+
+  events(options?: IterateOptions): AsyncIterableIterator<RaftEvent> {
+    return this.#events.iterate(options);
   }
 
   async #stop(): Promise<void> {
-    const parts = this.#parts;
-    if (parts === undefined) return;
-    if (this.#endedFor === undefined && parts.replica.status().role === 'leader') await this.transfer();
-    this.#end('it was told to');
+    if (this.#endedFor === undefined && this.#parts?.replica.status().role === 'leader') await this.transfer();
+    if (this.#endedFor === undefined) {
+      this.#end('it was told to');
+      await this.#ending.end(() => this.#events.close());
+    }
+    await this.closed;
   }
 
   #end(reason: string): void {
     this.#endedFor ??= reason;
     const parts = this.#parts;
+    this.#cancelSnapshot();
     parts?.replica.stop();
     parts?.storage.close();
     parts?.peers.close();
@@ -300,50 +448,43 @@ class RaftNode implements Raft {
     // First, the last messages of the machine are sent, such as the one to the next leader.
     queueMicrotask(() => {
       this.#end(reason);
-      this.#events.emit({ type: 'fault', error: raftError('RAFT_STOPPED', { context: { id, reason }, cause }) });
+      const error = raftError('RAFT_STOPPED', { context: { id, reason }, cause });
+      if (this.#events.listenerCount === 0) this.#report(error);
+      this.#events.emit({ type: 'fault', error });
+      void this.#ending.end(() => this.#events.close(), error);
     });
   }
 
-  /** Carries out a request of a client. */
-  #serve(replica: Replica, payload: ClientRequest['payload'], answer: (response: ClientResponse) => void): void {
-    const { id, clients, stateMachine, groupId } = this.#options;
-    const refuse = (reason: string, leader?: ServerId): ClientResponse => {
-      const address = leader && replica.status().configuration.addresses[leader];
-      return { type: 'not-done', reason: isClientRefusal(reason) ? reason : 'refused', leader: address ?? '' };
-    };
-    if (this.#endedFor !== undefined || groupId?.mayServe() === false) return answer(refuse('stopped'));
-    if (clients !== true) {
-      const { role, leader } = replica.status();
-      // The leader decides whether clients are served.
-      return answer(refuse(role === 'leader' || leader === undefined ? 'no-clients' : 'not-leader', leader));
-    }
-    if (payload.type !== 'query')
-      return replica.propose(payload, (ended) => {
-        if (ended.type === 'done' || ended.type === 'unknown') answer(ended);
-        else if (ended.type === 'refused') answer({ type: 'session-refused', reason: ended.reason });
-        else answer(refuse(ended.reason, ended.leader));
-      });
-    if (stateMachine.query === undefined) return answer(refuse('no-queries'));
-    // A query that throws must not stop the server: it may be a client's mistake.
-    const ask = (): ClientResponse => {
-      try {
-        return { type: 'done', index: 0, answer: stateMachine.query?.(payload.query) ?? new Uint8Array(0) };
-      } catch (cause) {
-        this.#ports.logger.log('warn', 'raft.query-failed', { id, problem: String(cause) });
-        return refuse('query-failed');
-      }
-    };
-    if (payload.isStale) return answer(ask());
-    return replica.read(
-      'read-index',
-      (give) => give(ask()),
-      (ended) => answer(ended.type === 'done' ? (ended.value as ClientResponse) : refuse(ended.reason, ended.leader)),
-    );
+  #snapshotFailed(cause: unknown): void {
+    if (this.#endedFor !== undefined) return;
+    const { clock } = this.#ports;
+    this.#cancelSnapshot();
+    this.#cancelSnapshot = clock.wakeAt(clock.now() + snapshotRetryMs, () => {
+      const replica = this.#parts?.replica;
+      if (replica !== undefined && replica.status().snapshotIndex < this.#wantedSnapshot) replica.snapshot();
+    });
+    const reason = causeText(cause);
+    const last = this.#snapshotProblem;
+    if (reason === last.reason && clock.now() < last.reportedAt + snapshotReportMs) return;
+    this.#snapshotProblem = { reason, reportedAt: clock.now() };
+    this.#report(raftError('RAFT_SNAPSHOT_FAILED', { context: { id: this.#options.id, reason }, cause }));
+  }
+
+  #serving(replica: Replica): Serving {
+    const { id, clients = false, stateMachine, groupId } = this.#options;
+    const mayServe = (): boolean => this.#endedFor === undefined && groupId?.mayServe() !== false;
+    const { logger } = this.#ports;
+    return { id, replica, stateMachine, clients, mayServe, commandBytesMax: this.#commandBytesMax, logger };
+  }
+
+  #checkNotEnded(): void {
+    const { id } = this.#options;
+    if (this.#endedFor !== undefined) throw raftError('RAFT_STOPPED', { context: { id, reason: this.#endedFor } });
   }
 
   #running(): RunningParts {
     const { id } = this.#options;
-    if (this.#endedFor !== undefined) throw raftError('RAFT_STOPPED', { context: { id, reason: this.#endedFor } });
+    this.#checkNotEnded();
     if (this.#parts === undefined) throw raftError('RAFT_NOT_STARTED', { context: { id } });
     return this.#parts;
   }
@@ -384,6 +525,22 @@ class RaftNode implements Raft {
     return code === undefined
       ? raftError('RAFT_CHANGE_REFUSED', { context: { reason } })
       : raftError(code, { context: { id } });
+  }
+}
+
+type Attempt<Value> = { readonly value: Value } | { readonly error: GrpError };
+
+/** Calls the function of a read. It runs in the driver, where an error would stop the server. */
+function attempt<Value>(query: () => Value): Attempt<Value> {
+  const what = 'The function of a read';
+  try {
+    const value = query();
+    if (!isThenable(value)) return { value };
+    const result = Promise.resolve(value).catch((thrown: unknown) => Promise.reject(failureOf(what, thrown)));
+    result.catch(() => {}); // the read may fail before anybody waits for it
+    return { value: result as Value };
+  } catch (thrown) {
+    return { error: failureOf(what, thrown) };
   }
 }
 

@@ -30,7 +30,8 @@ class EncodedCommand implements Command {
 const slabBytes = 65_536;
 /** Longer commands get their own memory. */
 const slabCommandBytesMax = slabBytes / 8;
-const commandHeadBytesMax = 28;
+/** Bytes of an encoded command besides the command itself. */
+export const commandHeadBytesMax = 28;
 
 /** Encodes payloads for the disk and the network. */
 export class PayloadCodec {
@@ -46,11 +47,11 @@ export class PayloadCodec {
     return decodePayload(bytes);
   }
 
-  /** Encodes a command once, for the disk and all followers. */
+  /** Encodes a command once, for the disk and all followers. The result shares no memory with the given command. */
   prepare(command: Command): Command {
     if (EncodedCommand.bytesOf(command) !== undefined) return command;
     const bytesMax = command.command.length + commandHeadBytesMax;
-    if (bytesMax > slabCommandBytesMax) return new EncodedCommand(command, encodePayload(command));
+    if (bytesMax > slabCommandBytesMax) return detached(command, encodePayload(command));
     if (this.#slabUsed + bytesMax > this.#slab.length) {
       this.#slab = new Uint8Array(slabBytes);
       this.#slabUsed = 0;
@@ -58,8 +59,13 @@ export class PayloadCodec {
     const room = this.#slab.subarray(this.#slabUsed, this.#slabUsed + bytesMax);
     const bytes = writeCommand(new ByteWriter(room).varint(commandKind), command).finish();
     this.#slabUsed += bytes.length;
-    return new EncodedCommand(command, bytes);
+    return detached(command, bytes);
   }
+}
+
+function detached({ session, sequence, acknowledged, command }: Command, bytes: Uint8Array): Command {
+  const copy = bytes.subarray(bytes.length - command.length);
+  return new EncodedCommand({ session, sequence, acknowledged, command: copy }, bytes);
 }
 
 function encodePayload(payload: Payload): Uint8Array {

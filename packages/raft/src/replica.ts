@@ -7,6 +7,7 @@ import type {
   RaftPeers,
   RaftStorage,
   Refusal,
+  SnapshotPosition,
   Ticket,
 } from './effects.ts';
 import type { Message } from './messages.ts';
@@ -29,6 +30,8 @@ export interface ReplicaListeners {
   readonly onEffect?: (effect: Effect) => void;
   readonly onApplied?: (entry: Entry, outcome: Outcome) => void;
   readonly onRestored?: (index: LogIndex) => void;
+  /** The state machine could not give a snapshot. The log stays. Default: the server stops, with `onFatal`. */
+  readonly onSnapshotFailed?: (cause: unknown) => void;
   readonly onFatal: (cause: unknown) => void;
 }
 
@@ -189,7 +192,7 @@ export class Replica {
     this.#driver.push(input, true);
   }
 
-  #performersOf({ peers, storage, stateMachine }: ReplicaOptions): Performers {
+  #performersOf({ peers, storage }: ReplicaOptions): Performers {
     return {
       send: ({ to, message }) => peers.send(to, message),
       configuration: ({ configuration }) => peers.configure(configuration),
@@ -216,10 +219,7 @@ export class Replica {
         storage.readLog(range, (entries) => this.#push({ type: 'log-read', ticket: range.ticket, entries })),
       compact: ({ through }) => storage.compact(through),
       recovered: () => storage.recovered(),
-      'take-snapshot': (position) =>
-        storage.saveSnapshot(position, stateMachine.snapshot(), (snapshot, bug) =>
-          bug === undefined ? this.#push({ type: 'snapshot-taken', snapshot }) : this.#fatal(bug),
-        ),
+      'take-snapshot': (position) => this.#takeSnapshot(position),
       'read-snapshot': (range) =>
         storage.readSnapshot(range, (bytes) => this.#push({ type: 'snapshot-read', ticket: range.ticket, bytes })),
       'save-chunk': ({ snapshot, offset, bytes }) =>
@@ -229,6 +229,22 @@ export class Replica {
       'install-snapshot': ({ snapshot }) =>
         storage.installSnapshot(snapshot, (pieces) => this.#install(snapshot, pieces)),
     };
+  }
+
+  #takeSnapshot(position: SnapshotPosition): void {
+    const { storage, stateMachine, onSnapshotFailed } = this.#options;
+    const failed = (cause: unknown): void => {
+      if (onSnapshotFailed === undefined) return this.#fatal(cause);
+      onSnapshotFailed(cause);
+      this.#push({ type: 'snapshot-taken', snapshot: undefined });
+    };
+    try {
+      storage.saveSnapshot(position, stateMachine.snapshot(), (snapshot, bug) =>
+        bug === undefined ? this.#push({ type: 'snapshot-taken', snapshot }) : failed(bug),
+      );
+    } catch (cause) {
+      failed(cause);
+    }
   }
 
   #install(snapshot: SnapshotInfo, pieces: SnapshotPieces | undefined): void {

@@ -1,6 +1,6 @@
-import { type Codec, invariant, InvariantError, causeText } from '@grp/core';
+import { invariant } from '@grp/core';
+import { isThenable } from '@grp/core/edge';
 import { ByteReader, ByteWriter, joined } from '@grp/core/wire';
-import { raftError } from './errors.ts';
 import type { Command, Entry, LogIndex } from './types.ts';
 
 /**
@@ -20,7 +20,10 @@ export interface PiecePlace {
  * output.
  */
 export interface StateMachine {
-  /** Applies one command and answers it. The same commands in the same order give the same answers everywhere. */
+  /**
+   * Applies one command and answers it. The same commands in the same order give the same answers everywhere. If it
+   * throws, the server stops, so put refusals into the answer.
+   */
   apply(command: Uint8Array, index: LogIndex): Uint8Array;
   /** Answers `RaftClient.read` without changing the state. Absent: clients can only send commands. */
   query?(query: Uint8Array): Uint8Array;
@@ -32,7 +35,7 @@ export interface StateMachine {
   /**
    * Replaces the state by a snapshot. With `inPieces`, this is called for each piece; the pieces can have other sizes
    * than those of `snapshot`. Between the first and the last piece, no command is applied and no linearizable read is
-   * answered. Another first piece starts again.
+   * answered. Another first piece starts again. If it returns a promise, the server waits for it.
    */
   restore(piece: Uint8Array, position: PiecePlace): void;
   /** `restore` accepts pieces, so that a snapshot is never in memory as a whole (default false). */
@@ -65,7 +68,7 @@ export class SessionedStateMachine {
     if (verdict.type === 'refuse') return { type: 'refused', reason: verdict.reason };
     if (verdict.type === 'answer') return { type: 'done', index, answer: verdict.answer };
     const answer = this.#machine.apply(payload.command, index);
-    this.#sessions.applied(payload, answer);
+    this.#sessions.applied(payload, answer.length === 0 ? answer : new Uint8Array(answer)); // it may be filled again
     return { type: 'done', index, answer };
   }
 
@@ -73,7 +76,7 @@ export class SessionedStateMachine {
   snapshot(): SnapshotPieces {
     const sessions = this.#sessions.capture(new ByteWriter(4_096).varint(formatVersion));
     const given = this.#machine.snapshot();
-    if (given instanceof Uint8Array) return inTurn(sessions, [given]);
+    if (ArrayBuffer.isView(given)) return inTurn(sessions, [given]);
     return Symbol.asyncIterator in given ? inTurnAsync(sessions, given) : inTurn(sessions, given);
   }
 
@@ -83,24 +86,27 @@ export class SessionedStateMachine {
   restore(pieces: SnapshotPieces): void | Promise<void> {
     const take = this.#restorer();
     let held = noBytes; // whether a piece is the last one is known only after it
-    if (!(Symbol.asyncIterator in pieces)) {
-      for (const piece of pieces) {
-        take(held, false);
+    const rest = async (later: SnapshotPieces, first?: PromiseLike<unknown>): Promise<void> => {
+      await first;
+      for await (const piece of later) {
+        await take(held, false);
         held = piece;
       }
-      return take(held, true);
+      await take(held, true);
+    };
+    if (Symbol.asyncIterator in pieces) return rest(pieces);
+    const iterator = pieces[Symbol.iterator]();
+    for (let next = iterator.next(); next.done !== true; next = iterator.next()) {
+      const taking = take(held, false);
+      held = next.value;
+      if (taking !== undefined) return rest({ [Symbol.iterator]: () => iterator }, taking);
     }
-    return (async () => {
-      for await (const piece of pieces) {
-        take(held, false);
-        held = piece;
-      }
-      take(held, true);
-    })();
+    const taking = take(held, true);
+    return taking && Promise.resolve(taking).then(() => {});
   }
 
   /** Reads the sessions from the first pieces, and passes the rest to the state machine. */
-  #restorer(): (piece: Uint8Array, isLast: boolean) => void {
+  #restorer(): (piece: Uint8Array, isLast: boolean) => PromiseLike<unknown> | undefined {
     const machine = this.#machine;
     const records = new RecordReader();
     const reading = readSessions(records);
@@ -113,17 +119,18 @@ export class SessionedStateMachine {
         records.push(piece);
         const read = reading.next();
         invariant(read.done === true || !isLast, 'the snapshot is whole');
-        if (read.done !== true) return;
+        if (read.done !== true) return undefined;
         sessions = read.value;
         rest = records.rest();
-        if (rest.length === 0 && !isLast) return;
+        if (rest.length === 0 && !isLast) return undefined;
       }
-      if (machine.inPieces === true) machine.restore(rest, { isFirst, isLast });
+      let restoring: unknown;
+      if (machine.inPieces === true) restoring = machine.restore(rest, { isFirst, isLast });
+      else if (isLast) restoring = machine.restore(joined([...parts, rest]), { isFirst: true, isLast: true });
       else parts.push(rest);
       isFirst = false;
-      if (!isLast) return;
-      if (machine.inPieces !== true) machine.restore(joined(parts), { isFirst: true, isLast: true });
-      this.#sessions.adopt(sessions);
+      if (isLast) this.#sessions.adopt(sessions);
+      return isThenable(restoring) ? restoring : undefined;
     };
   }
 }
@@ -385,64 +392,8 @@ export interface TypedStateMachine<Command = unknown, Answer = unknown, Query = 
   apply(command: Command, index: LogIndex): Answer;
   /** Answers `RaftClient.read` without changing the state. */
   query?(query: Query): Answer;
-  /** Returns the whole state, as a value for `restore`. */
+  /** Returns the whole state, as a value for `restore`. If it fails, the log stays, and `onError` gets the error. */
   snapshot(): unknown;
-  /** Replaces the state by one that `snapshot` returned. */
+  /** Replaces the state by one that `snapshot` returned. If it returns a promise, the server waits for it. */
   restore(state: unknown): void;
-}
-
-// The first byte of each answer: success, or the kind of error.
-const done = 0;
-const refused = 1;
-const encoder = new TextEncoder();
-const decoder = new TextDecoder();
-
-/** Turns a state machine for values into one for bytes, which servers need. */
-export function typedStateMachine<Command, Answer, Query = Command>(
-  machine: TypedStateMachine<Command, Answer, Query>,
-  codec: Codec,
-): StateMachine {
-  const answered = (value: unknown): Uint8Array => marked(done, codec.encode(value));
-  return {
-    apply(bytes, index) {
-      try {
-        const answer = machine.apply(codec.decode(bytes) as Command, index);
-        if (answer instanceof Promise) throw new TypeError('apply must answer at once, and gave a promise');
-        return answered(answer);
-      } catch (cause) {
-        // Errors that depend on the server, such as a lack of memory, must stop it, because other servers may have
-        // applied the command.
-        if (cause instanceof InvariantError || cause instanceof RangeError) throw cause;
-        return marked(refused, encoder.encode(causeText(cause)));
-      }
-    },
-    ...(machine.query && { query: (bytes: Uint8Array) => answered(machine.query?.(codec.decode(bytes) as Query)) }),
-    snapshot: () => codec.encode(machine.snapshot()),
-    restore: (bytes) => machine.restore(codec.decode(bytes)),
-  };
-}
-
-function marked(mark: number, bytes: Uint8Array): Uint8Array {
-  const whole = new Uint8Array(1 + bytes.length);
-  whole[0] = mark;
-  whole.set(bytes, 1);
-  return whole;
-}
-
-/** Encodes a command or query. @throws GrpError RAFT_COMMAND_NOT_BYTES */
-export function bytesOf(value: unknown, codec: Codec | undefined): Uint8Array {
-  if (codec !== undefined) return codec.encode(value);
-  if (value instanceof Uint8Array) return value;
-  throw raftError('RAFT_COMMAND_NOT_BYTES', { context: { type: typeof value } });
-}
-
-/**
- * Decodes the answer of a typed state machine; without a codec, returns the bytes.
- * @throws GrpError RAFT_COMMAND_REFUSED
- */
-export function valueOf(bytes: Uint8Array, codec: Codec | undefined): unknown {
-  if (codec === undefined) return bytes;
-  const value = bytes.subarray(1);
-  if (bytes[0] === done) return codec.decode(value);
-  throw raftError('RAFT_COMMAND_REFUSED', { context: { reason: decoder.decode(value) } });
 }

@@ -1,7 +1,8 @@
 import { GrpError, systemClock } from '@grp/core';
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
-import { ClientSession, RaftClient } from '../src/client.ts';
+import { ClientSession } from '../src/client-session.ts';
+import { RaftClient } from '../src/client.ts';
 import { raftError } from '../src/errors.ts';
 import type { Command } from '../src/types.ts';
 

@@ -86,7 +86,7 @@ test('many commands at a time, and each once though the leader dies', async () =
   await dying;
   for (let count = 0; count < 20; count++) await step();
 
-  client.close();
+  await client.close();
   await expect(client.propose(put('a', 'b'))).rejects.toMatchObject({ code: 'RAFT_OUTCOME_UNKNOWN' });
   await own.close();
 });
@@ -99,7 +99,7 @@ test('a group that serves no clients refuses their streams, and the client says 
   const { streams } = own;
   const client = new RaftClient({ streams, clock }, { servers: [address], timeoutMs: 300 });
   await expect(client.propose(put('a', 'b'))).rejects.toMatchObject({ code: expect.stringMatching(/^RAFT_/) });
-  client.close();
+  await client.close();
   await own.close();
 });
 
@@ -118,7 +118,7 @@ test('one follower is enough to write, and to find the servers that come later',
   // The only server that the client was told of goes. It has heard of the others.
   await servers[follower]?.end();
   expect(decodeMapAnswer(await client.propose(put('a', '2'))).holds).toBe(true);
-  client.close();
+  await client.close();
   await own.close();
 });
 
@@ -135,7 +135,7 @@ test('a server that accepts and never answers is left for another one', async ()
     // A command without a session waits for the server that has it; later ones do not.
     await new Promise((resolve) => setTimeout(resolve, 2_500));
     expect(decodeMapAnswer(await client.propose(put('b', '2'))).holds).toBe(true);
-    client.close();
+    await client.close();
     await first;
   }
   await Promise.all([silent.close(), own.close()]);

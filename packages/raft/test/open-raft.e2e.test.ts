@@ -101,7 +101,7 @@ test('a command that the state machine refuses says why, and the group goes on',
     codec: bytes,
   });
   await expect(stranger.propose(Uint8Array.of(0xff))).rejects.toMatchObject({ code: 'RAFT_COMMAND_REFUSED' });
-  stranger.close();
+  await stranger.close();
   expect(await server.propose({ name: 'milk', add: 1 })).toBe(1);
 });
 
@@ -135,7 +135,7 @@ test('without a majority only stale reads are answered, and waiting can be ended
   const hasty = connectRaft({ servers: [addresses['a'] as string], timeoutMs: 200 });
   const asked = { code: 'RAFT_NO_LEADER', message: expect.stringContaining(addresses['a'] as string) };
   await expect(hasty.propose(1)).rejects.toMatchObject(asked);
-  hasty.close();
+  await hasty.close();
 });
 
 test('servers with a key serve only those who have it', async () => {
@@ -146,7 +146,7 @@ test('servers with a key serve only those who have it', async () => {
   expect(await connect(addresses, key).propose({ name: 'n', add: 1 })).toBe(2);
   const stranger = connectRaft({ servers: Object.values(addresses), timeoutMs: 300 });
   await expect(stranger.propose({ name: 'n', add: 1 })).rejects.toMatchObject({ code: 'RAFT_NO_LEADER' });
-  stranger.close();
+  await stranger.close();
 });
 
 test.each([
@@ -204,7 +204,7 @@ test('a group that serves no clients says so, and so does a state machine withou
     const code = clients ? 'RAFT_QUERIES_REFUSED' : 'RAFT_CLIENTS_REFUSED';
     await expect(client.read(Uint8Array.of(0))).rejects.toMatchObject({ code });
     await expect(client.propose('text' as never)).rejects.toMatchObject({ code: 'RAFT_COMMAND_NOT_BYTES' });
-    client.close();
+    await client.close();
     await raft.stop();
     await network.close();
     await log.close();

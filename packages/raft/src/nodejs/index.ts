@@ -1,1 +1,2 @@
-export { connectRaft, type ConnectRaftOptions, openRaft, type OpenRaftOptions, type RaftServer } from './open-raft.ts';
+export { connectRaft, openRaft } from './open-raft.ts';
+export type { ConnectRaftOptions, OpenRaftOptions, RaftServer, RaftServerOptions } from './open-raft.ts';

@@ -1,29 +1,54 @@
 import {
+  defined,
   jsonCodec,
-  Keyring,
-  loggerOf,
   systemClock,
-  systemRandom,
   type Address,
-  type AnyLogger,
+  type Clock,
+  type Closable,
   type Codec,
   type GrpError,
+  type Listenable,
+  type Logger,
   type Millis,
-  type Streams,
+  type OpenOptions,
 } from '@grp/core';
+import {
+  checkOptions,
+  checkValue,
+  Ending,
+  guarded,
+  guardedLogger,
+  is,
+  openChecks,
+  reporterOf,
+  required,
+  type OptionChecks,
+} from '@grp/core/edge';
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
-import { openNetwork, nodeAead, resolveSeeds, sealStreams, dialStreams } from '@grp/transport-udp';
-import { RaftClient, type ClientReadOptions, type RaftClientOptions } from '../client.ts';
-import type { RaftConfig, RaftPreset } from '../config.ts';
+import { openNetwork, resolveSeeds, dialStreams } from '@grp/transport-udp';
+import { checkMachine, copyOfResult, resultWithin } from '../callbacks.ts';
+import {
+  answerTimeoutMs,
+  checkWait,
+  clientReadChecks,
+  codecCheck,
+  nameCheck,
+  serverChecks,
+  type WaitOptions,
+} from '../checks.ts';
+import { clientChecks, RaftClient, type ClientReadOptions, type RaftClientOptions } from '../client.ts';
+import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from '../config.ts';
 import { raftError } from '../errors.ts';
-import { RaftNetwork } from '../network.ts';
-import { createRaft, type Raft } from '../node.ts';
-import { typedStateMachine, type TypedStateMachine } from '../state-machine.ts';
-import { claimFolder, identify, openKeeper, otherGroupError } from './server-folder.ts';
+import { JoiningNetwork } from '../level/joining-network.ts';
+import { createRaft, type Raft, type RaftEvent } from '../node.ts';
+import type { TypedStateMachine } from '../state-machine.ts';
+import { valueMachine } from '../value-machine.ts';
+import { keyChecks, protection, type KeyOptions } from './keys.ts';
+import { claimFolder, identify, openKeeper, openLevel, otherGroupError, untilAborted } from './server-folder.ts';
 
 /** The options of a server. */
-export interface OpenRaftOptions<Command, Answer, Query> {
+export interface RaftServerOptions<Command, Answer, Query> extends OpenOptions, KeyOptions {
   /** The name of this server, one of `servers`. */
   readonly id: string;
   /**
@@ -35,7 +60,7 @@ export interface OpenRaftOptions<Command, Answer, Query> {
    * The folder for this server's log. Each server needs its own. If a server has lost its folder, start it with another
    * name.
    */
-  readonly folder: string;
+  readonly dataDir: string;
   readonly stateMachine: TypedStateMachine<Command, Answer, Query>;
   /** Encodes commands, answers, queries and snapshots (default JSON). */
   readonly codec?: Codec;
@@ -43,37 +68,58 @@ export interface OpenRaftOptions<Command, Answer, Query> {
   readonly bind?: string;
   /** Default `raft`. */
   readonly group?: string;
-  /**
-   * 16, 24 or 32 bytes, the same for all servers and clients. Without a key, everybody who can connect to the port can
-   * read and write.
-   */
-  readonly key?: Uint8Array;
-  /** `refuse` keeps out programs with the key that do not know TLS (default `accept`). */
-  readonly oldHandshake?: 'accept' | 'refuse';
   /** Longest time for `propose` and `read`, including all attempts (default 5 s). */
   readonly timeoutMs?: Millis;
   readonly priority?: number;
   readonly preset?: RaftPreset;
   readonly config?: Partial<RaftConfig>;
-  readonly logger?: AnyLogger;
-  /** Called when this server has stopped because of a failed disk or a bug. Default: the error ends the process. */
+  /**
+   * Called when this server has stopped for a reason that the others may not have: a failed disk, a lack of memory, a
+   * failed `restore`, or a bug. The server then closes itself. Default: the error ends the process.
+   */
   readonly onFault?: (error: GrpError) => void;
 }
 
+/** The options of a server, with the older name of `dataDir`. */
+export interface OpenRaftOptions<Command, Answer, Query> extends Omit<
+  RaftServerOptions<Command, Answer, Query>,
+  'dataDir'
+> {
+  /** @deprecated Use `dataDir`. */
+  readonly folder: string;
+}
+
+type AnyOptions<Command, Answer, Query> = RaftServerOptions<Command, Answer, Query> & { readonly folder?: string };
+
+const optionChecks: OptionChecks<AnyOptions<unknown, unknown, unknown>> = {
+  ...openChecks,
+  ...keyChecks,
+  ...serverChecks,
+  id: is.anything,
+  servers: required(is.recordOf(is.string)),
+  dataDir: is.name,
+  folder: is.string,
+  stateMachine: is.anything,
+  codec: codecCheck,
+  bind: is.string,
+  timeoutMs: is.duration,
+  onFault: is.function,
+};
+
 /** One server of a group, with its port and its disk. */
-export interface RaftServer<Command, Answer, Query> {
-  /** The server's status, events and configuration changes. */
+export interface RaftServer<Command, Answer, Query> extends Listenable<RaftEvent>, Closable {
+  /** The server's status and configuration changes. */
   readonly raft: Raft;
   /**
    * Returns the state machine's answer. Works on every server, because followers forward to the leader. Each command is
    * carried out once.
    * @throws as `propose` of `RaftClient`; RAFT_OTHER_GROUP
    */
-  propose(command: Command, options?: { readonly signal?: AbortSignal }): Promise<Answer>;
+  propose(command: Command, options?: WaitOptions): Promise<Answer>;
   /**
    * Asks the state machine's `query`. The answer contains everything that was acknowledged before the call. With
    * `isStale`, this server answers from its own copy, which needs no majority but may lack the newest commands.
-   * @throws GrpError RAFT_NO_LEADER, RAFT_QUERIES_REFUSED
+   * @throws GrpError RAFT_NO_LEADER, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED; with `isStale`, the error of `query`
    */
   read(query: Query, options?: ClientReadOptions): Promise<Answer>;
   /** Hands over the leadership, stops, and releases the port and the folder. Further calls do nothing. */
@@ -84,13 +130,14 @@ export interface RaftServer<Command, Answer, Query> {
 /**
  * Starts one server of a group. With an empty folder, it asks the other servers for at most 3 s whether the group exists.
  * It does not wait for a majority, but `propose` and `read` do.
- * @throws GrpError RAFT_SERVER_UNNAMED, RAFT_FOLDER_TAKEN, DISK_LOCKED, NETWORK_PORT_IN_USE, ADDRESS_INVALID, CONFIG_INVALID
+ * @throws GrpError RAFT_SERVER_UNNAMED, RAFT_FOLDER_TAKEN, DISK_LOCKED, NETWORK_PORT_IN_USE, ADDRESS_INVALID, CONFIG_INVALID,
+ * ARGUMENT_INVALID
  * @example
  * let total = 0;
  * const server = await openRaft({
  *   id: 'a',
  *   servers: { a: '127.0.0.1:7950' },
- *   folder: 'data-a',
+ *   dataDir: 'data-a',
  *   stateMachine: {
  *     apply: (add: number) => (total += add),
  *     snapshot: () => total,
@@ -101,59 +148,35 @@ export interface RaftServer<Command, Answer, Query> {
  * await server.close();
  */
 export async function openRaft<Command, Answer, Query = Command>(
-  options: OpenRaftOptions<Command, Answer, Query>,
+  options: RaftServerOptions<Command, Answer, Query> | OpenRaftOptions<Command, Answer, Query>,
 ): Promise<RaftServer<Command, Answer, Query>> {
-  const { id, servers, folder, codec = jsonCodec, group = 'raft', timeoutMs } = options;
-  const logger = loggerOf(options.logger);
-  const address = servers[id];
-  if (address === undefined)
-    throw raftError('RAFT_SERVER_UNNAMED', { context: { id, servers: Object.keys(servers).join(', ') } });
-  const clock = systemClock();
+  const checked = checkedOptions(options as AnyOptions<Command, Answer, Query>);
+  const logger = guardedLogger(checked.logger);
+  const report = reporterOf({ onError: checked.onError, logger }, 'raft.error');
+  const onFault = guarded(report, 'onFault', checked.onFault ?? endProcess);
   const ends: (() => void | Promise<void>)[] = [];
-  const close = async (): Promise<void> => {
-    for (const end of ends.splice(0).toReversed()) await end();
+  const ending = new Ending();
+  const close = (error?: GrpError): Promise<void> =>
+    ending.end(async () => {
+      for (const end of ends.splice(0).toReversed()) await end();
+    }, error);
+  const fault = (error: GrpError): void => {
+    close(error).catch(() => {}); // `error` says why
+    onFault(error);
   };
+  const clock = systemClock();
   try {
-    const disk = nodeDisk(folder);
-    ends.push(() => disk.close());
-    const log = await openLog({ disk, clock, logger });
-    ends.push(() => log.close());
-    const owner = await claimFolder(disk, { id, group });
-    const port = await openNetwork({ bind: options.bind ?? address, logger });
-    ends.push(() => port.close());
-    const streams = protectedStreams(port.streams, options);
-    const network = new RaftNetwork({ streams, clock, logger, resolve });
-    ends.push(() => network.close());
-    const { priority = 0, preset = 'lan', config = {} } = options;
-    const stateMachine = typedStateMachine(options.stateMachine, codec);
-    let opened: Raft | undefined;
-    const onFault = options.onFault ?? endProcess;
-    const keeper = openKeeper({ id, group, servers, disk, network, clock, logger, onFault, raft: () => opened });
-    ends.push(() => keeper.stop());
-    const isNew = log.recovered.hardState === undefined;
-    const first = await identify(keeper, { disk, owner, servers, isNew });
-    const raft = createRaft(
-      { log, network, clock, logger, defer: setImmediate },
-      { id, group, groupId: keeper.groupId, address, priority, preset, config, clients: true, stateMachine, ...first },
-    );
-    raft.on((event) => {
-      if (event.type === 'fault') onFault(event.error);
-      else if (event.type === 'role') keeper.notice();
-    });
-    await raft.start();
-    ends.push(() => raft.stop());
-    opened = raft;
-    keeper.notice();
-    const asked = { servers: Object.values(servers), group, codec, ...(timeoutMs !== undefined && { timeoutMs }) };
-    const client = new RaftClient<Command, Answer, Query>({ streams, clock, resolve }, asked);
-    ends.push(() => client.close());
-    let closing: Promise<void> | undefined;
-    const closeOnce = (): Promise<void> => (closing ??= close());
+    const parts = await openParts(checked, { clock, logger, ends, fault });
+    checked.signal?.throwIfAborted();
+    const { raft } = parts;
     return {
       raft,
-      ...requestsOf(client, { options, group, otherGroup: () => otherGroupError(keeper, disk, group) }),
-      close: closeOnce,
-      [Symbol.asyncDispose]: closeOnce,
+      ...requestsOf(checked, { ...parts, clock, ending }),
+      on: raft.on.bind(raft),
+      events: (how) => raft.events(how),
+      close: () => close(),
+      closed: ending.closed,
+      [Symbol.asyncDispose]: () => close(),
     };
   } catch (cause) {
     await close();
@@ -161,25 +184,133 @@ export async function openRaft<Command, Answer, Query = Command>(
   }
 }
 
-/** `propose` and `read` of a server. `otherGroup` returns the error for a server that must not serve. */
-function requestsOf<Command, Answer, Query>(
-  client: RaftClient<Command, Answer, Query>,
-  {
-    options: { stateMachine },
-    group,
-    otherGroup,
-  }: { options: OpenRaftOptions<Command, Answer, Query>; group: string; otherGroup: () => GrpError | undefined },
-): Pick<RaftServer<Command, Answer, Query>, 'propose' | 'read'> {
-  return {
-    propose(command, given = {}) {
-      const refusal = otherGroup();
-      return refusal === undefined ? client.propose(command, given) : Promise.reject(refusal);
+/** Refuses what is wrong before anything is written. */
+function checkedOptions<Command, Answer, Query>(
+  given: AnyOptions<Command, Answer, Query>,
+): RaftServerOptions<Command, Answer, Query> {
+  const meant = { dir: 'dataDir', path: 'dataDir', peers: 'servers', name: 'id' };
+  const { folder, ...options } = checkOptions('openRaft', given, optionChecks, { meant });
+  const { id, servers, stateMachine, preset = 'lan', config, signal } = options;
+  const dataDir = options.dataDir ?? folder;
+  if (typeof id === 'symbol' || !Object.hasOwn(servers, id))
+    throw raftError('RAFT_SERVER_UNNAMED', {
+      context: { id: typeof id === 'string' ? id : `The id (${typeof id})`, servers: Object.keys(servers).join(', ') },
+    });
+  checkValue('openRaft', 'id', id, nameCheck);
+  checkValue('openRaft', 'dataDir', dataDir, is.string);
+  if (folder !== undefined) checkValue('openRaft', 'folder, the older name of dataDir,', folder, is.oneOf(dataDir));
+  checkMachine('openRaft', 'stateMachine', stateMachine);
+  raftConfig.resolve({ ...raftPresets[preset], ...config });
+  signal?.throwIfAborted();
+  return { ...options, dataDir, servers: { ...servers }, config: { ...config } };
+}
+
+interface Opening {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Gets the functions that close the parts, the first part first. */
+  readonly ends: (() => void | Promise<void>)[];
+  readonly fault: (error: GrpError) => void;
+}
+
+interface Parts<Command, Answer, Query> {
+  readonly raft: Raft;
+  readonly client: RaftClient<Command, Answer, Query>;
+  /** The error for a server that must not serve. */
+  readonly otherGroup: () => GrpError | undefined;
+}
+
+async function openParts<Command, Answer, Query>(
+  options: RaftServerOptions<Command, Answer, Query>,
+  { clock, logger, ends, fault }: Opening,
+): Promise<Parts<Command, Answer, Query>> {
+  const { id, servers, dataDir, codec = jsonCodec, group = 'raft', timeoutMs, signal, onError } = options;
+  const address = servers[id] as string;
+  const protect = protection('openRaft', options);
+  const disk = nodeDisk(dataDir);
+  ends.push(() => disk.close());
+  const log = await openLog({ disk, clock, logger, onError });
+  ends.push(() => log.close());
+  const owner = await claimFolder(disk, { id, group });
+  const port = await openNetwork({ bind: options.bind ?? address, logger });
+  ends.push(() => port.close());
+  const streams = protect(port.streams);
+  let opened: Raft | undefined;
+  const own = { id, group, disk, clock, logger, raft: () => opened };
+  const values = valueMachine(options.stateMachine, { codec, levels: () => level });
+  const level = openLevel(own, values.leveled, () => network);
+  const network: JoiningNetwork = new JoiningNetwork({ streams, clock, logger, resolve }, (joining, join) =>
+    level.join(joining, join),
+  );
+  ends.push(() => network.close());
+  const keeper = openKeeper({ ...own, servers, network, level, onFault: fault });
+  ends.push(() => keeper.stop());
+  const isNew = log.recovered.hardState === undefined;
+  const first = await identify(keeper, { disk, owner, servers, isNew, clock, signal });
+  const { priority = 0, preset = 'lan', config = {} } = options;
+  const stateMachine = level.watch(values.stateMachine);
+  const raft = createRaft(
+    { log, network, clock, logger, defer: setImmediate },
+    {
+      id,
+      group,
+      groupId: keeper.groupId,
+      address,
+      priority,
+      preset,
+      config,
+      clients: true,
+      stateMachine,
+      onError,
+      ...first,
     },
-    async read(query, { isStale = false, signal } = {}) {
-      if (stateMachine.query === undefined) throw raftError('RAFT_QUERIES_REFUSED', { context: { group } });
-      const refusal = otherGroup();
-      if (refusal !== undefined) throw refusal;
-      return isStale ? stateMachine.query(query) : client.read(query, signal && { signal });
+  );
+  raft.on('fault', ({ error }) => fault(error));
+  raft.on('role', () => keeper.notice());
+  ends.push(() => raft.close());
+  await untilAborted(signal, clock, () => raft.start());
+  opened = raft;
+  keeper.notice();
+  const asked = { servers: Object.values(servers), group, codec, ...defined({ timeoutMs }) };
+  const client = new RaftClient<Command, Answer, Query>({ streams, clock, resolve }, asked);
+  ends.push(() => client.close());
+  return { raft, client, otherGroup: () => otherGroupError(keeper, disk, group) };
+}
+
+/** `propose` and `read` of a server. */
+function requestsOf<Command, Answer, Query>(
+  { id, group = 'raft', stateMachine, timeoutMs = answerTimeoutMs }: RaftServerOptions<Command, Answer, Query>,
+  {
+    client,
+    otherGroup,
+    clock,
+    ending,
+  }: Parts<Command, Answer, Query> & { readonly clock: Clock; readonly ending: Ending },
+): Pick<RaftServer<Command, Answer, Query>, 'propose' | 'read'> {
+  const refusal = (): GrpError | undefined =>
+    ending.isBegun
+      ? raftError('RAFT_STOPPED', {
+          context: { id, reason: 'it is closed' },
+          hint: 'Nothing was sent. Open the server again.',
+        })
+      : otherGroup();
+  return {
+    propose(command, given) {
+      const error = refusal();
+      return error === undefined ? client.propose(command, given) : Promise.reject(error);
+    },
+    async read(query, given) {
+      const how = checkWait('raft.read', given, clientReadChecks);
+      if (!stateMachine.query) throw raftError('RAFT_QUERIES_REFUSED', { context: { group } });
+      const error = refusal();
+      if (error !== undefined) throw error;
+      if (how.isStale !== true) return client.read(query, how);
+      how.signal?.throwIfAborted();
+      return resultWithin(
+        copyOfResult(stateMachine.query(query)),
+        { ...how, timeoutMs: how.timeoutMs ?? timeoutMs },
+        clock,
+      );
     },
   };
 }
@@ -194,28 +325,15 @@ function endProcess(error: GrpError): void {
 /** The port of addresses without one. */
 const defaultPort = 7_950;
 
-/** The same streams, encrypted if there is a key. */
-function protectedStreams(
-  streams: Streams,
-  { key, oldHandshake }: Pick<ConnectRaftOptions, 'key' | 'oldHandshake'>,
-): Streams {
-  if (key === undefined) return streams;
-  const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [key] });
-  return sealStreams({ streams, keyring, oldHandshake });
-}
-
 /** Looks up the host names in addresses. */
 async function resolve(address: string): Promise<readonly Address[]> {
   return (await resolveSeeds([address], { defaultPort })).addresses;
 }
 
 /** The options of a client. */
-export interface ConnectRaftOptions extends RaftClientOptions {
-  /** The key of the servers, if they have one: 16, 24 or 32 bytes. */
-  readonly key?: Uint8Array;
-  /** `refuse`: do not connect to servers that do not know TLS (default `accept`). */
-  readonly oldHandshake?: 'accept' | 'refuse';
-}
+export interface ConnectRaftOptions extends RaftClientOptions, KeyOptions, Pick<OpenOptions, 'signal'> {}
+
+const connectChecks: OptionChecks<ConnectRaftOptions> = { ...clientChecks, ...keyChecks, signal: is.signal };
 
 /**
  * Creates a client with its own connections. It connects at the first request; `close` ends all connections.
@@ -223,14 +341,14 @@ export interface ConnectRaftOptions extends RaftClientOptions {
  * @example
  * const client = connectRaft<{ add: number }, number>({ servers: ['127.0.0.1:7950'] });
  * console.log(await client.propose({ add: 1 }));
- * client.close();
+ * await client.close();
  */
 export function connectRaft<Command = unknown, Answer = unknown, Query = Command>(
   options: ConnectRaftOptions,
 ): RaftClient<Command, Answer, Query> {
-  const streams = protectedStreams(dialStreams(), options);
-  return new RaftClient(
-    { streams, clock: systemClock(), resolve, ownsStreams: true },
-    { codec: jsonCodec, ...options },
-  );
+  const { signal, keys, key, oldHandshake, ...own } = checkOptions('connectRaft', options, connectChecks);
+  signal?.throwIfAborted();
+  const streams = protection('connectRaft', defined({ keys, key, oldHandshake }))(dialStreams());
+  // Released programs get bytes with `codec: undefined`.
+  return new RaftClient({ streams, clock: systemClock(), resolve, ownsStreams: true }, { codec: jsonCodec, ...own });
 }

@@ -1,8 +1,13 @@
 // To which server and which group the folder of `openRaft` belongs.
-import { parseRecord, systemRandom, type Clock, type Disk, type GrpError, type Logger } from '@grp/core';
+import { causeText, parseRecord, systemRandom, type Clock, type Disk, type GrpError, type Logger } from '@grp/core';
+import { within } from '@grp/core/edge';
+import { newestLevel } from '@grp/storage';
+import { levelMark } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
 import { isGroupMemory, isPeerFacts, isPeerQuestion, type GroupMemory, type PeerAnswer } from '../group/facts.ts';
 import { GroupKeeper } from '../group/keeper.ts';
+import { GroupLevel, type LeveledState } from '../level/group-level.ts';
+import { hasValidLevels, type LevelFacts, type LevelQuestion } from '../level/rules.ts';
 import type { RaftNetwork } from '../network.ts';
 import type { Raft, RaftOptions } from '../node.ts';
 
@@ -63,17 +68,29 @@ interface Beginning {
   readonly servers: Readonly<Record<string, string>>;
   /** Whether the log has never been used. */
   readonly isNew: boolean;
+  readonly clock: Clock;
+  readonly signal: AbortSignal | undefined;
 }
 
 /** Tells the keeper who this server is, and returns its first voters: none if it is new and the group exists. */
 export async function identify(keeper: GroupKeeper, beginning: Beginning): Promise<Pick<RaftOptions, 'bootstrap'>> {
-  const { disk, owner, servers, isNew } = beginning;
+  const { disk, owner, servers, isNew, clock, signal } = beginning;
   const names = Object.keys(servers);
-  const voters = owner.voters ?? (!isNew || (await keeper.mayBeFirstVoter(names.length)) ? names : []);
+  const mayBeFirst = (): Promise<boolean> => untilAborted(signal, clock, () => keeper.mayBeFirstVoter(names.length));
+  const voters = owner.voters ?? (!isNew || (await mayBeFirst()) ? names : []);
   await keeper.identify({ id: owner.id }, 'stored', await readGroupMemory(disk));
   if (owner.voters === undefined) await writeJson(disk, ownerFile, { ...owner, voters });
   const addresses = Object.fromEntries(Object.entries(servers).filter(([name]) => voters.includes(name)));
   return voters.length === 0 ? {} : { bootstrap: { voters, addresses } };
+}
+
+/** Waits for `work`, or rejects with the reason of the signal. */
+export function untilAborted<Value>(
+  signal: AbortSignal | undefined,
+  clock: Clock,
+  work: () => Promise<Value>,
+): Promise<Value> {
+  return within({ signal }, { clock, timedOut: () => new Error('there is no time limit') }, work);
 }
 
 /** The error for requests to a server that gives way to another group; undefined: it does not. */
@@ -91,7 +108,50 @@ interface KeeperParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly raft: () => Raft | undefined;
+  readonly level: GroupLevel;
   readonly onFault: (error: GrpError) => void;
+}
+
+/** The format level of the server's group. */
+export function openLevel(
+  { id, group, disk, clock, logger, raft }: Omit<KeeperParts, 'servers' | 'network' | 'onFault' | 'level'>,
+  state: LeveledState,
+  network: () => RaftNetwork,
+): GroupLevel {
+  return new GroupLevel({
+    group: () => ({
+      name: group,
+      wireName: group,
+      get raft() {
+        const opened = raft();
+        if (opened === undefined) throw raftError('RAFT_NOT_STARTED', { context: { id } });
+        return opened;
+      },
+    }),
+    isEmbedded: true,
+    state,
+    mark: levelMark(disk.folder),
+    async ask(peer, { level, wantedLevel }, timeoutMs) {
+      const address = network().addressOf(group, peer);
+      return address === undefined
+        ? undefined
+        : ask(network(), address, { group, question: { level, wantedLevel } }, timeoutMs);
+    },
+    clock,
+    logger,
+  });
+}
+
+async function ask(
+  network: RaftNetwork,
+  to: string,
+  request: object,
+  timeoutMs: number,
+): Promise<PeerAnswer & LevelFacts> {
+  const answer = parseRecord(await network.requests.ask(to, encode(request), timeoutMs));
+  if (answer === undefined || !hasValidLevels(answer) || !isPeerFacts(answer))
+    throw new Error('the answer is not understood');
+  return answer as unknown as PeerAnswer;
 }
 
 /** A keeper that only keeps groups apart. The program changes the servers itself. */
@@ -104,6 +164,7 @@ export function openKeeper({
   clock,
   logger,
   raft,
+  level,
   onFault,
 }: KeeperParts): GroupKeeper {
   const contacts = Object.entries(servers).flatMap(([name, address]) => (name === id ? [] : address));
@@ -116,11 +177,7 @@ export function openKeeper({
       logger,
       raft,
       surroundings: () => ({ contacts, members, announced: [] }),
-      async ask(to, question) {
-        const answer = parseRecord(await network.requests.ask(to, encode({ group, question }), answerTimeoutMs));
-        if (!isPeerFacts(answer)) throw new Error('the answer is not understood');
-        return answer as unknown as PeerAnswer;
-      },
+      ask: (to, question) => ask(network, to, { group, question }, answerTimeoutMs),
       save: (memory) => writeJson(disk, groupFile, memory),
       learn: () => {}, // the servers tell each other their addresses when they connect
       startOver: () => {}, // only servers whose origin is `founded` do
@@ -133,14 +190,17 @@ export function openKeeper({
           logger.log('warn', 'raft.other-group', { group, server: node, hint });
         }
       },
-      onFatal: (cause) => onFault(raftError('RAFT_STOPPED', { context: { id, reason: String(cause) }, cause })),
+      onFatal: (cause) => onFault(raftError('RAFT_STOPPED', { context: { id, reason: causeText(cause) }, cause })),
     },
     { group, name: id, address: servers[id] ?? '', label: '', hasSeeds: false, voters: undefined },
   );
   network.requests.answer = (bytes) => {
     const { group: asked, question } = parseRecord(bytes) ?? {};
-    if (asked !== group || !isPeerQuestion(question)) throw new Error('that is no question for this server');
-    return encode(keeper.answer(question));
+    if (asked !== group || !isPeerQuestion(question) || !hasValidLevels({ ...question }))
+      throw new Error('that is no question for this server');
+    // Without an id, the peer asks again. It sends no entries until the folder has its mark.
+    const nobody = level.hear(question as LevelQuestion) ? {} : { id: null };
+    return encode({ ...keeper.answer(question), ...nobody, formatLevel: newestLevel });
   };
   return keeper;
 }

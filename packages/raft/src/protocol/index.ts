@@ -36,3 +36,7 @@ export { GroupKeeper, type KeeperPorts, type Origin } from '../group/keeper.ts';
 export type { RunningServer, Surroundings } from '../group/state.ts';
 export { votersMax, votersMin, type Obstacle } from '../group/votes.ts';
 export { allVoters } from './configurations.ts';
+export { checkApply, copyOfResult, describeThrown, errorOfThrown, type Thrown } from '../callbacks.ts';
+export { answerLost } from '../errors.ts';
+export { decodeState, encodeState } from '../state-json.ts';
+export { valueMachine, type AnswerFormat } from '../value-machine.ts';

@@ -1,0 +1,76 @@
+// The limits and options that servers and clients have in common.
+import type { Millis } from '@grp/core';
+import { checkOptions, is, required, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
+import { raftError } from './errors.ts';
+import { frameBytesMax } from './frames.ts';
+
+/** How long to wait. */
+export interface WaitOptions {
+  /** Default 5 s. */
+  readonly timeoutMs?: Millis;
+  readonly signal?: AbortSignal;
+}
+
+/** The default of `timeoutMs`. */
+export const answerTimeoutMs: Millis = 5_000;
+/** Longest command. Longer ones would delay heartbeats. */
+export const commandBytesMax = 1_000_000;
+/** Longest query or answer between a client and a server: a frame without its head. */
+export const messageBytesMax = frameBytesMax - 32;
+
+/** @throws GrpError RAFT_COMMAND_TOO_LONG */
+export function checkLength({ length }: Uint8Array, bytesMax: number): void {
+  if (length > bytesMax) throw raftError('RAFT_COMMAND_TOO_LONG', { context: { bytes: length, bytesMax } });
+}
+
+/** As `checkOptions`, for a call that waits. Released programs pass an `AbortController` as the options. */
+export function checkWait<Options extends object>(
+  call: string,
+  given: Options | undefined,
+  table: OptionChecks<NoInfer<Options>>,
+): Options {
+  if (given === undefined) return {} as Options;
+  const isController = typeof (given as Partial<AbortController> | null)?.abort === 'function';
+  return checkOptions(call, isController ? ({ signal: (given as AbortController).signal } as Options) : given, table);
+}
+
+/** A name of a server or group, or an address. Peers drop longer ones. */
+export const nameCheck: Check = is.such(
+  'a string of 1 to 300 characters',
+  (value) => typeof value === 'string' && value.length > 0 && value.length <= 300,
+);
+
+export const sessionCheck: Check = is.options({
+  id: required(is.whole()),
+  sequence: required(is.whole()),
+  acknowledged: required(is.whole()),
+});
+
+export const codecCheck: Check = is.objectWith('encode', 'decode');
+export const clockCheck: Check = is.objectWith('now', 'wakeAt');
+export const randomCheck: Check = is.objectWith('nextU32', 'fork');
+
+const priorityRange = is.whole({ min: -(2 ** 51), max: 2 ** 51 });
+
+/** The options that `createRaft` and `openRaft` both have. */
+export const serverChecks = {
+  group: nameCheck,
+  // Released programs pass the text of an environment variable.
+  priority: is.such('a whole number', (value) =>
+    priorityRange.holds(typeof value === 'string' && /^-?\d+$/.test(value) ? Number(value) : value),
+  ),
+  preset: is.oneOf('lan', 'wan'),
+  config: is.recordOf(is.anything),
+} as const;
+
+export const stepsCheck: Check = is.listOf(
+  is.options({
+    type: required(is.oneOf('add-learner', 'add-voter', 'promote', 'demote', 'remove')),
+    id: required(nameCheck),
+    address: nameCheck,
+  }),
+  { max: 64 },
+);
+
+export const clientProposeChecks = { ...waitChecks, session: is.either(is.oneOf('none'), sessionCheck) } as const;
+export const clientReadChecks = { ...waitChecks, isStale: is.boolean } as const;

@@ -1,0 +1,71 @@
+// The snapshot of a state in JSON. From format level 4 on, it can have a Map, a Set and a BigInt: see PROTOCOL.md.
+import { jsonCodec } from '@grp/core';
+import { checkJson, jsonText, tagOf } from '@grp/core/edge';
+import { joined } from '@grp/core/wire';
+
+/** The format level of snapshots with a `Map`, a `Set` or a `bigint`. */
+export const extendedLevel = 4;
+
+/** No JSON begins like this. The level follows. */
+const head = Uint8Array.from('\u00ffgrp-state', (letter) => letter.charCodeAt(0));
+const marks = { map: Symbol('$map'), set: Symbol('$set'), undefined: Symbol('$undefined') } as const;
+
+/** A state as bytes, and the format level that they need. */
+export interface EncodedState {
+  readonly bytes: Uint8Array;
+  readonly level: number;
+}
+
+/**
+ * Uses the oldest format that can hold the state.
+ * @param level the level of the log, which a snapshot must keep
+ * @throws GrpError VALUE_NOT_JSON
+ */
+export function encodeState(state: unknown, level = 1): EncodedState {
+  const encoder = new TextEncoder();
+  if (!checkJson(state, true) && level < extendedLevel)
+    return { bytes: encoder.encode(state === undefined ? '' : jsonText(state)), level: 1 };
+  const text = jsonText(marked(state), replace);
+  return { bytes: joined([head, Uint8Array.of(extendedLevel), encoder.encode(text)]), level: extendedLevel };
+}
+
+/** Reads the result of `encodeState`. */
+export function decodeState(bytes: Uint8Array): { readonly state: unknown; readonly level: number } {
+  if (!head.every((byte, at) => bytes[at] === byte)) return { state: jsonCodec.decode(bytes), level: 1 };
+  const level = bytes[head.length];
+  if (level !== extendedLevel) throw new Error(`the snapshot has the format level ${level}, of a newer release`);
+  const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes.subarray(head.length + 1));
+  return { state: JSON.parse(text, revive) as unknown, level };
+}
+
+function marked(item: unknown): unknown {
+  return item === undefined ? marks.undefined : item;
+}
+
+function replace(_key: string, value: unknown): unknown {
+  if (typeof value === 'string') return value.startsWith('$') ? `$${value}` : value;
+  if (typeof value === 'bigint') return `$n${value}`;
+  if (typeof value === 'symbol') return value.description; // `checkJson` has refused all but the marks
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+  const tag = tagOf(value);
+  if (tag === 'String') return replace('', value.valueOf());
+  if (tag === 'Set') return [marks.set, ...Array.from(value as Set<unknown>, marked)];
+  if (tag !== 'Map') return value;
+  const items: unknown[] = [marks.map];
+  for (const [key, item] of value as Map<unknown, unknown>) items.push(marked(key), marked(item));
+  return items;
+}
+
+function revive(_key: string, value: unknown): unknown {
+  if (typeof value === 'string' && value.startsWith('$')) {
+    if (value[1] === '$') return value.slice(1);
+    if (value[1] === 'n') return BigInt(value.slice(2));
+    return value === '$undefined' ? undefined : marks[value.slice(1) as keyof typeof marks];
+  }
+  if (!Array.isArray(value)) return value;
+  if (value[0] === marks.set) return new Set(value.slice(1));
+  if (value[0] !== marks.map) return value;
+  const map = new Map<unknown, unknown>();
+  for (let at = 1; at < value.length; at += 2) map.set(value[at], value[at + 1]);
+  return map;
+}

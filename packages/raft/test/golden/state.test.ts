@@ -1,0 +1,35 @@
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { decodeState, encodeState } from '../../src/state-json.ts';
+
+const head = Buffer.from('ff6772702d737461746504', 'hex');
+const golden = Buffer.concat([
+  head,
+  Buffer.from(readFileSync(new URL('state-v4.txt', import.meta.url), 'utf8').trim()),
+]);
+const users = new Map<unknown, unknown>([
+  ['ann', { cents: -12_345_678_901_234_567_890n, tags: new Set(['$map', undefined]) }],
+  [new Set([1]), undefined],
+]);
+const state = { users, text: '$n1', list: ['$set', null], since: new Date(0).toISOString() };
+
+test('a state of level 4 is written and read as in the golden file', () => {
+  expect(Buffer.from(encodeState({ ...state, since: new Date(0) }).bytes)).toEqual(golden);
+  expect(decodeState(golden)).toEqual({ state, level: 4 });
+});
+
+test('a plain state stays the JSON of 0.1.0 until the level has risen', () => {
+  const plain = { text: '$n1' };
+  expect(encodeState(plain)).toEqual({ bytes: new TextEncoder().encode('{"text":"$n1"}'), level: 1 });
+  expect(decodeState(encodeState(plain).bytes)).toEqual({ state: plain, level: 1 });
+  for (const value of [plain, undefined])
+    expect(decodeState(encodeState(value, 4).bytes)).toEqual({ state: value, level: 4 });
+});
+
+test('a state is refused if a part would be lost, and so is a snapshot of a newer level', () => {
+  const ring = new Map<string, unknown>();
+  ring.set('self', ring);
+  for (const value of [new Map([['a', Number.NaN]]), new Set([() => 1]), ring])
+    expect(() => encodeState(value)).toThrow(expect.objectContaining({ code: 'VALUE_NOT_JSON' }));
+  expect(() => decodeState(Uint8Array.of(...head.subarray(0, -1), 5, 0x31))).toThrow('format level 5');
+});
