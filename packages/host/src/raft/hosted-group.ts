@@ -492,6 +492,7 @@ export class HostedGroup {
         group: this.wireName,
         groupId: this.keeper.groupId,
         stateMachine: this.#stateMachine,
+        onError: this.#parts.report,
         address,
         priority: options.given.priority ?? 0,
         config: { ...cache, applyBytesMax },

@@ -96,9 +96,10 @@ export class RaftHost {
 
   /** Opens the group of a role whose state machine uses JSON. */
   replicate<State, Command, Answer>(role: string, machine: ReplicatedMachine<State, Command, Answer>) {
-    return replicate(this.#parts, role, machine, (stateMachine) =>
-      this.open(role, stateMachine, { servesClients: true }),
-    );
+    return replicate(this.#parts, role, machine, (stateMachine, leveled) => ({
+      group: this.open(role, stateMachine, { servesClients: true, leveled }),
+      level: this.levelOf(role),
+    }));
   }
 
   /** The format level of a group that was opened. */

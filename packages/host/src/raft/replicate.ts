@@ -1,12 +1,27 @@
-import { causeText } from '@grp/core';
-import { RaftClient, type StateMachine } from '@grp/raft';
+import { jsonCodec } from '@grp/core';
+import { checkOptions, checkValue, is, required } from '@grp/core/edge';
+import { RaftClient, type StateMachine, type WaitOptions } from '@grp/raft';
+import {
+  answerLost,
+  checkApply,
+  copyOfResult,
+  decodeState,
+  describeThrown,
+  encodeState,
+  errorOfThrown,
+  valueMachine,
+  type AnswerFormat,
+  type GroupLevel,
+  type LeveledState,
+  type Thrown,
+} from '@grp/raft/protocol';
 import { nodeError } from '../errors.ts';
 import { encrypted } from '../networks.ts';
 import type { RaftContext } from '../options.ts';
 import { isRoleReady, type RunningRole } from '../running-role.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
-/** A state machine whose state, commands and answers are JSON values. */
+/** A state machine whose commands and answers are JSON values. Its state can also have a `Map`, `Set` or `bigint`. */
 export interface ReplicatedMachine<State, Command, Answer> {
   /** The state of a new group: an object or an array. It is copied. */
   readonly initial: State;
@@ -24,41 +39,66 @@ export interface Replicated<State, Command, Answer> {
   /**
    * Applies a command once, and resolves when a majority has it on disk. Works on every node.
    * @throws GrpError NODE_COMMAND_REFUSED if `apply` throws; RAFT_STARTING, RAFT_NO_LEADER (nothing was done);
-   * RAFT_OUTCOME_UNKNOWN
+   * RAFT_ANSWER_LOST (it was applied); RAFT_OUTCOME_UNKNOWN
    */
   propose(command: Command, options?: { readonly signal?: AbortSignal; readonly timeoutMs?: number }): Promise<Answer>;
-  /** Reads a state that has every command that was acknowledged before the call. Works on every node. */
-  read<Value>(read: (state: State) => Value): Promise<Value>;
+  /**
+   * Reads a state that has every command that was acknowledged before the call, and returns a copy of the result. Works
+   * on every node.
+   * @throws GrpError CALLBACK_FAILED if `read` throws; RAFT_STARTING, RAFT_NO_LEADER
+   */
+  read<Value>(read: (state: State) => Value, options?: WaitOptions): Promise<Value>;
 }
 
-type Outcome<Answer> = { readonly answer: Answer } | { readonly problem: string };
+/** An answer in the log's sessions and on the wire. Nodes of 0.1.0 write and read only `answer` and `problem`. */
+type Outcome<Answer> =
+  | { readonly answer: Answer }
+  | { readonly problem: string; readonly thrown?: Thrown; readonly isApplied?: true };
 
-const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
-const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
+function failed(cause: unknown, more: { readonly isApplied?: true } = {}): Uint8Array {
+  const thrown = describeThrown(cause);
+  return Buffer.from(JSON.stringify({ problem: thrown.message, thrown, ...more }));
+}
+
+const answers: AnswerFormat = {
+  done: (answer) => jsonCodec.encode({ answer }),
+  refused: (cause) => failed(cause),
+  lost: (cause) => failed(cause, { isApplied: true }),
+};
+
+/** @throws GrpError NODE_COMMAND_REFUSED, RAFT_ANSWER_LOST */
+function answerIn<Answer>(role: string, outcome: Outcome<Answer>): Answer {
+  if (!('problem' in outcome)) return outcome.answer;
+  const { problem, thrown = { message: problem }, isApplied } = outcome;
+  const cause = errorOfThrown(thrown);
+  throw isApplied ? answerLost(cause) : nodeError('NODE_COMMAND_REFUSED', { context: { role, problem }, cause });
+}
+
+const machineChecks = {
+  initial: required(is.such('an object or an array', (value) => typeof value === 'object' && value !== null)),
+  apply: is.anything,
+};
 
 /** Opens the raft group of a role. Returns its state, and the function that adds the group's lifecycle to the role. */
 export function replicate<State, Command, Answer>(
   context: RaftContext,
   role: string,
   machine: ReplicatedMachine<State, Command, Answer>,
-  open: (stateMachine: StateMachine) => HostedGroup,
+  open: (stateMachine: StateMachine, leveled: LeveledState) => { group: HostedGroup; level: GroupLevel },
 ): { readonly state: Replicated<State, Command, Answer>; readonly runWith: (role: RunningRole) => RunningRole } {
-  let state = decode(encode(machine.initial)) as State;
-  const stateMachine: StateMachine = {
-    apply(command) {
-      try {
-        return encode({ answer: machine.apply(state, decode(command) as Command) });
-      } catch (cause) {
-        // The command stays in the log. If it stopped the node, it would do so on every node and after every restart.
-        return encode({ problem: causeText(cause) });
-      }
+  const { initial, apply } = checkOptions<{ initial: State; apply: unknown }>('replicate', machine, machineChecks);
+  checkApply('replicate', 'apply', apply);
+  // As a snapshot would return it, so that the state is the same before and after the first one.
+  let state = decodeState(encodeState(initial).bytes).state as State;
+  const { stateMachine, leveled } = valueMachine(
+    {
+      apply: (command: Command) => machine.apply(state, command),
+      snapshot: () => state,
+      restore: (saved) => void (state = saved as State),
     },
-    snapshot: () => encode(state),
-    restore(snapshot) {
-      state = decode(snapshot) as State;
-    },
-  };
-  const group = open(stateMachine);
+    { codec: jsonCodec, answers, levels: () => level },
+  );
+  const { group, level } = open(stateMachine, leveled);
   const { clock, random, network } = context;
   const ports = { streams: encrypted(context, network.streams), clock, random: random.fork(`client-${role}`) };
   let current: { readonly client: RaftClient; readonly group: string } | undefined;
@@ -67,7 +107,7 @@ export function replicate<State, Command, Answer>(
   function client(): RaftClient {
     const { raft, wireName } = group; // throws while the server is not running
     if (current?.group === wireName) return current.client;
-    current?.client.close();
+    void current?.client.close();
     const servers = [...new Set([network.self, ...Object.values(raft.status().configuration.addresses)])];
     current = { client: new RaftClient(ports, { servers, group: wireName }), group: wireName };
     return current.client;
@@ -79,12 +119,13 @@ export function replicate<State, Command, Answer>(
         return state;
       },
       async propose(command, options) {
-        const outcome = decode(await client().propose(encode(command ?? null), options)) as Outcome<Answer>;
-        if ('problem' in outcome)
-          throw nodeError('NODE_COMMAND_REFUSED', { context: { role, problem: outcome.problem } });
-        return outcome.answer;
+        const bytes = await client().propose(jsonCodec.encode(command ?? null), options);
+        return answerIn(role, jsonCodec.decode(bytes) as Outcome<Answer>);
       },
-      read: async (read) => group.raft.read(() => read(state)),
+      async read(read, options) {
+        checkValue('read', 'the function', read, is.function);
+        return group.raft.read(() => copyOfResult(read(state)), options);
+      },
     },
     runWith: (own) => ({
       ...own,
@@ -96,7 +137,7 @@ export function replicate<State, Command, Answer>(
         try {
           await own.stop?.(how);
         } finally {
-          current?.client.close();
+          await current?.client.close();
           await group.stop(how);
         }
       },
