@@ -1,4 +1,5 @@
 // What a program can do wrong, and how it listens and stops.
+import { deserialize, serialize } from 'node:v8';
 import { jsonCodec, type GrpError } from '@grp/core';
 import type { World } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
@@ -57,6 +58,21 @@ describe('values', () => {
     expect(() => a.on('view', undefined as never)).toThrow('must be a function');
     expect(await outcome(world, a.multicast(bytes('x')))).toMatchObject({ sequence: 1 });
   });
+
+  test.each([new Map([['milk', 1]]), new Set(['milk']), 1n])(
+    'the state %o is refused as JSON, and survives with a codec',
+    async (value) => {
+      for (const given of [{}, { codec: { encode: serialize, decode: deserialize } }]) {
+        let restored: unknown;
+        const state = valueState({ capture: () => ({ value }), restore: (all) => (restored = all), ...given });
+        const { world, node, errors } = open(['a', 'b'], () => ({ state }));
+        await outcome(world, node('a').join());
+        await outcome(world, node('b').join([addressOf(world, 'a')], { timeoutMs: 1_000 }));
+        expect(restored).toEqual('codec' in given ? { value } : undefined);
+        expect(errors).toMatchObject('codec' in given ? [] : [{ cause: { code: 'VALUE_NOT_JSON' } }]);
+      }
+    },
+  );
 
   test('expect may be given as digits', async () => {
     const { world, node } = open(['a']);
