@@ -1,6 +1,7 @@
 // The chat as lines of JSON: from a backup, and into the data folder of a new server.
 import { isUtf8 } from 'node:buffer';
 import type { ArchiveOptions, ArchiveReader } from '@grp/chat';
+import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import { beginGroup, chunksOf, contentOf, firstPart, raftFactsOf, type RestoreOptions } from '@grp/host/recovery';
 import type { BackupPart } from '@grp/storage';
 
@@ -11,8 +12,10 @@ const lineBytesMax = 4_194_304;
 /** Converts the chat in a backup into lines of JSON. The whole state is in memory, as on every server. */
 export async function* chatLines(
   parts: AsyncGenerator<BackupPart>,
-  { file, ...options }: ArchiveOptions & { readonly file: string },
+  given: ArchiveOptions & { readonly file: string },
 ): AsyncGenerator<object> {
+  checkValue('chatLines', 'parts', parts, is.objectWith('next'));
+  const { file, ...options } = checkOptions('chatLines', given, { file: is.string, passwords: is.boolean });
   const { archiveLines } = await import('@grp/chat');
   const { LimitedState } = await import('@grp/host/raft');
   const { limitedChat } = await import('./limits.ts');
@@ -30,7 +33,9 @@ export type ImportedChat = ArchiveReader['counts'] & { readonly lineage: string 
  * Creates a new chat with one server from exported lines.
  * @throws GrpError CHAT_ARCHIVE_INVALID, CHAT_ARCHIVE_INCOMPLETE, CHAT_ARCHIVE_NEWER, and as `restoreGroup`
  */
-export async function importChat({ file, dataDir, name }: Omit<RestoreOptions, 'onProgress'>): Promise<ImportedChat> {
+export async function importChat(options: Omit<RestoreOptions, 'onProgress'>): Promise<ImportedChat> {
+  const checks = { file: required(is.name), dataDir: required(is.name), name: required(is.string) };
+  const { file, dataDir, name } = checkOptions('importChat', options, checks);
   const { archiveError, ArchiveReader } = await import('@grp/chat');
   const { SessionedStateMachine } = await import('@grp/raft');
   const reader = new ArchiveReader();

@@ -10,6 +10,7 @@ import {
   type Address,
   type Cancel,
 } from '@grp/core';
+import { checkValue, is, secret } from '@grp/core/edge';
 import type { ClusterMember } from '@grp/host';
 import { httpModule, portOfRole, readWhole } from '@grp/host/api';
 import { httpOffset, raftPort, type Peer } from '@grp/host/internal';
@@ -80,6 +81,9 @@ const validMs = 300_000;
  * @param theirMs the time of the receiving node's clock
  */
 export function provePeer(token: string, request: PeerRequest, theirMs: number): string {
+  checkValue('provePeer', 'token', token, secret(is.string));
+  checkValue('provePeer', 'request', request, is.recordOf(is.anything));
+  checkValue('provePeer', 'theirMs', theirMs, is.number());
   const time = String(Math.round(theirMs));
   return `${scheme} ${time}.${digest(token, request, time).toString('base64url')}`;
 }

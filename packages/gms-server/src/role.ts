@@ -164,6 +164,7 @@ function createMember(context: GmsContext, worker: Worker) {
       delivery: own.delivery ?? 'agreed',
       quorum: own.quorum,
       config: own.member,
+      onError: context.options.given.onError,
       state: workerState(worker),
       hasUniqueNames: true,
     },

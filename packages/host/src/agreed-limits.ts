@@ -58,6 +58,8 @@ export class AgreedLimits {
     };
     this.group = context.raft().open(options.group, state, { ...open, leveled });
     state.onChange = () => this.#lookIn(0);
+    // A recovery does not know the first limits, so it must not need the entries that were applied with them.
+    state.onFirst = () => void this.group.running.then(() => this.group.raft.snapshot()).catch(() => {});
     state.onDiverged = (leaders) => this.#refuse(leaders, state.limits);
     this.group.on(({ type }) => type === 'role' && this.#lookIn(0));
   }

@@ -12,6 +12,7 @@ import {
   type Clock,
   type Logger,
 } from '@grp/core';
+import { checkOptions, checkValue, is, secret } from '@grp/core/edge';
 import type { HostConfig } from './config.ts';
 import { nodeError } from './errors.ts';
 import { readWhole } from './http/client.ts';
@@ -23,9 +24,12 @@ import type { Impaired } from './ports.ts';
  * @param options.mode permission bits of the new file (default 0o600)
  */
 export async function writeAtomically(file: string, text: string, options: { mode?: number } = {}): Promise<void> {
+  checkValue('writeAtomically', 'file', file, is.name);
+  checkValue('writeAtomically', 'text', text, secret(is.either(is.string, is.bytes)));
+  const { mode = 0o600 } = checkOptions('writeAtomically', options, { mode: is.either(is.whole(), is.name) });
   const draft = `${file}.${process.pid}-${randomUUID().slice(0, 8)}.tmp`;
   try {
-    await writeFile(draft, text, { flag: 'wx', mode: options.mode ?? 0o600, flush: true });
+    await writeFile(draft, text, { flag: 'wx', mode, flush: true });
     await rename(draft, file);
   } catch (cause) {
     await rm(draft, { force: true });

@@ -65,8 +65,13 @@ export class LimitedState implements StateMachine {
   #beginning: Uint8Array | undefined;
   /** Called when the log has changed the limits. */
   onChange: () => void = () => {};
-  /** Called with the limits under which the leader has applied the entries so far, if this server has used others. */
-  onDiverged: (leaders: Limits) => void = () => {};
+  /** Called at the first entry with limits, if those before it were not the defaults. */
+  onFirst: () => void = () => {};
+  /**
+   * Called with the limits under which the leader has applied the entries so far, if this server has used others.
+   * Undefined: the state is that of a stopped server, which must stay recoverable.
+   */
+  onDiverged: ((leaders: Limits) => void) | undefined;
 
   constructor(parts: LimitedParts) {
     this.#parts = parts;
@@ -126,11 +131,11 @@ export class LimitedState implements StateMachine {
   #applyLimits(entry: Uint8Array): void {
     const [limits, before] = [this.#read(entry, 'limits'), this.#read(entry, 'before')];
     if (limits === undefined || before === undefined) return; // no leader writes this, so a client has made it up
+    const { machine, builtIn, table } = this.#parts;
     if (!this.#isInLog && this.#hasApplied && differing(before, this.#limits).length > 0) {
-      this.#hasDiverged = true;
-      this.onDiverged(before);
-    }
-    const { machine, builtIn } = this.#parts;
+      this.#hasDiverged = this.onDiverged !== undefined;
+      this.onDiverged?.(before);
+    } else if (!this.#isInLog && differing(before, table.defaults).length > 0) this.onFirst();
     const mustRebuild = differing(limits, this.#limits).some((name) => builtIn.includes(name));
     this.#isInLog = true;
     this.#use(limits);

@@ -2,6 +2,7 @@ import { createHash, createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createSecureContext } from 'node:tls';
 import type { GrpError } from '@grp/core';
+import { checkValue, is, secret } from '@grp/core/edge';
 import { readSecret, unreadable } from './data-dir.ts';
 import { nodeError } from './errors.ts';
 import type { Impaired } from './ports.ts';
@@ -30,6 +31,7 @@ export async function readKeyFile(file: string): Promise<readonly Uint8Array[]> 
 
 /** Base64 (either alphabet, padding optional) or hex of a key; undefined for anything else. */
 export function parseKey(text: string): Uint8Array | undefined {
+  checkValue('parseKey', 'text', text, secret(is.string));
   const hex = /^(?:[0-9a-f]{2})+$/i.test(text) ? Buffer.from(text, 'hex') : undefined;
   if (hex !== undefined && keySizes.includes(hex.length)) return new Uint8Array(hex);
   const digits = text
@@ -47,6 +49,7 @@ export function parseKey(text: string): Uint8Array | undefined {
  * @param key in base64
  */
 export function keyFingerprint(key: string): string {
+  checkValue('keyFingerprint', 'key', key, secret(is.either(is.string, is.bytes)));
   return createHash('sha256').update(Buffer.from(key, 'base64')).digest('hex').slice(0, 16);
 }
 

@@ -93,6 +93,13 @@ test('a server that has used other limits than the leader learns of it, and take
   expect(() => state.snapshot()).toThrow('other limits than the leader');
 });
 
+test('the state of a stopped server gives a snapshot, whatever its first limits were', () => {
+  const [leader, stopped] = [counter(), counter()];
+  leader.state.beginWith({ itemsMax: 1, slots: 8 });
+  stopped.run(add, leader.state.entryFor({ itemsMax: 1, slots: 8 }));
+  expect([...stopped.state.snapshot()].length).toBe(2);
+});
+
 test('the entry and the snapshot of level 4 stay as they are', () => {
   const { state, run } = counter();
   expect(Buffer.from(raised)).toEqual(golden('limits-entry-v1.bin'));

@@ -118,6 +118,14 @@ test.each(Object.entries(brokenRules))('the table %s reaches its protocol', asyn
   await expect(open(options).then((node) => node.start())).rejects.toMatchObject(refusal);
 });
 
+test('onError of the node gets the errors of listeners of its services', async () => {
+  const errors: GrpError[] = [];
+  const node = await open({ roles: ['swim', 'gms'], onError: (error: GrpError) => void errors.push(error) });
+  node.gms?.on('view', () => JSON.parse('no view'));
+  await node.start();
+  await expect.poll(() => errors).toMatchObject([{ code: 'CALLBACK_FAILED' }]);
+});
+
 test('the limits of the chat take effect', async () => {
   const node = await open({ roles: ['chat'], roleOptions: { chat: { limits: { accountsMax: 1 } } } });
   await node.start();

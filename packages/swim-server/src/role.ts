@@ -96,7 +96,7 @@ function createMember(context: RoleContext, { tags: ownTags, config, create = cr
       keyring,
       resolve: (seeds) => parts.resolveSeeds(seeds, { defaultPort }),
     },
-    { name, tags, label, preset, config },
+    { name, tags, label, preset, config, onError: given.onError },
   );
 }
 

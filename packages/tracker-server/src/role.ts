@@ -21,7 +21,10 @@ export function openTrackerRole(context: RoleContext, config: Partial<TrackerCon
   const streams = streamsOf(context, context.network());
   const { clock, random } = context;
   const crypto = nodeCrypto();
-  const tracker = createTracker({ streams, crypto, disk, clock, random: random.fork('tracker'), logger }, { config });
+  const tracker = createTracker(
+    { streams, crypto, disk, clock, random: random.fork('tracker'), logger },
+    { config, onError: context.options.given.onError },
+  );
   const cancel = tracker.onFault(({ error }) => context.fail(error));
   let isReady = false;
   let why: string | undefined = 'it has not started yet';
