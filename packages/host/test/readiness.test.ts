@@ -47,9 +47,9 @@ test('a node is ready if all its roles are and its disk works; each reason says 
 });
 
 test.each([
-  ['2126-10-14T09:00:00Z', undefined],
-  ['2126-10-14T10:00:00Z', 'its certificate ends at 2126-10-28 09:48 UTC'],
-  ['2126-10-28T09:49:00Z', 'its certificate ended at 2126-10-28 09:48 UTC, so clients refuse it'],
+  ['2126-10-14T15:00:00Z', undefined],
+  ['2126-10-14T16:00:00Z', 'its certificate ends at 2126-10-28 15:58 UTC'],
+  ['2126-10-28T15:59:00Z', 'its certificate ended at 2126-10-28 15:58 UTC, so clients refuse it'],
 ])('at %s, the warning about a certificate is: %s', (now, reason) => {
   const { clock, logger, roles } = readiness();
   clock.wallMs = () => Date.parse(now);
