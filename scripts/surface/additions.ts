@@ -7,6 +7,7 @@ interface Addition {
   readonly after: string;
 }
 
+const optionalField = 'import("./fields.ts").OptionalField';
 const annotate = `{ readonly kind: 'annotate'; readonly name: any; readonly version: any; readonly attributes: any } |`;
 const newRequests = `${annotate} { readonly kind: 'browse'; readonly prefix: any; readonly limit: any } |`;
 const keepBlobs = `{ readonly kind: 'keep-blobs'; readonly reader: any; readonly blobs: any } |`;
@@ -283,6 +284,20 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       'on',
       'events',
     ]),
+    { file: 'lab/src/protocols', before: 'OrderingScenario = keyof', after: "OrderingScenario = 'path' | keyof" },
+    {
+      file: 'tracker/src/client/groups',
+      before: 'type TrackerEvent =',
+      after: `type TrackerEvent = { readonly type: 'message'; readonly group: string; readonly from: NodeId; readonly payload: unknown } |`,
+    },
+    ...values('tracker/src/server/server', 'export interface Tracker {', ['on', 'events', 'close', 'closed']),
+    // Optional fields and a further command. TypeScript cannot compare the generic types of commands unless they are the same.
+    ...Object.entries({
+      'order: Field<GroupOrder>;': `order: Field<GroupOrder>; isis: ${optionalField}<boolean>;`,
+      'OptionalField<GroupOrder>;': `OptionalField<GroupOrder>; isis: ${optionalField}<boolean>;`,
+      'readonly ban: {};': `ban: { host: ${optionalField}<string>; others: ${optionalField}<readonly string[]> }; uninvite: {};`,
+      'const commandShapes: {': 'const commandShapes: { uninvite: { group: Field<string>; nick: Field<string> };',
+    }).map(([before, after]) => ({ file: 'tracker/src/wire/messages', before, after })),
     { file: 'lab/src/protocols', before: 'GmsScenario = keyof', after: "GmsScenario = 'path' | keyof" },
   ],
 };

@@ -11,7 +11,7 @@ import {
   whole,
   type Terminal,
 } from '@grp/host/api';
-import type { GroupInfo } from '@grp/tracker';
+import type { GroupInfo, ResultOf } from '@grp/tracker';
 import type { PolicyDocument, TrackerRequests } from './tracker-requests.ts';
 
 // The tracker checks the names and values, and answers with an error if one is wrong.
@@ -34,7 +34,7 @@ export const trackerApi = {
         ? 'There are no groups yet; the first who joins one makes it.'
         : table(groups, [
             { title: 'GROUP', text: (one) => one.group },
-            { title: 'ORDER', text: ({ order }) => order },
+            { title: 'ORDER', text: orderWord },
             { title: 'POLICY', text: policyWords },
             { title: 'MEMBERS', align: 'right', text: ({ members, limit }) => `${members} of ${limit}` },
             { title: 'TOPIC', text: ({ topic }) => topic },
@@ -120,24 +120,37 @@ export const trackerApi = {
   }),
   ban: post('/v1/tracker/ban', {
     summary: 'Ban somebody from a group',
-    description: 'Bans nick, key and address. The other members are told.',
+    description:
+      'Bans nick, key and address, so it also keeps out other people at that address, except moderators. The other members are told. "tracker unban" lifts the ban.',
     examples: {
       'Ban eve from the group tea': 'grp tracker ban tea eve --reason "too loud"',
       'Without a reason': 'grp tracker ban tea eve',
     },
     args: { group, nick },
     flags: { reason },
-    answer: (tracker: TrackerRequests, input) => tracker.execute('ban', input),
-    text: (answer) => `${answer.nick} is banned.`,
+    answer: (tracker: TrackerRequests, input) => tracker.execute<ResultOf<'ban'>>('ban', input),
+    text: ({ nick: banned, host, others }) =>
+      [
+        `${banned} is banned.`,
+        ...(host === undefined ? [] : [`So is everybody else at ${host}, except moderators.`]),
+        ...(others === undefined ? [] : [`Also removed: ${others.join(', ')}.`]),
+      ].join(' '),
   }),
   unban: post('/v1/tracker/unban', {
-    summary: 'End the ban of somebody',
+    summary: 'Lift the ban of somebody',
+    description: 'Also for the key and the address that were banned with this nick. "tracker policy" lists the bans.',
+    examples: {
+      'Let eve into the group tea again': 'grp tracker unban tea eve',
+      'Of another tracker': 'grp tracker unban tea eve --node 10.0.0.1:7953',
+    },
     args: { group, nick },
     answer: (tracker: TrackerRequests, input) => tracker.execute('unban', input),
+    text: (answer) => `${answer.nick} is no longer banned.`,
   }),
   invite: post('/v1/tracker/invite', {
     summary: 'Invite somebody to a group',
-    description: 'For groups with the policy invite. The invitation is valid until it is used.',
+    description:
+      'For groups with the policy invite. The invitation is valid until "tracker uninvite" or a ban ends it.',
     examples: {
       'Invite eve to the group tea': 'grp tracker invite tea eve',
       'Of another tracker': 'grp tracker invite tea eve --node 10.0.0.1:7953',
@@ -146,10 +159,46 @@ export const trackerApi = {
     answer: (tracker: TrackerRequests, input) => tracker.execute<{ readonly isHere?: boolean }>('invite', input),
     text: (answer) => (answer.isHere ? `${answer.nick} has been told.` : `${answer.nick} may join when it comes.`),
   }),
+  uninvite: post('/v1/tracker/uninvite', {
+    summary: 'Take back an invitation',
+    description: 'A member that has already joined stays. To remove it, use "tracker kick".',
+    examples: {
+      'Eve may no longer join the group tea': 'grp tracker uninvite tea eve',
+      'Of another tracker': 'grp tracker uninvite tea eve --node 10.0.0.1:7953',
+    },
+    args: { group, nick },
+    answer: (tracker: TrackerRequests, input) => tracker.execute('uninvite', input),
+    text: (answer) => `${answer.nick} is no longer invited.`,
+  }),
+  role: post('/v1/tracker/role', {
+    summary: 'Give a member of a group a role',
+    description: 'For example, for a group whose owner has lost the key. The member must be in the group.',
+    examples: {
+      'Ann owns the group tea': 'grp tracker role tea ann owner',
+      'Eve loses her role': 'grp tracker role tea eve member',
+    },
+    args: { group, nick, role: choice('owner, moderator, voice or member', ['owner', 'moderator', 'voice', 'member']) },
+    answer: (tracker: TrackerRequests, input) => tracker.execute('role', input),
+    text: (answer) => `${answer.nick} has the new role.`,
+  }),
+  drop: post('/v1/tracker/drop', {
+    summary: 'Delete a group',
+    description: 'Removes its members, and forgets its policy, roles and bans. Whoever joins next creates it again.',
+    examples: {
+      'Delete the group tea': 'grp tracker drop tea',
+      'Of another tracker': 'grp tracker drop tea --node 10.0.0.1:7953',
+    },
+    args: { group },
+    answer: (tracker: TrackerRequests, input) => tracker.execute('drop', input),
+    text: (answer) => `${answer.group} is deleted.`,
+  }),
   motd: post('/v1/tracker/motd', {
     summary: 'Set the message that everybody gets who connects',
-    args: { text: { ...text('', 1_000, 'TEXT'), schema: { type: 'string', maxLength: 1_000 } } },
+    description: 'Connected members get it at once. An empty text removes it.',
+    examples: { 'Set it': 'grp tracker motd "Be kind"', 'Remove it': 'grp tracker motd ""' },
+    args: { text: { ...text('the message', 1_000, 'TEXT'), schema: { type: 'string', maxLength: 1_000 } } },
     answer: (tracker: TrackerRequests, input) => tracker.execute('motd', input),
+    text: () => 'The message of the day is changed.',
   }),
 };
 
@@ -157,7 +206,7 @@ export const trackerApi = {
 export function policyText(policy: PolicyDocument, { table }: Terminal): string {
   const list = (items: readonly string[] | undefined): string => (items ?? []).join(', ');
   const rows: readonly (readonly [string, string])[] = [
-    ['order', policy.order],
+    ['order', orderWord(policy)],
     ['policy', policyWords(policy)],
     ['members', `${policy.members} of ${policy.limit}`],
     ['allowed', list(policy.allow)],
@@ -172,6 +221,10 @@ export function policyText(policy: PolicyDocument, { table }: Terminal): string 
       { title: '', text: ([, value]) => value },
     ],
   );
+}
+
+function orderWord({ order, isis }: GroupInfo): string {
+  return isis === true ? 'isis' : order;
 }
 
 function policyWords({ access, moderated, secret }: GroupInfo): string {

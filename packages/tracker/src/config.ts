@@ -65,13 +65,13 @@ export const trackerConfig = defineConfig(
     groupsPerSessionMax: setting(32, 'groups', [1, 1_000]),
     /** All members receive every change, so the cost of joins grows with the square of their number. */
     groupMembersMax: setting(1_000, 'members per group', [1, 10_000]),
-    /** A group without members is deleted after a week. */
+    /** A group without members is deleted after a week. Only time in which the tracker runs counts. */
     groupKeepMs: setting(604_800_000, 'ms', [1_000, 31_536_000_000]),
     /** Limits the memory for each group. */
     listedMax: setting(256, 'bans, invitations and roles per group, each', [1, 4_096]),
     /** About 300 bytes each. */
     nicksMax: setting(10_000, 'reserved nicks', [1, 1_000_000]),
-    /** A reserved nick is free again after 30 days without use. */
+    /** A reserved nick is free again after 30 days without use. Only time in which the tracker runs counts. */
     nickKeepMs: setting(2_592_000_000, 'ms', [60_000, 31_536_000_000]),
     /** If the disk does not answer, the tracker stops at this limit. */
     recordsWaitingMax: setting(16_384, 'records that wait for the disk', [64, 1_048_576]),

@@ -69,3 +69,14 @@ test('a client that yields gets its nick only from a client that has no connecti
   await world.run(100);
   expect((await add('third', same)).client.state).toBe('ready');
 });
+
+test('a leave that times out without the tracker is still told to it', async () => {
+  const { add, settle, tracker, world } = await trackerWorld();
+  const { client } = await add('ann');
+  await settle(client.join('tea', { create: true }));
+  world.crash('tracker');
+  await expect(settle(client.request('leave', { group: 'tea' }, { timeoutMs: 100 }))).rejects.toThrow('tracker');
+  world.restart('tracker');
+  await world.run(3_000);
+  expect([client.state, tracker().groups()[0]?.members]).toEqual(['ready', 0]);
+});

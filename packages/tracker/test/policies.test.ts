@@ -202,3 +202,22 @@ test('an empty group is forgotten in the end', async () => {
   await world.run(12_000);
   expect(tracker().groups()).toEqual([]);
 });
+
+test('a ban names the address and the members that it also hits, and an invitation can be taken back', async () => {
+  const { add, settle, tracker, world } = await trackerWorld();
+  const [ann, eve] = [await add('ann'), await add('eve')];
+  const { ip } = world.host('eve');
+  const ports = { streams: world.host('eve').streams(7_001), address: `${ip}:7001` };
+  const joe = await add('joe', ports);
+  for (const { client } of [ann, eve, joe]) await settle(client.join('tea', { create: true }));
+  const ask = (name: 'ban' | 'unban' | 'invite' | 'uninvite') =>
+    settle(ann.client.request(name, { group: 'tea', nick: 'eve' }));
+  expect(await ask('ban')).toEqual({ host: ip, others: ['joe'] });
+  await ask('unban');
+  await expect(ask('unban')).rejects.toThrow('no ban for eve');
+  await settle(joe.client.join('tea'));
+  await settle(tracker().execute({ do: 'policy', group: 'tea', access: 'invite' }));
+  await ask('invite');
+  await ask('uninvite');
+  await expect(settle(eve.client.join('tea'))).rejects.toMatchObject({ code: 'TRACKER_INVITE_ONLY' });
+});

@@ -149,7 +149,8 @@ export function expectGroup(groups: ClientGroups, request: CommandBody<'join'>):
 /** The command to join a group again with a new session. View numbers continue above the known ones. */
 export function rejoinOf({ request, view, info }: ClientGroup): CommandBody<'join'> {
   const access = info.access === 'key' && request.key === undefined ? 'invite' : info.access;
-  return { ...request, order: info.order, access, after: view.number };
+  const { isis: _wanted, ...rest } = request;
+  return { ...rest, order: info.order, ...(info.isis === true && { isis: true }), access, after: view.number };
 }
 
 /**

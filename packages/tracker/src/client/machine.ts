@@ -193,7 +193,7 @@ function take(state: ClientMachine, input: ClientInput | Wake): void {
     request(state, command, caller, timeoutMs);
   } else if (input.type === 'cancel') {
     for (const pending of state.requests.values())
-      if (pending.caller === input.caller) onGivenUp(state, remove(state, pending));
+      if (pending.caller === input.caller) onAbandoned(state, remove(state, pending));
   } else if (input.type === 'adopt') adopt(state, input.succession);
   else if (input.type === 'bye' && state.link === 'ready') {
     state.deadlines.delete('beat');
@@ -294,7 +294,7 @@ function expire(state: ClientMachine, id: number): void {
   const { command, caller, isSent, timeoutMs = 0 } = remove(state, pending);
   const context = { address: state.options.tracker, command: command.do, timeoutMs };
   answer(state, caller, trackerError(isSent ? 'TRACKER_TIMEOUT' : 'TRACKER_LOST', context));
-  onGivenUp(state, pending);
+  onAbandoned(state, pending);
 }
 
 /** An unanswered request of this kind. */
@@ -306,7 +306,14 @@ function find<Name extends 'join' | 'leave'>({ requests }: ClientMachine, name: 
   return undefined;
 }
 
-/** The caller no longer waits. If the join succeeds nevertheless, `isWanted` leaves the group again. */
+/** The caller no longer waits, but the tracker must still learn that this client has left. Others would wait for it. */
+function onAbandoned(state: ClientMachine, pending: PendingRequest): void {
+  const { command } = pending;
+  if (command.do === 'leave' && !state.groups.has(foldName(command.group))) request(state, command);
+  else onGivenUp(state, pending);
+}
+
+/** If the join succeeds nevertheless, `isWanted` leaves the group again. */
 function onGivenUp(state: ClientMachine, { command }: PendingRequest): void {
   if (command.do !== 'join' || find(state, 'join', command.group) !== undefined) return;
   const folded = foldName(command.group);

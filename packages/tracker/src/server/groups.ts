@@ -117,8 +117,8 @@ export function joinOrCreate(tracker: TrackerState, actor: MemberActor, command:
   const group = tracker.groups.get(foldName(command.group));
   if (group === undefined) {
     if (command.create !== true) throw unknownGroup(command.group);
-    const { group: name, order, key, limit, access = key === undefined ? 'open' : 'key' } = command;
-    const made = makeGroup(tracker, actor, { group: name, access, ...defined({ order, key, limit }) });
+    const { group: name, order, isis, key, limit, access = key === undefined ? 'open' : 'key' } = command;
+    const made = makeGroup(tracker, actor, { group: name, access, ...defined({ order, isis, key, limit }) });
     const answer: Actor['answer'] = (body) => actor.answer({ ...body, ownerToken: made.ownerToken });
     return join(tracker, { ...actor, answer }, made.group, command);
   }
@@ -149,8 +149,8 @@ export function policy(tracker: TrackerState, actor: Actor, command: CommandBody
     tracker.notify(sessionsOf(group), 'policy', { group: group.name, info: groupInfo(group) });
   }
   if (checkRole(group, actor, 'moderator') !== 'allowed') return { ...groupInfo(group) };
-  // Lists can be longer than a line. Entries that are not shown still count.
-  const first = (items: readonly string[]): readonly string[] => items.slice(0, 24).map((item) => item.slice(0, 80));
+  const first = (items: readonly string[]): readonly string[] =>
+    items.slice(0, shownMax).map((item) => item.slice(0, 80));
   const { allow, deny } = group.policy;
   const bans = group.bans.map(({ nick }) => nick);
   return { ...groupInfo(group), allow: first(allow), deny: first(deny), bans: first(bans) };
@@ -201,18 +201,32 @@ export function ban(tracker: TrackerState, actor: Actor, command: CommandBody<'b
   saveGroup(tracker, group);
   const removal = { reason: 'ban', by: byWhom(actor), text: safeReason(command.reason) } as const;
   // A ban also covers the host. Other members at this host are removed, too, except moderators and owners.
-  for (const { session } of Array.from(group.members.values()))
-    if (matchesBan(group, session) && rankOf(group, session.key) < ranks.moderator)
-      removeMember(tracker, group, session, removal);
+  const hit = sessionsOf(group).filter(
+    (session) => matchesBan(group, session) && rankOf(group, session.key) < ranks.moderator,
+  );
+  for (const session of hit) removeMember(tracker, group, session, removal);
   commitViews(tracker, group);
-  return {};
+  const others = hit.flatMap((session) => (session === target ? [] : [session.nick])).slice(0, shownMax);
+  return { ...defined({ host }), ...(others.length > 0 && { others }) };
+}
+
+/** Lists can be longer than a line. Entries that are not shown still count. */
+const shownMax = 24;
+
+function notListed(what: 'ban' | 'invitation', nick: string, group: Group): GrpError {
+  return new GrpError({
+    code: 'TRACKER_MEMBER_UNKNOWN',
+    kind: 'not-found',
+    message: `${group.name} has no ${what} for ${shown(nick)}.`,
+    hint: what === 'ban' ? 'A ban of an address has the nick of the member that was banned.' : 'Check the nick.',
+  });
 }
 
 export function unban(tracker: TrackerState, actor: Actor, { group: name, nick }: CommandBody<'unban'>): Reply {
   const group = findGroup(tracker, actor, name);
   requireRole(group, actor, 'moderator');
   const left = group.bans.filter(({ folded }) => folded !== foldName(nick));
-  if (left.length === group.bans.length) throw trackerError('TRACKER_MEMBER_UNKNOWN', { group: group.name });
+  if (left.length === group.bans.length) throw notListed('ban', nick, group);
   group.bans = left;
   saveGroup(tracker, group);
   return {};
@@ -230,6 +244,14 @@ export function invite(tracker: TrackerState, actor: Actor, { group: name, nick 
   const guest = tracker.nicks.get(folded)?.session;
   if (guest !== undefined) tracker.notify([guest], 'invite', { group: group.name, by: byWhom(actor) });
   return { isHere: guest !== undefined };
+}
+
+export function uninvite(tracker: TrackerState, actor: Actor, { group: name, nick }: CommandBody<'uninvite'>): Reply {
+  const group = findGroup(tracker, actor, name);
+  requireRole(group, actor, 'moderator');
+  if (!group.invited.delete(foldName(nick))) throw notListed('invitation', nick, group);
+  saveGroup(tracker, group);
+  return {};
 }
 
 export function claim(tracker: TrackerState, { session }: MemberActor, command: CommandBody<'claim'>): Reply {
@@ -267,10 +289,11 @@ export function forgetGroup(tracker: TrackerState, group: Group, by: string): vo
 function makeGroup(
   tracker: TrackerState,
   { session, connection, isAdmin }: Actor,
-  { group: given, order = 'fifo', topic: text = '', ...change }: CommandBody<'create'>,
+  { group: given, order = 'fifo', isis = false, topic: text = '', ...change }: CommandBody<'create'>,
 ): { readonly group: Group; readonly ownerToken: string } {
   const name = checkName(given);
   if (typeof name === 'string') throw trackerError('TRACKER_GROUP_INVALID', { problem: name });
+  if (isis && order !== 'total') throw trackerError('TRACKER_COMMAND_INVALID', { field: 'order', command: 'create' });
   const { folded } = name;
   const { groupsMax, groupsPerHostPerHour: burst, groupMembersMax: limit, groupKeepMs } = tracker.config;
   const known = tracker.groups.get(folded);
@@ -287,6 +310,7 @@ function makeGroup(
     name: name.name,
     folded,
     order,
+    isis,
     ownerHash: tracker.hashOf(ownerToken),
     policy: { access: 'open', allow: [], deny: [], limit, moderated: false, secret: false },
     topic: safeTopic(text),
@@ -295,7 +319,7 @@ function makeGroup(
     invited: new Set(),
     firstNumber: known?.firstNumber ?? tracker.viewFloor,
     number: known?.number ?? tracker.viewFloor,
-    emptySince: tracker.wallMs,
+    emptySince: tracker.stamp,
   });
   changePolicy(tracker, group, change);
   tracker.groups.set(folded, group);

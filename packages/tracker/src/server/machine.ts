@@ -26,7 +26,7 @@ import {
 } from '../wire/messages.ts';
 import * as groups from './groups.ts';
 import { hostOf, isOwnAddress } from './hosts.ts';
-import { motdKey, restore, saveNick, saveSession } from './records.ts';
+import { motdKey, restore, saveNick, saveRunTime, saveSession } from './records.ts';
 import * as reports from './reports.ts';
 import {
   addSession,
@@ -59,7 +59,7 @@ export class TrackerMachine implements Machine<Input, Effect> {
     this.refusedKeys = restore(state, options.entries ?? new Map());
     for (const { folded, emptySince } of state.groups.values()) {
       if (emptySince === undefined) continue;
-      const left = Math.max(0, emptySince + state.config.groupKeepMs - state.wallMs);
+      const left = Math.max(0, emptySince.runMs + state.config.groupKeepMs - state.runMs);
       state.deadlines.set(`group/${folded}`, state.now + left);
     }
   }
@@ -111,7 +111,7 @@ function take(tracker: TrackerState, input: Input | Wake): void {
       tracker.send(connection, lineOf(undefined, { on: 'bye', reason: 'shutdown' }));
       tracker.send(connection);
     }
-    return;
+    return saveRunTime(tracker);
   }
   const connection = input.type === 'wake' ? undefined : tracker.connections.get(input.connection);
   if (connection === undefined) return;
@@ -191,6 +191,7 @@ const traits: { readonly [Name in CommandName]: Trait<Name> } = {
   ban: { limit: 'change', handle: groups.ban },
   unban: { limit: 'change', handle: groups.unban },
   invite: { limit: 'change', handle: groups.invite },
+  uninvite: { limit: 'change', handle: groups.uninvite },
   claim: { limit: 'change', handle: asMember(groups.claim) },
   drop: { limit: 'change', handle: groups.drop },
   away: { limit: 'change', handle: asMember(away) },
@@ -259,6 +260,7 @@ function checkRate(tracker: TrackerState, { session, connection }: Actor, comman
 }
 
 function onDeadline(tracker: TrackerState, key: string): void {
+  if (key === 'run/') return saveRunTime(tracker);
   const slash = key.indexOf('/');
   const kind = key.slice(0, slash);
   const name = key.slice(slash + 1);
@@ -484,7 +486,7 @@ function freeNick(tracker: TrackerState, folded: string, command: CommandBody<'h
 function reserve(tracker: TrackerState, { folded, key }: Session, isAsked: boolean): string | undefined {
   const known = tracker.nicks.get(folded);
   if (known === undefined || (known.reserved === undefined && !isAsked)) return undefined;
-  const usedAt = tracker.wallMs;
+  const usedAt = tracker.stamp;
   if (known.reserved !== undefined && !isExpired(tracker, known)) {
     known.reserved = { ...known.reserved, usedAt };
     saveNick(tracker, folded, known);
@@ -510,7 +512,7 @@ function hasRoomForNick(tracker: TrackerState): boolean {
 }
 
 function isExpired(tracker: TrackerState, { reserved }: Nick): boolean {
-  return reserved !== undefined && reserved.usedAt + tracker.config.nickKeepMs < tracker.wallMs;
+  return reserved !== undefined && reserved.usedAt.runMs + tracker.config.nickKeepMs < tracker.runMs;
 }
 
 /** Ends the lost session that was silent for longest. */

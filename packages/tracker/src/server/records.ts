@@ -30,6 +30,7 @@ import {
   Session,
   type Group,
   type Nick,
+  type Stamp,
   type TrackerState,
 } from './state.ts';
 
@@ -42,6 +43,7 @@ export const memberKey = (folded: string, id: NodeId): string => `member/${folde
 export const totalsKey = (folded: string): string => `totals/${folded}`;
 export const floorKey = 'floor';
 export const motdKey = 'motd';
+const runKey = 'run';
 
 const sessionShape = {
   id: idField,
@@ -57,11 +59,18 @@ const sessionShape = {
   hasEnded: optional(flag),
 };
 
-const nickShape = { nick: nameField, tokenHash: secretField, key: publicKeyField, usedAt: whole() };
+const nickShape = {
+  nick: nameField,
+  tokenHash: secretField,
+  key: publicKeyField,
+  usedAt: whole(),
+  usedAtRun: optional(whole()),
+};
 
 const groupShape = {
   name: nameField,
   order: orderField,
+  isis: optional(flag),
   ownerHash: secretField,
   firstNumber: whole(),
   topic: text(1_000),
@@ -70,6 +79,7 @@ const groupShape = {
   bans: listOf(nested(banFields), 4_096),
   invited: listOf(text(512), 4_096),
   emptySince: optional(whole()),
+  emptySinceRun: optional(whole()),
 };
 
 export function saveSession(tracker: TrackerState, session: Session): void {
@@ -82,13 +92,49 @@ export function saveSession(tracker: TrackerState, session: Session): void {
 }
 
 export function saveNick(tracker: TrackerState, folded: string, { nick, reserved }: Nick): void {
-  tracker.persist(`nick/${folded}`, reserved === undefined ? undefined : { nick, ...reserved });
+  const record = reserved && { nick, ...reserved, usedAt: reserved.usedAt.wallMs, usedAtRun: reserved.usedAt.runMs };
+  tracker.persist(`nick/${folded}`, record);
+  if (reserved !== undefined) watchRunTime(tracker);
 }
 
 export function saveGroup(tracker: TrackerState, group: Group): void {
-  const { name, folded, order, ownerHash, firstNumber, topic, policy, bans, emptySince } = group;
-  const lists = { bans, emptySince, roles: [...group.roles], invited: [...group.invited] };
-  tracker.persist(groupKey(folded), { name, order, ownerHash, firstNumber, topic, ...policy, ...lists });
+  const { name, folded, order, isis, ownerHash, firstNumber, topic, policy, bans, emptySince } = group;
+  const lists = { bans, roles: [...group.roles], invited: [...group.invited] };
+  const times = { emptySince: emptySince?.wallMs, emptySinceRun: emptySince?.runMs };
+  tracker.persist(groupKey(folded), {
+    name,
+    order,
+    ...(isis && { isis }),
+    ownerHash,
+    firstNumber,
+    topic,
+    ...policy,
+    ...lists,
+    ...times,
+  });
+  if (emptySince !== undefined) watchRunTime(tracker);
+}
+
+/** Stores how long the tracker has run, as long as anything ages. */
+export function saveRunTime(tracker: TrackerState): void {
+  if (!isAnythingAging(tracker)) return;
+  tracker.persist(runKey, tracker.runMs);
+  watchRunTime(tracker);
+}
+
+function isAnythingAging({ groups, nicks }: TrackerState): boolean {
+  return (
+    [...groups.values()].some(({ emptySince }) => emptySince !== undefined) ||
+    [...nicks.values()].some(({ reserved }) => reserved !== undefined)
+  );
+}
+
+/** A crash loses at most this much of the running time, so things are kept that much longer. */
+const runSaveMsMax = 600_000;
+
+function watchRunTime({ deadlines, now, config }: TrackerState): void {
+  const waitMs = Math.min(runSaveMsMax, config.groupKeepMs / 64, config.nickKeepMs / 64);
+  if (deadlines.get('run/') === undefined) deadlines.set('run/', now + waitMs);
 }
 
 /**
@@ -108,17 +154,23 @@ export function restore(tracker: TrackerState, entries: ReadonlyMap<string, unkn
     }
   }
 
+  const stampOf = restoreRunTime(tracker, whole().read(entries.get(runKey)) ?? 0);
   tracker.viewFloor = whole().read(entries.get(floorKey)) ?? 0;
   const motd = entries.get(motdKey);
   if (typeof motd === 'string') tracker.motd = motd;
   each('group/', groupShape, (folded, read) => {
-    const { name, order, ownerHash, firstNumber, topic, roles, bans, invited, emptySince, ...policy } = read;
+    const { name, order, isis = false, ownerHash, firstNumber, topic, ...rest } = read;
+    const { roles, bans, invited, emptySince: wallMs, emptySinceRun, ...policy } = rest;
+    const emptySince = wallMs === undefined ? undefined : stampOf(wallMs, emptySinceRun);
     const lists = { bans, roles: new Map(roles), invited: new Set(invited) };
-    groups.set(folded, newGroup({ name, folded, order, ownerHash, firstNumber, topic, policy, emptySince, ...lists }));
+    groups.set(
+      folded,
+      newGroup({ name, folded, order, isis, ownerHash, firstNumber, topic, policy, emptySince, ...lists }),
+    );
     return true;
   });
-  each('nick/', nickShape, (folded, { nick, ...reserved }) => {
-    nicks.set(folded, { nick, session: undefined, reserved });
+  each('nick/', nickShape, (folded, { nick, usedAt, usedAtRun, ...owner }) => {
+    nicks.set(folded, { nick, session: undefined, reserved: { ...owner, usedAt: stampOf(usedAt, usedAtRun) } });
     return true;
   });
   const all = new Map<NodeId, Session>();
@@ -157,6 +209,21 @@ export function restore(tracker: TrackerState, entries: ReadonlyMap<string, unkn
   });
   for (const group of groups.values()) finishRemovals(tracker, group);
   return refused;
+}
+
+/**
+ * Returns a function that reads stored times. A record of release 0.1.0 has no running time; it is never older than the
+ * running time that was counted since.
+ */
+function restoreRunTime(tracker: TrackerState, ranMs: number): (wallMs: number, runMs: number | undefined) => Stamp {
+  tracker.ranMs = ranMs;
+  return (wallMs, stored) => {
+    const ageMs = tracker.wallMs - wallMs;
+    const runMs = stored ?? (ageMs < 0 ? 0 : Math.max(0, ranMs - ageMs));
+    tracker.ranMs = Math.max(tracker.ranMs, runMs);
+    watchRunTime(tracker);
+    return { runMs, wallMs };
+  };
 }
 
 /** Sorts members by the view in which they joined. The next view removes those that were leaving at the last stop. */

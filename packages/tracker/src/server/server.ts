@@ -193,13 +193,12 @@ class TrackerServer implements Tracker {
     const entries = await journal?.load();
     if (this.#isStopped()) return;
     const now = this.#clock.now();
-    const wallOrigin = this.#clock.wallMs() - now;
     const machine = new TrackerMachine({
       config: this.#config,
       crypto,
       signer,
       random: this.#random.fork('secrets'),
-      wallMs: (at) => wallOrigin + at,
+      wallMs: (at) => this.#clock.wallMs() + at - this.#clock.now(),
       now,
       entries,
       adminToken,

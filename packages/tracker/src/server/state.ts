@@ -73,6 +73,8 @@ export class TrackerState {
    */
   viewFloor = 0;
   motd = '';
+  /** How long the tracker has run before this start. */
+  ranMs = 0;
   readonly adminHash: string | undefined;
   /** Notices are numbered from here, so that they cannot be mistaken for notices from before a restart. */
   readonly noticesBefore: number;
@@ -121,6 +123,18 @@ export class TrackerState {
   /** The time of this step by the wall clock. */
   get wallMs(): number {
     return Math.round(this.options.wallMs(this.now));
+  }
+
+  /**
+   * How long the tracker has run with this journal. Empty groups and reserved nicks age by this time, so a wrong wall
+   * clock neither deletes them nor keeps them.
+   */
+  get runMs(): number {
+    return this.ranMs + Math.round(this.now - this.options.now);
+  }
+
+  get stamp(): Stamp {
+    return { runMs: this.runMs, wallMs: Math.max(0, this.wallMs) };
   }
 
   log(level: LogLevel, event: string, fields: LogFields): void {
@@ -219,7 +233,7 @@ export interface Connection {
 export interface Nick {
   readonly nick: string;
   session: Session | undefined;
-  reserved: { readonly tokenHash: string; readonly key: string; readonly usedAt: number } | undefined;
+  reserved: { readonly tokenHash: string; readonly key: string; readonly usedAt: Stamp } | undefined;
 }
 
 type Identity = Pick<Session, 'id' | 'nick' | 'folded' | 'key' | 'tokenHash' | 'address' | 'host'>;
@@ -252,7 +266,8 @@ export class Session {
   /** Commands without an answer that change something. */
   readonly pending = new Set<number>();
   readonly reports = new Map<string, GroupReport>();
-  readonly ticketsAt = new Map<string, Millis>();
+  /** By the wall clock, as their expiry. */
+  readonly ticketsAt = new Map<string, number>();
   readonly joins: TokenBucket;
   readonly changes: TokenBucket;
   readonly reads: TokenBucket;
@@ -296,6 +311,7 @@ export interface Group {
   readonly name: string;
   readonly folded: string;
   readonly order: GroupOrder;
+  readonly isis: boolean;
   readonly ownerHash: string;
   policy: ValueOf<typeof policyFields>;
   topic: string;
@@ -318,8 +334,15 @@ export interface Group {
   readonly joining: Map<NodeId, Joining>;
   readonly leaving: Map<NodeId, Leaving>;
   readonly metrics: GroupTotals;
-  /** Since when the group is empty, in wall-clock ms. */
-  emptySince: number | undefined;
+  emptySince: Stamp | undefined;
+}
+
+/** When something began to age. */
+export interface Stamp {
+  /** Decides when it expires: see `TrackerState.runMs`. */
+  readonly runMs: number;
+  /** For releases that know only the wall clock. */
+  readonly wallMs: number;
 }
 
 /** The rules of a group, as the journal has them. */
@@ -378,9 +401,9 @@ export function sessionsOf({ members }: Group): readonly Session[] {
 }
 
 /** The public data of a group. */
-export function groupInfo({ name, order, policy, topic, members }: Group): GroupInfo {
+export function groupInfo({ name, order, isis, policy, topic, members }: Group): GroupInfo {
   const { access, moderated, secret, limit } = policy;
-  return { group: name, order, access, moderated, secret, limit, members: members.size, topic };
+  return { group: name, order, ...(isis && { isis }), access, moderated, secret, limit, members: members.size, topic };
 }
 
 /**

@@ -207,7 +207,7 @@ function install(
 function noteEmpty(tracker: TrackerState, group: Group): void {
   const isEmpty = group.members.size === 0;
   if (isEmpty === (group.emptySince !== undefined)) return;
-  group.emptySince = isEmpty ? tracker.wallMs : undefined;
+  group.emptySince = isEmpty ? tracker.stamp : undefined;
   if (isEmpty) tracker.deadlines.set(`group/${group.folded}`, tracker.now + tracker.config.groupKeepMs);
   else tracker.deadlines.delete(`group/${group.folded}`);
   saveGroup(tracker, group);
@@ -227,16 +227,16 @@ export function memberOf(group: Group, session: Session, since: number): Tracker
   return { id, nick, key, address, since, role: group.roles.get(key) ?? 'member', ...defined({ reflexive, away }) };
 }
 
-/** Sends new tickets if they are missing or have passed half of their time. */
+/** Sends new tickets if they are missing or have passed half of their time, or if the clock was set. */
 export function sendTickets(tracker: TrackerState, session: Session): void {
-  const { config, now, options, counts } = tracker;
+  const { config, wallMs, options, counts } = tracker;
   const { id, nick, key, address, reflexive = '', ticketsAt } = session;
   for (const { name: group, folded, members, roles, number: view } of session.groups.values()) {
-    const isFresh = now - (ticketsAt.get(folded) ?? -Infinity) < config.ticketMs / 2;
+    const isFresh = Math.abs(wallMs - (ticketsAt.get(folded) ?? -Infinity)) < config.ticketMs / 2;
     if (isFresh || !members.has(id)) continue;
-    ticketsAt.set(folded, now);
+    ticketsAt.set(folded, wallMs);
     counts.tickets++;
-    const expiresAt = tracker.wallMs + config.ticketMs;
+    const expiresAt = wallMs + config.ticketMs;
     const member = { group, id, nick, key, address, reflexive, role: roles.get(key) ?? 'member' };
     tracker.notify([session], 'ticket', { group, ticket: signTicket({ ...member, view, expiresAt }, options.signer) });
   }
