@@ -94,6 +94,8 @@ export interface PeerInfo {
 export interface GroupState {
   readonly group: string;
   readonly order: GroupOrder;
+  /** True: the group was created with the order `isis`. Its `order` is `total`. */
+  readonly isis?: boolean;
   readonly status: GroupStatus;
   readonly topic: string;
   readonly view: number;
@@ -137,8 +139,11 @@ export interface JoinOptions extends RequestOptions {
   readonly key?: string | undefined;
   /** Creates the group if it does not exist (default true). */
   readonly create?: boolean | undefined;
-  /** The order of a new group (default `fifo`). An existing group keeps its order. */
-  readonly order?: GroupOrder | undefined;
+  /**
+   * The order of a new group (default `fifo`). An existing group keeps its order. `isis` is total order on which all
+   * members agree, without a sequencer.
+   */
+  readonly order?: GroupOrder | 'isis' | undefined;
 }
 
 /** Options of `close`. */

@@ -33,7 +33,7 @@ export interface Door {
   check(ticket: string): Ticket | { readonly problem: TicketProblem };
   /** Both sides have authenticated each other. The channel leads to this member. */
   onReady(id: NodeId, channel: Channel): void;
-  onFrame(id: NodeId, frame: Frame): void;
+  onFrame(id: NodeId, frame: Frame, over: ChannelKind): void;
   /** The link has room again. */
   onWritable(id: NodeId): void;
   /** The channel has ended. */
@@ -151,7 +151,7 @@ export class Channels {
     const known = channel?.groups.get(frame.group);
     if (channel === undefined || known?.theirs === undefined) return refusals.count('stranger');
     if (frame.kind === 'proof') return this.#onProof(channel, known, frame, group);
-    if (known.isProven) group.onFrame(known.theirs.ticket.id, frame);
+    if (known.isProven) group.onFrame(known.theirs.ticket.id, frame, kind);
     else refusals.count('unproven');
   }
 

@@ -18,7 +18,7 @@ import type {
   GroupView,
   PeerInfo,
 } from './api.ts';
-import type { Door } from './channels.ts';
+import type { ChannelKind, Door } from './channels.ts';
 import { messengerError } from './errors.ts';
 import {
   decodeHistory,
@@ -65,7 +65,7 @@ export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, pas
   links.send = (to, bytes) => sendFrame(group, to as string as NodeId, 'ordering', bytes);
   const ordering = createOrdering({
     order,
-    sequencer: true,
+    sequencer: joined.info.isis !== true,
     self: { id: self, address: addressOf(self) },
     links,
     config: { payloadBytesMax: config.textBytesMax + 64 },
@@ -125,7 +125,7 @@ function doorOf(group: GroupState): Door {
       return verifyTicket(ticket, { crypto, trackerKey, group: name, wallMs: tracker.trackerWallMs(), view });
     },
     onReady: (id, channel) => onReady(group, id, channel),
-    onFrame: (id, frame) => onFrame(group, id, frame),
+    onFrame: (id, frame, over) => onFrame(group, id, frame, over),
     onWritable: (id) => group.links.writable(addressOf(id)),
     onLost: (id, channel) => onLost(group, id, channel),
   };
@@ -135,10 +135,10 @@ function joinedOf({ shared, folded }: GroupState): JoinedGroup | undefined {
   return shared.tracker.group(folded);
 }
 
-function onFrame(group: GroupState, id: NodeId, { kind, body }: Frame): void {
+function onFrame(group: GroupState, id: NodeId, { kind, body }: Frame, over: ChannelKind): void {
   const peer = group.peers.get(id);
   if (peer === undefined) return group.shared.refusals.count('not-in-view');
-  peer.heardAt = group.shared.clock.now();
+  peer.heardAt = peer.heardOver[over] = group.shared.clock.now();
   if (kind === 'ordering') onOrdering(group, peer, body);
   else if (kind === 'ping') onPing(group, peer, body);
   else if (kind === 'pong') onPong(group, peer, body);
@@ -393,6 +393,7 @@ export function stateOf(group: GroupState): ShownGroup {
   return {
     group: group.group,
     order: group.order,
+    ...(info?.isis === true && { isis: true }),
     status: group.status,
     topic: info?.topic ?? '',
     view: view?.number ?? 0,

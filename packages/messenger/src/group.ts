@@ -138,6 +138,8 @@ export interface Peer {
   /** When this member began to look for a path; Infinity: it does not look yet. */
   since: Millis;
   heardAt: Millis | undefined;
+  /** The same for each path. Frames through the tracker do not show that the direct path still works. */
+  readonly heardOver: Record<ChannelKind, Millis>;
   /** When to ping it next. */
   pingAt: Millis;
   /** When the unanswered ping was sent. */
@@ -352,6 +354,7 @@ function newPeer({ shared, links }: GroupState, member: TrackerMember): Peer {
     alone: Infinity,
     since: Infinity,
     heardAt: undefined,
+    heardOver: { direct: now, relay: now },
     pingAt: now + config.pingMs,
     askedAt: undefined,
     path: 'none',
@@ -403,8 +406,9 @@ export function onReady(group: GroupState, id: NodeId, channel: Channel): void {
   if (peer === undefined || peer.channels[channel.kind] === channel) return; // the view with it is still to come
   peer.channels[channel.kind] = channel;
   peer.greeting[channel.kind] = { count: 0, at: 0 };
-  peer.heardAt = group.shared.clock.now();
-  ping(group, peer);
+  peer.heardAt = peer.heardOver[channel.kind] = group.shared.clock.now();
+  // A ping that waits on the direct path must keep its time, or a dead path would never be dropped.
+  if (channel.kind === 'direct' || peer.channels.direct === undefined) ping(group, peer);
   settlePath(group, peer);
 }
 
@@ -413,7 +417,7 @@ export function onLost(group: GroupState, id: NodeId, channel: Channel): void {
   if (peer?.channels[channel.kind] !== channel) return; // a newer channel is in use
   peer.channels[channel.kind] = undefined;
   if (channel.kind === 'direct') peer.alone = group.shared.clock.now();
-  peer.askedAt = undefined;
+  if (peer.channels.direct === undefined) peer.askedAt = undefined;
   settlePath(group, peer);
   look(group);
 }
@@ -501,12 +505,12 @@ function isBusy({ busyAt, shared }: GroupState, now: Millis): boolean {
 
 function lookAt(group: GroupState, peer: Peer, now: Millis): void {
   const { config, channels, tracker } = group.shared;
-  const { askedAt, heardAt, alone } = peer;
+  const { askedAt, heardOver, alone } = peer;
   const { direct, relay } = peer.channels;
   const current = direct ?? relay;
   if (current !== undefined) {
     const silentMs = config.silentMs * paceOf(group);
-    const isSilent = askedAt !== undefined && now - askedAt >= silentMs && now - (heardAt ?? now) >= silentMs;
+    const isSilent = askedAt !== undefined && now - askedAt >= silentMs && now - heardOver[current.kind] >= silentMs;
     if (isSilent && !isBusy(group, now)) return channels.drop(current); // `onLost` then looks for another path
     if (askedAt === undefined && now >= peer.pingAt) ping(group, peer);
   }

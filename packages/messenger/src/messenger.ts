@@ -245,7 +245,7 @@ class MessengerNode implements Messenger<unknown> {
       create,
       limit: membersMax,
       ...(key !== undefined && { key }),
-      ...(order !== undefined && { order }),
+      ...(order === 'isis' ? { order: 'total' as const, isis: true } : order !== undefined && { order }),
     };
     await this.tracker.join(group, { ...wishes, ...options });
     this.#checkRunning();

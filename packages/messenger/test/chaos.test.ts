@@ -9,7 +9,7 @@ const names = ['ann', 'bob', 'eve', 'joe', 'kim'];
 async function badDay(seed: number): Promise<{ room: Room; living: readonly string[] }> {
   const random = seededRandom(seed).fork('day');
   const room = await openRoom({ seed, network: { loss: below(random, 20) / 100, duplication: 0.05 } });
-  await room.gather('tea', names, { order: 'total' });
+  await room.gather('tea', names, { order: seed % 4 === 3 ? 'isis' : 'total' });
   const dead = new Set<string>();
   for (let step = 0; step < 60; step++) {
     const living = names.filter((name) => !dead.has(name));

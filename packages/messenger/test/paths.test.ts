@@ -1,0 +1,77 @@
+import { below, chance, sample } from '@grp/core';
+import { seededRandom } from '@grp/sim';
+import { expect, test } from 'vitest';
+import { openRoom, screen, viewOf, type Room } from './support/world.ts';
+
+const names = ['ann', 'bob', 'eve', 'joe'];
+const orders = ['total', 'isis', 'fifo'] as const;
+
+/** A group in which the path between two members is broken for good, in one direction or both. */
+async function withBrokenPath(seed: number): Promise<Room> {
+  const random = seededRandom(seed).fork('path');
+  const room = await openRoom({ seed, network: { loss: below(random, 5) / 100 } });
+  await room.gather('tea', names, { order: orders[seed % orders.length] });
+  const [from = '', to = ''] = sample(random, names, 2);
+  room.world.network.cut({ from, to });
+  if (chance(random, 0.7)) room.world.network.cut({ from: to, to: from });
+  return room;
+}
+
+const viewCount = (room: Room): number =>
+  names.flatMap((name) => room.chatter(name).events.filter(({ type }) => type === 'view')).length;
+
+/** Each of these members says something, and all of them read it. */
+async function talk(room: Room, talkers: readonly string[]) {
+  const views = viewCount(room);
+  for (const name of talkers) room.chatter(name).messenger.send('tea', 'hello');
+  const read = (): (readonly string[])[] => talkers.map((name) => screen(room.chatter(name), 'tea'));
+  await room.until(() => read().every((lines) => lines.length === talkers.length), 'all read all');
+  await room.world.run(15_000);
+  const isFifo = room.chatter(talkers[0] ?? '').messenger.groups()[0]?.order === 'fifo';
+  return { newViews: viewCount(room) - views, isInOrder: isFifo || new Set(read().map(String)).size === 1 };
+}
+
+const settled = { newViews: 0, isInOrder: true };
+// Seed 2: with one direction cut, frames through the tracker kept the dead direct path in use.
+const seeds = [1, 2, 3, 4, 5, 6];
+
+test.each(seeds)('seed %i: one broken path changes no view, because the tracker relays', async (seed) => {
+  expect(await talk(await withBrokenPath(seed), names)).toEqual(settled);
+});
+
+test.each(seeds)(
+  'seed %i: without the tracker, a majority goes on without the broken path, and stays',
+  async (seed) => {
+    const room = await withBrokenPath(seed);
+    room.world.crash('tracker');
+    await room.world.run(15_000);
+    const views = names.map((name) => viewOf(room.chatter(name), 'tea'));
+    const [last = []] = views.toSorted((one, other) => one.length - other.length);
+    expect(last).toHaveLength(names.length - 1);
+    expect(await talk(room, last)).toEqual(settled);
+  },
+);
+
+test('a group with the order isis agrees on numbers, also without its creator and after a restart of the tracker', async () => {
+  const room = await openRoom();
+  await room.gather('tea', ['ann'], { order: 'isis' });
+  await room.gather('pub', ['kim'], { order: 'total' });
+  await room.settle(room.chatter('ann').messenger.close());
+  room.world.restart('tracker');
+  await room.world.run(1_000);
+  for (const name of ['bob', 'eve']) {
+    const { messenger } = await room.add(name);
+    for (const group of ['tea', 'pub']) await room.settle(messenger.join(group, { order: 'total' }));
+  }
+  const { messenger } = room.chatter('bob');
+  await room.world.run(1_000);
+  for (const group of ['tea', 'pub']) messenger.send(group, 'hello');
+  await room.world.run(1_000);
+  const eve = room.chatter('eve');
+  expect([screen(eve, 'tea'), screen(eve, 'pub')]).toEqual([['bob: hello'], ['bob: hello']]);
+  expect(eve.messenger.group('tea')).toMatchObject({
+    state: { order: 'total', isis: true },
+    ordering: { numbers: { agreed: expect.toSatisfy((n: number) => n > 0) } },
+  });
+  expect(eve.messenger.group('pub').ordering.numbers.agreed).toBe(0);
+});
