@@ -73,6 +73,7 @@ const ofOrdering = {
   'sequencer-link': (options) => ordering.orderingChaosRun({ ...options, sequencer: 'all', below: 'link' }),
   'sequencer-step': (options) => ordering.stepRun({ ...options, sequencer: 'all' }),
   'sequencer-mixed': (options) => ordering.orderingChaosRun({ ...options, sequencer: 'mixed' }),
+  path: ordering.brokenPathRun,
 } satisfies Scenarios;
 
 const ofRaft = {

@@ -21,6 +21,7 @@ test.each<[OrderingScenario, number, readonly string[]]>([
   ['sequencer-crash', 30, ['crash', 'exit', 'flush']],
   ['sequencer-link', 30, ['crash', 'leave', 'flush']],
   ['sequencer-mixed', 40, ['crash', 'leave', 'flush']],
+  ['path', 20, ['path.broken', 'path.bypassed', 'flush']],
   ['sequencer-step', 48, sequencerSteps.map((step) => `step.${step}`)],
 ])('%s: %i seeds without a violation', async (scenario, seedCount, mustHappen) => {
   const report = await runSeeds({

@@ -158,6 +158,42 @@ export function joinRun(options: OrderingScenarioOptions): RunReport {
   return run.finish();
 }
 
+/**
+ * The path between two members breaks, in one direction or both, while all others reach both. The authority removes one
+ * of the two, and the rest must go on although the path stays broken. Every second seed has a sequencer.
+ */
+export function brokenPathRun(options: OrderingScenarioOptions): RunReport {
+  const run = new OrderingRun({ ...options, ...(Number(options.seed) % 2 === 0 && { sequencer: 'all' }) });
+  const { world, random, authority } = run;
+  run.found();
+  world.runFor(1_000);
+  run.load(5);
+  world.runFor(below(random, 200));
+  const [one, other] = sample(random, world.names, 2);
+  if (one === undefined || other === undefined) return run.finish();
+  run.count('path.broken');
+  world.network.cut({ from: one, to: other });
+  if (chance(random, 0.7)) world.network.cut({ from: other, to: one });
+  // A change of the view that may need this path.
+  if (chance(random, 0.5)) authority.change({});
+  world.runFor(below(random, options.durationMs));
+  const removed = chance(random, 0.5) ? one : other;
+  if (!run.canDoWithout([removed])) return run.finish();
+  authority.change({ remove: [world.node(removed).id] });
+  const rest = world.names.filter((name) => name !== removed).map((name) => world.node(name).group);
+  const position = Math.max(...rest.map((group) => group.statistics().position));
+  const goesOn = (): boolean =>
+    rest.every((group) => group.view?.number === authority.view.number && group.statistics().position > position);
+  run.wait(goesOn, 20_000, 50);
+  if (goesOn()) run.count('path.bypassed');
+  else
+    run.violate(
+      'progress',
+      `The members do not go on without ${removed}, which ${removed === one ? other : one} cannot reach.`,
+    );
+  return run.finish();
+}
+
 /** Only faults of the network. */
 export function steadyOrderingRun(options: OrderingScenarioOptions): RunReport {
   const run = new OrderingRun(options);
