@@ -1,5 +1,5 @@
 import { GrpError } from '@grp/core';
-import type { OpenedMessenger } from '@grp/messenger';
+import type { JoinOptions, MessengerEvent, OpenedMessenger } from '@grp/messenger';
 import { policyText, trackerApi } from '@grp/node/api';
 import { Flags } from '../frame/oclif.ts';
 import { command, GrpCommand } from '../frame/base.ts';
@@ -13,7 +13,8 @@ export const trackerCommands = {
   ...routeCommands(trackerApi),
   'tracker:policy': command(GrpCommand, {
     summary: trackerApi.policy.summary,
-    description: 'Patterns of --allow and --deny are nicks, key:PUBLIC_KEY or host:ADDRESS.',
+    description:
+      'Patterns of --allow and --deny are nicks, key:PUBLIC_KEY or host:ADDRESS. --allow "" and --deny "" empty the list.',
     examples: {
       'As it is': 'grp tracker policy tea',
       'Only invited members, and only those with a voice speak': 'grp tracker policy tea --access invite --moderated',
@@ -36,7 +37,8 @@ export const trackerCommands = {
     async run({ args, flags }) {
       const client = await this.client(flags);
       const key = await secretOf(flags['group-key-file']);
-      const { access, allow, deny, limit, moderated, secret } = flags;
+      const { access, limit, moderated, secret } = flags;
+      const [allow, deny] = [flags.allow, flags.deny].map((patterns) => patterns?.filter((one) => one !== ''));
       const given = Object.entries({ access, key, allow, deny, limit, moderated, secret });
       const changes = Object.fromEntries(given.filter(([, value]) => value !== undefined));
       const isRead = Object.keys(changes).length === 0;
@@ -51,7 +53,7 @@ export const trackerCommands = {
 export const Messenger = command(GrpCommand, {
   summary: 'Chat in groups without a server that forwards messages',
   description: `Lines go to everybody in the group. !h lists the commands: !g groups, !lm members, !j join, !w write to, !e exit, !q quit, !p peers, !o order, !s statistics, !t topic, !a away, !i ignore. / works like !.
-With --order total, everybody reads the same messages in the same order. With fifo, the messages of each person keep their order.
+With --order total, everybody reads the same messages in the same order, which the oldest member decides. With isis, all members agree on this order. With fifo, the messages of each person keep their order.
 
 Without a terminal, or with --plain or --json, the command reads lines from stdin and ends with them. Messages go to stdout, notices and the final metrics to stderr; with --json everything goes to stdout. Only lines that start with ! are commands, or none with --commands none. If a line is too long, nothing is sent. Exit code 1: a message did not reach the group.`,
   examples: {
@@ -64,11 +66,15 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
     nick: text('your name in the group (default: the command asks for it)', 'NAME'),
     order: Flags.string({
       description: 'order of messages in groups that you create (default: fifo)',
-      options: ['fifo', 'total'],
-      helpValue: 'fifo|total',
+      options: ['fifo', 'total', 'isis'],
+      helpValue: 'fifo|total|isis',
     }),
     group: list('groups to join; lines go to the first', 'NAME'),
     'group-key-file': text('file with the key of the groups (mode 600)', 'FILE'),
+    'data-dir': text(
+      'folder that keeps the key of each nick, to which its roles belong (default: ~/.local/state/grp/messenger)',
+      'DIR',
+    ),
     plain: toggle('without a line editor, for scripts'),
     commands: choice(
       'with --plain or --json: which lines are commands: after ! and / (all), after ! (bang, the default), or none',
@@ -88,12 +94,17 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
     const [{ openMessenger }, run] = await Promise.all([import('@grp/messenger'), import('./run.ts')]);
     const { signal } = this.armSignals();
     const { key, ...given } = await run.messengerInput(flags);
+    /** The events of the start, such as the message of the day. */
+    const early: MessengerEvent[] = [];
     const connect = async (nick: string): Promise<OpenedMessenger> => {
-      const opened = await openMessenger({ ...given, nick });
+      const identity = await run.identityOf(nick, flags['data-dir'], (warning) => process.stderr.write(`${warning}\n`));
+      const opened = await openMessenger({ ...given, ...identity, nick });
+      const cancel = opened.on((event) => (event.type === 'motd' || event.type === 'trouble') && early.push(event));
       await opened.messenger.start({ timeoutMs: flags.timeout ?? 10_000, signal }).catch(async (cause: unknown) => {
         await opened.close();
         throw cause;
       });
+      cancel();
       return opened;
     };
     let opened: OpenedMessenger | undefined;
@@ -104,8 +115,8 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
           : await connect(flags.nick);
       if (opened === undefined) return;
       const { messenger } = opened;
-      const order = flags.order as 'fifo' | 'total' | undefined;
-      const common = { messenger, order, key, groups: flags.group ?? [], signal };
+      const order = flags.order as JoinOptions['order'];
+      const common = { messenger, early, order, key, groups: flags.group ?? [], signal };
       const options = this.terminal;
       const screen = await lineScreen(this, options);
       const { commands: signs = 'bang', stay } = flags;

@@ -3,6 +3,7 @@ import type {
   ChatMessage,
   GroupState,
   GroupView,
+  JoinOptions,
   MessengerEvent,
   MessengerMetrics,
   PeerInfo,
@@ -10,7 +11,7 @@ import type {
   StopOptions,
 } from '@grp/messenger';
 import type { GroupInfo, ListedMember } from '@grp/tracker';
-import { GrpError, type NodeId } from '@grp/core';
+import { GrpError, type Address, type NodeId, type WaitOptions } from '@grp/core';
 import { usageError } from '../frame/errors.ts';
 
 /** An output of the client: a line of JSON or a text. */
@@ -29,6 +30,7 @@ export type Output =
       readonly type: 'order';
       readonly group: string;
       readonly ordering: GroupView['ordering'];
+      readonly isis?: boolean;
       readonly nicks: Readonly<Record<string, string>>;
     }
   | ({ readonly type: 'metrics' } & MessengerMetrics)
@@ -53,12 +55,16 @@ const roles = ['owner', 'moderator', 'voice', 'member'] as const;
 /** The pause before a message is sent again when the queue was full. */
 const busyMs = 2;
 const membersPagesMax = 10;
+/** How long a command waits for the tracker if it can also do without. */
+const patienceMs = 2_000;
 
 interface ConversationOptions {
   readonly messenger: Messenger;
   readonly screen: Screen;
   /** For groups that this person creates. Undefined: no order was asked for, so they get `fifo`. */
-  readonly order: 'fifo' | 'total' | undefined;
+  readonly order: JoinOptions['order'];
+  /** Events from before the conversation. */
+  readonly early?: readonly MessengerEvent[] | undefined;
   /** The groups to join at the start. Lines go to the first one. */
   readonly groups: readonly string[];
   readonly key?: string | undefined;
@@ -100,7 +106,8 @@ export class Conversation {
 
   /** @throws GrpError TRACKER_*, MESSENGER_* */
   async begin(): Promise<void> {
-    const { groups } = this.#options;
+    const { groups, early = [] } = this.#options;
+    for (const output of early.map(outputOf)) if (output !== undefined) this.#show(output);
     for (const group of groups) await this.#join(group, this.#options.key);
     if (groups[0] !== undefined) this.#write(groups[0]);
   }
@@ -145,7 +152,6 @@ export class Conversation {
     }
   }
 
-  /** The commands for moderators work for everybody in a group without moderators. */
   readonly #commands: Readonly<Record<CommandName, (first?: string, ...others: readonly string[]) => unknown>> = {
     help: () =>
       this.#show({
@@ -156,26 +162,47 @@ export class Conversation {
       const { messenger } = this.#options;
       if (this.current !== undefined) this.#markRead(this.current);
       const own = new Map(messenger.groups().map((state) => [state.group, state]));
-      const listed = [];
-      let after: string | undefined;
-      do {
-        const page = await messenger.tracker.request('groups', after === undefined ? {} : { after });
-        for (const info of page.groups)
-          listed.push({ ...info, isJoined: own.has(info.group), unread: own.get(info.group)?.unread ?? 0 });
-        after = page.next;
-      } while (after !== undefined);
-      this.#show({ type: 'groups', groups: listed });
+      const ask = async (wait: WaitOptions): Promise<readonly GroupInfo[]> => {
+        const infos = [];
+        let after: string | undefined;
+        do {
+          const page = await this.#tracker.request('groups', after === undefined ? {} : { after }, wait);
+          infos.push(...page.groups);
+          after = page.next;
+        } while (after !== undefined);
+        return infos;
+      };
+      const known = this.#tracker.groups().map(({ info, view }) => ({ ...info, members: view.members.length }));
+      const infos = await this.#orKnown(ask, known.length === 0 ? undefined : known, 'these are only your own groups');
+      const groups = infos.map((info) => ({
+        ...info,
+        isJoined: own.has(info.group),
+        unread: own.get(info.group)?.unread ?? 0,
+      }));
+      this.#show({ type: 'groups', groups });
     },
     members: async (word) => {
       const group = this.#group(word);
-      const { tracker } = this.#options.messenger;
-      const members = [];
-      let after: NodeId | undefined;
-      for (let page = 0; page === 0 || (after !== undefined && page < membersPagesMax); page++) {
-        const answer = await tracker.request('members', { group, ...(after !== undefined && { after }) });
-        members.push(...answer.members);
-        after = answer.next;
-      }
+      const ask = async (wait: WaitOptions): Promise<readonly ListedMember[]> => {
+        const members = [];
+        let after: NodeId | undefined;
+        for (let page = 0; page === 0 || (after !== undefined && page < membersPagesMax); page++) {
+          const answer = await this.#tracker.request('members', { group, ...(after !== undefined && { after }) }, wait);
+          members.push(...answer.members);
+          after = answer.next;
+        }
+        return members;
+      };
+      const known = this.#tracker.group(group)?.view.members;
+      const listed = await this.#orKnown(ask, known, 'this is your own list');
+      // A member on the tracker's host gives a loopback address. The messenger knows where it is.
+      const peers = this.#tracker.group(group) === undefined ? [] : this.#options.messenger.group(group).peers;
+      const members = listed.map((member) => {
+        const peer = /^(?:127\.|\[::1])/.test(member.address ?? '')
+          ? peers.find(({ id }) => id === member.id)
+          : undefined;
+        return peer === undefined ? member : { ...member, address: peer.address as Address };
+      });
       this.#show({ type: 'members', group, members });
     },
     join: async (group, key) => {
@@ -186,12 +213,22 @@ export class Conversation {
     exit: async (group, ...reason) => {
       const { messenger } = this.#options;
       const name = messenger.group(this.#group(group)).state.group;
-      await messenger.leave(name, reason.length === 0 ? undefined : reason.join(' '));
+      const timeoutMs = this.#tracker.state === 'ready' ? patienceMs : 0;
+      await messenger
+        .leave(name, reason.length === 0 ? undefined : reason.join(' '), { timeoutMs })
+        .catch((cause: unknown) => {
+          if (!isUnreachable(cause)) throw cause; // otherwise, the client tells the tracker when it is back
+        });
       this.#note('you-left', 'you have left', name);
       if (name === this.current) this.#leaveCurrent();
     },
     quit: (...words) => {
-      this.quit = { reason: words.join(' ') };
+      const groups = this.#options.messenger.groups();
+      const [word = ''] = words;
+      const named = words.length === 1 ? this.#tracker.group(word)?.info.group : undefined;
+      if (named !== undefined && groups.length > 1)
+        throw usageError('!q leaves all your groups.', `To leave only this one: !e ${named}. To end: !q.`);
+      this.quit = { reason: named === undefined ? words.join(' ') : '' };
     },
     statistics: () => this.#show({ type: 'metrics', ...this.#options.messenger.metrics() }),
     ignore: (nick) => {
@@ -218,7 +255,7 @@ export class Conversation {
     order: (word) => {
       const { state, peers, ordering } = this.#options.messenger.group(this.#group(word));
       const nicks = Object.fromEntries(peers.map(({ id, nick }) => [id, nick]));
-      this.#show({ type: 'order', group: state.group, ordering, nicks });
+      this.#show({ type: 'order', group: state.group, ordering, nicks, ...(state.isis === true && { isis: true }) });
     },
     log: (word = '20') => {
       const { state, history } = this.#options.messenger.group(this.#group());
@@ -228,7 +265,10 @@ export class Conversation {
     topic: async (...words) => {
       const group = this.#group();
       const isRead = words.length === 0;
-      const { topic } = await this.#tracker.request('topic', isRead ? { group } : { group, text: words.join(' ') });
+      const { topic } = await this.#tracker.request(
+        'topic',
+        isRead ? { group } : { group, text: words.join(' ').replace(/^-$/, '') },
+      );
       if (isRead) this.#note('topic', topic === '' ? 'there is no topic' : `the topic: ${topic}`, group);
     },
     role: async (word, wanted) => {
@@ -244,23 +284,63 @@ export class Conversation {
       const { isHere } = await this.#tracker.request('invite', { group, nick });
       this.#note('invited', isHere ? `${nick} has been told` : `${nick} may join when it comes`, group);
     },
-    kick: (nick, ...reason) => this.#remove('kick', nick, reason),
-    ban: (nick, ...reason) => this.#remove('ban', nick, reason),
+    uninvite: async (word) => {
+      const [group, nick] = [this.#group(), need(word, 'uninvite')];
+      await this.#tracker.request('uninvite', { group, nick });
+      this.#note('uninvited', `${nick} is no longer invited`, group);
+    },
+    kick: (nick, ...reason) => this.#tracker.request('kick', this.#removal('kick', nick, reason)),
+    ban: async (word, ...reason) => {
+      const removal = this.#removal('ban', word, reason);
+      const { host, others } = await this.#tracker.request('ban', removal);
+      const parts = [
+        `${removal.nick} is banned`,
+        ...(host === undefined ? [] : [`so is everybody else at ${host}, except moderators`]),
+        ...(others === undefined ? [] : [`also removed: ${others.join(', ')}`]),
+        `!ub ${removal.nick} lifts the ban`,
+      ];
+      this.#note('banned', parts.join('; '), removal.group);
+    },
+    unban: async (nick) => {
+      const group = this.#group();
+      if (nick !== undefined) {
+        await this.#tracker.request('unban', { group, nick });
+        return this.#note('unbanned', `${nick} is no longer banned`, group);
+      }
+      const { bans } = await this.#tracker.request('policy', { group });
+      if (bans === undefined) this.#note('bans', 'only moderators see the bans', group);
+      else this.#note('bans', bans.length === 0 ? 'nobody is banned' : `banned: ${bans.join(', ')}`, group);
+    },
   };
 
   get #tracker(): Messenger['tracker'] {
     return this.#options.messenger.tracker;
   }
 
-  async #remove(name: 'kick' | 'ban', word: string | undefined, reason: readonly string[]): Promise<void> {
-    const group = this.#group();
-    const nick = need(word, name);
-    await this.#tracker.request(name, { group, nick, ...(reason.length > 0 && { reason: reason.join(' ') }) });
+  #removal(name: 'kick' | 'ban', word: string | undefined, reason: readonly string[]) {
+    return { group: this.#group(), nick: need(word, name), ...(reason.length > 0 && { reason: reason.join(' ') }) };
+  }
+
+  /** Asks the tracker. If it does not answer, takes what this member knows, and says so. */
+  async #orKnown<Answer>(
+    ask: (wait: WaitOptions) => Promise<Answer>,
+    known: Answer | undefined,
+    what: string,
+  ): Promise<Answer> {
+    if (known === undefined) return ask({});
+    try {
+      if (this.#tracker.state === 'ready') return await ask({ timeoutMs: patienceMs });
+    } catch (cause) {
+      if (!isUnreachable(cause)) throw cause;
+    }
+    this.#note('own-list', `the tracker does not answer; ${what}`);
+    return known;
   }
 
   async #join(group: string, key: string | undefined): Promise<void> {
     const { messenger, order: wanted } = this.#options;
-    const { order, topic, group: name } = await messenger.join(group, { order: wanted, key });
+    const { topic, group: name, ...state } = await messenger.join(group, { order: wanted, key });
+    const order = state.isis === true ? 'isis' : state.order;
     const other = wanted === undefined || order === wanted ? '' : `, not ${wanted}: the group has its order already`;
     this.#note('you-joined', `you are in; order ${order}${other}${topic === '' ? '' : `; the topic: ${topic}`}`, name);
   }
@@ -295,6 +375,10 @@ export class Conversation {
   #show(output: Output): void {
     this.#options.screen.show(output);
   }
+}
+
+function isUnreachable(cause: unknown): boolean {
+  return cause instanceof GrpError && cause.kind === 'unreachable';
 }
 
 /** @throws GrpError CLI_USAGE */
@@ -383,13 +467,15 @@ export const commandTable = {
   peers: { short: 'p', takes: '[GROUP]', does: 'how you reach the others: directly or through the tracker' },
   order: { short: 'o', takes: '[GROUP]', does: 'the order of messages: numbers, and what waits' },
   statistics: { short: 's', takes: '', does: 'what was sent, received, how fast' },
-  topic: { short: 't', takes: '[TEXT…]', does: 'read or set the topic' },
+  topic: { short: 't', takes: '[TEXT…]', does: 'read or set the topic; - removes it' },
   away: { short: 'a', takes: '[TEXT…]', does: 'be away, or back' },
   ignore: { short: 'i', takes: '[NICK]', does: 'do not show somebody, or show again' },
   log: { short: 'l', takes: '[COUNT]', does: 'the last messages again' },
   invite: { short: 'n', takes: 'NICK', does: 'invite somebody' },
+  uninvite: { short: 'un', takes: 'NICK', does: 'take back an invitation' },
   kick: { short: 'k', takes: 'NICK [REASON…]', does: 'put somebody out' },
   ban: { short: 'b', takes: 'NICK [REASON…]', does: 'put somebody out for good' },
+  unban: { short: 'ub', takes: '[NICK]', does: 'lift a ban, or list the bans' },
   role: { short: 'r', takes: 'NICK owner|moderator|voice|member', does: 'give somebody a role' },
 } as const;
 

@@ -1,11 +1,15 @@
 import { createInterface, cursorTo, clearScreenDown, moveCursor, type Interface } from 'node:readline';
 import { writeFile } from 'node:fs/promises';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { sanitizeText, formatAddress, parseAddress } from '@grp/core';
+import { causeText, GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import {
   type ChatMessage,
+  type JoinOptions,
+  type MessengerEvent,
   type PeerInfo,
   type OpenMessengerOptions,
   messengerConfig,
@@ -15,6 +19,7 @@ import {
 } from '@grp/messenger';
 import { readKeyFile } from '@grp/node';
 import type { Terminal } from '@grp/node/api';
+import { storedSeed } from '@grp/tracker/node';
 import { type TableOptions, jsonText } from '../frame/output.ts';
 import {
   type Output,
@@ -53,7 +58,7 @@ const texts: {
       ? 'There are no groups yet: make one with !j NAME.'
       : table(groups, [
           { title: 'GROUP', text: ({ group, isJoined }) => (isJoined ? `${group} *` : group) },
-          { title: 'ORDER', text: ({ order }) => order },
+          { title: 'ORDER', text: ({ order, isis }) => (isis === true ? 'isis' : order) },
           {
             title: 'POLICY',
             text: ({ access, moderated, secret }) =>
@@ -117,13 +122,15 @@ function messageText({ group, from, text, isReplay, isOwn }: ChatMessage, { colo
   return `[${safe(group)}] ${nick}: ${safe(text)}${isReplay ? ` ${colours.dim('(replay)')}` : ''}`;
 }
 
-function orderText({ group, ordering, nicks }: Extract<Output, { type: 'order' }>): string {
+function orderText({ group, ordering, nicks, isis }: Extract<Output, { type: 'order' }>): string {
   const { order, status, position, sent, delivered, outbox, holdBack, numbers, gaps, waitingFor } = ordering;
   const lines = [
     `[${safe(group)}] ${order === 'total' ? 'total order: everybody reads the same messages in the same order' : 'FIFO: the messages of each sender in its order'}`,
     `${status}; ${position} delivered in the group, ${delivered} here, ${sent} sent here`,
     `waiting to be sent ${outbox.messages}; held back ${holdBack.messages} (${holdBack.undeliverableRounds} undeliverable rounds, at most ${holdBack.roundsMax} at any time)`,
-    ...(order === 'total' ? [`last number proposed here ${numbers.proposed}, agreed ${numbers.agreed}`] : []),
+    ...(order === 'total'
+      ? [`${isis === true ? 'ISIS: ' : ''}last number proposed here ${numbers.proposed}, agreed ${numbers.agreed}`]
+      : []),
     `gaps: ${gaps.open} open, ${gaps.filled} filled, ${gaps.unfilled} unfilled`,
   ];
   if (waitingFor.length > 0) lines.push(`waiting for ${waitingFor.map((id) => safe(nicks[id] ?? id)).join(', ')}`);
@@ -267,6 +274,27 @@ export async function messengerInput(
 }
 
 /**
+ * The key of a nick, which is the same at each start. A second window with this nick is refused while the first is open.
+ * If the default folder cannot be used, as in some containers, the key is new, and `warn` says so.
+ * @throws GrpError TRACKER_NICK_INVALID, TRACKER_SEED_FILE
+ */
+export async function identityOf(
+  nick: string,
+  dataDir: string | undefined,
+  warn: (text: string) => void,
+): Promise<Pick<OpenMessengerOptions, 'seed' | 'yields'>> {
+  if (dataDir !== undefined) return { seed: await storedSeed(dataDir, nick), yields: true };
+  try {
+    const state = process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state');
+    return { seed: await storedSeed(join(state, 'grp', 'messenger'), nick), yields: true };
+  } catch (cause) {
+    if (cause instanceof GrpError && cause.code === 'TRACKER_NICK_INVALID') throw cause;
+    warn(`* ${safe(causeText(cause))}. Your roles end with this run; to keep them, give --data-dir.`);
+    return {};
+  }
+}
+
+/**
  * At the end of the input, the client waits for texts that are not delivered yet, as long as one of them is delivered
  * within this time.
  */
@@ -279,7 +307,8 @@ const linesWaitingMax = 1_000;
 interface RunOptions {
   readonly messenger: Messenger;
   readonly groups: readonly string[];
-  readonly order: 'fifo' | 'total' | undefined;
+  readonly early?: readonly MessengerEvent[];
+  readonly order: JoinOptions['order'];
   readonly key: string | undefined;
   readonly signal: AbortSignal;
 }
