@@ -15,6 +15,8 @@ import {
   checkValue,
   guardedLogger,
   is,
+  keyBytes,
+  keyCheck,
   openChecks,
   opening,
   secret,
@@ -74,7 +76,7 @@ const checks: OptionChecks<OpenTypedMessengerOptions> = {
   seed: secret(is.bytes),
   dataDir: is.name,
   tls: secret(is.anything), // `tlsStreams` checks it
-  keys: secret(is.listOf(is.either(is.bytes, is.string))),
+  keys: secret(is.listOf(keyCheck)),
 };
 
 const trackerPort = 7_949;
@@ -112,7 +114,7 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
   const { tracker: wanted, bind, advertise, seed: ownSeed, dataDir, tls, keys: givenKeys, ...given } = options;
   const { clock = systemClock(), random = systemRandom() } = given;
   const logger = guardedLogger(given.logger);
-  const keys = givenKeys?.map((key) => Buffer.from(key as string, 'base64'));
+  const keys = givenKeys?.map(keyBytes);
   const keyring = keys && new Keyring({ aead: nodeAead(), random: random.fork('nonces'), keys });
   if (ownSeed !== undefined)
     checkValue(

@@ -1,7 +1,6 @@
 import { isIP } from 'node:net';
 import {
   causeText,
-  GrpError,
   jsonCodec,
   parseAddress,
   systemClock,
@@ -23,17 +22,14 @@ import {
   Ending,
   guardedLogger,
   is,
-  openChecks,
   opening,
   reporterOf,
-  required,
-  secret,
   waitChecks,
   within,
-  type OptionChecks,
 } from '@grp/core/edge';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
-import { networkConfig, resolveAddress } from '@grp/transport-udp';
+import { resolveAddress } from '@grp/transport-udp';
+import { checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
 import type { Delivery, Order, Ordering, OrderingEvents, OrderingMemberInput, Typed } from '../api.ts';
 import {
   isMember,
@@ -50,12 +46,7 @@ export type OpenedOrderingMember = string | OrderingMemberInput;
 
 /** The options of `openOrdering`. Only `bind` is required. */
 export interface OpenOrderingOptions
-  extends
-    Omit<OpenLinksOptions, 'config' | 'streams' | 'keys' | keyof OpenOptions>,
-    OpenOptions,
-    Pick<OrderingOptions, 'sequencer' | 'config'> {
-  /** Keys that encrypt all messages, as base64 or bytes. The first one encrypts, and all decrypt. */
-  readonly keys?: readonly (string | Uint8Array)[] | undefined;
+  extends Omit<OpenLinksOptions, 'config' | 'streams'>, Pick<OrderingOptions, 'sequencer' | 'config'> {
   /** Default `total`. All members need the same. */
   readonly order?: Order | undefined;
   /** The members of view 1, including this one. Without them, messages wait for `setView`. */
@@ -100,15 +91,8 @@ const membersCheck = is.listOf(
 );
 
 const checks = {
-  ...openChecks,
-  ...Object.fromEntries(Object.keys(networkConfig.table).map((name) => [name, is.anything])),
-  bind: required(is.string),
-  advertise: is.string,
-  allow: is.listOf(is.string),
-  meter: is.objectWith('report'),
-  clock: orderingChecks.clock,
-  keys: secret(is.listOf(is.either(is.bytes, is.string))),
-  oldHandshake: is.oneOf('accept', 'refuse'),
+  keys: keysCheck,
+  oldHandshake: is.anything, // `openLinks` checks it
   streams: is.boolean,
   order: { ...orderingChecks.order, isRequired: false },
   sequencer: orderingChecks.sequencer,
@@ -116,7 +100,7 @@ const checks = {
   members: membersCheck,
   id: is.name,
   codec: is.objectWith('encode', 'decode'),
-} as unknown as OptionChecks<OpenOrderingOptions>;
+};
 
 /**
  * Opens a UDP socket and creates a member of an ordered group on it.
@@ -129,36 +113,16 @@ const checks = {
  * await group.close();
  */
 export async function openOrdering<Message = unknown>(options: OpenOrderingOptions): Promise<OpenedOrdering<Message>> {
-  const { signal, ...given } = checked(options);
+  const { signal, ...given } = checkOpenOptions('openOrdering', options, checks);
   return opening(signal, () => open<Message>(given));
 }
 
-/** Unknown names are refused with the same code as unknown settings, because the settings of the network are options. */
-function checked(options: OpenOrderingOptions): OpenOrderingOptions {
-  try {
-    return checkOptions('openOrdering', options, checks, { unknown: 'refuse' });
-  } catch (cause) {
-    if (!(cause instanceof GrpError) || cause.code !== 'OPTION_UNKNOWN') throw cause;
-    throw new GrpError({ ...cause.toJSON(), code: 'CONFIG_INVALID', kind: 'usage' });
-  }
-}
-
 async function open<Message>(options: OpenOrderingOptions): Promise<OpenedOrdering<Message>> {
-  const {
-    order = 'total',
-    sequencer,
-    config,
-    id,
-    codec = jsonCodec,
-    onError,
-    keys,
-    members: wanted,
-    ...given
-  } = options;
+  const { order = 'total', sequencer, config, id, codec = jsonCodec, onError, members: wanted, ...given } = options;
   const { clock = systemClock() } = given;
   const logger = guardedLogger(given.logger);
   const members = wanted?.map((member) => (typeof member === 'string' ? member : { ...member }));
-  const links = await openLinks({ ...given, logger, keys: keys?.map((key) => Buffer.from(key as string, 'base64')) });
+  const links = await openLinks({ ...given, logger, onError });
   let group: Ordering | undefined;
   const release = async (): Promise<void> => {
     group?.close();

@@ -3,7 +3,6 @@ import { isIP } from 'node:net';
 import {
   causeText,
   Events,
-  GrpError,
   jsonCodec,
   parseAddress,
   type Address,
@@ -26,13 +25,12 @@ import {
   openChecks,
   opening,
   reporterOf,
-  required,
   secret,
   type OptionChecks,
 } from '@grp/core/edge';
 import { nodeDisk } from '@grp/storage/node';
-import { dialStreams, networkConfig, openNetwork, resolveAddress, type NetworkOptions } from '@grp/transport-udp';
-import { commonChecks } from '../checks.ts';
+import { dialStreams, openNetwork, resolveAddress, type NetworkOptions } from '@grp/transport-udp';
+import { checkOpenOptions } from '@grp/transport-udp/internal';
 import { clientChecks, createTrackerClient, type RequestOptions, type TrackerClient } from '../client/client.ts';
 import { eventNames, type TrackerEvent } from '../client/groups.ts';
 import type { TrackerClientOptions } from '../client/machine.ts';
@@ -71,18 +69,7 @@ export interface OpenedTracker extends Omit<Tracker, 'start' | 'stop'>, AsyncDis
   close(): Promise<void>;
 }
 
-const serverChecks = {
-  ...openChecks,
-  ...trackerChecks,
-  ...Object.fromEntries(Object.keys(networkConfig.table).map((name) => [name, is.anything])),
-  bind: required(is.string),
-  advertise: is.string,
-  allow: is.listOf(is.string),
-  meter: is.objectWith('report'),
-  clock: commonChecks.clock,
-  dataDir: is.name,
-  tls: tlsServerCheck,
-} as OptionChecks<OpenTrackerOptions>;
+const serverChecks = { ...trackerChecks, dataDir: is.name, tls: tlsServerCheck };
 
 /**
  * Opens a port and starts a tracker on it.
@@ -92,18 +79,8 @@ const serverChecks = {
  * await tracker.close();
  */
 export async function openTracker(options: OpenTrackerOptions): Promise<OpenedTracker> {
-  const { signal, ...given } = checked(options);
+  const { signal, ...given } = checkOpenOptions('openTracker', options, serverChecks);
   return opening(signal, () => serve(given));
-}
-
-/** Unknown names are refused with the same code as unknown settings, because the settings of the network are options. */
-function checked(options: OpenTrackerOptions): OpenTrackerOptions {
-  try {
-    return checkOptions('openTracker', options, serverChecks, { unknown: 'refuse' });
-  } catch (cause) {
-    if (!(cause instanceof GrpError) || cause.code !== 'OPTION_UNKNOWN') throw cause;
-    throw new GrpError({ ...cause.toJSON(), code: 'CONFIG_INVALID', kind: 'usage' });
-  }
 }
 
 async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
@@ -116,7 +93,7 @@ async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
     maxStreams: Math.min(65_536, 2 * connectionsMax),
     maxStreamsPerPeer: Math.min(65_536, 2 * connectionsPerHostMax),
   };
-  const network = await openNetwork({ ...given, ...limits, logger });
+  const network = await openNetwork({ ...given, ...limits, logger, onError });
   const disk = dataDir === undefined ? undefined : nodeDisk(dataDir);
   const releases: (() => unknown)[] = [() => network.close(), () => disk?.close()];
   const ending = new Ending();
