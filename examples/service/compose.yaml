@@ -5,7 +5,8 @@ x-service: &service
   stop_grace_period: 40s
   environment:
     PEERS: grp:7946
-    CLUSTER_KEY: ${CLUSTER_KEY:?32 random bytes in base64}
+    # Without it, server.js does not start. `docker compose down` and `logs` do not need it.
+    CLUSTER_KEY: ${CLUSTER_KEY:-}
   networks:
     default:
       aliases: [grp] # this name has the addresses of all three

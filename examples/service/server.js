@@ -7,6 +7,10 @@ import { openJobs } from '@grp/jobs';
 import { openKv } from '@grp/node';
 
 const { PORT = '8080', BIND = '127.0.0.1:7946', DATA_DIR = 'data', PEERS, CLUSTER_KEY } = process.env;
+if (PEERS && !CLUSTER_KEY) {
+  console.error('Set CLUSTER_KEY to 32 random bytes in base64, the same for all processes: openssl rand -base64 32');
+  process.exit(2);
+}
 const noteBytesMax = 10_000;
 let kv;
 let jobs;

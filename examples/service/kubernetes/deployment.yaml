@@ -11,19 +11,31 @@ spec:
     metadata: { labels: { app: notes } }
     spec:
       terminationGracePeriodSeconds: 40
-      securityContext: { runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000, runAsNonRoot: true }
+      securityContext:
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        runAsNonRoot: true
+        seccompProfile: { type: RuntimeDefault }
       # One host that fails must not take a majority along.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
           labelSelector: { matchLabels: { app: notes } }
+          # Count only the pods of one image, so that a new pod can start beside the old one that it replaces.
+          matchLabelKeys: [pod-template-hash]
+          # Do not count hosts that take no pods, such as a control plane.
+          nodeTaintsPolicy: Honor
+          # With fewer than three hosts, a pod waits instead of joining another one.
+          minDomains: 3
       containers:
         - name: notes
           image: registry.example/notes:1
           env:
             - { name: PEERS, value: 'grp:7946' }
             - { name: CLUSTER_KEY, valueFrom: { secretKeyRef: { name: notes, key: cluster-key } } }
+          resources: { requests: { memory: 256Mi } }
           readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 2, timeoutSeconds: 3 }
           livenessProbe: { httpGet: { path: /livez, port: 8080 }, periodSeconds: 10, failureThreshold: 9 }
           # Requests still arrive for a moment after a pod has been deleted.

@@ -12,19 +12,24 @@ spec:
     metadata: { labels: { app: notes } }
     spec:
       terminationGracePeriodSeconds: 40
-      securityContext: { runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000, runAsNonRoot: true }
+      securityContext:
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        runAsNonRoot: true
+        seccompProfile: { type: RuntimeDefault }
       # One host that fails must not take a majority along.
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: DoNotSchedule
-          labelSelector: { matchLabels: { app: notes } }
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - { topologyKey: kubernetes.io/hostname, labelSelector: { matchLabels: { app: notes } } }
       containers:
         - name: notes
           image: registry.example/notes:1
           env:
             - { name: PEERS, value: 'grp:7946' }
             - { name: CLUSTER_KEY, valueFrom: { secretKeyRef: { name: notes, key: cluster-key } } }
+          resources: { requests: { memory: 256Mi } }
           readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 2, timeoutSeconds: 3 }
           livenessProbe: { httpGet: { path: /livez, port: 8080 }, periodSeconds: 10, failureThreshold: 9 }
           # Requests still arrive for a moment after a pod has been deleted.

@@ -3,7 +3,8 @@
 import { spawnSync, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { copyFileSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -169,6 +170,19 @@ test('the name that the pods join is that of a service with all their addresses'
   for (const file of ['deployment.yaml', 'statefulset.yaml'])
     expect(podOf(manifestsOf(file)[0] as Manifest).env['PEERS']).toBe('grp:7946');
 });
+
+test('Compose reads its file without the key, and the service does not start without it', () => {
+  expect(read('compose.yaml').match(/\$\{[^}]*\}/g)).toEqual(['${CLUSTER_KEY:-}']);
+  const folder = mkdtempSync(join(tmpdir(), 'grp-service-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  copyFileSync(join(example, 'server.js'), join(folder, 'server.mjs'));
+  symlinkSync(join(import.meta.dirname, '../node_modules'), join(folder, 'node_modules'));
+  const sources = process.env['TEST_BUILT'] ? [] : ['--conditions=@grp/source'];
+  const env = { PEERS: '127.0.0.1:1', CLUSTER_KEY: '', PORT: '0' };
+  const options = { cwd: folder, env, encoding: 'utf8', timeout: 50_000 } as const;
+  const { status, stderr } = spawnSync(process.execPath, [...sources, 'server.mjs'], options);
+  expect([status, stderr]).toEqual([2, expect.stringContaining('Set CLUSTER_KEY')]);
+}, 60_000);
 
 describe.skipIf(!hasNamespaces)('nothing is lost and no run of the job is doubled', { timeout: 400_000 }, () => {
   const first = [1, 2, 3];

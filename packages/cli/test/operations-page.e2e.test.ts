@@ -1,12 +1,14 @@
 // The commands of docs/operations.md, on hosts of their own. `npm run soak -- hosts` does the same with everything that may happen
 // to hosts.
 import { randomBytes } from 'node:crypto';
-import { rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { spawnSync } from 'node:child_process';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { installed, type Installed } from './support/installed.ts';
 import { Machines } from './support/machines.ts';
-import { startCommand, startForms } from './support/operations-page.ts';
+import { blockOf, healthCheck, startCommand, startForms } from './support/operations-page.ts';
 import { Servers, until } from './support/servers.ts';
 
 const tools = ['ip', 'nft', 'unshare'];
@@ -18,6 +20,42 @@ test.each(startForms)('the operations page starts a node the same way everywhere
   for (const flag of flags) expect(line).toMatch(new RegExp(flag));
   expect(`${line} ${Object.keys(env).join(' ')}`).toMatch(/--data-dir|GRP_DATA_DIR/);
 });
+
+test.skipIf(spawnSync('systemd-analyze', ['--version']).error !== undefined)(
+  'systemd finds no fault in the unit',
+  () => {
+    const folder = mkdtempSync(join(tmpdir(), 'grp-unit-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const file = join(folder, 'grp.service');
+    // It checks that the programs exist.
+    writeFileSync(file, blockOf('unit').replaceAll(/^(Exec\w+=)\S+/gm, '$1/bin/sh'));
+    const { status, stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', file], { encoding: 'utf8' });
+    expect([status, stderr.split('\n').filter((line) => line.includes('grp.service'))]).toEqual([0, []]);
+  },
+);
+
+test.skipIf(!hasHosts)(
+  "the image's health check follows a node that has a token",
+  async () => {
+    const servers = new Servers(new Machines('grp-health', 1));
+    onTestFinished(async () => {
+      await servers.close();
+      rmSync(servers.machines.folder, { recursive: true, force: true });
+    });
+    await servers.machines.layOut();
+    servers.machines.writeSecret('token', randomBytes(16).toString('hex'));
+    const isHealthy = (): Promise<boolean> =>
+      servers.command(1, healthCheck()).then(
+        () => true,
+        () => false,
+      );
+    expect(await isHealthy()).toBe(false);
+    servers.start(1, { line: 'grp node start --role gms --token-file /etc/grp/token', env: {} });
+    await until('the container is healthy', 60_000, isHealthy);
+    await expect(servers.command(1, 'grp node status')).rejects.toThrow(/token/);
+  },
+  90_000,
+);
 
 describe.skipIf(!hasHosts)('three hosts (needs root, ip, nft and unshare)', () => {
   const servers = new Servers(new Machines('grp-page', 3));

@@ -87,6 +87,13 @@ function pod(): PageCommand {
   return { line: [entryPoint(), ...words].join(' '), env: imageVariables() };
 }
 
+/** The image's health check, as a line of the shell. */
+export function healthCheck(): string {
+  const line = commandsOf('image').find((one) => one.startsWith('HEALTHCHECK '));
+  const words = JSON.parse(line?.slice(line.indexOf('[')) ?? '[]') as string[];
+  return words.map((word) => `"${word}"`).join(' ');
+}
+
 function entryPoint(): string {
   const line = blockOf('image')
     .split('\n')
