@@ -21,7 +21,13 @@ import { parseKey } from './secrets.ts';
 /** The settings of the host itself. In a config file, they are the section `host`. */
 export const hostSettings = {
   name: 'host',
-  settings: { config: hostConfig, network: networkConfig, faults: faultConfig },
+  settings: {
+    config: hostConfig,
+    network: networkConfig,
+    raft: async () => (await import('@grp/raft')).raftConfig,
+    raftLog: async () => (await import('@grp/storage')).logConfig,
+    faults: faultConfig,
+  },
 } as const satisfies DeclaredOptions;
 
 /** `null` reaches the function that reads the file, which refuses it: a missing secret must not count as none. */
@@ -69,6 +75,8 @@ export const commonChecks: OptionChecks<CommonOptions> = {
   record: is.string,
   config: isSettings,
   network: isSettings,
+  raft: isSettings,
+  raftLog: isSettings,
   faults: isSettings,
 };
 

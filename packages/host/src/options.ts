@@ -1,6 +1,8 @@
 import type { Clock, ConfigOf, HostPort, Keyring, Logger, NodeId, OpenOptions, Random } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
 import type { Report } from '@grp/core/edge';
+import type { RaftConfig } from '@grp/raft';
+import type { LogConfig } from '@grp/storage';
 import type { FaultSettings, HandshakeMeter, Network, NetworkSettings } from '@grp/transport-udp';
 import type { HostConfig, hostConfig } from './config.ts';
 import type { DataDir } from './data-dir.ts';
@@ -115,6 +117,10 @@ export interface CommonOptions extends OpenOptions {
   readonly config?: Partial<HostConfig> | undefined;
   /** Settings of all ports between nodes: `networkConfig`. They replace those that a role has chosen for its port. */
   readonly network?: Partial<NetworkSettings> | undefined;
+  /** Settings of all raft servers of this node that differ from the preset: `raftConfig`. */
+  readonly raft?: Partial<RaftConfig> | undefined;
+  /** Settings of their logs: `logConfig`. Give all servers the same `entryBytesMax`. */
+  readonly raftLog?: Partial<LogConfig> | undefined;
   /** Further network faults for tests: `faultConfig`. */
   readonly faults?: Partial<FaultSettings> | undefined;
 }

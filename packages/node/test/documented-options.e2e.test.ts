@@ -99,6 +99,8 @@ test('the options of the host and the short names of the roles take effect', asy
 /** Settings within their ranges that break a rule of their table. Only the code that uses the table knows its rules. */
 const brokenRules: Readonly<Record<string, Options>> = {
   'host.config': { joinRetryMinMs: 60_000 },
+  'host.raft': { heartbeatMs: 60_000 },
+  'host.raftLog': { segmentBytes: 8_192 },
   'swim.config': { probeTimeoutMaxMs: 30_000 },
   'gms.member': { slowHintMs: 60_000 },
   'gms.heartbeat': { hintMs: 60_000 },

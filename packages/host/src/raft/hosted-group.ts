@@ -484,7 +484,8 @@ export class HostedGroup {
     this.#identity = identity;
     const disk = timedDisk(nodeDisk(folder), clock, this.syncs);
     const cache = defined({ cacheBytesMax });
-    const log = await openLog({ disk, clock, logger, exclusive: false, config: cache }); // the data folder is locked already
+    const config = { ...cache, ...defined(options.given.raftLog ?? {}) };
+    const log = await openLog({ disk, clock, logger, exclusive: false, config }); // the data folder is locked already
     const raft = createRaft(
       { log, network: this.#network, clock, random: random.fork(`raft-${this.name}`), logger, defer: setImmediate },
       {
@@ -495,7 +496,7 @@ export class HostedGroup {
         onError: this.#parts.report,
         address,
         priority: options.given.priority ?? 0,
-        config: { ...cache, applyBytesMax },
+        config: { ...cache, applyBytesMax, ...defined(options.given.raft ?? {}) },
         clients: this.#parts.servesClients === true,
         ...(options.given.preset === 'wan' ? { preset: 'wan' } : {}),
         ...(identity.bootstrap && { bootstrap: identity.bootstrap }),
