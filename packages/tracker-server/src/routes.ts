@@ -182,7 +182,7 @@ export const trackerApi = {
     text: (answer) => `${answer.nick} has the new role.`,
   }),
   drop: post('/v1/tracker/drop', {
-    summary: 'Delete a group',
+    summary: 'Delete a group of a tracker',
     description: 'Removes its members, and forgets its policy, roles and bans. Whoever joins next creates it again.',
     examples: {
       'Delete the group tea': 'grp tracker drop tea',
