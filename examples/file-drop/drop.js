@@ -64,6 +64,6 @@ for (const signal of ['SIGINT', 'SIGTERM']) {
     http.close();
     http.closeAllConnections();
     await files.close();
-    await node.stop();
+    await node.close();
   });
 }

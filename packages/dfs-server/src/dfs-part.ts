@@ -113,7 +113,7 @@ export class DfsPart {
 
   /** @param newDiskFile exists while the store's disk is new: see `markNewDisk` */
   constructor(context: DfsContext, swim: Swim, store: BlobStore, newDiskFile: string) {
-    const { name, clock, random, logger, options, own, recorder } = context;
+    const { name, clock, random, logger, options, own, recorder, report: onError } = context;
     this.#context = context;
     const streams = encrypted(context, context.network.streams);
     this.#streams = streams;
@@ -136,6 +136,7 @@ export class DfsPart {
       clock,
       random: random.fork('dfs'),
       onFatal: context.fail,
+      onError,
       defer: (callback) => void setImmediate(callback),
     });
     this.group.on(() => this.service.leadershipChanged());
@@ -149,6 +150,7 @@ export class DfsPart {
       answer: (request) => (request.kind === 'check-copies' ? this.#checkCopies() : this.service.answer(request)),
       onDamaged: (blob) => this.registration.damaged(blob),
       logger,
+      onError,
     });
     this.client = this.#openClient();
     this.objects = { client: this.#openClient({ anyNames: true }), group: this.group };
@@ -156,7 +158,7 @@ export class DfsPart {
     this.s3 =
       own.s3 === undefined
         ? undefined
-        : new S3Server({ store: objects, clock, logger, domains, tls: options.tls, config: own.s3Server });
+        : new S3Server({ store: objects, clock, logger, onError, domains, tls: options.tls, config: own.s3Server });
     // The S3 server at once knows the changes that are made here.
     this.access = this.s3?.access ?? new Access(objects, clock);
     this.local = { client: this.#openLocalClient(), group: this.group };
@@ -168,6 +170,7 @@ export class DfsPart {
       store,
       clock,
       logger,
+      onError,
       incarnation: () => this.registration.incarnation,
       ask: (request) => this.client.request(request, this.#stopping.signal),
     });

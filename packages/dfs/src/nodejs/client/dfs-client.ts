@@ -3,7 +3,6 @@ import type { Readable } from 'node:stream';
 import {
   Events,
   GrpError,
-  Keyring,
   parseAddress,
   sleep,
   systemClock,
@@ -31,7 +30,8 @@ import {
   within,
   type Report,
 } from '@grp/core/edge';
-import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
+import { dialStreams, sealStreams } from '@grp/transport-udp';
+import { keyringOf } from '@grp/transport-udp/internal';
 import { finalFailure } from '../../client/failure.ts';
 import { clientConfig, serviceConfig } from '../../config.ts';
 import { dfsError } from '../../errors.ts';
@@ -124,8 +124,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const { near, store, clock = systemClock(), random = systemRandom() } = options;
     const config = clientConfig.resolve(options.config);
     const transfer = transferConfig.resolve(options.transfer);
-    const keys = options.keys?.map((key) => new Uint8Array(typeof key === 'string' ? Buffer.from(key, 'base64') : key));
-    const keyring = keys && new Keyring({ aead: nodeAead(), random: systemRandom(), keys });
+    const keyring = keyringOf(options.keys);
     const logger = guardedLogger(options.logger);
     const report = reporterOf({ onError: options.onError, logger });
     const plain = options.streams ?? (this.#dialed = dialStreams({ logger }));

@@ -1,16 +1,8 @@
 // What a program gives to a client and gets from it, and the checks of what it gives.
 import type { Readable } from 'node:stream';
 import { GrpError, type Clock, type OpenOptions, type Random, type Streams, type WaitOptions } from '@grp/core';
-import {
-  checkOptions,
-  is,
-  openChecks,
-  required,
-  secret,
-  waitChecks,
-  type Check,
-  type OptionChecks,
-} from '@grp/core/edge';
+import { checkOptions, is, openChecks, required, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
+import { keysCheck } from '@grp/transport-udp/internal';
 import type { PutOptions } from '../../client/put-machine.ts';
 import { attributesMax, authorMax, listLimitMax, replicasMax, requestIdMax } from '../../codec.ts';
 import type { ClientConfig } from '../../config.ts';
@@ -161,12 +153,10 @@ export type DfsClientEvent = {
   readonly servers: readonly FileServer[];
 };
 
-const isBase64 = is.such('a key in base64', (value) => typeof value === 'string' && /^[\w+/-]+={0,2}\s*$/.test(value));
-
 export const clientChecks: OptionChecks<DfsClientOptions> = {
   ...openChecks,
   servers: required(is.listOf(is.string)),
-  keys: secret(is.listOf(is.either(isBase64, is.bytes), { min: 1 })),
+  keys: keysCheck,
   streams: isStreams,
   local: is.function,
   near: is.string,
