@@ -65,9 +65,14 @@ grp tracker groups --node n1
 grp tracker members tea --node n1 # again
 grp tracker policy tea --moderated --node n1
 grp tracker invite tea bob --node n1
+grp tracker uninvite tea bob --node n1
+grp tracker role tea eve owner --node n1
 grp tracker kick tea eve --node n1
 grp tracker ban tea eve --node n1
+grp tracker unban tea eve --node n1
+grp tracker motd welcome --node n1
 grp tracker metrics --node n1
+grp tracker drop tea --node n1
 
 for name in ann bob; do echo 'long password' | grp chat register $name --password-stdin || exit; done
 echo 'long password' | grp chat login ann --password-stdin
@@ -130,6 +135,7 @@ grp raft snapshot --group raft
 grp raft transfer --group raft # again
 grp raft backup raft.backup --group raft
 grp raft restore raft.backup --data-dir restored --name server1
+grp raft demote n3 --group raft # again
 grp raft remove n3 --group raft # again
 grp raft add n3 --group raft # again
 grp raft promote n3 --group raft # again

@@ -25,7 +25,7 @@ export function openTrackerRole(context: RoleContext, config: Partial<TrackerCon
     { streams, crypto, disk, clock, random: random.fork('tracker'), logger },
     { config, onError: context.options.given.onError },
   );
-  const cancel = tracker.onFault(({ error }) => context.fail(error));
+  const cancel = tracker.on('fault', ({ error }) => context.fail(error));
   let isReady = false;
   let why: string | undefined = 'it has not started yet';
   return {
@@ -41,7 +41,7 @@ export function openTrackerRole(context: RoleContext, config: Partial<TrackerCon
       isReady = false;
       why = 'it was stopped';
       cancel();
-      await tracker.stop();
+      await tracker.close();
       disk?.close();
     },
     ready: () => isReady,

@@ -579,15 +579,15 @@ const linesEach = rounds * linesPerRound;
 const lastRound = 10;
 
 /** Act six: three messengers in total order, of which one crashes. */
-async function talkAct({ nodes, tell, signal }: Stage): Promise<Act> {
+async function talkAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
   tell.chapter(
     'Three messengers send messages to each other, in the same order for all. One of them is killed while it sends.',
   );
   const home = nodes.at(-1) as ObservedNode;
   const tracker = formatAddress(new URL(home.http).hostname, home.ports['tracker'] as number);
-  const ann = talker('ann', tracker);
-  const bob = talker('bob', tracker);
-  const cid = talker('cid', tracker);
+  const ann = talker('ann', tracker, dir);
+  const bob = talker('bob', tracker, dir);
+  const cid = talker('cid', tracker, dir);
   const survivors = [ann, bob];
   const all = [ann, bob, cid];
   try {
@@ -641,8 +641,9 @@ async function talkAct({ nodes, tell, signal }: Stage): Promise<Act> {
 type Talker = ReturnType<typeof talker>;
 
 /** Starts a process with `grp messenger --json`, connected by pipes. */
-function talker(nick: string, tracker: string) {
+function talker(nick: string, tracker: string, dir: string) {
   const argv = ['messenger', '--tracker', tracker, '--nick', nick, '--group', group, '--order', 'total', '--json'];
+  argv.push('--data-dir', join(dir, 'messenger')); // not the keys in the user's home folder
   const child = spawn(process.execPath, [...cliEntry(), ...argv], { stdio: ['pipe', 'pipe', 'ignore'] });
   child.stdin.on('error', () => {}); // it was killed during a write
   const own = {

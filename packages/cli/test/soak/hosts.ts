@@ -214,7 +214,8 @@ const releasedClusterFile = JSON.stringify({
 
 /** How that release started a node: its first one founded the group, and the others had to join it. */
 function releasedCommand(host: number, roles: readonly string[]): PageCommand {
-  const place = '--bind 0.0.0.0:7946 --advertise $(getent hosts $(hostname) | cut -d " " -f 1):7946';
+  const place =
+    '--bind 0.0.0.0:7946 --advertise $(ip -4 -o addr show eth0 | grep -oE "([0-9]+[.]){3}[0-9]+" | head -n 1):7946';
   const files = '--data-dir /var/lib/grp --key-file /etc/grp/cluster.key --cluster-config /etc/grp/cluster.json';
   const seeds = host === 1 ? '' : ' --join server1:7946 --timeout 0';
   return { line: `grp node start --name $(hostname) --role swim,${roles.join()} ${place} ${files}${seeds}`, env: {} };

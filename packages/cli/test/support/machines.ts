@@ -21,7 +21,8 @@ export interface RunOptions {
 
 /**
  * Servers on one machine, as the operations page has them: `server1`, `server2`, … with a name, an address, an /etc and a
- * /var/lib of their own. Names are looked up in /etc/hosts, which all have the same. Needs root, `ip`, `nft` and `unshare`.
+ * /var/lib of their own. Names are looked up in /etc/hosts, where a server's own name is 127.0.1.1, as on Debian and
+ * Ubuntu. Needs root, `ip`, `nft` and `unshare`.
  */
 export class Machines {
   readonly numbers: readonly number[];
@@ -141,12 +142,13 @@ export class Machines {
 
   /** The files keep their place on the disk, so that servers that run see the change. */
   #tellNames(): void {
-    const lines = this.numbers.flatMap((host) => {
-      const address = this.#addresses.get(host) ?? '';
-      // The last name stands for all of them, as that of a headless service does.
-      return [`${address} ${this.nameOf(host)}`, `${address} grp`];
-    });
-    const text = ['127.0.0.1 localhost', ...lines, ''].join('\n');
-    for (const host of this.numbers) writeFileSync(join(this.#etc(host), 'hosts'), text);
+    for (const own of this.numbers) {
+      const lines = this.numbers.flatMap((host) => {
+        const address = this.#addresses.get(host) ?? '';
+        // The last name stands for all of them, as that of a headless service does.
+        return [`${host === own ? '127.0.1.1' : address} ${this.nameOf(host)}`, `${address} grp`];
+      });
+      writeFileSync(join(this.#etc(own), 'hosts'), ['127.0.0.1 localhost', ...lines, ''].join('\n'));
+    }
   }
 }

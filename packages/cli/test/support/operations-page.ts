@@ -80,7 +80,7 @@ function pod(): PageCommand {
   const documents = parseAllDocuments(blockOf('pod')).map((document) => document.toJS() as Manifest);
   const args = documents.find(({ kind }) => kind === 'StatefulSet')?.spec.template.spec.containers[0]?.args ?? [];
   // Kubernetes puts the name and the address of the pod, and its init container copies the secrets.
-  const address = '$(getent hosts $(hostname) | cut -d " " -f 1)';
+  const address = '$(ip -4 -o addr show eth0 | grep -oE "([0-9]+[.]){3}[0-9]+" | head -n 1)';
   const words = args.map((word) =>
     word.replace('$(POD)', '$(hostname)').replace('$(IP)', address).replace('/run/grp/', '/etc/grp/'),
   );

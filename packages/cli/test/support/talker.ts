@@ -29,12 +29,9 @@ export interface Talker {
   transcript(): readonly string[];
 }
 
-/** For the keys of the nicks, so that tests write nothing to the home folder. */
-const env = { ...process.env, XDG_STATE_HOME: mkdtempSync(join(tmpdir(), 'grp-keys-')) };
-
 export function startTalker(nick: string, tracker: string, ...more: readonly string[]): Talker {
   const argv = ['messenger', '--tracker', tracker, '--nick', nick, '--group', 'tea', '--json', ...more];
-  const child = spawn(process.execPath, [...grpArgs, ...argv], { stdio: ['pipe', 'pipe', 'pipe'], env });
+  const child = spawn(process.execPath, [...grpArgs, ...argv], { stdio: ['pipe', 'pipe', 'pipe'] });
   const lines: Line[] = [];
   const transcript: string[] = [];
   let rest = '';
