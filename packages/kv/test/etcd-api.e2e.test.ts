@@ -192,6 +192,8 @@ test('a large revision comes in fragments to a watch that asks for them', async 
 test('with a token, a client must log in with it as its password', async () => {
   const client = await open({}, { token: () => 'secret' });
   await expect(put(client, 'a')).rejects.toMatchObject({ details: 'etcdserver: user name is empty' });
+  const members = await ask(client, '/etcdserverpb.Cluster/MemberList', [PutRequestSchema, {}]);
+  expect(members.length, 'Patroni asks this before it logs in').toBeGreaterThan(0);
   const logIn = (password: string) =>
     ask(client, '/etcdserverpb.Auth/Authenticate', [AuthenticateRequestSchema, { name: 'root', password }]);
   await expect(logIn('wrong')).rejects.toMatchObject({ code: status.INVALID_ARGUMENT });

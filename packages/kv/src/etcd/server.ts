@@ -68,9 +68,13 @@ function needsLeader({ metadata }: { readonly metadata: ReadonlyMap<string, stri
   return metadata.get(leaderKey) === 'true';
 }
 
-/** Whether clients may call this method without the token. */
+/** The methods that need no token, as in etcd 3.5.17. Patroni lists the members before it logs in. */
+const openPaths = new Set(
+  ['Auth/Authenticate', 'Auth/AuthStatus', 'Cluster/MemberList'].map((name) => `/etcdserverpb.${name}`),
+);
+
 function isOpen(path: string): boolean {
-  return path === '/etcdserverpb.Auth/Authenticate' || path === '/etcdserverpb.Auth/AuthStatus';
+  return openPaths.has(path);
 }
 
 /** Serves the gRPC API of etcd's version 3 from the store, also as JSON over HTTP/1.1. */
