@@ -89,6 +89,8 @@ export interface KvBackend {
   members?(options?: ReadOptions): Promise<readonly KvMember[]>;
   /** Undefined: no other thread can reach the servers. */
   leaseRoute?(): Promise<LeaseRoute | undefined>;
+  /** The newest revision, if the backend has a copy of the store. */
+  readonly revision?: number;
   /** Aborts when the backend is closed. Leases are then no longer renewed. */
   readonly closed?: AbortSignal;
   close(): void | Promise<void>;

@@ -1,4 +1,4 @@
-import { defineErrors, type ErrorText } from '@grp/core';
+import { defineErrors, GrpError, type ErrorText } from '@grp/core';
 
 const texts = {
   KV_KEY_INVALID: {
@@ -151,6 +151,13 @@ export type KvErrorCode = keyof typeof texts;
 
 /** Makes an error of this package. */
 export const kvError = defineErrors<KvErrorCode>(texts);
+
+/** For a watch, a store whose revisions have gone back is like one that was compacted: changes are missing. */
+export function wentBackError(seen: number, newest: number): GrpError {
+  const { code, kind, hint } = kvError('KV_COMPACTED');
+  const message = `The store was restored or replaced: it had revision ${seen}, and now has ${newest}.`;
+  return new GrpError({ code, kind, hint, message, context: { revision: seen + 1, oldest: newest, wentBack: true } });
+}
 
 /** Whether a code is one of this package. */
 export function isKvErrorCode(code: string): code is KvErrorCode {

@@ -270,7 +270,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
       { case: 'leaseKeepAlive', value: request },
       waitOf('kv.renewLease', options),
     );
-    if (value.TTL === 0n) throw kvError('KV_LEASE_NOT_FOUND', { context: { id: request.ID.toString(16) } });
+    if (value.TTL <= 0n) throw kvError('KV_LEASE_NOT_FOUND', { context: { id: request.ID.toString(16) } });
     return Number(value.TTL);
   }
 

@@ -213,7 +213,7 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
           { case: 'leaseKeepAlive', value },
           { timeoutMs, signal: this.signal },
         );
-        if (renewed.value.TTL === 0n) this.lose();
+        if (renewed.value.TTL <= 0n) this.lose();
         if (this.isLost) return;
         this.#validUntil = this.#endOf(askedAt);
         this.#watchTime();

@@ -9,7 +9,7 @@ import {
   type Random,
 } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
-import { create, encodeShape, list, message, type Shape } from '@grp/core/wire';
+import { encodeShape, type Shape } from '@grp/core/wire';
 import type {
   AtRevision,
   Carried,
@@ -23,11 +23,13 @@ import type {
 } from '../backend.ts';
 import { isReadOnly } from '../batcher.ts';
 import type { CommandRequest } from '../codec.ts';
-import { kvError } from '../errors.ts';
+import { kvError, wentBackError } from '../errors.ts';
 import * as etcd from '../etcd/messages.ts';
 import { newLeaseId } from '../leases.ts';
 import * as kv from '../messages.ts';
-import { decodeResponse, Endpoints, headerOf, refusalOf, type EtcdCall, type EtcdClientOptions } from './endpoints.ts';
+import { Endpoints, keepAliveMethod, type EtcdCall, type EtcdClientOptions } from './endpoints.ts';
+import { decodeResponse, headerOf } from './responses.ts';
+import type { Position } from './watches.ts';
 
 type Method = readonly [name: string, request: Shape<object>, response: Shape<object>];
 
@@ -38,9 +40,8 @@ const commands: Readonly<Partial<Record<string, Method>>> = {
   compact: ['KV/Compact', kv.CompactionRequest, kv.CompactionResponse],
   leaseGrant: ['Lease/LeaseGrant', kv.LeaseGrantRequest, kv.LeaseGrantResponse],
   leaseRevoke: ['Lease/LeaseRevoke', kv.LeaseRevokeRequest, kv.LeaseRevokeResponse],
-  leaseKeepAlive: ['Lease/LeaseKeepAlive', kv.LeaseKeepAliveRequest, kv.LeaseKeepAliveResponse],
+  leaseKeepAlive: [keepAliveMethod, kv.LeaseKeepAliveRequest, kv.LeaseKeepAliveResponse],
 };
-const WatchedResponse = message({ events: list(11, kv.Event) });
 const noBytes = new Uint8Array(0);
 /** A server that has not told its status by then counts as down. */
 const statusMs: Millis = 2_000;
@@ -49,6 +50,8 @@ export class EtcdBackend implements KvBackend {
   readonly #endpoints: Endpoints;
   readonly #clock: Clock;
   readonly #random: Random;
+  /** The greatest revision in any answer. */
+  #newest = 0;
 
   constructor(options: EtcdClientOptions) {
     const { clock = systemClock(), random = systemRandom() } = options;
@@ -109,17 +112,36 @@ export class EtcdBackend implements KvBackend {
 
   async *watch(range: WatchedRange, { signal }: WatchOptions = {}): AsyncGenerator<WatchedEvents, void, void> {
     const over = signal === undefined ? this.closed : anySignal([signal, this.closed]);
-    let next = range.fromRevision === 0 ? 1 : range.fromRevision; // for etcd, 0 means now
+    const from = range.fromRevision === 0 ? 1 : range.fromRevision; // for etcd, 0 means now
+    const known = this.#newest;
+    let position: Position | undefined;
+    let cluster: bigint | undefined;
+    let hasBegun = false;
     while (!over.aborted) {
+      const startedAt = this.#clock.now();
+      const presumed = position?.presumed ?? 0;
       try {
-        for await (const told of this.#watchAtOne({ ...range, fromRevision: next }, over)) {
-          next = told.revision + 1;
-          yield told;
+        const [watches, { revision, clusterId }] = await this.#endpoints.watches(range.key, over);
+        const now = Number(revision);
+        const start = from === undefined ? now : from - 1;
+        position ??= { reported: start, seen: Math.min(start, from === undefined ? now : known), presumed };
+        cluster ??= clusterId;
+        if (now < position.seen || clusterId !== cluster) {
+          watches.endIfUnused();
+          throw wentBackError(position.seen, now);
+        }
+        position.seen = Math.min(position.reported, now);
+        let isResumed = hasBegun;
+        for await (const told of watches.watch(range, position, over)) {
+          hasBegun = true;
+          yield isResumed ? { ...told, isResumed } : told;
+          isResumed = false;
         }
       } catch (cause) {
-        if (cause instanceof GrpError && !over.aborted) throw cause;
+        if (over.aborted) return;
+        if (cause instanceof GrpError && !skipsQuietPart(position, presumed, cause)) throw cause;
       }
-      await sleep(this.#clock, failoverDefaults.backoffMaxMs, over);
+      await sleep(this.#clock, Math.max(0, startedAt + failoverDefaults.backoffMaxMs - this.#clock.now()), over);
     }
   }
 
@@ -129,37 +151,6 @@ export class EtcdBackend implements KvBackend {
 
   close(): void {
     this.#endpoints.close();
-  }
-
-  /** Follows a range until the connection ends. @throws GrpError KV_COMPACTED, KV_DENIED; the error of the connection */
-  async *#watchAtOne({ key, rangeEnd, prevKv = false, fromRevision }: WatchedRange, signal: AbortSignal) {
-    // This read finds a server that works, renews the login, and tells the newest revision of the cluster.
-    const probe = rangeCall(create(kv.RangeRequest, { key, countOnly: true }));
-    const [stream, now] = await this.#endpoints.openWatch(probe, signal);
-    const cancel = (): void => stream.cancel();
-    signal.addEventListener('abort', cancel);
-    try {
-      signal.throwIfAborted();
-      let reported = fromRevision === undefined ? Number(headerOf(now).revision) : fromRevision - 1;
-      const wanted = { key, rangeEnd, prevKv, startRevision: BigInt(reported + 1), progressNotify: true };
-      const value = create(etcd.WatchCreateRequest, wanted);
-      stream.write(encodeShape(etcd.WatchRequest, { requestUnion: { case: 'createRequest', value } }));
-      for await (const response of stream as AsyncIterable<Buffer>) {
-        const { created, canceled, compactRevision, cancelReason } = decodeResponse(etcd.WatchResponse, response);
-        if (compactRevision > 0n)
-          throw kvError('KV_COMPACTED', { context: { revision: reported + 1, oldest: Number(compactRevision) } });
-        if (canceled && cancelReason !== '' && !cancelReason.includes('auth')) throw refusalOf(cancelReason);
-        if (canceled) return;
-        const { events } = decodeResponse(WatchedResponse, response);
-        // While a watch catches up, the header has the newest revision of the store, not that of the events.
-        const reached = events.at(-1)?.kv?.modRevision ?? (created ? 0n : headerOf(response).revision);
-        reported = Math.max(reported, Number(reached));
-        yield { revision: reported, events };
-      }
-    } finally {
-      signal.removeEventListener('abort', cancel);
-      cancel();
-    }
   }
 
   /** With an id that this client has chosen, the request can be sent again. */
@@ -185,8 +176,22 @@ export class EtcdBackend implements KvBackend {
 
   async #ask<Value>(call: EtcdCall, shape: Shape<Value>, options?: ReadOptions): Promise<AtRevision<Value>> {
     const response = await this.#endpoints.ask(call, options);
-    return { revision: Number(headerOf(response).revision), value: decodeResponse(shape, response) };
+    const revision = Number(headerOf(response).revision);
+    this.#newest = Math.max(this.#newest, revision);
+    return { revision, value: decodeResponse(shape, response) };
   }
+}
+
+/**
+ * Where etcd does not tell a quiet watch how far it has come, the history after its last event may be compacted when it
+ * connects again. It goes on if an earlier connection has outlasted all those revisions without an event.
+ */
+function skipsQuietPart(position: Position | undefined, presumed: number, { code, context }: GrpError): boolean {
+  const { revision, oldest } = context;
+  if (position === undefined || code !== 'KV_COMPACTED' || typeof oldest !== 'number') return false;
+  if (oldest <= Number(revision) || oldest > presumed + 1 || context['wentBack'] === true) return false;
+  position.reported = oldest - 1;
+  return true;
 }
 
 function rangeCall(request: kv.RangeRequest): EtcdCall {

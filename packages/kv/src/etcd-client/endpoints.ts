@@ -4,9 +4,10 @@ import { checkServerIdentity } from 'node:tls';
 import {
   parseAddress,
   callServers,
+  causeText,
   failoverDefaults,
   FailoverServers,
-  GrpError,
+  type GrpError,
   sleep,
   tryParseAddress,
   type Clock,
@@ -15,21 +16,16 @@ import {
   type Random,
   type Setback,
 } from '@grp/core';
-import { anySignal } from '@grp/core/compat';
-import { create, decodeShape, encodeShape, message, nested, type Shape } from '@grp/core/wire';
-import {
-  Client,
-  connectivityState,
-  credentials,
-  Metadata,
-  status,
-  type ClientDuplexStream,
-  type ServiceError,
-} from '@grpc/grpc-js';
+import { anySignal, sharedAbortController } from '@grp/core/compat';
+import { create, encodeShape } from '@grp/core/wire';
+import { Client, connectivityState, credentials, Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import type { ReadOptions } from '../backend.ts';
-import { kvError, type KvErrorCode } from '../errors.ts';
-import { AuthenticateRequest, AuthenticateResponse } from '../etcd/messages.ts';
-import { ResponseHeader } from '../messages.ts';
+import { kvError } from '../errors.ts';
+import { AuthenticateRequest, AuthenticateResponse, MemberListResponse, StatusResponse } from '../etcd/messages.ts';
+import { RangeRequest } from '../messages.ts';
+import { Renewals } from './renewals.ts';
+import { decodeResponse, headerOf, setbackOf, tokenOutdated, type Stream } from './responses.ts';
+import { Watches } from './watches.ts';
 
 /** Certificates and the private key, in PEM. */
 export interface EtcdClientTls {
@@ -66,21 +62,26 @@ export interface EtcdCall {
   readonly needsLeader?: boolean;
 }
 
-type Stream = ClientDuplexStream<Uint8Array, Buffer>;
-
 interface Endpoint {
-  readonly client: Client;
+  readonly address: string;
+  /** Makes a client with a connection of its own. */
+  readonly connect: () => Client;
+  client: Client;
   token: Promise<string | undefined> | undefined;
-  /** The open watches, which end when the server is silent. */
-  readonly streams: Set<Stream>;
-  isProbed: boolean;
+  /** The open calls that can be made again, and so end when the server is silent. */
+  readonly repeatable: Set<{ cancel(): void }>;
+  readonly renewals: Renewals;
+  /** A stream keeps the token with which it was opened. */
+  watches: { readonly stream: Watches; readonly token: string | undefined } | undefined;
+  /** Defined while the server is asked whether it works. */
+  check: Promise<void> | undefined;
 }
 
 const timeoutMsDefault: Millis = 10_000;
 /** A read or a write takes some milliseconds, a change of leaders about a second. */
 const hedgeMs: Millis = 1_000;
 const connectMs: Millis = 2_000;
-/** A server with watches is asked this often whether it works, and gets this long to answer. */
+/** A server with watches is asked this often whether it works. If it does not answer for as long, its connection is replaced. */
 const probeMs: Millis = 2_500;
 const channelOptions = {
   'grpc.max_receive_message_length': -1,
@@ -89,63 +90,22 @@ const channelOptions = {
   'grpc.max_reconnect_backoff_ms': 1_000,
   'grpc.use_local_subchannel_pool': 1,
   'grpc.enable_retries': 0,
+  // etcd closes a connection that pings more often than every 5 s, or while it has no call.
+  'grpc.keepalive_time_ms': 10_000,
+  'grpc.keepalive_timeout_ms': 10_000,
+  'grpc.keepalive_permit_without_calls': 0,
 };
-
-/** The errors of this package that mean the same as those of etcd, by a part of etcd's text. */
-const codes: readonly (readonly [text: RegExp, code: KvErrorCode])[] = [
-  [/key is not provided/, 'KV_KEY_INVALID'],
-  [/request is too large|message larger than max/, 'KV_REQUEST_TOO_LARGE'],
-  [/too many operations/, 'KV_TXN_TOO_LONG'],
-  [/duplicate key/, 'KV_KEY_TWICE'],
-  [/value is provided/, 'KV_VALUE_GIVEN'],
-  [/lease is provided/, 'KV_LEASE_GIVEN'],
-  [/key not found/, 'KV_KEY_NOT_FOUND'],
-  [/has been compacted/, 'KV_COMPACTED'],
-  [/future revision/, 'KV_REVISION_FUTURE'],
-  [/database space exceeded/, 'KV_FULL'],
-  [/lease not found/, 'KV_LEASE_NOT_FOUND'],
-  [/lease already exists/, 'KV_LEASE_EXISTS'],
-  [/too large lease TTL/, 'KV_LEASE_TTL_INVALID'],
-  [/permission denied|authentication failed|user name is empty|invalid auth token/, 'KV_DENIED'],
-];
-const fullHint = 'Compact and defragment it, and then run: etcdctl alarm disarm';
-/** etcd says these before it proposes a request. */
-const notBegun = /^etcdserver: (?:no leader|too many requests|rpc not supported for learner)/;
-const tokenOutdated = /invalid auth token|revision of auth store is old|user name is empty/;
+/** The method for which all leases share a stream. */
+export const keepAliveMethod = 'Lease/LeaseKeepAlive';
 
 const same = <Bytes>(bytes: Bytes): Bytes => bytes;
-const Headed = message({ header: nested(1, ResponseHeader) });
-
-/** The header of a response. */
-export function headerOf(response: Uint8Array) {
-  return decodeResponse(Headed, response).header;
-}
-
-/** @throws GrpError KV_UNAVAILABLE */
-export function decodeResponse<Value>(shape: Shape<Value>, response: Uint8Array): Value {
-  const value = decodeShape(shape, response);
-  if (value === undefined) throw kvError('KV_UNAVAILABLE', { context: { problem: 'the answer is not one of etcd' } });
-  return value;
-}
-
-/** Converts the text with which etcd refuses a request. */
-export function refusalOf(details: string): GrpError {
-  const [, code = 'KV_REQUEST_INVALID'] = codes.find(([text]) => text.test(details)) ?? [];
-  const { kind, hint } = kvError(code, code === 'KV_FULL' ? { hint: fullHint } : {});
-  return new GrpError({
-    code,
-    kind,
-    hint,
-    message: `etcd refuses the request: ${details.replace('etcdserver: ', '')}.`,
-  });
-}
 
 /** The servers of one etcd cluster. */
 export class Endpoints {
   readonly #endpoints = new Map<string, Endpoint>();
   readonly #servers: FailoverServers;
   readonly #options: EtcdClientOptions & { readonly clock: Clock; readonly random: Random };
-  readonly #over = new AbortController();
+  readonly #over = sharedAbortController();
 
   /** @throws GrpError KV_OPTION_INVALID */
   constructor(options: EtcdClientOptions & { readonly clock: Clock; readonly random: Random }) {
@@ -156,8 +116,18 @@ export class Endpoints {
       throw wrong('user', 'give a user and a password, or neither');
     const addresses = [...new Set(options.endpoints.map(addressOf))];
     for (const address of addresses) {
-      const client = clientOf(address, options);
-      this.#endpoints.set(address, { client, token: undefined, streams: new Set(), isProbed: false });
+      const connect = clientsOf(address, options);
+      const endpoint: Endpoint = {
+        address,
+        connect,
+        client: connect(),
+        token: undefined,
+        repeatable: new Set(),
+        renewals: new Renewals(options.clock, (metadata) => openStream(endpoint, keepAliveMethod, metadata)),
+        watches: undefined,
+        check: undefined,
+      };
+      this.#endpoints.set(address, endpoint);
     }
     this.#servers = new FailoverServers({ servers: addresses, random });
   }
@@ -172,22 +142,52 @@ export class Endpoints {
 
   /** Returns the response of the first server that has one. @throws GrpError KV_UNAVAILABLE, and as etcd refuses it */
   ask(call: EtcdCall, options: ReadOptions = {}): Promise<Buffer> {
-    const { clock } = this.#options;
-    const attempt = (server: string, signal: AbortSignal): Promise<Buffer | Setback> => {
-      const askedAt = clock.now();
-      // A write waits at a frozen server until its time is over. The next one must go elsewhere.
-      const markIfSlow = (): void => {
-        if (clock.now() - askedAt >= hedgeMs) this.#servers.failed(server);
-      };
-      signal.addEventListener('abort', markIfSlow, { once: true });
-      return this.askOne(server, call, signal).finally(() => signal.removeEventListener('abort', markIfSlow));
-    };
-    return this.#failOver(attempt, call.isRepeatable, options);
+    return this.#failOver((server, signal) => this.askOne(server, call, signal), call.isRepeatable, options);
   }
 
   /** @throws GrpError as etcd refuses it */
   async askOne(server: string, call: EtcdCall, signal: AbortSignal): Promise<Buffer | Setback> {
     const endpoint = this.#endpoints.get(server) as Endpoint;
+    const { clock } = this.#options;
+    const cancel = clock.wakeAt(clock.now() + hedgeMs, () => {
+      // A write waits at a frozen server until its time is over. The next one must go elsewhere.
+      this.#servers.failed(server);
+      void this.#check(endpoint);
+    });
+    try {
+      return await this.#send(endpoint, call, signal);
+    } finally {
+      cancel();
+    }
+  }
+
+  /**
+   * Finds a server that has a leader, and waits as long as it takes.
+   * @param key one that the user may read
+   * @returns the stream for the watches at that server, and the header of a linearizable read
+   */
+  async watches(key: Uint8Array, signal: AbortSignal): Promise<readonly [Watches, ReturnType<typeof headerOf>]> {
+    const attempt = async (server: string, over: AbortSignal) => {
+      const response = await this.askOne(server, revisionCall(key), over);
+      return Buffer.isBuffer(response) ? ([server, response] as const) : response;
+    };
+    const [server, response] = await this.#failOver(attempt, true, { signal, timeoutMs: Infinity });
+    const endpoint = this.#endpoints.get(server) as Endpoint;
+    const token = await this.#login(endpoint);
+    signal.throwIfAborted();
+    // etcd checks the stream's token for each new watch. The watches of an older stream move to the new one.
+    if (endpoint.watches?.token !== token) endpoint.watches?.stream.end();
+    if (endpoint.watches === undefined || endpoint.watches.stream.ended.aborted)
+      endpoint.watches = { token, stream: this.#openWatches(endpoint, token) };
+    return [endpoint.watches.stream, headerOf(response)];
+  }
+
+  close(): void {
+    this.#over.abort(kvError('KV_CLOSED'));
+    for (const endpoint of this.#endpoints.values()) disconnect(endpoint);
+  }
+
+  async #send(endpoint: Endpoint, call: EtcdCall, signal: AbortSignal): Promise<Buffer | Setback> {
     for (let turn = 0; ; turn++) {
       let isSent = false;
       let token: Endpoint['token'];
@@ -197,49 +197,50 @@ export class Endpoints {
         const metadata = metadataOf(await token, call.needsLeader);
         signal.throwIfAborted();
         isSent = true;
-        return await send(endpoint.client, call, metadata, signal);
+        if (call.method === keepAliveMethod) return await endpoint.renewals.renew(call.request, metadata, signal);
+        return await send(endpoint, call, metadata, signal);
       } catch (cause) {
-        const { details = '' } = cause as Partial<ServiceError>;
+        const { details = '' } = (cause ?? {}) as Partial<ServiceError>;
         if (token === undefined || !isSent || turn > 0 || !tokenOutdated.test(details))
-          return setbackOf(server, cause, isSent);
+          return setbackOf(endpoint.address, cause, isSent);
         if (endpoint.token === token) endpoint.token = undefined;
       }
     }
   }
 
-  /**
-   * Opens a stream of watches at a server that has just answered `probe`. It fails when the server has no leader or is
-   * silent. Waits as long as it takes.
-   * @returns the stream, and the response to `probe`
-   */
-  async openWatch(probe: EtcdCall, signal: AbortSignal): Promise<readonly [Stream, Buffer]> {
-    const attempt = async (server: string, over: AbortSignal) => {
-      const response = await this.askOne(server, probe, over);
-      return Buffer.isBuffer(response) ? ([server, response] as const) : response;
+  #openWatches(endpoint: Endpoint, token: string | undefined): Watches {
+    const { clock } = this.#options;
+    const ask = async (call: EtcdCall, signal: AbortSignal): Promise<Buffer | undefined> => {
+      // A refusal only leaves the watches without news of the store's progress.
+      const response = await this.#send(endpoint, call, signal).catch(() => undefined);
+      return Buffer.isBuffer(response) ? response : undefined;
     };
-    const [server, response] = await this.#failOver(attempt, true, { signal, timeoutMs: Infinity });
-    const endpoint = this.#endpoints.get(server) as Endpoint;
-    const metadata = metadataOf(await endpoint.token?.catch(() => undefined));
-    signal.throwIfAborted();
-    const stream: Stream = endpoint.client.makeBidiStreamRequest(
-      '/etcdserverpb.Watch/Watch',
-      (bytes) => Buffer.from(bytes),
-      same,
-      metadata,
-    );
-    stream.on('error', () => {}); // its reader gets the error; after `cancel`, there is none
-    stream.on('status', () => endpoint.streams.delete(stream));
-    endpoint.streams.add(stream);
-    if (!endpoint.isProbed) void this.#probe(server, endpoint);
-    return [stream, response];
-  }
-
-  close(): void {
-    this.#over.abort(kvError('KV_CLOSED'));
-    for (const { client, streams } of this.#endpoints.values()) {
-      for (const stream of streams) stream.cancel();
-      client.close();
-    }
+    const watches = new Watches(openStream(endpoint, 'Watch/Watch', metadataOf(token)), {
+      clock,
+      async revision(key, signal) {
+        const response = await ask(revisionCall(key), signal);
+        return response && Number(headerOf(response).revision);
+      },
+      async answersProgress(signal) {
+        const local = { request: new Uint8Array(0), isRepeatable: true };
+        const told = await ask({ ...local, method: 'Maintenance/Status' }, signal);
+        if (told === undefined || !hasExactProgress(decodeResponse(StatusResponse, told).version)) return false;
+        // etcd's proxy does not know the request. It lists itself as a member without an id.
+        const list = await ask({ ...local, method: 'Cluster/MemberList' }, signal);
+        return list !== undefined && decodeResponse(MemberListResponse, list).members.some(({ ID }) => ID !== 0n);
+      },
+    });
+    // A frozen server keeps its connections open, and a watch cannot tell that from a time without changes.
+    const probe = async (): Promise<void> => {
+      for (
+        await sleep(clock, probeMs, watches.ended);
+        !watches.ended.aborted;
+        await sleep(clock, probeMs, watches.ended)
+      )
+        await this.#check(endpoint);
+    };
+    void probe();
+    return watches;
   }
 
   async #failOver<Answer>(
@@ -262,11 +263,17 @@ export class Endpoints {
   }
 
   /** Waits for a connection, so that a failure is known to come before the request was sent. @throws Error why there is none */
-  async #connect({ client }: Endpoint): Promise<void> {
+  async #connect({ client, address }: Endpoint): Promise<void> {
     if (client.getChannel().getConnectivityState(true) === connectivityState.READY) return;
     // Unlike `waitForReady`, a request fails at once, and with the reason. Any answer of a server will do.
     const { code, details } = await ping(client, connectMs);
-    if (code === status.UNAVAILABLE || code === status.DEADLINE_EXCEEDED) throw new Error(details);
+    if (code !== status.UNAVAILABLE && code !== status.DEADLINE_EXCEEDED) return;
+    const target = client.getChannel().getTarget();
+    if (target.endsWith(address)) throw new Error(details);
+    const proxy = target.replace(/^dns:\/*/, '');
+    throw new Error(
+      `the web proxy ${proxy} of https_proxy or http_proxy gives no connection; add the host to no_proxy`,
+    );
   }
 
   #login(endpoint: Endpoint): Promise<string | undefined> {
@@ -274,11 +281,11 @@ export class Endpoints {
     if (name === undefined) return Promise.resolve(undefined);
     const request = encodeShape(AuthenticateRequest, create(AuthenticateRequest, { name, password }));
     const call = { method: 'Auth/Authenticate', request, isRepeatable: true };
-    endpoint.token ??= send(endpoint.client, call, metadataOf(undefined), AbortSignal.timeout(timeoutMsDefault)).then(
+    endpoint.token ??= send(endpoint, call, metadataOf(undefined), AbortSignal.timeout(timeoutMsDefault)).then(
       (response) => decodeResponse(AuthenticateResponse, response).token,
       (cause: ServiceError) => {
         // Programs get their login before an operator turns authentication on.
-        if (cause.details.includes('authentication is not enabled')) return undefined;
+        if (causeText(cause).includes('authentication is not enabled')) return undefined;
         endpoint.token = undefined;
         throw cause;
       },
@@ -286,19 +293,48 @@ export class Endpoints {
     return endpoint.token;
   }
 
-  /** A frozen server keeps its connections open, and a watch cannot tell that from a time without changes. */
-  async #probe(server: string, endpoint: Endpoint): Promise<void> {
-    const { signal } = this.#over;
-    endpoint.isProbed = true;
-    for (;;) {
-      await sleep(this.#options.clock, probeMs, signal);
-      if (signal.aborted || endpoint.streams.size === 0) break;
-      if ((await ping(endpoint.client, probeMs)).code !== status.DEADLINE_EXCEEDED) continue;
-      this.#servers.failed(server);
-      for (const stream of endpoint.streams) stream.cancel();
-    }
-    endpoint.isProbed = false;
+  /** Replaces the connection if it is silent. The server may be frozen, or a load balancer may have lost the connection. */
+  #check(endpoint: Endpoint): Promise<void> {
+    const check = async (): Promise<void> => {
+      const { code } = await ping(endpoint.client, probeMs);
+      endpoint.check = undefined;
+      if (code !== status.DEADLINE_EXCEEDED || this.closed.aborted) return;
+      this.#servers.failed(endpoint.address);
+      disconnect(endpoint);
+      endpoint.client = endpoint.connect();
+    };
+    return this.closed.aborted ? Promise.resolve() : (endpoint.check ??= check());
   }
+}
+
+/** Writes that were sent stay open, because a frozen server may still answer them. */
+function disconnect({ client, repeatable }: Endpoint): void {
+  for (const call of repeatable) call.cancel();
+  client.close();
+}
+
+/** A read that finds out whether a server works, renews the login, and tells the newest revision of the cluster. */
+function revisionCall(key: Uint8Array): EtcdCall {
+  const request = encodeShape(RangeRequest, create(RangeRequest, { key, countOnly: true }));
+  return { method: 'KV/Range', request, isRepeatable: true };
+}
+
+/** Earlier versions may answer a request for progress before they have sent all events up to it. */
+function hasExactProgress(version: string): boolean {
+  const [major = 0, minor = 0, patch = 0] = version.split('.').map((part) => Number.parseInt(part, 10));
+  return major > 3 || minor > 5 || patch >= (minor === 5 ? 13 : minor === 4 ? 31 : Infinity);
+}
+
+function openStream({ client, repeatable }: Endpoint, method: string, metadata: Metadata): Stream {
+  const stream: Stream = client.makeBidiStreamRequest(
+    `/etcdserverpb.${method}`,
+    (bytes) => Buffer.from(bytes),
+    same,
+    metadata,
+  );
+  stream.on('status', () => repeatable.delete(stream));
+  repeatable.add(stream);
+  return stream;
 }
 
 /** A request that needs neither a login nor a leader. */
@@ -311,8 +347,12 @@ function ping(client: Client, timeoutMs: Millis): Promise<{ readonly code: statu
   });
 }
 
-/** Sends one message, and returns the response. For gRPC, a stream of one message is the same as a unary call. */
-function send(client: Client, { method, request }: EtcdCall, metadata: Metadata, signal: AbortSignal): Promise<Buffer> {
+function send(
+  { client, repeatable }: Endpoint,
+  { method, request, isRepeatable }: EtcdCall,
+  metadata: Metadata,
+  signal: AbortSignal,
+): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const cancel = (): void => sent.cancel();
     const path = `/etcdserverpb.${method}`;
@@ -324,10 +364,12 @@ function send(client: Client, { method, request }: EtcdCall, metadata: Metadata,
       metadata,
       (error, response) => {
         signal.removeEventListener('abort', cancel);
+        repeatable.delete(sent);
         if (error === null) resolve(response ?? Buffer.alloc(0));
         else reject(error);
       },
     );
+    if (isRepeatable) repeatable.add(sent);
     signal.addEventListener('abort', cancel, { once: true });
   });
 }
@@ -339,22 +381,6 @@ function metadataOf(token: string | undefined, needsLeader = true): Metadata {
   return metadata;
 }
 
-/** @throws GrpError what no other server would do better */
-function setbackOf(server: string, cause: unknown, isSent: boolean): Setback {
-  const { code, message: text = '', details = text } = (cause ?? {}) as Partial<ServiceError>;
-  const problem = `${details.replace('etcdserver: ', '')} (${server})`;
-  if (notBegun.test(details))
-    return { type: 'setback', outcome: 'unreached', problem, noQuorum: /no leader/.test(details) };
-  const isRefusal = code === status.INVALID_ARGUMENT || codes.some(([known]) => known.test(details));
-  if (isRefusal) throw refusalOf(details);
-  return {
-    type: 'setback',
-    outcome: isSent ? 'unknown' : 'unreached',
-    problem,
-    isLasting: /certificate/i.test(details),
-  };
-}
-
 /** @throws GrpError KV_OPTION_INVALID */
 function addressOf(endpoint: string): string {
   const address = endpoint.trim().replace(/^https?:\/\/|\/$/g, '');
@@ -364,11 +390,14 @@ function addressOf(endpoint: string): string {
 }
 
 /** @throws GrpError KV_OPTION_INVALID */
-function clientOf(address: string, { endpoints, tls: given }: EtcdClientOptions): Client {
+function clientsOf(address: string, { endpoints, tls: given }: EtcdClientOptions): () => Client {
   const has = (scheme: string): boolean => endpoints.some((endpoint) => endpoint.trim().startsWith(scheme));
   const tls = given ?? has('https://');
   if (has(tls === false ? 'https://' : 'http://')) throw wrong('tls', 'all endpoints must use TLS, or none');
-  if (tls === false) return new Client(`dns:${address}`, credentials.createInsecure(), channelOptions);
+  const { host } = parseAddress(address);
+  const isLoopback = /^(?:localhost|127(?:\.\d+){3}|::1)$/i.test(host);
+  const options = { ...channelOptions, 'grpc.enable_http_proxy': isLoopback ? 0 : 1 };
+  if (tls === false) return () => new Client(`dns:${address}`, credentials.createInsecure(), options);
   const { ca, cert, key } = tls === true ? {} : tls;
   if ((cert === undefined) !== (key === undefined)) throw wrong('tls', 'give cert and key, or neither');
   const pem = (name: string, content: string | Uint8Array | undefined): Buffer | null => {
@@ -376,13 +405,12 @@ function clientOf(address: string, { endpoints, tls: given }: EtcdClientOptions)
     if (bytes?.includes('-----BEGIN') === false) throw wrong('tls', `${name} must be the content of a PEM file`);
     return bytes;
   };
-  const { host } = parseAddress(address);
   const secured = credentials.createSsl(pem('ca', ca), pem('key', key), pem('cert', cert), {
     checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
   });
   // grpc-js would send an IP address as the server's name, which TLS forbids. The certificate must still have it.
   const unnamed = isIP(host) !== 0 && { 'grpc.ssl_target_name_override': 'unnamed.invalid' };
-  return new Client(`dns:${address}`, secured, { ...channelOptions, ...unnamed });
+  return () => new Client(`dns:${address}`, secured, { ...options, ...unnamed });
 }
 
 function wrong(option: string, problem: string): GrpError {

@@ -27,7 +27,7 @@ import type {
 } from '../backend.ts';
 import { Batcher, carriedOf as answerOf, hasLongAnswer, isReadOnly } from '../batcher.ts';
 import { encodeCommand, type CommandRequest } from '../codec.ts';
-import { kvError } from '../errors.ts';
+import { kvError, wentBackError } from '../errors.ts';
 import {
   DeleteRangeRequest,
   LeaseTimeToLiveRequest,
@@ -44,6 +44,7 @@ import {
   watchedEventsOf,
   jsonOf,
   type JsonObject,
+  type WatchLine,
 } from './documents.ts';
 import { jsonFrom, type KvTransport, type TransportOptions } from './transport.ts';
 
@@ -73,6 +74,9 @@ const beginMs = 5_000;
 /** A watch checks this often whether it has heard from its server, which may miss one heartbeat. */
 const lookMs = 1_000;
 const looksMax = (signOfLifeMs: Millis): number => 1 + Math.ceil((2.5 * signOfLifeMs) / lookMs);
+/** A renewal or the start of a watch is sent again after so long, because its connection may be dead. It doubles each time. */
+const silentMs = failoverDefaults.silentMs;
+const silentMsMax = 16_000;
 const learnEveryMs = 10_000;
 /** A read or a write takes some milliseconds, a change of leaders some hundred. */
 const hedgeMs = 1_000;
@@ -104,6 +108,8 @@ export class KvHttpClient implements KvBackend {
   readonly #batcher: Batcher;
   readonly #options: KvHttpOptions;
   #learntAt = -Infinity;
+  /** The greatest revision in any answer. */
+  #newest = 0;
   /** Until then, each command is sent alone. */
   #aloneUntil = -Infinity;
 
@@ -135,19 +141,23 @@ export class KvHttpClient implements KvBackend {
     const isAlone = requestId !== undefined || signal !== undefined || timeoutMs !== undefined;
     if (!isAlone && isShared(request) && this.#clock.now() >= this.#aloneUntil) {
       try {
-        return answerOf(await this.#batcher.add(encodeCommand(request), hasLongAnswer(request)));
+        return this.#noted(answerOf<Request>(await this.#batcher.add(encodeCommand(request), hasLongAnswer(request))));
       } catch (cause) {
         if (!(cause instanceof GrpError && cause.code === unknownRoute)) throw cause;
         this.#aloneUntil = this.#clock.now() + aloneMs;
       }
     }
     const [name, body] = commandDocument(request, requestId ?? this.#newId());
-    return carriedOf(request, await this.#ask(name, body, { signal, timeoutMs }));
+    const isUrgent = request.case === 'leaseKeepAlive';
+    return this.#noted(carriedOf(request, await this.#ask(name, body, { signal, timeoutMs }, isUrgent)));
   }
 
   async range(request: RangeRequest, options?: ReadOptions) {
     const document = await this.#ask('range', jsonOf(RangeRequest, request), options);
-    return { revision: revisionOf(document), value: messageOf(RangeResponse, withoutHead(document), true) };
+    return this.#noted({
+      revision: revisionOf(document),
+      value: messageOf(RangeResponse, withoutHead(document), true),
+    });
   }
 
   async timeToLive(request: LeaseTimeToLiveRequest, options?: ReadOptions) {
@@ -175,6 +185,9 @@ export class KvHttpClient implements KvBackend {
     const range = jsonOf(DeleteRangeRequest, create(DeleteRangeRequest, { key, rangeEnd, prevKv }));
     const over = this.#untilClosed(signal);
     let next = fromRevision;
+    // A revision that the store is known to have had. A watch may also begin at one that is yet to come.
+    let seen = Math.min((fromRevision ?? 1) - 1, this.#newest);
+    let hasBegun = false;
     while (!over.aborted) {
       const connection = new AbortController();
       const end = anySignal([over, connection.signal]);
@@ -185,8 +198,15 @@ export class KvHttpClient implements KvBackend {
           this.#servers.failed(server);
           connection.abort();
         };
-        for await (const told of this.#heard(lines, isSilent)) {
-          next = told.revision + 1;
+        let isFirst = true;
+        for await (const { revision, events, newest } of this.#heard(lines, isSilent, end)) {
+          if (newest !== undefined && newest < seen) await this.#checkHas(seen, end);
+          seen = Math.max(seen, isFirst ? Math.min(revision, newest ?? 0) : revision);
+          next = revision + 1;
+          const told: WatchedEvents =
+            isFirst && hasBegun ? { revision, events, isResumed: true } : { revision, events };
+          isFirst = false;
+          hasBegun = true;
           yield told;
         }
       } catch (cause) {
@@ -211,21 +231,60 @@ export class KvHttpClient implements KvBackend {
     this.#over.abort(kvError('KV_CLOSED'));
   }
 
+  #noted<Answer extends { readonly revision: number }>(answer: Answer): Answer {
+    this.#newest = Math.max(this.#newest, answer.revision);
+    return answer;
+  }
+
+  /** A server's copy may only be behind, so a majority must say it. @throws GrpError KV_COMPACTED */
+  async #checkHas(seen: number, signal: AbortSignal): Promise<void> {
+    const request = create(RangeRequest, { key: new Uint8Array(1), countOnly: true });
+    const { revision } = await this.range(request, { signal, timeoutMs: Infinity });
+    if (revision < seen) throw wentBackError(seen, revision);
+  }
+
   /** The answer of the first server that has one: a request may reach several, and takes effect once. */
-  #ask(name: string, body: object, { signal, timeoutMs = this.#timeoutMs }: ReadOptions = {}): Promise<object> {
-    return this.#call(signal, timeoutMs, async (server, over) => {
+  #ask(
+    name: string,
+    body: object,
+    { signal, timeoutMs = this.#timeoutMs }: ReadOptions = {},
+    isUrgent = false,
+  ): Promise<object> {
+    const ask = async (server: string, over: AbortSignal): Promise<object> => {
       const lines = await this.#transport.post(server, `/v1/kv/${name}`, body, { signal: over, timeoutMs });
       const answer = await jsonFrom(lines);
       void this.#learn(server);
       return answer;
-    });
+    };
+    return this.#call(signal, timeoutMs, isUrgent ? this.#impatient(ask) : ask);
   }
 
   #open(body: object, signal: AbortSignal): Promise<readonly [server: string, lines: AsyncIterable<string>]> {
-    return this.#call(signal, Infinity, async (server) => [
-      server,
-      await this.#transport.post(server, '/v1/kv/watch', body, { signal }),
-    ]);
+    const open = this.#impatient(
+      async (server, over) =>
+        [server, await this.#transport.post(server, '/v1/kv/watch', body, { signal: over })] as const,
+    );
+    return this.#call(signal, Infinity, (server) => open(server, signal));
+  }
+
+  /** Gives up an attempt that gets no answer, so that even a client with one server tries a new connection. */
+  #impatient<Answer>(ask: (server: string, signal: AbortSignal) => Promise<Answer>): typeof ask {
+    const limits = new Map<string, Millis>();
+    return async (server, signal) => {
+      const limitMs = limits.get(server) ?? silentMs;
+      const late = new AbortController();
+      const cancel = this.#clock.wakeAt(this.#clock.now() + limitMs, () => {
+        limits.set(server, Math.min(2 * limitMs, silentMsMax));
+        late.abort();
+      });
+      try {
+        return await ask(server, anySignal([signal, late.signal]));
+      } catch (cause) {
+        throw late.signal.aborted ? new Error(`no answer within ${limitMs} ms`) : cause;
+      } finally {
+        cancel();
+      }
+    };
   }
 
   #call<Answer extends object>(
@@ -287,7 +346,11 @@ export class KvHttpClient implements KvBackend {
    * Calls `isSilent` when no line comes for too long. Counts looks, so that neither a reader that takes its time nor a process
    * that was paused blames the server.
    */
-  async *#heard(lines: AsyncIterable<string>, isSilent: () => void): AsyncGenerator<WatchedEvents, void, void> {
+  async *#heard(
+    lines: AsyncIterable<string>,
+    isSilent: () => void,
+    signal: AbortSignal,
+  ): AsyncGenerator<WatchLine, void, void> {
     let looks = 0;
     let max = looksMax(signOfLifeMsBefore);
     const look = (): void => {
@@ -295,6 +358,9 @@ export class KvHttpClient implements KvBackend {
       else cancel = this.#clock.wakeAt(this.#clock.now() + lookMs, look);
     };
     let cancel = this.#clock.wakeAt(this.#clock.now() + lookMs, look);
+    // A reader that never asks again does not reach `finally`.
+    const stop = (): void => cancel();
+    signal.addEventListener('abort', stop, { once: true });
     try {
       for await (const line of lines) {
         const told = watchedEventsOf(line);
@@ -304,7 +370,8 @@ export class KvHttpClient implements KvBackend {
         looks = 0;
       }
     } finally {
-      cancel();
+      signal.removeEventListener('abort', stop);
+      stop();
     }
   }
 

@@ -77,7 +77,7 @@ export function carriedOf<Request extends CommandRequest>(request: Request, docu
 }
 
 /**
- * Changes as lines of JSON, and now and then a line that shows that the server works. Ends if `hasLeader` returns false for 3
+ * Changes as lines of JSON, and now and then lines that show that the server works and how far the store has come. Ends if `hasLeader` returns false for 3
  * seconds.
  * @throws GrpError KV_UNAVAILABLE if there is no leader at the start, and as `KvService.watch`
  */
@@ -104,6 +104,9 @@ export async function* watchLines(
     let silence = look();
     let toldAt = -Infinity;
     let ledAt = clock.now();
+    let reported: number | undefined;
+    /** The store's revision at the last look. If `next` has brought nothing since, the watch has come this far. */
+    let passed: number | undefined;
     for (;;) {
       const result = await Promise.race([next, silence]);
       if (result === undefined) {
@@ -113,12 +116,20 @@ export async function* watchLines(
         if (now - toldAt >= signOfLifeMs) {
           toldAt = now;
           yield `${JSON.stringify({ signOfLifeMs })}\n`;
+          if (passed !== undefined && passed > (reported ?? Infinity)) {
+            reported = passed;
+            yield `${JSON.stringify({ revision: passed, events: [] })}\n`;
+          }
         }
+        passed = backend.revision;
         silence = look();
         continue;
       }
       if (result.done === true) return;
-      yield `${JSON.stringify(eventsDocument(result.value))}\n`;
+      const newest = reported === undefined ? backend.revision : undefined;
+      reported = result.value.revision;
+      passed = undefined;
+      yield `${JSON.stringify({ ...eventsDocument(result.value), newest })}\n`;
       next = changes.next();
     }
   } finally {
@@ -131,11 +142,22 @@ function eventsDocument({ revision, events }: WatchedEvents): object {
   return { revision, events: events.map((event) => jsonOf(kv.Event, event)) };
 }
 
+/** A line of `watchLines` with changes, or with none. */
+export interface WatchLine extends WatchedEvents {
+  /** In the first line: the revision of the server's copy. Earlier versions do not send it. */
+  readonly newest: number | undefined;
+}
+
 /** A line of `watchLines`. A number: the server works, and says so again after this time. */
-export function watchedEventsOf(line: string): WatchedEvents | Millis {
-  const document = JSON.parse(line) as { readonly events?: readonly object[]; readonly signOfLifeMs?: Millis };
+export function watchedEventsOf(line: string): WatchLine | Millis {
+  const document = JSON.parse(line) as {
+    readonly events?: readonly object[];
+    readonly signOfLifeMs?: Millis;
+    readonly newest?: number;
+  };
   if (document.events === undefined) return document.signOfLifeMs ?? signOfLifeMsBefore;
-  return { revision: revisionOf(document), events: document.events.map((event) => messageOf(kv.Event, event, true)) };
+  const events = document.events.map((event) => messageOf(kv.Event, event, true));
+  return { revision: revisionOf(document), events, newest: document.newest };
 }
 
 /** @throws GrpError KV_REQUEST_INVALID */
