@@ -8,8 +8,8 @@ import type { Kv } from '@grp/kv';
 import { connectEtcd, type EtcdClientOptions } from '@grp/kv/etcd';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { testCertificate, testKey } from '@grp/testkit/certificate';
+import { hasEtcd, startEtcd, type EtcdCluster } from '@grp/testkit/etcd';
 import { openKv } from '../src/node.ts';
-import { hasEtcd, startEtcd, type EtcdCluster } from './support/etcd.ts';
 
 const tls = { ca: testCertificate, cert: testCertificate, key: testKey };
 const root = { tls, user: 'root', password: 'secret', timeoutMs: 30_000 };

@@ -4,8 +4,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { testCertificate, testKey } from '@grp/testkit/certificate';
-import { freePorts } from '@grp/testkit/free-ports';
+import { testCertificate, testKey } from './certificate.ts';
+import { freePorts } from './free-ports.ts';
 
 export const hasEtcd = spawnSync('etcd', ['--version']).status === 0;
 
@@ -13,11 +13,13 @@ export interface EtcdCluster {
   readonly endpoints: readonly string[];
   readonly processes: readonly ChildProcess[];
   etcdctl(...args: readonly string[]): Promise<unknown>;
+  /** Kills the servers, and starts them with empty folders, or from a file of `etcdctl snapshot save`. */
+  replace(snapshot?: string): Promise<void>;
   stop(): Promise<void>;
 }
 
 /** Starts real servers of etcd. With `isSecure`, they speak TLS and ask for a client certificate. */
-export async function startEtcd(size: number, { isSecure = false } = {}): Promise<EtcdCluster> {
+export async function startEtcd(size: number, { isSecure = false, streamsMax = 1_000 } = {}): Promise<EtcdCluster> {
   const folder = await mkdtemp(join(tmpdir(), 'grp-etcd-'));
   const cert = join(folder, 'cert.pem');
   const key = join(folder, 'key.pem');
@@ -25,23 +27,27 @@ export async function startEtcd(size: number, { isSecure = false } = {}): Promis
   const ports = await freePorts(size, 2);
   const endpoints = ports.map((port) => `${isSecure ? 'https' : 'http'}://127.0.0.1:${port}`);
   const peers = ports.map((port) => `http://127.0.0.1:${port + 1}`);
-  const processes = ports.map((_, at) => {
+  const argsOf = (flags: object): string[] => Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
+  const memberOf = (at: number) => ({
+    name: `e${at}`,
+    'data-dir': join(folder, `e${at}`),
+    'initial-advertise-peer-urls': peers[at],
+    'initial-cluster': peers.map((peer, index) => `e${index}=${peer}`).join(),
+  });
+  const start = (at: number): ChildProcess => {
     const flags = {
-      name: `e${at}`,
-      'data-dir': join(folder, `e${at}`),
+      ...memberOf(at),
       // The certificate does not name the second address.
       'listen-client-urls': [endpoints[at], ...(isSecure ? [`https://127.0.0.2:${ports[at]}`] : [])].join(),
       'advertise-client-urls': endpoints[at],
       'listen-peer-urls': peers[at],
-      'initial-advertise-peer-urls': peers[at],
-      'initial-cluster': peers.map((peer, index) => `e${index}=${peer}`).join(),
+      'max-concurrent-streams': streamsMax,
       'bcrypt-cost': 4,
       ...(isSecure && { 'cert-file': cert, 'key-file': key, 'trusted-ca-file': cert, 'client-cert-auth': true }),
     };
-    const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-    return spawn('etcd', args, { stdio: 'ignore', env: { ...process.env, ETCD_UNSUPPORTED_ARCH: process.arch } });
-  });
-  const exits = processes.map((child) => once(child, 'exit'));
+    return spawnEtcd(argsOf(flags));
+  };
+  const processes = ports.map((_, at) => start(at));
   const secured = isSecure ? ['--cacert', cert, '--cert', cert, '--key', key] : [];
   const patient = ['--dial-timeout', '30s', '--command-timeout', '30s'];
   return {
@@ -49,10 +55,30 @@ export async function startEtcd(size: number, { isSecure = false } = {}): Promis
     processes,
     etcdctl: (...args) =>
       promisify(execFile)('etcdctl', ['--endpoints', endpoints.join(), ...secured, ...patient, ...args]),
+    async replace(snapshot) {
+      await killAll(processes);
+      for (const at of ports.keys()) {
+        await rm(memberOf(at)['data-dir'], { recursive: true });
+        if (snapshot !== undefined)
+          await promisify(execFile)('etcdctl', ['snapshot', 'restore', snapshot, ...argsOf(memberOf(at))]);
+        processes[at] = start(at);
+      }
+    },
     async stop() {
-      for (const child of processes) child.kill('SIGKILL');
-      await Promise.all(exits);
+      await killAll(processes);
       await rm(folder, { recursive: true });
     },
   };
+}
+
+/** Starts the program `etcd`. */
+export function spawnEtcd(args: readonly string[]): ChildProcess {
+  return spawn('etcd', args, { stdio: 'ignore', env: { ...process.env, ETCD_UNSUPPORTED_ARCH: process.arch } });
+}
+
+/** Resolves when these processes have ended. */
+export async function killAll(processes: readonly ChildProcess[]): Promise<void> {
+  const running = processes.filter(({ exitCode, signalCode }) => exitCode === null && signalCode === null);
+  for (const child of running) child.kill('SIGKILL');
+  await Promise.all(running.map((child) => once(child, 'exit')));
 }
