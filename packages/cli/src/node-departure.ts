@@ -138,12 +138,13 @@ Nothing is deleted. To read the old data, start a node alone with the new folder
   flags: {
     'data-dir': text('data folder of the node, which must not be running', 'DIR'),
     group: text('raft group: chat, dfs-meta, kv, raft or your role (default: all)', 'NAME'),
+    'keep-files': toggle('after "raft recover" on another node: leave the stored files, which the group uses again'),
   },
   async run({ flags }) {
     const dataDir = flags['data-dir'];
     if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
     const { setAside } = await import('@grp/node');
-    const { groups, folder } = await setAside({ dataDir, group: flags.group });
+    const { groups, folder } = await setAside({ dataDir, group: flags.group, keepFiles: flags['keep-files'] });
     return this.show(
       document('grp.node.set-aside/1', { dataDir, groups, folder }),
       () => `Moved ${groups.join(', ')} to ${folder}.\nStart the node with --join: it joins as a new server.`,

@@ -97,7 +97,7 @@ WHAT MAY BE LOST: commands that other servers acknowledged and this one had not 
 2. Run this command on each remaining server, and do not confirm. Choose the server with the highest term, and among those the one with the highest entry.
 3. Run the command again on this server, and confirm.
 
-Then delete the folder DATA/raft/GROUP on the other servers, and start them: they join as new servers. Keep DATA/dfs, because its files are used again. Servers with old data can never join the new group.`,
+Then run "grp node set-aside --group GROUP --keep-files" on the other servers, and start them: they join as new servers. Servers with old data can never join the new group.`,
   examples: {
     'Shows what this server has, and asks before it changes anything':
       'grp raft recover --data-dir /var/lib/grp --group chat',
@@ -205,11 +205,38 @@ Changes after the backup are lost. People stay logged in.`,
   },
 });
 
+const RaftFork = command(GrpCommand, {
+  summary: 'Make a cluster of its own from copied data folders',
+  description: `For example, to make staging from the disks of production. Run it on each copy, with the same label. Then start the copies with this label and their own --join. They keep their data, and can never connect to the old cluster.
+Copy the disks of all voters at the same moment. If you have only one copy, use "grp raft recover" instead.`,
+  examples: {
+    'On each host of staging': 'grp raft fork --data-dir /var/lib/grp --label staging',
+    'For a script': 'grp raft fork --data-dir /var/lib/grp --label staging --json',
+  },
+  flags: {
+    'data-dir': text('copied data folder, whose node must not be running', 'DIR'),
+    label: text('label of the new cluster', 'LABEL'),
+  },
+  async run({ flags }) {
+    const { 'data-dir': dataDir, label } = flags;
+    if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
+    if (label === undefined) throw usageError('Say which label the new cluster has: --label.');
+    const { forkGroups } = await import('@grp/node');
+    const { groups, lineage } = await forkGroups({ dataDir, label });
+    return this.show(
+      document('grp.raft.fork/1', { dataDir, label, groups, lineage }),
+      () =>
+        `Forked ${groups.join(', ')}. Do the same on the other copies, and start each with --label ${shellWord(label)}.`,
+    );
+  },
+});
+
 const shownDefault = 100;
 
 export const raftCommands = {
   ...routeCommands(raftApi),
   'raft:backup': RaftBackup,
+  'raft:fork': RaftFork,
   'raft:recover': RaftRecover,
   'raft:restore': RaftRestore,
   'raft:add': command(RaftCommand, {

@@ -14,6 +14,7 @@ export { readRaftLog, type LoggedEntry, type LoggedGroup } from './raft/read-log
 export {
   beginGroup,
   checkBackup,
+  forkGroups,
   goOnFromSurvivor,
   restoreGroup,
   type ContinuedGroup,

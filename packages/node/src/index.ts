@@ -16,6 +16,7 @@ export {
   backupParts,
   checkBackup,
   checkedBackup,
+  forkGroups,
   raftFactsOf,
   readBackup,
   recoveryError,

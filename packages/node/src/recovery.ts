@@ -58,6 +58,8 @@ export async function goOnFromSurvivor(options: GoOnOptions): Promise<ContinuedG
 export async function setAside(options: {
   readonly dataDir: string;
   readonly group?: string | undefined;
+  /** Leaves the stored files in place, for a recovered group that still has their names (default false). */
+  readonly keepFiles?: boolean | undefined;
 }): Promise<{ readonly groups: readonly string[]; readonly folder: string }> {
   return moveAside(checkOptions('setAside', options, inFolder), all);
 }

@@ -1,7 +1,7 @@
 // What a raft group tells its operator: why a server is not ready, and which events are worth a line in the log.
 import { nodeOfServer, type Logger, type Millis } from '@grp/core';
 import type { RaftStatus, RoleName as RaftRole, ServerId, Term } from '@grp/raft';
-import type { PeerFacts } from '@grp/raft/protocol';
+import type { GroupAdvice, GroupConflict, PeerFacts } from '@grp/raft/protocol';
 import type { Unready } from '../ports.ts';
 
 /** The data that decide whether a server is ready. */
@@ -47,40 +47,56 @@ export function aloneReason(group: string): Unready {
   };
 }
 
-/** The reason for a server whose group was replaced by an operator: see `grp raft recover`. */
-export function supersededReason(group: string, folder: string): Unready {
-  return {
-    code: 'superseded',
-    reason: `the group ${group} goes on from another server without this one; to join it, remove ${folder} and start again without a cluster file`,
-  };
+function quoted(word: string): string {
+  return /^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }
 
 /** The command that moves a group's data out of the way. */
 function setAsideCommand(group: string, dataDir: string): string {
-  const folder = /^[\w./-]+$/.test(dataDir) ? dataDir : `'${dataDir.replaceAll("'", String.raw`'\''`)}'`;
-  return `grp node set-aside --data-dir ${folder} --group ${group}`;
+  return `grp node set-aside --data-dir ${quoted(dataDir)} --group ${group}`;
 }
 
-/** The reason for a server that has met another group of the same name, and gives way to it. */
-export function otherGroupReason(group: string, dataDir: string, other: PeerFacts): Unready {
-  return {
-    code: 'other-group',
-    reason: `${dataDir} has another group ${group} than ${other.node}; to join that group, stop this node, run this command, which deletes nothing, and start the node with --join: ${setAsideCommand(group, dataDir)}`,
-  };
+/** Where a group runs. */
+interface GroupPlace {
+  readonly group: string;
+  readonly dataDir: string;
+  readonly label: string;
+  /** The group only describes files, which are stored beside it. */
+  readonly hasFiles: boolean;
+}
+
+/** The reason for a server whose folder does not fit the other servers. It has the advice also as data. */
+export function conflictReason(
+  { cause, other, advice }: GroupConflict,
+  { group, dataDir, label, hasFiles }: GroupPlace,
+): Unready & { readonly cause: GroupConflict['cause']; readonly advice: GroupAdvice } {
+  const finding = {
+    copy: `${dataDir} is a copy of a server of the group ${group}, which goes on at ${other}`,
+    'other-label': `${dataDir} is a copy from the cluster of ${other}, which has another label`,
+    superseded: `the group ${group} goes on from another server without this one`,
+    'other-group': `${dataDir} has another group ${group} than ${other}`,
+  }[cause];
+  // A recovered group still has the names of these files.
+  const keep = cause === 'superseded' && hasFiles ? ' --keep-files' : '';
+  const todo = {
+    'set-aside': `to join that group, stop this node, run this command, which deletes nothing, and start the node with --join: ${setAsideCommand(group, dataDir)}${keep}`,
+    fork: `to make a cluster of its own, stop each node with such a copy, run this command there, and start it again: grp raft fork --data-dir ${quoted(dataDir)} --label ${quoted(label)}`,
+    wait: `wait: this group goes on if that of ${other} stays without a leader`,
+  }[advice.action];
+  return { code: cause === 'superseded' ? cause : 'other-group', reason: `${finding}; ${todo}`, cause, advice };
 }
 
 /** Returns a function to call regularly. It logs each server of another group once. */
 export function strangerWatch(group: string, dataDir: string, logger: Logger) {
   let told = new Set<string>();
-  /** `rival`: the server to whose group this one gives way. */
-  return (strangers: readonly PeerFacts[], rival: PeerFacts | undefined): void => {
-    const keyOf = ({ node, id }: PeerFacts): string => `${node} ${id} ${rival === undefined}`;
+  /** `refusal`: why this server gives way. */
+  return (strangers: readonly PeerFacts[], refusal: string | undefined): void => {
+    const keyOf = ({ node, id }: PeerFacts): string => `${node} ${id} ${refusal}`;
     for (const stranger of strangers.filter((one) => !told.has(keyOf(one)))) {
       const hint =
-        rival === undefined
-          ? `Its data folder has another group ${group} than ${dataDir}, so it is refused. To let it join, stop it, and run there: ${setAsideCommand(group, 'DIR')}`
-          : otherGroupReason(group, dataDir, rival).reason;
-      logger.log(rival === undefined ? 'warn' : 'error', 'raft.other-group', { group, node: stranger.node, hint });
+        refusal ??
+        `Its data folder has another group ${group} than ${dataDir}, so it is refused. To let it join, stop it, and run there: ${setAsideCommand(group, 'DIR')}`;
+      logger.log(refusal === undefined ? 'warn' : 'error', 'raft.other-group', { group, node: stranger.node, hint });
     }
     told = new Set(strangers.map(keyOf));
   };

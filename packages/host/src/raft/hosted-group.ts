@@ -14,6 +14,7 @@ import {
   votersMax,
   votersMin,
   type FoundingQuestion,
+  type GroupConflict,
   type Origin,
   type PeerFacts,
   type PeerQuestion,
@@ -31,12 +32,11 @@ import type { Contacts } from './contacts.ts';
 import { openFounder, type GroupFounder } from './founder.ts';
 import {
   aloneReason,
+  conflictReason,
   majorityWatch,
-  otherGroupReason,
   reasonNotReady,
   roleNews,
   strangerWatch,
-  supersededReason,
 } from './group-reports.ts';
 import {
   beginSealed,
@@ -136,7 +136,9 @@ export class HostedGroup {
   #identity: Identity | undefined;
   /** Why this server must not serve although its log is open, as of the last look. */
   #refusal: Unready | undefined;
-  #reported = { isReady: false, hasStarted: false, isRemoved: false, isSuperseded: false };
+  #reported = { isReady: false, hasStarted: false, isRemoved: false };
+  /** Set when a conflict has stopped this server for good. */
+  #isRefused = false;
   #isStopped = false;
   readonly #listeners: ((event: RaftEvent) => void)[] = [];
   leaderChanges = 0;
@@ -254,7 +256,7 @@ export class HostedGroup {
 
   /** Whether it has no log yet and belongs to no group. */
   get isEmpty(): boolean {
-    if (this.keeper.isSuperseded) return false;
+    if (this.#isRefused) return false;
     const status = this.#status();
     return status === undefined || (status.lastIndex === 0 && status.configuration.voters.length === 0);
   }
@@ -517,27 +519,30 @@ export class HostedGroup {
     void contacts.look();
     const status = this.#status();
     if (status !== undefined) this.#directory.tellNetwork();
-    const rival = keeper.rival();
-    this.#watchStrangers(keeper.strangers(), rival);
+    const conflict = keeper.conflict();
     const before = this.#refusal;
-    this.#refusal = this.#refusalNow(rival);
+    this.#refusal = this.#refusalNow(conflict);
+    this.#watchStrangers(keeper.strangers(), conflict && this.#refusal?.reason);
+    if (conflict !== undefined) this.#heedConflict(conflict, before?.reason !== this.#refusal?.reason);
     if (this.#refusal === undefined) this.#watchMajority(clock.now(), status, keeper.running());
     if (status !== undefined && this.#refusal === undefined) this.#running.resolve();
     // The role learns in this way that `serving` has changed.
     if (status !== undefined && before?.code !== this.#refusal?.code)
       this.#emit({ type: 'role', role: status.role, term: status.term, leader: status.leader });
     const last = this.#reported;
-    const { isRemoved, isSuperseded } = keeper;
-    this.#reported = { isReady: this.notReady() === undefined, hasStarted: this.hasStarted, isRemoved, isSuperseded };
+    const { isRemoved } = keeper;
+    this.#reported = { isReady: this.notReady() === undefined, hasStarted: this.hasStarted, isRemoved };
     if (isRemoved && !last.isRemoved) this.#removed();
-    if (isSuperseded && !last.isSuperseded) this.#superseded();
     if (this.#reported.isReady !== last.isReady || this.#reported.hasStarted !== last.hasStarted) noteReady();
   }
 
-  #refusalNow(rival: PeerFacts | undefined): Unready | undefined {
+  #refusalNow(conflict: GroupConflict | undefined): Unready | undefined {
     if (this.#server === undefined) return undefined;
-    if (this.keeper.isSuperseded) return supersededReason(this.name, this.#folder);
-    if (rival !== undefined) return otherGroupReason(this.name, this.#parts.dataDir.folder, rival);
+    if (conflict !== undefined) {
+      const { dataDir, options } = this.#parts;
+      const place = { group: this.name, dataDir: dataDir.folder, label: options.given.label ?? '' };
+      return conflictReason(conflict, { ...place, hasFiles: this.hasContentElsewhere });
+    }
     return this.keeper.isChecking ? { code: 'starting', reason: 'it asks the other nodes for their group' } : undefined;
   }
 
@@ -586,11 +591,15 @@ export class HostedGroup {
     publish({ noun: 'raft', type: 'removed', group: this.name, id });
   }
 
-  /** An operator has replaced this group by a new one. Two groups with the same name must not both accept writes. */
-  #superseded(): void {
+  /** Logs a conflict, and stops the server after a final one: two servers with one id must not both vote. */
+  #heedConflict({ cause, isFinal }: GroupConflict, isNews: boolean): void {
     const { logger, fail } = this.#parts;
-    logger.log('error', 'raft.superseded', { group: this.name, reason: this.notReady()?.reason ?? '' });
-    this.#server?.raft.stop().catch(fail);
+    const fields = { group: this.name, reason: this.#refusal?.reason ?? '' };
+    if (isNews && cause === 'superseded') logger.log('error', 'raft.superseded', fields);
+    else if (isNews && cause !== 'other-group') logger.log('error', 'raft.copy', fields);
+    if (!isFinal || this.#isRefused || this.#server === undefined) return;
+    this.#isRefused = true;
+    this.#server.raft.stop().catch(fail);
   }
 
   #heed(event: RaftEvent): void {

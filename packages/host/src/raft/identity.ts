@@ -31,6 +31,11 @@ export function newLineage(): string {
   return randomBytes(4).toString('hex');
 }
 
+/** The lineage of a group that was forked for a cluster with this label. All copies compute the same one. */
+export function lineageOfFork(label: string): string {
+  return checksum(`fork ${label}`).slice(0, 8);
+}
+
 /** The group's name in messages. Folders and the HTTP API use the name without the lineage. */
 export function wireGroup(group: string, lineage: string | undefined): string {
   return lineage === undefined ? group : `${group}${separator}${lineage}`;
@@ -75,6 +80,8 @@ export interface Identity {
   readonly lineage?: string | undefined;
   /** If this server has continued alone: the other servers of its former group. They must stop when they return. */
   readonly former?: readonly string[] | undefined;
+  /** The lineage of that group, if it had one. */
+  readonly formerLineage?: string | undefined;
 }
 
 const fileBytesMax = 65_536;
@@ -118,8 +125,9 @@ export async function storedName(dataDir: string): Promise<string | undefined> {
 }
 
 /** Writes the copies that are missing or different. */
-export async function writeIdentity(folder: string, { id, bootstrap, lineage, former }: Identity): Promise<void> {
-  const text = encode({ id, bootstrap, lineage, former });
+export async function writeIdentity(folder: string, identity: Identity): Promise<void> {
+  const { id, bootstrap, lineage, former, formerLineage } = identity;
+  const text = encode({ id, bootstrap, lineage, former, formerLineage });
   for (const file of fileNames) {
     const path = join(folder, file);
     if ((await readOwnText(path, fileBytesMax)) !== text) await writeAtomically(path, text);

@@ -2,12 +2,13 @@ import { existsSync } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { systemClock } from '@grp/core';
+import { checkOptions, is, required } from '@grp/core/edge';
 import type { SnapshotPieces } from '@grp/raft';
 import { openLog, type Log } from '@grp/storage';
 import { openDataDirAsOwner } from '../data-dir.ts';
 import type { OfflineState, ReplicatedFacts, Role } from '../role.ts';
 import { contentOf, firstPart, raftFactsOf, readBackup, recoveryError, type RaftBackupFacts } from './backup.ts';
-import { groupFile, groupsIn, logFolder, newLineage, readIdentity, writeIdentity } from './identity.ts';
+import { groupFile, groupsIn, lineageOfFork, logFolder, newLineage, readIdentity, writeIdentity } from './identity.ts';
 
 /** The roles, or their factories, whose groups may be in a data folder. */
 export type RecoveredRoles = readonly Pick<Role, 'definition'>[];
@@ -185,13 +186,46 @@ export async function goOnFromSurvivor(
           // This is written before the log changes. After a crash in between, no other server can connect to this one,
           // and the command can be repeated.
           const former = [...voters, ...learners].filter((other) => other !== id);
-          await writeIdentity(folder, { id, bootstrap: undefined, lineage, former });
+          await writeIdentity(folder, { id, bootstrap: undefined, lineage, former, formerLineage: identity.lineage });
           await rm(join(folder, groupFile), { force: true }); // the new group gets its own id
           return lastCommands?.() ?? [];
         },
       }),
     );
     return { ...(facts as unknown as SurvivorFacts), lineage };
+  } finally {
+    await dataDir.release();
+  }
+}
+
+/**
+ * Makes the groups in a stopped node's data folder those of a new cluster, with the same data and servers. Folders that
+ * are forked with the same label belong together, and can never connect to the cluster from which they were copied.
+ * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
+ */
+export async function forkGroups(options: {
+  readonly dataDir: string;
+  /** The label of the new cluster. */
+  readonly label: string;
+}): Promise<{ readonly groups: readonly string[]; readonly lineage: string }> {
+  const { dataDir: path, label } = checkOptions('forkGroups', options, {
+    dataDir: required(is.string),
+    label: required(is.string),
+  });
+  const all = await groupsIn(path);
+  if (all.length === 0) throw noServer(path, undefined, all);
+  const dataDir = await openDataDirAsOwner(path);
+  try {
+    const lineage = lineageOfFork(label);
+    const groups: string[] = [];
+    for (const group of all) {
+      const folder = logFolder(dataDir.folder, group);
+      const identity = await readIdentity(folder);
+      if (identity === undefined) continue;
+      await writeIdentity(folder, { id: identity.id, bootstrap: identity.bootstrap, lineage });
+      groups.push(group);
+    }
+    return { groups, lineage };
   } finally {
     await dataDir.release();
   }

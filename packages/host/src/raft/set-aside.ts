@@ -16,6 +16,8 @@ export async function setAside(
   options: {
     readonly dataDir: string;
     readonly group?: string | undefined;
+    /** Leaves the stored files in place, for a recovered group that still has their names (default false). */
+    readonly keepFiles?: boolean | undefined;
   },
   roles: RecoveredRoles,
 ): Promise<{ readonly groups: readonly string[]; readonly folder: string }> {
@@ -34,7 +36,7 @@ export async function setAside(
     for (const group of groups) {
       // The content goes first. If it stayed without its log, the next group would delete it as garbage.
       const content = replicatedFacts(roles, group)?.contentFolder;
-      if (content !== undefined && existsSync(dataDir.file(content))) {
+      if (content !== undefined && options.keepFiles !== true && existsSync(dataDir.file(content))) {
         await rename(dataDir.file(content), join(folder, content));
         await Promise.all([syncFolder(folder), syncFolder(dataDir.folder)]);
       }

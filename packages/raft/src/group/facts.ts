@@ -45,6 +45,14 @@ export interface GroupFacts extends GroupMemory {
   /** Set in a group that was created again from one server or from a backup. */
   readonly lineage?: string | undefined;
   readonly lastIndex: LogIndex;
+  /** The last command that it or its leader has applied; 0: the group has no data. Absent in release 0.1.0. */
+  readonly commandIndex?: LogIndex | undefined;
+  /** The leader that it follows or is. */
+  readonly leader?: ServerId | undefined;
+  /** For how long it has known no leader, at most since its start. Absent in release 0.1.0. */
+  readonly leaderlessMs?: number | undefined;
+  /** Its log has another address for it. */
+  readonly isMoved?: boolean | undefined;
   readonly isCaughtUp: boolean;
   /** It stops or retires, and wants to give up its vote. */
   readonly isLeaving: boolean;
@@ -82,6 +90,8 @@ export interface Verdict {
   readonly isSuperseded?: boolean | undefined;
   /** It is in the configuration. */
   readonly hasYou?: boolean | undefined;
+  /** A server with the same id runs at this address. */
+  readonly twinAt?: string | undefined;
   /** From the leader: it need not wait for a change of the voters before it stops. */
   readonly mayLeave?: boolean | undefined;
 }
@@ -112,8 +122,9 @@ const idStates: readonly unknown[] = ['founded', 'assigned', 'final'];
 /** Whether a value from the network has the fields of `PeerFacts`. */
 export function isPeerFacts(value: unknown): value is PeerFacts {
   if (!isRecord(value)) return false;
-  const { node, id, peer, view } = value;
-  return isText(node) && isText(peer) && (id === null || isText(id)) && isOptional(view, isGroupFacts);
+  const { node, id, peer, view, twinAt } = value;
+  const hasNames = isText(node) && isText(peer) && (id === null || isText(id));
+  return hasNames && isOptional(view, isGroupFacts) && isOptional(twinAt, isText);
 }
 
 /** Whether a value from the network has the fields of `PeerQuestion`. */
@@ -140,7 +151,8 @@ function isGroupFacts(value: unknown): boolean {
   return (
     phases.includes(phase) &&
     typeof label === 'string' &&
-    isOptional(lineage, isText) &&
+    [lineage, value['leader']].every((text) => isOptional(text, isText)) &&
+    [value['commandIndex'], value['leaderlessMs']].every((count) => isOptional(count, isWhole)) &&
     [lastIndex, votersMin, runningCount].every(isWhole) &&
     isTexts(voters, referralsMax) &&
     isGroupMemory(value)

@@ -5,11 +5,14 @@
 import { foundingPatienceMs, type Millis } from '@grp/core';
 import { allVoters, majority } from '../protocol/configurations.ts';
 import type { ServerId } from '../types.ts';
-import type { GroupFacts, GroupId, GroupMemory } from './facts.ts';
+import type { GroupFacts, GroupId, GroupMemory, PeerFacts } from './facts.ts';
 import { hasServer, isKnown, knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
 
 /** How long a majority of the listed servers waits for the others, one of which may have a group already. */
 const listPatienceMs: Millis = 3_000;
+
+/** A group that has had no leader for this time counts as being without a quorum. Elections take less. */
+export const noQuorumMs: Millis = 10_000;
 
 export function newGroupId({ random, now, wallOffsetMs }: GroupState, state: GroupId['state']): GroupId {
   const time = Math.max(0, Math.floor(now + wallOffsetMs));
@@ -50,6 +53,10 @@ function isOfOtherGroup(state: GroupState, { facts, verdict }: KnownPeer): boole
   return true;
 }
 
+function hasMoved(peer: KnownPeer | undefined): boolean {
+  return peer?.facts.view?.isMoved === true;
+}
+
 /** The newest news of a server of this group, from whichever address. */
 export function peerOf(state: GroupState, id: ServerId): KnownPeer | undefined {
   let best: KnownPeer | undefined;
@@ -57,28 +64,69 @@ export function peerOf(state: GroupState, id: ServerId): KnownPeer | undefined {
   for (const peer of state.peers.values()) {
     if (!isKnown(peer) || peer.facts.id !== id || isOfOtherGroup(state, peer)) continue;
     const reachOrder = Number(peer.reach === 'answers') - Number(best?.reach === 'answers');
-    if (best === undefined || (reachOrder || peer.heardAt - best.heardAt) > 0) best = peer;
+    // A copy of its folder may run at another address.
+    const moveOrder = peer.reach === 'answers' ? Number(hasMoved(best)) - Number(hasMoved(peer)) : 0;
+    if (best === undefined || (reachOrder || moveOrder || peer.heardAt - best.heardAt) > 0) best = peer;
   }
   return best;
 }
 
+/** Whether a server belongs to the group that this one has left by `grp raft recover`. It must stop. */
+export function supersedes(
+  { identity, options }: GroupState,
+  id: ServerId,
+  { view }: Pick<PeerFacts, 'view'>,
+): boolean {
+  if (view === undefined || view.label !== options.label || view.lineage === identity?.lineage) return false;
+  // A server with a third lineage was recovered or restored, too. Neither of the two replaces the other.
+  const isOfFormerGroup = view.lineage === undefined || view.lineage === identity?.formerLineage;
+  return isOfFormerGroup && identity?.former?.includes(id) === true;
+}
+
 /** The servers of other groups that claim to belong to this cluster. */
 export function strangersOf(state: GroupState): readonly KnownPeer[] {
-  const former = state.identity?.former ?? [];
-  // The servers of a former group stop by themselves.
   return knownPeers(state).filter(
-    (peer) => peer.isInvited && isOfOtherGroup(state, peer) && !former.includes(peer.facts.id ?? ''),
+    (peer) => peer.isInvited && isOfOtherGroup(state, peer) && !supersedes(state, peer.facts.id ?? '', peer.facts),
   );
 }
 
+function hasData({ commandIndex = 0 }: GroupFacts): boolean {
+  return commandIndex > 0;
+}
+
+function hasQuorum({ leaderlessMs = 0 }: GroupFacts): boolean {
+  return leaderlessMs < noQuorumMs;
+}
+
+/** Whether `a` was restored or recovered and has a quorum, so that it may be the successor of `b`. */
+export function maySucceed(a: GroupFacts, b: GroupFacts): boolean {
+  return a.lineage !== undefined && a.lineage !== b.lineage && hasQuorum(a);
+}
+
+/** Whether `a` has data, a quorum and at least three voters, and no restore or recovery lies between it and `b`. */
+function isEstablished(a: GroupFacts, b: GroupFacts): boolean {
+  return hasData(a) && hasQuorum(a) && a.voters.length >= 3 && a.lineage === b.lineage;
+}
+
+/** The reasons for which group `a` beats group `b`, the strongest first. */
+const merits: readonly ((a: GroupFacts, b: GroupFacts) => boolean)[] = [
+  hasData,
+  (a, b) => maySucceed(a, b) && !hasQuorum(b),
+  isEstablished,
+];
+
 /**
- * Negative: when two groups meet, `a` goes on and `b` refuses to serve. So one stray server cannot stop a cluster. The
- * group with more running servers wins, then the one with more voters, then the one that was joined, then the older one.
+ * Negative: when two groups meet, `a` goes on and `b` refuses to serve. So one stray server cannot stop a cluster. After
+ * `merits`, the group with more running servers wins, then the one with more voters, then the one that was joined, then
+ * the older one.
  */
 function compareGroups(a: GroupFacts, b: GroupFacts): number {
   const one = a.groupId?.value ?? '';
   const other = b.groupId?.value ?? '';
+  // Both sides must reach the same result, and release 0.1.0 knows no merits.
+  const known = a.commandIndex === undefined || b.commandIndex === undefined ? [] : merits;
   return (
+    known.reduce((order, has) => order || Number(has(b, a)) - Number(has(a, b)), 0) ||
     b.runningCount - a.runningCount ||
     b.voters.length - a.voters.length ||
     Number(a.hasSeeds) - Number(b.hasSeeds) ||
@@ -86,15 +134,29 @@ function compareGroups(a: GroupFacts, b: GroupFacts): number {
   );
 }
 
+/** The view of a peer that has one. The time for which it has been silent counts as time without a leader. */
+export function viewNow({ now }: GroupState, { facts, reach, heardAt }: KnownPeer): GroupFacts {
+  const view = facts.view as GroupFacts;
+  return reach === 'answers' ? view : { ...view, leaderlessMs: (view.leaderlessMs ?? 0) + now - heardAt };
+}
+
 /** The server of the strongest group among these. */
-function strongest(peers: readonly KnownPeer[]): KnownPeer | undefined {
-  return peers.toSorted((a, b) => compareGroups(a.facts.view as GroupFacts, b.facts.view as GroupFacts))[0];
+function strongest(state: GroupState, peers: readonly KnownPeer[]): KnownPeer | undefined {
+  return peers.toSorted((a, b) => compareGroups(viewNow(state, a), viewNow(state, b)))[0];
 }
 
 /** A server of the group to which this one gives way; undefined: this server's group goes on. */
 export function rivalOf(state: GroupState, own: GroupFacts): KnownPeer | undefined {
-  const best = strongest(strangersOf(state));
-  return best?.facts.view !== undefined && compareGroups(best.facts.view, own) < 0 ? best : undefined;
+  const strangers = strangersOf(state);
+  const groupOf = ({ facts }: KnownPeer): string | undefined => facts.view?.groupId?.value;
+  const answering = new Set(strangers.filter(({ reach }) => reach === 'answers').map(groupOf));
+  const stronger = strangers.filter((peer) => {
+    // The last facts of a silent server may show its group stronger than its other servers do now.
+    if (peer.reach !== 'answers' && answering.has(groupOf(peer))) return false;
+    const view = viewNow(state, peer);
+    return !isEstablished(own, view) && compareGroups(view, own) < 0;
+  });
+  return strongest(state, stronger);
 }
 
 /** The servers of this cluster that belong to some group and answer. */
@@ -110,7 +172,7 @@ export function nextGroupId(state: GroupState): GroupId | undefined {
   const phase = phaseOf(state);
   if (phase === 'new') {
     // A new server chooses its group before it is added, so that two groups cannot both add it.
-    const offered = strongest(invitedMembers(state))?.facts.view;
+    const offered = strongest(state, invitedMembers(state))?.facts.view;
     if (offered === undefined) return own;
     return offered.groupId?.state === 'final' ? offered.groupId : undefined;
   }

@@ -6,6 +6,8 @@ import { wasConnected } from '../peer-requests.ts';
 import { allServers, allVoters } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { ServerId } from '../types.ts';
+import { conflictOf, type GroupConflict } from './conflict.ts';
+import { isCheckingMove, isIsolated } from './copies.ts';
 import {
   pinnedMax,
   removalsMax,
@@ -67,6 +69,8 @@ export interface KeeperPorts {
  */
 export type Origin = 'founded' | 'stored' | 'new';
 
+/** The id of no group, so that the other servers refuse the stream. */
+const isolatedGreeting = '=none';
 const changeTimeoutMs = 5_000;
 /** An operator's change waits this long for the running voters to store its lists. */
 const spreadMs = 1_000;
@@ -115,8 +119,9 @@ export class GroupKeeper {
 
   /** The option `groupId` of `createRaft`. */
   readonly groupId = {
-    greeting: (): string => greetingOf(this.#state.memory),
-    admits: (from: ServerId, greeting: string): boolean => admits(this.#state, from, greeting),
+    greeting: (): string => (isIsolated(this.#state) ? isolatedGreeting : greetingOf(this.#state.memory)),
+    admits: (from: ServerId, greeting: string): boolean =>
+      !isIsolated(this.#state) && admits(this.#state, from, greeting),
     mayServe: (): boolean => this.#mayServe,
   };
 
@@ -133,12 +138,12 @@ export class GroupKeeper {
 
   /** Whether an operator has replaced this server's group by a new one. */
   get isSuperseded(): boolean {
-    return this.#state.isSuperseded;
+    return this.#state.supersededBy !== undefined;
   }
 
-  /** Whether this server must not serve yet, because other nodes may have another group. */
+  /** Whether this server must not serve yet, because other nodes may have another group, or its own folder. */
   get isChecking(): boolean {
-    return isChecking(this.#state);
+    return isChecking(this.#state) || isCheckingMove(this.#state);
   }
 
   /** Whether this server wants to give up its vote. */
@@ -154,6 +159,11 @@ export class GroupKeeper {
   /** A server of the other group to which this one gives way. Then this server must not serve. */
   rival(): PeerFacts | undefined {
     return strangersOf(this.#state).length === 0 ? undefined : rivalOf(this.#state, viewOf(this.#state))?.facts;
+  }
+
+  /** Why this server must not serve, with what to do; undefined: nothing is known against it. */
+  conflict(): GroupConflict | undefined {
+    return conflictOf(this.#state);
   }
 
   /** The servers of this cluster that belong to a group and answer. */
@@ -205,14 +215,15 @@ export class GroupKeeper {
     // A group that an operator has created again is known to be the one that should serve.
     const hasChecked =
       origin !== 'stored' || identity.lineage !== undefined || this.#state.options.voters === undefined;
-    this.#push({ type: 'identified', identity, memory, hasChecked });
+    const mayBeCopy = origin === 'stored' && this.#state.options.voters !== undefined;
+    this.#push({ type: 'identified', identity, memory, hasChecked, mayBeCopy });
   }
 
   /** Looks at the server and its surroundings now. Call this when the log has been opened, or its leader has changed. */
   notice(): void {
     if (this.#isStopped) return;
     this.#push({ type: 'observed', status: this.#status(), surroundings: this.#ports.surroundings() });
-    this.#mayServe = !this.isChecking && this.rival() === undefined;
+    this.#mayServe = !this.isChecking && this.conflict() === undefined;
     this.#ports.onLook();
   }
 
@@ -246,7 +257,7 @@ export class GroupKeeper {
       [...this.#state.peers.values()].every(
         ({ checkedAt, refusals, heardAt }) => refusals > 0 || heardAt > since || checkedAt >= since,
       );
-    return this.#until(() => this.#state.isSuperseded || isDone());
+    return this.#until(() => this.isSuperseded || isDone());
   }
 
   /** Why writes would stop without this server of the group; undefined: they would go on. Call `survey` first. */

@@ -102,13 +102,16 @@ function voteSituation(state: GroupState, status: RaftStatus): VoteSituation | u
 }
 
 /** Whether a server outside the configuration is new and asks to be added, or was dropped and has returned. */
-function asksToJoin(state: GroupState, { facts, isInvited }: KnownPeer): boolean {
+function asksToJoin(state: GroupState, status: RaftStatus, { facts, isInvited }: KnownPeer): boolean {
   const { groupId: own } = state.memory;
   const { view, wantsIn } = facts;
   if (view === undefined) return wantsIn ? isInvited : state.forgotten.includes(facts.id ?? '');
   if (view.isLeaving) return false;
   const chosen = view.groupId?.state === 'final' ? view.groupId.value : undefined;
   if (wantsIn) return isInvited && chosen === (own?.state === 'final' ? own.value : undefined);
+  // This leader's folder may be a copy from before the group grew. It must not take the servers of the real group.
+  const isAhead = status.configuration.voters.length === 1 && view.lastIndex > status.lastIndex;
+  if (isAhead || (view.leader ?? status.id) !== status.id) return false;
   return (
     view.phase === 'member' && view.lineage === state.identity?.lineage && chosen !== undefined && chosen === own?.value
   );
@@ -118,7 +121,7 @@ function asksToJoin(state: GroupState, { facts, isInvited }: KnownPeer): boolean
 function newServers(state: GroupState, status: RaftStatus): readonly RunningServer[] {
   const peers = knownPeers(state).filter(({ reach }) => reach === 'answers');
   const asking = peers
-    .filter((peer) => asksToJoin(state, peer))
+    .filter((peer) => asksToJoin(state, status, peer))
     .map(({ facts: { node, id, peer } }) => ({ name: node, id: id ?? '', address: peer }));
   const isOld = ({ address }: RunningServer): boolean => {
     const peer = state.peers.get(address);

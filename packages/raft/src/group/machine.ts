@@ -3,6 +3,14 @@ import { allServers, allVoters, majority } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { ServerId } from '../types.ts';
 import {
+  addressesOfOriginal,
+  isCheckingMove,
+  isIsolated,
+  isOriginWithOtherLabel,
+  originalOf,
+  serversWithId,
+} from './copies.ts';
+import {
   referralsMax,
   removalsMax,
   type GroupFacts,
@@ -13,11 +21,12 @@ import {
   type PeerQuestion,
   type Verdict,
 } from './facts.ts';
-import { isChecking, mustStartOver, nextGroupId, peerOf } from './identity.ts';
+import { isChecking, mustStartOver, nextGroupId, peerOf, supersedes } from './identity.ts';
 import { isChangePending, mayLeave, nextSteps, noteAbsences } from './leader.ts';
 import { isAwaited, settledPins } from './pinned.ts';
 import {
   hasServer,
+  isMoved,
   knownPeers,
   phaseOf,
   type GroupEffect,
@@ -38,6 +47,8 @@ export type GroupInput =
       readonly identity: ServerIdentity;
       readonly memory: GroupMemory;
       readonly hasChecked: boolean;
+      /** The folder has run before, perhaps at another address (default false). */
+      readonly mayBeCopy?: boolean;
     }
   | { readonly type: 'observed'; readonly status: RaftStatus | undefined; readonly surroundings?: Surroundings }
   | { readonly type: 'asked'; readonly question: PeerQuestion }
@@ -108,8 +119,11 @@ export class GroupMachine implements Machine<GroupInput, GroupEffect> {
       leavingSince: undefined,
       ledAt: now,
       hasChecked: false,
+      openedAt: undefined,
+      hasCheckedMove: true,
+      original: undefined,
       isRemoved: false,
-      isSuperseded: false,
+      supersededBy: undefined,
       effects: [],
     };
   }
@@ -144,6 +158,8 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       state.identity = input.identity;
       state.memory = input.memory;
       state.hasChecked = input.hasChecked;
+      state.hasCheckedMove = input.mayBeCopy !== true;
+      state.openedAt = undefined;
       state.looking = undefined;
       state.status = undefined;
       tellAll(state);
@@ -179,6 +195,7 @@ function take(state: GroupState, input: GroupInput | Wake): void {
 function observe(state: GroupState, status: RaftStatus | undefined): void {
   const { status: before } = state;
   state.status = status;
+  if (status !== undefined) state.openedAt ??= state.now;
   if (before !== undefined && status !== undefined && before.configuration !== status.configuration)
     noteDropped(state, before, status);
   if (status?.leader !== undefined) state.ledAt = state.now;
@@ -250,6 +267,8 @@ function hear(state: GroupState, peer: Peer, facts: PeerFacts): void {
   peer.reach = 'answers';
   peer.refusals = 0;
   const { id } = facts;
+  // The server may have moved. Its old address must not count as running any longer than it does.
+  if (id !== null && before?.id !== id) for (const twin of serversWithId(state, id)) twin.hasNews ||= twin !== peer;
   if (id !== null && hasServer(state, id) && peerOf(state, id) === peer)
     state.effects.push({ type: 'learn', id, address: facts.peer });
 }
@@ -274,12 +293,13 @@ function onAnswer(state: GroupState, from: string, answer: PeerAnswer | 'silent'
   if (!isRelevant(state, answer)) {
     peer.reach = 'answers';
     peer.facts = undefined;
+    if (isOriginWithOtherLabel(state, from, answer)) state.original ??= { node: answer.node, hasOtherLabel: true };
     return;
   }
   hear(state, peer, answer);
   peer.verdict = answer;
   if (phaseOf(state) !== 'member') return;
-  state.isSuperseded ||= answer.isSuperseded === true;
+  if (answer.isSuperseded === true) state.supersededBy ??= answer.node;
   const isFellow =
     answer.id !== null && peerOf(state, answer.id) === peer && (peer.isInvited || hasServer(state, answer.id));
   state.isRemoved ||= answer.hasRemovedYou && isFellow;
@@ -289,15 +309,16 @@ function decide(state: GroupState, isLook: boolean): void {
   const { status, effects } = state;
   if (status !== undefined && !isChecking(state)) state.hasChecked = true;
   if (isLook) findPeers(state);
-  if (!state.isSuperseded) askPeers(state);
-  if (status === undefined || state.isSaving) return;
+  lookForOriginal(state);
+  if (state.supersededBy === undefined) askPeers(state);
+  if (status === undefined || state.isSaving || state.original !== undefined) return;
   if (mustStartOver(state)) {
     state.status = undefined;
     effects.push({ type: 'start-over' });
     return;
   }
   remember(state);
-  if (status.role !== 'leader') {
+  if (status.role !== 'leader' || isIsolated(state)) {
     state.goingSince.clear();
     return state.absentSince.clear();
   }
@@ -309,6 +330,18 @@ function decide(state: GroupState, isLook: boolean): void {
   if (steps.length === 0) return;
   state.isChanging = true;
   effects.push({ type: 'change', steps });
+}
+
+function lookForOriginal(state: GroupState): void {
+  if (state.original !== undefined) return;
+  for (const address of addressesOfOriginal(state)) want(state, address);
+  const original = originalOf(state, () => factsOf(state));
+  if (original === undefined) {
+    state.hasCheckedMove = !isCheckingMove(state);
+    return;
+  }
+  state.original = { node: original.node, hasOtherLabel: false };
+  tellAll(state);
 }
 
 /** Notes the addresses that are worth asking, and forgets the others after some time. */
@@ -373,6 +406,7 @@ function isUnsettled({ status, memory, now, startedAt, ledAt }: GroupState): boo
 
 function isBusy(state: GroupState): boolean {
   const { status, leavingSince, now, isChanging, changeAt, hasChecked } = state;
+  if (state.original !== undefined) return false;
   if (status?.isCaughtUp !== true || !hasChecked || isUnsettled(state)) return true;
   return isChanging || now - changeAt < quietMs || (leavingSince !== undefined && now - leavingSince < hurryMs);
 }
@@ -418,12 +452,18 @@ export function viewOf(state: GroupState): GroupFacts {
   const voters = status === undefined ? [] : allVoters(status.configuration);
   const addressOf = (id: ServerId): string | undefined =>
     id === status?.id ? options.address : (peerOf(state, id)?.facts.peer ?? status?.configuration.addresses[id]);
+  const leader = status?.leader;
+  const leaderView = leader === undefined ? undefined : peerOf(state, leader)?.facts.view;
   return {
     ...memory,
     phase: phaseOf(state),
     label: options.label,
     lineage: identity?.lineage,
     lastIndex: status?.lastIndex ?? 0,
+    commandIndex: Math.max(status?.commandIndex ?? 0, leaderView?.commandIndex ?? 0),
+    leader,
+    leaderlessMs: leader === undefined ? Math.ceil(state.now - state.ledAt) : 0,
+    isMoved: isMoved(state),
     // A leader of release 0.1.0 promotes each learner that has caught up.
     isCaughtUp: status?.isCaughtUp === true && !status.isRecovering && options.neverVotes !== true,
     neverVotes: options.neverVotes === true,
@@ -439,7 +479,9 @@ export function viewOf(state: GroupState): GroupFacts {
 export function factsOf(state: GroupState): PeerFacts {
   const { options, identity } = state;
   const view = viewOf(state);
-  return { node: options.name, id: identity?.id ?? null, peer: options.address, wantsIn: view.phase === 'new', view };
+  // A copy has no id, so that no release takes it for the original.
+  const id = state.original === undefined ? (identity?.id ?? null) : null;
+  return { node: options.name, id, peer: options.address, wantsIn: view.phase === 'new', view };
 }
 
 /** What this server says about the sender of a question. */
@@ -448,10 +490,12 @@ export function verdictOn(state: GroupState, question: PeerQuestion): Verdict {
   const { id, from } = question;
   if (id === undefined) return { hasRemovedYou: false };
   const isOtherLineage = from?.view !== undefined && from.view.lineage !== identity?.lineage;
+  const isTwin = from !== undefined && serversWithId(state, id).some(({ facts }) => facts.peer === from.peer);
   const isLeaving = from?.view?.isLeaving === true && status?.role === 'leader';
   return {
     hasRemovedYou: !isOtherLineage && hasRemoved(state, id, question),
-    isSuperseded: isOtherLineage && identity?.former?.includes(id) === true,
+    isSuperseded: from !== undefined && supersedes(state, id, from),
+    twinAt: isTwin ? serversWithId(state, id).find(({ facts }) => facts.peer !== from.peer)?.facts.peer : undefined,
     hasYou: hasServer(state, id),
     mayLeave: isLeaving && mayLeave(state, status, id),
   };
@@ -478,7 +522,8 @@ function hasRemoved(state: GroupState, id: ServerId, question: PeerQuestion): bo
 export function hasLeft(state: GroupState): boolean {
   const { status, leavingSince, now, ledAt, options } = state;
   if (status === undefined || leavingSince === undefined || options.voters === undefined) return true;
-  if (state.isRemoved || state.isSuperseded || !hasServer(state, status.id)) return true;
+  if (state.isRemoved || state.supersededBy !== undefined || isIsolated(state) || !hasServer(state, status.id))
+    return true;
   const running = runningServers(state);
   const voters = allVoters(status.configuration);
   const isHeard = (id: ServerId): boolean => running.includes(id) || status.followers[id]?.mode === 'replicate';

@@ -48,6 +48,8 @@ export interface ServerIdentity {
   readonly lineage?: string | undefined;
   /** The servers of its former group, if it has continued alone. */
   readonly former?: readonly ServerId[] | undefined;
+  /** The lineage of that group, if it had one. */
+  readonly formerLineage?: string | undefined;
 }
 
 /** What is known about one address. */
@@ -130,8 +132,15 @@ export interface GroupState {
   ledAt: Millis;
   /** Whether this server may serve although it has not heard all its contacts: see `isChecking`. */
   hasChecked: boolean;
+  /** When the log was first seen open. */
+  openedAt: Millis | undefined;
+  /** False until it is known that this server's folder does not also run at its old address: see `copies.ts`. */
+  hasCheckedMove: boolean;
+  /** Set if this server's folder is a copy of one that runs. It lasts until the process ends. */
+  original: { readonly node: string; readonly hasOtherLabel: boolean } | undefined;
   isRemoved: boolean;
-  isSuperseded: boolean;
+  /** The node that has said that an operator has replaced this server's group. */
+  supersededBy: string | undefined;
   effects: GroupEffect[];
 }
 
@@ -144,6 +153,11 @@ export function phaseOf({ identity, looking, status }: GroupState): Phase {
 /** Whether a server is in the newest configuration. */
 export function hasServer({ status }: GroupState, id: ServerId | null | undefined): boolean {
   return status !== undefined && typeof id === 'string' && allServers(status.configuration).includes(id);
+}
+
+/** Whether the log has another address for this server than the one that it has now. */
+export function isMoved({ status, options }: GroupState): boolean {
+  return (status?.configuration.addresses[status.id] ?? options.address) !== options.address;
 }
 
 /** A peer that has sent its facts. */

@@ -51,6 +51,7 @@ function apply(state: RaftState, entries: readonly Entry[]): void {
   const last = (entries.at(-1) as Entry).index;
   const bytes = bytesOf(entries);
   state.applying = last;
+  applier.commandIndex = entries.findLast(({ payload }) => payload.type === 'command')?.index ?? applier.commandIndex;
   applier.open.push({ last, bytes });
   applier.openBytes += bytes;
   applier.bytesSince += bytes;

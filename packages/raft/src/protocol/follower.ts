@@ -3,12 +3,14 @@ import { below, invariant } from '@grp/core';
 import type { AppendRequest, RecoveryResponse, SnapshotRequest } from '../messages.ts';
 import type { LogIndex, LogPosition, ServerId, Term } from '../types.ts';
 import { allVoters } from './configurations.ts';
+import { unnoticedLife } from './progress.ts';
 import { becomeFollower, hearLeader } from './roles.ts';
 import { appendToLog, drop, emit, installed, type RaftState, send, setCommit, setVote, truncateFrom } from './state.ts';
 
 export function onAppend(state: RaftState, from: ServerId, request: AppendRequest): void {
   if (!follow(state, from, request.term)) return tellTerm(state, from);
   hearLeader(state, from, request.rank);
+  heedSetBack(state, from, request);
   learnGoal(state, request);
   state.leaderCommit = request.commit;
   state.catchUpIndex ??= request.commit;
@@ -208,6 +210,17 @@ export function mayVoteFor(state: RaftState, last: LogPosition): boolean {
   if (!recovery.isNeeded || rules.recoveringMayVote) return true;
   const bar = lowestLog(state);
   return bar !== undefined && rules.isUpToDate(last, bar);
+}
+
+/** The leader has seen that this server lacks entries that it has acknowledged. */
+function heedSetBack(state: RaftState, leader: ServerId, { recovery }: AppendRequest): void {
+  if (recovery?.life !== unnoticedLife || state.recovery.isNeeded || state.following.verified >= recovery.through)
+    return;
+  state.recovery.isNeeded = true;
+  state.recovery.goal = undefined;
+  // It may also have forgotten its vote in this term.
+  if (state.vote === undefined) setVote(state, leader);
+  startRecovery(state);
 }
 
 /** The leader sends the index at which this server is complete again. */

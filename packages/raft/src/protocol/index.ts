@@ -32,6 +32,7 @@ export { decodeMessage, encodeMessage } from '../messages.ts';
 export { PayloadCodec } from '../payload.ts';
 export { isGroupMemory, isPeerFacts, isPeerQuestion } from '../group/facts.ts';
 export type { GroupMemory, PeerAnswer, PeerFacts, PeerQuestion, Verdict } from '../group/facts.ts';
+export type { GroupAdvice, GroupConflict } from '../group/conflict.ts';
 export { GroupKeeper, type KeeperPorts, type Origin } from '../group/keeper.ts';
 export type { RunningServer, Surroundings } from '../group/state.ts';
 export { votersMax, votersMin, type Obstacle } from '../group/votes.ts';

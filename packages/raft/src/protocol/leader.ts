@@ -5,7 +5,7 @@ import type { ClientPayload, MembershipStep, Ticket } from '../effects.ts';
 import type { AppendResponse, SnapshotResponse } from '../messages.ts';
 import { type Configuration, type Entry, entryBytes, type LogIndex, type Payload, type ServerId } from '../types.ts';
 import { allVoters, comparePriorities, quorumValue, targetOf, transition } from './configurations.ts';
-import { Progress } from './progress.ts';
+import { Progress, unnoticedLife } from './progress.ts';
 import { endHandover, stepDown } from './roles.ts';
 import { appendToLog, drop, emit, LeadingState, type RaftState, refuse, send, setCommit } from './state.ts';
 
@@ -204,12 +204,22 @@ export function onAppendResponse(state: RaftState, from: ServerId, response: App
   const { recoveringLife: life, mismatch, match } = response;
   if (life !== undefined) {
     if (progress.recovery?.life !== life) return onFollowerLoss(state, from, life);
-  } else {
+  } else if (!isSetBack(state, progress, response)) {
     progress.recovery = undefined;
     confirmRound(state, progress, response.round);
   }
   if (mismatch !== undefined) onMismatch(state, progress, mismatch);
   else onMatch(state, progress, match);
+}
+
+/**
+ * Whether a follower lacks entries that it has acknowledged, and does not know it: its disk is an old copy. It does not
+ * count until it has the log again. The next message tells it to recover; older releases only catch up.
+ */
+function isSetBack({ log }: RaftState, progress: Progress, { mismatch, match, round }: AppendResponse): boolean {
+  if (mismatch !== undefined && mismatch.previous <= progress.match && round > progress.matchRound)
+    progress.lost(unnoticedLife, log.lastIndex);
+  return progress.recovery?.life === unnoticedLife && match < progress.recovery.through;
 }
 
 /** After a restart, a follower has lost a part of its log. */
@@ -240,6 +250,7 @@ function onMatch(state: RaftState, progress: Progress, match: LogIndex): void {
   const { log, now } = state;
   if (match > log.lastIndex) return drop(state, 'match-beyond-log');
   const isNews = progress.acknowledge(match);
+  if (isNews) progress.matchRound = state.leading.round;
   const { transfer } = progress;
   const fits = progress.mode === 'probe' && match >= progress.next - 1;
   // The follower has the snapshot, or does not need one.

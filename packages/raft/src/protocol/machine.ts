@@ -24,6 +24,8 @@ export interface RaftStatus {
   readonly commitIndex: LogIndex;
   readonly appliedIndex: LogIndex;
   readonly lastIndex: LogIndex;
+  /** The last applied command, or the snapshot if that is newer; 0: the state machine has no data. */
+  readonly commandIndex?: LogIndex;
   readonly durableIndex: LogIndex;
   readonly firstIndex: LogIndex;
   /** The last entry that the newest snapshot contains; 0: there is no snapshot. */
@@ -113,6 +115,7 @@ export class RaftMachine implements Machine<Input, Effect> {
       commitIndex: state.commit,
       appliedIndex: state.applied,
       lastIndex: log.lastIndex,
+      commandIndex: Math.max(state.applier.commandIndex, state.snapshot?.index ?? 0),
       durableIndex: log.durable,
       firstIndex: log.base.index + 1,
       snapshotIndex: state.snapshot?.index ?? 0,

@@ -13,6 +13,9 @@ export interface SnapshotTransfer {
   sentAt: Millis | undefined;
 }
 
+/** In `recovery`: the leader has noticed the loss, and the follower has not. No start of a server has this number. */
+export const unnoticedLife = 0;
+
 interface Inflight {
   readonly last: LogIndex;
   readonly bytes: number;
@@ -25,6 +28,8 @@ export class Progress {
   next: LogIndex;
   /** Up to here, the follower's log on disk is known to equal the leader's. */
   match: LogIndex = 0;
+  /** The leader's round when `match` last rose. Answers to later rounds were sent after that acknowledgement. */
+  matchRound = 0;
   /**
    * `probe`: one message at a time, until a position is found at which the logs agree; `replicate`: as many messages as
    * the limits allow.

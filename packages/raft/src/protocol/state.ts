@@ -273,6 +273,8 @@ class ApplierState {
   bytesSince = 0;
   /** The same value at the start of the current snapshot. */
   bytesTaken = 0;
+  /** The last command that was handed over since the start. */
+  commandIndex: LogIndex = 0;
   noSnapshotBefore: Millis = -Infinity;
 }
 

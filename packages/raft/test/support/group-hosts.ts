@@ -3,7 +3,16 @@ import { sleep } from '@grp/core';
 import { createWorld, type Host, type World } from '@grp/sim';
 import { openLog } from '@grp/storage';
 import { createRaft, RaftNetwork, type Raft, type RaftOptions, type RaftStatus } from '../../src/index.ts';
-import { answerAsMember, Founding, GroupKeeper, votersMax, votersMin } from '../../src/protocol/index.ts';
+import {
+  answerAsMember,
+  beginFromSnapshot,
+  Founding,
+  goOnAlone,
+  GroupKeeper,
+  SessionedStateMachine,
+  votersMax,
+  votersMin,
+} from '../../src/protocol/index.ts';
 
 const port = 7_950;
 const group = 'g';
@@ -21,12 +30,15 @@ export interface Flags {
   /** Preview 3: it answers questions without a view, and only an operator changes its group. */
   isPreview?: boolean;
   neverVotes?: boolean;
+  label?: string;
 }
 
 /** Mistakes that a test plants in the hosts. */
 export interface Mistakes {
   admitsAll?: boolean;
   ignoresRival?: boolean;
+  /** A copy of a folder goes on beside its original. */
+  ignoresOriginal?: boolean;
   stopsAtOnce?: boolean;
   votersMax?: number;
   alwaysFirstVoter?: boolean;
@@ -37,6 +49,8 @@ export interface GroupHost {
   readonly disk: Host['disk'];
   /** The applied commands. */
   commands: string[];
+  /** Whether this process has been in recovery, and has ended it. */
+  hasRecovered: boolean;
   raft: Raft | undefined;
   status(): RaftStatus | undefined;
   isReady(): boolean;
@@ -61,7 +75,24 @@ async function load({ disk }: Host, file: string): Promise<undefined> {
   return decode(await disk.read(file, 0, await disk.size(file))) ?? undefined;
 }
 
-type Kept = { readonly id: string; readonly bootstrap?: RaftOptions['bootstrap'] };
+interface Kept {
+  readonly id: string;
+  readonly bootstrap?: RaftOptions['bootstrap'];
+  readonly lineage?: string;
+  readonly former?: readonly string[];
+  readonly formerLineage?: string | undefined;
+}
+
+/** The files of a disk. */
+export type Image = ReadonlyMap<string, Uint8Array>;
+
+function machineOf(app: { commands: string[] }) {
+  return {
+    apply: (command: Uint8Array) => (app.commands.push(decode(command)), new Uint8Array(0)),
+    snapshot: () => encode(app.commands),
+    restore: (bytes: Uint8Array) => void (app.commands = decode(bytes)),
+  };
+}
 
 /** A platform that starts and stops nodes. */
 export class Platform {
@@ -72,9 +103,85 @@ export class Platform {
   readonly mistakes: Mistakes;
   readonly #hosts = new Map<string, GroupHost>();
 
+  /** What the next process does instead of running a node. */
+  #task: ((host: Host) => unknown) | undefined;
+
   constructor(seed: number, mistakes: Mistakes = {}) {
     this.mistakes = mistakes;
-    this.world = createWorld<GroupHost>({ seed, nodes: [], start: (host) => this.#start(host) });
+    this.world = createWorld<GroupHost>({
+      seed,
+      nodes: [],
+      start: (host) => (this.#task ?? ((own) => this.#start(own)))(host) as GroupHost,
+    });
+  }
+
+  /** Kills the node, and works on its disk. The node stays down. */
+  async #offline<Result>(name: string, work: (host: Host) => Promise<Result>, disk?: 'empty'): Promise<Result> {
+    let result = undefined as Promise<Result> | undefined;
+    let isDone = false;
+    this.#task = (host) => void (result = work(host)).finally(() => (isDone = true)).catch(() => {});
+    this.start(name, undefined, disk && { disk });
+    this.#task = undefined;
+    this.#hosts.delete(name);
+    await this.world.runUntil(() => isDone, { withinMs: 10_000 });
+    this.world.crash(name);
+    return result as Promise<Result>;
+  }
+
+  /** Kills the node, and copies its disk. */
+  image(name: string): Promise<Image> {
+    return this.#offline(name, async ({ disk }) => {
+      const files = new Map<string, Uint8Array>();
+      for (const file of await disk.list('')) files.set(file, await disk.read(file, 0, await disk.size(file)));
+      return files;
+    });
+  }
+
+  /** Replaces the disk of a host, which may be new. */
+  install(name: string, image: Image): Promise<void> {
+    const write = async ({ disk }: Host): Promise<void> => {
+      for (const [file, bytes] of image) {
+        await disk.write(file, 0, bytes);
+        await disk.sync(file);
+        await disk.syncDirectory(file.slice(0, file.lastIndexOf('/') + 1));
+      }
+    };
+    return this.#offline(name, write, 'empty');
+  }
+
+  /** As `grp raft restore`. */
+  restore(name: string, commands: readonly string[]): Promise<void> {
+    const begin = async (host: Host): Promise<void> => {
+      const { disk, clock, random } = host;
+      await save(host, 'server.json', { id: name, lineage: `restored-${name}` });
+      const log = await openLog({ disk, clock, exclusive: false });
+      const content = new SessionedStateMachine(machineOf({ commands: [...commands] })).snapshot();
+      await beginFromSnapshot(log, { id: name, position: { index: commands.length + 1, term: 1 }, content, random });
+      await log.close();
+    };
+    return this.#offline(name, begin, 'empty');
+  }
+
+  /** As `grp raft recover`. */
+  recover(name: string): Promise<void> {
+    return this.#offline(name, async (host) => {
+      const { disk, clock, random } = host;
+      const { id, lineage, bootstrap } = (await load(host, 'server.json')) as unknown as Kept;
+      const log = await openLog({ disk, clock, exclusive: false });
+      const { configuration } = await goOnAlone(log, { id, stateMachine: machineOf({ commands: [] }), random });
+      const former = Object.keys((configuration ?? bootstrap)?.addresses ?? {}).filter((other) => other !== id);
+      await save(host, 'server.json', { id, lineage: `recovered-${name}`, former, formerLineage: lineage });
+      await save(host, 'group.json', {});
+      await log.close();
+    });
+  }
+
+  /** As `grp raft fork`. */
+  fork(name: string): Promise<void> {
+    return this.#offline(name, async (host) => {
+      const kept = (await load(host, 'server.json')) as unknown as Kept;
+      await save(host, 'server.json', { ...kept, lineage: this.flags.get(name)?.label });
+    });
   }
 
   /** Starts a node, on a new host or again on its old one. */
@@ -102,7 +209,7 @@ export class Platform {
   }
 
   isRunning(name: string): boolean {
-    return this.world.names.includes(name) && this.world.state(name) !== 'crashed';
+    return this.world.names.includes(name) && this.world.state(name) !== 'crashed' && this.#hosts.has(name);
   }
 
   get running(): readonly string[] {
@@ -133,25 +240,39 @@ export class Platform {
       return { id: name, bootstrap: { voters: names, addresses } };
     };
     let closeLog = async (): Promise<void> => {};
+    let wireName = group;
+    const reopen = (kept: Kept, origin: 'stored' | 'new'): void => {
+      const { raft } = app;
+      app.raft = undefined;
+      raft
+        ?.stop()
+        .then(closeLog)
+        .then(() => open(kept, origin))
+        .catch(fail);
+    };
     const open = async (kept: Kept, origin: 'founded' | 'stored' | 'new'): Promise<void> => {
+      wireName = kept.lineage === undefined ? group : `${group}+${kept.lineage}`;
       if (flags.isOld !== true) await keeper.identify(kept, origin, await load(host, 'group.json'));
       await save(host, 'server.json', kept);
       const log = await openLog({ disk: host.disk, clock, exclusive: false });
       closeLog = () => log.close();
-      const stateMachine = {
-        apply: (command: Uint8Array) => (app.commands.push(decode(command)), new Uint8Array(0)),
-        snapshot: () => encode(app.commands),
-        restore: (bytes: Uint8Array) => void (app.commands = decode(bytes)),
-      };
+      const stateMachine = machineOf(app);
       const groupId = flags.isOld === true || mistakes.admitsAll === true ? {} : { groupId: keeper.groupId };
-      const raft = createRaft({ log, network, clock, random }, {
-        ...kept,
-        ...groupId,
-        group,
-        stateMachine,
-      } as RaftOptions);
+      const raft = createRaft(
+        { log, network, clock, random },
+        {
+          id: kept.id,
+          ...(kept.bootstrap && { bootstrap: kept.bootstrap }),
+          ...groupId,
+          group: wireName,
+          stateMachine,
+        },
+      );
       raft.on((event) => {
         if (event.type === 'fault') fail(event.error);
+        if (event.type === 'recovered') app.hasRecovered = true;
+        if (event.type === 'called' && kept.lineage === undefined && app.status()?.term === 0 && !kept.bootstrap)
+          reopen({ id: kept.id, lineage: event.group.slice(group.length + 1) }, 'stored');
         if (event.type === 'role' || event.type === 'configuration') keeper.notice();
       });
       await raft.start();
@@ -167,30 +288,24 @@ export class Platform {
         surroundings: () => ({
           contacts: others().map((other) => world.address(other, port)),
           members: Object.keys(app.status()?.configuration.addresses ?? {}).flatMap(
-            (id) => network.addressOf(group, id) ?? [],
+            (id) => network.addressOf(wireName, id) ?? [],
           ),
           announced: [],
         }),
         ask,
         save: (memory) => save(host, 'group.json', memory),
-        learn: (id, learned) => network.learn(group, id, [learned]),
-        startOver: () => {
-          const { raft } = app;
-          app.raft = undefined;
-          raft
-            ?.stop()
-            .then(closeLog)
-            .then(() => open(newcomer(), 'new'))
-            .catch(fail);
+        learn: (id, learned) => network.learn(wireName, id, [learned]),
+        startOver: () => reopen(newcomer(), 'new'),
+        onLook: () => {
+          if (mistakes.ignoresOriginal !== true && keeper.conflict()?.isFinal === true) app.raft?.stop().catch(fail);
         },
-        onLook: () => {},
         onFatal: fail,
       },
       {
         group,
         name,
         address,
-        label: '',
+        label: flags.label ?? '',
         hasSeeds: flags.join === true,
         neverVotes: flags.neverVotes,
         voters: {
@@ -203,6 +318,7 @@ export class Platform {
       keeper,
       disk: host.disk,
       commands: [],
+      hasRecovered: false,
       raft: undefined,
       status() {
         try {
@@ -214,8 +330,8 @@ export class Platform {
       isReady() {
         const status = app.status();
         if (status?.isCaughtUp !== true || keeper.isRemoved) return false;
-        if (flags.isOld === true || mistakes.ignoresRival === true) return true;
-        return !keeper.isChecking && keeper.rival() === undefined;
+        if (flags.isOld === true || mistakes.ignoresRival === true || mistakes.ignoresOriginal === true) return true;
+        return !keeper.isChecking && keeper.conflict() === undefined;
       },
       async stop() {
         if (mistakes.stopsAtOnce !== true) await Promise.race([keeper.leave(), sleep(clock, 3_000)]);

@@ -1,7 +1,7 @@
 // An operator and a platform that do ordinary things to a cluster while a client writes, and the checks of the result.
 import { below } from '@grp/core';
 import type { MembershipStep } from '../../src/index.ts';
-import { Platform, type Flags, type Mistakes } from './group-hosts.ts';
+import { Platform, type Flags, type Image, type Mistakes } from './group-hosts.ts';
 
 const joining: Flags = { cluster: 'main', join: true };
 const writeEveryMs = 250;
@@ -17,6 +17,7 @@ export class Operator {
   flags: Flags = joining;
   /** The nodes that must have no vote. */
   readonly copies = new Set<string>();
+  isWriting = true;
   longestPauseMs = 0;
   #ackedAt: number | undefined;
   #nameCount = 0;
@@ -25,7 +26,7 @@ export class Operator {
   constructor(seed: number, mistakes?: Mistakes) {
     this.platform = new Platform(seed, mistakes);
     const write = (): void => {
-      this.#write();
+      if (this.isWriting) this.#write();
       this.world.at(this.world.now + writeEveryMs, write);
     };
     this.world.at(0, write);
@@ -97,6 +98,11 @@ export class Operator {
     return (this.configuration?.voters ?? []).map((id) => id.replace(/\..*/, '')).toSorted();
   }
 
+  /** A lost host keeps its vote for some time. */
+  get livingVoters(): readonly string[] {
+    return this.voters.filter((name) => this.nodes.includes(name));
+  }
+
   add(flags: Flags = this.flags): string {
     const name = `n${++this.#nameCount}`;
     this.nodes.push(name);
@@ -166,6 +172,47 @@ export class Operator {
     await this.world.run(this.below(2_000));
     this.platform.start(name, undefined, how);
     await this.untilReady([name]);
+  }
+
+  /**
+   * Does what the nodes advise, one step at a time, until all are ready. Advice must never be given twice to one node,
+   * nor take the last disk with one of `needed`.
+   */
+  async followAdvice(needed: readonly string[] = [...this.acknowledged]): Promise<void> {
+    const { platform } = this;
+    const advised = new Set<string>();
+    const advice = () =>
+      this.shuffled(this.nodes)
+        .flatMap((name) => (platform.isRunning(name) ? (platform.host(name).keeper.conflict()?.advice ?? []) : []))
+        .find(({ action }) => action !== 'wait');
+    const isHome = (): boolean => this.nodes.every((name) => platform.isRunning(name) && platform.host(name).isReady());
+    for (;;) {
+      // An operator does not read a status within milliseconds of a start.
+      await this.world.run(1_500);
+      await this.until('advice, or a working cluster', () => isHome() || advice() !== undefined);
+      const { action, node } = advice() ?? {};
+      if (node === undefined) return;
+      if (advised.has(node)) return this.violate('advice', `${node} is advised again`);
+      advised.add(node);
+      const others = this.nodes.filter((name) => name !== node && platform.isRunning(name));
+      const elsewhere = new Set(others.flatMap((name) => platform.host(name).commands));
+      if (
+        action === 'set-aside' &&
+        platform.host(node).commands.some((one) => needed.includes(one) && !elsewhere.has(one))
+      )
+        this.violate('advice', `${node} is told to set aside the last copy of a write`);
+      if (action === 'fork') await platform.fork(node);
+      platform.start(node, action === 'fork' ? undefined : this.flags, action === 'fork' ? {} : { disk: 'empty' });
+    }
+  }
+
+  /** Starts a new node with a copy of a disk. */
+  async addCopy(image: Image, flags: Flags = this.flags): Promise<string> {
+    const name = `n${++this.#nameCount}`;
+    await this.platform.install(name, image);
+    this.nodes.push(name);
+    this.platform.start(name, flags);
+    return name;
   }
 
   /** Plans a crash or a partition of one of these nodes for the next moments. It ends by itself. */
@@ -288,19 +335,75 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
   /** A voter is demoted, stays a learner through a fault and a new disk, and is promoted again. */
   async demote(operator, hasFault) {
     if (operator.nodes.length < 4) await operator.untilReady([operator.add()]);
-    const [name] = operator.shuffled(operator.voters) as [string];
+    await operator.until('no lost voter', () => operator.livingVoters.length === operator.voters.length, 45_000);
+    const [name] = operator.shuffled(operator.livingVoters) as [string];
     await operator.change({ type: 'demote', id: name });
     await operator.until('three voters', () => operator.voters.length >= 3 && !operator.voters.includes(name));
     await operator.untilWritten();
     operator.copies.add(name);
-    if (hasFault) operator.planFault(operator.voters);
+    if (hasFault) operator.planFault(operator.livingVoters);
     await operator.restart(name, operator.below(2) === 0 ? { disk: 'empty' } : {});
     await operator.calm();
-    await operator.restart(operator.voters[0] as string);
+    await operator.restart(operator.livingVoters[0] as string);
     operator.copies.delete(name);
     await operator.change({ type: 'promote', id: name });
     // An even number of voters stays as the operator has made it, until one of them goes.
     if (operator.nodes.length % 2 === 0) await operator.restart(name);
+  },
+  /** A host is cloned once or twice, and the clones start beside it. */
+  async clone(operator) {
+    const { platform, world } = operator;
+    if (operator.nodes.length > 5) return;
+    const [name] = operator.shuffled(operator.nodes) as [string];
+    await operator.untilSafe(name);
+    const image = await platform.image(name);
+    platform.start(name);
+    if (operator.below(2) === 0) await operator.untilReady();
+    const clones = [await operator.addCopy(image)];
+    if (operator.below(2) === 0) clones.push(await operator.addCopy(image));
+    await world.run(3_000);
+    await operator.untilReady([name]);
+    const running = clones.filter((clone) => platform.host(clone).status() !== undefined);
+    if (running.length > 0) operator.violate('one group', `${running.join(' and ')} run with the id of ${name}`);
+    await operator.followAdvice();
+  },
+  /** The disk of a follower is set back to an earlier state. */
+  async 'set back'(operator) {
+    const { platform } = operator;
+    const [name] = operator.shuffled(operator.nodes) as [string];
+    await operator.untilSafe(name);
+    const image = await platform.image(name);
+    platform.start(name);
+    await operator.untilReady();
+    await operator.untilWritten();
+    // A rollback that no leader sees is outside the fault model.
+    if (platform.host(name).status()?.role === 'leader') return;
+    await platform.install(name, image);
+    platform.start(name);
+  },
+  /** All hosts but two are lost. One or both are recovered, or a backup is restored beside one of them. */
+  async disaster(operator) {
+    const { platform, world } = operator;
+    const backup = [...operator.acknowledged];
+    await operator.untilWritten();
+    await world.run(1_000);
+    const [first, second] = operator.shuffled(operator.livingVoters) as [string, string];
+    const lost = operator.nodes.filter((name) => name !== first && name !== second);
+    const way = operator.below(3);
+    for (const name of way === 0 ? [...lost, first] : operator.nodes) world.crash(name);
+    operator.nodes = [first, second];
+    operator.acknowledged.splice(0, Infinity, ...backup);
+    operator.flags = joining;
+    if (way === 0) await platform.restore(first, backup);
+    else await platform.recover(first);
+    if (way === 2) await platform.recover(second);
+    // Two groups both take writes until they have met, and one of them is set aside.
+    operator.isWriting = false;
+    for (const name of way === 0 ? [first] : operator.nodes) platform.start(name, joining);
+    while (operator.nodes.length < 3) operator.add();
+    await operator.followAdvice(backup);
+    operator.isWriting = true;
+    await operator.until('three voters', () => operator.voters.length === 3);
   },
   /** A node that has run alone is joined to the cluster. It may have the name of a server. Then it is emptied. */
   async stray(operator) {

@@ -1,0 +1,51 @@
+// Why a server must not serve although its log is open, and what an operator can do. Hosts make sentences of this.
+import { successorOf } from './copies.ts';
+import { maySucceed, rivalOf, strangersOf, viewNow } from './identity.ts';
+import { viewOf } from './machine.ts';
+import type { GroupState } from './state.ts';
+
+/** What an operator should do. No action deletes data. */
+export interface GroupAdvice {
+  /**
+   * `set-aside`: stop the node, move the group's data away, and start it as a new server. `fork`: stop the node, make its
+   * groups those of a new cluster, and start it. `wait`: the conflict is decided within seconds.
+   */
+  readonly action: 'set-aside' | 'fork' | 'wait';
+  /** The node on which to do it. */
+  readonly node: string;
+}
+
+/** A server's folder does not fit the other servers of its cluster. */
+export interface GroupConflict {
+  /**
+   * `copy`: the folder is a copy of one that runs. `other-label`: the same, but in a cluster with another label.
+   * `superseded`: an operator has replaced its group. `other-group`: it gives way to another group of the same name.
+   */
+  readonly cause: 'copy' | 'other-label' | 'superseded' | 'other-group';
+  /** A node of the side that goes on. */
+  readonly other: string;
+  /** The server must stop, and stays so until its process ends. Otherwise, it serves again if the cause ends. */
+  readonly isFinal: boolean;
+  readonly advice: GroupAdvice;
+}
+
+/** Undefined: nothing is known against this server. */
+export function conflictOf(state: GroupState): GroupConflict | undefined {
+  const { original, supersededBy, options } = state;
+  const to = (action: GroupAdvice['action']): GroupAdvice => ({ action, node: options.name });
+  if (supersededBy !== undefined)
+    return { cause: 'superseded', other: supersededBy, isFinal: true, advice: to('set-aside') };
+  if (original?.hasOtherLabel === true)
+    return { cause: 'other-label', other: original.node, isFinal: true, advice: to('fork') };
+  const copied = original ?? successorOf(state);
+  if (copied !== undefined)
+    return { cause: 'copy', other: copied.node, isFinal: original !== undefined, advice: to('set-aside') };
+  if (strangersOf(state).length === 0) return undefined;
+  const own = viewOf(state);
+  const rival = rivalOf(state, own);
+  if (rival === undefined) return undefined;
+  const view = viewNow(state, rival);
+  // This group wins if the other one stays without a leader.
+  const isOpen = maySucceed(own, view) && (view.leaderlessMs ?? 0) > 0 && (own.commandIndex ?? 0) > 0;
+  return { cause: 'other-group', other: rival.facts.node, isFinal: false, advice: to(isOpen ? 'wait' : 'set-aside') };
+}

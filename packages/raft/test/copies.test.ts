@@ -1,0 +1,186 @@
+// Copied disks, rollbacks, and groups that meet after a disaster, on simulated hosts. The operator follows the advice.
+import { describe, expect, test } from 'vitest';
+import { Operator, playOperator } from './support/operator.ts';
+
+async function three(flags: object = {}): Promise<Operator> {
+  const operator = new Operator(1);
+  operator.flags = { ...operator.flags, ...flags };
+  await operator.found('expect');
+  await operator.untilWritten();
+  return operator;
+}
+
+async function lone(): Promise<Operator> {
+  const operator = new Operator(1);
+  await operator.untilReady([operator.add({ cluster: 'main' })]);
+  await operator.untilWritten();
+  return operator;
+}
+
+async function findingsOf(operator: Operator): Promise<readonly unknown[]> {
+  await operator.judge();
+  return [...operator.violations, ...operator.platform.faults];
+}
+
+const conflictsOf = ({ nodes, platform }: Operator) =>
+  nodes.map((name) => {
+    const conflict = platform.host(name).keeper.conflict();
+    return conflict && `${conflict.cause}: ${conflict.advice.action} ${conflict.advice.node}`;
+  });
+
+describe('a copy of a folder', () => {
+  test('stops beside its original, and joins as a new server; if it goes on, the checks notice', async () => {
+    expect((await playOperator(1, { names: ['clone'], count: 1 })).violations).toEqual([]);
+    const { violations } = await playOperator(1, { mistakes: { ignoresOriginal: true }, names: ['clone'], count: 1 });
+    expect(violations.map(({ checker }) => checker)).toContain('one group');
+  });
+
+  test('of a single server does not become a second store', async () => {
+    const operator = await lone();
+    const image = await operator.platform.image('n1');
+    operator.platform.start('n1', operator.flags);
+    for (let count = 0; count < 2; count++) await operator.addCopy(image);
+    await operator.world.run(2_000);
+    expect(conflictsOf(operator)).toEqual([undefined, 'copy: set-aside n2', 'copy: set-aside n3']);
+    await operator.followAdvice();
+    expect(await findingsOf(operator)).toEqual([]);
+  });
+
+  test('that runs alone counts as moved, and as single server keeps its writes when the old disk returns', async () => {
+    const operator = await lone();
+    await operator.untilReady([await operator.addCopy(await operator.platform.image('n1'))]);
+    await operator.untilWritten();
+    await operator.untilWritten();
+    operator.platform.start('n1', operator.flags);
+    await operator.world.run(2_000);
+    expect(conflictsOf(operator)).toEqual(['copy: set-aside n1', undefined]);
+  });
+
+  test('that was taken for moved stops when the server with the stored name returns', async () => {
+    const operator = await three();
+    await operator.untilReady([await operator.addCopy(await operator.platform.image('n3'))]);
+    await operator.untilWritten();
+    operator.platform.start('n3');
+    await operator.untilReady(['n1', 'n2', 'n3']);
+    await operator.world.run(1_000);
+    expect(conflictsOf(operator)).toEqual([undefined, undefined, undefined, 'copy: set-aside n4']);
+  });
+
+  test('takes no part while only the others reach its original', async () => {
+    const operator = await three();
+    const image = await operator.platform.image('n3');
+    operator.platform.start('n3');
+    await operator.untilReady();
+    await operator.addCopy(image);
+    operator.world.network.partition(['n3'], ['n4']);
+    await operator.world.run(8_000);
+    const addresses = Object.values(operator.configuration?.addresses ?? {});
+    expect(addresses).toContain(operator.world.address('n3', 7_950));
+    expect(operator.platform.host('n4').status()?.leader).toBeUndefined();
+  });
+
+  test('from before the group grew does not serve, also if its original is down', async () => {
+    const operator = await lone();
+    const image = await operator.platform.image('n1');
+    operator.platform.start('n1', operator.flags);
+    await operator.untilReady([operator.add(), operator.add()]);
+    await operator.until('three voters', () => operator.voters.length === 3);
+    await operator.world.run(500);
+    operator.world.crash('n1', 'host');
+    await operator.untilWritten();
+    await operator.addCopy(image);
+    await operator.world.run(6_000);
+    expect(operator.platform.host('n4').keeper.conflict()).toMatchObject({ cause: 'copy', isFinal: false });
+  });
+
+  test('under another label stops, and is a cluster of its own after a fork', async () => {
+    const operator = await three({ label: 'production' });
+    const { platform, world } = operator;
+    const production = [...operator.nodes];
+    for (const name of production) world.crash(name);
+    const images = [];
+    for (const name of production) images.push(await platform.image(name));
+    for (const name of production) platform.start(name);
+    await operator.untilReady();
+    for (const image of images) await operator.addCopy(image, { cluster: 'staging', label: 'staging', join: true });
+    await world.run(2_000);
+    expect(conflictsOf(operator).slice(2, 4)).toEqual([undefined, 'other-label: fork n4']);
+    await operator.followAdvice();
+    await world.run(1_000);
+    const clustersIn = (name: string) => new Set(platform.host(name).commands.map((one) => one.split(' ')[0]));
+    expect([clustersIn('n1'), clustersIn('n4')]).toEqual([new Set(['main']), new Set(['main', 'staging'])]);
+    expect([...operator.violations, ...platform.faults]).toEqual([]);
+  });
+
+  test('that is older than what a follower has acknowledged puts it into recovery, under the same leader', async () => {
+    const operator = await three();
+    const { platform } = operator;
+    const name = operator.nodes.find((one) => platform.host(one).status()?.role === 'follower') ?? '';
+    const image = await platform.image(name);
+    platform.start(name);
+    await operator.untilReady();
+    await operator.untilWritten();
+    const term = platform.host(name).status()?.term;
+    await platform.install(name, image);
+    platform.start(name);
+    await operator.until('recovered', () => platform.host(name).hasRecovered && platform.host(name).isReady(), 3_000);
+    expect(platform.host(name).status()?.term).toBe(term);
+    expect(await findingsOf(operator)).toEqual([]);
+  });
+});
+
+describe('when two groups meet', () => {
+  test('one server with data beats three without', async () => {
+    const operator = await lone();
+    operator.isWriting = false;
+    const empty = [1, 2, 3].map(() => operator.add({ cluster: 'new', expect: 3 }));
+    await operator.untilReady();
+    await operator.world.run(1_000);
+    for (const name of empty) operator.platform.start(name, operator.flags);
+    await operator.followAdvice();
+    operator.isWriting = true;
+    expect(await findingsOf(operator)).toEqual([]);
+  });
+
+  test('a working group of three with data goes on, also beside a larger one', async () => {
+    const operator = await three();
+    const strangers = [1, 2, 3, 4].map(() => operator.add({ cluster: 'staging', expect: 3 }));
+    await operator.untilReady();
+    await operator.world.run(1_000);
+    operator.platform.start('n1', { ...operator.flags, listed: [...operator.nodes] });
+    await operator.world.run(3_000);
+    const { keeper } = operator.platform.host('n1');
+    expect([keeper.strangers().length, keeper.conflict()]).toEqual([strangers.length, undefined]);
+  });
+
+  test('a restored group waits, and then beats a survivor without a quorum', async () => {
+    const operator = await three();
+    operator.nodes = ['n1', 'n3'];
+    operator.world.crash('n2');
+    await operator.platform.restore('n1', operator.acknowledged);
+    operator.platform.start('n1');
+    await operator.world.run(3_000);
+    expect(conflictsOf(operator)).toEqual(['other-group: wait n1', undefined]);
+    await operator.world.run(10_000);
+    expect(conflictsOf(operator)).toEqual([undefined, 'other-group: set-aside n3']);
+  });
+
+  test('a restored group gives way to its origin while that has a quorum', async () => {
+    const operator = await three();
+    await operator.platform.restore('n1', operator.acknowledged);
+    operator.platform.start('n1');
+    await operator.world.run(12_000);
+    expect(conflictsOf(operator)).toEqual(['other-group: set-aside n1', undefined, undefined]);
+  });
+
+  test('of two recovered servers one goes on, and a server of the former group stops', async () => {
+    const operator = await three();
+    for (const name of operator.nodes) operator.world.crash(name);
+    for (const name of ['n1', 'n2']) await operator.platform.recover(name);
+    for (const name of operator.nodes) {
+      operator.platform.start(name);
+      await operator.world.run(700);
+    }
+    expect(conflictsOf(operator)).toEqual([undefined, 'other-group: set-aside n2', 'superseded: set-aside n3']);
+  });
+});

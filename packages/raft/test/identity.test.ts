@@ -1,0 +1,109 @@
+// Single rules about the identity of a group, on the state of one server.
+import { createWorld } from '@grp/sim';
+import { describe, expect, test } from 'vitest';
+import type { GroupFacts, GroupId } from '../src/group/facts.ts';
+import { admits, mustStartOver, nextGroupId, rivalOf, strangersOf } from '../src/group/identity.ts';
+import { nextSteps } from '../src/group/leader.ts';
+import { GroupMachine, viewOf } from '../src/group/machine.ts';
+import type { RaftStatus } from '../src/index.ts';
+
+const final: GroupId = { value: 'x', state: 'final' };
+
+interface Given {
+  readonly groupId?: GroupId;
+  readonly voters?: readonly string[];
+  readonly learners?: readonly string[];
+  readonly lastIndex?: number;
+  /** The views of other servers of the cluster, by name. */
+  readonly peers?: Readonly<Record<string, Partial<GroupFacts>>>;
+}
+
+/** The state of the leader `a`. */
+function stateOf({ groupId = final, voters = ['a', 'b', 'c'], learners = [], lastIndex = 5, peers = {} }: Given) {
+  const { random } = createWorld({ seed: 1 });
+  const options = { name: 'a', address: 'a:1', label: '', hasSeeds: false, voters: { min: 3, max: 7 } };
+  const machine = new GroupMachine({ ...options, random, now: 0, wallMs: 0 });
+  const addresses = Object.fromEntries([...voters, ...learners].map((id) => [id, `${id}:1`]));
+  const configuration = { voters, learners, outgoing: [], addresses };
+  const status = {
+    id: 'a',
+    role: 'leader',
+    leader: 'a',
+    isCaughtUp: true,
+    followers: {},
+    lastIndex,
+    commitIndex: lastIndex,
+    configuration,
+    configurationIndex: 0,
+  } as unknown as RaftStatus;
+  const surroundings = { contacts: Object.keys(peers).map((name) => `${name}:1`), members: [], announced: [] };
+  machine.step([{ type: 'identified', identity: { id: 'a' }, memory: { groupId }, hasChecked: true }], 0);
+  machine.step([{ type: 'observed', status, surroundings }], 0);
+  for (const [id, given] of Object.entries(peers)) {
+    const view = { ...viewOf(machine.state), ...given };
+    const answer = { node: id, id, peer: `${id}:1`, wantsIn: false, view, hasRemovedYou: false, hasYou: true };
+    machine.step([{ type: 'answered', from: `${id}:1`, answer }], 0);
+  }
+  // The machine may have asked to start over.
+  return Object.assign(machine.state, { status });
+}
+
+describe('a server', () => {
+  test('that is the only voter admits only its learners, also from a release without ids', () => {
+    const state = stateOf({ voters: ['a'], learners: ['b'] });
+    expect([admits(state, 'b', ''), admits(state, 'z', '')]).toEqual([true, false]);
+    expect(admits(stateOf({}), 'z', '')).toBe(true);
+  });
+
+  test.each<[own: GroupId['state'], greeting: string, isAdmitted: boolean]>([
+    ['founded', '?y', true],
+    ['founded', '=y', false],
+    ['final', '?y', false],
+    ['final', '=y', false],
+    ['final', '?x', true],
+  ])('whose id x is %s answers the greeting %s with %s', (state, greeting, isAdmitted) => {
+    expect(admits(stateOf({ groupId: { value: 'x', state } }), 'b', greeting)).toBe(isAdmitted);
+  });
+
+  test('takes a server of another lineage for a stranger, also with the same id of the group', () => {
+    const state = stateOf({ peers: { b: { lineage: 'forked' }, c: {} } });
+    expect(strangersOf(state).map(({ facts }) => facts.node)).toEqual(['b']);
+  });
+
+  test('takes no id from a server of another lineage', () => {
+    const groupId: GroupId = { value: 'y', state: 'assigned' };
+    expect(nextGroupId(stateOf({ groupId, peers: { b: { groupId: final } } }))).toEqual(final);
+    expect(nextGroupId(stateOf({ groupId, peers: { b: { groupId: final, lineage: 'other' } } }))).toEqual(groupId);
+  });
+
+  test('starts over beside an existing group only while its log is empty', () => {
+    const given: Given = { groupId: { value: 'y', state: 'founded' }, peers: { b: { groupId: final } } };
+    expect([0, 1].map((lastIndex) => mustStartOver(stateOf({ ...given, lastIndex })))).toEqual([true, false]);
+  });
+
+  test('judges another group by its servers that answer, not by the last facts of one that has stopped', () => {
+    const groupId: GroupId = { value: 'y', state: 'final' };
+    const state = stateOf({ peers: { b: {}, y1: { groupId, runningCount: 3 }, y2: { groupId, runningCount: 1 } } });
+    expect(rivalOf(state, viewOf(state))?.facts.node).toBe('y1');
+    Object.assign(state.peers.get('y1:1') ?? {}, { reach: 'silent' });
+    expect(rivalOf(state, viewOf(state))).toBeUndefined();
+  });
+
+  test('does not count its data against release 0.1.0, which would reach the opposite result', () => {
+    const other = { groupId: { value: 'y', state: 'final' }, runningCount: 3 } as const;
+    const rivals = [0, undefined].map((commandIndex) => {
+      const state = stateOf({ voters: ['a'], peers: { y: { ...other, commandIndex } } });
+      return rivalOf(state, { ...viewOf(state), commandIndex: 4 })?.facts.node;
+    });
+    expect(rivals).toEqual([undefined, 'y']);
+  });
+});
+
+test('a leader forgets no learner before the id of the group is final, because the learner could not return', () => {
+  const steps = (['assigned', 'final'] as const).map((state) => {
+    const own = stateOf({ groupId: { value: 'x', state }, voters: ['a'], learners: ['b'] });
+    own.absentSince.set('b', -600_000);
+    return nextSteps(own, own.status);
+  });
+  expect(steps).toEqual([[], [{ type: 'remove', id: 'b' }]]);
+});
