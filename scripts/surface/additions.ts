@@ -268,6 +268,20 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     { file: 'storage/src/log', before: 'interface Log {', after: 'interface Log { on(name: any, listener: any): any;' },
     { file: 'raft/src/node', before: 'interface Raft {', after: 'interface Raft { on(name: any, listener: any): any;' },
     ...values('host/src/raft/group-level', 'export declare class GroupLevel {', ['obtain', 'hear']),
+    ...values('raft/src/group/keeper', 'export declare class GroupKeeper {', [
+      'conflict',
+      'permanentLearners',
+      'serversMeant',
+      'withIds',
+    ]),
+    { file: 'raft/src/group/keeper', before: 'readonly groupId: {', after: 'readonly groupId: { label: any;' },
+    ...values('host/src/raft/hosted-group', 'export declare class HostedGroup {', ['label']),
+    ...values('host/src/raft/api', 'export declare const raftApi: {', ['demote']),
+    {
+      file: 'host/src/errors',
+      before: '"RAFT_TRANSFER_FAILED"',
+      after: '"RAFT_TRANSFER_FAILED" | "RAFT_LEADER_OLDER"',
+    },
 
     ...values('kv/src/store', 'export declare class Store {', ['skipTo', 'checkNotLost', 'checkWatchable']),
     ...values('kv/src/client/kv', 'export declare class Kv implements AsyncDisposable {', ['closed', 'on', 'events']),

@@ -1,6 +1,7 @@
 import type { RaftStatus } from '@grp/raft';
+import type { GroupAdvice, GroupConflict } from '@grp/raft/protocol';
 import { expect, test } from 'vitest';
-import { reasonNotReady, roleNews } from '../src/raft/group-reports.ts';
+import { conflictReason, reasonNotReady, roleNews } from '../src/raft/group-reports.ts';
 
 const voters = ['a', 'b', 'c'];
 
@@ -34,4 +35,16 @@ test('that nobody leads is news once; the next news says how often it was repeat
   for (let term = 2; term < 200; term++) expect(told('follower', term)).toBeUndefined();
   expect(told('follower', 200, 'b')).toBe(198);
   expect(told('follower', 201, 'b')).toBe(0);
+});
+
+test.each<[cause: GroupConflict['cause'], action: GroupAdvice['action'], end: string]>([
+  ['copy', 'set-aside', "grp node set-aside --data-dir '/my data' --group dfs-meta"],
+  ['superseded', 'set-aside', "grp node set-aside --data-dir '/my data' --group dfs-meta --keep-files"],
+  ['other-label', 'fork', "grp raft fork --data-dir '/my data' --label staging"],
+  ['other-group', 'wait', 'wait: this group goes on if that of b stays without a leader'],
+])('the reason for the conflict %s has the advice %s as data and as a sentence', (cause, action, end) => {
+  const advice = { action, node: 'a' };
+  const place = { group: 'dfs-meta', dataDir: '/my data', label: 'staging', hasFiles: true };
+  const found = conflictReason({ cause, other: 'b', isFinal: true, advice }, place);
+  expect([found.advice, found.reason.slice(-end.length)]).toEqual([advice, end]);
 });

@@ -95,7 +95,7 @@ export class KvLog implements ReplicatedLog {
     if (known?.group === group.wireName && known.servers === key) return known.client;
     // Unanswered commands of the old client end as unknown and are sent again.
     void known?.client.close();
-    const client = new RaftClient({ streams, clock, random }, { servers, group: group.wireName });
+    const client = new RaftClient({ streams, clock, random }, { servers, group: group.wireName, label: group.label });
     this.#forwarding = { client, group: group.wireName, servers: key };
     return client;
   }

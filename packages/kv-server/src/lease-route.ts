@@ -8,6 +8,7 @@ export interface LeaseTarget {
   /** The addresses of their raft ports. Their HTTP API may only listen on their own hosts. */
   readonly servers: readonly string[];
   readonly group: string;
+  readonly label?: string;
   readonly keys: readonly Uint8Array[] | undefined;
   readonly oldHandshake: 'accept' | 'refuse';
 }
@@ -18,13 +19,13 @@ export interface LeaseTarget {
  */
 export const route = { module: import.meta.url, connect };
 
-function connect({ servers, group, keys, oldHandshake }: LeaseTarget): Pick<KvBackend, 'execute' | 'close'> {
+function connect({ servers, group, label, keys, oldHandshake }: LeaseTarget): Pick<KvBackend, 'execute' | 'close'> {
   const clock = systemClock();
   const random = systemRandom();
   const plain = dialStreams();
   const keyring = keys && new Keyring({ aead: nodeAead(), random, keys });
   const streams = keyring === undefined ? plain : sealStreams({ streams: plain, keyring, oldHandshake });
-  const client = new RaftClient({ streams, clock, random }, { servers, group });
+  const client = new RaftClient({ streams, clock, random }, { servers, group, label });
   // A server without a copy, which passes all commands on.
   const service = new KvService({
     machine: new KvMachine(),

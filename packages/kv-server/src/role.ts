@@ -31,7 +31,13 @@ function leaseTarget(
   const others = servers.filter(({ id }) => nodeOfServer(id) !== group.nodeName);
   const voterCount = servers.filter(({ voter }) => voter).length;
   if (voterCount > 0 && others.filter(({ voter }) => voter).length <= voterCount / 2) return undefined;
-  return { servers: others.map(({ peer }) => peer), group: group.wireName, keys: keyring?.keys(), oldHandshake };
+  return {
+    servers: others.map(({ peer }) => peer),
+    group: group.wireName,
+    label: group.label,
+    keys: keyring?.keys(),
+    oldHandshake,
+  };
 }
 
 async function leaseRouteOf(group: HostedGroup, options: RoleContext['options']): Promise<LeaseRoute> {

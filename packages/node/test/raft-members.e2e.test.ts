@@ -71,6 +71,7 @@ test('a node that comes later, or back with an empty folder, is taken in by itse
 
   // The name of its node stands for its id.
   const b = [expect.stringMatching(/^b\./)];
+  await expect.poll(async () => (await raftStatusOf(empty))['learners']).toEqual([]);
   const demoted = await post(empty, '/v1/raft/demote', { id: 'b' });
   expect(demoted.body).toMatchObject({ voters: ['a', 'c'], learners: b, permanentLearners: b });
   await expect

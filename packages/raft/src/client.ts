@@ -79,6 +79,8 @@ export interface RaftClientOptions extends Pick<OpenOptions, 'logger' | 'onError
   readonly servers: readonly string[];
   /** Default `raft`. */
   readonly group?: string;
+  /** Servers of a cluster with another `--label` refuse this client (default: any cluster is right). */
+  readonly label?: string | undefined;
   /** Longest time for an answer, including all attempts (default 5 s). */
   readonly timeoutMs?: Millis;
   /** Encodes commands, queries and answers. It must be the same as on the servers (default: they are bytes). */
@@ -128,6 +130,7 @@ const portChecks: OptionChecks<RaftClientPorts> = {
 export const clientChecks: OptionChecks<RaftClientOptions> = {
   servers: required(is.listOf(is.string)),
   group: nameCheck,
+  label: is.string,
   timeoutMs: is.duration,
   codec: codecCheck,
   logger: openChecks.logger,
@@ -156,6 +159,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   readonly #servers: FailoverServers;
   readonly #backoff: FailoverBackoff;
   readonly #group: string;
+  readonly #label: string | undefined;
   readonly #timeoutMs: Millis;
   readonly #codec: Codec | undefined;
   readonly #session: ClientSession;
@@ -187,6 +191,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#servers = new FailoverServers({ servers: [...servers], random });
     this.#backoff = new FailoverBackoff({ ...pauses, random });
     this.#group = group;
+    this.#label = options.label;
     this.#timeoutMs = timeoutMs;
     this.#codec = codec;
     this.#logger = guardedLogger(checked.logger);
@@ -324,17 +329,22 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#leave();
     // The constructor requires at least one server, and the client never forgets it.
     const address = (to ?? this.#servers.next()) as Address;
-    this.#current = new ClientConnection(this.#dial, address, this.#group, {
-      settle: (asked, response) => this.#settle(asked, response, address),
-      learn: (servers) => this.#servers.learn(servers),
-      opened: () => this.#tell('connected', address),
-      gone: (connection, wasOpen) => {
-        this.#old.delete(connection);
-        this.#servers.failed(address);
-        if (this.#current === connection) this.#current = undefined;
-        if (wasOpen) this.#tell('disconnected', address);
+    this.#current = new ClientConnection(
+      this.#dial,
+      address,
+      { group: this.#group, label: this.#label },
+      {
+        settle: (asked, response) => this.#settle(asked, response, address),
+        learn: (servers) => this.#servers.learn(servers),
+        opened: () => this.#tell('connected', address),
+        gone: (connection, wasOpen) => {
+          this.#old.delete(connection);
+          this.#servers.failed(address);
+          if (this.#current === connection) this.#current = undefined;
+          if (wasOpen) this.#tell('disconnected', address);
+        },
       },
-    });
+    );
     return this.#current;
   }
 
@@ -504,7 +514,12 @@ class ClientConnection {
   #ticksSilent = 0;
   #ticksIdle = 0;
 
-  constructor(dial: Dial, address: Address, group: string, listener: ConnectionListener) {
+  constructor(
+    dial: Dial,
+    address: Address,
+    { group, label }: Omit<frames.ClientHello, 'wantsServers'>,
+    listener: ConnectionListener,
+  ) {
     this.address = address;
     this.#listener = listener;
     const reader = new FrameReader(frames.frameBytesMax);
@@ -537,7 +552,7 @@ class ClientConnection {
       this.#ticksIdle = 0;
       return stream.write(bytes);
     }, false);
-    this.#requests.frame((writer) => writer.raw(frames.encodeClientHello(group, { wantsServers: true })));
+    this.#requests.frame((writer) => writer.raw(frames.encodeClientHello(group, { wantsServers: true, label })));
   }
 
   /** Requests that are not answered. */

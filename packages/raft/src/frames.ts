@@ -18,10 +18,13 @@ export interface Hello {
   readonly address: string;
   /** The id of the sender's group. Older releases do not send it, and ignore it. */
   readonly groupId?: string | undefined;
+  /** The label of the sender's cluster. Releases before 0.2.0 do not send it, and ignore it. */
+  readonly label?: string | undefined;
 }
 
-export function encodeHello({ group, from, to, address, groupId = '' }: Hello): Uint8Array {
+export function encodeHello({ group, from, to, address, groupId = '', label }: Hello): Uint8Array {
   const writer = new ByteWriter(64).varint(magic).varint(wireVersion).text(group).text(from).text(to).text(address);
+  if (label !== undefined) return writer.text(groupId).text(label).finish();
   return (groupId === '' ? writer : writer.text(groupId)).finish();
 }
 
@@ -31,7 +34,8 @@ export function decodeHello(bytes: Uint8Array): Hello | undefined {
   if (reader.varint() !== magic || reader.varint() !== wireVersion) return undefined;
   const hello = { group: reader.text(), from: reader.text(), to: reader.text(), address: reader.text() };
   const rest = reader.remaining > 0 ? { groupId: reader.text() } : {};
-  return reader.isBroken ? undefined : { ...hello, ...rest };
+  const label = reader.remaining > 0 ? { label: reader.text() } : {};
+  return reader.isBroken ? undefined : { ...hello, ...rest, ...label };
 }
 
 /** The body of a keep-alive. Only for streams whose other side has sent one before. */
@@ -159,11 +163,17 @@ export interface ClientHello {
   readonly group: string;
   /** The client understands the message with the servers' addresses, and gets it after each change. */
   readonly wantsServers: boolean;
+  /** The label of the client's cluster, if it is a node. */
+  readonly label?: string | undefined;
 }
 
 /** Encodes the first frame of a client's stream. Earlier servers ignore everything after the group. */
-export function encodeClientHello(group: string, { wantsServers = false } = {}): Uint8Array {
+export function encodeClientHello(
+  group: string,
+  { wantsServers = false, label }: Partial<Omit<ClientHello, 'group'>> = {},
+): Uint8Array {
   const writer = new ByteWriter(32).varint(clientMagic).varint(clientWireVersion).text(group);
+  if (label !== undefined) return writer.varint(Number(wantsServers)).text(label).finish();
   return (wantsServers ? writer.varint(1) : writer).finish();
 }
 
@@ -173,7 +183,8 @@ export function decodeClientHello(bytes: Uint8Array): ClientHello | undefined {
   if (reader.varint() !== clientMagic || reader.varint() !== clientWireVersion) return undefined;
   const group = reader.text();
   const wantsServers = reader.remaining > 0 && reader.varint() === 1;
-  return reader.isBroken ? undefined : { group, wantsServers };
+  const label = reader.remaining > 0 ? { label: reader.text() } : {};
+  return reader.isBroken ? undefined : { group, wantsServers, ...label };
 }
 
 /** No request has this number. */

@@ -270,6 +270,8 @@ export interface GroupGreeting {
   admits(from: ServerId, greeting: string): boolean;
   /** False: the clients may mean another group, so their requests are refused. */
   mayServe(): boolean;
+  /** The label of the cluster. Streams with another one are refused (default: labels are not compared). */
+  readonly label?: string | undefined;
 }
 
 interface GroupOptions {
@@ -369,8 +371,8 @@ class Group {
    * `isPlain`: the port is encrypted, but this stream is not. Undefined: the stream is refused, because its sender must
    * use the key, or belongs to another group.
    */
-  accepted(stream: ByteStream, { from, address, groupId = '' }: Hello, isPlain: boolean): Joined | undefined {
-    if (this.#options.groupId?.admits(from, groupId) === false) return undefined;
+  accepted(stream: ByteStream, { from, address, groupId = '', label }: Hello, isPlain: boolean): Joined | undefined {
+    if (this.#isOtherLabel(label) || this.#options.groupId?.admits(from, groupId) === false) return undefined;
     if (isPlain && this.#unproven?.has(from) !== true) return undefined;
     const accepted: Accepted = { from, address, isPlain, sendsKeepalives: false, silentTicks: 0 };
     this.#accepted.set(stream, accepted);
@@ -390,10 +392,10 @@ class Group {
     };
   }
 
-  /** Undefined: this group serves no clients. */
-  acceptedClient(stream: ByteStream, { wantsServers }: ClientHello): Joined | undefined {
+  /** Undefined: this group serves no clients, or none of that cluster. */
+  acceptedClient(stream: ByteStream, { wantsServers, label }: ClientHello): Joined | undefined {
     const { serveClient, payloads } = this.#options;
-    if (serveClient === undefined) return undefined;
+    if (serveClient === undefined || this.#isOtherLabel(label)) return undefined;
     const client = serveStream(stream, payloads, serveClient);
     this.#clients.set(stream, wantsServers ? client : undefined);
     if (wantsServers) client.tellServers(this.#servers());
@@ -401,7 +403,8 @@ class Group {
   }
 
   /** A hello for a group that is not on this port. */
-  called({ group, to }: Hello): void {
+  called({ group, to, label }: Hello): void {
+    if (this.#isOtherLabel(label)) return;
     const { group: own, self, onStranger } = this.#options;
     if (to === self && group.startsWith(`${own}+`)) onStranger?.(group);
   }
@@ -446,6 +449,10 @@ class Group {
     const news = this.#book(from).announce(address, link?.isOpen === true);
     (link ?? this.#link(from)).hurry(news === 'moved');
     if (news !== 'known') this.#options.heard?.(from, address);
+  }
+
+  #isOtherLabel(label: string | undefined): boolean {
+    return label !== undefined && label !== (this.#options.groupId?.label ?? label);
   }
 
   /** The addresses of all servers in the configuration, including this one. */
@@ -493,7 +500,15 @@ class Group {
       clock,
       logger,
       addresses: this.#book(id),
-      hello: () => frames.encodeHello({ group, from: this.self, to: id, address, groupId: groupId?.greeting() }),
+      hello: () =>
+        frames.encodeHello({
+          group,
+          from: this.self,
+          to: id,
+          address,
+          groupId: groupId?.greeting(),
+          label: groupId?.label,
+        }),
       onOpen: (isPlain) => {
         if (!isPlain) this.#proved(id);
         connected(id);

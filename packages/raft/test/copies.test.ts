@@ -1,5 +1,6 @@
 // Copied disks, rollbacks, and groups that meet after a disaster, on simulated hosts. The operator follows the advice.
 import { describe, expect, test } from 'vitest';
+import { RaftClient } from '../src/index.ts';
 import { Operator, playOperator } from './support/operator.ts';
 
 async function three(flags: object = {}): Promise<Operator> {
@@ -127,6 +128,24 @@ describe('a copy of a folder', () => {
     expect(platform.host(name).status()?.term).toBe(term);
     expect(await findingsOf(operator)).toEqual([]);
   });
+});
+
+test('labels are compared on the connections of servers and of clients', async () => {
+  const operator = await three({ label: 'production' });
+  const { platform, world } = operator;
+  operator.isWriting = false;
+  platform.start('n3', { ...operator.flags, label: 'staging' });
+  await world.run(2_000);
+  expect(platform.host('n3').status()?.leader).toBeUndefined();
+  const { clock, random } = world.host('n3');
+  const ports = { streams: world.host('n3').streams(1), clock, random };
+  const servers = ['n1', 'n2'].map((name) => world.address(name, 7_950));
+  for (const label of ['staging', 'production'])
+    new RaftClient(ports, { servers, group: 'g', label })
+      .propose(new TextEncoder().encode(`"from ${label}"`))
+      .catch(() => {});
+  await world.run(2_000);
+  expect(platform.host('n1').commands.filter((command) => command.startsWith('from'))).toEqual(['from production']);
 });
 
 describe('when two groups meet', () => {

@@ -178,6 +178,11 @@ export class HostedGroup {
     return this.#parts.name;
   }
 
+  /** The label of the cluster, for clients that this node opens. */
+  get label(): string {
+    return this.#parts.options.given.label ?? '';
+  }
+
   get hasContentElsewhere(): boolean {
     return this.#parts.hasContentElsewhere === true;
   }
@@ -445,7 +450,7 @@ export class HostedGroup {
         group: this.name,
         name,
         address: this.#address,
-        label: options.given.label ?? '',
+        label: this.label,
         hasSeeds: options.seeds.length > 0,
         voters: { min: this.votersMin, max: voterCount ?? votersMax },
         neverVotes: options.given.neverVote,
@@ -539,8 +544,7 @@ export class HostedGroup {
   #refusalNow(conflict: GroupConflict | undefined): Unready | undefined {
     if (this.#server === undefined) return undefined;
     if (conflict !== undefined) {
-      const { dataDir, options } = this.#parts;
-      const place = { group: this.name, dataDir: dataDir.folder, label: options.given.label ?? '' };
+      const place = { group: this.name, dataDir: this.#parts.dataDir.folder, label: this.label };
       return conflictReason(conflict, { ...place, hasFiles: this.hasContentElsewhere });
     }
     return this.keeper.isChecking ? { code: 'starting', reason: 'it asks the other nodes for their group' } : undefined;

@@ -109,7 +109,7 @@ export function replicate<State, Command, Answer>(
     if (current?.group === wireName) return current.client;
     void current?.client.close();
     const servers = [...new Set([network.self, ...Object.values(raft.status().configuration.addresses)])];
-    current = { client: new RaftClient(ports, { servers, group: wireName }), group: wireName };
+    current = { client: new RaftClient(ports, { servers, group: wireName, label: group.label }), group: wireName };
     return current.client;
   }
 

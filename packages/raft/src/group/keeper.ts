@@ -113,6 +113,8 @@ export class GroupKeeper {
     const machine = new GroupMachine({ ...options, random, now: clock.now(), wallMs: clock.wallMs() });
     this.#ports = ports;
     this.#group = group;
+    // A server of `openRaft` has no label, and may belong to a group of nodes that have one.
+    if (options.voters !== undefined) this.groupId.label = options.label;
     this.#state = machine.state;
     this.#driver = drive({ machine, clock, perform: (effect) => this.#perform(effect), onFatal });
   }
@@ -123,6 +125,7 @@ export class GroupKeeper {
     admits: (from: ServerId, greeting: string): boolean =>
       !isIsolated(this.#state) && admits(this.#state, from, greeting),
     mayServe: (): boolean => this.#mayServe,
+    label: undefined as string | undefined,
   };
 
   /** The id of the group; undefined until its voters have agreed on it. */

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { decodeMessage, encodeMessage, type Message } from '../../src/messages.ts';
 import type { Payload } from '../../src/types.ts';
-import { decodeHello, encodeHello } from '../../src/frames.ts';
+import { decodeClientHello, decodeHello, encodeClientHello, encodeHello } from '../../src/frames.ts';
 import { PayloadCodec } from '../../src/payload.ts';
 
 interface Case {
@@ -55,8 +55,16 @@ const entries: Readonly<Record<string, Payload>> = {
   'entry: command': command,
   'entry: configuration': { type: 'configuration', configuration },
 };
+const labelled = { ...hello, groupId: '=01', label: 'staging' };
+const clientHello = { group: 'kv', wantsServers: true, label: 'staging' };
 const cases: Readonly<Record<string, Case>> = {
   hello: { value: hello, write: () => encodeHello(hello), read: decodeHello },
+  'hello with a label': { value: labelled, write: () => encodeHello(labelled), read: decodeHello },
+  'hello of a client with a label': {
+    value: clientHello,
+    write: () => encodeClientHello('kv', clientHello),
+    read: decodeClientHello,
+  },
   ...Object.fromEntries(
     Object.entries(messages).map(([name, value]) => [
       name,

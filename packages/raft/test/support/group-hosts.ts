@@ -265,6 +265,7 @@ export class Platform {
           ...(kept.bootstrap && { bootstrap: kept.bootstrap }),
           ...groupId,
           group: wireName,
+          clients: true,
           stateMachine,
         },
       );

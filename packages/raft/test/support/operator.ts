@@ -136,7 +136,7 @@ export class Operator {
 
   /** Starts three nodes in one of the three ways, in any order. */
   async found(way = ['join', 'expect', 'file'][this.below(3)]): Promise<void> {
-    if (way === 'expect') this.flags = { ...joining, expect: 3 };
+    if (way === 'expect') this.flags = { ...this.flags, expect: 3 };
     const names = [1, 2, 3].map(() => this.add({ ...joining, cluster: 'not started' }));
     for (const name of names) this.world.crash(name);
     for (const name of this.shuffled(names)) {
