@@ -120,4 +120,7 @@ export const routeNotes: Readonly<Record<string, RouteNote>> = {
   'GET /v1/chat/users': { summary: 'List accounts.', parameters: ['pattern?', 'after?'] },
   'POST /v1/chat/password': { summary: 'For operators: set the password of an account.' },
   'POST /v1/chat/close-account': { summary: 'For operators: close an account.' },
+  'POST /v1/chat/close-room': { summary: 'For operators: delete a room with its messages.' },
+  'GET /v1/chat/retention': { summary: 'For operators: after how many days messages are forgotten; 0: never.' },
+  'POST /v1/chat/retention': { summary: 'For operators: set the retention of a room, or of all rooms.' },
 };

@@ -245,6 +245,26 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     { file: 'kv/src/service', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
   ],
   ceb86d0: [
+    ...values('chat/src/state', 'export interface ChatView {', [
+      'deletedRoom',
+      'deletedRooms',
+      'ownerOf',
+      'isAbandoned',
+      'retention',
+      'deletedMessages',
+      'sizeBytes',
+      'sizeBytesMax',
+      'sessions',
+    ]),
+    ...values('chat/src/model', 'export declare class MessageList {', ['forgotten', 'textBytes', 'forget']),
+    ...values('chat/src/model', 'export declare class MessagePage {', ['isFull', 'drop']),
+    ...values('chat/src/server/server', 'export interface ChatServer {', ['deleteRoom', 'setRetention']),
+    ...values('chat/src/client/client', 'export declare class ChatClient {', ['deleteRoom', 'servers']),
+    {
+      file: 'chat/src/model',
+      before: 'type OutcomeError =',
+      after: "type OutcomeError = 'room-unknown' | 'room-not-yours' |",
+    },
     { file: 'dfs/src/errors', before: '"DFS_UNREADABLE"', after: '"DFS_UNREADABLE" | "DFS_TIMEOUT"' },
     {
       file: 'dfs/src/messages',

@@ -5,7 +5,7 @@ import type { OfflineState } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
 import { limitedChat } from './limits.ts';
 import type { ChatRoleOptions } from './options.ts';
-import { chatRoutes } from './routes.ts';
+import { chatRoutes, operatorRoutes } from './routes.ts';
 
 const chatGroup = 'chat';
 const graceMs = 300;
@@ -51,6 +51,12 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
       const resetPassword: ChatServer['resetPassword'] = (...given) => server.resetPassword(...given);
       const closeAccount: ChatServer['closeAccount'] = (...given) => server.closeAccount(...given);
       chatRoutes(app, { reads: server.reads, resetPassword, closeAccount, serving: () => group.serving });
+      operatorRoutes(app, {
+        deleteRoom: (...given) => server.deleteRoom(...given),
+        setRetention: (...given) => server.setRetention(...given),
+        ages: () => machine.view.retention.ages,
+        serving: () => group.serving,
+      });
     },
     metrics: (registry) => chatMetrics(machine, registry),
   };
@@ -96,6 +102,8 @@ function chatMetrics(machine: ChatMachine, registry: Registry): void {
   registry.add(() => machine.view, {
     grp_chat_accounts: ['Accounts.', (view) => count(view.accounts())],
     grp_chat_rooms: ['Rooms and conversations.', (view) => count(view.rooms())],
+    grp_chat_state_bytes: ['Size of the accounts, rooms and messages.', (view) => view.sizeBytes],
+    grp_chat_state_limit_bytes: ['Size above which the chat refuses new data.', (view) => view.sizeBytesMax],
     grp_chat_messages_total: ['Messages applied here since the start, replayed ones too.', () => applied],
   });
 }

@@ -24,6 +24,15 @@ export interface ChatRouteOptions {
   readonly serving: () => boolean;
 }
 
+/** What the routes for rooms and their retention need. */
+interface OperatorRouteOptions extends Pick<ChatServer, 'deleteRoom' | 'setRetention'> {
+  /** The retentions in ms, by room; the empty name stands for all rooms. */
+  readonly ages: () => ReadonlyMap<string, number>;
+  readonly serving: () => boolean;
+}
+
+const dayMs = 86_400_000;
+
 type ChatRequest = HttpRequest<{ Querystring: Query }>;
 
 const text = { type: 'string' } as const;
@@ -93,6 +102,40 @@ export function chatRoutes(app: Router, { reads, resetPassword, closeAccount, se
   });
 }
 
+/** What operators can do to rooms. */
+export function operatorRoutes(app: Router, { deleteRoom, setRetention, ages, serving }: OperatorRouteOptions): void {
+  const schemaOf = (properties: object, needed: string) => {
+    return { schema: { body: { type: 'object', additionalProperties: false, properties, required: [needed] } } };
+  };
+  const retention = () => {
+    const rooms = [...ages()].flatMap(([room, ageMs]) => (room === '' ? [] : { room, days: ageMs / dayMs }));
+    return asDocument('chat.retention', { days: (ages().get('') ?? 0) / dayMs, rooms });
+  };
+  app.post<{ Body: { readonly room: string } }>(
+    '/v1/chat/close-room',
+    schemaOf({ room: text }, 'room'),
+    async ({ body: { room } }, reply) => {
+      if (!serving()) throw chatError('CHAT_RECOVERING');
+      await deleteRoom(room, goneSignal(reply));
+      return asDocument('chat.close-room', { room });
+    },
+  );
+  app.get<{ Querystring: Query }>('/v1/chat/retention', async ({ query }) => {
+    checkQuery(query, []);
+    if (!serving()) throw chatError('CHAT_RECOVERING');
+    return retention();
+  });
+  app.post<{ Body: { readonly room?: string; readonly days: number } }>(
+    '/v1/chat/retention',
+    schemaOf({ room: text, days: { type: 'integer', minimum: 0, maximum: 36_500 } }, 'days'),
+    async ({ body: { room, days } }, reply) => {
+      if (!serving()) throw chatError('CHAT_RECOVERING');
+      await setRetention({ room, ageMs: days * dayMs }, goneSignal(reply));
+      return retention();
+    },
+  );
+}
+
 /** The chat checks the token in each call. */
 function callerOf(request: ChatRequest, reply: HttpReply): Caller {
   return { token: headerOf(request, tokenHeader), signal: goneSignal(reply) };
@@ -121,9 +164,10 @@ async function history(
   const messages: LabelledMessage[] = [];
   let more = true;
   while (more && messages.length < limit) {
-    const wanted = { room, fromSequence: next + messages.length, limit: limit - messages.length, local: isLocal };
+    const wanted = { room, fromSequence: next, limit: limit - messages.length, local: isLocal };
     const page = await reads.history(wanted, caller);
     messages.push(...page.messages);
+    next = (messages.at(-1)?.message.sequence ?? 0) + 1;
     more = page.more && page.messages.length > 0;
     isLocal = true;
   }
@@ -135,6 +179,14 @@ function messageFields({ room, message }: LabelledMessage) {
   return { id, room, from, text, at: isoTime(atMs), index, sequence, ...(deleted && { deleted }) };
 }
 
-function roomFields({ label: name, lastSequence, members, joined, unread, invitedOnly }: RoomFacts) {
-  return { name, lastSequence, members, joined, unread, ...(invitedOnly && { invitedOnly }) };
+function roomFields({ label: name, lastSequence, members, joined, unread, invitedOnly, forgotten }: RoomFacts) {
+  return {
+    name,
+    lastSequence,
+    members,
+    joined,
+    unread,
+    ...(invitedOnly && { invitedOnly }),
+    ...(forgotten && { forgotten }),
+  };
 }

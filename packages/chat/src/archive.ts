@@ -4,10 +4,13 @@ import { isDeleted, isName, parseRoom } from './names.ts';
 import { ByteRange, keyOf, utf8 } from './fields.ts';
 import type { Account, Room } from './model.ts';
 import { captureState } from './snapshot.ts';
-import { ChatState, newestVersion, type ChatView } from './state.ts';
+import { allRooms } from './retention.ts';
+import { ChatState, newestVersion, versions } from './state.ts';
+import type { ChatView } from './view.ts';
 import { defineErrors } from '@grp/core';
+import { checkOptions, checkValue, is } from '@grp/core/edge';
 
-/** The name and version of the format: the first line of each export. With rooms for invited people, it is version 2. */
+/** The name and version of the format: the first line of each export. A chat of a higher format level writes version 2 or 4. */
 export const archiveSchema = 'grp.chat.export/1';
 
 /** The options of an export. */
@@ -28,7 +31,19 @@ const textBytesMax = 524_288;
 const wallMsMax = 8.64e15;
 
 /** Returns the chat as one JSON object per line. The last line contains the counts. */
-export function* archiveLines(view: ChatView, { passwords = true }: ArchiveOptions = {}): Generator<object> {
+export function archiveLines(view: ChatView, options: ArchiveOptions = {}): Generator<object> {
+  checkValue('archiveLines', 'view', view, is.objectWith('accounts', 'rooms'));
+  const { passwords = true } = checkOptions('archiveLines', options, {
+    passwords: is.either(
+      is.boolean,
+      is.oneOf(0, 1),
+      is.such('null', (value) => value === null),
+    ),
+  });
+  return linesOf(view, passwords);
+}
+
+function* linesOf(view: ChatView, passwords: boolean): Generator<object> {
   const counts: Counts = { accounts: 0, rooms: 0, members: 0, messages: 0 };
   const names = new Map<number, string>();
   yield { schema: archiveSchema.replace('1', String(view.version)), index: view.appliedIndex, at: isoTime(view.nowMs) };
@@ -39,6 +54,7 @@ export function* archiveLines(view: ChatView, { passwords = true }: ArchiveOptio
     const mark = isDeleted({ passwordHash }) && { deleted: true };
     yield { type: 'account', name, createdAt: isoTime(createdAtMs), index, passwordIndex, ...secret, ...mark };
   }
+  for (const room of view.deletedRooms()) yield { type: 'deleted-room', ...room };
   for (const { name: room, createdAtMs, invitedOnly, members, messages } of view.rooms()) {
     counts.rooms++;
     const pair = /^@(\d+):(\d+)$/.exec(room);
@@ -48,6 +64,7 @@ export function* archiveLines(view: ChatView, { passwords = true }: ArchiveOptio
       name: room,
       ...(between && { between }),
       ...(invitedOnly && { invitedOnly }),
+      ...(messages.forgotten > 0 && { forgotten: messages.forgotten }),
       createdAt: isoTime(createdAtMs),
     };
     for (const [account, read] of members) {
@@ -63,6 +80,8 @@ export function* archiveLines(view: ChatView, { passwords = true }: ArchiveOptio
       yield { type: 'message', room, sequence, from, at: isoTime(atMs), text, id, index, ...marks };
     }
   }
+  for (const [room, ageMs] of view.retention.ages)
+    yield { type: 'retention', ...(room !== allRooms && { room }), ageMs, at: isoTime(view.retention.nowMs) };
   yield { type: 'end', ...counts };
 }
 
@@ -86,6 +105,7 @@ export class ArchiveReader {
 
   /** @throws GrpError CHAT_ARCHIVE_INVALID, CHAT_ARCHIVE_NEWER */
   push(line: string): void {
+    checkValue('ArchiveReader.push', 'line', line, is.either(is.string, is.bytes));
     this.#lineNumber++;
     const fields = this.#parsed(line);
     if (this.#isEnded) throw this.#invalid('something follows the end');
@@ -99,10 +119,14 @@ export class ArchiveReader {
         return this.#member(fields);
       case 'message':
         return this.#message(fields);
+      case 'deleted-room':
+        return this.#deletedRoom(fields);
+      case 'retention':
+        return this.#retention(fields);
       case 'end':
         return this.#end(fields);
       default:
-        throw this.#invalid('its type must be account, room, member, message or end');
+        throw this.#invalid('its type must be account, room, member, message, deleted-room, retention or end');
     }
   }
 
@@ -129,7 +153,7 @@ export class ArchiveReader {
       typeof schema === 'string' ? /^grp\.chat\.export\/([1-9]\d*)$/.exec(schema)?.[1] : undefined,
     );
     if (Number.isNaN(version)) throw this.#invalid(`it has no "schema": "${archiveSchema}"`);
-    if (version > newestVersion) throw archiveError('CHAT_ARCHIVE_NEWER', { context: { version } });
+    if (!versions.includes(version)) throw archiveError('CHAT_ARCHIVE_NEWER', { context: { version } });
     this.#index = this.#whole(fields, 'index', 1);
     this.#state.restoreHead(this.#index, this.#time(fields, 'at'), version);
   }
@@ -157,7 +181,25 @@ export class ArchiveReader {
     if (!isRoom || name.startsWith('#')) throw this.#invalid('the room name is invalid');
     if (this.#state.room(name) !== undefined) throw this.#invalid('the room is there twice');
     if (typeof invitedOnly !== 'boolean') throw this.#invalid('invitedOnly is neither true nor false');
-    this.#state.restoreRoom(name, this.#time(fields, 'createdAt'), invitedOnly);
+    const { messages } = this.#state.restoreRoom(name, this.#time(fields, 'createdAt'), invitedOnly);
+    if (fields['forgotten'] === undefined) return;
+    this.#state.raise(newestVersion);
+    messages.forget(this.#whole(fields, 'forgotten', 1));
+  }
+
+  #deletedRoom(fields: Fields): void {
+    const { name } = fields;
+    if (typeof name !== 'string' || parseRoom(name)?.type !== 'room') throw this.#invalid('the room name is invalid');
+    this.#state.raise(newestVersion);
+    const [lastSequence, count] = [this.#whole(fields, 'lastSequence', 0), this.#whole(fields, 'count', 1)];
+    this.#state.restoreDeletedRoom({ name, lastSequence, count });
+  }
+
+  #retention(fields: Fields): void {
+    const { retention } = this.#state;
+    this.#state.raise(newestVersion);
+    retention.set(fields['room'] === undefined ? allRooms : this.#roomOf(fields).name, this.#whole(fields, 'ageMs', 1));
+    retention.nowMs = this.#time(fields, 'at');
   }
 
   #member(fields: Fields): void {
@@ -252,7 +294,7 @@ export const archiveError = defineErrors({
   },
   CHAT_ARCHIVE_NEWER: {
     kind: 'usage',
-    message: 'The export has format version $version, but this release reads only versions up to 2.',
+    message: 'The export has format version $version, but this release reads only the versions 1, 2 and 4.',
     hint: 'Import it with the release that wrote it, or a newer one.',
   },
   CHAT_ARCHIVE_INCOMPLETE: {

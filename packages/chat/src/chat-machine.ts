@@ -1,9 +1,13 @@
 import type { Cancel } from '@grp/core';
+import { checkValue, guarded, is, warn } from '@grp/core/edge';
 import type { StateConfig } from './config.ts';
 import type { Outcome, Room } from './model.ts';
 import { encodeOutcome } from './hot-codec.ts';
 import { captureState, StateRestorer } from './snapshot.ts';
-import { ChatState, newestVersion, type ChatView } from './state.ts';
+import { ChatState } from './state.ts';
+import type { ChatView } from './view.ts';
+
+const whole = is.whole();
 
 /** A message that was just applied: `room.messages.at(sequence)`. */
 export interface AppliedMessage {
@@ -13,7 +17,7 @@ export interface AppliedMessage {
 
 /**
  * The chat as the state machine of a replicated log. The same commands at the same indices give the same answers and
- * the same snapshot on every server.
+ * the same snapshot on every server. If a listener throws an error or rejects, this becomes a process warning.
  */
 export class ChatMachine {
   readonly #config: Partial<StateConfig>;
@@ -38,6 +42,8 @@ export class ChatMachine {
   }
 
   apply(command: Uint8Array, index: number): Uint8Array {
+    checkValue('ChatMachine.apply', 'command', command, is.bytes);
+    checkValue('ChatMachine.apply', 'index', index, whole);
     const outcome = this.#state.apply(index, command);
     // A repeated command has the outcome of the first one, whose message was already reported.
     if (outcome.ok && outcome.index === index && outcome.sequence !== undefined) this.#tell(outcome);
@@ -49,7 +55,8 @@ export class ChatMachine {
    * level, and releases that cannot read it refuse the snapshots.
    */
   raiseLevel(level: number): void {
-    this.#state.version = Math.max(this.#state.version, Math.min(level, newestVersion));
+    checkValue('ChatMachine.raiseLevel', 'level', level, is.whole({ max: Infinity }));
+    this.#state.raise(level);
   }
 
   /** Returns the current state in pieces. They can be read while later commands are applied. */
@@ -61,7 +68,10 @@ export class ChatMachine {
    * Restores a snapshot from pieces of any size. The state changes only after the last piece.
    * @throws GrpError CHAT_SNAPSHOT_INVALID; the state is then as before
    */
-  restore(piece: Uint8Array, { isFirst, isLast }: { readonly isFirst: boolean; readonly isLast: boolean }): void {
+  restore(piece: Uint8Array, position: { readonly isFirst: boolean; readonly isLast: boolean }): void {
+    checkValue('ChatMachine.restore', 'piece', piece, is.bytes);
+    checkValue('ChatMachine.restore', 'position', position, is.recordOf(is.anything));
+    const { isFirst, isLast } = position;
     if (isFirst) this.#restorer = new StateRestorer(this.#config);
     this.#restorer.push(piece);
     if (!isLast) return;
@@ -71,24 +81,28 @@ export class ChatMachine {
   }
 
   onMessage(listener: (applied: AppliedMessage) => void): Cancel {
-    this.#messages.add(listener);
-    return () => void this.#messages.delete(listener);
+    const own = guardedListener('onMessage', listener);
+    this.#messages.add(own);
+    return () => void this.#messages.delete(own);
   }
 
   /** Calls the listener after each new message in a room. */
   follow(room: string, listener: (room: Room) => void): Cancel {
+    checkValue('ChatMachine.follow', 'room', room, is.string);
+    const own = guardedListener('follow', listener);
     const followers = this.#followers.get(room) ?? new Set();
-    this.#followers.set(room, followers.add(listener));
+    this.#followers.set(room, followers.add(own));
     return () => {
-      followers.delete(listener);
+      followers.delete(own);
       if (followers.size === 0 && this.#followers.get(room) === followers) this.#followers.delete(room);
     };
   }
 
   /** Calls the listener when a snapshot has replaced the state. Then check the followed rooms again. */
   onRestored(listener: () => void): Cancel {
-    this.#restored.add(listener);
-    return () => void this.#restored.delete(listener);
+    const own = guardedListener('onRestored', listener);
+    this.#restored.add(own);
+    return () => void this.#restored.delete(own);
   }
 
   #tell({ room: name = '', sequence = 0 }: Extract<Outcome, { ok: true }>): void {
@@ -99,4 +113,9 @@ export class ChatMachine {
     for (const listener of this.#messages) listener({ room, sequence });
     for (const listener of followers ?? []) listener(room);
   }
+}
+
+function guardedListener<Args extends readonly unknown[]>(method: string, listener: (...args: Args) => void) {
+  checkValue(`ChatMachine.${method}`, 'listener', listener, is.function);
+  return guarded(warn, `A listener of ChatMachine.${method}`, listener);
 }

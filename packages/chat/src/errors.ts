@@ -43,6 +43,16 @@ const texts = {
     message: 'You are not in this room.',
     hint: 'Join it first. If it is for invited people, ask its owner to invite you.',
   },
+  CHAT_ROOM_UNKNOWN: {
+    kind: 'not-found',
+    message: 'There is no such room.',
+    hint: 'List the rooms, and check the name.',
+  },
+  CHAT_ROOM_NOT_YOURS: {
+    kind: 'denied',
+    message: 'Only the owner can delete a room.',
+    hint: 'Ask the member who has been there longest, or the operator.',
+  },
   CHAT_USER_UNKNOWN: {
     kind: 'not-found',
     message: 'There is no such user.',
@@ -77,7 +87,7 @@ const texts = {
   CHAT_FULL: {
     kind: 'failure',
     message: 'The chat has reached its memory limit and accepts no more data. Nothing was lost.',
-    hint: 'Raise chat.limits.stateBytesMax, accountsMax or roomsMax on all servers.',
+    hint: 'Delete messages or rooms, forget old messages with "grp chat retention --days N", or raise chat.limits.stateBytesMax, accountsMax or roomsMax on all servers.',
   },
   CHAT_REQUEST_INVALID: {
     kind: 'usage',
@@ -94,7 +104,7 @@ const texts = {
   CHAT_UNREACHABLE: {
     kind: 'unreachable',
     message: 'No server could carry out the request within $timeoutMs ms. The last error: $problem.',
-    hint: 'Check the addresses in the cluster file; a majority of the servers must run.',
+    hint: 'Check the addresses of the servers; a majority of the servers must run.',
   },
   CHAT_NO_QUORUM: {
     kind: 'no-quorum',
@@ -124,6 +134,8 @@ export const outcomeCodes = {
   'password-changed': 'CHAT_PASSWORD_CHANGED',
   'room-invalid': 'CHAT_ROOM_INVALID',
   'room-denied': 'CHAT_ROOM_DENIED',
+  'room-unknown': 'CHAT_ROOM_UNKNOWN',
+  'room-not-yours': 'CHAT_ROOM_NOT_YOURS',
   'user-unknown': 'CHAT_USER_UNKNOWN',
   'text-empty': 'CHAT_TEXT_EMPTY',
   'text-too-long': 'CHAT_TEXT_TOO_LONG',

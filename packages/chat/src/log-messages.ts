@@ -51,6 +51,10 @@ export const Command = message({
     setMember: nested(14, message({ tokenHash, room, name: text(3), isRemoved: bool(4) })),
     invite: nested(15, message({ tokenHash, room, invitation: blob(3), expiresAtMs: uint(4) })),
     uninvite: nested(16, message({ tokenHash, invitation: blob(2) })),
+    deleteRoom: nested(17, message({ tokenHash, room })),
+    purgeRoom: nested(18, message({ room: text(1), ifAbandoned: bool(2) })),
+    setRetention: nested(19, message({ room: text(1), ageMs: uint(2) })),
+    upkeep: nested(20, message({ elapsedMs: uint(1), sessionsEndMs: uint(2), dropsDeleted: bool(3) })),
   }),
 });
 
@@ -89,6 +93,10 @@ export const SnapshotRecord = message({
     membership: nested(6, message({ room: text(1), name: text(2), read: uint(3) })),
     request: nested(7, message({ requestId: blob(1), outcome: nested(2, OutcomeRecord) })),
     invitation: nested(8, message({ hash: blob(1), room: text(2), from: uint(3), expiresAtMs: uint(4) })),
+    deletedRoom: nested(9, message({ name: text(1), lastSequence: uint(2), count: uint(3) })),
+    forgotten: nested(10, message({ room: text(1), sequence: uint(2) })),
+    retention: nested(11, message({ room: text(1), ageMs: uint(2) })),
+    retentionTime: nested(12, message({ atMs: uint(1) })),
   }),
 });
 

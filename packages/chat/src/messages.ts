@@ -39,6 +39,7 @@ const Room = message({
   unread: uint(5),
   invitedOnly: bool(6),
   deletedMessages: uint(7),
+  forgotten: optional(uint(8)),
 });
 const Invitation = message({ id: text(1), room, from: text(3), expiresAtMs: uint(4) });
 
@@ -76,6 +77,7 @@ export const methods = {
   listServers: ['ListServers', message({}), message({ servers: texts(1) })],
   whoAmI: ['WhoAmI', message({}), message({ name: text(1) })],
   createRoom: ['CreateRoom', RoomRequest, done],
+  deleteRoom: ['DeleteRoom', RoomRequest, done],
   describeRoom: [
     'DescribeRoom',
     message({ room: text(1) }),

@@ -54,6 +54,14 @@ export interface Room {
   readonly members: Map<number, number>;
 }
 
+/** What stays of the deleted rooms of one name, so that a new room does not get their sequences or their files. */
+export interface DeletedRoom {
+  readonly name: string;
+  readonly lastSequence: number;
+  /** How many rooms of this name were deleted. */
+  readonly count: number;
+}
+
 /** A link with which people can join a room, and get an account. */
 export interface Invitation {
   /** The hash of its token, in the form of `keyOf`. */
@@ -102,7 +110,7 @@ const slackShare = 1 / 8;
 export class MessagePage {
   /** The room's canonical name. */
   readonly room: string;
-  readonly firstSequence: number;
+  firstSequence: number;
   /** Its number in `MessageIds`, from 1; 0: none yet. */
   number = 0;
   /** Bytes before `size` never change, so a snapshot can share them. */
@@ -139,19 +147,37 @@ export class MessagePage {
   start(index: number): number {
     return index === 0 ? 0 : (this.ends[index - 1] ?? 0);
   }
+
+  /** Pages end at multiples of 128, also if their first messages are forgotten. */
+  get isFull(): boolean {
+    return (this.firstSequence + this.ends.length - 1) % pageMessages === 0;
+  }
+
+  /** Removes the first records. Copies the others, because a snapshot may still need the old bytes. */
+  drop(count: number): void {
+    const start = this.start(count);
+    this.bytes = this.bytes.slice(start, this.size);
+    this.ends.splice(0, this.ends.length, ...this.ends.slice(count).map((end) => end - start));
+    this.firstSequence += count;
+  }
 }
 
 /**
- * The messages of one room by sequence, from 1 and without gaps. They are stored as bytes in pages. So a million
+ * The messages of one room by sequence, without gaps. They are stored as bytes in pages. So a million
  * messages need only some thousand objects, and a snapshot can share the bytes.
  */
 export class MessageList {
   readonly #room: string;
   readonly #roomBytes: ByteRange;
   readonly #pages: MessagePage[] = [];
+  /** The last sequence. */
   length = 0;
-  /** How many of the messages are deleted. */
+  /** The messages up to this sequence are gone. */
+  forgotten = 0;
+  /** How many of the other messages are deleted. */
   deletedCount = 0;
+  /** The length of all texts. */
+  textBytes = 0;
 
   /** @param room its canonical name, which is in each record */
   constructor(room: string) {
@@ -165,17 +191,17 @@ export class MessageList {
     const page = this.#pageFor(messageRecordSize(this.#roomBytes, message));
     page.ends.push(writeMessageRecord(page.bytes, page.size, this.#roomBytes, message));
     this.length++;
+    this.textBytes += message.text.length;
     if (message.deleted) this.deletedCount++;
-    if (page.ends.length === pageMessages && page.bytes.length - page.size > page.size * slackShare)
+    if (page.isFull && page.bytes.length - page.size > page.size * slackShare)
       page.bytes = page.bytes.slice(0, page.size);
     return page;
   }
 
-  /** Returns a message, unless it was deleted. */
+  /** Returns a message, unless it is forgotten. */
   record(sequence: number): MessageRecord | undefined {
-    const index = sequence - 1;
-    if (!(index >= 0 && index < this.length)) return undefined;
-    return this.#pages[Math.floor(index / pageMessages)]?.record(index % pageMessages);
+    const page = this.#pageOf(sequence);
+    return page?.record(sequence - page.firstSequence);
   }
 
   at(sequence: number): StoredMessage | undefined {
@@ -185,7 +211,7 @@ export class MessageList {
 
   /** Returns the messages from one sequence on, without the one at `to`. */
   *between(from: number, to: number): Generator<StoredMessage, void, void> {
-    for (let sequence = Math.max(1, from); sequence < to && sequence <= this.length; sequence++)
+    for (let sequence = Math.max(this.forgotten + 1, from); sequence < to && sequence <= this.length; sequence++)
       yield this.at(sequence) as StoredMessage;
   }
 
@@ -195,18 +221,19 @@ export class MessageList {
 
   /** Deletes the text of a message; its sequence and its id stay. Returns the length of the text in bytes. */
   delete(sequence: number): number {
-    const page = this.#pages[Math.floor((sequence - 1) / pageMessages)];
-    const index = (sequence - 1) % pageMessages;
+    const page = this.#pageOf(sequence);
     const record = this.record(sequence);
     if (page === undefined || record === undefined) return 0;
     if (!record.deleted) this.deletedCount++;
+    this.textBytes -= record.text.length;
+    const index = sequence - page.firstSequence;
     const { size, bytes } = page;
     const next = { ...record, text: new ByteRange(new Uint8Array(0)), deleted: true };
     const start = page.start(index);
     const end = page.ends[index] ?? 0;
     const less = end - start - messageRecordSize(this.#roomBytes, next);
     // Copies the bytes, because a snapshot may still need the old ones.
-    const changed = new Uint8Array(page.ends.length === pageMessages ? size - less : bytes.length);
+    const changed = new Uint8Array(page.isFull ? size - less : bytes.length);
     changed.set(bytes.subarray(0, start));
     writeMessageRecord(changed, start, this.#roomBytes, next);
     changed.set(bytes.subarray(end, size), end - less);
@@ -215,15 +242,41 @@ export class MessageList {
     return record.text.length;
   }
 
+  /** Removes the messages up to a sequence, with their ids. Above `length`, the next message follows that sequence. */
+  forget(upTo: number): void {
+    if (upTo <= this.forgotten) return;
+    if (upTo >= this.length) [this.deletedCount, this.textBytes] = [0, 0];
+    else
+      for (let sequence = this.forgotten + 1; sequence <= upTo; sequence++) {
+        const { deleted, text } = this.record(sequence) as MessageRecord;
+        this.textBytes -= text.length;
+        if (deleted) this.deletedCount--;
+      }
+    let emptied = 0;
+    for (const page of this.#pages) {
+      if (page.firstSequence > upTo) break;
+      page.drop(Math.min(page.ends.length, upTo - page.firstSequence + 1));
+      if (page.ends.length === 0) emptied++;
+    }
+    this.#pages.splice(0, emptied);
+    this.forgotten = upTo;
+    this.length = Math.max(this.length, upTo);
+  }
+
   /** Returns all current records for a snapshot. Later changes do not affect them. */
   capture(): readonly Uint8Array[] {
     return this.#pages.map(({ bytes, size }) => bytes.subarray(0, size));
   }
 
+  #pageOf(sequence: number): MessagePage | undefined {
+    if (!(sequence > this.forgotten && sequence <= this.length)) return undefined;
+    return this.#pages[Math.floor((sequence - 1) / pageMessages) - Math.floor(this.forgotten / pageMessages)];
+  }
+
   /** Returns the last page, with space for this many bytes. */
   #pageFor(moreBytes: number): MessagePage {
     const last = this.#pages.at(-1);
-    if (last === undefined || last.ends.length === pageMessages) {
+    if (last === undefined || last.isFull) {
       const page = new MessagePage(this.#room, this.length + 1, Math.max(last?.size ?? firstPageBytes, moreBytes));
       this.#pages.push(page);
       return page;

@@ -21,7 +21,7 @@ export interface ReplicatedLog {
    * @deprecated Use `levels`, which counts instead if it is there.
    */
   commandVersion?(): number;
-  /** The format level of the log. Rooms for invited people need level 2. Missing: all servers have this release. */
+  /** The format level of the log. Some features need level 2 or 4. Missing: all servers have this release. */
   readonly levels?:
     | {
         readonly current: number;

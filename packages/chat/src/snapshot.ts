@@ -3,7 +3,7 @@ import { chunksOf, decodeShape, encodeShape, FrameReader, frameOf } from '@grp/c
 import { ByteRange, bytesOfKey, isText, keyOf, textOf, utf8 } from './fields.ts';
 import { SnapshotRecord, outcomeOf, outcomeRecord } from './log-messages.ts';
 import { readMessageRecord, type MessageRecord, type Account, type Room } from './model.ts';
-import { ChatState, newestVersion, type StateChanges } from './state.ts';
+import { ChatState, versions, type StateChanges } from './state.ts';
 import type { StateConfig } from './config.ts';
 
 export const snapshotError = defineErrors({
@@ -36,7 +36,10 @@ class Before implements StateChanges {
   readonly passwords = new Map<Account, { readonly passwordHash: string; readonly passwordIndex: number }>();
   readonly members = new Map<Room, readonly (readonly [number, number])[]>();
   /** Rooms that are not written yet, with their messages at the start. */
-  readonly rooms = new Map<Room, { readonly length: number; readonly pages: readonly Uint8Array[] }>();
+  readonly rooms = new Map<
+    Room,
+    { readonly length: number; readonly forgotten: number; readonly pages: readonly Uint8Array[] }
+  >();
 
   account(account: Account): void {
     const { passwordHash, passwordIndex } = account;
@@ -55,9 +58,11 @@ function recordsOf(state: ChatState, before: Before): Iterable<Uint8Array> {
   const sessions = [...state.sessions()];
   const requests = [...state.requests()];
   const invitations = [...state.invitations()];
+  const deletedRooms = [...state.deletedRooms()];
+  const [ages, retentionMs] = [[...state.retention.ages], state.retention.nowMs];
   for (const room of state.rooms()) {
     const { messages } = room;
-    before.rooms.set(room, { length: messages.length, pages: messages.capture() });
+    before.rooms.set(room, { length: messages.length, forgotten: messages.forgotten, pages: messages.capture() });
   }
   return (function* () {
     const names = new Map<number, string>();
@@ -72,9 +77,13 @@ function recordsOf(state: ChatState, before: Before): Iterable<Uint8Array> {
     }
     for (const [id, outcome] of requests)
       yield framed({ case: 'request', value: { requestId: bytesOfKey(id), outcome: outcomeRecord(outcome) } });
-    for (const [room, { length, pages }] of before.rooms) {
+    for (const value of deletedRooms) yield framed({ case: 'deletedRoom', value });
+    for (const [room, ageMs] of ages) yield framed({ case: 'retention', value: { room, ageMs } });
+    if (retentionMs > 0) yield framed({ case: 'retentionTime', value: { atMs: retentionMs } });
+    for (const [room, { length, forgotten, pages }] of before.rooms) {
       const { name, createdAtMs, invitedOnly } = room;
       yield framed({ case: 'room', value: { name, lastSequence: length, createdAtMs, invitedOnly } });
+      if (forgotten > 0) yield framed({ case: 'forgotten', value: { room: name, sequence: forgotten } });
       const members = before.members.get(room) ?? [...room.members];
       before.rooms.delete(room);
       before.members.delete(room);
@@ -122,7 +131,7 @@ export class StateRestorer {
   #restore({ record }: SnapshotRecord): void {
     if (record.case === 'head') {
       const { version, appliedIndex, atMs } = record.value;
-      if (version < 1 || version > newestVersion) throw invalid(`it has version ${version}`);
+      if (!versions.includes(version)) throw invalid(`it has version ${version}`);
       this.#state.restoreHead(appliedIndex, atMs, version);
       this.#begun = true;
       return;
@@ -141,6 +150,14 @@ export class StateRestorer {
       }
       case 'invitation':
         return this.#state.restoreInvitation({ ...record.value, hash: keyOf(new ByteRange(record.value.hash)) });
+      case 'deletedRoom':
+        return this.#state.restoreDeletedRoom(record.value);
+      case 'forgotten':
+        return this.#room(record.value.room).messages.forget(record.value.sequence);
+      case 'retention':
+        return this.#state.retention.set(record.value.room, record.value.ageMs);
+      case 'retentionTime':
+        return void (this.#state.retention.nowMs = record.value.atMs);
       case 'membership':
         return this.#membership(record.value);
       case 'message':

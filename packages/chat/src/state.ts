@@ -5,6 +5,7 @@ import {
   grantsIn,
   MessageList,
   type Account,
+  type DeletedRoom,
   type Invitation,
   type MessagePage,
   type MessageRecord,
@@ -14,15 +15,21 @@ import {
   type Session,
 } from './model.ts';
 import { isGranted, type Cancel, type Right } from '@grp/core';
-import { decodeShape } from '@grp/core/wire';
-import { decodeSend, type LoggedSend } from './hot-codec.ts';
-import { Command } from './log-messages.ts';
-import { randomBytes } from 'node:crypto';
+import { decodeCommand, type AccountChange, type Change, type ChangeOf } from './commands.ts';
+import { MessageIds } from './message-ids.ts';
+import { allRooms, clockErrorMaxMs, Retention } from './retention.ts';
+import type { ChatView } from './view.ts';
 
 const overheadBytes = 200;
+/** From version 4 on, a deleted message or room counts with about its true size. */
+const remainderBytes = 64;
 
-/** The newest version of commands and snapshots. Version 2 has rooms for invited people. */
-export const newestVersion = 2;
+/** The version of commands and snapshots with rooms for invited people. */
+export const invitedVersion = 2;
+/** The newest version: it can delete rooms, forget messages and set its time back. The chat has no version 3. */
+export const newestVersion = 4;
+export const versions: readonly number[] = [1, invitedVersion, newestVersion];
+const newestCases: ReadonlySet<Change['case']> = new Set(['deleteRoom', 'purgeRoom', 'setRetention', 'upkeep']);
 
 /**
  * The replicated state: accounts, sessions, rooms and their messages. It depends only on the log and the limits, not on
@@ -36,7 +43,7 @@ export class ChatState implements ChatView {
   /** By hash of the token. This hash and request ids have the form of `keyOf`. */
   readonly #sessions = new Map<string, Session>();
   readonly #rooms = new Map<string, Room>();
-  /** The ids of requests that have created a message. They are never removed. */
+  /** The ids of requests that have created a message. They stay as long as the message. */
   readonly #messageIds = new MessageIds();
   /** The outcomes of other requests by id. The oldest are removed first. */
   readonly #requests = new Map<string, Outcome>();
@@ -46,8 +53,11 @@ export class ChatState implements ChatView {
   readonly #formerNames = new FormerNames((name) => this.account(name));
   /** Indexes of deleted accounts. */
   readonly #deleted = new Set<number>();
-  /** 2 after the first command of this version, or when the log has this format level. Older releases then refuse the snapshots. */
+  readonly #deletedRooms = new Map<string, DeletedRoom>();
+  readonly retention = new Retention();
+  /** That of the newest command, or the format level of the log. Older releases refuse the snapshots. */
   version = 1;
+  deletedMessages = 0;
   nowMs = 0;
   appliedIndex = 0;
   sizeBytes = 0;
@@ -63,7 +73,9 @@ export class ChatState implements ChatView {
     if (command === undefined) return failed('malformed');
     const { requestId: id, change, atMs } = command;
     if (change.case === undefined || id.length !== 16) return failed('malformed');
-    this.nowMs = Math.max(this.nowMs, atMs);
+    if (change.case !== 'send' && newestCases.has(change.case)) this.raise(newestVersion);
+    // A small step back comes from the clock of another server. After a large one, one of the two times is wrong.
+    if (atMs > this.nowMs || (this.version === newestVersion && atMs < this.nowMs - clockErrorMaxMs)) this.nowMs = atMs;
     const page = this.#messageIds.pageOf(id);
     if (page !== undefined) return this.#sentBefore(page, id, change);
     const earlier = this.#requests.get(id);
@@ -72,6 +84,18 @@ export class ChatState implements ChatView {
     // Refusals are not stored, because the same request may succeed later. For messages, `#messageIds` is enough.
     if (outcome.ok && change.case !== 'send') this.#remember(id, outcome);
     return outcome;
+  }
+
+  /** Takes the newest version that a release with this format level reads. */
+  raise(level: number): void {
+    const version = versions.findLast((one) => one <= level) ?? 1;
+    if (version <= this.version) return;
+    this.version = version;
+    if (version === newestVersion) this.sizeBytes -= this.deletedMessages * (overheadBytes - remainderBytes);
+  }
+
+  get sizeBytesMax(): number {
+    return this.#config.stateBytesMax;
   }
 
   account(name: string): Account | undefined {
@@ -123,6 +147,25 @@ export class ChatState implements ChatView {
     return this.#rooms.values();
   }
 
+  deletedRoom(name: string): DeletedRoom | undefined {
+    return this.#deletedRooms.get(name);
+  }
+
+  deletedRooms(): Iterable<DeletedRoom> {
+    return this.#deletedRooms.values();
+  }
+
+  ownerOf({ name, members }: Room): number | undefined {
+    if (name.startsWith('@')) return undefined;
+    for (const index of members.keys()) if (!this.#deleted.has(index)) return index;
+    return undefined;
+  }
+
+  isAbandoned({ name, invitedOnly, members }: Room, nowMs: number): boolean {
+    if (!invitedOnly || members.size > 0) return false;
+    return ![...this.#invitations.values()].some(({ room, expiresAtMs }) => room === name && expiresAtMs > nowMs);
+  }
+
   invitations(): Iterable<Invitation> {
     return this.#invitations.values();
   }
@@ -172,9 +215,15 @@ export class ChatState implements ChatView {
 
   restoreRoom(name: string, createdAtMs: number, invitedOnly = false): Room {
     const room: Room = { name, createdAtMs, invitedOnly, messages: new MessageList(name), members: new Map() };
+    room.messages.forget(this.#deletedRooms.get(name)?.lastSequence ?? 0);
     this.#rooms.set(name, room);
     this.sizeBytes += overheadBytes + name.length;
     return room;
+  }
+
+  restoreDeletedRoom(room: DeletedRoom): void {
+    if (!this.#deletedRooms.has(room.name)) this.sizeBytes += remainderBytes + room.name.length;
+    this.#deletedRooms.set(room.name, room);
   }
 
   restoreInvitation(invitation: Invitation): void {
@@ -189,7 +238,25 @@ export class ChatState implements ChatView {
 
   #addMessage(room: Room, message: MessageRecord): void {
     this.#messageIds.add(message.id, room.messages.append(message));
-    this.sizeBytes += overheadBytes + message.text.length;
+    this.sizeBytes += (message.deleted ? this.#deletedBytes : overheadBytes) + message.text.length;
+    if (message.deleted) this.deletedMessages++;
+  }
+
+  get #deletedBytes(): number {
+    return this.version === newestVersion ? remainderBytes : overheadBytes;
+  }
+
+  /** Deletes or forgets messages of a room, and frees their space. */
+  #shrink({ messages }: Room, change: (messages: MessageList) => unknown): void {
+    const count = (sign: 1 | -1): void => {
+      const { length, forgotten, deletedCount, textBytes } = messages;
+      const whole = length - forgotten - deletedCount;
+      this.sizeBytes += sign * (textBytes + whole * overheadBytes + deletedCount * this.#deletedBytes);
+      this.deletedMessages += sign * deletedCount;
+    };
+    count(-1);
+    change(messages);
+    count(1);
   }
 
   restoreRequest(id: string, outcome: Outcome): void {
@@ -200,6 +267,9 @@ export class ChatState implements ChatView {
     if (change.case === undefined) return failed('malformed');
     if (change.case === 'register') return this.#register(index, change.value);
     if (change.case === 'login') return this.#login(index, change.value);
+    if (change.case === 'purgeRoom') return this.#purgeRoom(index, change.value);
+    if (change.case === 'setRetention') return this.#setRetention(index, change.value);
+    if (change.case === 'upkeep') return this.#upkeep(index, change.value);
     if (change.case !== 'logout')
       return this.#asAccount(change.value, (account) => this.#changeAs(account, index, id, change));
     // A missing session is no error, so that a repeated logout succeeds.
@@ -216,6 +286,7 @@ export class ChatState implements ChatView {
     if (change.case === 'join') return this.#join(index, account, change.value);
     if (change.case === 'leave') return this.#leave(index, account, change.value);
     if (change.case === 'createRoom') return this.#createRoom(index, account, change.value);
+    if (change.case === 'deleteRoom') return this.#deleteRoom(index, account, change.value);
     if (change.case === 'setMember') return this.#setMember(index, account, change.value);
     if (change.case === 'invite') return this.#invite(index, account, change.value);
     return this.#uninvite(index, account, change.value);
@@ -245,11 +316,16 @@ export class ChatState implements ChatView {
     const own: string[] = [];
     for (const [key, session] of this.#sessions) {
       if (session.account !== account) continue;
-      if (session.expiresAtMs <= this.nowMs) this.#sessions.delete(key);
+      if (this.#canDrop(session)) this.#sessions.delete(key);
       else own.push(key);
     }
     const excess = own.length - this.#config.sessionsPerAccountMax + 1;
     for (const key of own.slice(0, Math.max(0, excess))) this.#sessions.delete(key);
+  }
+
+  /** From version 4 on, only the limits for each account remove what has expired, because the time may be wrong. */
+  #canDrop({ expiresAtMs }: Session | Invitation): boolean {
+    return this.version < newestVersion && expiresAtMs <= this.nowMs;
   }
 
   #changePassword(index: number, account: Account, change: ChangeOf<'changePassword'>): Outcome {
@@ -283,7 +359,7 @@ export class ChatState implements ChatView {
     return this.#done(index);
   }
 
-  #send(index: number, id: string, account: Account, { room: wanted, text }: SendChange['value']): Outcome {
+  #send(index: number, id: string, account: Account, { room: wanted, text }: ChangeOf<'send'>): Outcome {
     if (text.length === 0) return failed('text-empty');
     if (text.length > this.#config.textBytesMax) return failed('text-too-long');
     if (this.#isFull(text.length)) return failed('full');
@@ -327,7 +403,7 @@ export class ChatState implements ChatView {
     if (!isFrom(message, account) || message.index < account.index) {
       return failed('message-not-yours');
     }
-    this.sizeBytes -= room.messages.delete(message.sequence);
+    this.#shrink(room, (messages) => messages.delete(message.sequence));
     return this.#done(index);
   }
 
@@ -363,10 +439,57 @@ export class ChatState implements ChatView {
     if (asked?.type !== 'room') return failed('room-invalid');
     if (this.#rooms.has(asked.name)) return failed('name-taken');
     if (this.#rooms.size >= this.#config.roomsMax || this.#isFull(wanted.length)) return failed('full');
-    this.version = newestVersion;
+    this.raise(invitedVersion);
     const room = this.restoreRoom(asked.name, this.nowMs, true);
-    room.members.set(account.index, 0);
+    room.members.set(account.index, room.messages.length);
     return { ...this.#done(index), room: room.name };
+  }
+
+  #deleteRoom(index: number, account: Account, { room: wanted }: ChangeOf<'deleteRoom'>): Outcome {
+    const room = this.#namedRoom(wanted);
+    if ('error' in room) return failed(room.error);
+    return this.ownerOf(room) === account.index ? this.#removeRoom(index, room) : failed('room-not-yours');
+  }
+
+  #purgeRoom(index: number, { room: wanted, ifAbandoned }: ChangeOf<'purgeRoom'>): Outcome {
+    const room = this.#namedRoom(wanted);
+    if ('error' in room) return failed(room.error);
+    return ifAbandoned && !this.isAbandoned(room, this.nowMs) ? this.#done(index) : this.#removeRoom(index, room);
+  }
+
+  #removeRoom(index: number, room: Room): Outcome {
+    const { name, messages } = room;
+    this.#shrink(room, () => messages.forget(messages.length));
+    this.#rooms.delete(name);
+    this.sizeBytes -= overheadBytes + name.length;
+    this.retention.set(name, 0);
+    for (const old of this.#invitations.values()) if (old.room === name) this.#dropInvitation(old);
+    this.restoreDeletedRoom({ name, lastSequence: messages.length, count: (this.deletedRoom(name)?.count ?? 0) + 1 });
+    return this.#done(index);
+  }
+
+  #setRetention(index: number, { room: wanted, ageMs }: ChangeOf<'setRetention'>): Outcome {
+    const room = wanted === allRooms ? { name: allRooms } : this.#namedRoom(wanted);
+    if ('error' in room) return failed(room.error);
+    this.retention.set(room.name, ageMs);
+    this.retention.nowMs = this.nowMs;
+    return this.#done(index);
+  }
+
+  #upkeep(index: number, { elapsedMs, sessionsEndMs, dropsDeleted }: ChangeOf<'upkeep'>): Outcome {
+    this.retention.advance(this.nowMs, elapsedMs);
+    for (const [room, upTo] of this.retention.due(this.#rooms.values(), this.nowMs, dropsDeleted))
+      this.#shrink(room, (messages) => messages.forget(upTo));
+    for (const [key, session] of sessionsEndMs > 0 ? this.#sessions : [])
+      if (session.expiresAtMs > sessionsEndMs) this.#sessions.set(key, { ...session, expiresAtMs: sessionsEndMs });
+    return this.#done(index);
+  }
+
+  /** Finds a room that is no conversation. */
+  #namedRoom(wanted: string): Room | { readonly error: OutcomeError } {
+    const asked = parseRoom(wanted);
+    if (asked?.type !== 'room') return { error: 'room-invalid' };
+    return this.#rooms.get(asked.name) ?? { error: 'room-unknown' };
   }
 
   #setMember(index: number, account: Account, { room: wanted, name, isRemoved }: ChangeOf<'setMember'>): Outcome {
@@ -393,9 +516,9 @@ export class ChatState implements ChatView {
     const own = [...this.#invitations.values()].filter(({ from }) => from === account.index);
     for (const old of own.slice(0, Math.max(0, own.length + 1 - this.#config.invitationsPerAccountMax)))
       this.#dropInvitation(old);
-    for (const old of this.#invitations.values()) if (old.expiresAtMs <= this.nowMs) this.#dropInvitation(old);
+    for (const old of this.#invitations.values()) if (this.#canDrop(old)) this.#dropInvitation(old);
     if (this.#isFull(0)) return failed('full');
-    this.version = newestVersion;
+    this.raise(invitedVersion);
     this.restoreInvitation({ hash, room: room.name, from: account.index, expiresAtMs });
     return { ...this.#done(index), room: room.name };
   }
@@ -468,138 +591,6 @@ function isFrom({ from }: MessageRecord, { name }: Account): boolean {
 
 function failed(error: OutcomeError): Outcome {
   return { ok: false, error };
-}
-
-type SendChange = { readonly case: 'send'; readonly value: Pick<LoggedSend, 'tokenHash' | 'room' | 'text'> };
-/** The change in a log entry. */
-type Change = Exclude<Command['change'], { case: 'send' }> | SendChange;
-type AccountChange = Exclude<Change, { case: 'register' | 'login' | 'logout' | undefined }>;
-type ChangeOf<Case extends NonNullable<Change['case']>> = Extract<Change, { case: Case }>['value'];
-
-/** Undefined: the bytes are invalid. */
-function decodeCommand(
-  bytes: Uint8Array,
-): { readonly requestId: string; readonly atMs: number; readonly change: Change } | undefined {
-  const send = decodeSend(bytes);
-  if (send !== undefined) return { requestId: send.requestId, atMs: send.atMs, change: { case: 'send', value: send } };
-  const command = decodeShape(Command, bytes);
-  if (command === undefined) return undefined;
-  const { atMs, change } = command;
-  const requestId = keyOf(new ByteRange(command.requestId));
-  if (change.case !== 'send') return { requestId, atMs, change };
-  const { tokenHash, room, text } = change.value;
-  const value = { tokenHash: keyOf(new ByteRange(tokenHash)), room, text: utf8(text) };
-  return { requestId, atMs, change: { case: 'send', value } };
-}
-
-const slotsMin = 1_024;
-
-/**
- * Finds a message by the id of its request. It stores two numbers for each message instead of an object, because
- * millions of objects would slow down the garbage collector.
- */
-export class MessageIds {
-  /**
-   * Clients choose the ids. The secret seed prevents that somebody chooses many with the same slot. No outcome depends
-   * on it.
-   */
-  readonly #seed = randomBytes(4).readInt32LE();
-  readonly #pages: MessagePage[] = [];
-  /** For each slot: the hash of an id, and the number of its page, from 1 (0: the slot is free). */
-  #slots = new Uint32Array(2 * slotsMin);
-  #size = 0;
-
-  has(id: string): boolean {
-    return this.pageOf(id) !== undefined;
-  }
-
-  /** Returns the page with the message. */
-  pageOf(id: string): MessagePage | undefined {
-    const hash = this.#hashOf(id);
-    const slots = this.#slots;
-    for (let at = this.#placeOf(hash); slots[at + 1] !== 0; at = (at + 2) % slots.length) {
-      if (slots[at] !== hash) continue;
-      const page = this.#pages[(slots[at + 1] as number) - 1];
-      if (page?.find(id) !== undefined) return page;
-    }
-    return undefined;
-  }
-
-  add(id: string, page: MessagePage): void {
-    if (page.number === 0) page.number = this.#pages.push(page);
-    // At most half of the slots are used, so that a free one is found quickly.
-    if (++this.#size * 4 > this.#slots.length) this.#grow();
-    this.#put(this.#hashOf(id), page.number);
-  }
-
-  #put(hash: number, page: number): void {
-    const slots = this.#slots;
-    let at = this.#placeOf(hash);
-    while (slots[at + 1] !== 0) at = (at + 2) % slots.length;
-    slots[at] = hash;
-    slots[at + 1] = page;
-  }
-
-  #grow(): void {
-    const before = this.#slots;
-    this.#slots = new Uint32Array(2 * before.length);
-    for (let at = 0; at < before.length; at += 2)
-      if (before[at + 1] !== 0) this.#put(before[at] as number, before[at + 1] as number);
-  }
-
-  /** The number of slots is a power of two. */
-  #placeOf(hash: number): number {
-    return 2 * (hash & (this.#slots.length / 2 - 1));
-  }
-
-  /** Mixes four bytes at a time, as MurmurHash3 does. */
-  #hashOf(id: string): number {
-    let hash = this.#seed;
-    for (let at = 0; at < id.length; at += 4) {
-      const a = id.charCodeAt(at);
-      const b = id.charCodeAt(at + 1);
-      const c = id.charCodeAt(at + 2);
-      const d = id.charCodeAt(at + 3);
-      let part = Math.imul(a | (b << 8) | (c << 16) | (d << 24), 0xcc9e2d51);
-      part = Math.imul((part << 15) | (part >>> 17), 0x1b873593);
-      hash ^= part;
-      hash = Math.imul((hash << 13) | (hash >>> 19), 5) + 0xe6546b64;
-    }
-    hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
-    hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-    return (hash ^ (hash >>> 16)) >>> 0;
-  }
-}
-
-/** The state, for reading only. */
-export interface ChatView {
-  /** The index of the last applied log entry. */
-  readonly appliedIndex: number;
-  /** The current time of the log in Unix ms. */
-  readonly nowMs: number;
-  account(name: string): Account | undefined;
-  accounts(): Iterable<Account>;
-  /** Returns the account with this index. */
-  accountAt(index: number): Account | undefined;
-  /** Returns the session for a token's hash (in the form of `keyOf`), unless it has expired at `nowMs`. */
-  session(tokenHash: string, nowMs: number): Session | undefined;
-  room(name: string): Room | undefined;
-  rooms(): Iterable<Room>;
-  invitations(): Iterable<Invitation>;
-  /** Returns the invitation for a token's hash, unless it has expired at `nowMs`. */
-  invitation(hash: string, nowMs: number): Invitation | undefined;
-  /** The version of the newest command. */
-  readonly version: number;
-  /** Whether the name belonged to a deleted account, so that new accounts cannot have it. */
-  isReserved(name: string): boolean;
-  /** The number of deleted accounts among these indexes. */
-  deletedAmong(members: ReadonlyMap<number, unknown>): number;
-  /** Returns the message. If its author's name may now belong to another account, the name is marked. */
-  withAuthor(message: MessageRecord): MessageRecord;
-  /** Whether the request with this id (in the form of `keyOf`) has taken effect. */
-  hasTakenEffect(requestId: string): boolean;
-  /** Converts an account's name for a room, such as `general` or `@bob`, to the room's name in the state. */
-  resolveRoom(account: Account, room: string): { readonly name: string } | { readonly error: OutcomeError };
 }
 
 /** Functions that are called before a change, because an unfinished snapshot may still need the old value. */

@@ -1,7 +1,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { archiveLines, ArchiveReader } from '../src/archive.ts';
-import { ChatState, type ChatView } from '../src/state.ts';
+import { ChatState } from '../src/state.ts';
+import type { ChatView } from '../src/view.ts';
 import { Script, tokenOf } from './support.ts';
 
 const golden = new URL('./golden/export-v1.jsonl', import.meta.url);

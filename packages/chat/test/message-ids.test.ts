@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ByteRange, keyOf, utf8 } from '../src/fields.ts';
-import { MessageIds } from '../src/state.ts';
+import { MessageIds } from '../src/message-ids.ts';
 import { MessageList } from '../src/model.ts';
 
 function idOf(number: number): string {
@@ -24,4 +24,15 @@ test('each message is found by its id in its own room, and no other id is', () =
     return !isFound || ids.has(idOf(count + number));
   });
   expect(wrong).toEqual([]);
+});
+
+test('the ids of forgotten messages are gone, and the others stay while the table is rebuilt', () => {
+  const [ids, room] = [new MessageIds(), new MessageList('one')];
+  for (let sequence = 1; sequence <= 5_000; sequence++) {
+    const message = { sequence, index: sequence, id: idOf(sequence), atMs: 1, deleted: false };
+    ids.add(message.id, room.append({ ...message, from: utf8('ann'), text: utf8('hello') }));
+    room.forget(sequence - 300);
+  }
+  const all = Array.from({ length: 5_000 }, (_, at) => at + 1);
+  expect(all.filter((sequence) => ids.has(idOf(sequence)))).toEqual(all.slice(-300));
 });

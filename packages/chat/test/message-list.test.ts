@@ -95,6 +95,22 @@ describe('a list of messages', () => {
     expect(list.at(301)).toMatchObject({ text: 'after', from: 'bob', atMs: 0 });
   });
 
+  test.each([1, 127, 128, 129, 299, 300])('forgets the first %i, and goes on with the next sequence', (count) => {
+    const texts = numbered(600);
+    const list = filled(texts.slice(0, 300));
+    const before = list.capture();
+    list.forget(count);
+    for (let sequence = 301; sequence <= 600; sequence++) {
+      const common = { sequence, index: sequence, id: idOf(sequence), atMs: 1, deleted: false };
+      list.append({ ...common, from: utf8('ann'), text: utf8(`text ${sequence}`) });
+    }
+    list.delete(count + 1);
+    const left = ['', ...texts.slice(count + 1)];
+    expect([list.at(count), textsOf(list), read(list.capture())]).toEqual([undefined, left, left]);
+    expect(list.textBytes).toBe(left.join('').length);
+    expect(read(before)).toEqual(texts.slice(0, 300));
+  });
+
   test('whatever is said, deleted and captured in whatever order', () => {
     const step = fc.oneof(
       fc.record({ say: fc.string({ minLength: 1, maxLength: 60, unit: 'grapheme' }) }),

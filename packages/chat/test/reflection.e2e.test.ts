@@ -44,7 +44,7 @@ test.each([
   const file = response.subarray(2 + request.length);
   const descriptor = fromBinary(FileDescriptorProtoSchema, file.subarray(6));
   expect([file[0], file[3]]).toEqual([4 * 8 + 2, 10]);
-  expect(descriptor.service.map(({ name, method }) => [name, method.length])).toEqual([['Chat', 24]]);
+  expect(descriptor.service.map(({ name, method }) => [name, method.length])).toEqual([['Chat', 25]]);
 });
 
 test('what the schema does not have is an answer, and the stream goes on', async () => {

@@ -13,6 +13,14 @@ function copyOf(state: ChatState): ChatState {
 
 const change = fc.oneof(
   fc.record({
+    case: fc.constant('setRetention' as const),
+    value: fc.record({ room: fc.constantFrom('', 'general'), ageMs: fc.constantFrom(0, 5, 20) }),
+  }),
+  fc.record({
+    case: fc.constant('upkeep' as const),
+    value: fc.record({ elapsedMs: fc.nat(3), sessionsEndMs: fc.constantFrom(0, 500_000), dropsDeleted: fc.boolean() }),
+  }),
+  fc.record({
     case: fc.constant('send' as const),
     value: fc.record({
       tokenHash: fc.constantFrom(...names).map(tokenOf),
@@ -29,7 +37,7 @@ const change = fc.oneof(
     }),
   }),
   fc.record({
-    case: fc.constantFrom('join' as const, 'leave' as const, 'createRoom' as const),
+    case: fc.constantFrom('join' as const, 'leave' as const, 'createRoom' as const, 'deleteRoom' as const),
     value: fc.record({
       tokenHash: fc.constantFrom(...names).map(tokenOf),
       room: fc.constantFrom('general', 'other', 'ours'),

@@ -84,8 +84,11 @@ export function factsOf(state: ChatState): unknown {
       ...room,
       members: [...members],
       messages: [...messages],
+      counts: [messages.length, messages.forgotten, messages.deletedCount, messages.textBytes],
     })),
     invitations: [...state.invitations()],
+    deleted: [state.deletedMessages, ...state.deletedRooms()],
+    retention: [state.retention.nowMs, ...state.retention.ages],
     requests: [...state.requests()],
   };
 }

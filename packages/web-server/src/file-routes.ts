@@ -1,3 +1,4 @@
+import { chatError } from '@grp/chat';
 import type { ListDocument } from '@grp/dfs-server/api';
 import { fileIn } from '@grp/dfs-server/internal';
 import type { RunningRole } from '@grp/host';
@@ -56,8 +57,13 @@ export function fileScope(
     });
     scope.addHook('preHandler', async (request) => {
       const id = roomOfFile(fileIn(request));
-      if (id !== undefined) await chat.as(sessionOf(request)).describeRoom(id, changeOptions);
-      else if (!hasCommon) throw unknownRoute(request);
+      if (id === undefined) {
+        if (!hasCommon) throw unknownRoute(request);
+        return;
+      }
+      const room = await chat.as(sessionOf(request)).describeRoom(id, changeOptions);
+      // A deleted room of the same name had another id, and other members.
+      if (room.id !== id) throw chatError('CHAT_ROOM_DENIED');
     });
     scope.addHook('preSerialization', async (request, _reply, payload) =>
       roomOfFile(fileIn(request)) === undefined ? withoutRooms(payload) : payload,

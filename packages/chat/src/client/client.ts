@@ -1,24 +1,40 @@
 import {
   callServers,
   defineErrors,
-  FailoverBackoff,
   FailoverServers,
   isSetback,
-  sleep,
   systemClock,
   systemRandom,
   type Clock,
   type FailoverTimings,
   type GivenUp,
   type Random,
-  type Setback,
 } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
-import type { MethodName, RequestOf, ResponseOf, ConverseResponse, Message } from '../messages.ts';
-import { Channels, type ConverseStream } from './channels.ts';
+import {
+  checkOptions,
+  checkValue,
+  is,
+  required,
+  secret,
+  waitChecks,
+  type Check,
+  type OptionChecks,
+} from '@grp/core/edge';
+import type { MethodName, RequestOf, ResponseOf } from '../messages.ts';
+import { Channels } from './channels.ts';
 import { chatError } from '../errors.ts';
 import { clientConfig, type ClientConfig } from '../config.ts';
 import { ChannelCredentials } from '@grpc/grpc-js';
+import {
+  invitationOf,
+  messageOf,
+  type ChatInvitation,
+  type ChatMessage,
+  type ChatRoom,
+  type ChatRoomDetails,
+} from './results.ts';
+import { watchRoom } from './watch.ts';
 
 /** The options of a client. */
 export interface ChatClientOptions {
@@ -66,6 +82,60 @@ export interface HistoryOptions extends CallOptions {
   readonly markRead?: boolean;
 }
 
+/** Releases have accepted a bigint and digits in a string, too. */
+function wholeLike(check: Check): Check {
+  const isLike = (value: unknown): boolean => typeof value === 'bigint' || (typeof value === 'string' && value !== '');
+  return is.such(check.wanted, (value) => check.holds(isLike(value) ? Number(value) : value));
+}
+
+function numberOf(value: number | bigint | string): number {
+  return Number(value);
+}
+
+const countCheck = wholeLike(is.whole());
+const limitCheck = wholeLike(is.whole({ max: Infinity }));
+const switchCheck = is.such('true or false', (value) => [true, false, 0, 1].includes(value as boolean));
+const pemCheck = is.either(is.string, is.bytes);
+
+const clientChecks: OptionChecks<ChatClientOptions> = {
+  servers: required(is.listOf(is.string)),
+  leaders: is.anything,
+  tls: secret(is.options({ ca: secret(pemCheck), cert: secret(pemCheck), key: secret(pemCheck) })),
+  credentials: secret(is.anything),
+  token: secret(is.string),
+  clock: is.objectWith('now', 'wakeAt'),
+  random: is.objectWith('nextU32'),
+  config: is.anything,
+};
+
+/** The checks of the methods' arguments, by name. */
+const argumentChecks = {
+  name: is.string,
+  room: is.string,
+  text: is.string,
+  pattern: is.string,
+  id: is.string,
+  token: secret(is.string),
+  password: secret(is.string),
+  oldPassword: secret(is.string),
+  newPassword: secret(is.string),
+  sequence: wholeLike(is.whole({ min: -Number.MAX_VALUE, max: Number.MAX_VALUE })),
+  expiresAt: is.such('a time in Unix ms', (value) => value !== null && is.number({ min: 0 }).holds(Number(value))),
+} as const;
+
+/** Checks the arguments of a method, and returns its options. @param more the checks of its own options */
+function checked<Options extends CallOptions>(
+  method: string,
+  values: { readonly [Name in keyof typeof argumentChecks]?: unknown },
+  options: Options | undefined,
+  more?: Readonly<Record<string, Check>>,
+): Options {
+  const call = `ChatClient.${method}`;
+  for (const [name, value] of Object.entries(values))
+    checkValue(call, name, value, argumentChecks[name as keyof typeof argumentChecks]);
+  return checkOptions(call, options, { ...waitChecks, ...more } as OptionChecks<Options>);
+}
+
 const markTimeoutMs = 2_000;
 /** Calls for which a server hashes a password. On a busy server, this takes a few hundred ms. */
 const hashing: readonly string[] = ['register', 'login', 'changePassword', 'deleteAccount'];
@@ -79,13 +149,16 @@ const pageMax = 1_000;
  */
 export class ChatClient {
   readonly #shared: ReturnType<typeof sharedParts>;
-  readonly #isShared: boolean;
   #token: string | undefined;
+  /** Ends the watches of this client. */
+  #closing = sharedAbortController();
+  readonly #parent: ChatClient | undefined;
 
   /** @param shared another client whose servers and connections this one uses: see `as` */
-  constructor(options: ChatClientOptions, shared?: ChatClient) {
+  constructor(given: ChatClientOptions, shared?: ChatClient) {
+    const options = checkOptions('new ChatClient', given, clientChecks);
     this.#token = options.token;
-    this.#isShared = shared !== undefined;
+    this.#parent = shared === undefined ? undefined : (shared.#parent ?? shared);
     this.#shared = shared === undefined ? sharedParts(options) : shared.#shared;
   }
 
@@ -102,7 +175,8 @@ export class ChatClient {
   }
 
   /** @throws GrpError CHAT_NAME_INVALID, CHAT_NAME_TAKEN, CHAT_PASSWORD_SIZE, CHAT_UNREACHABLE */
-  async register(name: string, password: string, options?: CallOptions): Promise<void> {
+  async register(name: string, password: string, given?: CallOptions): Promise<void> {
+    const options = checked('register', { name, password }, given);
     await this.#call('register', { requestId: this.#id(), name, password }, options);
   }
 
@@ -110,28 +184,33 @@ export class ChatClient {
    * Logs in. Resolves with the token, which this client uses from now on.
    * @throws GrpError CHAT_LOGIN_REFUSED, CHAT_UNREACHABLE
    */
-  async login(name: string, password: string, options?: CallOptions): Promise<string> {
+  async login(name: string, password: string, given?: CallOptions): Promise<string> {
+    const options = checked('login', { name, password }, given);
     const { token } = await this.#call('login', { name, password }, options);
     this.#token = token;
     return token;
   }
 
-  async logout(options?: CallOptions): Promise<void> {
+  async logout(given?: CallOptions): Promise<void> {
+    const options = checked('logout', {}, given);
     await this.#call('logout', {}, options);
     this.#token = undefined;
   }
 
-  async changePassword(oldPassword: string, newPassword: string, options?: CallOptions): Promise<void> {
+  async changePassword(oldPassword: string, newPassword: string, given?: CallOptions): Promise<void> {
+    const options = checked('changePassword', { oldPassword, newPassword }, given);
     await this.#call('changePassword', { requestId: this.#id(), oldPassword, newPassword }, options);
   }
 
-  async deleteAccount(password: string, options?: CallOptions): Promise<void> {
+  async deleteAccount(password: string, given?: CallOptions): Promise<void> {
+    const options = checked('deleteAccount', { password }, given);
     await this.#call('deleteAccount', { requestId: this.#id(), password }, options);
     this.#token = undefined;
   }
 
   /** Returns the names that match a pattern with `*` and `?`, in alphabetical order. */
-  async users(pattern = '*', options?: CallOptions): Promise<readonly string[]> {
+  async users(pattern = '*', given?: CallOptions): Promise<readonly string[]> {
+    const options = checked('users', { pattern }, given);
     const names: string[] = [];
     for (let more = true; more;) {
       const page = await this.#call('listUsers', { pattern, after: names.at(-1) ?? '' }, options);
@@ -141,72 +220,102 @@ export class ChatClient {
     return names;
   }
 
-  async rooms(options?: CallOptions): Promise<readonly ChatRoom[]> {
+  async rooms(given?: CallOptions): Promise<readonly ChatRoom[]> {
+    const options = checked('rooms', {}, given);
     return this.#roomPages('listRooms', options);
   }
 
-  async unread(options?: CallOptions): Promise<readonly ChatRoom[]> {
+  async unread(given?: CallOptions): Promise<readonly ChatRoom[]> {
+    const options = checked('unread', {}, given);
     return this.#roomPages('unread', options);
   }
 
   /** @param options `invitation`: the token of an invitation, whose room counts instead of `room` */
-  async join(room: string, { invitation = '', ...options }: JoinOptions = {}): Promise<void> {
+  async join(room: string, given: JoinOptions = {}): Promise<void> {
+    const { invitation = '', ...options } = checked('join', { room }, given, { invitation: secret(is.string) });
     await this.#call('joinRoom', { requestId: this.#id(), room, invitation }, options);
   }
 
   /** Creates a room that only invited people can read. This account owns it. @throws GrpError CHAT_NAME_TAKEN */
-  async createRoom(room: string, options?: CallOptions): Promise<void> {
+  async createRoom(room: string, given?: CallOptions): Promise<void> {
+    const options = checked('createRoom', { room }, given);
     await this.#call('createRoom', { requestId: this.#id(), room }, options);
   }
 
+  /**
+   * Deletes a room with its messages. This account must own it: it has been in the room longest.
+   * @throws GrpError CHAT_ROOM_UNKNOWN, CHAT_ROOM_NOT_YOURS
+   */
+  async deleteRoom(room: string, given?: CallOptions): Promise<void> {
+    const options = checked('deleteRoom', { room }, given);
+    await this.#call('deleteRoom', { requestId: this.#id(), room }, options);
+  }
+
   /** Returns the people in a room. @throws GrpError CHAT_ROOM_DENIED */
-  async describeRoom(room: string, options?: CallOptions): Promise<ChatRoomDetails> {
+  async describeRoom(room: string, given?: CallOptions): Promise<ChatRoomDetails> {
+    const options = checked('describeRoom', { room }, given);
     const { invitations, ...details } = await this.#call('describeRoom', { room }, options);
     return { ...details, invitations: invitations.map(invitationOf) };
   }
 
   /** Adds somebody to a room that this account owns. */
-  async addMember(room: string, name: string, options?: CallOptions): Promise<void> {
+  async addMember(room: string, name: string, given?: CallOptions): Promise<void> {
+    const options = checked('addMember', { room, name }, given);
     await this.#call('setMember', { requestId: this.#id(), room, name }, options);
   }
 
   /** Removes somebody from a room that this account owns, and ends the room's invitations. */
-  async removeMember(room: string, name: string, options?: CallOptions): Promise<void> {
+  async removeMember(room: string, name: string, given?: CallOptions): Promise<void> {
+    const options = checked('removeMember', { room, name }, given);
     await this.#call('setMember', { requestId: this.#id(), room, name, isRemoved: true }, options);
   }
 
   /** Creates an invitation to a room, and returns its token. Everybody who has the token can join until `expiresAt`. */
-  async invite(room: string, expiresAt: number, options?: CallOptions): Promise<string> {
+  async invite(room: string, expiresAt: number, given?: CallOptions): Promise<string> {
+    const options = checked('invite', { room, expiresAt }, given);
     const token = Buffer.concat([this.#id(), this.#id()]).toString('base64url');
-    await this.#call('invite', { requestId: this.#id(), room, token, expiresAtMs: expiresAt }, options);
+    const expiresAtMs = Math.min(Math.floor(numberOf(expiresAt)), Number.MAX_SAFE_INTEGER);
+    await this.#call('invite', { requestId: this.#id(), room, token, expiresAtMs }, options);
     return token;
   }
 
   /** Takes back an invitation. */
-  async uninvite(id: string, options?: CallOptions): Promise<void> {
+  async uninvite(id: string, given?: CallOptions): Promise<void> {
+    const options = checked('uninvite', { id }, given);
     await this.#call('uninvite', { requestId: this.#id(), id }, options);
   }
 
   /** Returns the invitation with this token. It needs no login. @throws GrpError CHAT_INVITATION_ENDED */
-  async findInvitation(token: string, options?: CallOptions): Promise<ChatInvitation> {
+  async findInvitation(token: string, given?: CallOptions): Promise<ChatInvitation> {
+    const options = checked('findInvitation', { token }, given);
     return invitationOf((await this.#call('findInvitation', { token }, options)).invitation);
   }
 
   /** Returns the newest messages that contain all words of a text, from all rooms that this account can read. */
   async search(
     text: string,
-    { limit = 0, ...options }: CallOptions & { readonly limit?: number } = {},
+    given: CallOptions & { readonly limit?: number } = {},
   ): Promise<{ readonly messages: readonly ChatMessage[]; readonly more: boolean }> {
-    const { messages, more } = await this.#call('search', { text, limit }, options);
+    const { limit = 0, ...options } = checked('search', { text }, given, { limit: limitCheck });
+    const { messages, more } = await this.#call('search', { text, limit: Math.min(numberOf(limit), pageMax) }, options);
     return { messages: messages.map(messageOf), more };
   }
 
+  /** Returns the current addresses of all servers, for a later client. It needs no login. */
+  async servers(given?: CallOptions): Promise<readonly string[]> {
+    const options = checked('servers', {}, given);
+    return (await this.#call('listServers', {}, options)).servers;
+  }
+
   /** Returns the name of this account. */
-  async whoAmI(options?: CallOptions): Promise<string> {
+  async whoAmI(given?: CallOptions): Promise<string> {
+    const options = checked('whoAmI', {}, given);
     return (await this.#call('whoAmI', {}, options)).name;
   }
 
-  async leave(room: string, options?: CallOptions): Promise<void> {
+  /** Leaves a room. A room for invited people is deleted when it has no member and no invitation any more. */
+  async leave(room: string, given?: CallOptions): Promise<void> {
+    const options = checked('leave', { room }, given);
     await this.#call('leaveRoom', { requestId: this.#id(), room }, options);
   }
 
@@ -214,20 +323,20 @@ export class ChatClient {
    * Sends a message. Resolves when a majority of the servers has it on disk.
    * @throws GrpError CHAT_TEXT_TOO_LONG, CHAT_USER_UNKNOWN, …
    */
-  async send(
-    room: string,
-    text: string,
-    { requestId = this.#id(), ...options }: SendOptions = {},
-  ): Promise<ChatMessage> {
+  async send(room: string, text: string, given: SendOptions = {}): Promise<ChatMessage> {
+    const { requestId: own, ...options } = checked('send', { room, text }, given, { requestId: is.bytes });
+    const requestId = own === undefined ? this.#id() : Uint8Array.from(own);
     const { message } = await this.#call('send', { requestId, room, text }, options);
     return messageOf(message);
   }
 
-  async deleteMessage(room: string, sequence: number, options?: CallOptions): Promise<void> {
+  async deleteMessage(room: string, sequence: number, given?: CallOptions): Promise<void> {
+    const options = checked('deleteMessage', { room, sequence }, given);
     await this.#call('deleteMessage', { requestId: this.#id(), room, sequence: BigInt(sequence) }, options);
   }
 
-  async markRead(room: string, sequence: number, options?: CallOptions): Promise<void> {
+  async markRead(room: string, sequence: number, given?: CallOptions): Promise<void> {
+    const options = checked('markRead', { room, sequence }, given);
     await this.#call('markRead', { requestId: this.#id(), room, sequence: BigInt(sequence) }, options);
   }
 
@@ -235,10 +344,16 @@ export class ChatClient {
    * Returns the last `limit` messages (0: all), or those from `from` on. The read is linearizable unless `local` is
    * set. With `markRead`, the messages no longer count as unread.
    */
-  async history(
-    room: string,
-    { from = 0, limit = 0, local = false, markRead = false, ...options }: HistoryOptions = {},
-  ): Promise<readonly ChatMessage[]> {
+  async history(room: string, given: HistoryOptions = {}): Promise<readonly ChatMessage[]> {
+    const checks = { from: countCheck, limit: limitCheck, local: switchCheck, markRead: switchCheck };
+    const {
+      from: first = 0,
+      limit: most = 0,
+      local = false,
+      markRead,
+      ...options
+    } = checked('history', { room }, given, checks);
+    const [from, limit] = [numberOf(first), most === Infinity ? 0 : numberOf(most)];
     const all: ChatMessage[] = [];
     // Without a limit, reads all messages from the first one on, page by page.
     let next = from === 0 && limit === 0 ? 1 : from;
@@ -262,19 +377,33 @@ export class ChatClient {
 
   /**
    * Returns the messages of a room after `after`, and then the new ones, each once and in order, also after failovers,
-   * until `signal` aborts.
+   * until `signal` aborts or the client is closed.
    * @throws GrpError for final errors: CHAT_NOT_LOGGED_IN, CHAT_ROOM_INVALID, …
    */
   watch(
     room: string,
-    { after = 0, signal }: { readonly after?: number; readonly signal?: AbortSignal } = {},
+    given: { readonly after?: number; readonly signal?: AbortSignal } = {},
   ): AsyncGenerator<ChatMessage, void> {
-    return watchRoom({ ...this.#parts(), channels: this.#shared.channels, token: this.#token, room, after, signal });
+    checkValue('ChatClient.watch', 'room', room, is.string);
+    const { after = 0, signal } = checkOptions('ChatClient.watch', given, { after: countCheck, signal: is.signal });
+    const options = {
+      ...this.#parts(),
+      channels: this.#shared.channels,
+      token: this.#token,
+      room,
+      after: numberOf(after),
+    };
+    return watchRoom(options, [signal, this.#closing.signal, this.#parent && this.#parent.#closing.signal]);
   }
 
-  /** Closes all connections, so that unanswered requests fail. For clients from `as`, the connections stay open. */
+  /**
+   * Ends all watches, and closes all connections, so that unanswered requests fail. For clients from `as`, the
+   * connections stay open.
+   */
   close(): void {
-    if (this.#isShared) return;
+    this.#closing.abort();
+    this.#closing = sharedAbortController();
+    if (this.#parent !== undefined) return;
     this.#shared.directory.close();
     this.#shared.channels.close();
   }
@@ -477,171 +606,4 @@ class Directory {
     if (answer !== undefined) this.servers.learn(answer.servers);
     return true;
   }
-}
-
-interface WatchOptions {
-  readonly channels: Channels;
-  readonly servers: FailoverServers;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly timings: FailoverTimings;
-  readonly token: string | undefined;
-  readonly room: string;
-  /** Sequence of the last message that the reader has. */
-  readonly after: number;
-  readonly signal?: AbortSignal | undefined;
-}
-
-/** A stream on which the server has started to answer. */
-interface Followed {
-  readonly stream: ConverseStream;
-  readonly responses: AsyncIterable<ConverseResponse>;
-  readonly server: string;
-  /** @throws GrpError for final errors */
-  readonly judge: (cause: unknown) => Setback;
-}
-
-/**
- * Follows a room, also after failovers. Each new stream starts after the last returned message, and repeated messages
- * are skipped. So the reader gets each message once and in order.
- */
-async function* watchRoom(options: WatchOptions): AsyncGenerator<ChatMessage, void> {
-  const { servers, clock, random, timings, signal } = options;
-  const backoff = new FailoverBackoff({ firstMs: timings.backoffMinMs, maxMs: timings.backoffMaxMs, random });
-  let last = options.after;
-  const isOver = (): boolean => signal?.aborted === true;
-  while (!isOver()) {
-    const followed = await follow(options, last).catch((cause: unknown) => {
-      if (isOver()) return undefined;
-      throw cause;
-    });
-    if (followed === undefined) return;
-    const { stream, responses, server, judge } = followed;
-    const stop = (): void => stream.cancel();
-    signal?.addEventListener('abort', stop, { once: true });
-    try {
-      for await (const response of responses) {
-        if (response.response.case !== 'message') continue;
-        const message = messageOf(response.response.value);
-        if (message.sequence <= last) continue;
-        last = message.sequence;
-        backoff.reset(); // it works
-        yield message;
-      }
-    } catch (cause) {
-      if (isOver()) return;
-      const { outcome, leader } = judge(cause);
-      if (outcome === 'refused') servers.lead(leader);
-      else servers.failed(server);
-    } finally {
-      signal?.removeEventListener('abort', stop);
-      end(stream);
-    }
-    await sleep(clock, backoff.next(), signal);
-  }
-}
-
-/** Tries servers until one answers. */
-async function follow(options: WatchOptions, last: number): Promise<Followed> {
-  const { channels, token, room, timings } = options;
-  const request = { case: 'follow', value: { room, afterSequence: BigInt(last) } } as const;
-  const streams = new Set<ConverseStream>();
-  const attempt = async (server: string, over: AbortSignal): Promise<Followed | Setback> => {
-    const opened = await channels.converse(server, token);
-    if ('type' in opened) return opened;
-    const { stream } = opened;
-    streams.add(stream);
-    if (over.aborted) end(stream);
-    const judge = (cause: unknown): Setback => {
-      const outcome = opened.judge(cause);
-      if ('type' in outcome) return outcome;
-      throw outcome;
-    };
-    stream.write({ request });
-    const iterator = (stream as AsyncIterable<ConverseResponse>)[Symbol.asyncIterator]();
-    try {
-      const first = await iterator.next();
-      if (first.done === true) return { type: 'setback', outcome: 'refused', problem: `${server} ended the stream` };
-      return { stream, server, judge, responses: beginningWith(first.value, iterator) };
-    } catch (cause) {
-      return judge(cause);
-    }
-  };
-  const errorOf = ({ problem }: GivenUp): Error => new Error(problem); // cannot happen without a deadline
-  try {
-    const settings = { ...options, ...timings, timeoutMs: Infinity, isRepeatable: true, errorOf };
-    const followed = await callServers(attempt, settings);
-    streams.delete(followed.stream);
-    return followed;
-  } finally {
-    for (const slower of streams) end(slower);
-  }
-}
-
-async function* beginningWith<Value>(first: Value, rest: AsyncIterator<Value>): AsyncGenerator<Value, void> {
-  yield first;
-  for (;;) {
-    const next = await rest.next();
-    if (next.done === true) return;
-    yield next.value;
-  }
-}
-
-/** Cancels a stream. grpc-js then emits an error, which is ignored. */
-function end(stream: ConverseStream): void {
-  stream.on('error', () => {});
-  stream.cancel();
-}
-
-/** A message for applications. */
-export interface ChatMessage {
-  readonly id: string;
-  readonly room: string;
-  readonly from: string;
-  readonly text: string;
-  /** Unix ms. */
-  readonly at: number;
-  readonly index: number;
-  readonly sequence: number;
-  readonly deleted: boolean;
-}
-
-/** A room in the list of rooms. */
-export interface ChatRoom {
-  readonly name: string;
-  readonly lastSequence: number;
-  readonly members: number;
-  readonly joined: boolean;
-  readonly unread: number;
-  /** Whether only invited people can read it. */
-  readonly invitedOnly?: boolean;
-  /** How many of its messages are deleted. If this has grown, read the messages that you show again. */
-  readonly deletedMessages?: number;
-}
-
-/** The people in a room. */
-export interface ChatRoomDetails {
-  /** The name of the room that is the same for all people, also for a conversation. */
-  readonly id: string;
-  readonly invitedOnly: boolean;
-  /** At most 1,000. The first one owns the room if it is for invited people. */
-  readonly members: readonly string[];
-  readonly invitations: readonly ChatInvitation[];
-}
-
-/** A link with which people can join a room. */
-export interface ChatInvitation {
-  readonly id: string;
-  readonly room: string;
-  readonly from: string;
-  /** Unix ms. */
-  readonly expiresAt: number;
-}
-
-function invitationOf({ expiresAtMs: expiresAt, ...rest }: ResponseOf<'findInvitation'>['invitation']): ChatInvitation {
-  return { ...rest, expiresAt };
-}
-
-function messageOf({ id, room, from, text, atMs: at, index, sequence, deleted }: Message): ChatMessage {
-  return { id, room, from, text, at, index, sequence, deleted };
 }

@@ -238,6 +238,7 @@ export class Conversation {
   /** True: a whole page was written, so there may be more. */
   #writeFrom(room: Room | undefined, followed: Followed): boolean {
     const messages = room?.messages;
+    followed.last = Math.max(followed.last, messages?.forgotten ?? 0);
     // If this server's copy is older than that of the client's last server, it has no new messages yet.
     const end = Math.min(messages?.length ?? 0, followed.last + pageMax);
     const isPage = end === followed.last + pageMax;

@@ -1,3 +1,4 @@
+import { checkOptions, is, required } from '@grp/core/edge';
 import { chatError } from '../errors.ts';
 import { isIP } from 'node:net';
 
@@ -34,7 +35,9 @@ export class LoginLimits {
   readonly #open = new Map<string, number>();
 
   constructor(options: LoginLimitsOptions) {
-    this.#options = options;
+    const limit = required(is.number({ min: 0, max: Infinity }));
+    const checks = { failuresMax: limit, failuresTotalMax: limit, windowMs: limit, now: required(is.function) };
+    this.#options = checkOptions('new LoginLimits', options, checks);
     this.#failures = new AttemptWindows(options.windowMs, options.now);
   }
 

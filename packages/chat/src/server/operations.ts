@@ -1,7 +1,7 @@
 import { isGranted, type GrpError } from '@grp/core';
 import { encodeShape } from '@grp/core/wire';
 import { createHash, randomBytes } from 'node:crypto';
-import { deletedHash, foldName, formerName, isDeleted, matchesPattern, nameProblem } from '../names.ts';
+import { deletedHash, foldName, isDeleted, matchesPattern, nameProblem, parseRoom } from '../names.ts';
 import { chatError, outcomeCodes } from '../errors.ts';
 import { ByteRange, keyOf, textOf, utf8 } from '../fields.ts';
 import { AskedSend, encodeSend } from '../hot-codec.ts';
@@ -21,9 +21,13 @@ import {
   type StoredMessage,
 } from '../model.ts';
 import type { PasswordHasher, ReplicatedLog } from '../ports.ts';
-import { newestVersion, type ChatView } from '../state.ts';
+import { allRooms } from '../retention.ts';
+import { invitedVersion, newestVersion } from '../state.ts';
+import type { ChatView } from '../view.ts';
 import type { ServerConfig } from '../config.ts';
+import { formerConversation, isFormer, labelOf, otherSide } from './labels.ts';
 import { searchLimit, searchRooms } from './search.ts';
+import type { Upkeep } from './upkeep.ts';
 
 export interface OperationsOptions {
   readonly log: ReplicatedLog;
@@ -33,6 +37,7 @@ export interface OperationsOptions {
   /** Unix ms. */
   readonly nowMs: () => number;
   readonly config: ServerConfig;
+  readonly upkeep: Upkeep;
 }
 
 /** The sender of a request: its token, and a signal that aborts when it no longer waits. */
@@ -51,8 +56,10 @@ export interface RoomFacts {
   readonly unread: number;
   /** Whether only invited people can read it. */
   readonly invitedOnly?: boolean;
-  /** How many of its messages are deleted. */
+  /** How many of its messages are deleted or forgotten. */
   readonly deletedMessages?: number;
+  /** The messages up to this sequence are gone. */
+  readonly forgotten?: number;
 }
 
 /** A message, with the caller's name for its room. */
@@ -98,7 +105,7 @@ export interface RoomPage {
 
 /** The commands of version 2. */
 const newCases = ['createRoom', 'setMember', 'invite', 'uninvite'] as const;
-type Case = 'deleteMessage' | 'markRead' | 'leave' | (typeof newCases)[number];
+type Case = 'deleteMessage' | 'markRead' | 'leave' | 'deleteRoom' | (typeof newCases)[number];
 type Changes = Extract<Command['change'], { readonly case: Case }>;
 /** A command without the session. */
 type Change = Changes extends infer One
@@ -106,6 +113,8 @@ type Change = Changes extends infer One
     ? { readonly case: One['case']; readonly value: Omit<One['value'], 'tokenHash'> }
     : never
   : never;
+
+type Success = Extract<Outcome, { ok: true }>;
 
 const listLimit = 1_000;
 /** Each reads thousands of messages. */
@@ -149,7 +158,7 @@ export class ChatOperations {
     password: string,
     caller: Caller,
   ): Promise<{ readonly token: string; readonly expiresAtMs: number }> {
-    const { log, view, hasher, nowMs, config } = this.#options;
+    const { log, view, hasher, config } = this.#options;
     await log.readBarrier(caller); // so that a new account from another server is known here
     const known = view().account(name);
     const account = known === undefined || isDeleted(known) ? undefined : known;
@@ -157,9 +166,16 @@ export class ChatOperations {
     const right = await isRightPassword(hasher, given, account?.passwordHash);
     if (!right || account === undefined) throw chatError('CHAT_LOGIN_REFUSED');
     const token = newToken();
-    const expiresAtMs = nowMs() + config.sessionMs;
+    const expiresAtMs = (await this.#sessionStart()) + config.sessionMs;
     await this.#openSession(account, { token, expiresAtMs }, caller);
     return { token, expiresAtMs };
+  }
+
+  /** While older servers keep the time of the log in the future, a session must last beyond that time. */
+  async #sessionStart(): Promise<number> {
+    const { upkeep, view, nowMs } = this.#options;
+    if (upkeep.isTimeStuck(nowMs())) await upkeep.mendTime();
+    return view().version < newestVersion ? Math.max(nowMs(), view().nowMs) : nowMs();
   }
 
   async #openSession(
@@ -192,14 +208,45 @@ export class ChatOperations {
     await this.logout(caller);
   }
 
+  /** Deletes a room for an operator. */
+  async purgeRoom(room: string, signal: AbortSignal): Promise<void> {
+    const caller = { token: undefined, signal };
+    await this.#options.log.readBarrier(caller);
+    this.#namedRoom(room);
+    await this.#raise(newestVersion, 'Rooms cannot be deleted');
+    await this.#propose(randomBytes(16), { case: 'purgeRoom', value: { room, ifAbandoned: false } }, caller);
+  }
+
+  /** Sets how long messages stay, for an operator, and forgets the older ones. */
+  async setRetention(room: string | undefined, ageMs: number, signal: AbortSignal): Promise<void> {
+    const { log, view, upkeep } = this.#options;
+    const caller = { token: undefined, signal };
+    await log.readBarrier(caller);
+    const value = { room: room === undefined ? allRooms : this.#namedRoom(room).name, ageMs };
+    if (ageMs === 0 && !view().retention.ages.has(value.room)) return;
+    await this.#raise(newestVersion, 'A retention cannot be set');
+    await this.#propose(randomBytes(16), { case: 'setRetention', value }, caller);
+    await upkeep.forgetOld();
+  }
+
+  /** Finds a room that is no conversation. @throws GrpError CHAT_ROOM_INVALID, CHAT_ROOM_UNKNOWN */
+  #namedRoom(wanted: string): Room {
+    const asked = parseRoom(wanted);
+    if (asked?.type !== 'room') throw chatError('CHAT_ROOM_INVALID');
+    const room = this.#options.view().room(asked.name);
+    if (room === undefined) throw chatError('CHAT_ROOM_UNKNOWN');
+    return room;
+  }
+
   /** Opens a short session of an account for an operator. */
   async #actAs(name: string, signal: AbortSignal) {
-    const { log, view, nowMs } = this.#options;
+    const { log, view } = this.#options;
     const caller = { token: newToken(), signal };
     await log.readBarrier(caller);
     const account = view().account(name);
     if (account === undefined || isDeleted(account)) throw chatError('CHAT_USER_UNKNOWN');
-    await this.#openSession(account, { token: caller.token, expiresAtMs: nowMs() + resetMs }, caller);
+    const expiresAtMs = (await this.#sessionStart()) + resetMs;
+    await this.#openSession(account, { token: caller.token, expiresAtMs }, caller);
     return { account, caller };
   }
 
@@ -274,8 +321,8 @@ export class ChatOperations {
       checkRequestId(asked.requestId);
       this.#checkReader(asked);
       const tokenHash = this.#tokenHash(caller);
-      const command = encodeSend(asked, { atMs: this.#options.nowMs(), tokenHash });
-      return this.#options.log.propose(command, caller).then((answer) => this.#sent(answer));
+      const atMs = this.#options.nowMs();
+      return this.#submit(encodeSend(asked, { atMs, tokenHash }), atMs, caller, this.#sent);
     } catch (cause) {
       return Promise.reject(cause);
     }
@@ -283,16 +330,35 @@ export class ChatOperations {
 
   /** @param token of an invitation; empty: there is none */
   async join(requestId: Uint8Array, room: string, token: string, caller: Caller): Promise<void> {
-    if (token !== '') await this.#requireNewest(caller);
+    await (token === '' ? this.#freeName(room, caller) : this.#requireInvited(caller));
     const value = { tokenHash: hashOf(tokenOf(caller)), room, ...(token !== '' && { invitation: hashOf(token) }) };
     await this.#propose(requestId, { case: 'join', value }, caller);
   }
 
   /** Carries out a command. @throws GrpError CHAT_UPGRADE_NEEDED if it is one of version 2, during an upgrade */
   async change(requestId: Uint8Array, change: Change, caller: Caller): Promise<void> {
-    if (newCases.some((one) => one === change.case)) await this.#requireNewest(caller);
+    if (newCases.some((one) => one === change.case)) await this.#requireInvited(caller);
+    if (change.case === 'createRoom') await this.#freeName(change.value.room, caller);
     const value = { ...change.value, tokenHash: hashOf(tokenOf(caller)) };
     await this.#propose(requestId, { case: change.case, value } as Command['change'], caller);
+    if (change.case === 'leave') await this.#options.upkeep.freeName(change.value.room);
+  }
+
+  async deleteRoom(requestId: Uint8Array, room: string, caller: Caller): Promise<void> {
+    const { view } = this.#options;
+    // A request that is refused must not end the chance to downgrade.
+    const { account } = await this.#current(caller);
+    if (view().version < newestVersion && view().ownerOf(this.#namedRoom(room)) !== account.index)
+      throw chatError('CHAT_ROOM_NOT_YOURS');
+    await this.#raise(newestVersion, 'Rooms cannot be deleted');
+    await this.change(requestId, { case: 'deleteRoom', value: { room } }, caller);
+  }
+
+  async #freeName(room: string, caller: Caller): Promise<void> {
+    const { upkeep } = this.#options;
+    if (!upkeep.isAbandoned(room)) return;
+    await this.#current(caller);
+    await upkeep.freeName(room);
   }
 
   async invite(
@@ -316,12 +382,14 @@ export class ChatOperations {
   async describeRoom(wanted: string, caller: Caller): Promise<ResponseOf<'describeRoom'>> {
     const { account } = await this.#current(caller);
     const { view, nowMs } = this.#options;
-    const id = otherSide({ name: wanted }, account) === undefined ? this.canonicalRoom(account, wanted) : wanted;
-    const room = view().room(id);
+    const isId = otherSide({ name: wanted }, account) !== undefined;
+    const name = isId ? wanted : this.canonicalRoom(account, wanted.replace(/^([^@]+):\d+$/, '$1'));
+    const room = view().room(name);
+    const deleted = view().deletedRoom(name);
     const members = [...(room?.members.keys() ?? [])].slice(0, listLimit).map((index) => view().accountAt(index));
-    const invitations = [...view().invitations()].filter((one) => one.room === id && one.expiresAtMs > nowMs());
+    const invitations = [...view().invitations()].filter((one) => one.room === name && one.expiresAtMs > nowMs());
     return {
-      id,
+      id: deleted === undefined ? name : `${name}:${deleted.count}`,
       invitedOnly: room?.invitedOnly ?? false,
       members: members.flatMap((member) => (member === undefined || isDeleted(member) ? [] : member.name)),
       invitations: invitations.map((one) => this.#invitationFacts(one)),
@@ -390,7 +458,8 @@ export class ChatOperations {
     const room = this.#options.view().room(this.canonicalRoom(account, options.room));
     const { messages } = room ?? { messages: none };
     const limit = Math.min(options.limit === 0 ? listLimit : options.limit, listLimit);
-    const from = options.fromSequence === 0 ? Math.max(0, messages.length - limit) : options.fromSequence - 1;
+    const wanted = options.fromSequence === 0 ? messages.length - limit : options.fromSequence - 1;
+    const from = Math.max(messages.forgotten, wanted);
     const part: LabelledMessage[] = [];
     let bytes = 0;
     for (let sequence = from + 1; sequence <= Math.min(from + limit, messages.length); sequence++) {
@@ -437,16 +506,23 @@ export class ChatOperations {
   }
 
   /** Servers of older releases would refuse or misunderstand commands of version 2. */
-  async #requireNewest(caller: Caller): Promise<void> {
-    const { log, view } = this.#options;
-    const { levels } = log;
-    if (Math.max(view().version, levels?.current ?? log.commandVersion?.() ?? newestVersion) >= newestVersion) return;
+  async #requireInvited(caller: Caller): Promise<void> {
+    const { log, upkeep } = this.#options;
+    if (upkeep.has(invitedVersion)) return;
+    // A request without a session must not end the chance to downgrade.
+    if (log.levels !== undefined) await this.#current(caller);
+    await this.#raise(invitedVersion, 'Rooms for invited people cannot be used');
+  }
+
+  /** @throws GrpError CHAT_UPGRADE_NEEDED */
+  async #raise(version: number, what: string): Promise<void> {
+    const { log, upkeep } = this.#options;
+    if (upkeep.has(version)) return;
     let problem = 'Some servers of the chat do not run, or have an older release that does not know this yet.';
-    if (levels !== undefined) {
-      await this.#current(caller); // a request without a session must not end the chance to downgrade
-      const refusal = await levels.raise(newestVersion);
+    if (log.levels !== undefined) {
+      const refusal = await log.levels.raise(version);
       if (refusal === undefined) return;
-      problem = `Rooms for invited people cannot be used yet: ${refusal.problem}.`;
+      problem = `${what} yet: ${refusal.problem}.`;
     }
     throw chatError('CHAT_UPGRADE_NEEDED', { context: { problem } });
   }
@@ -473,12 +549,12 @@ export class ChatOperations {
     if (label === undefined) return undefined;
     const { members, messages, invitedOnly } = room;
     const read = members.get(account.index);
-    const lastSequence = messages.length;
+    const { length: lastSequence, forgotten } = messages;
     // In a conversation with a removed account, messages cannot be marked as read.
-    const unread = read === undefined || isFormer(view, account, room) ? 0 : lastSequence - read;
+    const unread = read === undefined || isFormer(view, account, room) ? 0 : lastSequence - Math.max(read, forgotten);
     const count = members.size - view.deletedAmong(members);
-    const deletedMessages = messages.deletedCount;
-    return { label, lastSequence, members: count, joined: read !== undefined, unread, invitedOnly, deletedMessages };
+    const gone = { deletedMessages: messages.deletedCount + forgotten, ...(forgotten > 0 && { forgotten }) };
+    return { label, lastSequence, members: count, joined: read !== undefined, unread, invitedOnly, ...gone };
   }
 
   #invitationFacts({ hash, room, from, expiresAtMs }: Invitation) {
@@ -503,12 +579,11 @@ export class ChatOperations {
     return hash;
   }
 
-  #sent(answer: Uint8Array): MessageRecord {
-    const { room = '', sequence = 0 } = this.#outcome(answer);
+  readonly #sent = ({ room = '', sequence = 0 }: Success): MessageRecord => {
     const message = this.#options.view().room(room)?.messages.record(sequence);
     if (message === undefined) throw chatError('CHAT_MESSAGE_UNKNOWN');
     return message;
-  }
+  };
 
   #checkPassword(password: string): void {
     const { passwordBytesMin: min, passwordBytesMax: max } = this.#options.config;
@@ -516,22 +591,31 @@ export class ChatOperations {
     if (size < min || size > max) throw chatError('CHAT_PASSWORD_SIZE', { context: { min, max } });
   }
 
-  async #propose(
-    requestId: Uint8Array,
-    change: Command['change'],
-    caller: Caller,
-  ): Promise<Extract<Outcome, { ok: true }>> {
+  async #propose(requestId: Uint8Array, change: Command['change'], caller: Caller): Promise<void> {
     checkRequestId(requestId);
-    const command = encodeShape(Command, { requestId, atMs: this.#options.nowMs(), change });
-    return this.#outcome(await this.#options.log.propose(command, caller));
+    const atMs = this.#options.nowMs();
+    await this.#submit(encodeShape(Command, { requestId, atMs, change }), atMs, caller, () => {});
   }
 
-  /** @throws GrpError with the reason if the state has refused the command */
-  #outcome(answer: Uint8Array): Extract<Outcome, { ok: true }> {
-    const outcome = decodeOutcome(answer);
+  /** A command that succeeds needs only one promise. @throws GrpError with the reason if the state has refused it */
+  #submit<Result>(command: Uint8Array, atMs: number, caller: Caller, take: (done: Success) => Result): Promise<Result> {
+    const { log, upkeep } = this.#options;
+    const proposed = upkeep.isTimeStuck(atMs)
+      ? upkeep.mendTime().then(() => log.propose(command, caller))
+      : log.propose(command, caller);
+    return proposed.then((answer) => {
+      const outcome = decodeOutcome(answer);
+      return outcome.ok ? take(outcome) : this.#afterRefusal(outcome, command, caller).then(take);
+    });
+  }
+
+  async #afterRefusal(refusal: Exclude<Outcome, Success>, command: Uint8Array, caller: Caller): Promise<Success> {
+    const { log, upkeep, config } = this.#options;
+    const hasSpace = refusal.error === 'full' && (await upkeep.freeSpace());
+    const outcome = hasSpace ? decodeOutcome(await log.propose(command, caller)) : refusal;
     if (outcome.ok) return outcome;
     const problem = 'the server did not understand what it proposed itself';
-    throw chatError(outcomeCodes[outcome.error], { context: { max: this.#options.config.textBytesMax, problem } });
+    throw chatError(outcomeCodes[outcome.error], { context: { max: config.textBytesMax, problem } });
   }
 }
 
@@ -575,44 +659,4 @@ export async function isRightPassword(
   for (const form of new Set([normalised(password), password, password.normalize('NFD')]))
     if (await hasher.verify(form, hash)) return true;
   return false;
-}
-
-/** Messages whose authors are checked to find the other side of a conversation. */
-const authorsMax = 1_000;
-
-/** The account's name for a room: `general`, or `@bob`. Undefined: the account cannot read it. */
-function labelOf(view: ChatView, account: Account, room: Room): string | undefined {
-  if (!room.name.startsWith('@')) return isGranted('read', grantsIn(room, account)) ? room.name : undefined;
-  const other = otherSide(room, account);
-  if (other === undefined) return undefined;
-  return `@${view.accountAt(other)?.name ?? formerName(authorBeside(room, account) ?? `account-${other}`)}`;
-}
-
-/** Whether a server of commit ea23c49 has removed the other account, so that the conversation has no name any more. */
-function isFormer(view: ChatView, account: Account, room: Room): boolean {
-  const other = otherSide(room, account);
-  return other !== undefined && view.accountAt(other) === undefined;
-}
-
-/**
- * Finds the conversation with a removed account. Its name is `@bob (deleted)`, and also `@bob` while no other account
- * has this name.
- */
-function formerConversation(view: ChatView, account: Account, wanted: string): string | undefined {
-  const names = [foldName(wanted), formerName(foldName(wanted))];
-  const rooms = [...view.rooms()].filter((room) => isFormer(view, account, room));
-  return rooms.findLast((room) => names.includes(foldName(labelOf(view, account, room) ?? '')))?.name;
-}
-
-/** The index of the other account in a conversation. In a conversation with oneself, it is one's own. */
-function otherSide({ name }: Pick<Room, 'name'>, { index }: Account): number | undefined {
-  if (!name.startsWith('@')) return undefined;
-  const sides = name.slice(1).split(':').map(Number);
-  if (!sides.includes(index)) return undefined;
-  return sides.find((side) => side !== index) ?? index;
-}
-
-function authorBeside({ messages }: Room, { name }: Account): string | undefined {
-  for (const { from } of messages.between(1, authorsMax + 1)) if (foldName(from) !== foldName(name)) return from;
-  return undefined;
 }

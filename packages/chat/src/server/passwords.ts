@@ -1,6 +1,7 @@
 // Imported as a whole, because versions of Node.js without this function (before 24.7) would otherwise not load the
 // module.
 import crypto, { randomBytes, timingSafeEqual } from 'node:crypto';
+import { checkOptions, is } from '@grp/core/edge';
 import { argon2id } from 'hash-wasm';
 import { chatError } from '../errors.ts';
 import type { PasswordHasher } from '../ports.ts';
@@ -53,7 +54,10 @@ const derive = argon2 === undefined ? deriveInWasm : deriveWith(argon2);
 
 /** Creates a password hasher. Hashes are the same on all supported versions of Node.js. */
 export function createPasswordHasher(options: PasswordHasherOptions = {}): PasswordHasher {
-  const { concurrencyMax = 2, queueMax = 64 } = options;
+  const { concurrencyMax = 2, queueMax = 64 } = checkOptions('createPasswordHasher', options, {
+    concurrencyMax: is.whole({ max: Infinity }),
+    queueMax: is.whole({ max: Infinity }),
+  });
   // For a missing user, this hash is compared. It takes the same time, and no password matches it.
   const nobody = { salt: randomBytes(saltBytes), hash: randomBytes(hashBytes) };
   const waiting: (() => void)[] = [];

@@ -1,4 +1,17 @@
-import { GrpError, silentLogger, type Address, type Clock, type Logger, causeText } from '@grp/core';
+import { GrpError, type Address, type Clock, type Logger, causeText } from '@grp/core';
+import {
+  callbackError,
+  callNow,
+  checkOptions,
+  checkValue,
+  guardedLogger,
+  is,
+  openChecks,
+  required,
+  secret,
+  warn,
+  type OptionChecks,
+} from '@grp/core/edge';
 import { decodeShape, encodeShape, type Shape } from '@grp/core/wire';
 import {
   GrpcServer,
@@ -32,6 +45,7 @@ import { Conversation } from './conversation.ts';
 import { ChatOperations, type Caller, type RoomFacts, type LabelledMessage } from './operations.ts';
 import { createPasswordHasher } from './passwords.ts';
 import { grpcError } from './status.ts';
+import { Upkeep } from './upkeep.ts';
 
 /** The certificate of a server, in PEM. */
 export type ChatServerTls = Omit<GrpcServerTls, 'ca'> & { readonly ca?: Buffer };
@@ -48,6 +62,17 @@ export interface ChatServerOptions {
   readonly tls?: ChatServerTls;
   readonly config?: Partial<ServerConfig>;
 }
+
+const optionChecks: OptionChecks<ChatServerOptions> = {
+  bind: required(is.string),
+  machine: required(is.objectWith('apply', 'follow', 'onRestored')),
+  log: required(is.objectWith('propose', 'readBarrier', 'leader')),
+  clock: required(is.objectWith('now', 'wallMs', 'wakeAt')),
+  hasher: is.objectWith('hash', 'verify'),
+  logger: openChecks.logger,
+  tls: secret(is.recordOf(is.anything)),
+  config: is.anything,
+};
 
 /** Read operations of a server for other front ends. They need the token of a session. */
 export type ChatReads = Pick<ChatOperations, 'history' | 'rooms' | 'roomPage' | 'users'>;
@@ -66,6 +91,20 @@ export interface ChatServer {
    * @throws GrpError CHAT_USER_UNKNOWN, and errors of the log
    */
   closeAccount(name: string, signal: AbortSignal): Promise<void>;
+  /**
+   * Deletes a room with its messages, whoever owns it. Only operators may use it.
+   * @throws GrpError CHAT_ROOM_UNKNOWN, CHAT_UPGRADE_NEEDED, and errors of the log
+   */
+  deleteRoom(room: string, signal: AbortSignal): Promise<void>;
+  /**
+   * Makes the chat forget messages that are older than `ageMs`, from now on; 0 turns this off. Without a room, it
+   * counts for all rooms and conversations. If a room has both, the shorter one counts. Only operators may use it.
+   * @throws GrpError CHAT_ROOM_UNKNOWN, CHAT_UPGRADE_NEEDED, and errors of the log
+   */
+  setRetention(
+    retention: { readonly room?: string | undefined; readonly ageMs: number },
+    signal: AbortSignal,
+  ): Promise<void>;
   /** @throws GrpError CHAT_PORT_IN_USE */
   start(): Promise<{ readonly port: number }>;
   /** Call this when `log.serving` may have changed, to update the health service. */
@@ -77,11 +116,14 @@ export interface ChatServer {
 }
 
 /** Creates the gRPC server of one chat node, with health service and reflection. Call `start()` afterwards. */
-export function createChatServer(options: ChatServerOptions): ChatServer {
-  const { bind, machine, log, clock, hasher = createPasswordHasher(), logger = silentLogger } = options;
+export function createChatServer(given: ChatServerOptions): ChatServer {
+  const options = checkOptions('createChatServer', given, optionChecks);
+  const { bind, machine, log, clock, hasher = createPasswordHasher() } = options;
+  const logger = guardedLogger(options.logger);
   const config = serverConfig.resolve(options.config);
   const view = () => machine.view;
-  const operations = new ChatOperations({ log, hasher, config, view, nowMs: () => clock.wallMs() });
+  const upkeep = new Upkeep({ log, view, clock, logger, sessionMs: config.sessionMs });
+  const operations = new ChatOperations({ log, hasher, config, view, upkeep, nowMs: () => clock.wallMs() });
   const health = new Health([serviceName]);
   const server = new GrpcServer({
     clock,
@@ -102,20 +144,20 @@ export function createChatServer(options: ChatServerOptions): ChatServer {
         const message = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
         logger.log('error', 'chat.failed', { method, message });
       }
-      return grpcError(cause, log.leader());
+      return grpcError(cause, leaderOf(log));
     },
   });
   const noteServing = (): void => health.set(log.serving);
   return {
     reads: operations,
-    resetPassword: (name, password, signal) => operations.resetPassword(name, password, signal),
-    closeAccount: (name, signal) => operations.closeAccount(name, signal),
+    ...operatorCalls(operations),
     noteServing,
     setTls: (tls) => server.setTls(tls),
     async start() {
       try {
         const { port } = await server.start(bind);
         noteServing();
+        upkeep.start();
         return { port };
       } catch (cause) {
         const problem = causeText(cause);
@@ -123,8 +165,46 @@ export function createChatServer(options: ChatServerOptions): ChatServer {
       }
     },
     async close(graceMs = 1_000) {
+      checkValue('ChatServer.close', 'graceMs', graceMs ?? 0, is.duration);
+      upkeep.close();
       health.set(false);
       await server.close(graceMs);
+    },
+  };
+}
+
+/** It is asked while an error is answered, so its own error has no caller. */
+function leaderOf(log: ReplicatedLog): string | undefined {
+  try {
+    return callNow('log.leader', () => log.leader());
+  } catch (cause) {
+    warn(callbackError('log.leader', cause));
+    return undefined;
+  }
+}
+
+function operatorCalls(
+  operations: ChatOperations,
+): Pick<ChatServer, 'resetPassword' | 'closeAccount' | 'deleteRoom' | 'setRetention'> {
+  return {
+    async resetPassword(name, password, signal) {
+      checkValue('ChatServer.resetPassword', 'name', name, is.string);
+      checkValue('ChatServer.resetPassword', 'password', password, secret(is.string));
+      await operations.resetPassword(name, password, signal);
+    },
+    async closeAccount(name, signal) {
+      checkValue('ChatServer.closeAccount', 'name', name, is.string);
+      await operations.closeAccount(name, signal);
+    },
+    async deleteRoom(room, signal) {
+      checkValue('ChatServer.deleteRoom', 'room', room, is.string);
+      await operations.purgeRoom(room, signal);
+    },
+    async setRetention(retention, signal) {
+      // With a misspelt `room`, all rooms would lose their messages.
+      const checks = { room: is.string, ageMs: required(is.whole()) };
+      const { room, ageMs } = checkOptions('ChatServer.setRetention', retention, checks, { unknown: 'refuse' });
+      await operations.setRetention(room, ageMs, signal);
     },
   };
 }
@@ -274,6 +354,7 @@ function unaryHandlers(operations: ChatOperations, config: ServerConfig, now: ()
     whoAmI: async ({ caller }) => ({ name: await operations.nameOf(caller) }),
     createRoom: ({ request: { requestId, room }, caller }) =>
       operations.change(requestId, { case: 'createRoom', value: { room } }, caller),
+    deleteRoom: ({ request: { requestId, room }, caller }) => operations.deleteRoom(requestId, room, caller),
     describeRoom: ({ request, caller }) => operations.describeRoom(request.room, caller),
     setMember: ({ request: { requestId, ...value }, caller }) =>
       operations.change(requestId, { case: 'setMember', value }, caller),

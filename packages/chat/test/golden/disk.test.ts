@@ -27,6 +27,13 @@ function scripted(version: number): Script {
   for (const name of ['kept', 'back'])
     script.do({ case: 'invite', value: { tokenHash, room, invitation: tokenOf(name), expiresAtMs: 1_000_000 } });
   script.do({ case: 'uninvite', value: { tokenHash, invitation: tokenOf('back') } });
+  if (version === 2) return script;
+  for (const name of ['gone', 'purged']) script.send('ann', name, 'soon gone');
+  script.do({ case: 'deleteRoom', value: { tokenHash, room: 'gone' } });
+  script.do({ case: 'purgeRoom', value: { room: 'purged', ifAbandoned: false } });
+  script.send('ann', 'gone', 'back again');
+  script.do({ case: 'setRetention', value: { room: 'gone', ageMs: 500 } });
+  script.do({ case: 'upkeep', value: { elapsedMs: 1, sessionsEndMs: 900_000, dropsDeleted: true } });
   return script;
 }
 
@@ -38,7 +45,7 @@ function written({ log, state }: Script): Golden {
   return { log: log.map((command) => encoded([command])), snapshot: encoded(captureState(state)) };
 }
 
-describe.each([1, 2])('version %i', (version) => {
+describe.each([1, 2, 4])('version %i', (version) => {
   const file = new URL(`./disk-v${version}.json`, import.meta.url);
   const now = scripted(version);
   if (process.env['GRP_GOLDEN'] === 'write' && version === newestVersion)

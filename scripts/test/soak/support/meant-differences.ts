@@ -44,6 +44,13 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
     },
   ],
   ceb86d0: [
+    { file: 'chat/test/message-ids.test.ts', why: 'It imports a private class, which now has a file of its own.' },
+    {
+      file: 'chat/test/reflection.e2e.test.ts',
+      title: 'is found with its schema',
+      why: 'It counts the methods of the service, and there is one more.',
+    },
+    { file: 'chat/test/schema.test.ts', why: 'It compares the bytes of the schema, which has a further method.' },
     {
       file: 'cli/test/precedence.test.ts',
       title: 'the config file',

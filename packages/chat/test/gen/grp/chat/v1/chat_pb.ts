@@ -18,7 +18,7 @@ import type { Message as Message$1 } from "@bufbuild/protobuf";
  * Describes the file grp/chat/v1/chat.proto.
  */
 export const file_grp_chat_v1_chat: GenFile = /*@__PURE__*/
-  fileDesc("ChZncnAvY2hhdC92MS9jaGF0LnByb3RvEgtncnAuY2hhdC52MSKAAQoHTWVzc2FnZRIKCgJpZBgBIAEoCRIMCgRyb29tGAIgASgJEgwKBGZyb20YAyABKAkSDAoEdGV4dBgEIAEoCRINCgVhdF9tcxgFIAEoBBINCgVpbmRleBgGIAEoBBIQCghzZXF1ZW5jZRgHIAEoBBIPCgdkZWxldGVkGAggASgIIkUKD1JlZ2lzdGVyUmVxdWVzdBISCgpyZXF1ZXN0X2lkGAEgASgMEgwKBG5hbWUYAiABKAkSEAoIcGFzc3dvcmQYAyABKAkiEgoQUmVnaXN0ZXJSZXNwb25zZSIuCgxMb2dpblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIQCghwYXNzd29yZBgCIAEoCSI1Cg1Mb2dpblJlc3BvbnNlEg0KBXRva2VuGAEgASgJEhUKDWV4cGlyZXNfYXRfbXMYAiABKAQiDwoNTG9nb3V0UmVxdWVzdCIQCg5Mb2dvdXRSZXNwb25zZSJXChVDaGFuZ2VQYXNzd29yZFJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoDBIUCgxvbGRfcGFzc3dvcmQYAiABKAkSFAoMbmV3X3Bhc3N3b3JkGAMgASgJIhgKFkNoYW5nZVBhc3N3b3JkUmVzcG9uc2UiPAoURGVsZXRlQWNjb3VudFJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoDBIQCghwYXNzd29yZBgCIAEoCSIXChVEZWxldGVBY2NvdW50UmVzcG9uc2UiQQoQTGlzdFVzZXJzUmVxdWVzdBIPCgdwYXR0ZXJuGAEgASgJEg0KBWxpbWl0GAIgASgNEg0KBWFmdGVyGAMgASgJIjAKEUxpc3RVc2Vyc1Jlc3BvbnNlEg0KBW5hbWVzGAEgAygJEgwKBG1vcmUYAiABKAgiLwoQTGlzdFJvb21zUmVxdWVzdBINCgVsaW1pdBgBIAEoDRIMCgRmcm9tGAIgASgEIowBCgRSb29tEgwKBG5hbWUYASABKAkSFQoNbGFzdF9zZXF1ZW5jZRgCIAEoBBIPCgdtZW1iZXJzGAMgASgNEg4KBmpvaW5lZBgEIAEoCBIOCgZ1bnJlYWQYBSABKAQSFAoMaW52aXRlZF9vbmx5GAYgASgIEhgKEGRlbGV0ZWRfbWVzc2FnZXMYByABKAQiQwoRTGlzdFJvb21zUmVzcG9uc2USIAoFcm9vbXMYASADKAsyES5ncnAuY2hhdC52MS5Sb29tEgwKBG5leHQYAiABKAQiRwoPSm9pblJvb21SZXF1ZXN0EhIKCnJlcXVlc3RfaWQYASABKAwSDAoEcm9vbRgCIAEoCRISCgppbnZpdGF0aW9uGAMgASgJIhIKEEpvaW5Sb29tUmVzcG9uc2UiNAoQTGVhdmVSb29tUmVxdWVzdBISCgpyZXF1ZXN0X2lkGAEgASgMEgwKBHJvb20YAiABKAkiEwoRTGVhdmVSb29tUmVzcG9uc2UiPQoLU2VuZFJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoDBIMCgRyb29tGAIgASgJEgwKBHRleHQYAyABKAkiNQoMU2VuZFJlc3BvbnNlEiUKB21lc3NhZ2UYASABKAsyFC5ncnAuY2hhdC52MS5NZXNzYWdlIkoKFERlbGV0ZU1lc3NhZ2VSZXF1ZXN0EhIKCnJlcXVlc3RfaWQYASABKAwSDAoEcm9vbRgCIAEoCRIQCghzZXF1ZW5jZRgDIAEoBCIXChVEZWxldGVNZXNzYWdlUmVzcG9uc2UiRQoPTWFya1JlYWRSZXF1ZXN0EhIKCnJlcXVlc3RfaWQYASABKAwSDAoEcm9vbRgCIAEoCRIQCghzZXF1ZW5jZRgDIAEoBCISChBNYXJrUmVhZFJlc3BvbnNlIlMKDkhpc3RvcnlSZXF1ZXN0EgwKBHJvb20YASABKAkSFQoNZnJvbV9zZXF1ZW5jZRgCIAEoBBINCgVsaW1pdBgDIAEoDRINCgVsb2NhbBgEIAEoCCJjCg9IaXN0b3J5UmVzcG9uc2USJgoIbWVzc2FnZXMYASADKAsyFC5ncnAuY2hhdC52MS5NZXNzYWdlEgwKBG1vcmUYAiABKAgSEQoEcmVhZBgDIAEoBEgAiAEBQgcKBV9yZWFkIiwKDVVucmVhZFJlcXVlc3QSDQoFbGltaXQYASABKA0SDAoEZnJvbRgCIAEoBCJACg5VbnJlYWRSZXNwb25zZRIgCgVyb29tcxgBIAMoCzIRLmdycC5jaGF0LnYxLlJvb20SDAoEbmV4dBgCIAEoBCIUChJMaXN0U2VydmVyc1JlcXVlc3QiJgoTTGlzdFNlcnZlcnNSZXNwb25zZRIPCgdzZXJ2ZXJzGAEgAygJIg8KDVdob0FtSVJlcXVlc3QiHgoOV2hvQW1JUmVzcG9uc2USDAoEbmFtZRgBIAEoCSI1ChFDcmVhdGVSb29tUmVxdWVzdBISCgpyZXF1ZXN0X2lkGAEgASgMEgwKBHJvb20YAiABKAkiFAoSQ3JlYXRlUm9vbVJlc3BvbnNlIiMKE0Rlc2NyaWJlUm9vbVJlcXVlc3QSDAoEcm9vbRgBIAEoCSJ3ChREZXNjcmliZVJvb21SZXNwb25zZRIKCgJpZBgBIAEoCRIUCgxpbnZpdGVkX29ubHkYAiABKAgSDwoHbWVtYmVycxgDIAMoCRIsCgtpbnZpdGF0aW9ucxgEIAMoCzIXLmdycC5jaGF0LnYxLkludml0YXRpb24iSwoKSW52aXRhdGlvbhIKCgJpZBgBIAEoCRIMCgRyb29tGAIgASgJEgwKBGZyb20YAyABKAkSFQoNZXhwaXJlc19hdF9tcxgEIAEoBCJWChBTZXRNZW1iZXJSZXF1ZXN0EhIKCnJlcXVlc3RfaWQYASABKAwSDAoEcm9vbRgCIAEoCRIMCgRuYW1lGAMgASgJEhIKCmlzX3JlbW92ZWQYBCABKAgiEwoRU2V0TWVtYmVyUmVzcG9uc2UiVwoNSW52aXRlUmVxdWVzdBISCgpyZXF1ZXN0X2lkGAEgASgMEgwKBHJvb20YAiABKAkSDQoFdG9rZW4YAyABKAkSFQoNZXhwaXJlc19hdF9tcxgEIAEoBCIQCg5JbnZpdGVSZXNwb25zZSIxCg9Vbmludml0ZVJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoDBIKCgJpZBgCIAEoCSISChBVbmludml0ZVJlc3BvbnNlIiYKFUZpbmRJbnZpdGF0aW9uUmVxdWVzdBINCgV0b2tlbhgBIAEoCSJFChZGaW5kSW52aXRhdGlvblJlc3BvbnNlEisKCmludml0YXRpb24YASABKAsyFy5ncnAuY2hhdC52MS5JbnZpdGF0aW9uIiwKDVNlYXJjaFJlcXVlc3QSDAoEdGV4dBgBIAEoCRINCgVsaW1pdBgCIAEoDSJGCg5TZWFyY2hSZXNwb25zZRImCghtZXNzYWdlcxgBIAMoCzIULmdycC5jaGF0LnYxLk1lc3NhZ2USDAoEbW9yZRgCIAEoCCKgAQoPQ29udmVyc2VSZXF1ZXN0EiUKBmZvbGxvdxgBIAEoCzITLmdycC5jaGF0LnYxLkZvbGxvd0gAEigKBHNlbmQYAiABKAsyGC5ncnAuY2hhdC52MS5TZW5kUmVxdWVzdEgAEjEKCW1hcmtfcmVhZBgDIAEoCzIcLmdycC5jaGF0LnYxLk1hcmtSZWFkUmVxdWVzdEgAQgkKB3JlcXVlc3QiLgoGRm9sbG93EgwKBHJvb20YASABKAkSFgoOYWZ0ZXJfc2VxdWVuY2UYAiABKAQiwAEKEENvbnZlcnNlUmVzcG9uc2USJwoHbWVzc2FnZRgBIAEoCzIULmdycC5jaGF0LnYxLk1lc3NhZ2VIABIhCgRzZW50GAIgASgLMhEuZ3JwLmNoYXQudjEuU2VudEgAEicKB2ZhaWx1cmUYAyABKAsyFC5ncnAuY2hhdC52MS5GYWlsdXJlSAASKwoJZm9sbG93aW5nGAQgASgLMhYuZ3JwLmNoYXQudjEuRm9sbG93aW5nSABCCgoIcmVzcG9uc2UiQQoEU2VudBISCgpyZXF1ZXN0X2lkGAEgASgMEiUKB21lc3NhZ2UYAiABKAsyFC5ncnAuY2hhdC52MS5NZXNzYWdlIksKB0ZhaWx1cmUSEgoKcmVxdWVzdF9pZBgBIAEoDBIMCgRjb2RlGAIgASgJEg8KB21lc3NhZ2UYAyABKAkSDQoFcmV0cnkYBCABKAgiKwoJRm9sbG93aW5nEgwKBHJvb20YASABKAkSEAoIc2VxdWVuY2UYAiABKAQylQ4KBENoYXQSRwoIUmVnaXN0ZXISHC5ncnAuY2hhdC52MS5SZWdpc3RlclJlcXVlc3QaHS5ncnAuY2hhdC52MS5SZWdpc3RlclJlc3BvbnNlEj4KBUxvZ2luEhkuZ3JwLmNoYXQudjEuTG9naW5SZXF1ZXN0GhouZ3JwLmNoYXQudjEuTG9naW5SZXNwb25zZRJBCgZMb2dvdXQSGi5ncnAuY2hhdC52MS5Mb2dvdXRSZXF1ZXN0GhsuZ3JwLmNoYXQudjEuTG9nb3V0UmVzcG9uc2USWQoOQ2hhbmdlUGFzc3dvcmQSIi5ncnAuY2hhdC52MS5DaGFuZ2VQYXNzd29yZFJlcXVlc3QaIy5ncnAuY2hhdC52MS5DaGFuZ2VQYXNzd29yZFJlc3BvbnNlElYKDURlbGV0ZUFjY291bnQSIS5ncnAuY2hhdC52MS5EZWxldGVBY2NvdW50UmVxdWVzdBoiLmdycC5jaGF0LnYxLkRlbGV0ZUFjY291bnRSZXNwb25zZRJKCglMaXN0VXNlcnMSHS5ncnAuY2hhdC52MS5MaXN0VXNlcnNSZXF1ZXN0Gh4uZ3JwLmNoYXQudjEuTGlzdFVzZXJzUmVzcG9uc2USSgoJTGlzdFJvb21zEh0uZ3JwLmNoYXQudjEuTGlzdFJvb21zUmVxdWVzdBoeLmdycC5jaGF0LnYxLkxpc3RSb29tc1Jlc3BvbnNlEkcKCEpvaW5Sb29tEhwuZ3JwLmNoYXQudjEuSm9pblJvb21SZXF1ZXN0Gh0uZ3JwLmNoYXQudjEuSm9pblJvb21SZXNwb25zZRJKCglMZWF2ZVJvb20SHS5ncnAuY2hhdC52MS5MZWF2ZVJvb21SZXF1ZXN0Gh4uZ3JwLmNoYXQudjEuTGVhdmVSb29tUmVzcG9uc2USOwoEU2VuZBIYLmdycC5jaGF0LnYxLlNlbmRSZXF1ZXN0GhkuZ3JwLmNoYXQudjEuU2VuZFJlc3BvbnNlElYKDURlbGV0ZU1lc3NhZ2USIS5ncnAuY2hhdC52MS5EZWxldGVNZXNzYWdlUmVxdWVzdBoiLmdycC5jaGF0LnYxLkRlbGV0ZU1lc3NhZ2VSZXNwb25zZRJHCghNYXJrUmVhZBIcLmdycC5jaGF0LnYxLk1hcmtSZWFkUmVxdWVzdBodLmdycC5jaGF0LnYxLk1hcmtSZWFkUmVzcG9uc2USRAoHSGlzdG9yeRIbLmdycC5jaGF0LnYxLkhpc3RvcnlSZXF1ZXN0GhwuZ3JwLmNoYXQudjEuSGlzdG9yeVJlc3BvbnNlEkEKBlVucmVhZBIaLmdycC5jaGF0LnYxLlVucmVhZFJlcXVlc3QaGy5ncnAuY2hhdC52MS5VbnJlYWRSZXNwb25zZRJQCgtMaXN0U2VydmVycxIfLmdycC5jaGF0LnYxLkxpc3RTZXJ2ZXJzUmVxdWVzdBogLmdycC5jaGF0LnYxLkxpc3RTZXJ2ZXJzUmVzcG9uc2USQQoGV2hvQW1JEhouZ3JwLmNoYXQudjEuV2hvQW1JUmVxdWVzdBobLmdycC5jaGF0LnYxLldob0FtSVJlc3BvbnNlEk0KCkNyZWF0ZVJvb20SHi5ncnAuY2hhdC52MS5DcmVhdGVSb29tUmVxdWVzdBofLmdycC5jaGF0LnYxLkNyZWF0ZVJvb21SZXNwb25zZRJTCgxEZXNjcmliZVJvb20SIC5ncnAuY2hhdC52MS5EZXNjcmliZVJvb21SZXF1ZXN0GiEuZ3JwLmNoYXQudjEuRGVzY3JpYmVSb29tUmVzcG9uc2USSgoJU2V0TWVtYmVyEh0uZ3JwLmNoYXQudjEuU2V0TWVtYmVyUmVxdWVzdBoeLmdycC5jaGF0LnYxLlNldE1lbWJlclJlc3BvbnNlEkEKBkludml0ZRIaLmdycC5jaGF0LnYxLkludml0ZVJlcXVlc3QaGy5ncnAuY2hhdC52MS5JbnZpdGVSZXNwb25zZRJHCghVbmludml0ZRIcLmdycC5jaGF0LnYxLlVuaW52aXRlUmVxdWVzdBodLmdycC5jaGF0LnYxLlVuaW52aXRlUmVzcG9uc2USWQoORmluZEludml0YXRpb24SIi5ncnAuY2hhdC52MS5GaW5kSW52aXRhdGlvblJlcXVlc3QaIy5ncnAuY2hhdC52MS5GaW5kSW52aXRhdGlvblJlc3BvbnNlEkEKBlNlYXJjaBIaLmdycC5jaGF0LnYxLlNlYXJjaFJlcXVlc3QaGy5ncnAuY2hhdC52MS5TZWFyY2hSZXNwb25zZRJLCghDb252ZXJzZRIcLmdycC5jaGF0LnYxLkNvbnZlcnNlUmVxdWVzdBodLmdycC5jaGF0LnYxLkNvbnZlcnNlUmVzcG9uc2UoATABYgZwcm90bzM");
+  fileDesc("ChZncnAvY2hhdC92MS9jaGF0LnByb3RvEgtncnAuY2hhdC52MSKAAQoHTWVzc2FnZRIKCgJpZBgBIAEoCRIMCgRyb29tGAIgASgJEgwKBGZyb20YAyABKAkSDAoEdGV4dBgEIAEoCRINCgVhdF9tcxgFIAEoBBINCgVpbmRleBgGIAEoBBIQCghzZXF1ZW5jZRgHIAEoBBIPCgdkZWxldGVkGAggASgIIkUKD1JlZ2lzdGVyUmVxdWVzdBISCgpyZXF1ZXN0X2lkGAEgASgMEgwKBG5hbWUYAiABKAkSEAoIcGFzc3dvcmQYAyABKAkiEgoQUmVnaXN0ZXJSZXNwb25zZSIuCgxMb2dpblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIQCghwYXNzd29yZBgCIAEoCSI1Cg1Mb2dpblJlc3BvbnNlEg0KBXRva2VuGAEgASgJEhUKDWV4cGlyZXNfYXRfbXMYAiABKAQiDwoNTG9nb3V0UmVxdWVzdCIQCg5Mb2dvdXRSZXNwb25zZSJXChVDaGFuZ2VQYXNzd29yZFJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoDBIUCgxvbGRfcGFzc3dvcmQYAiABKAkSFAoMbmV3X3Bhc3N3b3JkGAMgASgJIhgKFkNoYW5nZVBhc3N3b3JkUmVzcG9uc2UiPAoURGVsZXRlQWNjb3VudFJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoDBIQCghwYXNzd29yZBgCIAEoCSIXChVEZWxldGVBY2NvdW50UmVzcG9uc2UiQQoQTGlzdFVzZXJzUmVxdWVzdBIPCgdwYXR0ZXJuGAEgASgJEg0KBWxpbWl0GAIgASgNEg0KBWFmdGVyGAMgASgJIjAKEUxpc3RVc2Vyc1Jlc3BvbnNlEg0KBW5hbWVzGAEgAygJEgwKBG1vcmUYAiABKAgiLwoQTGlzdFJvb21zUmVxdWVzdBINCgVsaW1pdBgBIAEoDRIMCgRmcm9tGAIgASgEIrIBCgRSb29tEgwKBG5hbWUYASABKAkSFQoNbGFzdF9zZXF1ZW5jZRgCIAEoBBIPCgdtZW1iZXJzGAMgASgNEg4KBmpvaW5lZBgEIAEoCBIOCgZ1bnJlYWQYBSABKAQSFAoMaW52aXRlZF9vbmx5GAYgASgIEhgKEGRlbGV0ZWRfbWVzc2FnZXMYByABKAQSFgoJZm9yZ290dGVuGAggASgESACIAQFCDAoKX2ZvcmdvdHRlbiJDChFMaXN0Um9vbXNSZXNwb25zZRIgCgVyb29tcxgBIAMoCzIRLmdycC5jaGF0LnYxLlJvb20SDAoEbmV4dBgCIAEoBCJHCg9Kb2luUm9vbVJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoDBIMCgRyb29tGAIgASgJEhIKCmludml0YXRpb24YAyABKAkiEgoQSm9pblJvb21SZXNwb25zZSI0ChBMZWF2ZVJvb21SZXF1ZXN0EhIKCnJlcXVlc3RfaWQYASABKAwSDAoEcm9vbRgCIAEoCSITChFMZWF2ZVJvb21SZXNwb25zZSI9CgtTZW5kUmVxdWVzdBISCgpyZXF1ZXN0X2lkGAEgASgMEgwKBHJvb20YAiABKAkSDAoEdGV4dBgDIAEoCSI1CgxTZW5kUmVzcG9uc2USJQoHbWVzc2FnZRgBIAEoCzIULmdycC5jaGF0LnYxLk1lc3NhZ2UiSgoURGVsZXRlTWVzc2FnZVJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoDBIMCgRyb29tGAIgASgJEhAKCHNlcXVlbmNlGAMgASgEIhcKFURlbGV0ZU1lc3NhZ2VSZXNwb25zZSJFCg9NYXJrUmVhZFJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoDBIMCgRyb29tGAIgASgJEhAKCHNlcXVlbmNlGAMgASgEIhIKEE1hcmtSZWFkUmVzcG9uc2UiUwoOSGlzdG9yeVJlcXVlc3QSDAoEcm9vbRgBIAEoCRIVCg1mcm9tX3NlcXVlbmNlGAIgASgEEg0KBWxpbWl0GAMgASgNEg0KBWxvY2FsGAQgASgIImMKD0hpc3RvcnlSZXNwb25zZRImCghtZXNzYWdlcxgBIAMoCzIULmdycC5jaGF0LnYxLk1lc3NhZ2USDAoEbW9yZRgCIAEoCBIRCgRyZWFkGAMgASgESACIAQFCBwoFX3JlYWQiLAoNVW5yZWFkUmVxdWVzdBINCgVsaW1pdBgBIAEoDRIMCgRmcm9tGAIgASgEIkAKDlVucmVhZFJlc3BvbnNlEiAKBXJvb21zGAEgAygLMhEuZ3JwLmNoYXQudjEuUm9vbRIMCgRuZXh0GAIgASgEIhQKEkxpc3RTZXJ2ZXJzUmVxdWVzdCImChNMaXN0U2VydmVyc1Jlc3BvbnNlEg8KB3NlcnZlcnMYASADKAkiDwoNV2hvQW1JUmVxdWVzdCIeCg5XaG9BbUlSZXNwb25zZRIMCgRuYW1lGAEgASgJIjUKEUNyZWF0ZVJvb21SZXF1ZXN0EhIKCnJlcXVlc3RfaWQYASABKAwSDAoEcm9vbRgCIAEoCSIUChJDcmVhdGVSb29tUmVzcG9uc2UiNQoRRGVsZXRlUm9vbVJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoDBIMCgRyb29tGAIgASgJIhQKEkRlbGV0ZVJvb21SZXNwb25zZSIjChNEZXNjcmliZVJvb21SZXF1ZXN0EgwKBHJvb20YASABKAkidwoURGVzY3JpYmVSb29tUmVzcG9uc2USCgoCaWQYASABKAkSFAoMaW52aXRlZF9vbmx5GAIgASgIEg8KB21lbWJlcnMYAyADKAkSLAoLaW52aXRhdGlvbnMYBCADKAsyFy5ncnAuY2hhdC52MS5JbnZpdGF0aW9uIksKCkludml0YXRpb24SCgoCaWQYASABKAkSDAoEcm9vbRgCIAEoCRIMCgRmcm9tGAMgASgJEhUKDWV4cGlyZXNfYXRfbXMYBCABKAQiVgoQU2V0TWVtYmVyUmVxdWVzdBISCgpyZXF1ZXN0X2lkGAEgASgMEgwKBHJvb20YAiABKAkSDAoEbmFtZRgDIAEoCRISCgppc19yZW1vdmVkGAQgASgIIhMKEVNldE1lbWJlclJlc3BvbnNlIlcKDUludml0ZVJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoDBIMCgRyb29tGAIgASgJEg0KBXRva2VuGAMgASgJEhUKDWV4cGlyZXNfYXRfbXMYBCABKAQiEAoOSW52aXRlUmVzcG9uc2UiMQoPVW5pbnZpdGVSZXF1ZXN0EhIKCnJlcXVlc3RfaWQYASABKAwSCgoCaWQYAiABKAkiEgoQVW5pbnZpdGVSZXNwb25zZSImChVGaW5kSW52aXRhdGlvblJlcXVlc3QSDQoFdG9rZW4YASABKAkiRQoWRmluZEludml0YXRpb25SZXNwb25zZRIrCgppbnZpdGF0aW9uGAEgASgLMhcuZ3JwLmNoYXQudjEuSW52aXRhdGlvbiIsCg1TZWFyY2hSZXF1ZXN0EgwKBHRleHQYASABKAkSDQoFbGltaXQYAiABKA0iRgoOU2VhcmNoUmVzcG9uc2USJgoIbWVzc2FnZXMYASADKAsyFC5ncnAuY2hhdC52MS5NZXNzYWdlEgwKBG1vcmUYAiABKAgioAEKD0NvbnZlcnNlUmVxdWVzdBIlCgZmb2xsb3cYASABKAsyEy5ncnAuY2hhdC52MS5Gb2xsb3dIABIoCgRzZW5kGAIgASgLMhguZ3JwLmNoYXQudjEuU2VuZFJlcXVlc3RIABIxCgltYXJrX3JlYWQYAyABKAsyHC5ncnAuY2hhdC52MS5NYXJrUmVhZFJlcXVlc3RIAEIJCgdyZXF1ZXN0Ii4KBkZvbGxvdxIMCgRyb29tGAEgASgJEhYKDmFmdGVyX3NlcXVlbmNlGAIgASgEIsABChBDb252ZXJzZVJlc3BvbnNlEicKB21lc3NhZ2UYASABKAsyFC5ncnAuY2hhdC52MS5NZXNzYWdlSAASIQoEc2VudBgCIAEoCzIRLmdycC5jaGF0LnYxLlNlbnRIABInCgdmYWlsdXJlGAMgASgLMhQuZ3JwLmNoYXQudjEuRmFpbHVyZUgAEisKCWZvbGxvd2luZxgEIAEoCzIWLmdycC5jaGF0LnYxLkZvbGxvd2luZ0gAQgoKCHJlc3BvbnNlIkEKBFNlbnQSEgoKcmVxdWVzdF9pZBgBIAEoDBIlCgdtZXNzYWdlGAIgASgLMhQuZ3JwLmNoYXQudjEuTWVzc2FnZSJLCgdGYWlsdXJlEhIKCnJlcXVlc3RfaWQYASABKAwSDAoEY29kZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEg0KBXJldHJ5GAQgASgIIisKCUZvbGxvd2luZxIMCgRyb29tGAEgASgJEhAKCHNlcXVlbmNlGAIgASgEMuQOCgRDaGF0EkcKCFJlZ2lzdGVyEhwuZ3JwLmNoYXQudjEuUmVnaXN0ZXJSZXF1ZXN0Gh0uZ3JwLmNoYXQudjEuUmVnaXN0ZXJSZXNwb25zZRI+CgVMb2dpbhIZLmdycC5jaGF0LnYxLkxvZ2luUmVxdWVzdBoaLmdycC5jaGF0LnYxLkxvZ2luUmVzcG9uc2USQQoGTG9nb3V0EhouZ3JwLmNoYXQudjEuTG9nb3V0UmVxdWVzdBobLmdycC5jaGF0LnYxLkxvZ291dFJlc3BvbnNlElkKDkNoYW5nZVBhc3N3b3JkEiIuZ3JwLmNoYXQudjEuQ2hhbmdlUGFzc3dvcmRSZXF1ZXN0GiMuZ3JwLmNoYXQudjEuQ2hhbmdlUGFzc3dvcmRSZXNwb25zZRJWCg1EZWxldGVBY2NvdW50EiEuZ3JwLmNoYXQudjEuRGVsZXRlQWNjb3VudFJlcXVlc3QaIi5ncnAuY2hhdC52MS5EZWxldGVBY2NvdW50UmVzcG9uc2USSgoJTGlzdFVzZXJzEh0uZ3JwLmNoYXQudjEuTGlzdFVzZXJzUmVxdWVzdBoeLmdycC5jaGF0LnYxLkxpc3RVc2Vyc1Jlc3BvbnNlEkoKCUxpc3RSb29tcxIdLmdycC5jaGF0LnYxLkxpc3RSb29tc1JlcXVlc3QaHi5ncnAuY2hhdC52MS5MaXN0Um9vbXNSZXNwb25zZRJHCghKb2luUm9vbRIcLmdycC5jaGF0LnYxLkpvaW5Sb29tUmVxdWVzdBodLmdycC5jaGF0LnYxLkpvaW5Sb29tUmVzcG9uc2USSgoJTGVhdmVSb29tEh0uZ3JwLmNoYXQudjEuTGVhdmVSb29tUmVxdWVzdBoeLmdycC5jaGF0LnYxLkxlYXZlUm9vbVJlc3BvbnNlEjsKBFNlbmQSGC5ncnAuY2hhdC52MS5TZW5kUmVxdWVzdBoZLmdycC5jaGF0LnYxLlNlbmRSZXNwb25zZRJWCg1EZWxldGVNZXNzYWdlEiEuZ3JwLmNoYXQudjEuRGVsZXRlTWVzc2FnZVJlcXVlc3QaIi5ncnAuY2hhdC52MS5EZWxldGVNZXNzYWdlUmVzcG9uc2USRwoITWFya1JlYWQSHC5ncnAuY2hhdC52MS5NYXJrUmVhZFJlcXVlc3QaHS5ncnAuY2hhdC52MS5NYXJrUmVhZFJlc3BvbnNlEkQKB0hpc3RvcnkSGy5ncnAuY2hhdC52MS5IaXN0b3J5UmVxdWVzdBocLmdycC5jaGF0LnYxLkhpc3RvcnlSZXNwb25zZRJBCgZVbnJlYWQSGi5ncnAuY2hhdC52MS5VbnJlYWRSZXF1ZXN0GhsuZ3JwLmNoYXQudjEuVW5yZWFkUmVzcG9uc2USUAoLTGlzdFNlcnZlcnMSHy5ncnAuY2hhdC52MS5MaXN0U2VydmVyc1JlcXVlc3QaIC5ncnAuY2hhdC52MS5MaXN0U2VydmVyc1Jlc3BvbnNlEkEKBldob0FtSRIaLmdycC5jaGF0LnYxLldob0FtSVJlcXVlc3QaGy5ncnAuY2hhdC52MS5XaG9BbUlSZXNwb25zZRJNCgpDcmVhdGVSb29tEh4uZ3JwLmNoYXQudjEuQ3JlYXRlUm9vbVJlcXVlc3QaHy5ncnAuY2hhdC52MS5DcmVhdGVSb29tUmVzcG9uc2USTQoKRGVsZXRlUm9vbRIeLmdycC5jaGF0LnYxLkRlbGV0ZVJvb21SZXF1ZXN0Gh8uZ3JwLmNoYXQudjEuRGVsZXRlUm9vbVJlc3BvbnNlElMKDERlc2NyaWJlUm9vbRIgLmdycC5jaGF0LnYxLkRlc2NyaWJlUm9vbVJlcXVlc3QaIS5ncnAuY2hhdC52MS5EZXNjcmliZVJvb21SZXNwb25zZRJKCglTZXRNZW1iZXISHS5ncnAuY2hhdC52MS5TZXRNZW1iZXJSZXF1ZXN0Gh4uZ3JwLmNoYXQudjEuU2V0TWVtYmVyUmVzcG9uc2USQQoGSW52aXRlEhouZ3JwLmNoYXQudjEuSW52aXRlUmVxdWVzdBobLmdycC5jaGF0LnYxLkludml0ZVJlc3BvbnNlEkcKCFVuaW52aXRlEhwuZ3JwLmNoYXQudjEuVW5pbnZpdGVSZXF1ZXN0Gh0uZ3JwLmNoYXQudjEuVW5pbnZpdGVSZXNwb25zZRJZCg5GaW5kSW52aXRhdGlvbhIiLmdycC5jaGF0LnYxLkZpbmRJbnZpdGF0aW9uUmVxdWVzdBojLmdycC5jaGF0LnYxLkZpbmRJbnZpdGF0aW9uUmVzcG9uc2USQQoGU2VhcmNoEhouZ3JwLmNoYXQudjEuU2VhcmNoUmVxdWVzdBobLmdycC5jaGF0LnYxLlNlYXJjaFJlc3BvbnNlEksKCENvbnZlcnNlEhwuZ3JwLmNoYXQudjEuQ29udmVyc2VSZXF1ZXN0Gh0uZ3JwLmNoYXQudjEuQ29udmVyc2VSZXNwb25zZSgBMAFiBnByb3RvMw");
 
 /**
  * @generated from message grp.chat.v1.Message
@@ -382,6 +382,13 @@ export type Room = Message$1<"grp.chat.v1.Room"> & {
    * @generated from field: uint64 deleted_messages = 7;
    */
   deletedMessages: bigint;
+
+  /**
+   * The messages up to this sequence are gone; missing if there are none.
+   *
+   * @generated from field: optional uint64 forgotten = 8;
+   */
+  forgotten?: bigint | undefined;
 };
 
 /**
@@ -831,6 +838,41 @@ export const CreateRoomResponseSchema: GenMessage<CreateRoomResponse> = /*@__PUR
   messageDesc(file_grp_chat_v1_chat, 35);
 
 /**
+ * @generated from message grp.chat.v1.DeleteRoomRequest
+ */
+export type DeleteRoomRequest = Message$1<"grp.chat.v1.DeleteRoomRequest"> & {
+  /**
+   * @generated from field: bytes request_id = 1;
+   */
+  requestId: Uint8Array;
+
+  /**
+   * @generated from field: string room = 2;
+   */
+  room: string;
+};
+
+/**
+ * Describes the message grp.chat.v1.DeleteRoomRequest.
+ * Use `create(DeleteRoomRequestSchema)` to create a new message.
+ */
+export const DeleteRoomRequestSchema: GenMessage<DeleteRoomRequest> = /*@__PURE__*/
+  messageDesc(file_grp_chat_v1_chat, 36);
+
+/**
+ * @generated from message grp.chat.v1.DeleteRoomResponse
+ */
+export type DeleteRoomResponse = Message$1<"grp.chat.v1.DeleteRoomResponse"> & {
+};
+
+/**
+ * Describes the message grp.chat.v1.DeleteRoomResponse.
+ * Use `create(DeleteRoomResponseSchema)` to create a new message.
+ */
+export const DeleteRoomResponseSchema: GenMessage<DeleteRoomResponse> = /*@__PURE__*/
+  messageDesc(file_grp_chat_v1_chat, 37);
+
+/**
  * @generated from message grp.chat.v1.DescribeRoomRequest
  */
 export type DescribeRoomRequest = Message$1<"grp.chat.v1.DescribeRoomRequest"> & {
@@ -847,14 +889,14 @@ export type DescribeRoomRequest = Message$1<"grp.chat.v1.DescribeRoomRequest"> &
  * Use `create(DescribeRoomRequestSchema)` to create a new message.
  */
 export const DescribeRoomRequestSchema: GenMessage<DescribeRoomRequest> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 36);
+  messageDesc(file_grp_chat_v1_chat, 38);
 
 /**
  * @generated from message grp.chat.v1.DescribeRoomResponse
  */
 export type DescribeRoomResponse = Message$1<"grp.chat.v1.DescribeRoomResponse"> & {
   /**
-   * The same for all people, also in a conversation.
+   * The same for all people, also in a conversation. A deleted room of the same name had another one.
    *
    * @generated from field: string id = 1;
    */
@@ -866,7 +908,7 @@ export type DescribeRoomResponse = Message$1<"grp.chat.v1.DescribeRoomResponse">
   invitedOnly: boolean;
 
   /**
-   * At most 1,000. The first one of a room for invited people is its owner.
+   * At most 1,000. The first one owns the room.
    *
    * @generated from field: repeated string members = 3;
    */
@@ -883,7 +925,7 @@ export type DescribeRoomResponse = Message$1<"grp.chat.v1.DescribeRoomResponse">
  * Use `create(DescribeRoomResponseSchema)` to create a new message.
  */
 export const DescribeRoomResponseSchema: GenMessage<DescribeRoomResponse> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 37);
+  messageDesc(file_grp_chat_v1_chat, 39);
 
 /**
  * @generated from message grp.chat.v1.Invitation
@@ -917,7 +959,7 @@ export type Invitation = Message$1<"grp.chat.v1.Invitation"> & {
  * Use `create(InvitationSchema)` to create a new message.
  */
 export const InvitationSchema: GenMessage<Invitation> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 38);
+  messageDesc(file_grp_chat_v1_chat, 40);
 
 /**
  * @generated from message grp.chat.v1.SetMemberRequest
@@ -951,7 +993,7 @@ export type SetMemberRequest = Message$1<"grp.chat.v1.SetMemberRequest"> & {
  * Use `create(SetMemberRequestSchema)` to create a new message.
  */
 export const SetMemberRequestSchema: GenMessage<SetMemberRequest> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 39);
+  messageDesc(file_grp_chat_v1_chat, 41);
 
 /**
  * @generated from message grp.chat.v1.SetMemberResponse
@@ -964,7 +1006,7 @@ export type SetMemberResponse = Message$1<"grp.chat.v1.SetMemberResponse"> & {
  * Use `create(SetMemberResponseSchema)` to create a new message.
  */
 export const SetMemberResponseSchema: GenMessage<SetMemberResponse> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 40);
+  messageDesc(file_grp_chat_v1_chat, 42);
 
 /**
  * @generated from message grp.chat.v1.InviteRequest
@@ -998,7 +1040,7 @@ export type InviteRequest = Message$1<"grp.chat.v1.InviteRequest"> & {
  * Use `create(InviteRequestSchema)` to create a new message.
  */
 export const InviteRequestSchema: GenMessage<InviteRequest> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 41);
+  messageDesc(file_grp_chat_v1_chat, 43);
 
 /**
  * @generated from message grp.chat.v1.InviteResponse
@@ -1011,7 +1053,7 @@ export type InviteResponse = Message$1<"grp.chat.v1.InviteResponse"> & {
  * Use `create(InviteResponseSchema)` to create a new message.
  */
 export const InviteResponseSchema: GenMessage<InviteResponse> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 42);
+  messageDesc(file_grp_chat_v1_chat, 44);
 
 /**
  * @generated from message grp.chat.v1.UninviteRequest
@@ -1035,7 +1077,7 @@ export type UninviteRequest = Message$1<"grp.chat.v1.UninviteRequest"> & {
  * Use `create(UninviteRequestSchema)` to create a new message.
  */
 export const UninviteRequestSchema: GenMessage<UninviteRequest> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 43);
+  messageDesc(file_grp_chat_v1_chat, 45);
 
 /**
  * @generated from message grp.chat.v1.UninviteResponse
@@ -1048,7 +1090,7 @@ export type UninviteResponse = Message$1<"grp.chat.v1.UninviteResponse"> & {
  * Use `create(UninviteResponseSchema)` to create a new message.
  */
 export const UninviteResponseSchema: GenMessage<UninviteResponse> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 44);
+  messageDesc(file_grp_chat_v1_chat, 46);
 
 /**
  * @generated from message grp.chat.v1.FindInvitationRequest
@@ -1065,7 +1107,7 @@ export type FindInvitationRequest = Message$1<"grp.chat.v1.FindInvitationRequest
  * Use `create(FindInvitationRequestSchema)` to create a new message.
  */
 export const FindInvitationRequestSchema: GenMessage<FindInvitationRequest> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 45);
+  messageDesc(file_grp_chat_v1_chat, 47);
 
 /**
  * @generated from message grp.chat.v1.FindInvitationResponse
@@ -1082,7 +1124,7 @@ export type FindInvitationResponse = Message$1<"grp.chat.v1.FindInvitationRespon
  * Use `create(FindInvitationResponseSchema)` to create a new message.
  */
 export const FindInvitationResponseSchema: GenMessage<FindInvitationResponse> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 46);
+  messageDesc(file_grp_chat_v1_chat, 48);
 
 /**
  * @generated from message grp.chat.v1.SearchRequest
@@ -1108,7 +1150,7 @@ export type SearchRequest = Message$1<"grp.chat.v1.SearchRequest"> & {
  * Use `create(SearchRequestSchema)` to create a new message.
  */
 export const SearchRequestSchema: GenMessage<SearchRequest> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 47);
+  messageDesc(file_grp_chat_v1_chat, 49);
 
 /**
  * @generated from message grp.chat.v1.SearchResponse
@@ -1134,7 +1176,7 @@ export type SearchResponse = Message$1<"grp.chat.v1.SearchResponse"> & {
  * Use `create(SearchResponseSchema)` to create a new message.
  */
 export const SearchResponseSchema: GenMessage<SearchResponse> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 48);
+  messageDesc(file_grp_chat_v1_chat, 50);
 
 /**
  * @generated from message grp.chat.v1.ConverseRequest
@@ -1169,7 +1211,7 @@ export type ConverseRequest = Message$1<"grp.chat.v1.ConverseRequest"> & {
  * Use `create(ConverseRequestSchema)` to create a new message.
  */
 export const ConverseRequestSchema: GenMessage<ConverseRequest> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 49);
+  messageDesc(file_grp_chat_v1_chat, 51);
 
 /**
  * @generated from message grp.chat.v1.Follow
@@ -1193,7 +1235,7 @@ export type Follow = Message$1<"grp.chat.v1.Follow"> & {
  * Use `create(FollowSchema)` to create a new message.
  */
 export const FollowSchema: GenMessage<Follow> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 50);
+  messageDesc(file_grp_chat_v1_chat, 52);
 
 /**
  * @generated from message grp.chat.v1.ConverseResponse
@@ -1236,7 +1278,7 @@ export type ConverseResponse = Message$1<"grp.chat.v1.ConverseResponse"> & {
  * Use `create(ConverseResponseSchema)` to create a new message.
  */
 export const ConverseResponseSchema: GenMessage<ConverseResponse> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 51);
+  messageDesc(file_grp_chat_v1_chat, 53);
 
 /**
  * @generated from message grp.chat.v1.Sent
@@ -1258,7 +1300,7 @@ export type Sent = Message$1<"grp.chat.v1.Sent"> & {
  * Use `create(SentSchema)` to create a new message.
  */
 export const SentSchema: GenMessage<Sent> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 52);
+  messageDesc(file_grp_chat_v1_chat, 54);
 
 /**
  * @generated from message grp.chat.v1.Failure
@@ -1292,7 +1334,7 @@ export type Failure = Message$1<"grp.chat.v1.Failure"> & {
  * Use `create(FailureSchema)` to create a new message.
  */
 export const FailureSchema: GenMessage<Failure> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 53);
+  messageDesc(file_grp_chat_v1_chat, 55);
 
 /**
  * @generated from message grp.chat.v1.Following
@@ -1314,7 +1356,7 @@ export type Following = Message$1<"grp.chat.v1.Following"> & {
  * Use `create(FollowingSchema)` to create a new message.
  */
 export const FollowingSchema: GenMessage<Following> = /*@__PURE__*/
-  messageDesc(file_grp_chat_v1_chat, 54);
+  messageDesc(file_grp_chat_v1_chat, 56);
 
 /**
  * @generated from service grp.chat.v1.Chat
@@ -1461,6 +1503,16 @@ export const Chat: GenService<{
     methodKind: "unary";
     input: typeof CreateRoomRequestSchema;
     output: typeof CreateRoomResponseSchema;
+  },
+  /**
+   * Deletes a room with its messages. Only the member who has been there longest can do this.
+   *
+   * @generated from rpc grp.chat.v1.Chat.DeleteRoom
+   */
+  deleteRoom: {
+    methodKind: "unary";
+    input: typeof DeleteRoomRequestSchema;
+    output: typeof DeleteRoomResponseSchema;
   },
   /**
    * @generated from rpc grp.chat.v1.Chat.DescribeRoom

@@ -1,0 +1,60 @@
+import type { Room } from './model.ts';
+
+/** The clocks of servers differ by less than this. With a larger difference, one of them is wrong. */
+export const clockErrorMaxMs = 600_000;
+/** Stands for all rooms and conversations where a retention names its room. */
+export const allRooms = '';
+/** The time of the retention runs at most this many times as fast as the monotonic clock of the leader. */
+const catchUpFactor = 10;
+/** Messages that one log entry forgets. It then takes about 50 ms. */
+export const forgottenAtOnceMax = 50_000;
+
+/** How long messages stay, as a part of the replicated state. */
+export class Retention {
+  readonly #ages = new Map<string, number>();
+  /**
+   * The time by which messages age. It follows the time of the log but never jumps, so that a clock that is a year
+   * ahead for a moment does not delete the messages of a year.
+   */
+  nowMs = 0;
+
+  /** In ms, by the name of the room, or `allRooms`. */
+  get ages(): ReadonlyMap<string, number> {
+    return this.#ages;
+  }
+
+  /** @param ageMs 0: messages stay */
+  set(room: string, ageMs: number): void {
+    if (ageMs === 0) this.#ages.delete(room);
+    else this.#ages.set(room, ageMs);
+  }
+
+  advance(logMs: number, elapsedMs: number): void {
+    this.nowMs = Math.max(this.nowMs, Math.min(logMs, this.nowMs + catchUpFactor * elapsedMs));
+  }
+
+  /**
+   * Returns the rooms with messages to forget, each with the last sequence of these.
+   * @param dropsDeleted whether deleted messages at the start of a room count as old
+   */
+  *due(rooms: Iterable<Room>, logMs: number, dropsDeleted: boolean): Generator<readonly [Room, number], void> {
+    let left = forgottenAtOnceMax;
+    for (const room of rooms) {
+      const { name, messages } = room;
+      const ageMs = Math.min(this.#ages.get(name) ?? Infinity, this.#ages.get(allRooms) ?? Infinity);
+      if (ageMs === Infinity && !dropsDeleted) continue;
+      const oldMs = Math.min(this.nowMs, logMs) - ageMs;
+      let upTo = messages.forgotten;
+      for (let sequence = upTo + 1; upTo - messages.forgotten < left; sequence++) {
+        const message = messages.record(sequence);
+        if (message === undefined) break;
+        if (message.atMs < oldMs || (dropsDeleted && message.deleted && sequence === upTo + 1)) upTo = sequence;
+        // A time in the future is wrong. Such a message goes with the next one that is old.
+        else if (ageMs === Infinity || message.atMs <= Math.max(this.nowMs, logMs) + clockErrorMaxMs) break;
+      }
+      left -= upTo - messages.forgotten;
+      if (upTo > messages.forgotten) yield [room, upTo];
+      if (left <= 0) return;
+    }
+  }
+}

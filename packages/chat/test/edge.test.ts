@@ -1,0 +1,65 @@
+// Mistakes of a program that uses the chat. No server runs: each mistake is found at the call.
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { archiveLines, ChatClient, ChatMachine, createChatServer, createPasswordHasher } from '../src/index.ts';
+import { ChatState } from '../src/state.ts';
+import { Script } from './support.ts';
+
+const client = new ChatClient({ servers: [] });
+const wrong = (value: unknown) => value as never;
+
+function warnings(): () => string {
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mock.calls.map(([warning]) => String(warning)).join('\n');
+}
+
+test.each<[string, () => unknown]>([
+  ['servers', () => new ChatClient({ servers: wrong('a:1') })],
+  ['token', () => client.as(wrong(Promise.resolve('token')))],
+  ['text', () => client.send('general', wrong({ text: 'hi' }))],
+  ['requestId', () => client.send('general', 'hi', { requestId: wrong('0123456789abcdef') })],
+  ['password', () => client.login('ann', wrong(12_345_678))],
+  ['room', () => client.deleteRoom(wrong(undefined))],
+  ['sequence', () => client.markRead('general', Number.NaN)],
+  ['limit', () => client.history('general', { limit: -1 })],
+  ['after', () => client.watch('general', { after: 1.5 })],
+  ['expiresAt', () => client.invite('general', wrong('tomorrow'))],
+  ['timeoutMs', () => client.rooms({ timeoutMs: Number.NaN })],
+  ['command', () => new ChatMachine().apply(wrong('text'), 1)],
+  ['listener', () => new ChatMachine().onMessage(wrong(undefined))],
+  ['machine', () => createChatServer(wrong({ bind: '127.0.0.1:0' }))],
+  ['passwords', () => archiveLines(new ChatMachine().view, { passwords: wrong('false') })],
+  ['queueMax', () => createPasswordHasher({ queueMax: Number.NaN })],
+])('a wrong value for %s is refused', async (name, call) => {
+  const message = expect.stringContaining(`: ${name} must be`);
+  await expect((async () => call())()).rejects.toMatchObject({ code: 'ARGUMENT_INVALID', message });
+});
+
+test('an unknown option gives a warning, and a misspelt one for TLS an error', () => {
+  const warned = warnings();
+  client.watch('general', wrong({ afer: 3 }));
+  expect(warned()).toContain('Did you mean after?');
+  expect(() => new ChatClient(wrong({ servers: [], ssl: {} }))).toThrow('has no option ssl');
+});
+
+test('a listener that throws stops neither the machine nor other listeners', () => {
+  const warned = warnings();
+  const script = new Script(new ChatState());
+  script.arrive('ann');
+  script.send('ann', 'general', 'hi');
+  const machine = new ChatMachine();
+  const seen: number[] = [];
+  machine.onMessage(() => expect.unreachable('my mistake'));
+  machine.onMessage(({ sequence }) => void seen.push(sequence));
+  for (const [at, command] of script.log.entries()) machine.apply(command, at + 1);
+  expect(seen).toEqual([1]);
+  expect(warned()).toContain('my mistake');
+});
+
+test('a watch ends when its client is closed, or the client whose connections it uses', async () => {
+  const [own, parent] = [client.as('token'), new ChatClient({ servers: [] })];
+  const waiting = [own.watch('general').next(), parent.as('token').watch('general').next()];
+  own.close();
+  parent.close();
+  expect((await Promise.all(waiting)).map(({ done }) => done)).toEqual([true, true]);
+});

@@ -1,0 +1,212 @@
+// A server without its port, in virtual time: wrong clocks, retention, deleted rooms, and a full chat.
+import { silentLogger, type Clock } from '@grp/core';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import * as fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { archiveLines, ArchiveReader } from '../src/archive.ts';
+import { ChatMachine } from '../src/chat-machine.ts';
+import { serverConfig, type StateConfig } from '../src/config.ts';
+import { forgottenAtOnceMax } from '../src/retention.ts';
+import { ChatOperations, type Caller } from '../src/server/operations.ts';
+import { Upkeep } from '../src/server/upkeep.ts';
+import { ChatState } from '../src/state.ts';
+import { LocalLog } from './local-log.ts';
+import { requestId, Script } from './support.ts';
+
+const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
+const yearMs = 365 * dayMs;
+const { signal } = new AbortController();
+
+function open(limits: Partial<StateConfig> = {}) {
+  const manual = new ManualClock();
+  const world = { aheadMs: 0, hasOlderServer: false };
+  const clock: Clock = {
+    now: () => manual.now(),
+    wallMs: () => 50 * yearMs + manual.now() + world.aheadMs,
+    wakeAt: (at, callback) => manual.wakeAt(at, callback),
+  };
+  const machine = new ChatMachine(limits);
+  const view = () => machine.view;
+  const raise = async (level: number) => {
+    if (world.hasOlderServer && level > 2) return { problem: 'b has an older release' };
+    machine.raiseLevel(level);
+    return undefined;
+  };
+  const log = Object.assign(new LocalLog(machine), { levels: { current: 1, raise } });
+  const config = serverConfig.resolve({});
+  const upkeep = new Upkeep({ log, view, clock, logger: silentLogger, sessionMs: config.sessionMs });
+  const hasher = { hash: async () => '$hash', verify: async () => true };
+  const chat = new ChatOperations({ log, view, hasher, config, upkeep, nowMs: () => clock.wallMs() });
+  upkeep.start();
+  let ids = 0;
+  const id = () => requestId(++ids);
+  const login = async (name: string): Promise<Caller> => {
+    const nobody = { token: undefined, signal };
+    if (view().account(name) === undefined) await chat.register(id(), name, 'a long password', nobody);
+    return { token: (await chat.login(name, 'a long password', nobody)).token, signal };
+  };
+  const pass = (ms: number): Promise<void> => manual.advance(ms);
+  const texts = async (room: string, caller: Caller) => {
+    const { messages } = await chat.history({ room, fromSequence: 1, limit: 0, local: false }, caller);
+    return messages.map(({ message }) => message.text);
+  };
+  return { world, clock, view, chat, id, login, pass, texts };
+}
+
+describe('a wrong clock', () => {
+  test('does not stop logins while an older server keeps the time of the log ahead, which returns after the upgrade', async () => {
+    const { world, clock, view, chat, id, login, pass } = open();
+    Object.assign(world, { aheadMs: yearMs, hasOlderServer: true });
+    await login('ann');
+    world.aheadMs = 0;
+    const ann = await login('ann');
+    await chat.send(id(), 'general', 'one', ann);
+    expect(view().version).toBe(1);
+    world.hasOlderServer = false;
+    await pass(minuteMs);
+    expect((await chat.send(id(), 'general', 'two', ann)).message.atMs).toBe(clock.wallMs());
+    await pass(2 * hourMs);
+    for (const { expiresAtMs } of view().sessions())
+      expect(expiresAtMs).toBeLessThanOrEqual(clock.wallMs() + 30 * dayMs);
+  });
+
+  test.each([1, 2, 3, 4, 5, 6])(
+    'that jumps and comes back costs no session and no young message (seed %i)',
+    async (seed) => {
+      const jump = fc.record({
+        aheadMs: fc.constantFrom(-yearMs, -5 * hourMs, 5 * hourMs, yearMs),
+        minutes: fc.integer({ min: 1, max: 3 }),
+      });
+      const { world, clock, chat, id, login, pass, texts } = open();
+      const ann = await login('ann');
+      await chat.setRetention(undefined, dayMs, signal);
+      const sent = [];
+      for (const [step, { aheadMs, minutes }] of fc.sample(jump, { seed, numRuns: 20 }).entries()) {
+        const { message } = await chat.send(id(), 'general', `step ${step}`, ann);
+        expect(message.atMs).toBe(clock.wallMs());
+        world.aheadMs = aheadMs;
+        await chat.send(id(), 'general', 'meanwhile', await login('bob'));
+        sent.push(message.text, 'meanwhile');
+        await pass(minutes * minuteMs);
+        world.aheadMs = 0;
+      }
+      expect(await texts('general', ann)).toEqual(sent);
+      await chat.send(id(), 'general', 'last', ann);
+      await pass(dayMs + 6 * hourMs);
+      expect(await texts('general', ann)).toEqual([]);
+    },
+  );
+});
+
+describe('retention', () => {
+  test('is off by default, and then forgets by the shorter age of the room and of all rooms', async () => {
+    const { view, chat, id, login, pass, texts } = open();
+    const ann = await login('ann');
+    const rooms = ['alerts', 'general', '@ann'];
+    const left = () => Promise.all(rooms.map(async (room) => (await texts(room, ann)).length));
+    for (const room of rooms) await chat.send(id(), room, 'old', ann);
+    await pass(2 * hourMs);
+    await chat.setRetention(undefined, 0, signal);
+    expect([view().version, await left()]).toEqual([1, [1, 1, 1]]);
+    await chat.setRetention('alerts', hourMs, signal);
+    await chat.setRetention('general', yearMs, signal);
+    await chat.setRetention(undefined, 3 * hourMs, signal);
+    expect(await left()).toEqual([0, 1, 1]);
+    await pass(hourMs + minuteMs);
+    expect(await left()).toEqual([0, 0, 0]);
+    expect((await chat.send(id(), 'alerts', 'new', ann)).message.sequence).toBe(2);
+    expect((await chat.rooms(ann))[0]).toMatchObject({ forgotten: 1, lastSequence: 2, unread: 0 });
+    await expect(chat.setRetention('typo', 1, signal)).rejects.toMatchObject({ code: 'CHAT_ROOM_UNKNOWN' });
+  });
+
+  test('forgets a limited number of messages in one log entry', () => {
+    const script = new Script(new ChatState());
+    script.arrive('ann');
+    for (let count = 0; count < forgottenAtOnceMax + 5; count++) script.send('ann', 'general', 'x');
+    script.do({ case: 'setRetention', value: { room: '', ageMs: 1 } });
+    script.do({ case: 'upkeep', value: { elapsedMs: 1, sessionsEndMs: 0, dropsDeleted: false } });
+    expect(script.texts('general')).toHaveLength(5);
+  });
+});
+
+test.each([
+  { first: 1, share: 1 },
+  { first: 2, share: 0.7 },
+])('in a full chat, deleting from message $first on makes room for new ones', async ({ first, share }) => {
+  const { chat, id, login } = open({ stateBytesMax: 20_000 });
+  const ann = await login('ann');
+  const fill = async (): Promise<number> => {
+    for (let count = 0; ; count++) {
+      const code = await chat.send(id(), 'general', 'see you at the station at ten', ann).then(
+        () => undefined,
+        (cause: { readonly code: string }) => cause.code,
+      );
+      if (code === 'CHAT_FULL') return count;
+      expect(code).toBeUndefined();
+    }
+  };
+  const count = await fill();
+  for (let at = first; at <= count; at++)
+    await chat.change(id(), { case: 'deleteMessage', value: { room: 'general', sequence: BigInt(at) } }, ann);
+  expect(await fill()).toBeGreaterThanOrEqual(count * share);
+});
+
+describe('a room', () => {
+  const room = 'plans';
+
+  test('is deleted only by its owner or the operator, and a new one of its name has nothing of it', async () => {
+    const { world, view, chat, id, login, texts } = open();
+    const [ann, bob] = [await login('ann'), await login('bob')];
+    for (const caller of [ann, bob]) await chat.send(id(), room, 'old', caller);
+    await expect(chat.deleteRoom(id(), room, bob)).rejects.toMatchObject({ code: 'CHAT_ROOM_NOT_YOURS' });
+    world.hasOlderServer = true;
+    await expect(chat.deleteRoom(id(), room, ann)).rejects.toMatchObject({ code: 'CHAT_UPGRADE_NEEDED' });
+    expect(view().version).toBe(1);
+    world.hasOlderServer = false;
+    const repeated = id();
+    await chat.deleteRoom(repeated, room, ann);
+    expect((await chat.send(id(), room, 'new', bob)).message.sequence).toBe(3);
+    await chat.deleteRoom(repeated, room, ann);
+    await expect(chat.deleteRoom(id(), room, ann)).rejects.toMatchObject({ code: 'CHAT_ROOM_NOT_YOURS' });
+    expect(await texts(room, ann)).toEqual(['new']);
+    for (const name of [room, 'plans:1'])
+      expect(await chat.describeRoom(name, ann)).toMatchObject({ id: 'plans:1', members: ['bob'] });
+    await chat.purgeRoom(room, signal);
+    expect(await chat.rooms(ann)).toEqual([]);
+  });
+
+  test('for invited people frees its name when nobody can enter it any more', async () => {
+    const { clock, view, chat, id, login, pass, texts } = open();
+    const [ann, bob] = [await login('ann'), await login('bob')];
+    const change = (kind: 'createRoom' | 'leave', caller: Caller) =>
+      chat.change(id(), { case: kind, value: { room } }, caller);
+    await change('createRoom', ann);
+    await chat.send(id(), room, 'secret', ann);
+    await chat.invite(id(), { room, token: 'x'.repeat(22), expiresAtMs: clock.wallMs() + minuteMs }, ann);
+    await change('leave', ann);
+    await expect(change('createRoom', bob)).rejects.toMatchObject({ code: 'CHAT_NAME_TAKEN' });
+    await pass(minuteMs);
+    await change('createRoom', bob);
+    expect(await texts(room, bob)).toEqual([]);
+    await change('leave', bob);
+    expect(view().room(room)).toBeUndefined();
+  });
+
+  test('keeps its retention, its sequences and its id in an export', async () => {
+    const { view, chat, id, login, pass } = open();
+    const ann = await login('ann');
+    await chat.send(id(), room, 'deleted with its room', ann);
+    await chat.purgeRoom(room, signal);
+    await chat.send(id(), room, 'forgotten', ann);
+    await chat.setRetention(room, minuteMs, signal);
+    await chat.setRetention(undefined, dayMs, signal);
+    await pass(2 * minuteMs);
+    await chat.send(id(), room, 'kept', ann);
+    const lines = [...archiveLines(view())];
+    const reader = new ArchiveReader();
+    for (const line of lines) reader.push(JSON.stringify(line));
+    expect([...archiveLines(reader.finish().machine.view)]).toEqual(lines);
+    expect(lines).toContainEqual(expect.objectContaining({ type: 'room', forgotten: 2 }));
+    expect(lines[0]).toMatchObject({ schema: 'grp.chat.export/4' });
+  });
+});
