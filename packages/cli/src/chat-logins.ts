@@ -10,6 +10,8 @@ export interface Login {
   readonly token: string;
   /** The servers that the login has named. Later commands use them if they name none. */
   readonly servers?: readonly string[] | undefined;
+  /** The servers that the chat has named last. Later commands also use these. */
+  readonly learnt?: readonly string[] | undefined;
 }
 
 /** The last login, which is used without `--as`. */
@@ -44,6 +46,15 @@ export async function keepLogin(dir: string, login: Login): Promise<void> {
   await writeAtomically(join(dir, lastFile), login, 0o600);
 }
 
+/** Stores the servers that the chat has named, unless the login has ended or was replaced meanwhile. */
+export async function keepLearnt(dir: string, { name, token }: Login, learnt: readonly string[]): Promise<void> {
+  for (const file of [...(namePattern.test(name) ? [fileOf(dir, name)] : []), join(dir, lastFile)]) {
+    const kept = await readLoginFile(file);
+    if (kept?.token === token && String(kept.learnt?.toSorted()) !== String(learnt.toSorted()))
+      await writeAtomically(file, { ...kept, learnt }, 0o600);
+  }
+}
+
 /** Deletes one login. Those of other accounts stay. */
 export async function forgetLogin(dir: string, { name }: Pick<Login, 'name'>): Promise<void> {
   if (namePattern.test(name)) await rm(fileOf(dir, name), { force: true });
@@ -64,6 +75,8 @@ async function readLoginFile(file: string): Promise<Login | undefined> {
   }
   const value: unknown = JSON.parse(text);
   if (!isRecord(value) || typeof value['name'] !== 'string' || typeof value['token'] !== 'string') return undefined;
-  const servers = Array.isArray(value['servers']) ? value['servers'].map(String) : undefined;
-  return { name: value['name'], token: value['token'], ...defined({ servers }) };
+  const [servers, learnt] = [value['servers'], value['learnt']].map((all) =>
+    Array.isArray(all) ? all.map(String) : undefined,
+  );
+  return { name: value['name'], token: value['token'], ...defined({ servers, learnt }) };
 }

@@ -1,30 +1,29 @@
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
-import { GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
-import type { ChatClient, ChatMessage, ChatRoom } from '@grp/chat';
+import { sanitizeText } from '@grp/core';
+import type { ChatClient, ChatRoom } from '@grp/chat';
 import { anySignal } from '@grp/core/compat';
 import { Args } from './frame/oclif.ts';
-import type { Interfaces } from '@oclif/core';
 import type { Terminal } from '@grp/node/api';
 import { cliError, usageError } from './frame/errors.ts';
-import { readStdin, pipedLines, readTextFile } from './frame/input.ts';
-import { isAlive, readRunningState, type ClusterNode } from './cluster/state.ts';
-import { type Colours, localTime, document, jsonText } from './frame/output.ts';
-import { dirOf, GrpCommand, type GlobalFlags, command } from './frame/base.ts';
-import {
-  refusalOf,
-  readTls,
-  speaksTls,
-  tlsNeeded,
-  tlsTrouble,
-  type TlsMaterial,
-  type TlsTrouble,
-} from './client/tls.ts';
+import { readStdin, pipedLines } from './frame/input.ts';
+import { document, jsonText } from './frame/output.ts';
+import { dirOf, GrpCommand, command } from './frame/base.ts';
 import { GroupClient } from './client/group-client.ts';
-import { list, text, argument, toggle, optionalArgument, whole } from './frame/flags.ts';
+import { text, argument, toggle, optionalArgument, whole } from './frame/flags.ts';
 import { RaftCommand } from './frame/route-command.ts';
 import { openBackupTarget, transfer } from './frame/transfer.ts';
-import { forgetLogin, keepLogin, readLogin, type Login } from './chat-logins.ts';
+import {
+  ChatCommand,
+  chatFlags,
+  learntServers,
+  messageFields,
+  messageText,
+  sessionFlags,
+  timeoutMsDefault,
+} from './chat-command.ts';
+import { forgetLogin, keepLogin } from './chat-logins.ts';
+import { roomCommands } from './chat-rooms.ts';
 import { nextStepsText } from './raft.ts';
 
 interface PasswordQuestion {
@@ -117,154 +116,18 @@ async function* pipedTexts(): AsyncGenerator<string, void> {
   for await (const { text } of pipedLines(process.stdin, { lineBytesMax })) if (text !== '') yield text;
 }
 
-/** A message in one line: time, sender and text. The text is made safe to print. */
-function messageText({ from, text, at, deleted, sequence }: ChatMessage, colours: Colours): string {
-  const time = localTime(at);
-  const content = deleted ? colours.dim('(deleted)') : sanitizeText(text, { lengthMax: 4_096 });
-  return `${colours.dim(`${time} ${String(sequence).padStart(4)}`)}  ${colours.bold(sanitizeText(from))}: ${content}`;
-}
-
 function roomsText(rooms: readonly ChatRoom[], { table }: Terminal): string {
   if (rooms.length === 0) return 'None.';
   return table(rooms, [
     { title: 'ROOM', text: ({ name }) => name },
-    { title: 'MESSAGES', text: ({ lastSequence }) => String(lastSequence), align: 'right' },
+    { title: 'MESSAGES', text: ({ lastSequence, forgotten = 0 }) => String(lastSequence - forgotten), align: 'right' },
     { title: 'UNREAD', text: ({ unread }) => String(unread), align: 'right' },
     { title: 'MEMBERS', text: ({ members }) => String(members), align: 'right' },
     { title: 'JOINED', text: ({ joined }) => (joined ? 'yes' : '') },
   ]);
 }
 
-/** The flags for the servers. */
-const chatFlags = {
-  servers: list(
-    'addresses of servers; one running server is enough (default: the local cluster, or those of the login)',
-    'HOST:PORT',
-  ),
-  'cluster-config': text('file that names the servers: cluster_config.json', 'FILE', { aliases: ['config-file'] }),
-};
-
-/** The flags for the servers and the account. */
-const sessionFlags = {
-  ...chatFlags,
-  as: text('which account to use if several are logged in (default: the last one)', 'NAME'),
-};
-
 const passwordFlag = { 'password-stdin': toggle('the password is the first line of stdin') };
-
-type ChatFlagValues = GlobalFlags & Partial<Interfaces.InferredFlags<typeof sessionFlags>>;
-
-const chatOffset = 5;
-/** A change of the leader takes less than one second. A longer wait means that there is no majority. */
-const timeoutMsDefault = 10_000;
-
-/** The base of the chat commands. It finds the servers and the login. */
-abstract class ChatCommand extends GrpCommand {
-  /** Runs `work` with a client and the name of the account that it is logged in as, and closes the client. */
-  async withChat<Value>(
-    flags: ChatFlagValues,
-    work: (client: ChatClient, name: string, named: Login['servers']) => Promise<Value>,
-  ): Promise<Value> {
-    const { ChatClient: Client } = await import('@grp/chat');
-    const login = await readLogin(dirOf(flags), flags.as);
-    const tls = await readTls(flags);
-    const isSecure = Object.keys(tls).length > 0;
-    const named = await namedServers(flags, login);
-    const servers = named ?? (await this.#localServers(flags));
-    const client = new Client({
-      servers,
-      token: login?.token,
-      config: { timeoutMs: flags.timeout ?? timeoutMsDefault },
-      ...(isSecure && { tls }),
-    });
-    try {
-      return await work(client, login?.name ?? '', named);
-    } catch (cause) {
-      throw await explained(cause, servers, isSecure ? tls : undefined);
-    } finally {
-      client.close();
-    }
-  }
-
-  /** `--node`, or all living nodes of the local cluster, or the node at the default address. */
-  async #localServers(flags: ChatFlagValues): Promise<readonly string[]> {
-    const dir = dirOf(flags);
-    const state = await readRunningState(dir);
-    const known = flags.node === undefined ? undefined : state?.nodes.find(({ id }) => id === flags.node);
-    if (known !== undefined) return [chatAddress(known)];
-    if (flags.node !== undefined || state === undefined) return [await this.#askForAddress(flags)];
-    const nodes = state.nodes.filter(({ roles }) => roles.includes('chat'));
-    if (nodes.length === 0) throw cliError('CHAT_NO_SERVERS', { context: { place: `The cluster in ${dir}` } });
-    const alive = nodes.filter((node) => isAlive(node));
-    return (alive.length > 0 ? alive : nodes).map((node) => chatAddress(node));
-  }
-
-  /** Asks a node over HTTP for the address of its web page for people. @throws GrpError CHAT_NO_PAGE */
-  async webPage(flags: ChatFlagValues): Promise<string> {
-    const node = await this.client(flags);
-    const { web } = await node.get<{ readonly web?: string }>('/v1/node/status');
-    if (web === undefined) throw cliError('CHAT_NO_PAGE', { context: { url: node.url } });
-    return web;
-  }
-
-  /** Asks a node over HTTP for the port of its chat server. */
-  async #askForAddress(flags: ChatFlagValues): Promise<string> {
-    const node = await this.client(flags);
-    const { ports } = await node.get<{ readonly ports: Readonly<Record<string, number>> }>('/v1/node/status');
-    if (ports['chat'] === undefined)
-      throw cliError('CHAT_NO_SERVERS', { context: { place: `The node at ${node.url}` } });
-    return formatAddress(parseAddress(new URL(node.url).host).host, ports['chat']);
-  }
-}
-
-/** The servers of `--servers`, of the cluster file, or of the login. Undefined: a node or the local cluster is meant. */
-async function namedServers(flags: ChatFlagValues, login: Login | undefined): Promise<Login['servers']> {
-  if (flags.servers !== undefined) {
-    const addresses = flags.servers.map((server) => parseAddress(server));
-    return addresses.map(({ host, port }) => formatAddress(host, port));
-  }
-  const file = flags['cluster-config'];
-  if (file !== undefined) {
-    const { parseClusterFile } = await import('@grp/chat');
-    const named = parseClusterFile(await readTextFile(file));
-    const one = named.find(({ id }) => id === flags.node);
-    return one === undefined ? named.map(({ client }) => client) : [one.client];
-  }
-  if (flags.node !== undefined || login?.servers === undefined) return undefined;
-  const local = await readRunningState(dirOf(flags));
-  return local?.nodes.some(({ roles }) => roles.includes('chat')) === true ? undefined : login.servers;
-}
-
-/**
- * With wrong TLS settings, servers seem unreachable. @param tls the TLS files of the client. Undefined: it did not use
- * TLS
- */
-async function explained(cause: unknown, servers: readonly string[], tls: TlsMaterial | undefined): Promise<unknown> {
-  if (!(cause instanceof GrpError) || cause.code !== 'CHAT_UNREACHABLE') return cause;
-  // gRPC does not always report why a server has ended the handshake, so this asks the servers again.
-  const troubleOf = async (server: string): Promise<TlsTrouble | undefined> => {
-    const { host, port } = parseAddress(server);
-    if (tls !== undefined) return refusalOf({ host, port }, tls);
-    return (await speaksTls(host, port)) ? tlsNeeded : undefined;
-  };
-  const trouble =
-    tlsTrouble(String(cause.context['problem'])) ?? (await Promise.all(servers.map(troubleOf))).find(Boolean);
-  if (trouble === undefined) return cause;
-  const { code, kind, context } = cause;
-  const message = `A chat server is running, but the connection failed: ${trouble.reason}.`;
-  return new GrpError({ code, kind, message, hint: trouble.hint, context, cause });
-}
-
-function chatAddress({ bind, ports }: Pick<ClusterNode, 'bind' | 'ports'>): string {
-  const { host, port } = parseAddress(bind);
-  return formatAddress(host, ports['chat'] ?? port + chatOffset);
-}
-
-/** The document of a message, for `grp chat history` and `watch`. */
-function messageFields({ id, room, from, text: content, at, index, sequence, deleted }: ChatMessage) {
-  const position = { at: new Date(at).toISOString(), index, sequence };
-  return { id, room, from, text: content, ...position, ...(deleted && { deleted }) };
-}
 
 const exportTimeoutMs = 120_000;
 const writeBytes = 65_536;
@@ -356,6 +219,7 @@ People log in with their old passwords. Accounts without a password hash are imp
 });
 
 export const chatCommands = {
+  ...roomCommands,
   'chat:export': ChatExport,
   'chat:import': ChatImport,
   'chat:register': command(ChatCommand, {
@@ -370,10 +234,18 @@ export const chatCommands = {
     async run({ args, flags }) {
       const question = { message: 'Password', isNew: true };
       const [password = ''] = await readPasswords(flags['password-stdin'], [question]);
-      await this.withChat(flags, (client) => client.register(args.name, password));
-      return this.show(
-        document('grp.chat.register/1', { name: args.name }),
-        () => `${sanitizeText(args.name)} is registered.`,
+      await this.withServers(flags, (client) => client.register(args.name, password));
+      const where = {
+        servers: flags.servers?.join(','),
+        'cluster-config': flags['cluster-config'],
+        node: flags.node,
+        dir: flags.dir,
+      };
+      const again = Object.entries(where).map(([flag, value]) => (value === undefined ? '' : ` --${flag} ${value}`));
+      return this.show(document('grp.chat.register/1', { name: args.name }), () =>
+        sanitizeText(`${args.name} is registered. Log in next: grp chat login ${args.name}${again.join('')}`, {
+          lengthMax: 4_096,
+        }),
       );
     },
   }),
@@ -389,9 +261,10 @@ export const chatCommands = {
     flags: { ...chatFlags, ...passwordFlag },
     async run({ args, flags }) {
       const [password = ''] = await readPasswords(flags['password-stdin'], [{ message: 'Password' }]);
-      await this.withChat(flags, async (client, _name, servers) => {
+      await this.withServers(flags, async (client, { kept: servers }) => {
         const token = await client.login(args.name, password);
-        await keepLogin(dirOf(flags), { name: args.name, token, servers });
+        const learnt = servers && (await learntServers(client));
+        await keepLogin(dirOf(flags), { name: args.name, token, servers, learnt });
       });
       return this.show(
         document('grp.chat.login/1', { name: args.name }),
@@ -632,7 +505,7 @@ With --local, the server in --node answers from its own copy. This works without
   'chat:invite': command(ChatCommand, {
     summary: 'Create a link with which people get an account and enter a room',
     description:
-      'The link opens the web page of a node. Whoever has it can choose a name and a password there until it ends. To take it back, open the list of people in the room on the page.',
+      'The link opens the web page of a node. Whoever has it can choose a name and a password there until it ends. "chat members" lists the links of a room, and "chat uninvite" takes one back.',
     examples: {
       'For a week': 'grp chat invite general',
       'For a day, behind a proxy': 'grp chat invite general --days 1 --page https://chat.example.org --json',
@@ -646,7 +519,12 @@ With --local, the server in --node answers from its own copy. This works without
     async run({ args: { room }, flags }) {
       const page = new URL(flags.page ?? (await this.webPage(flags)));
       const expiresAt = Date.now() + (flags.days ?? 7) * 86_400_000;
-      const token = await this.withChat(flags, (client) => client.invite(room, expiresAt));
+      const token = await this.withChat(flags, async (client) => {
+        const invitation = await client.invite(room, expiresAt);
+        // Otherwise, the first guest would own a new room, and could delete it.
+        if ((await client.describeRoom(room)).members.length === 0) await client.join(room);
+        return invitation;
+      });
       page.hash = `/invitation/${token}`;
       const invitation = { room, link: page.href, expiresAt: new Date(expiresAt).toISOString() };
       return this.show(document('grp.chat.invite/1', invitation), () => page.href);

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { forgetLogin, keepLogin, readLogin } from '../src/chat-logins.ts';
+import { forgetLogin, keepLearnt, keepLogin, readLogin } from '../src/chat-logins.ts';
 
 function folder(): string {
   const dir = mkdtempSync(join(tmpdir(), 'grp-logins-'));
@@ -39,4 +39,15 @@ test('a name that is none reads no other file', async () => {
   writeFileSync(join(dir, 'other.json'), JSON.stringify(bob), { mode: 0o600 });
   for (const name of ['../other', 'x/../../other', '', 'a b'])
     await expect(readLogin(dir, name)).rejects.toMatchObject({ code: 'CHAT_NOT_LOGGED_IN' });
+});
+
+test('learnt servers change only their own login, and do not bring back one that has ended', async () => {
+  const dir = folder();
+  for (const login of [ann, bob]) await keepLogin(dir, login);
+  const learnt = ['a:1', 'b:1'];
+  await keepLearnt(dir, ann, learnt);
+  expect([await readLogin(dir), await readLogin(dir, 'ann')]).toEqual([bob, { ...ann, learnt }]);
+  await forgetLogin(dir, bob);
+  await keepLearnt(dir, bob, learnt);
+  expect(await readLogin(dir)).toBeUndefined();
 });

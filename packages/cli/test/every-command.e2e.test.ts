@@ -83,6 +83,18 @@ grp chat rooms
 grp chat users
 grp chat unread
 grp chat invite general --page https://chat.example.org
+grp chat uninvite $(grp chat members general | grep -o '[0-9a-f]\{64\}')
+grp chat members general
+grp chat search hello
+grp chat delete-message general 1
+grp chat create-room plans
+grp chat add-member plans bob
+grp chat remove-member plans bob
+grp chat delete-room plans
+grp chat join lunch
+grp chat leave lunch
+grp chat close-room lunch
+grp chat retention --days 365
 printf 'long password\nlonger password\n' | grp chat passwd --password-stdin
 grp chat logout
 grp chat reset-password bob

@@ -1,0 +1,204 @@
+// What the chat commands have in common: they find the servers and the login, and print messages.
+import type { ChatClient, ChatMessage } from '@grp/chat';
+import { GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
+import type { Interfaces } from '@oclif/core';
+import { keepLearnt, readLogin, type Login } from './chat-logins.ts';
+import {
+  refusalOf,
+  readTls,
+  speaksTls,
+  tlsNeeded,
+  tlsTrouble,
+  type TlsMaterial,
+  type TlsTrouble,
+} from './client/tls.ts';
+import { isAlive, readRunningState, type ClusterNode } from './cluster/state.ts';
+import { dirOf, GrpCommand, type GlobalFlags } from './frame/base.ts';
+import { cliError } from './frame/errors.ts';
+import { list, text } from './frame/flags.ts';
+import { readTextFile } from './frame/input.ts';
+import { type Colours, localTime } from './frame/output.ts';
+
+/** The flags for the servers. */
+export const chatFlags = {
+  servers: list(
+    'addresses of servers; one running server is enough (default: the local cluster, or those of the login)',
+    'HOST:PORT',
+  ),
+  'cluster-config': text('file that names the servers: cluster_config.json', 'FILE', { aliases: ['config-file'] }),
+};
+
+/** The flags for the servers and the account. */
+export const sessionFlags = {
+  ...chatFlags,
+  as: text('which account to use if several are logged in (default: the last one)', 'NAME'),
+};
+
+type ChatFlagValues = GlobalFlags & Partial<Interfaces.InferredFlags<typeof sessionFlags>>;
+
+const chatOffset = 5;
+/** A change of the leader takes less than one second. A longer wait means that there is no majority. */
+export const timeoutMsDefault = 10_000;
+
+const learnTimeoutMs = 1_000;
+
+/** Where a command finds the chat. */
+interface Servers {
+  readonly all: readonly string[];
+  /** Those that a login keeps. Undefined: the local cluster, whose folder has the addresses. */
+  readonly kept: readonly string[] | undefined;
+}
+
+/** The base of the chat commands. It finds the servers and the login. */
+export abstract class ChatCommand extends GrpCommand {
+  /** Runs `work` with a client and the name of the account that it is logged in as, and closes the client. */
+  async withChat<Value>(
+    flags: ChatFlagValues,
+    work: (client: ChatClient, name: string) => Promise<Value>,
+  ): Promise<Value> {
+    const dir = dirOf(flags);
+    const login = await readLogin(dir, flags.as);
+    try {
+      return await this.withServers(flags, async (client, { kept }) => {
+        const value = await work(client, login?.name ?? '');
+        // Other servers may be those of a copy of the chat, in which the session is valid, too.
+        if (login?.servers === undefined || String(kept) !== String(login.servers)) return value;
+        const learnt = await learntServers(client);
+        const cannotWrite = (): void => {}; // the command has succeeded, and the login keeps the servers that it has
+        if (learnt !== undefined) await keepLearnt(dir, login, learnt).catch(cannotWrite);
+        return value;
+      });
+    } catch (cause) {
+      if (login !== undefined || !(cause instanceof GrpError) || cause.kind === 'usage') throw cause;
+      const { code, kind, message, context } = cause;
+      const first = `Nobody is logged in from ${dir}. Log in first: grp chat login NAME`;
+      const hint = code === 'CHAT_NOT_LOGGED_IN' ? first : `${first} --servers HOST:PORT\n  ${cause.hint ?? ''}`.trim();
+      throw new GrpError({ code, kind, message, hint, context, cause });
+    }
+  }
+
+  /** The same for work that needs no login. */
+  async withServers<Value>(
+    flags: ChatFlagValues,
+    work: (client: ChatClient, servers: Servers) => Promise<Value>,
+  ): Promise<Value> {
+    const { ChatClient: Client } = await import('@grp/chat');
+    const login = await readLogin(dirOf(flags), flags.as);
+    const tls = await readTls(flags);
+    const isSecure = Object.keys(tls).length > 0;
+    const servers = await this.#servers(flags, login);
+    const client = new Client({
+      servers: servers.all,
+      token: login?.token,
+      config: { timeoutMs: flags.timeout ?? timeoutMsDefault },
+      ...(isSecure && { tls }),
+    });
+    try {
+      return await work(client, servers);
+    } catch (cause) {
+      throw await explained(cause, servers.all, isSecure ? tls : undefined);
+    } finally {
+      client.close();
+    }
+  }
+
+  /** The first of: those that flags name, the living nodes of the local cluster, those of the login, the default node. */
+  async #servers(flags: ChatFlagValues, login: Login | undefined): Promise<Servers> {
+    const named = await namedServers(flags);
+    if (named !== undefined) return { all: named, kept: named };
+    const dir = dirOf(flags);
+    const state = await readRunningState(dir);
+    const known = flags.node === undefined ? undefined : state?.nodes.find(({ id }) => id === flags.node);
+    if (known !== undefined) return { all: [chatAddress(known)], kept: undefined };
+    const nodes = state?.nodes.filter(({ roles }) => roles.includes('chat')) ?? [];
+    if (flags.node === undefined && nodes.length === 0 && login?.servers !== undefined) {
+      // With --local, the answer depends on the server.
+      const learnt = 'local' in flags && flags.local === true ? [] : (login.learnt ?? []);
+      return { all: [...login.servers, ...learnt], kept: login.servers };
+    }
+    if (flags.node !== undefined || state === undefined) {
+      const asked = [await this.#askForAddress(flags)];
+      return { all: asked, kept: asked };
+    }
+    if (nodes.length === 0) throw cliError('CHAT_NO_SERVERS', { context: { place: `The cluster in ${dir}` } });
+    const alive = nodes.filter((node) => isAlive(node));
+    return { all: (alive.length > 0 ? alive : nodes).map((node) => chatAddress(node)), kept: undefined };
+  }
+
+  /** Asks a node over HTTP for the address of its web page for people. @throws GrpError CHAT_NO_PAGE */
+  async webPage(flags: ChatFlagValues): Promise<string> {
+    const node = await this.client(flags);
+    const { web } = await node.get<{ readonly web?: string }>('/v1/node/status');
+    if (web === undefined) throw cliError('CHAT_NO_PAGE', { context: { url: node.url } });
+    return web;
+  }
+
+  /** Asks a node over HTTP for the port of its chat server. */
+  async #askForAddress(flags: ChatFlagValues): Promise<string> {
+    const node = await this.client(flags);
+    const { ports } = await node.get<{ readonly ports: Readonly<Record<string, number>> }>('/v1/node/status');
+    if (ports['chat'] === undefined)
+      throw cliError('CHAT_NO_SERVERS', { context: { place: `The node at ${node.url}` } });
+    return formatAddress(parseAddress(new URL(node.url).host).host, ports['chat']);
+  }
+}
+
+/** The current servers of the chat. Undefined: it does not name them in time. */
+export async function learntServers(client: ChatClient): Promise<readonly string[] | undefined> {
+  const servers = await client.servers({ timeoutMs: learnTimeoutMs }).catch(() => []);
+  return servers.length === 0 ? undefined : servers;
+}
+
+/** The servers of `--servers` or of the cluster file. */
+async function namedServers(flags: ChatFlagValues): Promise<readonly string[] | undefined> {
+  if (flags.servers !== undefined) {
+    const addresses = flags.servers.map((server) => parseAddress(server));
+    return addresses.map(({ host, port }) => formatAddress(host, port));
+  }
+  const file = flags['cluster-config'];
+  if (file !== undefined) {
+    const { parseClusterFile } = await import('@grp/chat');
+    const named = parseClusterFile(await readTextFile(file));
+    const one = named.find(({ id }) => id === flags.node);
+    return one === undefined ? named.map(({ client }) => client) : [one.client];
+  }
+  return undefined;
+}
+
+/**
+ * With wrong TLS settings, servers seem unreachable. @param tls the TLS files of the client. Undefined: it did not use
+ * TLS
+ */
+async function explained(cause: unknown, servers: readonly string[], tls: TlsMaterial | undefined): Promise<unknown> {
+  if (!(cause instanceof GrpError) || cause.code !== 'CHAT_UNREACHABLE') return cause;
+  // gRPC does not always report why a server has ended the handshake, so this asks the servers again.
+  const troubleOf = async (server: string): Promise<TlsTrouble | undefined> => {
+    const { host, port } = parseAddress(server);
+    if (tls !== undefined) return refusalOf({ host, port }, tls);
+    return (await speaksTls(host, port)) ? tlsNeeded : undefined;
+  };
+  const trouble =
+    tlsTrouble(String(cause.context['problem'])) ?? (await Promise.all(servers.map(troubleOf))).find(Boolean);
+  if (trouble === undefined) return cause;
+  const { code, kind, context } = cause;
+  const message = `A chat server is running, but the connection failed: ${trouble.reason}.`;
+  return new GrpError({ code, kind, message, hint: trouble.hint, context, cause });
+}
+
+function chatAddress({ bind, ports }: Pick<ClusterNode, 'bind' | 'ports'>): string {
+  const { host, port } = parseAddress(bind);
+  return formatAddress(host, ports['chat'] ?? port + chatOffset);
+}
+
+/** A message in one line: time, sender and text. The text is made safe to print. */
+export function messageText({ from, text, at, deleted, sequence }: ChatMessage, colours: Colours): string {
+  const time = localTime(at);
+  const content = deleted ? colours.dim('(deleted)') : sanitizeText(text, { lengthMax: 4_096 });
+  return `${colours.dim(`${time} ${String(sequence).padStart(4)}`)}  ${colours.bold(sanitizeText(from))}: ${content}`;
+}
+
+/** The document of a message, for `grp chat history` and `watch`. */
+export function messageFields({ id, room, from, text: content, at, index, sequence, deleted }: ChatMessage) {
+  const position = { at: new Date(at).toISOString(), index, sequence };
+  return { id, room, from, text: content, ...position, ...(deleted && { deleted }) };
+}
