@@ -528,6 +528,31 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await page.context().close();
   });
 
+  test('the page asks before it creates a room, and a deleted room takes its files out of reach', async () => {
+    const ann = await openAs('ann', `${nodes[0]?.url}/#/chat/tset`);
+    await ann.getByRole('button', { name: 'Create this room' }).click();
+    await ann.getByLabel(/^Only invited people/).check();
+    await ann.getByRole('button', { name: 'Create room' }).click();
+    await ann.getByRole('button', { name: 'People' }).waitFor();
+    const file = '/v1/dfs/files/.rooms/tset/a.txt';
+    const headers = { 'content-type': 'application/octet-stream' };
+    expect((await ann.request.put(file, { data: Buffer.from('secret'), headers })).ok()).toBe(true);
+    // This tab takes the stream, so the other one gets its messages from the list of rooms.
+    const other = await ann.context().newPage();
+    await other.goto('/#/chat/tset');
+    await other.getByText('No messages yet.').waitFor();
+    await say(other, 'tset', ['first', 'for both tabs']);
+    for (const tab of [ann, other]) await tab.getByText('for both tabs').waitFor();
+    ann.on('dialog', (dialog) => void dialog.accept());
+    await ann.getByRole('button', { name: 'People' }).click();
+    await ann.getByRole('button', { name: 'Delete this room' }).click();
+    await other.getByText('This room was deleted').waitFor();
+    await say(ann, 'tset', ['again', 'a new room']);
+    await other.getByText('a new room').waitFor();
+    expect((await ann.request.get(file)).status()).toBe(403);
+    await ann.context().close();
+  });
+
   test('a large file arrives although a file server is killed meanwhile; then the page itself moves to another node', async () => {
     const page = await openAs('ann', `${nodes[0]?.url}/#/files`);
     const client = await page.context().newCDPSession(page);

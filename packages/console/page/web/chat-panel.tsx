@@ -6,7 +6,7 @@ import { attach, Composer, type ComposerProps } from './composer.tsx';
 import { PeoplePanel } from './people-panel.tsx';
 import { useDrop } from './file-panel.tsx';
 import { OneMessage, Waiting } from './message.tsx';
-import { isCreating, moveFocus, Rooms } from './rooms.tsx';
+import { newRoom, moveFocus, Rooms } from './rooms.tsx';
 import type { ApiError } from './session.ts';
 import { Icon, RoomName } from './signs.tsx';
 import type { ChatStore } from './chat-store.ts';
@@ -40,7 +40,7 @@ function NoRoom({ chat }: Pick<ChatPanelProps, 'chat'>): JSX.Element {
         <>
           <h2>You are in no room yet</h2>
           <p class="faint">Choose a room or a person from the lists, or make a room for your team.</p>
-          <button class="primary" onClick={() => (isCreating.value = true)}>
+          <button class="primary" onClick={() => (newRoom.value = '')}>
             Make a room
           </button>
         </>
@@ -127,7 +127,7 @@ function OpenRoom(props: ChatPanelProps & { readonly room: string }): JSX.Elemen
             Room files
           </a>
         )}
-        {!room.startsWith('@') && details !== undefined && (
+        {!room.startsWith('@') && details !== undefined && chat.listed !== undefined && (
           <button ref={people} aria-expanded={showsPeople} onClick={() => setShowsPeople(!showsPeople)}>
             People <span class="faint">{details.members.length}</span>
           </button>
@@ -223,12 +223,12 @@ function Log({ chat, room, self, at }: ChatPanelProps & { readonly room: string 
         onScroll={noteScroll}
         onKeyDown={moveInLog}
       >
-        {first > 1 && (
+        {first > (chat.listed?.forgotten ?? 0) + 1 && (
           <button class="earlier" onClick={() => void chat.earlier()}>
             Show earlier messages
           </button>
         )}
-        {messages.length === 0 && waiting.length === 0 && <NoMessages chat={chat} />}
+        {messages.length === 0 && waiting.length === 0 && <NoMessages chat={chat} room={room} />}
         {messages.map((message, index) => (
           <OneMessage
             key={message.sequence}
@@ -267,6 +267,16 @@ function moveInLog(event: KeyboardEvent): void {
   moveFocus(event, '.message');
 }
 
-function NoMessages({ chat }: { readonly chat: ChatStore }): JSX.Element {
+function NoMessages({ chat, room }: { readonly chat: ChatStore; readonly room: string }): JSX.Element {
+  if (chat.isLoaded.value && chat.hasRooms.value && chat.listed === undefined && !room.startsWith('@'))
+    return (
+      <div class="refusal">
+        <p>There is no room {room}. Do you want to create it?</p>
+        <button class="primary" onClick={() => (newRoom.value = room)}>
+          Create this room …
+        </button>
+        <p class="faint">If you write a message here, it creates the room for everybody.</p>
+      </div>
+    );
   return <p class="empty">{chat.isLoaded.value ? 'No messages yet.' : 'Waiting for the messages …'}</p>;
 }

@@ -1,9 +1,11 @@
 import { batch, effect, signal } from '@preact/signals';
 import { isSameRoom, merged, peopleUrl, type Message, type Room, type RoomDetails } from '../../src/web/messages.ts';
 import { hashOf, type Unsent } from '../../src/web/place.ts';
-import { mentions, plainText } from '../../src/web/text.ts';
+import { mentions } from '../../src/web/text.ts';
 import { forgetOrRemember, remembered } from '../browser.ts';
-import { type ApiError, away, requestId, type SessionStore } from './session.ts';
+import { Notifier } from './notifier.ts';
+import { StreamTurn } from './stream-turn.ts';
+import { ApiError, away, requestId, type SessionStore } from './session.ts';
 import type { Outbox } from './outbox.ts';
 
 const pageSize = 100;
@@ -11,6 +13,8 @@ const roomsEveryMs = 3_000;
 const againMs = 1_000;
 /** If there are more and the newest one is in view, the page forgets the oldest ones. */
 const messagesMax = 1_000;
+
+const goneCode = 'CHAT_ROOM_UNKNOWN';
 
 interface MessagePage {
   readonly messages: readonly Message[];
@@ -50,7 +54,14 @@ export class ChatStore {
   readonly notifier = new Notifier();
   #room: string | undefined;
   #at: number | undefined;
-  #stream: EventSource | undefined;
+  readonly #turn = new StreamTurn();
+  /** Aborts when the open room is left. */
+  #visit = new AbortController();
+  /** The open room is joined as soon as the list of rooms has it. To join any other would create it. */
+  #wantsToJoin = false;
+  /** Numbers of the questions for the list of rooms, whose answers can overtake each other. */
+  readonly #looks = { asked: 0, taken: 0 };
+  #isDelivering = false;
   #isLoading = false;
   #isLooking = false;
   /** What the list of rooms said when the messages, the people and the results were last read. */
@@ -67,7 +78,7 @@ export class ChatStore {
       wasIn = isIn;
     });
     setInterval(() => {
-      if (this.#isLooking || (document.hidden && !this.notifier.isOn)) return;
+      if (this.#isLooking) return;
       this.#isLooking = true;
       void this.#lookAtRooms().finally(() => (this.#isLooking = false));
     }, roomsEveryMs);
@@ -78,7 +89,7 @@ export class ChatStore {
   /** @param at the sequence of a message that somebody looks for */
   open(room: string | undefined, at?: number): void {
     if (room === this.#room && at === this.#at) return;
-    this.#stream?.close();
+    this.#visit.abort();
     this.#room = room;
     this.#at = at;
     this.messages.value = [];
@@ -92,10 +103,15 @@ export class ChatStore {
     if (room !== undefined && this.#isIn) this.#enter(room);
   }
 
+  /** The open room in the list of rooms. Undefined: it does not exist, or the list has not come yet. */
+  get listed(): Room | undefined {
+    return this.rooms.value.find(({ name }) => isSameRoom(name, this.#room));
+  }
+
   async earlier(): Promise<void> {
     const first = this.messages.value[0]?.sequence ?? 1;
-    const from = Math.max(1, first - pageSize);
-    if (first > 1)
+    const from = Math.max((this.listed?.forgotten ?? 0) + 1, first - pageSize);
+    if (first > from)
       await this.#load(from, first - from, (_room, messages) => {
         this.messages.value = merged(messages, this.messages.value);
       });
@@ -167,6 +183,11 @@ export class ChatStore {
     return (await this.change('/api/rooms/leave', { room })) !== undefined;
   }
 
+  /** Deletes a room. False: it was refused, and the page says why. */
+  async deleteRoom(room: string): Promise<boolean> {
+    return (await this.change('/api/rooms/delete', { room })) !== undefined;
+  }
+
   /** In the storage of the browser: the last message of an open room when the person left it. */
   #leftKey(room: string): string {
     return `grp-left ${this.#self} ${room}`;
@@ -179,6 +200,7 @@ export class ChatStore {
   send(text: string): void {
     if (this.#room === undefined) return;
     this.toEnd();
+    this.#turn.take();
     this.#send({ id: requestId(), room: this.#room, text });
   }
 
@@ -214,35 +236,62 @@ export class ChatStore {
     void this.#lookAtRooms();
     if (this.#room === undefined) void this.lookAtPeople();
     else this.#enter(this.#room);
-    for (const one of this.outbox.unsent) if (one.problem === undefined) void this.#deliver(one);
+    void this.#deliver();
   }
 
   #enter(room: string): void {
+    this.#visit.abort();
+    this.#visit = new AbortController();
+    this.#turn.take();
     void (this.#at === undefined ? this.#follow(room) : this.#lookBack(room, this.#at));
-    // Only joined rooms count unread messages.
-    if (room.startsWith('@') || this.rooms.value.find(({ name }) => isSameRoom(name, room))?.joined === true)
-      return void this.lookAtPeople();
-    void this.#attempt(async () => {
-      await this.#post('/api/rooms/join', { room });
+    this.#wantsToJoin = !room.startsWith('@');
+    void Promise.all([this.lookAtPeople(), this.#lookAtRooms()]);
+  }
+
+  /** Only joined rooms count unread messages. */
+  async #join(): Promise<void> {
+    const { listed } = this;
+    if (!this.#wantsToJoin || listed === undefined) return;
+    this.#wantsToJoin = false;
+    if (listed.joined) return;
+    await this.#attempt(async () => {
+      await this.#post('/api/rooms/join', { room: listed.name });
       await Promise.all([this.lookAtPeople(), this.#lookAtRooms()]);
     });
+  }
+
+  /** Closes the open room if it has left the list, so that no message creates it again. */
+  #noteGone(wasListed: boolean): void {
+    const [room, isListed] = [this.#room, this.listed !== undefined];
+    if (room === undefined) return;
+    if (isListed && this.refusal.value?.code === goneCode) this.#enter(room);
+    if (isListed || !wasListed) return;
+    this.#visit.abort();
+    this.messages.value = [];
+    this.details.value = undefined;
+    this.refusal.value = new ApiError(goneCode, 'This room was deleted, or you are no longer in it.', false);
   }
 
   async #lookAtRooms(): Promise<void> {
     if (!this.#isIn) return;
     const { ask, stalledSince } = this.#sessions;
     const askedAt = Date.now();
+    const number = ++this.#looks.asked;
     const answer = await ask<{ readonly rooms: readonly Room[] }>('/api/rooms').catch((cause: ApiError) => {
       if (cause.isPassing && cause.code !== away) stalledSince.value ??= askedAt;
     });
-    if (answer === undefined) return;
+    if (answer === undefined || number < this.#looks.taken) return;
+    this.#looks.taken = number;
     stalledSince.value = undefined;
     const before = this.hasRooms.value ? this.rooms.value : undefined;
     batch(() => {
+      const wasListed = this.listed !== undefined;
       this.rooms.value = answer.rooms;
+      this.#noteGone(wasListed);
       this.hasRooms.value = true;
       this.#noteMentions([]);
     });
+    await this.#join();
     await this.#followChanges(answer.rooms);
     await (before === undefined ? this.#findMentions() : this.#notify(before, answer.rooms));
   }
@@ -285,13 +334,15 @@ export class ChatStore {
 
   /** Reads the shown messages again. */
   async #findDeleted(room: string): Promise<void> {
+    const forgotten = this.listed?.forgotten ?? 0;
+    this.messages.value = this.messages.value.filter(({ sequence }) => sequence > forgotten);
     const last = this.messages.value.at(-1)?.sequence ?? 0;
     for (let from = this.messages.value[0]?.sequence ?? 1; from <= last;) {
       const { messages } = await this.#page({ room, from: String(from) });
       if (room !== this.#room || messages.length === 0) return;
       const deleted = new Map(messages.filter((one) => one.deleted).map((one) => [one.sequence, one]));
       this.messages.value = this.messages.value.map((one) => deleted.get(one.sequence) ?? one);
-      from += messages.length;
+      from = (messages.at(-1)?.sequence ?? last) + 1;
     }
   }
 
@@ -335,17 +386,23 @@ export class ChatStore {
   /** The newest messages, then what comes. A stream that breaks is opened again after the last message. */
   async #follow(room: string): Promise<void> {
     this.refusal.value = undefined;
-    while (this.#room === room && this.#isIn) {
+    const { signal: left } = this.#visit;
+    while (!left.aborted && this.#isIn) {
       try {
         const { messages } = await this.#page({ room, limit: String(pageSize) });
-        if (this.#room !== room) return;
+        if (left.aborted) return;
         const last = this.messages.value.at(-1)?.sequence ?? 0;
         // After a long interruption, messages are missing in between. "Show earlier messages" loads them.
         if ((messages[0]?.sequence ?? 0) > last + 1) this.messages.value = [];
         this.#take(messages);
         this.isLoaded.value = true;
-        await this.#listen(room);
+        if (!this.#turn.isMine.value) {
+          await this.#news(left);
+          continue;
+        }
+        await this.#listen(room, left);
       } catch (cause) {
+        if (left.aborted) return;
         if (!(cause as ApiError).isPassing) {
           this.refusal.value = cause as ApiError;
           return;
@@ -355,49 +412,54 @@ export class ChatStore {
     }
   }
 
-  #listen(room: string): Promise<void> {
+  /** Takes new messages until the stream breaks, or another tab needs it. */
+  async #listen(room: string, left: AbortSignal): Promise<void> {
     const after = this.messages.value.at(-1)?.sequence ?? 0;
     const source = new EventSource(`/api/stream?${new URLSearchParams({ room, after: String(after) })}`);
-    this.#stream = source;
-    return new Promise((resolve) => {
-      const end = (): void => {
-        source.close();
-        resolve();
-      };
-      source.addEventListener('message', ({ data }) => {
-        if (this.#room === room) this.#take([JSON.parse(String(data)) as Message]);
-        else end();
-      });
-      source.addEventListener('ended', end);
-      source.addEventListener('error', end);
+    const isBroken = signal(false);
+    source.addEventListener('message', ({ data }) => {
+      if (!left.aborted) this.#take([JSON.parse(String(data)) as Message]);
     });
+    for (const type of ['ended', 'error']) source.addEventListener(type, () => (isBroken.value = true));
+    await until(() => isBroken.value || !this.#turn.isMine.value, left);
+    source.close();
+  }
+
+  /** Without the stream, waits until the list of rooms shows a new message, or this tab gets its turn. */
+  #news(left: AbortSignal): Promise<void> {
+    const last = Math.max(this.messages.value.at(-1)?.sequence ?? 0, this.listed?.forgotten ?? 0);
+    const known = this.rooms.value;
+    const hasNews = (): boolean => this.rooms.value !== known && (this.listed?.lastSequence ?? 0) > last;
+    return until(() => this.#turn.isMine.value || hasNews(), left);
   }
 
   #send(one: Unsent): void {
     this.outbox.unsent = [...this.outbox.unsent, one];
-    void this.#deliver(one);
+    void this.#deliver();
   }
 
-  /** Repeats until a server confirms the message or refuses it for good, or its author has logged out. */
-  async #deliver(one: Unsent): Promise<void> {
-    while (this.outbox.unsent.some(({ id }) => id === one.id)) {
+  /**
+   * Sends the waiting messages one after the other, so that they keep their order. Each is repeated until a server
+   * confirms it or refuses it for good, or its author has logged out.
+   */
+  async #deliver(): Promise<void> {
+    if (this.#isDelivering) return;
+    this.#isDelivering = true;
+    const next = (): Unsent | undefined => this.outbox.unsent.find(({ problem }) => problem === undefined);
+    for (let one = next(); one !== undefined; one = next()) {
+      const { id, room, text } = one;
       try {
-        const { id, room, text } = one;
         const message = await this.#post<Message>('/api/messages', { id, room, text });
         if (isSameRoom(room, this.#room) && !this.isInPast.value) this.#take([message]);
         this.#drop(one);
       } catch (cause) {
-        const { isPassing, message, code } = cause as ApiError;
-        if (code === 'CHAT_NOT_LOGGED_IN') return; // it is sent after the next login
-        if (!isPassing) {
-          this.outbox.unsent = this.outbox.unsent.map((other) =>
-            other.id === one.id ? { ...one, problem: message } : other,
-          );
-          return;
-        }
-        await pause();
+        const { isPassing, message: problem, code } = cause as ApiError;
+        if (code === 'CHAT_NOT_LOGGED_IN') break; // it is sent after the next login
+        if (isPassing) await pause();
+        else this.outbox.unsent = this.outbox.unsent.map((other) => (other.id === id ? { ...other, problem } : other));
       }
     }
+    this.#isDelivering = false;
   }
 
   #drop(one: Unsent): void {
@@ -445,39 +507,13 @@ function pause(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, againMs));
 }
 
-/** The notifications of the browser. They need its permission, and on other hosts TLS. */
-class Notifier {
-  readonly permission = signal<NotificationPermission | 'missing'>(
-    'Notification' in globalThis && isSecureContext ? Notification.permission : 'missing',
-  );
-
-  /** The last notification of each room. */
-  readonly #shown = new Map<string, Notification>();
-
-  get isOn(): boolean {
-    return this.permission.value === 'granted';
-  }
-
-  async ask(): Promise<void> {
-    this.permission.value = await Notification.requestPermission();
-  }
-
-  closeAll(): void {
-    for (const notification of this.#shown.values()) notification.close();
-  }
-
-  tell({ room, from, text }: Message): void {
-    try {
-      const title = room.startsWith('@') ? from : `${from} in ${room}`;
-      const notification = new Notification(title, { body: plainText(text).slice(0, 200), tag: room });
-      this.#shown.set(room, notification);
-      notification.addEventListener('click', () => {
-        focus();
-        location.hash = hashOf({ part: 'chat', room });
-        notification.close();
-      });
-    } catch {
-      // Browsers of phones have them only for installed pages.
-    }
-  }
+/** Waits until a condition of signals holds, or `left` aborts. */
+async function until(holds: () => boolean, left: AbortSignal): Promise<void> {
+  const over = new AbortController();
+  await new Promise<void>((resolve) => {
+    const stop = effect(() => (holds() || left.aborted ? resolve() : undefined));
+    over.signal.addEventListener('abort', stop);
+    left.addEventListener('abort', () => resolve(), { signal: over.signal });
+  });
+  over.abort();
 }

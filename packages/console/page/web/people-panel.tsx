@@ -22,9 +22,6 @@ export function PeoplePanel({ chat, room, self, details }: PeopleProps): JSX.Ele
     setChosen('');
     void chat.change('/api/rooms/add', { room, name: chosen });
   };
-  const leave = async (): Promise<void> => {
-    if (await chat.leave(room)) location.hash = hashOf({ part: 'chat', room: undefined });
-  };
   return (
     <section class="people" aria-label={`People in ${room}`}>
       <p class="faint">
@@ -66,8 +63,33 @@ export function PeoplePanel({ chat, room, self, details }: PeopleProps): JSX.Ele
         </form>
       )}
       {(isOwner || !invitedOnly) && <Invitations chat={chat} room={room} self={self} details={details} />}
-      {members.includes(self) && <button onClick={() => void leave()}>Leave this room</button>}
+      {members.includes(self) && <WaysOut {...{ chat, room, self, details }} />}
     </section>
+  );
+}
+
+/** A member can leave a room, and its owner can delete it. */
+function WaysOut({ chat, room, self, details: { members, invitedOnly } }: PeopleProps): JSX.Element {
+  const close = (isDone: boolean): void => {
+    if (isDone) location.hash = hashOf({ part: 'chat', room: undefined });
+  };
+  const leave = (): void => {
+    const warning = `You are the last member of ${room}. If you leave, you cannot come back, and the room is deleted with its messages as soon as it has no open invitation.`;
+    if (!invitedOnly || members.length > 1 || confirm(warning)) void chat.leave(room).then(close);
+  };
+  const remove = (): void => {
+    if (confirm(`Delete the room ${room} with all its messages, for everybody?`))
+      void chat.deleteRoom(room).then(close);
+  };
+  return (
+    <p class="row">
+      <button onClick={leave}>Leave this room</button>
+      {members[0] === self && (
+        <button class="danger" onClick={remove}>
+          Delete this room
+        </button>
+      )}
+    </p>
   );
 }
 

@@ -15,8 +15,8 @@ interface RoomsProps {
   readonly searched: string | undefined;
 }
 
-/** Whether the form for a new room is open. */
-export const isCreating = signal(false);
+/** The name with which the form for a new room opens. Undefined: the form is closed. */
+export const newRoom = signal<string | undefined>(undefined);
 
 /** The way to every room and person. */
 export function Rooms({ chat, room, self, searched }: RoomsProps): JSX.Element {
@@ -27,7 +27,7 @@ export function Rooms({ chat, room, self, searched }: RoomsProps): JSX.Element {
       <div class="lists">
         <header>
           <h2>Rooms</h2>
-          <button class="quiet" onClick={() => (isCreating.value = true)}>
+          <button class="quiet" onClick={() => (newRoom.value = '')}>
             <Icon kind="add" /> New room
           </button>
         </header>
@@ -39,7 +39,7 @@ export function Rooms({ chat, room, self, searched }: RoomsProps): JSX.Element {
         )}
         <List label="People" entries={people} {...{ chat, room }} />
       </div>
-      {isCreating.value && <NewRoom chat={chat} />}
+      {newRoom.value !== undefined && <NewRoom chat={chat} />}
     </nav>
   );
 }
@@ -133,7 +133,7 @@ function Audience({ path, choose }: { readonly path: string; readonly choose: (p
 /** Asks for the name of a room, and for whom it is. Nothing is chosen at first, because this cannot be changed later. */
 function NewRoom({ chat }: Pick<RoomsProps, 'chat'>): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [typed, setTyped] = useState('');
+  const [typed, setTyped] = useState(newRoom.value ?? '');
   const [path, setPath] = useState('');
   const [state, setState] = useState<'open' | 'busy' | 'refused'>('open');
   useLayoutEffect(() => dialog.current?.showModal(), []);
@@ -141,7 +141,7 @@ function NewRoom({ chat }: Pick<RoomsProps, 'chat'>): JSX.Element {
   const exists = state !== 'busy' && chat.rooms.value.some(({ name }) => name === room);
   const close = (): void => dialog.current?.close();
   const end = (): void => {
-    isCreating.value = false;
+    newRoom.value = undefined;
     if (state === 'refused') chat.problem.value = undefined;
   };
   const create = async (event: Event): Promise<void> => {

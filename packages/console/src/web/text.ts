@@ -99,7 +99,10 @@ function numberIn(digits: string | undefined): number | undefined {
 
 /** The folder of a message's files, if the id of its room is not at hand. A conversation's id differs from its name. */
 export function folderIn({ room, text }: { readonly room: string; readonly text: string }): string | undefined {
-  return room.startsWith('@') ? /^\.rooms\/@[^/\n]+\//m.exec(text)?.[0] : `.rooms/${room}/`;
+  if (room.startsWith('@')) return /^\.rooms\/@[^/\n]+\//m.exec(text)?.[0];
+  // If a room of this name was deleted before, the folder has a number.
+  const numbered = [...text.matchAll(/^\.rooms\/([^/\n:]+):\d+\//gm)].find(([, name]) => name === room);
+  return numbered?.[0] ?? `.rooms/${room}/`;
 }
 
 /** A message for places that show only text: each file is just its name. */

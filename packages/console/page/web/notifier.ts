@@ -1,0 +1,41 @@
+import { signal } from '@preact/signals';
+import type { Message } from '../../src/web/messages.ts';
+import { hashOf } from '../../src/web/place.ts';
+import { plainText } from '../../src/web/text.ts';
+
+/** The notifications of the browser. They need its permission, and on other hosts TLS. */
+export class Notifier {
+  readonly permission = signal<NotificationPermission | 'missing'>(
+    'Notification' in globalThis && isSecureContext ? Notification.permission : 'missing',
+  );
+
+  /** The last notification of each room. */
+  readonly #shown = new Map<string, Notification>();
+
+  get isOn(): boolean {
+    return this.permission.value === 'granted';
+  }
+
+  async ask(): Promise<void> {
+    this.permission.value = await Notification.requestPermission();
+  }
+
+  closeAll(): void {
+    for (const notification of this.#shown.values()) notification.close();
+  }
+
+  tell({ room, from, text }: Message): void {
+    try {
+      const title = room.startsWith('@') ? from : `${from} in ${room}`;
+      const notification = new Notification(title, { body: plainText(text).slice(0, 200), tag: room });
+      this.#shown.set(room, notification);
+      notification.addEventListener('click', () => {
+        focus();
+        location.hash = hashOf({ part: 'chat', room });
+        notification.close();
+      });
+    } catch {
+      // Browsers of phones have them only for installed pages.
+    }
+  }
+}
