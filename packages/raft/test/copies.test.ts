@@ -77,7 +77,8 @@ describe('a copy of a folder', () => {
     await operator.world.run(8_000);
     const addresses = Object.values(operator.configuration?.addresses ?? {});
     expect(addresses).toContain(operator.world.address('n3', 7_950));
-    expect(operator.platform.host('n4').status()?.leader).toBeUndefined();
+    const copy = operator.platform.host('n4');
+    expect([copy.keeper.isChecking, copy.status()?.leader]).toEqual([true, undefined]);
   });
 
   test('from before the group grew does not serve, also if its original is down', async () => {

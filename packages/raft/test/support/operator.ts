@@ -335,7 +335,11 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
   /** A voter is demoted, stays a learner through a fault and a new disk, and is promoted again. */
   async demote(operator, hasFault) {
     if (operator.nodes.length < 4) await operator.untilReady([operator.add()]);
-    await operator.until('no lost voter', () => operator.livingVoters.length === operator.voters.length, 45_000);
+    await operator.until(
+      'no lost voter',
+      () => operator.voters.length > 0 && operator.livingVoters.length === operator.voters.length,
+      45_000,
+    );
     const [name] = operator.shuffled(operator.livingVoters) as [string];
     await operator.change({ type: 'demote', id: name });
     await operator.until('three voters', () => operator.voters.length >= 3 && !operator.voters.includes(name));
