@@ -278,7 +278,7 @@ export function tapStateMachine(
     },
     restore(piece, position) {
       if (position.isFirst) recorder.mark('raft', 'state', `${group} restored`);
-      machine.restore(piece, position);
+      return machine.restore(piece, position);
     },
     ...defined({ inPieces: machine.inPieces }),
   };

@@ -28,7 +28,7 @@ test('a mistake fails only its call, and a Map survives a snapshot', async () =>
     apply({ guests }: { guests: Map<string, bigint> }, name: string) {
       if (guests.has(name)) throw Object.assign(new Error('twice'), { code: 'TWICE' });
       guests.set(name, 1n);
-      return name === 'bob' ? guests : guests.size;
+      return name === 'bob' ? 1n : guests.size;
     },
   };
   const { host, state, group } = await open(machine, dataDir);

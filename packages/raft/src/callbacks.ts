@@ -2,6 +2,7 @@
 import { causeText, GrpError, isRecord, parseRecord, type Clock } from '@grp/core';
 import { callbackError, callNow, checkValue, is, isThenable, tagOf, within, type Report } from '@grp/core/edge';
 import type { WaitOptions } from './checks.ts';
+import { raftError } from './errors.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /** An error of a state machine, as it travels to the caller. */
@@ -71,11 +72,22 @@ export function failureOf(what: string, thrown: unknown): GrpError {
 
 /** Checks the functions of a state machine. @throws GrpError ARGUMENT_INVALID */
 export function checkMachine(call: string, name: string, machine: unknown): void {
-  checkValue(call, name, machine, is.objectWith('apply', 'snapshot', 'restore'));
+  checkValue(call, name, machine, is.objectWith('apply'));
   const { apply, query } = machine as Record<string, unknown>;
   checkApply(call, `${name}.apply`, apply);
   if (query !== undefined && query !== null) checkValue(call, `${name}.query`, query, is.function);
 }
+
+/** Such a machine runs, but its log only grows. Undefined: it has both functions. */
+export function lackOf(machine: { readonly snapshot?: unknown; readonly restore?: unknown }): GrpError | undefined {
+  const names = (['snapshot', 'restore'] as const).filter((name) => typeof machine[name] !== 'function');
+  return names.length === 0
+    ? undefined
+    : raftError('RAFT_MACHINE_INCOMPLETE', { context: { names: names.join(' or ') } });
+}
+
+/** The key of a function with which a server gives its `onError` to the result of `typedStateMachine`. */
+export const reportsTo = Symbol('reportsTo');
 
 /** @throws GrpError ARGUMENT_INVALID */
 export function checkApply(call: string, name: string, apply: unknown): void {
@@ -102,6 +114,9 @@ const snapshotCheck = is.such(
  * so an error of `apply` stops the server.
  */
 export function checkedMachine(machine: StateMachine, report: Report): StateMachine {
+  const lack = lackOf(machine);
+  if (lack !== undefined) report(lack);
+  (machine as { readonly [reportsTo]?: (report: Report) => void })[reportsTo]?.(report);
   return {
     inPieces: machine.inPieces === true,
     apply(command, index) {
@@ -116,6 +131,7 @@ export function checkedMachine(machine: StateMachine, report: Report): StateMach
     },
     ...(machine.query && { query: (query: Uint8Array) => bytesFrom('query', machine.query?.(query) ?? noAnswer) }),
     snapshot() {
+      if (lack !== undefined) throw lack;
       const state = callNow('snapshot', () => machine.snapshot());
       // Later commands are applied while the bytes are written.
       if (is.bytes.holds(state)) return new Uint8Array(state as Uint8Array);

@@ -66,6 +66,16 @@ export const raftError = defineErrors({
     message: 'The command was applied, but its answer cannot be delivered: $reason.',
     hint: 'Do not repeat the command. Let apply return a short value that the codec can encode.',
   },
+  RAFT_ANSWER_CHANGED: {
+    kind: 'usage',
+    message: 'An answer of the state machine arrives only as far as JSON can hold it: $reason',
+    hint: 'Return plain JSON or nothing, or give a codec. This is reported once.',
+  },
+  RAFT_MACHINE_INCOMPLETE: {
+    kind: 'usage',
+    message: 'The state machine has no function $names, so its log grows without a limit.',
+    hint: 'Add snapshot and restore.',
+  },
   RAFT_SNAPSHOT_FAILED: {
     kind: 'failure',
     message: '$id cannot take a snapshot: $reason.',

@@ -1,7 +1,16 @@
 // State machines for values. Every call of their functions and of a codec is here, for `openRaft` and for roles.
-import { InvariantError, jsonCodec, type Codec } from '@grp/core';
-import { callNow, checkValue, is, isThenable } from '@grp/core/edge';
-import { bytesFrom, checkMachine, errorOfText, failureOf, isOutOfMemory, textOfThrown } from './callbacks.ts';
+import { causeText, InvariantError, jsonCodec, type Codec } from '@grp/core';
+import { callNow, checkValue, is, isThenable, warn, type Report } from '@grp/core/edge';
+import {
+  bytesFrom,
+  checkMachine,
+  errorOfText,
+  failureOf,
+  isOutOfMemory,
+  lackOf,
+  reportsTo,
+  textOfThrown,
+} from './callbacks.ts';
 import { codecCheck } from './checks.ts';
 import { answerLost, raftError } from './errors.ts';
 import type { GroupLevel, LeveledState } from './level/group-level.ts';
@@ -12,7 +21,7 @@ import type { StateMachine, TypedStateMachine } from './state-machine.ts';
 /** How the outcome of a command becomes its answer. */
 export interface AnswerFormat {
   /** Throws if the value cannot be encoded. */
-  done(value: unknown): Uint8Array;
+  done(value: unknown, encode: (value: unknown) => Uint8Array): Uint8Array;
   /** `apply` has thrown. If this throws, the server stops. */
   refused(thrown: unknown): Uint8Array;
   /** The command was applied, but its answer cannot be sent. */
@@ -21,6 +30,7 @@ export interface AnswerFormat {
 
 interface ValueMachineOptions {
   readonly codec: Codec;
+  readonly report: Report;
   /** Default: the format that `RaftClient` reads. */
   readonly answers?: AnswerFormat;
   /** Absent: the group has no format levels, so snapshots must be plain JSON. */
@@ -43,15 +53,20 @@ export function typedStateMachine<Command, Answer, Query = Command>(
 ): StateMachine {
   checkMachine('typedStateMachine', 'machine', machine);
   checkValue('typedStateMachine', 'codec', codec, codecCheck);
-  return valueMachine(machine, { codec }).stateMachine;
+  let report: Report = warn;
+  const { stateMachine } = valueMachine(machine, { codec, report: (error) => report(error) });
+  return Object.assign(stateMachine, { [reportsTo]: (given: Report) => void (report = given) });
 }
 
 /** As `typedStateMachine`, for a group with format levels. Pass `leveled` to its `GroupLevel`. */
 export function valueMachine<Command, Answer, Query>(
   machine: TypedStateMachine<Command, Answer, Query>,
-  { codec, answers = markedAnswers(codec), levels }: ValueMachineOptions,
+  { codec, report, answers = markedAnswers, levels }: ValueMachineOptions,
 ): { readonly stateMachine: StateMachine; readonly leveled: LeveledState } {
   const isJson = codec === jsonCodec;
+  const encode = isJson ? lenientJson(report) : (value: unknown) => encoded(value, codec);
+  const lack = lackOf(machine);
+  if (lack !== undefined) report(lack);
   let level = 1;
   const stateMachine: StateMachine = {
     apply(bytes, index) {
@@ -65,16 +80,23 @@ export function valueMachine<Command, Answer, Query>(
         return answers.refused(thrown);
       }
       try {
-        return answers.done(callNow('apply', () => answer));
+        return answers.done(
+          callNow('apply', () => answer),
+          encode,
+        );
       } catch (thrown) {
         return answers.lost(thrown);
       }
     },
     ...(machine.query && {
       query: (bytes: Uint8Array) =>
-        answers.done(callNow('query', () => machine.query?.(decoded(bytes, codec) as Query))),
+        answers.done(
+          callNow('query', () => machine.query?.(decoded(bytes, codec) as Query)),
+          encode,
+        ),
     }),
     snapshot() {
+      if (lack !== undefined) throw lack;
       const state = callNow('snapshot', () => machine.snapshot());
       if (!isJson || levels === undefined) return encoded(state, codec);
       const snapshot = encodeState(state, level);
@@ -108,16 +130,34 @@ async function* atLevel(
   yield bytes;
 }
 
-function markedAnswers(codec: Codec): AnswerFormat {
-  return {
-    done: (value) => marked(marks.done, encoded(value, codec)),
-    refused(thrown) {
-      if (thrown instanceof InvariantError) throw thrown;
-      return marked(marks.refused, encoder.encode(textOfThrown(thrown)));
-    },
-    lost: (thrown) => marked(marks.lost, encoder.encode(textOfThrown(thrown))),
+/** `apply: (key) => map.set(key, 1)` returns a `Map` that nobody wants, so such an answer must not fail the call. */
+function lenientJson(report: Report): (value: unknown) => Uint8Array {
+  let hasTold = false;
+  return (value) => {
+    try {
+      return jsonCodec.encode(value);
+    } catch (cause) {
+      let text: string | undefined;
+      try {
+        text = JSON.stringify(value);
+      } catch {
+        throw cause;
+      }
+      if (!hasTold) report(raftError('RAFT_ANSWER_CHANGED', { context: { reason: causeText(cause) }, cause }));
+      hasTold = true;
+      return encoder.encode(text ?? '');
+    }
   };
 }
+
+const markedAnswers: AnswerFormat = {
+  done: (value, encode) => marked(marks.done, encode(value)),
+  refused(thrown) {
+    if (thrown instanceof InvariantError) throw thrown;
+    return marked(marks.refused, encoder.encode(textOfThrown(thrown)));
+  },
+  lost: (thrown) => marked(marks.lost, encoder.encode(textOfThrown(thrown))),
+};
 
 function marked(mark: number, bytes: Uint8Array): Uint8Array {
   const whole = new Uint8Array(1 + bytes.length);

@@ -112,11 +112,17 @@ describe('a command', () => {
 
   test.each([
     [() => 1n, 'VALUE_NOT_JSON'],
-    [() => new Map(), 'VALUE_NOT_JSON'],
     [() => Promise.reject(new Error('later')), 'CALLBACK_ASYNC'],
   ])('whose answer cannot be sent counts as applied (%#)', async (apply, code) => {
     const { client, errorOf } = await serverWith(typed({ apply }));
     expect(await errorOf(client.propose(1))).toMatchObject({ code: 'RAFT_ANSWER_LOST', cause: { code } });
+  });
+
+  test('whose answer is a Map arrives as in 0.1.0, and onError is told once', async () => {
+    const map = new Map<unknown, number>();
+    const { client, errors, settle } = await serverWith(typed({ apply: (key) => map.set(key, 1) }));
+    expect(await settle(Promise.all([client.propose('a'), client.propose('b')]))).toEqual([{}, {}]);
+    expect(errors).toMatchObject([{ code: 'RAFT_ANSWER_CHANGED', cause: { code: 'VALUE_NOT_JSON' } }]);
   });
 
   test('whose answer is no bytes counts as applied', async () => {
@@ -225,6 +231,15 @@ describe('a snapshot', () => {
     await world.runUntil(() => raft.status().firstIndex > 1, { withinMs: 6_000 });
   });
 
+  test('is not taken of a machine without restore, which runs with a warning', async () => {
+    const { world, raft, errors, settle } = await serverWith(plain({ restore: undefined as never }));
+    await settle(raft.propose(noBytes));
+    raft.snapshot();
+    await world.run(100);
+    expect(errors).toMatchObject([{ code: 'RAFT_MACHINE_INCOMPLETE' }, { code: 'RAFT_SNAPSHOT_FAILED' }]);
+    expect(raft.status().snapshotIndex).toBe(0);
+  });
+
   test('that a program has asked for is tried again, too', async () => {
     let tries = 0;
     const { world, raft } = await serverWith(
@@ -275,7 +290,6 @@ test('wrong values fail at the call, and the server goes on', async () => {
     () => client.read(1, { isStale: 'yes' as never }),
     () => client.openSession({ timeoutMs: -1 }),
     () => typed({ apply: async () => 1 }),
-    () => typed({ restore: undefined as never }),
     () => encodeMapCommand({ type: 'put', key: 'a', value: 1 as never }),
     () => encodeMapCommand({ type: 'get', key: '\ud800' }),
   ];

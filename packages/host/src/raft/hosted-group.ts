@@ -500,7 +500,7 @@ export class HostedGroup {
         group: this.wireName,
         groupId: this.keeper.groupId,
         stateMachine: this.#stateMachine,
-        onError: this.#parts.report,
+        onError: options.given.onError, // the server logs the error itself
         address,
         priority: options.given.priority ?? 0,
         config: { ...cache, applyBytesMax, ...defined(options.given.raft ?? {}) },

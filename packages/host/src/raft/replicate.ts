@@ -61,7 +61,7 @@ function failed(cause: unknown, more: { readonly isApplied?: true } = {}): Uint8
 }
 
 const answers: AnswerFormat = {
-  done: (answer) => jsonCodec.encode({ answer }),
+  done: (answer, encode) => encode({ answer }),
   refused: (cause) => failed(cause),
   lost: (cause) => failed(cause, { isApplied: true }),
 };
@@ -96,7 +96,7 @@ export function replicate<State, Command, Answer>(
       snapshot: () => state,
       restore: (saved) => void (state = saved as State),
     },
-    { codec: jsonCodec, answers, levels: () => level },
+    { codec: jsonCodec, report: context.report, answers, levels: () => level },
   );
   const { group, level } = open(stateMachine, leveled);
   const { clock, random, network } = context;

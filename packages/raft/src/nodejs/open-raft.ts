@@ -23,6 +23,7 @@ import {
   reporterOf,
   required,
   type OptionChecks,
+  type Report,
 } from '@grp/core/edge';
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
@@ -166,7 +167,7 @@ export async function openRaft<Command, Answer, Query = Command>(
   };
   const clock = systemClock();
   try {
-    const parts = await openParts(checked, { clock, logger, ends, fault });
+    const parts = await openParts(checked, { clock, logger, report, ends, fault });
     checked.signal?.throwIfAborted();
     const { raft } = parts;
     return {
@@ -208,6 +209,7 @@ function checkedOptions<Command, Answer, Query>(
 interface Opening {
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly report: Report;
   /** Gets the functions that close the parts, the first part first. */
   readonly ends: (() => void | Promise<void>)[];
   readonly fault: (error: GrpError) => void;
@@ -222,7 +224,7 @@ interface Parts<Command, Answer, Query> {
 
 async function openParts<Command, Answer, Query>(
   options: RaftServerOptions<Command, Answer, Query>,
-  { clock, logger, ends, fault }: Opening,
+  { clock, logger, report, ends, fault }: Opening,
 ): Promise<Parts<Command, Answer, Query>> {
   const { id, servers, dataDir, codec = jsonCodec, group = 'raft', timeoutMs, signal, onError } = options;
   const address = servers[id] as string;
@@ -237,7 +239,7 @@ async function openParts<Command, Answer, Query>(
   const streams = protect(port.streams);
   let opened: Raft | undefined;
   const own = { id, group, disk, clock, logger, raft: () => opened };
-  const values = valueMachine(options.stateMachine, { codec, levels: () => level });
+  const values = valueMachine(options.stateMachine, { codec, report, levels: () => level });
   const level = openLevel(own, values.leveled, () => network);
   const network: JoiningNetwork = new JoiningNetwork({ streams, clock, logger, resolve }, (joining, join) =>
     level.join(joining, join),
