@@ -73,7 +73,8 @@ describe('a copy of a folder', () => {
     operator.platform.start('n3');
     await operator.untilReady();
     await operator.addCopy(image);
-    operator.world.network.partition(['n3'], ['n4']);
+    operator.world.network.cut({ from: 'n3', to: 'n4' });
+    operator.world.network.cut({ from: 'n4', to: 'n3' });
     await operator.world.run(8_000);
     const addresses = Object.values(operator.configuration?.addresses ?? {});
     expect(addresses).toContain(operator.world.address('n3', 7_950));
