@@ -2,6 +2,7 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 import { fragmentOf, isFolder, root, targetOf } from './site/pages.ts';
+import { withPlaceInGrp } from './site/tiers.ts';
 
 /** A block of code, or a relative link with its text, path and fragment. */
 const linkPattern = /^```[\s\S]*?^```$|!?\[((?:[^[\]]|\[[^\]]*\])*)\]\((?![a-z]+:)([^)\s#]*)(?:#([^)\s]*))?\)/gm;
@@ -44,7 +45,7 @@ export function writePages(folder: string, to: string): void {
       return `${whole.startsWith('!') ? '!' : ''}[${words}](${link}${fragment === undefined ? '' : `#${fragment}`})`;
     });
     mkdirSync(dirname(join(to, place)), { recursive: true });
-    writeFileSync(join(to, place), relinked);
+    writeFileSync(join(to, place), file === readme ? withPlaceInGrp(relinked, posix.basename(folder)) : relinked);
   }
 }
 

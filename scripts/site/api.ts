@@ -14,6 +14,7 @@ import {
   OptionDefaults,
 } from 'typedoc';
 import { publicPackages } from '../packages.ts';
+import { compareEntries, guideReaders, unexplainedEntries } from './api-guide.ts';
 import type { ApiName } from './browser/searched.ts';
 
 /** Source file → what users import. */
@@ -24,7 +25,7 @@ function entryPoints(): ReadonlyMap<string, string> {
       return source === undefined ? [] : [[join(folder, source), manifest.name + path.slice(1)]];
     }),
   );
-  return new Map(entries);
+  return new Map(entries.toSorted(([, one], [, other]) => compareEntries(one, other)));
 }
 
 async function open(): Promise<Application> {
@@ -38,6 +39,8 @@ async function open(): Promise<Application> {
       entryPoints: [...entryPoints().keys()],
       tsconfig: 'scripts/tsconfig.api.json',
       readme: 'none',
+      useFirstParagraphOfCommentAsSummary: true,
+      navigation: { includeGroups: true, includeFolders: false },
       disableSources: true, // an archive without its history has no places to link to
       skipErrorChecking: true, // `tsc` has looked
       excludePrivate: true,
@@ -87,7 +90,7 @@ export async function checkApi(): Promise<void> {
   const app = await open();
   const project = await convert(app);
   app.validate(project);
-  for (const problem of undocumented(project)) app.logger.error(problem);
+  for (const problem of [...undocumented(project), ...unexplainedEntries(project)]) app.logger.error(problem);
   if (app.logger.hasErrors() || app.logger.hasWarnings()) throw new Error('The docstrings have the problems above.');
 }
 
@@ -118,6 +121,7 @@ async function convertCurrent(app: Application): Promise<ProjectReflection> {
 export async function writeApi(folder: string): Promise<readonly ApiName[]> {
   const app = await open();
   const project = await convertCurrent(app);
+  guideReaders(project);
   app.renderer.hooks.on('sidebar.begin', (context) =>
     JSX.createElement(
       'nav',

@@ -3,6 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { publicPackages } from '../packages.ts';
+import { tiers, withPlaceInGrp } from '../site/tiers.ts';
 
 const root = join(import.meta.dirname, '../..');
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
@@ -55,4 +56,35 @@ test('the messages, codes and events on the page of troubleshooting are in the s
 
 test('the guide to roles shows the example as it is', () => {
   expect(read('docs/roles.md')).toContain(read('examples/own-role/seats.js'));
+});
+
+test('no guide but that to upgrading speaks of the previews', () => {
+  const guides = [
+    'README.md',
+    ...find('docs/{,concepts/,packages/,systems/,tutorials/}*.md'),
+    ...find('packages/*/README.md'),
+  ];
+  expect(guides.filter((page) => /\bpreview(?:s| \d)/i.test(read(page)))).toEqual([
+    'docs/formats.md',
+    'docs/upgrading.md',
+  ]);
+});
+
+test('each published package is one of the seven, built on them, or a part', () => {
+  const published = publicPackages(root).map(({ folder }) => basename(folder));
+  expect(tiers.flatMap(({ folders }) => folders).toSorted()).toEqual(published.toSorted());
+});
+
+test('the README shows the packages in the order of the site', () => {
+  const section = /^## Packages\n.*?^## /ms.exec(read('README.md'))?.[0] ?? '';
+  const shown = Array.from(section.matchAll(/\(packages\/([\w-]+)\/README/g), ([, folder]) => folder);
+  expect(shown.length).toBeGreaterThan(20);
+  expect(shown).toEqual(tiers.flatMap(({ folders }) => folders).slice(0, shown.length));
+});
+
+test('on npm, a part says below its title that it is one, and every package names the seven', () => {
+  const onNpm = (folder: string): string => withPlaceInGrp(read(`packages/${folder}/README.md`), folder);
+  expect(onNpm('link')).toMatch(/^# @grp\/link\n\n> This is a part /);
+  expect(onNpm('gms')).not.toContain('This is a part');
+  expect(onNpm('gms')).toContain('**The seven packages:** `@grp/gms`, `@grp/ordering`');
 });

@@ -1,3 +1,10 @@
+/**
+ * A server of `@grp/chat` as a role for `@grp/host`.
+ *
+ * Put {@link chat} into the list of roles.
+ *
+ * @module
+ */
 import { defineRole } from '@grp/host';
 import type { ChatRoleOptions } from './options.ts';
 

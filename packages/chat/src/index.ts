@@ -1,3 +1,11 @@
+/**
+ * A chat with accounts, rooms and history, whose servers replicate all messages. To run a server, use
+ * `@grp/chat-server`.
+ *
+ * {@link ChatClient} logs in, sends and reads. {@link ChatMessage} and {@link ChatRoom} are its results.
+ *
+ * @module
+ */
 export { archiveError, archiveLines, ArchiveReader, archiveSchema, type ArchiveOptions } from './archive.ts';
 export { ChatMachine, type AppliedMessage } from './chat-machine.ts';
 export { ChatClient, type CallOptions, type ChatClientOptions, type SendOptions } from './client/client.ts';

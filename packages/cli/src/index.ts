@@ -1,3 +1,11 @@
+/**
+ * Runs the command `grp`, and clusters for tests, from a program.
+ *
+ * {@link runCli} runs a command. {@link bringUp} and {@link bringDown} start and stop a cluster, and {@link NodeClient}
+ * calls the HTTP API of a node.
+ *
+ * @module
+ */
 export { runCli, type CliOptions } from './main.ts';
 export { COMMANDS } from './commands.ts';
 export { bringUp, type UpOptions, type UpProgress } from './cluster/up.ts';

@@ -1,3 +1,10 @@
+/**
+ * The console, which says what is wrong in the cluster, as a role for `@grp/host`.
+ *
+ * Put {@link webConsole} into the list of roles.
+ *
+ * @module
+ */
 import { is } from '@grp/core/edge';
 import { defineRole } from '@grp/host';
 import { httpApi } from '@grp/http-server';

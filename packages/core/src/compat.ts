@@ -1,4 +1,8 @@
-// What Node.js 20 lacks or gets wrong. The packages of grp import these functions, so that no global is changed.
+/**
+ * What Node.js 20 lacks or gets wrong. The packages of grp import these functions, so that no global is changed.
+ *
+ * @module
+ */
 
 /** A promise, and the functions that settle it. */
 export interface Resolvers<Value> {

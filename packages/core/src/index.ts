@@ -1,3 +1,11 @@
+/**
+ * The interfaces, errors and tools that all packages of grp share.
+ *
+ * Applications need {@link GrpError}, and {@link jsonCodec} to send values. To write a protocol, implement a
+ * {@link Machine}, and run it with {@link drive} on a {@link Transport} and a {@link Clock}.
+ *
+ * @module
+ */
 export { silentLogger } from './ports.ts';
 export { loggerOf, type AnyLogger, type LevelLogger } from './logger.ts';
 export type { Address, Aead, ByteStream, Cancel, Clock, Disk, FifoTransport, LogFields, Logger } from './ports.ts';

@@ -1,3 +1,12 @@
+/**
+ * The names, versions and settings of the replicated file store. To store files, use `@grp/dfs/node`; to run a server,
+ * use `@grp/dfs-server`.
+ *
+ * {@link FileSummary} describes a file, {@link Manifest} one of its versions, and {@link DfsErrorCode} lists the
+ * errors.
+ *
+ * @module
+ */
 export { clientConfig, masterConfig, metaConfig, serviceConfig } from './config.ts';
 export type { ClientConfig, MasterConfig, MetaConfig, ServiceConfig } from './config.ts';
 export { dfsError, type DfsErrorCode } from './errors.ts';

@@ -1,5 +1,9 @@
-// For your own drivers, simulators and tools, and for other packages of grp: the encoding of requests and replies, and
-// the machines of the master, of puts and of gets. Applications use `@grp/dfs/node`.
+/**
+ * For your own drivers, simulators and tools, and for other packages of grp: the encoding of requests and replies, and
+ * the machines of the master, of puts and of gets. Applications use `@grp/dfs/node`.
+ *
+ * @module
+ */
 export { blobIdFrom, type Departure } from './model.ts';
 export { decodeReply, decodeRequest, encodeReply, encodeRequest, messageBytesMax } from './codec.ts';
 export type { Failure } from './client/failure.ts';

@@ -1,3 +1,10 @@
+/**
+ * A member of a group of `@grp/gms` as a role for `@grp/host`.
+ *
+ * Put {@link gms} into the list of roles.
+ *
+ * @module
+ */
 import { is } from '@grp/core/edge';
 import type { Group } from '@grp/gms';
 import { defineRole } from '@grp/host';

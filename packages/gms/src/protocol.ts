@@ -1,3 +1,8 @@
+/**
+ * The state machines and messages of a group, for your own drivers and simulators. Applications use `@grp/gms/node`.
+ *
+ * @module
+ */
 import { fnv1a } from '@grp/core/wire';
 import { decode, type GroupMessage } from './messages.ts';
 

@@ -1,3 +1,11 @@
+/**
+ * Makes a node of the roles that you choose or write.
+ *
+ * {@link createHost} returns the node, a {@link Host}. {@link defineRole} defines your own role, which gets a
+ * {@link RoleContext}.
+ *
+ * @module
+ */
 export { defineConfig, flag, fractional, GrpError, setting } from '@grp/core';
 export { asDocument } from './api/documents.ts';
 export { choice, optional, pairs, text, texts, toggle, whole, type Field } from './api/fields.ts';

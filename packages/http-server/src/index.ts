@@ -1,3 +1,10 @@
+/**
+ * The HTTP API, health checks and metrics of a node, as a role for `@grp/host`.
+ *
+ * Put {@link httpApi} into the list of roles.
+ *
+ * @module
+ */
 import { defineRole } from '@grp/host';
 import type { HttpApi } from './role.ts';
 

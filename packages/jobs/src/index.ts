@@ -1,3 +1,11 @@
+/**
+ * Cron jobs that run on one of several hosts, and fail over if that host crashes.
+ *
+ * {@link openJobs} returns {@link Jobs}, with which you schedule them. {@link JobOptions} sets the policy of a job, and
+ * its function gets a {@link JobContext}.
+ *
+ * @module
+ */
 export type {
   JobStore,
   JobStoreCondition,

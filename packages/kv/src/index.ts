@@ -1,3 +1,12 @@
+/**
+ * A replicated key-value store with watches, leases, distributed locks and leader election. To run a server, use
+ * `@grp/kv-server`.
+ *
+ * {@link Kv} is the store, and {@link connectKv} connects to its servers. {@link KvLock}, {@link KvElection} and
+ * {@link KvLease} are a lock, an election and a lease.
+ *
+ * @module
+ */
 export type {
   AtRevision,
   Carried,

@@ -1,3 +1,11 @@
+/**
+ * The scenarios, lessons and studies that run grp's protocols in `@grp/sim`.
+ *
+ * {@link simProtocols} has the protocols that you can run. {@link labLessons} and {@link labStudies} are those of `grp
+ * lab`.
+ *
+ * @module
+ */
 export type { RunReport } from './engine/run.ts';
 export { simProtocols, type ScenarioOptions, type SimProtocol } from './protocols.ts';
 export { levels, runLevel, runLevelSync, type Level } from './gms/levels/index.ts';

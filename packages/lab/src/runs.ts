@@ -1,4 +1,8 @@
-// Runs of one protocol each in the simulator, and the checkers that judge them.
+/**
+ * Runs of one protocol each in the simulator, and the checkers that judge them.
+ *
+ * @module
+ */
 export { Accuracy, Agreement, Completeness, crashBounds, Incarnations, LeaveIsNotDeath, Quiet } from './swim/run.ts';
 export { turbulentBounds, SwimRun } from './swim/run.ts';
 export type { CompletenessBounds, SwimChecker, Violation, SwimRunOptions, SwimRunReport } from './swim/run.ts';

@@ -1,3 +1,10 @@
+/**
+ * Reliable, ordered messages over datagrams. In Node.js, open links with `@grp/link/node`.
+ *
+ * {@link Links} sends and receives. {@link createLinks} runs links on your own transport and clock.
+ *
+ * @module
+ */
 export {
   createLinks,
   type LinkEvent,

@@ -1,4 +1,8 @@
-// For programs that drive the protocol themselves, such as a simulator. Applications use `createLinks`.
+/**
+ * For programs that drive the protocol themselves, such as a simulator. Applications use `createLinks`.
+ *
+ * @module
+ */
 import type { Address, Machine, Millis, Random, Wake } from '@grp/core';
 import { linkConfig, type LinkSettings } from './config.ts';
 import { Engine, type LinkStats } from './engine.ts';

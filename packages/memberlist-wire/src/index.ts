@@ -1,3 +1,10 @@
+/**
+ * Encodes and decodes the messages of memberlist and Serf.
+ *
+ * {@link encodeMessage} and {@link sealDatagram} write a {@link Message}, and {@link openDatagram} reads one.
+ *
+ * @module
+ */
 export {
   /** @deprecated Import it from `@grp/core/wire`. */
   crc32,

@@ -1,3 +1,11 @@
+/**
+ * Peer-to-peer group messages in FIFO or total order. Members find each other through `@grp/tracker`.
+ *
+ * {@link openMessenger} returns an {@link OpenedMessenger}, with which you join groups and send. {@link ChatMessage} is
+ * a received message.
+ *
+ * @module
+ */
 export { openMessenger } from './open.ts';
 export type { OpenedMessenger, OpenMessengerOptions, OpenTypedMessengerOptions } from './open.ts';
 export { createMessenger, type MessengerOptions, type TypedMessengerOptions } from './messenger.ts';

@@ -1,3 +1,10 @@
+/**
+ * A node with all roles of grp, the HTTP API and metrics, as `grp node start` runs it.
+ *
+ * {@link createNode} returns a {@link Node}. {@link createLogger} makes its logger.
+ *
+ * @module
+ */
 export { chatLines, importChat, type ImportedChat } from '@grp/chat-server';
 export { provePeer, type PeerRequest } from '@grp/console-server';
 export { isRoleFactory, type HostEvent, type Role, type RoleFactory, type StopOptions } from '@grp/host';

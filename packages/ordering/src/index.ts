@@ -1,3 +1,11 @@
+/**
+ * Multicast in FIFO, causal or total order. In Node.js, open a member with `@grp/ordering/node`.
+ *
+ * {@link Ordering} is a member, {@link Order} names the orders, and {@link Delivery} is a delivered message.
+ * {@link createOrdering} runs a member on your own links and clock.
+ *
+ * @module
+ */
 export { createOrdering, type OrderingOptions } from './create-ordering.ts';
 export { orderingConfig, type OrderingConfig } from './config.ts';
 export type { Delivery, Gap, InstalledView, Order, Ordering, OrderingEvents, OrderingMember } from './api.ts';

@@ -1,4 +1,9 @@
-// For programs that drive the protocol themselves, such as a simulator or another transport. Applications use `createOrdering`.
+/**
+ * For programs that drive the protocol themselves, such as a simulator or another transport. Applications use
+ * `createOrdering`.
+ *
+ * @module
+ */
 export type { Effect, Input } from './state.ts';
 export { OrderingMachine, type OrderingMachineOptions } from './machine.ts';
 export { decodeMessage, encodeMessage, type Malformed, type Message } from './messages.ts';

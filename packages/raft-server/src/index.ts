@@ -1,3 +1,10 @@
+/**
+ * A small map that Raft replicates, as a role for `@grp/host`. Applications use `@grp/kv-server`.
+ *
+ * Put {@link raftMap} into the list of roles.
+ *
+ * @module
+ */
 import { defineRole } from '@grp/host';
 
 /** The role raft: a small linearizable map from keys to values, at `POST /v1/raft/map`. */

@@ -1,3 +1,11 @@
+/**
+ * Raft consensus for your own state machine. In Node.js, open a server or a client with `@grp/raft/node`.
+ *
+ * You write a {@link TypedStateMachine} for values, or a {@link StateMachine} for bytes. {@link Raft} is a server, and
+ * {@link RaftClient} a client. {@link createRaft} runs a server on your own network, disk and clock.
+ *
+ * @module
+ */
 export { RaftClient } from './client.ts';
 export type {
   ClientReadOptions,

@@ -1,3 +1,11 @@
+/**
+ * An S3-compatible server for any store of versioned files. For grp's own file store, use the option `s3` of
+ * `@grp/dfs-server`.
+ *
+ * {@link S3Server} serves an {@link ObjectStore} that you implement.
+ *
+ * @module
+ */
 export { Access, hasRight, s3Error } from './access.ts';
 export type { AccessKey, Bucket, BucketSpace, KeyLimits } from './access.ts';
 export type { Browse, Browsed, ByteRange, ObjectStore, StoreCondition, StoredParts } from './ports.ts';

@@ -1,3 +1,11 @@
+/**
+ * Runs a distributed program in virtual time, under faults that a seed repeats.
+ *
+ * {@link createWorld} returns a {@link World} with hosts, network and disks. {@link chaos} injects random faults, and
+ * {@link assertSeeds} tests many seeds.
+ *
+ * @module
+ */
 export { createWorld, type ClockChange, type RestartOptions, type World, type WorldOptions } from './world.ts';
 export type { TransportOptions, NetworkControl, PairNames } from './network.ts';
 export { type Delay, seededRandom } from './random.ts';

@@ -1,3 +1,11 @@
+/**
+ * A write-ahead log with hard state and snapshots, for consensus protocols.
+ *
+ * {@link openLog} opens a {@link Log} on a disk, such as that of `@grp/storage/node`. {@link inspectLog} only reads
+ * one.
+ *
+ * @module
+ */
 export { BackupDecoder, BackupEncoder, backupPartBytesMax, backupVersion, type BackupPart } from './backup-file.ts';
 export { hardStateBytesMax, logConfig, type LogConfig } from './config.ts';
 export { type Log, type LogEntries, inspectLog, openLog, type LogInspection, type OpenLogOptions } from './log.ts';

@@ -1,3 +1,10 @@
+/**
+ * The membership of `@grp/swim` as a role for `@grp/host`.
+ *
+ * Put {@link swim} into the list of roles.
+ *
+ * @module
+ */
 import { is } from '@grp/core/edge';
 import { defineRole } from '@grp/host';
 import type { Swim } from '@grp/swim';

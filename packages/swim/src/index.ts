@@ -1,3 +1,11 @@
+/**
+ * Membership and failure detection by gossip. In Node.js, open a member with `@grp/swim/node`.
+ *
+ * {@link Swim} is your own member, {@link Member} is an entry of its list, and {@link SwimEvent} reports a change.
+ * {@link createSwim} runs a member on your own network and clock.
+ *
+ * @module
+ */
 export { createSwim } from './create-swim.ts';
 export { swimConfig, swimPresets } from './config.ts';
 export type { ResolvedSeeds, SeedResolver, SwimConfig, SwimOptions, SwimPorts, SwimPreset } from './config.ts';

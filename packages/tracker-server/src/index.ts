@@ -1,3 +1,10 @@
+/**
+ * The server of `@grp/tracker` as a role for `@grp/host`.
+ *
+ * Put {@link tracker} into the list of roles.
+ *
+ * @module
+ */
 import { defineRole } from '@grp/host';
 import type { Tracker, TrackerConfig } from '@grp/tracker';
 

@@ -1,3 +1,11 @@
+/**
+ * The server through which peers find each other, and its client. In Node.js, open both with `@grp/tracker/node`.
+ *
+ * {@link Tracker} is the server, and {@link TrackerClient} joins its groups. {@link createTracker} and
+ * {@link createTrackerClient} run them on your own streams and clock.
+ *
+ * @module
+ */
 export { createTracker } from './server/server.ts';
 export type { Tracker, TrackerFault, TrackerMetrics, TrackerOptions, TrackerPorts } from './server/server.ts';
 export { createTrackerClient } from './client/client.ts';

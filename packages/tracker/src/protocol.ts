@@ -1,4 +1,8 @@
-// For programs whose members continue without a tracker, such as `@grp/messenger`.
+/**
+ * For programs whose members continue without a tracker, such as `@grp/messenger`.
+ *
+ * @module
+ */
 import {
   Deadlines,
   fraction,

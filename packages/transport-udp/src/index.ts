@@ -1,3 +1,11 @@
+/**
+ * UDP datagrams and TCP streams for the protocols of grp, with encryption and fault injection.
+ *
+ * {@link openUdp} sends and receives values. {@link openNetwork} opens datagrams and streams on one address, and
+ * {@link injectFaults} loses and delays their traffic.
+ *
+ * @module
+ */
 export { nodeAead } from './aead.ts';
 export type { RefusingTransport } from './datagrams.ts';
 export { faultConfig, injectFaults } from './faults.ts';

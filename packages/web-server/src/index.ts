@@ -1,3 +1,10 @@
+/**
+ * The web page for chat and files, as a role for `@grp/host`.
+ *
+ * Put {@link webPage} into the list of roles.
+ *
+ * @module
+ */
 import { tryParseAddress } from '@grp/core';
 import { is, required } from '@grp/core/edge';
 import { defineRole } from '@grp/host';

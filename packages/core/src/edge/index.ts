@@ -1,4 +1,8 @@
-// For the packages of grp: what stands between a program and a machine. `docs/conventions.md` describes it for users.
+/**
+ * For the packages of grp: what stands between a program and a machine. `docs/conventions.md` describes it for users.
+ *
+ * @module
+ */
 export { checkOptions, checkValue, is, nearestName, required, secret, tagOf } from './checks.ts';
 export type { Check, OptionChecks, OptionRules } from './checks.ts';
 export { edgeError } from './errors.ts';

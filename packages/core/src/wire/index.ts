@@ -1,4 +1,8 @@
-// The byte tools of grp's codecs: the other packages build their messages and files with them.
+/**
+ * The byte tools of grp's codecs: the other packages build their messages and files with them.
+ *
+ * @module
+ */
 export { ByteReader, FrameReader } from './byte-reader.ts';
 export { ByteWriter, chunksOf, frameOf } from './byte-writer.ts';
 export { equalBytes, freeBytes, joined, crc32, fnv1a } from './bytes.ts';

@@ -1,3 +1,10 @@
+/**
+ * The client of the file store, and the parts of a file server, on the sockets and disks of Node.js.
+ *
+ * {@link DfsClient} puts, gets, lists and removes files. `@grp/dfs-server` runs a whole server.
+ *
+ * @module
+ */
 export { openBlobStore, type BlobStore, type OpenBlobStoreOptions } from './store/blob-store.ts';
 export type { BlobStoreEvent, StoredBlob, StoreStatus } from './store/blob-store.ts';
 export { scrub, type ScrubOptions, type ScrubReport } from './store/scrub.ts';

@@ -1,3 +1,10 @@
+/**
+ * Opens a member of a group on the sockets of Node.js.
+ *
+ * {@link openGroup} returns an {@link OpenedGroup}, with which you join, multicast and listen.
+ *
+ * @module
+ */
 import { systemClock } from '@grp/core';
 import { guardedLogger, is, secret } from '@grp/core/edge';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';

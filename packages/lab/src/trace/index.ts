@@ -1,4 +1,8 @@
-// The events of runs and of recorded nodes in one form, and functions that draw and export them.
+/**
+ * The events of runs and of recorded nodes in one form, and functions that draw and export them.
+ *
+ * @module
+ */
 export { drawSpaceTime, spaceTimeLegend, type DrawOptions, type Tone, type ToneLine } from '../spacetime/draw.ts';
 export type { SpaceTimeEvent } from '../spacetime/events.ts';
 export { exportFormats, exportTrace, type ExportFormat } from './export.ts';

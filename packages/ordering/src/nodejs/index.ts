@@ -1,3 +1,10 @@
+/**
+ * Opens a member for ordered multicast on the sockets of Node.js.
+ *
+ * {@link openOrdering} returns an {@link OpenedOrdering}, with which you send and receive.
+ *
+ * @module
+ */
 import { isIP } from 'node:net';
 import {
   causeText,

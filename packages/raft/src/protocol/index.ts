@@ -1,5 +1,9 @@
-// The parts of a server, for your own drivers, simulators and tools, and for other packages of grp. Applications
-// use `createRaft`.
+/**
+ * The parts of a server, for your own drivers, simulators and tools, and for other packages of grp. Applications use
+ * `createRaft`.
+ *
+ * @module
+ */
 export type { ClientPayload, Effect, Input, MembershipStep, Refusal, Ticket } from '../effects.ts';
 export { answerAsMember, Founding, FoundingMachine, foundingRules } from '../founding.ts';
 export type { FoundingPorts, FoundingResult, FoundingAnswer, FoundingEffect } from '../founding.ts';

@@ -1,4 +1,8 @@
-// Checkers for the history of a run: properties of groups, of replicated logs and of stores.
+/**
+ * Checkers for the history of a run: properties of groups, of replicated logs and of stores.
+ *
+ * @module
+ */
 export { boundedQueues, type QueueEvent } from './bounded-queues.ts';
 export { groupCheckers, type GroupCheckersOptions } from './group.ts';
 export type { GroupDelivery, GroupEvent, GroupView } from './group-history.ts';

@@ -1,4 +1,8 @@
-// Judges implementations of the ports of @grp/core: clocks, disks, networks.
+/**
+ * Judges implementations of the ports of @grp/core: clocks, disks, networks.
+ *
+ * @module
+ */
 export { clockConformance, type ClockFeature, type OpenClock } from './clock.ts';
 export { diskConformance, type DiskFeature, type OpenDisk } from './disk.ts';
 export { loggerConformance, type LoggedLine, type LoggerFeature, type OpenLogger } from './logger.ts';

@@ -1,3 +1,10 @@
+/**
+ * The disk of Node.js, for `@grp/storage`.
+ *
+ * {@link nodeDisk} stores files in a folder, and {@link lockFolder} keeps other processes out of it.
+ *
+ * @module
+ */
 export { lockFolder } from './folder-lock.ts';
 export { levelMark, type LevelMark } from './level-mark.ts';
 export { nodeDisk, type NodeDisk, type NodeDiskOptions } from './node-disk.ts';

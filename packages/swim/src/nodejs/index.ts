@@ -1,2 +1,9 @@
+/**
+ * Opens a member of a cluster on the sockets of Node.js.
+ *
+ * {@link openSwim} returns an {@link OpenedSwim}, with which you join, list the members and listen.
+ *
+ * @module
+ */
 export type { OpenedSwim } from '../api.ts';
 export { openSwim, type OpenSwimOptions } from './open.ts';

@@ -1,3 +1,10 @@
+/**
+ * Opens a tracker or its client on the sockets of Node.js.
+ *
+ * {@link openTracker} starts the server, and {@link openTrackerClient} connects to it.
+ *
+ * @module
+ */
 export { nodeCrypto } from './crypto.ts';
 export { storedSeed } from './seed.ts';
 export { tlsStreams, type RenewableStreams } from './tls-streams.ts';

@@ -1,3 +1,10 @@
+/**
+ * Connects several Socket.IO servers through a group, without Redis.
+ *
+ * Pass the result of {@link gmsAdapter} to Socket.IO as its adapter.
+ *
+ * @module
+ */
 import { GrpError, type NodeId } from '@grp/core';
 import { checkOptions, checkValue, guarded, is, warn } from '@grp/core/edge';
 import {

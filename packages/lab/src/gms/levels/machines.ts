@@ -1,4 +1,8 @@
-// The textbook protocols gms1 to gms4 as machines, without the simulator, for a host with real sockets.
+/**
+ * The textbook protocols gms1 to gms4 as machines, without the simulator, for a host with real sockets.
+ *
+ * @module
+ */
 import type { Machine } from '@grp/core';
 import { Gms1, Gms2, Gms3, Gms4 } from './members.ts';
 import type { LevelEffect, LevelInput, LevelView, Wire } from './messages.ts';
