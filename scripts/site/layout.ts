@@ -1,4 +1,4 @@
-import { escaped, relativeUrl, urlOf, type Page } from './pages.ts';
+import { escaped, relativeUrl, startSource, urlOf, type Page } from './pages.ts';
 
 /** What the frame around a page shows. */
 export interface Frame {
@@ -28,9 +28,10 @@ export function layout({ source, title, content }: Frame, pages: readonly Page[]
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
-<title>${source === 'README.md' ? 'grp: group communication for Node.js' : `${escaped(title)} · grp`}</title>
+<title>${source === startSource ? title : `${escaped(source === 'README.md' ? 'Overview' : title)} · grp`}</title>
 <link rel="icon" type="image/svg+xml" href="${to('assets/icon.svg')}">
 <link rel="stylesheet" href="${to('assets/site.css')}">
+${source === startSource ? '<link rel="stylesheet" href="assets/start.css">' : ''}
 <script src="${to('assets/site.js')}"></script>
 </head>
 <body>
@@ -40,6 +41,7 @@ export function layout({ source, title, content }: Frame, pages: readonly Page[]
 <a class="home" href="${to('index.html')}"><img src="${to('assets/icon.svg')}" alt="" width="28" height="28">grp</a>
 <span class="version">${version}</span>
 <button id="find" aria-label="Search">${icon('search')}<span>Search</span><kbd>/</kbd></button>
+<a class="wide" href="${to('docs/index.html')}">Manual</a>
 <a href="${to('api/index.html')}">API</a>
 <a href="${to('lab/index.html')}">Lab</a>
 <button id="theme" aria-label="Switch between the light and the dark theme">${icon('theme')}</button>

@@ -11,7 +11,8 @@ import type { ApiName, Searched } from './browser/searched.ts';
 import { layout, type Frame } from './layout.ts';
 import { amendMarkdown } from './markdown.ts';
 import { isFolder, isImage, readPages, root, targetOf, urlOf, type Page } from './pages.ts';
-import { searchedPage } from './sections.ts';
+import { searchedPages } from './sections.ts';
+import { startPage } from './start.ts';
 
 /** @param names those of the API reference, for the search */
 export async function writeManual(folder: string, names: readonly ApiName[] = []): Promise<void> {
@@ -29,7 +30,7 @@ export async function writeManual(folder: string, names: readonly ApiName[] = []
     eleventy.addPlugin(syntaxHighlight);
     eleventy.amendLibrary('md', (library) => amendMarkdown(library, lessons));
     eleventy.addTemplate('_includes/page.11ty.js', { render });
-    const all = [...pages, ...linked.filter((file) => !isImage(file)).map(pageOfFile)];
+    const all = [startPage(), ...pages, ...linked.filter((file) => !isImage(file)).map(pageOfFile)];
     for (const [index, { source, title, markdown }] of all.entries())
       eleventy.addTemplate(`${index}.md`, markdown, {
         source,
@@ -44,7 +45,7 @@ export async function writeManual(folder: string, names: readonly ApiName[] = []
   await new Eleventy(input, output, { quietMode: true, configPath: false, config }).write();
 
   for (const image of linked.filter(isImage)) cpSync(join(root, image), join(folder, urlOf(image)));
-  const searched = pages.map((page) => searchedPage(page, contents.get(page.source) ?? ''));
+  const searched = searchedPages(pages, ({ source }) => contents.get(source) ?? '');
   await writeAssets(join(folder, 'assets'), { pages: searched, names });
 }
 
@@ -54,7 +55,7 @@ async function writeAssets(folder: string, searched: Searched): Promise<void> {
     join(folder, 'searched.js'),
     `grpSearched = JSON.parse(${JSON.stringify(JSON.stringify(searched))});\n`,
   );
-  const entryPoints = ['site.ts', 'site.css'].map((name) => join(import.meta.dirname, 'browser', name));
+  const entryPoints = ['site.ts', 'site.css', 'start.css'].map((name) => join(import.meta.dirname, 'browser', name));
   await build({ entryPoints, bundle: true, minify: true, format: 'iife', target: 'es2022', outdir: folder });
   cpSync(join(root, 'packages/console/page/icon.svg'), join(folder, 'icon.svg'));
   const mermaid = fileURLToPath(import.meta.resolve('@mermaid-js/tiny'));

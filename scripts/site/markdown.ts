@@ -20,6 +20,9 @@ export function amendMarkdown(library: MarkdownIt, lessons: ReadonlyMap<string, 
     const block = html ?? `<pre><code>${escaped(content)}</code></pre>`;
     return `<div class="code">${block.replace('<pre', '<pre tabindex="0"')}</div>\n`;
   };
+  // A browser would break a line after each hyphen of a flag.
+  rules['code_inline'] = (tokens, index) =>
+    `<code>${escaped((tokens[index] as Token).content).replaceAll(/(?<![\w-])--?[a-z][\w-]*/g, '<span class="flag">$&</span>')}</code>`;
   rules['table_open'] = () => '<div class="table" tabindex="0"><table>\n';
   rules['table_close'] = () => '</table></div>\n';
 }
@@ -38,7 +41,7 @@ function linkToSite({ tokens, env: { source } }: MarkdownState): void {
   }
 }
 
-/** Headings get the fragments that GitHub gives them. In the reference, each row of a table gets one, too. */
+/** Headings get the fragments that GitHub gives them. In the reference and the glossary, each row of a table gets one, too. */
 function addAnchors({ tokens, env: { source } }: MarkdownState): void {
   const counts = new Map<string, number>();
   const anchor = (token: Token, fragment: string): void => {
@@ -46,7 +49,7 @@ function addAnchors({ tokens, env: { source } }: MarkdownState): void {
     counts.set(fragment, count + 1);
     token.attrSet('id', count === 0 ? fragment : `${fragment}-${count}`);
   };
-  const hasRows = /^docs\/reference\/(?!commands)/.test(source);
+  const hasRows = /^docs\/(?:GLOSSARY|reference\/(?!commands))/.test(source);
   for (const [index, token] of tokens.entries()) {
     if (token.type === 'heading_open') anchor(token, fragmentOf(textOf(tokens[index + 1])));
     if (hasRows && token.type === 'tr_open' && tokens[index + 1]?.type === 'td_open')

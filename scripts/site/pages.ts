@@ -1,16 +1,20 @@
 // Which files are pages of the site, and where they are in it. The site has the folders of the repository.
 import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
 import { join, matchesGlob, posix } from 'node:path';
+import { tiers } from './tiers.ts';
 
 export const root = join(import.meta.dirname, '../..');
 
+/** Stands for the start page, which is no file of the repository. */
+export const startSource = 'index.md';
+
 /** The groups of the navigation. A page is in the first group that has a pattern for it. */
 const navigation: Readonly<Record<string, readonly string[]>> = {
-  Start: ['README.md', 'docs/{README,comparison}.md', 'CHANGELOG.md'],
+  Start: ['README.md', 'docs/{README,questions,comparison}.md', 'CHANGELOG.md'],
   Tutorials: ['docs/tutorials/{operator,developer,cron,student,*}.md'],
   'The five systems': ['docs/systems/{groups,messenger,chat,membership,files,*}.md'],
   Guides: ['docs/{service,conventions,service-discovery,s3,web-page,roles}.md'],
-  'Guides to the packages': ['docs/packages/*.md'],
+  'Guides to the packages': [`docs/packages/{${tiers.flatMap(({ folders }) => folders).join(',')},*}.md`],
   Operate: ['docs/{operations,cluster,monitoring,backup,security,upgrading,troubleshooting}.md'],
   Concepts: ['docs/concepts/{guarantees,high-availability,swim,raft,total-order,file-store,*}.md'],
   Lab: ['docs/lab/{gms,studies,*}.md'],
@@ -18,10 +22,10 @@ const navigation: Readonly<Record<string, readonly string[]>> = {
     'docs/reference/{settings,commands,routes,metrics,errors}.md',
     'docs/{s3-compatibility,speed,compatibility,stability,formats,GLOSSARY}.md',
   ],
-  Packages: ['packages/*/README.md'],
+  ...Object.fromEntries(tiers.map(({ title, folders }) => [title, [`packages/{${folders.join(',')}}/README.md`]])),
   Examples: ['examples/*/README.md'],
   Protocols: ['packages/*/PROTOCOL.md'],
-  Project: ['docs/ARCHITECTURE.md', '{CONTRIBUTING,SECURITY}.md', 'docs/*.md'],
+  Project: ['docs/ARCHITECTURE.md', '{CONTRIBUTING,SECURITY}.md', 'packages/*/README.md', 'docs/*.md'],
   'Design decisions': ['docs/adr/{README,*}.md'],
   More: ['docs/**/*.md'],
 };
@@ -71,6 +75,7 @@ export function isFolder(path: string): boolean {
 /** Where the site shows a file or folder of the repository. Links name files, because `file:` has no index pages. */
 export function urlOf(source: string): string {
   if (isImage(source)) return source;
+  if (source === 'README.md') return 'overview.html';
   // Some servers hide names that begin with a dot.
   const path = source.replaceAll(/(?<=^|\/)\./g, '_');
   return `${path.replace(/(?<=^|\/)README\.md$/, 'index').replace(/\.md$/, '')}.html`;

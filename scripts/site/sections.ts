@@ -1,30 +1,52 @@
-import { matchesGlob } from 'node:path';
+import { matchesGlob, posix } from 'node:path';
 import type { SearchedPage, Section } from './browser/searched.ts';
 import { urlOf, type Page } from './pages.ts';
 
 /** How much a match counts, by the first pattern that fits. Guides answer a question better than lists and histories do. */
 const weights: readonly (readonly [pattern: string, weight: number])[] = [
-  ['docs/third-party.md', 0.2],
-  [
-    '{docs/adr/*,packages/*/PROTOCOL,docs/lab/*,docs/reference/{errors,routes},docs/README,CHANGELOG,CONTRIBUTING}.md',
-    0.5,
-  ],
-  ['{docs/reference/commands,docs/GLOSSARY,examples/*/README}.md', 0.7],
-  ['{packages/*/README,docs/reference/metrics}.md', 0.8],
+  ['docs/third-party.md', 0.3],
+  ['{docs/adr/*,packages/*/PROTOCOL,CHANGELOG,CONTRIBUTING,docs/{ARCHITECTURE,formats}}.md', 0.55],
+  ['docs/reference/*.md', 0.65],
+  ['docs/packages/{core,lab,link,memberlist-wire,storage,tracker,transport-udp}.md', 0.85],
+  ['{docs/README,docs/lab/gms,examples/*/README,packages/*/README}.md', 0.8],
 ];
 
+/** @param htmlOf gives the HTML of a page, without the frame around it */
+export function searchedPages(pages: readonly Page[], htmlOf: (page: Page) => string): readonly SearchedPage[] {
+  const links = Map.groupBy(
+    pages.flatMap((page) => linksIn(urlOf(page.source), htmlOf(page))),
+    ({ target }) => target,
+  );
+  return pages.map((page) => {
+    const { source, title, group } = page;
+    const url = urlOf(source);
+    const sections = sectionsOf(htmlOf(page)).map(([fragment, heading, text]): Section => {
+      const linkTexts = new Set(links.get(`${url}#${fragment}`)?.map(({ words }) => words));
+      return [fragment, heading, text, [...linkTexts].join(' · ')];
+    });
+    return { url, title, group, weight: weights.find(([pattern]) => matchesGlob(source, pattern))?.[1] ?? 1, sections };
+  });
+}
+
+function linksIn(url: string, html: string): readonly { readonly target: string; readonly words: string }[] {
+  return [...html.matchAll(/<a href="([^"#:]+)#?([^":]*)">(.*?)<\/a>/gs)].map(
+    ([, path = '', fragment, words = '']) => ({
+      target: `${posix.join(posix.dirname(url), path)}#${fragment}`,
+      words: textOf(words).toLowerCase(),
+    }),
+  );
+}
+
 /** Splits the HTML of a page at each heading, and at each row that has an anchor. */
-export function searchedPage({ source, title, group }: Page, html: string): SearchedPage {
+function sectionsOf(html: string): readonly (readonly [fragment: string, heading: string, text: string])[] {
   const shown = html.replaceAll(/<(pre) class="mermaid".*?<\/\1>|<(details) class="lesson".*?<\/\2>|<!--.*?-->/gs, '');
-  const sections = shown.split(/(?=<(?:h[1-4]|tr) id=")/).flatMap((part): Section[] => {
+  return shown.split(/(?=<(?:h[1-4]|tr) id=")/).flatMap((part) => {
     const start = /^<(?:h([1-4])|tr) id="([^"]*)">(.*?)<\/(?:h\d|td)>/s.exec(part);
     if (start === null) return [];
     const [whole, level, id = '', heading = ''] = start;
     const text = textOf(part.slice(whole.length));
-    return [level === '1' ? ['', '', text] : [id, textOf(heading), text]];
+    return [level === '1' ? (['', '', text] as const) : ([id, textOf(heading), text] as const)];
   });
-  const weight = weights.find(([pattern]) => matchesGlob(source, pattern))?.[1] ?? 1;
-  return { url: urlOf(source), title, group, weight, sections };
 }
 
 function textOf(html: string): string {

@@ -3,11 +3,15 @@ import { globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { runInNewContext } from 'node:vm';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { noBrowser, openBrowser } from '@grp/testkit/browser';
+import { createSearch } from '../site/browser/search.ts';
+import type { Searched } from '../site/browser/searched.ts';
 import { writeLab } from '../site/lab.ts';
 import { writeManual } from '../site/manual.ts';
-import { questions } from './support/questions.ts';
+import { root } from '../site/pages.ts';
+import { everydayQuestions, questions } from './support/questions.ts';
 import { brokenLinks } from './support/site-links.ts';
 
 type Browser = Awaited<ReturnType<typeof openBrowser>>;
@@ -21,6 +25,40 @@ afterAll(() => rmSync(work, { recursive: true, force: true }));
 
 test('every link of the site leads to one of its files, and to an anchor in it', () => {
   expect(brokenLinks(folder).filter((link) => !link.endsWith('api/index.html'))).toEqual([]);
+});
+
+describe('the search', () => {
+  let search: ReturnType<typeof createSearch>;
+  beforeAll(() => {
+    search = createSearch(runInNewContext(readFileSync(join(folder, 'assets/searched.js'), 'utf8')) as Searched);
+  }, 60_000);
+  const firstPages = (query: string): readonly string[] =>
+    search(query)
+      .slice(0, 3)
+      .map(({ url }) => url.replace(/\.html.*/, ''));
+
+  test.each(questions)('answers "%s" among its first three results', (question, ...wanted) => {
+    expect(firstPages(question)).toContainEqual(expect.toBeOneOf(wanted));
+  });
+
+  test('answers four of five questions in everyday words among its first three results', () => {
+    const missed = everydayQuestions.filter(
+      ([question, ...wanted]) => !firstPages(question).some((page) => wanted.includes(page)),
+    );
+    expect(missed).toSatisfy(() => missed.length <= everydayQuestions.length / 5);
+  });
+
+  test.each(['lock', 'timeout', 'snapshot', 'quorum'])('shows a guide before the reference for "%s"', (word) => {
+    expect(firstPages(word)[0]).toMatch(/^docs\/(?!reference)/);
+  });
+
+  test('completes a word only if the manual does not have it', () => {
+    const marked = (query: string): readonly string[] =>
+      search(query).flatMap(({ excerpt }) => excerpt.filter((_, at) => at % 2 === 1).map((word) => word.toLowerCase()));
+    expect(marked('kuber')).toContain('kubernetes');
+    expect(marked('log')).toContain('log');
+    expect(marked('log')).not.toContain('login');
+  });
 });
 
 const why = noBrowser === undefined ? '' : ` (skipped: ${noBrowser})`;
@@ -56,11 +94,6 @@ describe.skipIf(noBrowser !== undefined)(`the site in a browser${why}`, () => {
     return links.map((link) => link.slice(base.length));
   }
 
-  test.each(questions)('the search answers "%s" among its first three results', async (question, ...wanted) => {
-    const first = (await search(question)).slice(0, 3).map((link) => link.replace(/\.html.*/, ''));
-    expect(first).toContainEqual(expect.toBeOneOf(wanted));
-  });
-
   test('the search forgives a typing error, and says if no page has a word', async () => {
     expect((await search('kubernets'))[0]).toBe((await search('kubernetes'))[0]);
     expect(await search('xyzzyq')).toEqual([]);
@@ -94,6 +127,19 @@ describe.skipIf(noBrowser !== undefined)(`the site in a browser${why}`, () => {
     const lesson = page.frameLocator('.lesson[open] iframe');
     await lesson.locator('canvas').first().waitFor();
     expect(await lesson.locator('main').textContent()).toContain('The leader stops');
+  });
+
+  test.each([1280, 390])('at %i pixels, the start page shows its whole program and eight cards', async (width) => {
+    await page.setViewportSize({ width, height: 800 });
+    await page.goto(`${base}index.html`);
+    const program = /^```js\n(.*?)\n```$/ms.exec(readFileSync(join(root, 'README.md'), 'utf8'))?.[1];
+    expect((await page.locator('pre').textContent())?.trim()).toBe(program);
+    expect(
+      await page.evaluate(
+        `(({ scrollWidth, clientWidth }) => scrollWidth - clientWidth)(document.querySelector('pre'))`,
+      ),
+    ).toBe(0);
+    expect(await page.locator('.cards a').count()).toBe(8);
   });
 
   test('on a phone, the menu leads to a page, and no page is wider than the screen', async () => {

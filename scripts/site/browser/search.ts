@@ -1,6 +1,6 @@
-import MiniSearch from 'minisearch';
-import { stemmer } from 'stemmer';
+import MiniSearch, { type SearchOptions } from 'minisearch';
 import type { Searched, SearchedPage } from './searched.ts';
+import { termsOf, topicsOf, wordPattern, type Topic } from './terms.ts';
 
 /** One line of the results. */
 export interface Result {
@@ -19,68 +19,100 @@ interface Entry {
   readonly fragment: string;
   readonly heading: string;
   readonly text: string;
+  readonly linkTexts: string;
+}
+
+/** The sections that match one topic of a question. */
+interface Matches {
+  readonly weight: number;
+  readonly scores: ReadonlyMap<Entry, number>;
+  readonly terms: ReadonlySet<string>;
 }
 
 const pagesMax = 10;
 const excerptLength = 170;
-const stopWords = new Set(
-  'a an and are as at be by can do does for from how i in is it my of on or that the to what when where which why with without'.split(
-    ' ',
-  ),
-);
-const wordPattern = /[\p{L}\p{N}_]+/gu;
-
-/** A name such as `electionTimeoutMs` or `KV_FULL` is found as a whole, and by each of its words. */
-function termsOf(word: string): string[] {
-  const parts = word.split(/_|(?<=[a-z]{2})(?=[A-Z])/);
-  return (parts.length === 1 ? parts : [word, ...parts])
-    .map((part) => part.toLowerCase())
-    .filter((part) => part !== '' && !stopWords.has(part))
-    .map((part) => stemmer(part));
-}
+const fieldWeights = { title: 1, heading: 1.6, linkTexts: 0.6, text: 1 };
+/** In comparison to the stem of a typed word. */
+const termWeights = { spelling: 0.4, synonym: 0.95 };
+/** How much the other sections of its page add to a section. */
+const contextWeight = 0.5;
+/** Below 1, so that two fair matches count more than one very good match. */
+const scoreExponent = 0.6;
 
 /** Indexes the manual. The function that it returns gives the best section of each of the best pages. */
 export function createSearch({ pages, names }: Searched): (query: string) => readonly Result[] {
   const entries = pages
-    .flatMap((page) =>
-      page.sections.map(([fragment, heading, text]) => ({ page, title: page.title, fragment, heading, text })),
-    )
-    .map((entry, id): Entry => ({ ...entry, id }));
-  const known = new Map<string, string[]>();
-  const processTerm = (word: string): string[] => known.get(word) ?? known.set(word, termsOf(word)).get(word) ?? [];
+    .flatMap((page) => page.sections.map((section) => ({ page, section })))
+    .map(({ page, section: [fragment, heading, text, linkTexts] }, id): Entry => {
+      return { id, page, title: page.title, fragment, heading, text, linkTexts };
+    });
   const index = new MiniSearch<Entry>({
-    fields: ['title', 'heading', 'text'],
-    tokenize: (text) => text.match(wordPattern) ?? [],
-    processTerm,
+    fields: Object.keys(fieldWeights),
+    tokenize: termsOf,
+    processTerm: (term) => term,
+    // Long sections are guides and short ones are rows of tables, so length counts less against a section than usual.
+    searchOptions: { tokenize: (term) => [term], boost: fieldWeights, bm25: { k: 1.2, b: 0.5, d: 0.3 } },
   });
   index.addAll(entries);
+  const isKnown = (term: string): boolean => index.search(term).length > 0;
+
+  function match({ term, spelling, synonyms, weight }: Topic, isLast: boolean): Matches {
+    const terms = new Set<string>();
+    const find = (wanted: string, factor: number, options?: SearchOptions): (readonly [Entry, number])[] =>
+      index.search(wanted, options).map(({ id, score, terms: found }) => {
+        for (const one of found) terms.add(one);
+        return [entries[id as number] as Entry, score * factor];
+      });
+    const scores = new Map(find(term, 1));
+    // Only a word that the manual does not have may be incomplete or mistyped.
+    const isUnknown = scores.size === 0 && synonyms.length === 0;
+    const guess = { prefix: isLast, fuzzy: term.length > 4 && 0.2 };
+    const spelled = spelling === undefined ? [] : find(spelling, termWeights.spelling, isUnknown ? guess : {});
+    for (const [entry, score] of spelled) scores.set(entry, (scores.get(entry) ?? 0) + score);
+    for (const [entry, score] of synonyms.flatMap((synonym) => find(synonym, termWeights.synonym)))
+      scores.set(entry, Math.max(scores.get(entry) ?? 0, score));
+    return { weight, scores, terms };
+  }
 
   return (query) => {
-    const matches = index.search(query, {
-      boost: { title: 1.5, heading: 2 },
-      boostDocument: (id: number) => entries[id]?.page.weight ?? 1,
-      // The last word may not be complete yet, and a word that the manual does not have may be mistyped.
-      prefix: (term, position, terms) => position === terms.length - 1 && term.length > 1,
-      fuzzy: (term) => term.length > 4 && index.search(term).length === 0 && 0.2,
-    });
-    const best = new Map<SearchedPage, Result>();
-    for (const { id, terms } of matches) {
-      const { page, fragment, heading, text } = entries[id as number] as Entry;
-      if (best.size === pagesMax) break;
-      if (best.has(page)) continue;
-      best.set(page, {
-        url: fragment === '' ? page.url : `${page.url}#${fragment}`,
-        place: heading === '' ? page.group : `${page.group} › ${page.title}`,
-        title: heading || page.title,
-        excerpt: excerptOf(text, (word) => processTerm(word).some((term) => terms.includes(term))),
-      });
-    }
+    const matches = topicsOf(query, isKnown).map((topic, at, all) => match(topic, at === all.length - 1));
+    const isMatch = (word: string): boolean =>
+      termsOf(word).some((term) => matches.some(({ terms }) => terms.has(term)));
+    const found = bestSections(matches).map(({ page, fragment, heading, text }): Result => ({
+      url: fragment === '' ? page.url : `${page.url}#${fragment}`,
+      place: heading === '' ? page.group : `${page.group} › ${page.title}`,
+      title: heading || page.title,
+      excerpt: excerptOf(text, isMatch),
+    }));
     // Somebody who types `openKv` wants the function; somebody who types `lock` wants the guide.
     const exported = names
       .filter(([name]) => name.toLowerCase() === query.trim().toLowerCase())
       .map(([name, entry, url]): Result => ({ url, place: `API › ${entry}`, title: name, excerpt: [] }));
-    return /[a-z][A-Z]/.test(query) ? [...exported, ...best.values()] : [...best.values(), ...exported];
+    return /[a-z][A-Z]/.test(query) ? [...exported, ...found] : [...found, ...exported];
   };
+}
+
+/** The best section of each of the best pages. A section that has all topics beats one that has one topic often. */
+function bestSections(matches: readonly Matches[]): readonly Entry[] {
+  const topics = matches.map(({ weight, scores }) => {
+    const ofPages = new Map<SearchedPage, number>();
+    for (const [{ page }, score] of scores) ofPages.set(page, Math.max(ofPages.get(page) ?? 0, score));
+    return { weight, scores, ofPages };
+  });
+  const scoreOf = (entry: Entry): number => {
+    let sum = 0;
+    for (const { weight, scores, ofPages } of topics)
+      sum +=
+        weight *
+        ((scores.get(entry) ?? 0) ** scoreExponent + contextWeight * (ofPages.get(entry.page) ?? 0) ** scoreExponent);
+    return sum * entry.page.weight;
+  };
+  const ranked = [...new Set(matches.flatMap(({ scores }) => [...scores.keys()]))]
+    .map((entry) => ({ entry, score: scoreOf(entry) }))
+    .toSorted((one, other) => other.score - one.score);
+  const best = new Map<SearchedPage, Entry>();
+  for (const { entry } of ranked) if (!best.has(entry.page)) best.set(entry.page, entry);
+  return [...best.values()].slice(0, pagesMax);
 }
 
 /** The part of a text that has the most different matches. */

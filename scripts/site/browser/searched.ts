@@ -13,8 +13,8 @@ export interface SearchedPage {
   readonly sections: readonly Section[];
 }
 
-/** The first section of a page has neither fragment nor heading. */
-export type Section = readonly [fragment: string, heading: string, text: string];
+/** The first section of a page has neither fragment nor heading. `linkTexts` is what other pages call the section. */
+export type Section = readonly [fragment: string, heading: string, text: string, linkTexts: string];
 
 /** An export of a package, with its page in the API reference. */
 export type ApiName = readonly [name: string, entry: string, url: string];

@@ -130,7 +130,7 @@ async function drawDiagrams(): Promise<void> {
 }
 
 function setUpArticle(): void {
-  for (const heading of document.querySelectorAll('article :is(h2, h3, h4)'))
+  for (const heading of document.querySelectorAll('article :is(h2, h3, h4)[id]'))
     heading.append(element('a', { href: `#${heading.id}`, className: 'anchor', ariaLabel: 'Link to this section' }));
   for (const block of isSecureContext ? document.querySelectorAll('.code') : []) {
     const button = element('button', {}, 'Copy');
