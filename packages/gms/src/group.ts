@@ -43,6 +43,7 @@ import type {
   Receipt,
   TypedGroupOptions,
   View,
+  ViewChange,
 } from './api.ts';
 import { Captures, Restores } from './application-state.ts';
 import { addressesCheck, joinChecks, optionChecks, portChecks } from './checks.ts';
@@ -346,9 +347,11 @@ class GroupNode implements OpenedGroup<unknown> {
         return this.#deliver(effect.batch);
       case 'free':
         return this.#free(effect.frames);
-      case 'view':
-        this.#view = effect.change.view;
-        return this.#listeners.emit({ type: 'view', ...effect.change });
+      case 'view': {
+        const change = copyOf(effect.change);
+        this.#view = change.view;
+        return this.#listeners.emit({ type: 'view', ...change });
+      }
       case 'stable':
         return this.#listeners.emit({ type: 'stable', sequence: effect.sequence });
       case 'hint':
@@ -485,6 +488,13 @@ class GroupNode implements OpenedGroup<unknown> {
     this.#report(this.#failure);
     void this.close();
   }
+}
+
+/** The order of the machine's members decides who leads, so a program that sorts them must get a copy. */
+function copyOf({ view, joined, gone }: ViewChange): ViewChange {
+  const copies = new Map([...view.members, ...gone].map((member) => [member.id, { ...member }]));
+  const copy = (member: GroupMember): GroupMember => copies.get(member.id) ?? { ...member };
+  return { view: { ...view, members: view.members.map(copy) }, joined: joined.map(copy), gone: gone.map(copy) };
 }
 
 /** A batch for the application. */

@@ -323,7 +323,7 @@ export class MemberList {
       address: record.address,
       status: record.status,
       incarnation: record.incarnation,
-      tags: record.tags,
+      tags: { ...record.tags },
       startedAt: record.startedAt,
       changedAt: Math.round(wallMs(record.changedAt)),
       rttMs: record.roundTrip?.smoothedMs,

@@ -92,3 +92,9 @@ test('closed says that another member has the name', async () => {
   await world.run(10_000);
   expect(await Promise.race([ann.closed, bob.closed])).toMatchObject({ code: 'SWIM_NAME_TAKEN' });
 });
+
+test('a program that changes the tags of a listed member changes only its copy', async () => {
+  const { ann } = await pair(() => ({ tags: { role: 'web' } }));
+  for (const { tags } of [ann.self, ...ann.members()]) Object.assign(tags, { role: 'mine' });
+  expect(ann.members().map(({ tags }) => tags)).toEqual([{ role: 'web' }, { role: 'web' }]);
+});

@@ -80,3 +80,20 @@ test('a leave that times out without the tracker is still told to it', async () 
   await world.run(3_000);
   expect([client.state, tracker().groups()[0]?.members]).toEqual(['ready', 0]);
 });
+
+test('a program that changes a view does not change the next one', async () => {
+  const { add, settle, world } = await trackerWorld();
+  const [ann, bob] = [(await add('ann')).client, (await add('bob')).client];
+  const seen: string[] = [];
+  ann.on('view', ({ view }) => {
+    seen.push(view.members.map(({ nick }) => nick).join());
+    (view.members as unknown[]).length = 0;
+  });
+  const joined = await settle(ann.join('tea', { create: true }));
+  const first = joined.view.number;
+  (joined.view.members as unknown[]).length = 0;
+  await settle(bob.join('tea'));
+  await world.run(1_000);
+  expect(seen).toEqual(['ann', 'ann,bob']);
+  expect(joined.view.number).toBeGreaterThan(first);
+});

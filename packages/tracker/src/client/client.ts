@@ -61,6 +61,7 @@ import {
   type TrackerSession,
 } from './groups.ts';
 import { ClientMachine, type ClientEffect, type ClientInput, type TrackerClientOptions } from './machine.ts';
+import { shownGroup, shownView } from './shown.ts';
 
 /** Most bytes of one `relay`: they must fit into a line as base64. */
 export const relayBytesMax = 5_632;
@@ -227,12 +228,13 @@ class Client implements TrackerClient {
   }
 
   groups(): readonly JoinedGroup[] {
-    return joinedGroups(this.#machine.groups);
+    return joinedGroups(this.#machine.groups).map(shownGroup);
   }
 
   group(name: string): JoinedGroup | undefined {
     checkValue('client.group', 'the name', name, is.string);
-    return joinedGroup(this.#machine.groups, name);
+    const held = joinedGroup(this.#machine.groups, name);
+    return held && shownGroup(held);
   }
 
   rttMs(): number | undefined {
@@ -297,7 +299,7 @@ class Client implements TrackerClient {
 
   adopt(succession: Succession): boolean {
     checkValue('client.adopt', 'the succession', succession, successionCheck);
-    const group = this.group(succession.group);
+    const group = joinedGroup(this.#machine.groups, succession.group);
     if (group === undefined || this.state === 'stopped') return false;
     if (checkSuccession(succession, group.view, this.#options.crypto) !== 'valid') return false;
     const removed = [...succession.removed];
@@ -382,7 +384,7 @@ class Client implements TrackerClient {
           const { tracker } = this.#options;
           this.#logger.log(event.type === 'lost' ? 'warn' : 'info', `tracker-client.${event.type}`, { tracker });
         }
-        this.#events.emit(event);
+        this.#events.emit(event.type === 'view' ? { ...event, view: shownView(event.view) } : event);
       }
     }
   }
