@@ -1,5 +1,6 @@
 import { checkOptions, checkValue, is, type OptionChecks } from './edge/checks.ts';
 import { callbackError, guarded, isThenable, warn } from './edge/guard.ts';
+import { stoppable } from './edge/handle.ts';
 import type { Cancel } from './ports.ts';
 
 /** The options of `iterate`. */
@@ -103,13 +104,17 @@ export class Events<Event> {
    * `return()`, so that it stops listening.
    */
   iterate(options: IterateOptions = {}): AsyncGenerator<Event, void, void> {
-    const iteration = this.#iterate(checkOptions('events', options, iterateChecks));
+    const reader = { end: (): void => {} };
+    const iteration = this.#iterate(checkOptions('events', options, iterateChecks), reader);
     void iteration.next(); // starts the generator, so that it does not miss events before the first `next`
-    return iteration;
+    return stoppable(iteration, reader.end);
   }
 
-  /** The same, after a first value without meaning. */
-  async *#iterate({ signal, bufferMax, onDropped }: IterateOptions): AsyncGenerator<Event, void, void> {
+  /** The same, after a first value without meaning. It sets `reader.end`. */
+  async *#iterate(
+    { signal, bufferMax, onDropped }: IterateOptions,
+    reader: { end: () => void },
+  ): AsyncGenerator<Event, void, void> {
     const backlog = new Backlog<Event>(bufferMax);
     let ended = this.#closed || signal?.aborted === true;
     let wakeUp: () => void = () => {};
@@ -117,6 +122,7 @@ export class Events<Event> {
       ended = true;
       wakeUp();
     };
+    reader.end = end;
     const cancel = this.on((event) => {
       const droppedCount = backlog.add(event);
       wakeUp();

@@ -1,3 +1,5 @@
+import { Readable } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
 import { Events } from '@grp/core';
 import { describe, expect, test } from 'vitest';
 
@@ -138,3 +140,19 @@ describe('iterations', () => {
     expect([await a, await b]).toEqual([[1], [1]]);
   });
 });
+
+test.each([undefined, new Error('gone')])(
+  'a stream that is destroyed with %s ends an iteration that waits',
+  async (error) => {
+    const iteration = new Events<number>().iterate();
+    const stream = Readable.from(iteration).resume();
+    await setImmediate();
+    await new Promise((resolve) =>
+      stream
+        .on('error', () => {})
+        .on('close', resolve)
+        .destroy(error),
+    );
+    expect(await iteration.next()).toMatchObject({ done: true });
+  },
+);

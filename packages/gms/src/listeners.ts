@@ -1,6 +1,6 @@
 // How the events of a member reach the program: listeners get them at once, and readers of an iterator later.
 import { Events, type Cancel, type IterateOptions } from '@grp/core';
-import { callbackError, checkValue, is, type Report } from '@grp/core/edge';
+import { callbackError, checkValue, is, type Report, stoppable } from '@grp/core/edge';
 import type { DeliveredBatch, GroupEvent, GroupEvents } from './api.ts';
 import { gmsError } from './errors.ts';
 
@@ -134,9 +134,10 @@ export class Listeners {
       if (failsAfterLoss) reader.behind += count;
       return options.onDropped?.(count);
     };
-    const iteration = this.#follow(reader, events.iterate({ ...options, onDropped }), options.signal);
+    const source = events.iterate({ ...options, onDropped });
+    const iteration = this.#follow(reader, source, options.signal);
     void iteration.next(); // starts the generator, so that `return` before the first event cleans up, too
-    return iteration;
+    return stoppable(iteration, () => void source.return());
   }
 
   /** The first value has no meaning. */

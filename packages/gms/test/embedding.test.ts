@@ -214,3 +214,25 @@ describe('readers', () => {
     expect(await outcome(world, joining)).toMatchObject({ id: 2 });
   });
 });
+
+test('a program that sorts or changes its view does not harm the group', async () => {
+  const { world, node } = open(['a', 'b', 'c']);
+  node('a').on('view', ({ view, joined }) => {
+    (view.members as unknown[]).reverse();
+    for (const member of joined) Object.assign(member, { id: 'mine', address: 'mine:1' });
+  });
+  await joinAll(world);
+  expect(await outcome(world, node('a').multicast(bytes('x')))).toMatchObject({ sequence: 1 });
+  await world.run(100);
+  expect(node('c').view?.members.map(({ name }) => name)).toEqual(node('b').view?.members.map(({ name }) => name));
+  expect(node('c').delivered).toEqual(node('a').delivered);
+});
+
+test('return ends a reader that waits for the next message', async () => {
+  const { world, node } = open(['a']);
+  const reader = node('a').messages();
+  const next = reader.next();
+  await world.run(100);
+  await reader.return?.();
+  expect(await next).toMatchObject({ done: true });
+});

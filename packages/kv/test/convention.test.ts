@@ -298,3 +298,15 @@ test('an opener throws the reason of its signal, and warns of a token that its t
   connectKv({ servers: ['127.0.0.1:1'], token: 'secret', transport: wrong({ post() {} }) });
   expect(warnings()).toEqual([expect.stringContaining('option token')]);
 });
+
+test('return ends a watch or an observe that waits for a change', async () => {
+  const { kv, after } = start();
+  const { signal } = new AbortController();
+  const observers = [kv.observe('quiet'), kv.observe('quiet', { signal }), kv.election('quiet').observe()];
+  for (const observer of observers) await observer.next();
+  for (const iteration of [kv.watch('quiet'), ...observers]) {
+    const next = iteration.next();
+    expect(await after(10, next)).toBe('pending');
+    expect(await after(10, Promise.all([next, iteration.return()]))).toMatchObject([{ done: true }, { done: true }]);
+  }
+});

@@ -117,3 +117,21 @@ export async function within<Result>(
     signal?.removeEventListener('abort', onAbort);
   }
 }
+
+/**
+ * A generator runs `return` and `throw` only after a `next` that waits, which on a quiet source is never. So a stream of
+ * `Readable.from` could not end it. With this, they call `stop` first, which must end that wait.
+ */
+export function stoppable<Value>(
+  iteration: AsyncGenerator<Value, void, void>,
+  stop: () => void,
+): AsyncGenerator<Value, void, void> {
+  for (const name of ['return', 'throw'] as const) {
+    const end = iteration[name].bind(iteration);
+    iteration[name] = (given: void | PromiseLike<void>) => {
+      stop();
+      return end(given);
+    };
+  }
+  return iteration;
+}

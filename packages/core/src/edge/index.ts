@@ -7,6 +7,6 @@ export { checkOptions, checkValue, is, nearestName, required, secret, tagOf } fr
 export type { Check, OptionChecks, OptionRules } from './checks.ts';
 export { edgeError } from './errors.ts';
 export { callbackError, callNow, guarded, guardedLogger, isThenable, reporterOf, warn, type Report } from './guard.ts';
-export { Ending, openChecks, opening, waitChecks, within } from './handle.ts';
+export { Ending, openChecks, opening, stoppable, waitChecks, within } from './handle.ts';
 export { keyBytes, keyCheck } from './keys.ts';
 export { checkJson, jsonText } from '../values.ts';

@@ -3,7 +3,7 @@ import { anySignal } from '@grp/core/compat';
 import { callbackError, checkOptions, checkValue, is, waitChecks } from '@grp/core/edge';
 import type { ReadOptions, WatchOptions } from '../backend.ts';
 import { utf8 } from '../bytes.ts';
-import { againMs, codeOf, observed } from './following.ts';
+import { againMs, codeOf, observed, untilReturn, type OrReturn } from './following.ts';
 import type { Client } from './lease.ts';
 import { acquire, leaderOf, type KvLock } from './lock.ts';
 import { campaignChecks, signalChecks, type LockOptions } from './options.ts';
@@ -88,8 +88,12 @@ export class KvElection {
   }
 
   /** Returns the current leader, and then each new leader or new value. Undefined: there is no leader. */
-  async *observe(options: WatchOptions = {}): AsyncGenerator<KvEntry | undefined, void, void> {
-    const { signal } = checkOptions('election.observe', options, signalChecks);
+  observe(options: WatchOptions = {}): AsyncGenerator<KvEntry | undefined, void, void> {
+    return untilReturn((orReturn) => this.#observe(options, orReturn));
+  }
+
+  async *#observe(options: WatchOptions, orReturn: OrReturn): AsyncGenerator<KvEntry | undefined, void, void> {
+    const signal = orReturn(checkOptions('election.observe', options, signalChecks).signal);
     const states = observed(this.#client, { read: () => this.#read({ signal }), isSame: () => false }, signal);
     let told: string | undefined;
     for await (const { leader } of states) {

@@ -1,5 +1,7 @@
 // Watches for code that needs the state of keys, not each change. It reads again whenever it may have missed one.
 import { GrpError, sleep, type Clock, type Millis } from '@grp/core';
+import { anySignal, sharedAbortController } from '@grp/core/compat';
+import { stoppable } from '@grp/core/edge';
 import type { KvBackend, WatchedRange, WatchOptions } from '../backend.ts';
 import type { Event } from '../messages.ts';
 
@@ -55,4 +57,16 @@ export async function* observed<State extends { readonly revision: number; reado
       await sleep(clock, againMs, signal);
     }
   }
+}
+
+/** Returns a signal that also aborts when the reader calls `return`. */
+export type OrReturn = (signal: AbortSignal | undefined) => AbortSignal;
+
+/** An iteration that its reader can end while it waits for a change. */
+export function untilReturn<Value>(
+  begin: (orReturn: OrReturn) => AsyncGenerator<Value, void, void>,
+): AsyncGenerator<Value, void, void> {
+  const returned = sharedAbortController();
+  const iteration = begin((signal) => (signal === undefined ? returned.signal : anySignal([signal, returned.signal])));
+  return stoppable(iteration, () => returned.abort());
 }

@@ -37,7 +37,7 @@ import { compareBytes } from '../reads.ts';
 import { waitForAll } from './barrier.ts';
 import { FinishingBackend } from './closing.ts';
 import { KvElection } from './election.ts';
-import { codeOf, observed } from './following.ts';
+import { codeOf, observed, untilReturn, type OrReturn } from './following.ts';
 import { grantLease, KvLease, newEvents, type Client, type KvEvent } from './lease.ts';
 import { acquire, type KvLock } from './lock.ts';
 import { runOnce, type OnceOptions } from './once.ts';
@@ -220,14 +220,18 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   /**
-   * Returns each change once and in order, also after failovers.
+   * Returns each change once and in order, also after failovers. Without `fromRevision`, it begins when the loop does.
    * @throws GrpError KV_COMPACTED if changes were missed: the watcher was away for too long, or the store was restored
    */
-  async *watch(keys: KvKeys, options: KvWatchOptions = {}): AsyncGenerator<KvChanges, void, void> {
+  watch(keys: KvKeys, options: KvWatchOptions = {}): AsyncGenerator<KvChanges, void, void> {
+    return untilReturn((orReturn) => this.#watch(keys, options, orReturn));
+  }
+
+  async *#watch(keys: KvKeys, options: KvWatchOptions, orReturn: OrReturn): AsyncGenerator<KvChanges, void, void> {
     const { fromRevision, previous, signal } = checkOptions('kv.watch', options, watchChecks);
     const from = fromRevision === undefined ? undefined : Number(whole('fromRevision', fromRevision));
     const range = { ...rangeOfKeys(keys), fromRevision: from, prevKv: isSet(previous) };
-    for await (const { revision, events } of this.#calls.watch(range, { signal }))
+    for await (const { revision, events } of this.#calls.watch(range, { signal: orReturn(signal) }))
       if (events.length > 0) yield { revision, changes: events.map(changeOf) };
   }
 
@@ -238,8 +242,16 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
    * @example
    * for await (const [entry] of kv.observe('limit')) limit = Number(entry?.value ?? 100);
    */
-  async *observe(keys: KvKeys, options: WatchOptions = {}): AsyncGenerator<readonly KvEntry[], void, void> {
-    const { signal } = checkOptions('kv.observe', options, signalChecks);
+  observe(keys: KvKeys, options: WatchOptions = {}): AsyncGenerator<readonly KvEntry[], void, void> {
+    return untilReturn((orReturn) => this.#observe(keys, options, orReturn));
+  }
+
+  async *#observe(
+    keys: KvKeys,
+    options: WatchOptions,
+    orReturn: OrReturn,
+  ): AsyncGenerator<readonly KvEntry[], void, void> {
+    const signal = orReturn(checkOptions('kv.observe', options, signalChecks).signal);
     const range = rangeOfKeys(keys);
     const request = create(RangeRequest, range);
     const read = async () => ({ range, ...(await this.#calls.range(request, { signal })) });
