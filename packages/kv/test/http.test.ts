@@ -299,3 +299,25 @@ async function* cutAfter(count: number, lines: AsyncIterable<string>): AsyncGene
     if (--left === 0) throw new Error('connection reset');
   }
 }
+
+test('a watch leaves a server that falls silent before its first sign of life', async () => {
+  const world = createWorld<{ readonly clock: Clock }>({ seed: 1, start: ({ clock }) => ({ clock }) });
+  world.addNode('a');
+  const { clock } = world.node('a');
+  const asked: string[] = [];
+  const transport: KvTransport = {
+    async post(server, _path, _body, { signal }) {
+      asked.push(server);
+      return (async function* silent() {
+        yield '{"revision":0,"events":[],"newest":0}\n';
+        await sleep(clock, 3_600_000, signal);
+        signal.throwIfAborted();
+      })();
+    },
+    get: async () => one('{}'),
+  };
+  await using kv = connectKv({ servers: ['one:1', 'two:1'], transport, clock });
+  void kv.watch({ prefix: '' }, { fromRevision: 1 }).next();
+  await world.run(5_500);
+  expect(new Set(asked)).toEqual(new Set(['one:1', 'two:1']));
+});

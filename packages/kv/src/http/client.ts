@@ -40,6 +40,7 @@ import {
   commandDocument,
   messageOf,
   revisionOf,
+  signOfLifeMs,
   signOfLifeMsBefore,
   watchedEventsOf,
   jsonOf,
@@ -73,7 +74,7 @@ const timeoutMsDefault = 10_000;
 const beginMs = 5_000;
 /** A watch checks this often whether it has heard from its server, which may miss one heartbeat. */
 const lookMs = 1_000;
-const looksMax = (signOfLifeMs: Millis): number => 1 + Math.ceil((2.5 * signOfLifeMs) / lookMs);
+const looksMax = (everyMs: Millis): number => 1 + Math.ceil((2.5 * everyMs) / lookMs);
 /** A renewal or the start of a watch is sent again after so long, because its connection may be dead. It doubles each time. */
 const silentMs = failoverDefaults.silentMs;
 const silentMsMax = 16_000;
@@ -366,7 +367,11 @@ export class KvHttpClient implements KvBackend {
         const told = watchedEventsOf(line);
         looks = -Infinity;
         if (typeof told === 'number') max = looksMax(told);
-        else yield told;
+        else {
+          // `observe` begins a new watch after each change, so it may never get a sign of life.
+          if (told.newest !== undefined) max = looksMax(signOfLifeMs);
+          yield told;
+        }
         looks = 0;
       }
     } finally {

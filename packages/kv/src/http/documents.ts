@@ -22,7 +22,7 @@ const commands: Readonly<Record<Case, readonly [name: string, request: Shape<obj
 const others = ['batch', 'range', 'lease-time-to-live', 'leases'] as const;
 const requestIdBytes = 16;
 /** How often a watch says that its server works. Clients that hear nothing for several times this long ask another one. */
-const signOfLifeMs = 1_500;
+export const signOfLifeMs = 1_500;
 /** For servers of earlier versions, which do not say it. */
 export const signOfLifeMsBefore = 5_000;
 const leaderLookMs = 500;
