@@ -64,7 +64,7 @@ kv = await openKv({
   dataDir: DATA_DIR,
   keyFile,
   ...(PEERS && { join: PEERS.split(','), expect: 3 }),
-  kvClockRevisions: true, // tokens grow even if all processes lose their folders
+  clockRevisions: true, // tokens grow even if all processes lose their folders
 });
 
 jobs = openJobs(kv);

@@ -324,8 +324,8 @@ export async function settledMarks(nodes: readonly GroupNode[], timeoutMs: numbe
   return marks;
 }
 
-/** Seconds. The job of a dead node is free after this time. */
-const leaseTtl = 2;
+/** The job of a dead node is free after this time. */
+const leaseTtlMs = 2_000;
 const tickMs = 50;
 const jobPhaseMs = 1_000;
 
@@ -361,12 +361,12 @@ async function jobAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
     const next = await tickOf(({ node }) => node !== first.node);
     const takenOver = secondsText(next.at - killedAt);
     tell.line(
-      `${next.node} continues the job ${takenOver} later. A lock that is not renewed ends after ${leaseTtl} s.`,
+      `${next.node} continues the job ${takenOver} later. A lock that is not renewed ends after ${leaseTtlMs / 1_000} s.`,
     );
     await sleep(jobPhaseMs, undefined, { signal });
     const late = ticks.filter(({ node, at }) => node === first.node && at > next.at).map(({ node }) => node);
     await restartNode(dir, first.node, { empty: false, timeoutMs: patienceMs });
-    const afterLeaseMs = Math.max(0, next.at - killedAt - leaseTtl * 1_000);
+    const afterLeaseMs = Math.max(0, next.at - killedAt - leaseTtlMs);
     return {
       facts: [{ what: 'job taken over after the kill', measured: takenOver }],
       promises: [
@@ -403,7 +403,7 @@ function runJob(store: Kv, node: string, ticks: Tick[], end: AbortSignal): Promi
       await sleep(tickMs);
     }
   };
-  return store.election('job').lead(node, work, { ttl: leaseTtl, signal: end });
+  return store.election('job').lead(node, work, { ttlMs: leaseTtlMs, signal: end });
 }
 
 /** A client of all servers of a local cluster, or of some. */

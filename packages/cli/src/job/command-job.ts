@@ -37,8 +37,6 @@ export const jobFlags = {
 /** What the flags, or the keys of a job in a file, say. Times are in ms. */
 export type JobValues = Partial<Interfaces.InferredFlags<typeof jobFlags>>;
 
-const seconds = (ms: number | undefined): number | undefined => (ms === undefined ? undefined : ms / 1_000);
-
 /** @throws GrpError CLI_USAGE without a schedule */
 export function jobOptions(values: JobValues): JobOptions {
   if (values.cron === undefined)
@@ -48,11 +46,11 @@ export function jobOptions(values: JobValues): JobOptions {
     timeZone: values['time-zone'],
     overlap: values.overlap,
     missed: values.missed,
-    notLaterThan: seconds(values['not-later-than']),
+    notLaterThanMs: values['not-later-than'],
     retries: values.retries,
-    retryPause: seconds(values['retry-pause']),
+    retryPauseMs: values['retry-pause'],
     afterCrash: values['after-crash'],
-    timeLimit: seconds(values['time-limit']),
+    timeLimitMs: values['time-limit'],
   };
 }
 

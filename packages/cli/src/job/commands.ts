@@ -116,13 +116,13 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
       const run = await this.withKv(flags, async (kv) => {
         await listJobs(kv, { signal }); // if no server answers, this says so at once
         const jobs = openJobs(kv, {
-          ttl: flags.ttl === undefined ? undefined : flags.ttl / 1_000,
-          blockLimit: 0, // the command runs in a process of its own
+          ttlMs: flags.ttl,
+          blockLimitMs: 0, // the command runs in a process of its own
           logger: { log: (_level, _event, { text } = {}) => typeof text === 'string' && warn(text) },
           onError() {}, // `work` notes its failure
           onChange: (news) => hook?.tell(news),
         });
-        signal.addEventListener('abort', () => void jobs.close({ wait: (flags['shutdown-wait'] ?? 0) / 1_000 }));
+        signal.addEventListener('abort', () => void jobs.close({ waitMs: flags['shutdown-wait'] }));
         try {
           return await jobs.once(name, options, work);
         } finally {

@@ -32,7 +32,7 @@ export function startJobs(jobs: readonly CommandJob[], { node, logger, tags }: J
     host: node.name,
     tags,
     logger,
-    blockLimit: 0, // commands run in processes of their own
+    blockLimitMs: 0, // commands run in processes of their own
     onError: (error, job) => logger.log('warn', 'job.failed', { job: job ?? '', error: causeText(error) }),
     onChange: (news) => hooks.get(news.name)?.tell(news),
   });
@@ -45,7 +45,7 @@ export function startJobs(jobs: readonly CommandJob[], { node, logger, tags }: J
   }
   return {
     async close(waitMs = 0) {
-      await running.close({ wait: waitMs / 1_000 });
+      await running.close({ waitMs });
       await Promise.all([...hooks.values()].map((hook) => hook.settle(AbortSignal.abort())));
     },
   };
