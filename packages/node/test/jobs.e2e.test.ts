@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { systemClock } from '@grp/core';
 import { changeJob, listJobs, listRuns, openJobs, type JobContext, type Jobs, type JobsOptions } from '@grp/jobs';
 import type { Kv } from '@grp/kv';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -113,9 +114,12 @@ test('once: hosts that start together do the run that is due, once, and none aft
     runs.push(run.at);
     await new Promise((resolve) => setTimeout(resolve, 2_500)); // two more runs are due meanwhile
   };
-  const hosts = openHosts();
-  const ended = await Promise.all(hosts.map((jobs) => jobs.once('nightly', { cron: 'every 1 second' }, work)));
-  for (const run of ended) expect(run).toMatchObject({ result: 'ok' });
+  // The clock stands during the calls. In different seconds, they would mean different runs.
+  let calledAt: number | undefined = Date.now();
+  const hosts = openHosts({ clock: { ...systemClock(), wallMs: () => calledAt ?? Date.now() } });
+  const calls = hosts.map((jobs) => jobs.once('nightly', { cron: 'every 1 second' }, work));
+  calledAt = undefined;
+  for (const run of await Promise.all(calls)) expect(run).toMatchObject({ result: 'ok' });
   await Promise.all(hosts.map((jobs) => jobs.close()));
   expect(runs).toHaveLength(1);
 });
