@@ -3,6 +3,7 @@ import { defined, formatAddress } from '@grp/core';
 import type { Registry, RoleContext, RoleStop, RunningRole } from '@grp/host';
 import type { OfflineState } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
+import { checkedChat } from './digests.ts';
 import { limitedChat } from './limits.ts';
 import type { ChatRoleOptions } from './options.ts';
 import { chatRoutes, operatorRoutes } from './routes.ts';
@@ -23,7 +24,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
   const limits = new AgreedLimits(
     context,
     { ...parts, group: chatGroup, given: own.limits },
-    { clientRole: 'chat', cacheBytesMax, commandVersion: 2, leveled },
+    { clientRole: 'chat', cacheBytesMax, commandVersion: 2, leveled, checked: checkedChat(parts.machine) },
   );
   const { group } = limits;
   const server = createServer(context, own, machine, group);
@@ -50,7 +51,12 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     routes(app) {
       const resetPassword: ChatServer['resetPassword'] = (...given) => server.resetPassword(...given);
       const closeAccount: ChatServer['closeAccount'] = (...given) => server.closeAccount(...given);
-      chatRoutes(app, { reads: server.reads, resetPassword, closeAccount, serving: () => group.serving });
+      chatRoutes(app, {
+        reads: server.reads,
+        resetPassword,
+        closeAccount,
+        serving: () => group.serving && !group.overseer.check.isAside,
+      });
       operatorRoutes(app, {
         deleteRoom: (...given) => server.deleteRoom(...given),
         setRetention: (...given) => server.setRetention(...given),

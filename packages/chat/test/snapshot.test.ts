@@ -1,6 +1,8 @@
 import * as fc from 'fast-check';
+import { FrameReader } from '@grp/core/wire';
 import { expect, test } from 'vitest';
 import { ChatMachine } from '../src/chat-machine.ts';
+import { encodeOutcome } from '../src/hot-codec.ts';
 import { captureState } from '../src/snapshot.ts';
 import { ChatState } from '../src/state.ts';
 import { factsOf, requestId, restoreState, Script, tokenOf } from './support.ts';
@@ -164,4 +166,28 @@ test('any cut or flipped snapshot is refused or read, never a crash', () => {
       expect(['read', 'CHAT_SNAPSHOT_INVALID']).toContain(code);
     }
   }
+});
+
+// Replicas compare these, so a difference would take a healthy server out.
+test('outcomes, and the records of accounts, rooms, messages and members do not depend on a restore', () => {
+  const recordsOf = (state: ChatState): readonly string[] =>
+    (new FrameReader(2 ** 20).push(Buffer.concat([...captureState(state)])) ?? [])
+      .filter(([tag = 0]) => [2, 4, 5, 6].includes(tag >> 3))
+      .map((record) => Buffer.from(record).toString('hex'))
+      .toSorted();
+  fc.assert(
+    fc.property(fc.array(fc.tuple(change, fc.boolean()), { maxLength: 80, size: 'max' }), (steps) => {
+      const script = new Script(new ChatState());
+      for (const name of names) script.arrive(name);
+      for (const name of names) script.do({ case: 'join', value: { tokenHash: tokenOf(name), room: 'general' } });
+      let copy = copyOf(script.state);
+      for (const [one, isRestored] of steps) {
+        const outcome = script.do(one);
+        expect(encodeOutcome(copy.apply(script.log.length, script.log.at(-1) as Uint8Array))).toEqual(encodeOutcome(outcome));
+        if (isRestored) copy = copyOf(copy);
+      }
+      expect(recordsOf(copy)).toEqual(recordsOf(script.state));
+    }),
+    { numRuns: Number(process.env['GRP_SEEDS'] ?? 30) },
+  );
 });

@@ -290,6 +290,7 @@ const table: Readonly<Record<string, Kinds>> = {
   'raft:log': local,
   'raft:restore': [...local, 'conflict'],
   'raft:recover': [...local, 'conflict'],
+  'raft:refill': [...local, 'conflict'],
   raft: changes,
   dfs: changes,
   kv: changes,

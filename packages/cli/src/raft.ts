@@ -130,13 +130,46 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
   },
 });
 
-async function askForName(grp: GrpCommand, { group }: SurvivorFacts): Promise<void> {
+const RaftRefill = command(GrpCommand, {
+  summary: 'Give up the copy of a server that differs from the others',
+  description: `Use this if a node is not ready because its state differs from that of the majority. The majority can be wrong, so first find out which copy is right.
+Stop the node. This command says what it gives up, asks, and moves the group's data to a new folder. At its next start with --join, the node gets the state of the others.`,
+  examples: {
+    'Asks before it changes anything': 'grp raft refill --data-dir /var/lib/grp --group kv',
+    'Without a question, for scripts': 'grp raft refill --data-dir /var/lib/grp --group kv --accept-data-loss',
+  },
+  flags: {
+    'data-dir': text('data folder of the node, which must not be running', 'DIR'),
+    group: text('raft group: chat, dfs-meta, kv, raft or your role', 'NAME'),
+    'accept-data-loss': toggle('do not ask for confirmation'),
+  },
+  async run({ flags }) {
+    const { group, 'data-dir': dataDir } = flags;
+    if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
+    if (group === undefined) throw usageError('Name the group with --group.');
+    const { setAside } = await import('@grp/node');
+    this.say(
+      `This gives up the copy of the group ${group} in ${dataDir}: the effect of every command that only this server has applied correctly.\nUntil the node has joined again, the group has one copy less, and the other servers must keep a majority. The old data is moved, not deleted.`,
+    );
+    if (!flags['accept-data-loss'])
+      await askForName(this, { group }, 'What only this server has will leave the group.');
+    const { folder } = await setAside({ dataDir, group });
+    return this.show(
+      document('grp.raft.refill/1', { dataDir, group, folder }),
+      () => `Moved ${group} to ${folder}.\nStart the node with --join: it gets the state of the others.`,
+    );
+  },
+});
+
+async function askForName(
+  grp: GrpCommand,
+  { group }: Pick<SurvivorFacts, 'group'>,
+  loss = 'Data that only the other servers had will be lost.',
+): Promise<void> {
   if (grp.jsonEnabled() || !process.stdin.isTTY) throw cliError('RECOVERY_NOT_CONFIRMED', { context: { group } });
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   try {
-    const typed = await lines.question(
-      `Data that only the other servers had will be lost. To continue, type the name of the group (${group}): `,
-    );
+    const typed = await lines.question(`${loss} To continue, type the name of the group (${group}): `);
     if (typed.trim() !== group) throw cliError('RECOVERY_NOT_CONFIRMED', { context: { group } });
   } finally {
     lines.close();
@@ -238,6 +271,7 @@ export const raftCommands = {
   'raft:backup': RaftBackup,
   'raft:fork': RaftFork,
   'raft:recover': RaftRecover,
+  'raft:refill': RaftRefill,
   'raft:restore': RaftRestore,
   'raft:add': command(RaftCommand, {
     summary: raftApi.add.summary,

@@ -144,6 +144,7 @@ grp job rm report
 grp raft status --group raft
 grp raft log --group raft
 grp raft snapshot --group raft
+grp raft verify --group raft
 grp raft transfer --group raft # again
 grp raft backup raft.backup --group raft
 grp raft restore raft.backup --data-dir restored --name server1
@@ -165,6 +166,7 @@ grp swim leave --node n2
 grp node stop --node n1
 grp cluster down
 grp raft recover --data-dir .grp/nodes/n1/data --group kv --accept-data-loss
+grp raft refill --data-dir .grp/nodes/n2/data --group raft --accept-data-loss
 grp node set-aside --data-dir .grp/nodes/n2/data
 `;
 

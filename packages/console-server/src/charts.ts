@@ -93,6 +93,14 @@ export const alerts: readonly AlertDefinition[] = [
     action: 'A majority of its servers must run and reach each other. grp top names the missing ones.',
   },
   {
+    name: 'GrpReplicasDiffer',
+    expr: 'max by (job, group) (grp_raft_replicas_differ) == 1',
+    for: '1m',
+    severity: 'critical',
+    summary: 'The servers of {{ $labels.group }} have different data.',
+    action: 'grp raft verify names the servers and the entry. Find out which copy is right before you refill a server.',
+  },
+  {
     name: 'GrpNodeNotReady',
     expr: 'grp_node_not_ready == 1',
     for: '1m',

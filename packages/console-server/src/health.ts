@@ -295,6 +295,7 @@ export const reasonRules: Readonly<Record<NotReadyCode, Rule>> = {
   removed: unready,
   superseded: unready,
   'other-group': unready,
+  differs: ['trouble', (role) => `different from the other replicas${ofRole(role)}`],
   'no-leader': ['trouble', (role) => `without a leader${ofRole(role)}`],
   recovering: waits,
   behind: waits,
@@ -479,6 +480,7 @@ const warningRules: Readonly<
   'disk-low': [(name) => `The disk of ${name} is almost full`, '', ''],
   'disk-slow': [(name) => `The disk of ${name} is slow`, 'find what uses the disk:', 'iostat -x 5 2'],
   damage: [(name) => `${name} has damaged files`, 'check the disk for errors:', 'sudo dmesg | grep -i "i/o error"'],
+  replicas: [(name) => `${name} has found replicas that differ`, 'compare them:', 'grp raft verify'],
   certificate: [
     (name) => `${name} needs a new certificate`,
     'replace the files of --tls-cert and --tls-key, and let the node read them:',

@@ -44,6 +44,7 @@ import {
 import { Access, S3Server, type ObjectStore } from '@grp/s3';
 import type { Swim } from '@grp/swim';
 import type { Network } from '@grp/transport-udp';
+import { checkedMeta } from './digests.ts';
 import type { DfsSource } from './asked.ts';
 import type { DfsServerConfig } from './config.ts';
 import { limitedMeta } from './limits.ts';
@@ -319,6 +320,7 @@ export class DfsPart {
       cacheBytesMax: metaCacheBytes,
       clientRole: 'dfs',
       hasContentElsewhere: true,
+      checked: checkedMeta(this.meta),
       leveled: { level: () => this.meta.level, raise: (level) => this.meta.raiseLevel(level) },
       voterCount: this.#context.own.voters?.length || undefined,
       announced: () => this.peers.servers(),

@@ -5,6 +5,7 @@ import { readOwnText, writeAtomically } from './data-dir.ts';
 import { nodeError } from './errors.ts';
 import { differing, LimitedState, limitsLevel, type LimitedParts, type Limits } from './limited-state.ts';
 import type { Impaired, Unready } from './ports.ts';
+import { differenceWarning } from './raft/differences.ts';
 import type { HostedGroup } from './raft/hosted-group.ts';
 import { logFolder, readIdentity } from './raft/identity.ts';
 import type { RaftHost } from './raft/raft-host.ts';
@@ -88,6 +89,10 @@ export class AgreedLimits {
   }
 
   warning(): Impaired | undefined {
+    return differenceWarning(this.group.overseer) ?? this.#limitsWarning();
+  }
+
+  #limitsWarning(): Impaired | undefined {
     const [wanted, { limits }] = [this.#wanted, this.#state];
     if (wanted === undefined || !this.#isSettled || differing(wanted, limits).length === 0) return undefined;
     const why = this.#problem ?? 'those of the leader count. Give all servers the same limits';
@@ -122,7 +127,7 @@ export class AgreedLimits {
     const isEqual = differing(this.#wanted ?? {}, this.#state.limits).length === 0;
     if (!this.#isSettled && (isEqual || clock.now() - (this.#leaderSince ?? Infinity) >= patienceMs)) {
       this.#isSettled = true;
-      const reason = this.warning()?.reason;
+      const reason = this.#limitsWarning()?.reason;
       if (reason !== undefined) logger.log('warn', 'raft.limits-differ', { group: this.group.name, reason });
       noteReady();
     }

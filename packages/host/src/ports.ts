@@ -83,6 +83,8 @@ export const notReadyCodes = [
   'no-store',
   /** The data folder belongs to another group than that of the other nodes. */
   'other-group',
+  /** The state of this server differs from that of the majority. */
+  'differs',
 ] as const;
 
 /** Why a role is not ready, for programs. */
@@ -108,6 +110,8 @@ export const warningCodes = [
   'damage',
   /** The certificate ends soon, or has ended. */
   'certificate',
+  /** The servers of a group have different states or outcomes. */
+  'replicas',
 ] as const;
 
 /** A problem of a role that still works. */

@@ -4,6 +4,7 @@ import { nodeError } from '@grp/host/api';
 import { encrypted, type OfflineState } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, type HostedGroup, type LimitedParts } from '@grp/host/raft';
 import { Kv, kvConfig, KvMachine, KvService, skipLostRevisions, type LeaseRoute } from '@grp/kv';
+import { checkedStore } from './digests.ts';
 import { etcdServer } from './etcd.ts';
 import { jobMetrics, jobRoutes } from './jobs.ts';
 import { KvLog } from './kv-log.ts';
@@ -85,7 +86,7 @@ export async function openKvRole(
   const limits = new AgreedLimits(
     context,
     { ...limitedStore(machine), group: kvGroup, given, wasGivenBefore: true },
-    { servesClients: true, clientRole: 'kv' },
+    { servesClients: true, clientRole: 'kv', checked: checkedStore(machine) },
   );
   const { group } = limits;
   const streams = encrypted(context, context.network().streams);

@@ -263,6 +263,11 @@ export class Store {
     };
   }
 
+  /** The keys that exist now, without their history. They can be read while the store changes. */
+  *live(): Generator<Version> {
+    for (const [, tip] of this.#tips.copy().range('')) if (tip.version > 0) yield tip;
+  }
+
   restoreHead(revision: number, compacted: number): void {
     this.revision = revision;
     this.compactedRevision = compacted;

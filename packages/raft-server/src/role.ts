@@ -3,6 +3,7 @@ import { httpError } from '@grp/host/api';
 import type { OfflineState, Recorder } from '@grp/host/internal';
 import { lifecycleOf, type HostedGroup } from '@grp/host/raft';
 import { decodeMapAnswer, encodeMapCommand, MapStateMachine, type MapCommand } from '@grp/raft';
+import { digestsOfMap } from '@grp/raft/protocol';
 
 /** The group of the role raft. */
 const mapGroup = 'raft';
@@ -10,7 +11,9 @@ const mapGroup = 'raft';
 /** A small linearizable map from keys to values, replicated by raft. */
 export function openMapRole(context: RoleContext): RunningRole<undefined> {
   const map = new MapStateMachine();
-  const group = context.raft().open(mapGroup, map);
+  const group = context
+    .raft()
+    .open(mapGroup, map, { checked: { isStrict: true, digests: () => digestsOfMap(map.snapshot()) } });
   return {
     ...lifecycleOf(group),
     routes: (app) => mapRoutes(app, group, map, context.recorder),

@@ -1,5 +1,5 @@
 // What stands between a server and the functions of a program: their errors, and their results.
-import { causeText, GrpError, isRecord, parseRecord, type Clock } from '@grp/core';
+import { causeText, GrpError, isRecord, parseRecord, type Clock, type Codec } from '@grp/core';
 import { callbackError, callNow, checkValue, is, isThenable, tagOf, within, type Report } from '@grp/core/edge';
 import type { WaitOptions } from './checks.ts';
 import { raftError } from './errors.ts';
@@ -152,6 +152,16 @@ export function bytesFrom(what: string, result: unknown): Uint8Array {
       is.bytes,
     );
   return result as Uint8Array;
+}
+
+/** Calls a codec of the program. */
+export function encoded(value: unknown, codec: Codec): Uint8Array {
+  return bytesFrom('codec.encode', codec.encode(value));
+}
+
+/** Calls a codec of the program. */
+export function decoded(bytes: Uint8Array, codec: Codec): unknown {
+  return callNow('codec.decode', () => codec.decode(bytes));
 }
 
 /** A copy of the same class. `slice` of a `Buffer` would not copy. */

@@ -207,8 +207,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
 
   /**
    * Returns the state machine's answer when the command was applied.
-   * @throws GrpError RAFT_NO_LEADER, RAFT_OVERLOADED, RAFT_CLIENTS_REFUSED, RAFT_COMMAND_TOO_LONG, VALUE_NOT_JSON (nothing
-   * was done); RAFT_COMMAND_REFUSED (`apply` has thrown); RAFT_ANSWER_LOST (it was applied); RAFT_OUTCOME_UNKNOWN,
+   * @throws GrpError RAFT_NO_LEADER, RAFT_OVERLOADED, RAFT_CLIENTS_REFUSED, RAFT_COMMAND_TOO_LONG, VALUE_NOT_JSON,
+   * RAFT_VERSION_UNAVAILABLE (nothing was done); RAFT_COMMAND_REFUSED (`apply` has thrown); RAFT_ANSWER_LOST (it was applied); RAFT_OUTCOME_UNKNOWN,
    * RAFT_SESSION_REFUSED
    */
   async propose(command: Command, options?: RequestOptions): Promise<Answer> {
@@ -449,6 +449,8 @@ function sessionError(reason: string, { payload, isUncertain }: Asked): GrpError
   const [name] = reason.split(':', 1);
   const detail = reason.slice(reason.indexOf(':') + 1);
   if (name === frames.finalReasons.answerLost) return answerLost(new Error(detail));
+  if (name === frames.finalReasons.version)
+    return raftError('RAFT_VERSION_UNAVAILABLE', { context: { problem: detail } });
   if (name === frames.finalReasons.tooLong && payload.type === 'command')
     return raftError('RAFT_COMMAND_TOO_LONG', { context: { bytes: payload.command.length, bytesMax: Number(detail) } });
   return raftError('RAFT_SESSION_REFUSED', { context: { reason, isUncertain } });

@@ -44,6 +44,8 @@ export type Input =
   /** The disk failed. Never retried: this server stops. */
   | { readonly type: 'persist-failed'; readonly reason: string }
   | { readonly type: 'space'; readonly isLow: boolean }
+  /** The state of this server differs from that of the majority, so it must not lead. */
+  | { readonly type: 'aside'; readonly isAside: boolean }
   /** Take a snapshot as soon as possible, however little was applied since the last one. */
   | { readonly type: 'snapshot' }
   /** Answers `read-log`; undefined: those entries are gone, or cannot be read now. */

@@ -76,6 +76,26 @@ export const raftError = defineErrors({
     message: 'The state machine has no function $names, so its log grows without a limit.',
     hint: 'Add snapshot and restore.',
   },
+  RAFT_VERSION_UNAVAILABLE: {
+    kind: 'conflict',
+    message: 'The version of the state machine cannot rise: $problem.',
+    hint: 'The command was not stored. Try again when all servers run the new code; versions.possible waits for that.',
+  },
+  RAFT_VERSION_NEWER: {
+    kind: 'conflict',
+    message: 'The group has version $version of the state machine, but this code knows only version $known.',
+    hint: 'Start this server with the new code. Its data is unchanged.',
+  },
+  RAFT_REPLICAS_DIFFER: {
+    kind: 'failure',
+    message: 'The replicas of the group $group differ: $problem.',
+    hint: 'Find out which copy is right, and correct the state machine. Then refill the other servers.',
+  },
+  RAFT_NOT_VERIFIED: {
+    kind: 'failure',
+    message: 'The replicas of the group $group were not compared: $problem.',
+    hint: 'Try again when the group has a leader, and with a longer timeout if the state is large.',
+  },
   RAFT_SNAPSHOT_FAILED: {
     kind: 'failure',
     message: '$id cannot take a snapshot: $reason.',

@@ -150,7 +150,11 @@ export type ClientResponse =
   | { readonly type: 'unknown' };
 
 /** Sent as refusals of the session, because clients of all releases give up after these. A text follows a colon. */
-export const finalReasons = { tooLong: 'command-too-long', answerLost: 'applied-but-answer-lost' } as const;
+export const finalReasons = {
+  tooLong: 'command-too-long',
+  answerLost: 'applied-but-answer-lost',
+  version: 'version-unavailable',
+} as const;
 
 const responseTypes = ['done', 'session-refused', 'not-done', 'unknown'] as const;
 /** The next number after the types of responses. */

@@ -14,6 +14,8 @@ export type {
   RaftClientPorts,
   RequestOptions,
 } from './client.ts';
+export type { ReplicaDifference, Verification } from './check/rules.ts';
+export type { Versions } from './level/group-version.ts';
 export { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from './config.ts';
 export type { MembershipStep } from './effects.ts';
 export { MapStateMachine, type MapAnswer, type MapCommand } from './map-state-machine.ts';
@@ -22,7 +24,13 @@ export { RaftNetwork } from './network.ts';
 export { createRaft, type Raft, type RaftEvent, type RaftOptions, type RaftPorts } from './node.ts';
 export type { ProposeOptions, ReadOptions, WaitOptions } from './node.ts';
 export type { RaftStatus } from './protocol/machine.ts';
-export type { PiecePlace, SnapshotPieces, StateMachine, TypedStateMachine } from './state-machine.ts';
+export type {
+  PiecePlace,
+  SnapshotPieces,
+  StateMachine,
+  TypedStateMachine,
+  VersionedStateMachine,
+} from './state-machine.ts';
 export { typedStateMachine } from './value-machine.ts';
 export type { Configuration, LogIndex, RoleName, ServerId, Term } from './types.ts';
 

@@ -1,6 +1,7 @@
 import { invariant } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
+import { digestOf } from './check/digest.ts';
 import { type PiecePlace, RecordReader, type StateMachine } from './state-machine.ts';
 
 /** A command for one key. Values are texts. */
@@ -195,6 +196,18 @@ function* written(map: ReadonlyMap<string, string>): Iterable<Uint8Array> {
     writer = new ByteWriter(pieceBytes + 4_096);
   }
   yield writer.finish();
+}
+
+/** The digests of the pairs in a snapshot of the map. Their order depends on when snapshots were taken. */
+export function* digestsOfMap(pieces: Iterable<Uint8Array>): Generator<number> {
+  const records = new RecordReader();
+  const pair = () => records.take((reader) => [reader.text(), reader.text()]);
+  let count: number | undefined;
+  for (const piece of pieces) {
+    records.push(piece);
+    count ??= records.take((reader) => reader.varint());
+    for (let next = pair(); next !== undefined; next = pair()) yield digestOf(next, false);
+  }
 }
 
 function answer({ holds, value }: MapAnswer): Uint8Array {

@@ -31,6 +31,7 @@ import {
   type Report,
 } from '@grp/core/edge';
 import type { Log } from '@grp/storage';
+import type { ReplicaDifference } from './check/rules.ts';
 import { checkedMachine, checkMachine, copyOfBytes, failureOf, lostAnswer, resultWithin } from './callbacks.ts';
 import {
   answerTimeoutMs,
@@ -98,6 +99,22 @@ export interface RaftOptions {
   readonly config?: Partial<RaftConfig>;
   /** Gets errors that no call waits for: of listeners and of snapshots. Default: a process warning. */
   readonly onError?: ((error: GrpError) => void) | undefined;
+  /** For `openRaft` and hosts: the `Overseer` of `@grp/raft/protocol`. */
+  readonly overseer?: Oversight;
+}
+
+/** What a server asks its overseer. */
+export interface Oversight {
+  /** Why a client's command must not be stored; undefined: it may be, at once. */
+  readonly admit: Serving['admit'];
+  attach(server: OverseenServer): void;
+}
+
+/** What an overseer tells its server. */
+export interface OverseenServer {
+  /** With an error, the server does not lead, and its reads fail with this error. It still stores and votes. */
+  standAside(why: GrpError | undefined): void;
+  emit(event: RaftEvent): void;
 }
 
 /** An event of a server. */
@@ -110,6 +127,10 @@ export type RaftEvent =
   | { readonly type: 'heard'; readonly peer: ServerId; readonly address: string }
   /** Another server has connected for a group whose name is this group's name, `+` and a suffix. */
   | { readonly type: 'called'; readonly group: string }
+  /** The replicas differ. `isAside`: this server therefore answers no reads, and does not lead. */
+  | { readonly type: 'differ'; readonly difference: ReplicaDifference; readonly isAside: boolean }
+  /** The replicas have differed, and are equal again. */
+  | { readonly type: 'agree' }
   /** The disk failed, or a bug was found: this server has stopped. */
   | { readonly type: 'fault'; readonly error: GrpError };
 
@@ -207,6 +228,7 @@ const optionChecks: OptionChecks<RaftOptions> = {
     learners: is.listOf(nameCheck),
   }),
   clients: is.boolean,
+  overseer: is.objectWith('attach'),
   onError: is.function,
 };
 
@@ -220,6 +242,8 @@ const eventNames: readonly RaftEvent['type'][] = [
   'recovered',
   'heard',
   'called',
+  'differ',
+  'agree',
   'fault',
 ];
 
@@ -241,6 +265,7 @@ class RaftNode implements Raft {
   readonly #commandBytesMax: number;
   #parts: RunningParts | undefined;
   #endedFor: string | undefined;
+  #asideFor: GrpError | undefined;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
   /** The index that a snapshot must reach for the last call of `snapshot`. */
@@ -335,6 +360,13 @@ class RaftNode implements Raft {
     this.#parts = { replica, storage, peers };
     storage.onSpace = (isLow) => replica.setLowOnSpace(isLow);
     storage.onUnsaved = (error) => this.#snapshotFailed(error);
+    this.#options.overseer?.attach({
+      standAside: (why) => {
+        this.#asideFor = why;
+        replica.standAside(why !== undefined);
+      },
+      emit: (event) => this.#events.emit(event),
+    });
     replica.start();
   }
 
@@ -383,6 +415,7 @@ class RaftNode implements Raft {
   async read<Value>(query: () => Value, options?: ReadOptions): Promise<Value> {
     checkValue('raft.read', 'query', query, is.function);
     const { mode = 'read-index', ...wait } = checkWait('raft.read', options, readChecks);
+    if (this.#asideFor !== undefined) throw this.#asideFor;
     const ended = await this.#ended<ReadEnded>(wait, (replica, done) =>
       replica.read(mode, (answer) => answer(attempt(query)), done),
     );
@@ -392,7 +425,7 @@ class RaftNode implements Raft {
   }
 
   isLeased(): boolean {
-    return this.#endedFor === undefined && this.#parts?.replica.isLeased() === true;
+    return this.#endedFor === undefined && this.#asideFor === undefined && this.#parts?.replica.isLeased() === true;
   }
 
   async transfer(to?: ServerId, options?: WaitOptions): Promise<boolean> {
@@ -474,7 +507,19 @@ class RaftNode implements Raft {
     const { id, clients = false, stateMachine, groupId } = this.#options;
     const mayServe = (): boolean => this.#endedFor === undefined && groupId?.mayServe() !== false;
     const { logger } = this.#ports;
-    return { id, replica, stateMachine, clients, mayServe, commandBytesMax: this.#commandBytesMax, logger };
+    const mayRead = (): boolean => this.#asideFor === undefined;
+    const admit = this.#options.overseer?.admit;
+    return {
+      id,
+      replica,
+      stateMachine,
+      clients,
+      mayServe,
+      mayRead,
+      admit,
+      commandBytesMax: this.#commandBytesMax,
+      logger,
+    };
   }
 
   #checkNotEnded(): void {

@@ -142,6 +142,11 @@ export class Replica {
     this.#push({ type: 'space', isLow });
   }
 
+  /** A server that stands aside does not lead. It still stores and votes. */
+  standAside(isAside: boolean): void {
+    this.#push({ type: 'aside', isAside });
+  }
+
   /** Takes a snapshot as soon as the state machine has applied all entries that it has received. */
   snapshot(): void {
     this.#push({ type: 'snapshot' });

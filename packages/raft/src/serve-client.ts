@@ -2,6 +2,7 @@
 import { causeText, type Logger } from '@grp/core';
 import { lostAnswer, textOfThrown } from './callbacks.ts';
 import { messageBytesMax } from './checks.ts';
+import type { ClientPayload } from './effects.ts';
 import { finalReasons, isClientRefusal, type ClientRequest, type ClientResponse } from './frames.ts';
 import type { Ended, Replica } from './replica.ts';
 import type { StateMachine } from './state-machine.ts';
@@ -15,6 +16,10 @@ export interface Serving {
   /** The option `clients`. */
   readonly clients: boolean;
   readonly mayServe: () => boolean;
+  /** False: its state differs from that of the majority. */
+  readonly mayRead?: () => boolean;
+  /** Why a command must not be stored; undefined: it may be, at once. */
+  readonly admit?: ((command: Uint8Array) => Promise<string | undefined> | undefined) | undefined;
   readonly commandBytesMax: number;
   readonly logger: Logger;
 }
@@ -34,13 +39,28 @@ export function serveClient(
   }
   if (payload.type === 'command' && payload.command.length > commandBytesMax)
     return answer({ type: 'session-refused', reason: `${finalReasons.tooLong}:${commandBytesMax}` });
-  if (payload.type !== 'query') return replica.propose(payload, (ended) => answer(responseTo(server, ended)));
+  if (payload.type !== 'query') return proposeAdmitted(server, payload, answer);
+  if (server.mayRead?.() === false) return answer(refusal(server, 'not-leader', replica.status().leader));
   if (stateMachine.query === undefined) return answer(refusal(server, 'no-queries'));
   if (payload.isStale) return answer(queried(server, payload.query));
   return replica.read(
     'read-index',
     (give) => give(queried(server, payload.query)),
     (ended) => answer(ended.type === 'done' ? (ended.value as ClientResponse) : responseTo(server, ended)),
+  );
+}
+
+function proposeAdmitted(server: Serving, payload: ClientPayload, answer: (response: ClientResponse) => void): void {
+  const { replica } = server;
+  const done = (ended: Ended): void => answer(responseTo(server, ended));
+  const admission = payload.type === 'command' ? server.admit?.(payload.command) : undefined;
+  if (admission === undefined) return replica.propose(payload, done);
+  admission.then(
+    (problem) =>
+      problem === undefined
+        ? replica.propose(payload, done)
+        : answer({ type: 'session-refused', reason: `${finalReasons.version}:${problem}` }),
+    () => answer(refusal(server, 'not-leader', replica.status().leader)),
   );
 }
 

@@ -397,3 +397,33 @@ export interface TypedStateMachine<Command = unknown, Answer = unknown, Query = 
   /** Replaces the state by one that `snapshot` returned. If it returns a promise, the server waits for it. */
   restore(state: unknown): void;
 }
+
+/** A `TypedStateMachine` for `openRaft`, which can also have versions and a state in parts. */
+export interface VersionedStateMachine<Command = unknown, Answer = unknown, Query = Command> {
+  /**
+   * The newest version that this code knows, from 1. With it, the functions get the group's version as their last
+   * argument, and a server whose state differs from the majority's stops answering reads.
+   */
+  readonly version?: number;
+  /** The version that a command needs (default 1). The first such command raises the group's version. */
+  versionOf?(command: Command): number | undefined;
+  /** Changes the state from the version before to this one. Each server calls it once, at the same place in the log. */
+  migrate?(version: number): void;
+  /**
+   * Applies a command and returns the answer. If it throws an error, the proposal fails with RAFT_COMMAND_REFUSED, and
+   * the group continues. So check the command before you change the state.
+   */
+  apply(command: Command, index: LogIndex, version: number): Answer;
+  /** Answers `RaftClient.read` without changing the state. */
+  query?(query: Query, version: number): Answer;
+  /**
+   * Returns the whole state, as a value for `restore`. If it fails, the log stays, and `onError` gets the error. A
+   * generator can yield a large state in parts, which are read while later commands are applied.
+   */
+  snapshot(version: number): unknown;
+  /**
+   * Replaces the state by one that `snapshot` returned. If it returns a promise, the server waits for it. Of a state in
+   * parts, an `async` function gets an async iterable, and any other function an array.
+   */
+  restore(state: unknown, version: number): void;
+}

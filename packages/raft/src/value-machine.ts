@@ -1,8 +1,9 @@
-// State machines for values. Every call of their functions and of a codec is here, for `openRaft` and for roles.
-import { causeText, InvariantError, jsonCodec, type Codec } from '@grp/core';
+// State machines for values. The same code runs them for `openRaft` and for roles.
+import { causeText, InvariantError, jsonCodec, type Codec, type GrpError } from '@grp/core';
 import { callNow, checkValue, is, isThenable, warn, type Report } from '@grp/core/edge';
 import {
-  bytesFrom,
+  decoded,
+  encoded,
   checkMachine,
   errorOfText,
   failureOf,
@@ -11,12 +12,16 @@ import {
   reportsTo,
   textOfThrown,
 } from './callbacks.ts';
+import { digestOf } from './check/digest.ts';
+import type { CheckedState } from './check/rules.ts';
 import { codecCheck } from './checks.ts';
 import { answerLost, raftError } from './errors.ts';
 import type { GroupLevel, LeveledState } from './level/group-level.ts';
-import { levelInEntry } from './level/rules.ts';
-import { decodeState, encodeState, type EncodedState } from './state-json.ts';
-import type { StateMachine, TypedStateMachine } from './state-machine.ts';
+import type { VersionedState } from './level/group-version.ts';
+import { levelInEntry, versionInEntry, versionMax } from './level/rules.ts';
+import type { PiecePlace, StateMachine, TypedStateMachine, VersionedStateMachine } from './state-machine.ts';
+import { onePart, partsOf } from './state-parts.ts';
+import { checkKnown, ValueSnapshots, type Numbers } from './value-snapshots.ts';
 
 /** How the outcome of a command becomes its answer. */
 export interface AnswerFormat {
@@ -33,7 +38,7 @@ interface ValueMachineOptions {
   readonly report: Report;
   /** Default: the format that `RaftClient` reads. */
   readonly answers?: AnswerFormat;
-  /** Absent: the group has no format levels, so snapshots must be plain JSON. */
+  /** Absent: the group has no format levels, so there are no versions, and snapshots must be plain JSON. */
   readonly levels?: () => Pick<GroupLevel, 'obtain'>;
 }
 
@@ -58,76 +63,189 @@ export function typedStateMachine<Command, Answer, Query = Command>(
   return Object.assign(stateMachine, { [reportsTo]: (given: Report) => void (report = given) });
 }
 
-/** As `typedStateMachine`, for a group with format levels. Pass `leveled` to its `GroupLevel`. */
+/** A state machine for values, as the parts of a server need it. */
+export interface ValueMachine<Answer = unknown, Query = unknown> {
+  readonly stateMachine: StateMachine;
+  readonly leveled: LeveledState;
+  readonly versioned: VersionedState;
+  readonly checked: CheckedState;
+  /** Calls `query` of the machine. */
+  readonly query: (query: Query) => Answer | undefined;
+  /** Resolves when the state is whole again; undefined: it is. */
+  readonly restoring: () => Promise<void> | undefined;
+}
+
+const versionCheck = is.whole({ min: 1, max: versionMax });
+/** The digests of outcomes without an answer. The text of an error may change from one deployment to the next. */
+const outcomes = { none: 0, refused: 1, lost: 2, unknown: 3 } as const;
+
+/** As `typedStateMachine`, for a group with an `Overseer`. */
 export function valueMachine<Command, Answer, Query>(
-  machine: TypedStateMachine<Command, Answer, Query>,
-  { codec, report, answers = markedAnswers, levels }: ValueMachineOptions,
-): { readonly stateMachine: StateMachine; readonly leveled: LeveledState } {
+  machine: VersionedStateMachine<Command, Answer, Query>,
+  options: ValueMachineOptions,
+): ValueMachine<Answer, Query> {
+  const { codec, report, answers = markedAnswers, levels } = options;
   const isJson = codec === jsonCodec;
   const encode = isJson ? lenientJson(report) : (value: unknown) => encoded(value, codec);
   const lack = lackOf(machine);
   if (lack !== undefined) report(lack);
-  let level = 1;
+  const declared = levels === undefined ? undefined : declaredVersion(machine, report);
+  const numbers: Numbers = { level: 1, version: 1, known: declared ?? 1 };
+  // The functions of a released program may have further parameters with defaults.
+  const told = (): number => (declared === undefined ? undefined : numbers.version) as number;
+  const neededBy = (command: Command): number => (declared === undefined ? 1 : (machine.versionOf?.(command) ?? 1));
+  const state = (): unknown => callNow('snapshot', () => machine.snapshot(told()));
+  const query = (asked: Query): Answer | undefined => machine.query?.(asked, told());
+  const snapshots = new ValueSnapshots(
+    numbers,
+    { ...options, restore: (saved) => machine.restore(saved, told()) },
+    machine,
+  );
+  const commands = commandsOf(machine, { ...options, answers, encode, neededBy, told, numbers });
+
   const stateMachine: StateMachine = {
     apply(bytes, index) {
-      if (levelInEntry(bytes) !== undefined) return new Uint8Array(0);
-      let answer: Answer;
-      try {
-        answer = machine.apply(decoded(bytes, codec) as Command, index);
-      } catch (thrown) {
-        // The command stays in the log. If it stopped this server, it would stop all, and again after each restart.
-        if (isOutOfMemory(thrown)) throw thrown;
-        return answers.refused(thrown);
-      }
-      try {
-        return answers.done(
-          callNow('apply', () => answer),
-          encode,
-        );
-      } catch (thrown) {
-        return answers.lost(thrown);
-      }
+      const version = levels === undefined ? undefined : versionInEntry(bytes);
+      if (version === undefined && levelInEntry(bytes) === undefined) return commands.apply(bytes, index);
+      if (version !== undefined) migrateTo(version, machine, numbers);
+      commands.outcome = outcomes.none;
+      return new Uint8Array(0);
     },
     ...(machine.query && {
-      query: (bytes: Uint8Array) =>
-        answers.done(
-          callNow('query', () => machine.query?.(decoded(bytes, codec) as Query)),
+      query(bytes: Uint8Array) {
+        if (snapshots.restoring !== undefined) throw new Error('the server restores a snapshot');
+        return answers.done(
+          callNow('query', () => query(decoded(bytes, codec) as Query)),
           encode,
-        ),
+        );
+      },
     }),
     snapshot() {
       if (lack !== undefined) throw lack;
-      const state = callNow('snapshot', () => machine.snapshot());
-      if (!isJson || levels === undefined) return encoded(state, codec);
-      const snapshot = encodeState(state, level);
-      return snapshot.level === 1 ? snapshot.bytes : atLevel(snapshot, levels());
+      return snapshots.write(state());
     },
-    restore(bytes) {
+    // A released program may call it with the bytes alone.
+    restore: (piece, position?: PiecePlace) => snapshots.read(piece, position ?? { isFirst: true, isLast: true }) as void,
+    ...(levels && { inPieces: true }),
+  };
+
+  return {
+    stateMachine,
+    leveled: { level: () => numbers.level, raise: (to) => void (numbers.level = to) },
+    versioned: { known: numbers.known, current: () => numbers.version, neededBy: commands.neededBy },
+    checked: {
+      isStrict: declared !== undefined,
+      outcome: () => commands.outcome,
+      // With another codec, 0.1.0 might take the entry that begins a comparison for a command.
+      isOnRequestOnly: declared === undefined && !isJson,
+      ...(lack === undefined && { digests: () => digestsOf(state(), codec) }),
+    },
+    query,
+    restoring: () => snapshots.restoring,
+  };
+}
+
+interface CommandPorts<Command> extends ValueMachineOptions {
+  readonly answers: AnswerFormat;
+  readonly encode: (value: unknown) => Uint8Array;
+  readonly neededBy: (command: Command) => number;
+  /** The last argument of `apply`. */
+  readonly told: () => number;
+  readonly numbers: Numbers;
+}
+
+/** Applies the program's commands, and keeps the digest of the last outcome. */
+function commandsOf<Command, Answer, Query>(
+  machine: VersionedStateMachine<Command, Answer, Query>,
+  { codec, levels, answers, encode, neededBy, told, numbers }: CommandPorts<Command>,
+) {
+  function apply(bytes: Uint8Array, index: number): Uint8Array {
+    let answer: Answer;
+    try {
+      const command = decoded(bytes, codec) as Command;
+      // A leader with older code has stored it.
+      if (neededBy(command) > numbers.version)
+        throw new Error(`it needs version ${neededBy(command)}, but the group has version ${numbers.version}`);
+      answer = machine.apply(command, index, told());
+    } catch (thrown) {
+      // The command stays in the log. If it stopped this server, it would stop all, and again after each restart.
+      if (isOutOfMemory(thrown)) throw thrown;
+      commands.outcome = outcomes.refused;
+      return answers.refused(thrown);
+    }
+    let done: Uint8Array;
+    try {
+      done = answers.done(
+        callNow('apply', () => answer),
+        encode,
+      );
+    } catch (thrown) {
+      commands.outcome = outcomes.lost;
+      return answers.lost(thrown);
+    }
+    try {
+      commands.outcome = levels === undefined ? outcomes.unknown : digestIn(codec, answer, false);
+    } catch {
+      commands.outcome = outcomes.unknown;
+    }
+    return done;
+  }
+
+  const commands = {
+    outcome: outcomes.none as number,
+    apply,
+    neededBy: (bytes: Uint8Array): number => {
       try {
-        const found = isJson ? decodeState(bytes) : { state: decoded(bytes, codec), level: 1 };
-        level = found.level;
-        const restoring: unknown = machine.restore(found.state);
-        return (isThenable(restoring) ? restoring.then(undefined, restoreFailed) : undefined) as void;
-      } catch (thrown) {
-        return restoreFailed(thrown);
+        return Math.ceil(neededBy(decoded(bytes, codec) as Command)) || 1;
+      } catch {
+        return 1; // `apply` refuses it
       }
     },
   };
-  return { stateMachine, leveled: { level: () => level, raise: (to) => void (level = to) } };
+  return commands;
 }
 
-function restoreFailed(thrown: unknown): never {
-  throw failureOf('The restore of the state machine', thrown);
+  /** An error stops the server. The entry stays in the log, so corrected code migrates at its start. */
+  function migrateTo(version: number, machine: Pick<VersionedStateMachine, 'migrate'>, numbers: Numbers): void {
+    checkKnown(version, numbers);
+    while (numbers.version < version) {
+      const next = ++numbers.version;
+      try {
+        callNow('migrate', () => machine.migrate?.(next));
+      } catch (thrown) {
+        throw failureOf(`The migration to version ${next}`, thrown);
+      }
+    }
+  }
+
+/** The digest of a value as every server would have it, also one that has restored it. */
+function digestIn(codec: Codec, value: unknown, isState: boolean): number {
+  return codec === jsonCodec ? digestOf(value, isState) : digestOf(decoded(encoded(value, codec), codec), true);
 }
 
-/** Holds a snapshot back until no older release can get it, or open this server's folder. */
-async function* atLevel(
-  { bytes, level }: EncodedState,
-  levels: Pick<GroupLevel, 'obtain'>,
-): AsyncGenerator<Uint8Array> {
-  const refusal = await levels.obtain(level);
-  if (refusal !== undefined) throw new Error(`the state has a Map, a Set or a BigInt, and ${refusal.problem}`);
-  yield bytes;
+async function* digestsOf(state: unknown, codec: Codec): AsyncGenerator<number> {
+  const parts = partsOf(state) ?? onePart(state);
+  try {
+    // A whole state is read before the first `await`, because later commands change it.
+    for (let next = parts.next(); ; next = parts.next()) {
+      const { done, value } = isThenable(next) ? await next : next;
+      if (done === true) return;
+      yield digestIn(codec, value, true);
+    }
+  } finally {
+    await parts.end();
+  }
+}
+
+/** A released program may have a field `version` for another purpose, so a wrong one is only reported. */
+function declaredVersion({ version }: { readonly version?: unknown }, report: Report): number | undefined {
+  try {
+    if (version !== undefined) checkValue('The state machine', 'version, which is ignored,', version, versionCheck);
+    return version as number | undefined;
+  } catch (error) {
+    report(error as GrpError);
+    return undefined;
+  }
 }
 
 /** `apply: (key) => map.set(key, 1)` returns a `Map` that nobody wants, so such an answer must not fail the call. */
@@ -164,14 +282,6 @@ function marked(mark: number, bytes: Uint8Array): Uint8Array {
   whole[0] = mark;
   whole.set(bytes, 1);
   return whole;
-}
-
-function encoded(value: unknown, codec: Codec): Uint8Array {
-  return bytesFrom('codec.encode', codec.encode(value));
-}
-
-function decoded(bytes: Uint8Array, codec: Codec): unknown {
-  return callNow('codec.decode', () => codec.decode(bytes));
 }
 
 /**

@@ -97,6 +97,26 @@ export const raftApi = {
     answer: (raft: RaftRequests, input) => raft.transfer(input.group, input.id),
     text: ({ from, leader }) => `${sanitizeText(from)} has handed over to ${sanitizeText(leader ?? 'another')}.`,
   }),
+  verify: post('/v1/raft/verify', {
+    summary: 'Compare the whole state of all servers of a raft group',
+    description:
+      'Each server calculates a digest of its state after the same entry, while it goes on working. Exit code 1: the replicas differ. Servers also do this by themselves every 10 minutes.',
+    examples: {
+      'The first group of the first local node': 'grp raft verify',
+      'The key-value store, for a script': 'grp raft verify --group kv --json',
+    },
+    flags: { group, timeoutMs },
+    waitMs: 60_000,
+    answer: (raft: RaftRequests, input) => raft.verify(input.group, input.timeoutMs),
+    text: ({ group: name, index, isEqual, digests }) =>
+      [
+        ...Object.entries(digests).map(
+          ([server, digest]) =>
+            `${sanitizeText(server)}  ${digest ?? 'not compared: down, behind, or of another release or version'}`,
+        ),
+        `${isEqual ? 'All' : 'The compared'} replicas of ${sanitizeText(name)} are equal after entry ${index}.`,
+      ].join('\n'),
+  }),
   snapshot: post('/v1/raft/snapshot', {
     summary: 'Take a snapshot, so that the next start is faster',
     description: 'Servers do this by themselves after 100,000 entries. Ends when the snapshot is on disk.',

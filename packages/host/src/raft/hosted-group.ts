@@ -16,6 +16,7 @@ import {
   type FoundingQuestion,
   type GroupConflict,
   type Origin,
+  type Overseer,
   type PeerFacts,
   type PeerQuestion,
   type RunningServer,
@@ -29,6 +30,7 @@ import type { RaftContext } from '../options.ts';
 import type { RoleStop, Unready } from '../ports.ts';
 import { settlesWithin } from '../waiting.ts';
 import type { Contacts } from './contacts.ts';
+import { asideReason } from './differences.ts';
 import { openFounder, type GroupFounder } from './founder.ts';
 import {
   aloneReason,
@@ -82,6 +84,7 @@ export interface OpenOptions {
 interface GroupParts extends RaftContext, OpenOptions {
   readonly dataDir: DataDir;
   readonly contacts: Contacts;
+  readonly overseer: Overseer;
 }
 
 const answerTimeoutMs: Millis = 1_000;
@@ -172,6 +175,11 @@ export class HostedGroup {
   /** Calls `listener` with each event of the group's server, for as long as the group runs. */
   on(listener: (event: RaftEvent) => void): void {
     this.#listeners.push(listener);
+  }
+
+  /** Its format level, the version of its state machine, and the comparison of its replicas. */
+  get overseer(): Overseer {
+    return this.#parts.overseer;
   }
 
   get nodeName(): string {
@@ -275,6 +283,7 @@ export class HostedGroup {
       return waitsFor === undefined
         ? { code: 'starting', reason: 'it reads its log' }
         : { code: 'unfounded', reason: waitsFor };
+    if (this.overseer.check.isAside) return asideReason(this.overseer, this.name, this.#parts.dataDir.folder);
     if (this.lacksGroup) return aloneReason(this.name);
     if (this.isEmpty && this.keeper.finalId !== undefined)
       return { code: 'not-added', reason: `it waits for the leader of the group ${this.name} to add it` };
@@ -500,6 +509,7 @@ export class HostedGroup {
         group: this.wireName,
         groupId: this.keeper.groupId,
         stateMachine: this.#stateMachine,
+        overseer: this.overseer,
         onError: options.given.onError, // the server logs the error itself
         address,
         priority: options.given.priority ?? 0,
@@ -629,6 +639,12 @@ export class HostedGroup {
       logger.log('info', 'raft.recovered', { group });
       publish({ noun: 'raft', type: 'recovered', group });
       noteReady();
+    } else if (event.type === 'differ' || event.type === 'agree') {
+      publish({ noun: 'raft', group, ...event });
+      noteReady();
+      const status = this.#status(); // the role learns in this way whether it may answer reads
+      if (status !== undefined)
+        this.#emit({ type: 'role', role: status.role, term: status.term, leader: status.leader });
     } else if (event.type === 'fault') fail(event.error);
     this.#emit(event);
   }

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { invariant, type Address } from '@grp/core';
 import type { Message, RaftNetwork, RaftStatus, StateMachine } from '@grp/raft';
-import { GroupLevel, JoiningNetwork, type LeveledState } from '@grp/raft/protocol';
+import { JoiningNetwork, Overseer, type GroupLevel, type OverseenState } from '@grp/raft/protocol';
 import { newestLevel } from '@grp/storage';
 import { levelMark } from '@grp/storage/node';
 import { text, whole, type Input } from '../api/fields.ts';
@@ -30,7 +30,6 @@ export class RaftHost {
   readonly #parts: RaftContext;
   readonly #network: RaftNetwork;
   readonly #groups = new Map<string, HostedGroup>();
-  readonly #levels = new Map<string, GroupLevel>();
   readonly #contacts: Contacts;
 
   constructor(parts: RaftContext) {
@@ -50,7 +49,7 @@ export class RaftHost {
     const ports = { ...raftStreams({ ...sealing, streams: network.streams }), clock, logger, resolve };
     this.#network = new JoiningNetwork(ports, (joining, join) => {
       const recorded = recorder === undefined ? join : recordedJoin(join, recorder);
-      return this.levelOf(joining.group.replace(/\+.*$/, '')).join(joining, recorded);
+      return this.#opened(joining.group.replace(/\+.*$/, '')).overseer.join(joining, recorded);
     });
     this.#network.requests.answer = (question) => this.#answer(question);
     this.#contacts = followContacts(parts);
@@ -67,46 +66,50 @@ export class RaftHost {
 
   /**
    * Prepares a group. Its `start` opens the log.
-   * @param options.leveled for a state machine with features above format level 1
    * @throws GrpError NODE_DATA_DIR_NEEDED
    */
-  open(group: string, stateMachine: StateMachine, options: OpenOptions & { leveled?: LeveledState } = {}): HostedGroup {
+  open(group: string, stateMachine: StateMachine, options: OpenOptions & OverseenState = {}): HostedGroup {
     const { dataDir, recorder, clock, logger } = this.#parts;
     // A server without a disk would forget its votes.
     if (dataDir === undefined) throw nodeError('NODE_DATA_DIR_NEEDED', { context: { group } });
     const machine =
       recorder === undefined ? stateMachine : tapStateMachine(group, stateMachine, recorder, options.describe);
     const parts = { ...this.#parts, ...options, contacts: this.#contacts, dataDir };
-    const level: GroupLevel = new GroupLevel({
-      group: () => hosted,
-      state: options.leveled,
-      mark: levelMark(logFolder(dataDir.folder, group)),
-      ask: async (id, question, timeoutMs) => {
-        const address = this.#network.addressOf(question.group, id);
-        return address === undefined ? undefined : askNode(this.#network.requests, address, question, timeoutMs);
+    const overseer: Overseer = new Overseer(
+      {
+        group: () => hosted,
+        onError: this.#parts.options.given.onError,
+        mark: levelMark(logFolder(dataDir.folder, group)),
+        ask: async (id, question, timeoutMs) => {
+          const address = this.#network.addressOf(question.group, id);
+          return address === undefined ? undefined : askNode(this.#network.requests, address, question, timeoutMs);
+        },
+        clock,
+        logger,
       },
-      clock,
-      logger,
-    });
-    const hosted = new HostedGroup(parts, this.#network, group, level.watch(machine));
+      options,
+    );
+    const hosted = new HostedGroup({ ...parts, overseer }, this.#network, group, overseer.watch(machine));
     this.#groups.set(group, hosted);
-    this.#levels.set(group, level);
     return hosted;
   }
 
   /** Opens the group of a role whose state machine uses JSON. */
   replicate<State, Command, Answer>(role: string, machine: ReplicatedMachine<State, Command, Answer>) {
-    return replicate(this.#parts, role, machine, (stateMachine, leveled) => ({
-      group: this.open(role, stateMachine, { servesClients: true, leveled }),
-      level: this.levelOf(role),
-    }));
+    return replicate(this.#parts, role, machine, (stateMachine, overseen) =>
+      this.open(role, stateMachine, { servesClients: true, ...overseen }),
+    );
   }
 
   /** The format level of a group that was opened. */
   levelOf(group: string): GroupLevel {
-    const level = this.#levels.get(group);
-    invariant(level !== undefined, 'the group was opened');
-    return level;
+    return this.#opened(group).overseer.level;
+  }
+
+  #opened(name: string): HostedGroup {
+    const group = this.#groups.get(name);
+    invariant(group !== undefined, 'the group was opened');
+    return group;
   }
 
   /** Before the node stops: waits until all its groups have taken its votes, or cannot take them. */
@@ -143,9 +146,9 @@ export class RaftHost {
       const isSuperseded = this.#groups.get(name)?.formerServers.includes(question.id ?? '') === true;
       const nobody = { id: null, client: null, http: null, wantsIn: false, hasRemovedYou: false, isSuperseded };
       const own = { node: this.#parts.name, peer: this.#parts.network.self };
-      const isMarked = group === undefined || this.levelOf(group.name).hear(question);
-      const facts = (isMarked ? group?.factsFor(question) : undefined) ?? { ...own, ...nobody };
-      return encodeAnswer({ ...facts, formatLevel: newestLevel });
+      const overseen = group?.overseer.answer(question);
+      const facts = (overseen && group?.factsFor(question)) ?? { ...own, ...nobody };
+      return encodeAnswer({ ...facts, formatLevel: newestLevel, ...overseen });
     }
     if (group === undefined) throw new Error('this node is not in that group');
     if (question.ask === 'change') return encodeAnswer(await changeHere(group, question));
@@ -197,6 +200,14 @@ function raftMetrics(host: RaftHost, registry: Registry): void {
     grp_raft_format_level: [
       'Format level that a release must read to run here.',
       each((_, { name }) => host.levelOf(name).required),
+    ],
+    grp_raft_machine_version: [
+      'Version of the state machine that is in force.',
+      each((_, { overseer }) => overseer.versions.current),
+    ],
+    grp_raft_replicas_differ: [
+      '1 if the servers of the group have different states or outcomes.',
+      each((_, { overseer }) => Number(overseer.isStrict && overseer.check.difference !== undefined)),
     ],
     grp_raft_voters: ['Servers that vote.', each(({ configuration }) => configuration.voters.length)],
     grp_raft_role: [

@@ -43,6 +43,14 @@ export class RaftRequests {
     return raftStatus(group);
   }
 
+  /** @throws GrpError RAFT_REPLICAS_DIFFER, RAFT_NOT_VERIFIED */
+  async verify(name: string | undefined, timeoutMs: number | undefined) {
+    const { name: group, overseer } = this.find(name);
+    const { index, isEqual, digests } = await overseer.check.verify(defined({ timeoutMs }));
+    if (overseer.problem !== undefined) throw overseer.problem;
+    return asDocument('raft.verify', { group, index, isEqual, digests });
+  }
+
   /** Hands over the leadership. @param to undefined: to the best of the other servers */
   async transfer(name: string | undefined, to: string | undefined) {
     const group = this.find(name);

@@ -1,51 +1,56 @@
 import { jsonCodec } from '@grp/core';
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
-import { RaftClient, type StateMachine, type WaitOptions } from '@grp/raft';
+import { RaftClient, type StateMachine, type Versions, type WaitOptions } from '@grp/raft';
 import {
   answerLost,
   checkApply,
   copyOfResult,
-  decodeState,
   describeThrown,
-  encodeState,
   errorOfThrown,
+  machineOfState,
   valueMachine,
   type AnswerFormat,
   type GroupLevel,
-  type LeveledState,
+  type OverseenState,
+  type StateFunctions,
   type Thrown,
 } from '@grp/raft/protocol';
 import { nodeError } from '../errors.ts';
 import { encrypted } from '../networks.ts';
 import type { RaftContext } from '../options.ts';
 import { isRoleReady, type RunningRole } from '../running-role.ts';
+import { differenceWarning } from './differences.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
 /** A state machine whose commands and answers are JSON values. Its state can also have a `Map`, `Set` or `bigint`. */
-export interface ReplicatedMachine<State, Command, Answer> {
-  /** The state of a new group: an object or an array. It is copied. */
-  readonly initial: State;
+export interface ReplicatedMachine<State, Command, Answer> extends Omit<
+  StateFunctions<State, Command, Answer>,
+  'apply'
+> {
   /**
    * Changes the state, and returns the answer. Every node calls it with the same commands in the same order, so it must
    * not use the time, random numbers or anything else outside. To refuse a command, throw before you change the state.
+   * If the machine declares a `version`, that of the group is passed, too.
    */
-  apply(state: State, command: Command): Answer;
+  apply(state: State, command: Command, version?: number): Answer;
 }
 
 /** A state of which every node with the role has a copy. */
 export interface Replicated<State, Command, Answer> {
   /** This node's copy, which may lack the newest commands. Do not change it. */
   readonly local: State;
+  /** The version of the group's state machine. */
+  readonly versions: Versions;
   /**
    * Applies a command once, and resolves when a majority has it on disk. Works on every node.
-   * @throws GrpError NODE_COMMAND_REFUSED if `apply` throws; RAFT_STARTING, RAFT_NO_LEADER (nothing was done);
-   * RAFT_ANSWER_LOST (it was applied); RAFT_OUTCOME_UNKNOWN
+   * @throws GrpError NODE_COMMAND_REFUSED if `apply` throws; RAFT_STARTING, RAFT_NO_LEADER, RAFT_VERSION_UNAVAILABLE
+   * (nothing was done); RAFT_ANSWER_LOST (it was applied); RAFT_OUTCOME_UNKNOWN
    */
   propose(command: Command, options?: { readonly signal?: AbortSignal; readonly timeoutMs?: number }): Promise<Answer>;
   /**
    * Reads a state that has every command that was acknowledged before the call, and returns a copy of the result. Works
    * on every node.
-   * @throws GrpError CALLBACK_FAILED if `read` throws; RAFT_STARTING, RAFT_NO_LEADER
+   * @throws GrpError CALLBACK_FAILED if `read` throws; RAFT_STARTING, RAFT_NO_LEADER, RAFT_REPLICAS_DIFFER
    */
   read<Value>(read: (state: State) => Value, options?: WaitOptions): Promise<Value>;
 }
@@ -77,6 +82,11 @@ function answerIn<Answer>(role: string, outcome: Outcome<Answer>): Answer {
 const machineChecks = {
   initial: required(is.such('an object or an array', (value) => typeof value === 'object' && value !== null)),
   apply: is.anything,
+  version: is.anything,
+  versionOf: is.function,
+  migrate: is.function,
+  snapshot: is.function,
+  restore: is.function,
 };
 
 /** Opens the raft group of a role. Returns its state, and the function that adds the group's lifecycle to the role. */
@@ -84,21 +94,20 @@ export function replicate<State, Command, Answer>(
   context: RaftContext,
   role: string,
   machine: ReplicatedMachine<State, Command, Answer>,
-  open: (stateMachine: StateMachine, leveled: LeveledState) => { group: HostedGroup; level: GroupLevel },
+  open: (stateMachine: StateMachine, overseen: OverseenState) => HostedGroup,
 ): { readonly state: Replicated<State, Command, Answer>; readonly runWith: (role: RunningRole) => RunningRole } {
-  const { initial, apply } = checkOptions<{ initial: State; apply: unknown }>('replicate', machine, machineChecks);
-  checkApply('replicate', 'apply', apply);
-  // As a snapshot would return it, so that the state is the same before and after the first one.
-  let state = decodeState(encodeState(initial).bytes).state as State;
-  const { stateMachine, leveled } = valueMachine(
-    {
-      apply: (command: Command) => machine.apply(state, command),
-      snapshot: () => state,
-      restore: (saved) => void (state = saved as State),
-    },
-    { codec: jsonCodec, report: context.report, answers, levels: () => level },
+  const { apply } = checkOptions<{ [Name in keyof typeof machineChecks]?: unknown }>(
+    'replicate',
+    machine,
+    machineChecks,
   );
-  const { group, level } = open(stateMachine, leveled);
+  checkApply('replicate', 'apply', apply);
+  const kept = machineOfState(machine);
+  const levels = (): GroupLevel => group.overseer.level;
+  const values = valueMachine(kept, { codec: jsonCodec, report: context.report, answers, levels });
+  const { stateMachine, leveled, versioned, checked } = values;
+  const group = open(stateMachine, { leveled, versioned, checked });
+  const { versions } = group.overseer;
   const { clock, random, network } = context;
   const ports = { streams: encrypted(context, network.streams), clock, random: random.fork(`client-${role}`) };
   let current: { readonly client: RaftClient; readonly group: string } | undefined;
@@ -116,15 +125,19 @@ export function replicate<State, Command, Answer>(
   return {
     state: {
       get local() {
-        return state;
+        return kept.state();
       },
+      versions,
       async propose(command, options) {
-        const bytes = await client().propose(jsonCodec.encode(command ?? null), options);
+        const encoded = jsonCodec.encode(command ?? null);
+        if (versions.isBehind && versioned.neededBy(encoded) > versions.current)
+          await versions.prepare(encoded, options);
+        const bytes = await client().propose(encoded, options);
         return answerIn(role, jsonCodec.decode(bytes) as Outcome<Answer>);
       },
       async read(read, options) {
         checkValue('read', 'the function', read, is.function);
-        return group.raft.read(() => copyOfResult(read(state)), options);
+        return group.raft.read(() => copyOfResult(read(kept.state())), options);
       },
     },
     runWith: (own) => ({
@@ -143,6 +156,7 @@ export function replicate<State, Command, Answer>(
       },
       started: () => group.hasStarted && (own.started?.() ?? isRoleReady(own)),
       ready: () => group.notReady() === undefined && isRoleReady(own),
+      warning: () => differenceWarning(group.overseer) ?? own.warning?.(),
       notReady: () => group.notReady() ?? own.notReady?.(),
     }),
   };

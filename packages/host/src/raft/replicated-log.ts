@@ -1,6 +1,7 @@
 import { GrpError, sleep, type Clock } from '@grp/core';
 import type { GroupLevel } from '@grp/raft/protocol';
-import type { RoleStop, Unready } from '../ports.ts';
+import type { Impaired, RoleStop, Unready } from '../ports.ts';
+import { differenceWarning } from './differences.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
 /** A request waits this long for a handover, which takes some milliseconds. */
@@ -49,7 +50,7 @@ export function replicatedLog<Leader extends string>(
       return group.serving && group.raft.status().role === 'leader';
     },
     get serving(): boolean {
-      return group.serving;
+      return group.serving && !group.overseer.check.isAside;
     },
   };
 }
@@ -85,5 +86,6 @@ export function lifecycleOf(group: HostedGroup) {
     stop: (how: RoleStop): Promise<void> => group.stop(how),
     started: (): boolean => group.hasStarted,
     notReady: (): Unready | undefined => group.notReady(),
+    warning: (): Impaired | undefined => differenceWarning(group.overseer),
   };
 }

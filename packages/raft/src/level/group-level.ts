@@ -25,7 +25,8 @@ export interface LeveledState {
   raise(level: number): void;
 }
 
-interface GroupLevelPorts {
+/** What a level needs of its server. */
+export interface GroupLevelPorts {
   readonly group: () => { readonly name: string; readonly wireName: string; readonly raft: Raft };
   /** A program runs the group, so the command `grp` cannot change its servers (default false). */
   readonly isEmbedded?: boolean;

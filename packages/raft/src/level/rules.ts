@@ -7,6 +7,8 @@ export interface LevelFacts {
   readonly commandVersion?: number;
   /** The newest format level that it reads. */
   readonly formatLevel?: number;
+  /** The newest version that its state machine knows (default 1). */
+  readonly machineVersion?: number;
 }
 
 /** What a question between servers says about levels. */
@@ -15,12 +17,16 @@ export interface LevelQuestion {
   readonly level?: number;
   /** The sender needs this level, and asks its leader to raise it. */
   readonly wantedLevel?: number;
+  /** The same for a version of the state machine. */
+  readonly wantedVersion?: number;
 }
 
 /** Whether these fields of a question or answer from the network are absent or valid. */
-export function hasValidLevels({ level, wantedLevel, formatLevel, commandVersion }: Record<string, unknown>): boolean {
+export function hasValidLevels(fields: Record<string, unknown>): boolean {
   const isValid = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
-  return [level, wantedLevel, formatLevel, commandVersion].every((value) => value === undefined || isValid(value));
+  return ['level', 'wantedLevel', 'wantedVersion', 'formatLevel', 'commandVersion', 'machineVersion'].every(
+    (name) => fields[name] === undefined || isValid(fields[name]),
+  );
 }
 
 /** Commit 508310f0 reads this level, but does not say so, and refuses a folder with a mark. */
@@ -46,6 +52,12 @@ export interface LevelRefusal {
   readonly isFinal: boolean;
 }
 
+/** The two numbers of a group that rise by the same rule: that of grp's formats, and that of the program's code. */
+const scales = {
+  format: { must: 'read format level', older: 'an older release', start: 'this release' },
+  version: { must: 'know version', older: 'older code', start: 'the new code' },
+} as const;
+
 /**
  * A level rises only if all voters and learners have said that they read it. An earlier answer of a silent server does
  * not count, because it may return with an older release. Undefined: the level may rise.
@@ -55,17 +67,19 @@ export function refusalToRise(
   group: string | undefined,
   level: number,
   answers: readonly LevelAnswer[],
+  scale: keyof typeof scales = 'format',
 ): LevelRefusal | undefined {
+  const words = scales[scale];
   const older = answers.filter(({ reads }) => reads !== undefined && reads < level).map(({ id }) => id);
   const silent = answers.filter(({ reads }) => reads === undefined).map(({ id }) => id);
   if (older.length + silent.length === 0) return undefined;
   const removal = (id: string): string =>
     group === undefined ? 'raft.change' : `"grp raft remove ${id} --group ${group}"`;
   const parts = [
-    ...older.map((id) => `${id} has an older release: upgrade it`),
-    ...silent.map((id) => `${id} does not answer: start it with this release, or remove it with ${removal(id)}`),
+    ...older.map((id) => `${id} has ${words.older}: upgrade it`),
+    ...silent.map((id) => `${id} does not answer: start it with ${words.start}, or remove it with ${removal(id)}`),
   ];
-  return { problem: `all servers must read format level ${level}, but ${parts.join('; ')}`, isFinal: older.length > 0 };
+  return { problem: `all servers must ${words.must} ${level}, but ${parts.join('; ')}`, isFinal: older.length > 0 };
 }
 
 /**
@@ -103,4 +117,20 @@ export function levelEntry(level: number): Uint8Array {
 export function levelInEntry(command: Uint8Array): number | undefined {
   const isEntry = command.length === entryHead.length + 1 && entryHead.every((byte, at) => command[at] === byte);
   return isEntry ? command[entryHead.length] : undefined;
+}
+
+/** The highest version of a state machine. */
+export const versionMax = 65_535;
+const versionHead = Uint8Array.from('\u00ffgrp-version', (letter) => letter.charCodeAt(0));
+
+/** The command that raises the version of the state machine. It needs format level 4. */
+export function versionEntry(version: number): Uint8Array {
+  return Uint8Array.of(...versionHead, version >> 8, version & 0xff);
+}
+
+/** Undefined: this is another command. */
+export function versionInEntry(command: Uint8Array): number | undefined {
+  const at = versionHead.length;
+  const isEntry = command.length === at + 2 && versionHead.every((byte, index) => command[index] === byte);
+  return isEntry ? ((command[at] as number) << 8) + (command[at + 1] as number) : undefined;
 }

@@ -28,10 +28,12 @@ import {
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { openNetwork, resolveSeeds, dialStreams } from '@grp/transport-udp';
+import type { Verification } from '../check/rules.ts';
 import { checkMachine, copyOfResult, resultWithin } from '../callbacks.ts';
 import {
   answerTimeoutMs,
   checkWait,
+  clientProposeChecks,
   clientReadChecks,
   codecCheck,
   nameCheck,
@@ -41,12 +43,14 @@ import {
 import { clientChecks, RaftClient, type ClientReadOptions, type RaftClientOptions } from '../client.ts';
 import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from '../config.ts';
 import { raftError } from '../errors.ts';
+import type { Versions } from '../level/group-version.ts';
 import { JoiningNetwork } from '../level/joining-network.ts';
 import { createRaft, type Raft, type RaftEvent } from '../node.ts';
-import type { TypedStateMachine } from '../state-machine.ts';
-import { valueMachine } from '../value-machine.ts';
+import type { Overseer } from '../overseer.ts';
+import type { TypedStateMachine, VersionedStateMachine } from '../state-machine.ts';
+import { bytesOf, valueMachine, type ValueMachine } from '../value-machine.ts';
 import { keyChecks, protection, type KeyOptions } from './keys.ts';
-import { claimFolder, identify, openKeeper, openLevel, otherGroupError, untilAborted } from './server-folder.ts';
+import { claimFolder, identify, openKeeper, openOverseer, otherGroupError, untilAborted } from './server-folder.ts';
 
 /** The options of a server. */
 export interface RaftServerOptions<Command, Answer, Query> extends OpenOptions, KeyOptions {
@@ -62,7 +66,7 @@ export interface RaftServerOptions<Command, Answer, Query> extends OpenOptions, 
    * name.
    */
   readonly dataDir: string;
-  readonly stateMachine: TypedStateMachine<Command, Answer, Query>;
+  readonly stateMachine: VersionedStateMachine<Command, Answer, Query>;
   /** Encodes commands, answers, queries and snapshots (default JSON). */
   readonly codec?: Codec;
   /** `host:port` to listen on (default: this server's address in `servers`). */
@@ -84,8 +88,9 @@ export interface RaftServerOptions<Command, Answer, Query> extends OpenOptions, 
 /** The options of a server, with the older name of `dataDir`. */
 export interface OpenRaftOptions<Command, Answer, Query> extends Omit<
   RaftServerOptions<Command, Answer, Query>,
-  'dataDir'
+  'dataDir' | 'stateMachine'
 > {
+  readonly stateMachine: TypedStateMachine<Command, Answer, Query>;
   /** @deprecated Use `dataDir`. */
   readonly folder: string;
 }
@@ -111,6 +116,10 @@ const optionChecks: OptionChecks<AnyOptions<unknown, unknown, unknown>> = {
 export interface RaftServer<Command, Answer, Query> extends Listenable<RaftEvent>, Closable {
   /** The server's status and configuration changes. */
   readonly raft: Raft;
+  /** The version of the group's state machine. */
+  readonly versions: Versions;
+  /** Compares the whole state of all servers; the default of `timeoutMs` is 60 s. @throws GrpError RAFT_NOT_VERIFIED */
+  verify(options?: WaitOptions): Promise<Verification>;
   /**
    * Returns the state machine's answer. Works on every server, because followers forward to the leader. Each command is
    * carried out once.
@@ -120,7 +129,8 @@ export interface RaftServer<Command, Answer, Query> extends Listenable<RaftEvent
   /**
    * Asks the state machine's `query`. The answer contains everything that was acknowledged before the call. With
    * `isStale`, this server answers from its own copy, which needs no majority but may lack the newest commands.
-   * @throws GrpError RAFT_NO_LEADER, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED; with `isStale`, the error of `query`
+   * @throws GrpError RAFT_NO_LEADER, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED; with `isStale`, the error of `query`, or
+   * RAFT_REPLICAS_DIFFER
    */
   read(query: Query, options?: ClientReadOptions): Promise<Answer>;
   /** Hands over the leadership, stops, and releases the port and the folder. Further calls do nothing. */
@@ -169,9 +179,11 @@ export async function openRaft<Command, Answer, Query = Command>(
   try {
     const parts = await openParts(checked, { clock, logger, report, ends, fault });
     checked.signal?.throwIfAborted();
-    const { raft } = parts;
+    const { raft, overseer } = parts;
     return {
       raft,
+      versions: overseer.versions,
+      verify: (how) => overseer.check.verify(how),
       ...requestsOf(checked, { ...parts, clock, ending }),
       on: raft.on.bind(raft),
       events: (how) => raft.events(how),
@@ -218,6 +230,8 @@ interface Opening {
 interface Parts<Command, Answer, Query> {
   readonly raft: Raft;
   readonly client: RaftClient<Command, Answer, Query>;
+  readonly overseer: Overseer;
+  readonly values: ValueMachine<Answer, Query>;
   /** The error for a server that must not serve. */
   readonly otherGroup: () => GrpError | undefined;
 }
@@ -239,18 +253,18 @@ async function openParts<Command, Answer, Query>(
   const streams = protect(port.streams);
   let opened: Raft | undefined;
   const own = { id, group, disk, clock, logger, raft: () => opened };
-  const values = valueMachine(options.stateMachine, { codec, report, levels: () => level });
-  const level = openLevel(own, values.leveled, () => network);
+  const values = valueMachine(options.stateMachine, { codec, report, levels: () => overseer.level });
+  const overseer: Overseer = openOverseer(own, { ...values, onError }, () => network);
   const network: JoiningNetwork = new JoiningNetwork({ streams, clock, logger, resolve }, (joining, join) =>
-    level.join(joining, join),
+    overseer.join(joining, join),
   );
   ends.push(() => network.close());
-  const keeper = openKeeper({ ...own, servers, network, level, onFault: fault });
+  const keeper = openKeeper({ ...own, servers, network, overseer, onFault: fault });
   ends.push(() => keeper.stop());
   const isNew = log.recovered.hardState === undefined;
   const first = await identify(keeper, { disk, owner, servers, isNew, clock, signal });
   const { priority = 0, preset = 'lan', config = {} } = options;
-  const stateMachine = level.watch(values.stateMachine);
+  const stateMachine = overseer.watch(values.stateMachine);
   const raft = createRaft(
     { log, network, clock, logger, defer: setImmediate },
     {
@@ -264,6 +278,7 @@ async function openParts<Command, Answer, Query>(
       clients: true,
       stateMachine,
       onError,
+      overseer,
       ...first,
     },
   );
@@ -276,14 +291,22 @@ async function openParts<Command, Answer, Query>(
   const asked = { servers: Object.values(servers), group, codec, ...defined({ timeoutMs }) };
   const client = new RaftClient<Command, Answer, Query>({ streams, clock, resolve }, asked);
   ends.push(() => client.close());
-  return { raft, client, otherGroup: () => otherGroupError(keeper, disk, group) };
+  return { raft, client, overseer, values, otherGroup: () => otherGroupError(keeper, disk, group) };
 }
 
 /** `propose` and `read` of a server. */
 function requestsOf<Command, Answer, Query>(
-  { id, group = 'raft', stateMachine, timeoutMs = answerTimeoutMs }: RaftServerOptions<Command, Answer, Query>,
+  {
+    id,
+    group = 'raft',
+    stateMachine,
+    codec = jsonCodec,
+    timeoutMs = answerTimeoutMs,
+  }: RaftServerOptions<Command, Answer, Query>,
   {
     client,
+    overseer,
+    values,
     otherGroup,
     clock,
     ending,
@@ -299,7 +322,14 @@ function requestsOf<Command, Answer, Query>(
   return {
     propose(command, given) {
       const error = refusal();
-      return error === undefined ? client.propose(command, given) : Promise.reject(error);
+      if (error !== undefined) return Promise.reject(error);
+      if (!overseer.versions.isBehind) return client.propose(command, given);
+      return (async () => {
+        const [bytes, how] = [bytesOf(command, codec), checkWait('raft.propose', given, clientProposeChecks)];
+        if (values.versioned.neededBy(bytes) <= overseer.versions.current) return client.propose(command, given);
+        await overseer.versions.prepare(bytes, { timeoutMs, ...how });
+        return client.propose(codec.decode(bytes) as Command, given); // the caller may have changed its object
+      })();
     },
     async read(query, given) {
       const how = checkWait('raft.read', given, clientReadChecks);
@@ -308,8 +338,10 @@ function requestsOf<Command, Answer, Query>(
       if (error !== undefined) throw error;
       if (how.isStale !== true) return client.read(query, how);
       how.signal?.throwIfAborted();
+      if (overseer.check.isAside) throw overseer.problem;
+      const result = (): Answer => copyOfResult(values.query(query) as Answer);
       return resultWithin(
-        copyOfResult(stateMachine.query(query)),
+        (values.restoring()?.then(result) ?? result()) as Answer,
         { ...how, timeoutMs: how.timeoutMs ?? timeoutMs },
         clock,
       );

@@ -6,10 +6,10 @@ import { levelMark } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
 import { isGroupMemory, isPeerFacts, isPeerQuestion, type GroupMemory, type PeerAnswer } from '../group/facts.ts';
 import { GroupKeeper } from '../group/keeper.ts';
-import { GroupLevel, type LeveledState } from '../level/group-level.ts';
 import { hasValidLevels, type LevelFacts, type LevelQuestion } from '../level/rules.ts';
 import type { RaftNetwork } from '../network.ts';
 import type { Raft, RaftOptions } from '../node.ts';
+import { Overseer, type OverseenState } from '../overseer.ts';
 
 type Folder = Disk & { readonly folder: string };
 
@@ -108,38 +108,39 @@ interface KeeperParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly raft: () => Raft | undefined;
-  readonly level: GroupLevel;
+  readonly overseer: Overseer;
   readonly onFault: (error: GrpError) => void;
 }
 
-/** The format level of the server's group. */
-export function openLevel(
-  { id, group, disk, clock, logger, raft }: Omit<KeeperParts, 'servers' | 'network' | 'onFault' | 'level'>,
-  state: LeveledState,
+/** The overseer of the server's group. */
+export function openOverseer(
+  { id, group, disk, clock, logger, raft }: Omit<KeeperParts, 'servers' | 'network' | 'onFault' | 'overseer'>,
+  { onError, ...state }: OverseenState & Pick<RaftOptions, 'onError'>,
   network: () => RaftNetwork,
-): GroupLevel {
-  return new GroupLevel({
-    group: () => ({
-      name: group,
-      wireName: group,
-      get raft() {
-        const opened = raft();
-        if (opened === undefined) throw raftError('RAFT_NOT_STARTED', { context: { id } });
-        return opened;
+): Overseer {
+  return new Overseer(
+    {
+      group: () => ({
+        name: group,
+        wireName: group,
+        get raft() {
+          const opened = raft();
+          if (opened === undefined) throw raftError('RAFT_NOT_STARTED', { context: { id } });
+          return opened;
+        },
+      }),
+      isEmbedded: true,
+      onError,
+      mark: levelMark(disk.folder),
+      async ask(peer, { ask: _ask, group: _group, ...question }, timeoutMs) {
+        const address = network().addressOf(group, peer);
+        return address === undefined ? undefined : ask(network(), address, { group, question }, timeoutMs);
       },
-    }),
-    isEmbedded: true,
-    state,
-    mark: levelMark(disk.folder),
-    async ask(peer, { level, wantedLevel }, timeoutMs) {
-      const address = network().addressOf(group, peer);
-      return address === undefined
-        ? undefined
-        : ask(network(), address, { group, question: { level, wantedLevel } }, timeoutMs);
+      clock,
+      logger,
     },
-    clock,
-    logger,
-  });
+    state,
+  );
 }
 
 async function ask(
@@ -164,7 +165,7 @@ export function openKeeper({
   clock,
   logger,
   raft,
-  level,
+  overseer,
   onFault,
 }: KeeperParts): GroupKeeper {
   const contacts = Object.entries(servers).flatMap(([name, address]) => (name === id ? [] : address));
@@ -199,8 +200,8 @@ export function openKeeper({
     if (asked !== group || !isPeerQuestion(question) || !hasValidLevels({ ...question }))
       throw new Error('that is no question for this server');
     // Without an id, the peer asks again. It sends no entries until the folder has its mark.
-    const nobody = level.hear(question as LevelQuestion) ? {} : { id: null };
-    return encode({ ...keeper.answer(question), ...nobody, formatLevel: newestLevel });
+    const facts = overseer.answer(question as LevelQuestion) ?? { id: null, formatLevel: newestLevel };
+    return encode({ ...keeper.answer(question), ...facts });
   };
   return keeper;
 }

@@ -60,7 +60,7 @@ export function onElectionTimeout(state: RaftState): void {
   if (role === 'leader') return;
   if (!isElectable(state)) {
     // A learner starts no election, but must not report a leader that it no longer hears.
-    if (role !== 'follower' || !state.isVoter) stepDown(state);
+    if (role !== 'follower' || !state.isVoter || state.isAside) stepDown(state);
     return waitForElection(state, state.now + electionTimeoutMs(state));
   }
   if (role !== 'follower') election.failedRounds++;
@@ -77,6 +77,7 @@ function isElectable(state: RaftState): boolean {
     state.installing === undefined &&
     !state.isLowOnSpace &&
     !state.isStalled &&
+    !state.isAside &&
     mayVoteFor(state, state.log.last)
   );
 }

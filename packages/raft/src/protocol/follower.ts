@@ -5,7 +5,18 @@ import type { LogIndex, LogPosition, ServerId, Term } from '../types.ts';
 import { allVoters } from './configurations.ts';
 import { unnoticedLife } from './progress.ts';
 import { becomeFollower, hearLeader } from './roles.ts';
-import { appendToLog, drop, emit, installed, type RaftState, send, setCommit, setVote, truncateFrom } from './state.ts';
+import {
+  asidePriority,
+  appendToLog,
+  drop,
+  emit,
+  installed,
+  type RaftState,
+  send,
+  setCommit,
+  setVote,
+  truncateFrom,
+} from './state.ts';
 
 export function onAppend(state: RaftState, from: ServerId, request: AppendRequest): void {
   if (!follow(state, from, request.term)) return tellTerm(state, from);
@@ -125,7 +136,8 @@ export function onInstalled(state: RaftState, id: string, isWhole: boolean): voi
 
 /** Acknowledges what is on disk, once per step. */
 export function acknowledge(state: RaftState): void {
-  const { leader, log, rules, disk, following, term, recovery, isLowOnSpace, priority } = state;
+  const { leader, log, rules, disk, following, term, recovery, isLowOnSpace } = state;
+  const priority = state.isAside ? asidePriority : state.priority;
   if (state.role !== 'follower' || leader === undefined || following.verifiedTerm !== term) return;
   const verified = Math.min(following.verified, log.lastIndex);
   const match = rules.appendsWaitForDisk ? Math.min(verified, log.durable) : verified;

@@ -7,7 +7,17 @@ import { type Configuration, type Entry, entryBytes, type LogIndex, type Payload
 import { allVoters, comparePriorities, quorumValue, targetOf, transition } from './configurations.ts';
 import { Progress, unnoticedLife } from './progress.ts';
 import { endHandover, stepDown } from './roles.ts';
-import { appendToLog, drop, emit, LeadingState, type RaftState, refuse, send, setCommit } from './state.ts';
+import {
+  asidePriority,
+  appendToLog,
+  drop,
+  emit,
+  LeadingState,
+  type RaftState,
+  refuse,
+  send,
+  setCommit,
+} from './state.ts';
 
 /** More unconfirmed rounds are forgotten. They do not renew the lease. */
 const roundsMax = 4_096;
@@ -113,6 +123,7 @@ function successors({ configuration, log, now, config, leading }: RaftState): Pr
   return allVoters(configuration)
     .flatMap((id) => leading.followers.get(id) ?? [])
     .filter((progress) => now - progress.heardAt <= config.electionTimeoutMs && !progress.isLowOnSpace)
+    .filter((progress) => progress.priority !== asidePriority)
     .filter((progress) => progress.mode === 'replicate' && progress.recovery === undefined)
     .toSorted(
       (a, b) => Number(b.match === log.lastIndex) - Number(a.match === log.lastIndex) || comparePriorities(a, b),
@@ -430,8 +441,8 @@ export function escape(state: RaftState): void {
 
 export function onHandoverTimeout(state: RaftState): void {
   endHandover(state, false);
-  // This server cannot lead while its disk does not answer.
-  if (state.isStalled) stepDown(state);
+  // This server cannot lead while its disk does not answer, or its state is in doubt.
+  if (state.isStalled || state.isAside) stepDown(state);
 }
 
 /** Tells the next leader to start an election, as soon as it has all entries. */

@@ -187,6 +187,10 @@ const inputHandlers: {
     state.isLowOnSpace = isLow;
     if (isLow) leader.escape(state);
   },
+  aside(state, { isAside }) {
+    state.isAside = isAside;
+    if (isAside) leader.escape(state);
+  },
   snapshot: ({ applier: own }) => (own.isSnapshotWanted = true),
   applied: (state, { index }) => applier.onApplied(state, index),
   connected: (state, { peer }) => state.election.connected.add(peer),

@@ -46,6 +46,8 @@ export class RaftState {
   /** The leader's commit index when this server first followed a leader after its start. */
   catchUpIndex: LogIndex | undefined;
   isLowOnSpace = false;
+  /** Its state differs from that of the majority, so it must not lead. */
+  isAside = false;
   /** The disk has not answered for too long. */
   isStalled = false;
   /** After entries could not be read, the next attempt waits, because the disk may be damaged. */
@@ -407,3 +409,6 @@ export function installed(state: RaftState, snapshot: SnapshotInfo, isOnDisk = t
 function tellConfiguration(state: RaftState): void {
   emit(state, { type: 'configuration', ...state.configurations.newest });
 }
+
+/** What a server that stands aside reports, below every priority of a program. So leaders do not hand over to it. */
+export const asidePriority = -(2 ** 51) - 1;

@@ -1,0 +1,178 @@
+import { expect, test } from 'vitest';
+import { digestOf } from '../src/check/digest.ts';
+import { Outcomes, outcomesMax } from '../src/check/outcomes.ts';
+import { decodeState, encodeState } from '../src/state-json.ts';
+import { Deployment, names, type Code } from './support/deployment.ts';
+
+/** A sum. The command `odd` shows a mistake in its answer, and `hidden` only in the state. */
+function sum(errorOf: (name: string, chance: number) => number, declared: { version?: 1 } = { version: 1 }): Code {
+  return ({ name, random }) => {
+    let total = 0;
+    return {
+      ...declared,
+      apply(command: string) {
+        total += command === 'plain' ? 1 : errorOf(name, random.nextU32());
+        return command === 'odd' ? total : null;
+      },
+      query: () => total,
+      snapshot: () => total,
+      restore: (saved: number) => void (total = saved),
+    };
+  };
+}
+const onC = (name: string): number => Number(name === 'c');
+const asides = (group: Deployment): boolean[] => group.each(({ overseer }) => overseer.check.isAside);
+
+test('an odd leader is named with the first command, stops reading and leading, and still votes', async () => {
+  const group = new Deployment(1, sum(onC));
+  const { world } = group;
+  await group.propose('plain');
+  await world.run(5_000);
+  const { role, lastIndex = 0 } = world.node('c').raft?.status() ?? {};
+  expect(role).toBe('leader');
+  await group.outcome(Promise.all(['plain', 'plain', 'odd', 'plain', 'odd'].map((one) => group.client.propose(one))));
+  await world.run(10_000);
+  const difference = { kind: 'outcome', index: lastIndex + 3, sides: [['a', 'b'], ['c']], odd: ['c'] };
+  expect(group.each(({ overseer }) => overseer.check.difference)).toMatchObject(names.map(() => difference));
+  expect(asides(group)).toEqual([false, false, true]);
+  const odd = () => world.node('c').raft;
+  expect(await group.outcome(odd()?.read(() => 1) as Promise<1>)).toMatchObject({ code: 'RAFT_REPLICAS_DIFFER' });
+  odd()?.snapshot();
+  await world.run(500);
+  group.deploy('c');
+  await world.run(3_000);
+  world.crash('b');
+  await group.propose('plain');
+  expect(await group.outcome(group.client.read(null))).toBe(5);
+  expect([odd()?.status().role, world.node('c').overseer.check.isAside]).toEqual(['follower', true]);
+});
+
+test('a difference that no answer shows is found in the state, on request and by itself', async () => {
+  for (const isAsked of [true, false]) {
+    const group = new Deployment(2, sum(onC));
+    const { check } = group.world.node('a').overseer;
+    await group.propose('plain');
+    const { index } = (await group.outcome(check.verify())) as { index: number };
+    await group.propose('hidden');
+    if (isAsked) await group.outcome(check.verify());
+    await group.world.run(isAsked ? 3_000 : 610_000);
+    expect(check.difference).toMatchObject({ kind: 'state', since: index + 1, odd: ['c'] });
+    expect(asides(group)).toEqual([false, false, true]);
+  }
+});
+
+test.each([
+  ['no majority agrees', sum((name) => names.indexOf(name))],
+  ['the machine declares no version', sum(onC, {})],
+])('there is only the alarm if %s', async (_, code) => {
+  const group = new Deployment(3, code);
+  await group.propose('odd');
+  await group.world.run(4_000);
+  expect(group.errors.map(({ code: name }) => name)).toEqual(names.map(() => 'RAFT_REPLICAS_DIFFER'));
+  expect(asides(group)).toEqual([false, false, false]);
+});
+
+test.each([1, 2, 3, 4])('chance in apply never takes a majority out (seed %i)', async (seed) => {
+  const group = new Deployment(
+    seed,
+    sum((_, chance) => chance % 2),
+  );
+  for (let count = 0; count < 20; count++) {
+    await group.propose('odd');
+    if (count % 5 === 1) group.deploy(names[count % 3] as string);
+    await group.world.run(400);
+  }
+  await group.world.run(4_000);
+  expect(group.errors).not.toEqual([]);
+  expect(asides(group).filter(Boolean).length).toBeLessThan(2);
+  expect(await group.propose('plain')).toBeNull();
+});
+
+test('a server returns when its whole state is equal again', async () => {
+  const group = new Deployment(4, sum(onC));
+  await group.propose('odd');
+  await group.world.run(3_000);
+  expect(asides(group)).toEqual([false, false, true]);
+  group.deploy(
+    'c',
+    sum(() => 0),
+  ); // replays its log
+  await group.world.run(70_000);
+  expect(group.each(({ overseer }) => overseer.check.difference ?? overseer.check.isAside)).toEqual([
+    false,
+    false,
+    false,
+  ]);
+});
+
+test('a server of 0.1.0 is not compared', async () => {
+  const group = new Deployment(
+    5,
+    sum(() => 0),
+  );
+  group.old.add('a');
+  await group.propose('odd');
+  const verified = await group.outcome(group.world.node('b').overseer.check.verify());
+  expect(verified).toMatchObject({
+    isEqual: false,
+    digests: { a: null, b: expect.any(String), c: expect.any(String) },
+  });
+  expect(group.errors).toEqual([]);
+});
+
+test('a digest depends on the content of a state, not on its order or on a restore', () => {
+  class Point {
+    x = -0;
+    y = undefined;
+  }
+  const state = {
+    at: new Date(5),
+    bytes: Buffer.of(1),
+    list: [undefined, new Point()],
+    big: 1n,
+    map: new Map([
+      ['a', new Set([1, 2])],
+      ['b', undefined],
+    ]),
+  };
+  const turned = {
+    ...Object.fromEntries(Object.entries(state).toReversed()),
+    map: new Map([
+      ['b', undefined],
+      ['a', new Set([2, 1])],
+    ]),
+  };
+  for (const same of [decodeState(encodeState(state).bytes).state, turned])
+    expect(digestOf(same, true)).toBe(digestOf(state, true));
+  const others = [
+    [1, 2],
+    [2, 1],
+    { a: 1, b: 2 },
+    { a: 2, b: 1 },
+    '1',
+    1,
+    1n,
+    1.5,
+    null,
+    [],
+    {},
+    new Set(),
+    new Map(),
+    true,
+    false,
+  ];
+  expect(new Set(others.map((value) => digestOf(value, true))).size).toBe(others.length);
+  const ring: unknown[] = [];
+  ring.push(ring, ring);
+  expect(() => digestOf(ring, true)).toThrow('levels');
+});
+
+test('only the newest outcomes are kept, and their digest does not depend on the first one', () => {
+  const [early, late] = [new Outcomes(), new Outcomes()];
+  const last = outcomesMax + 100;
+  for (let index = 2; index <= last; index += 2) early.add(index, index);
+  for (let index = last - 50; index <= last; index += 2) late.add(index, index);
+  expect(early.span).toEqual({ after: 101, through: last });
+  expect(early.within(late.span)).toEqual(late.within(early.span));
+  expect(early.within({ after: 0, through: 101 })).toBeUndefined();
+});

@@ -1,0 +1,177 @@
+// Simulated servers that run a program's state machine as `openRaft` does, and whose code a test can replace.
+import { jsonCodec, sleep, type GrpError } from '@grp/core';
+import { createWorld, type Host, type World } from '@grp/sim';
+import { openLog } from '@grp/storage';
+import { createRaft, RaftClient, type Raft, type VersionedStateMachine } from '../../src/index.ts';
+import { JoiningNetwork, Overseer, valueMachine } from '../../src/protocol/index.ts';
+
+const port = 7_950;
+const small = { segmentBytes: 65_536, firstSegmentBytes: 65_536, entryBytesMax: 4_096, batchBytesMax: 16_384 };
+export const names = ['a', 'b', 'c'];
+
+export type Code = (host: Host) => VersionedStateMachine<never, unknown, never>;
+
+interface Server {
+  readonly machine: ReturnType<Code>;
+  readonly overseer: Overseer;
+  raft?: Raft;
+  fault?: unknown;
+}
+
+export class Deployment {
+  readonly world: World<Server>;
+  readonly client: RaftClient<unknown, unknown>;
+  readonly errors: GrpError[] = [];
+  /** Servers that answer as release 0.1.0 does. */
+  readonly old = new Set<string>();
+  readonly #code = new Map<string, Code>();
+  readonly #marks = new Map<string, number>();
+
+  constructor(seed: number, code: Code) {
+    const world = createWorld<Server>({ seed, nodes: [], start: (host) => this.#start(host) });
+    this.world = world;
+    for (const name of names) this.#code.set(name, code);
+    for (const name of names) world.addNode(name);
+    world.addNode('client', () => ({}) as Server);
+    const { clock, random } = world.host('client');
+    const servers = names.map((name) => world.address(name, port));
+    this.client = new RaftClient(
+      { streams: world.host('client').streams(port), clock, random },
+      { servers, codec: jsonCodec },
+    );
+  }
+
+  /** Crashes a server, and starts it with this code. */
+  deploy(name: string, code = this.#code.get(name) as Code): void {
+    this.#code.set(name, code);
+    this.world.crash(name);
+    this.world.restart(name);
+  }
+
+  /** Runs until the promise has settled. Returns its value or its error. */
+  async outcome(promise: Promise<unknown>): Promise<unknown> {
+    const ended: unknown[] = [];
+    const end = (value: unknown): void => void ended.push(value);
+    promise.then(end, end);
+    await this.world.runUntil(() => ended.length > 0, { withinMs: 70_000 });
+    return ended[0];
+  }
+
+  propose(command: unknown): Promise<unknown> {
+    return this.outcome(this.client.propose(command));
+  }
+
+  /** A value of each server. */
+  each<Value>(read: (server: Server) => Value): Value[] {
+    return names.map((name) => read(this.world.node(name)));
+  }
+
+  #start(host: Host): Server {
+    const { name: id, clock, random, logger, disk } = host;
+    const machine = (this.#code.get(id) as Code)(host);
+    const onError = (error: GrpError): void => void this.errors.push(error);
+    const values = valueMachine(machine, { codec: jsonCodec, report: onError, levels: () => overseer.level });
+    const network = new JoiningNetwork({ streams: host.streams(port), clock, logger }, (joining, join) =>
+      overseer.join(joining, join),
+    );
+    const ports: ConstructorParameters<typeof Overseer>[0] = {
+      group: () => ({ name: 'raft', wireName: 'raft', raft: server.raft as Raft }),
+      mark: { read: () => this.#marks.get(id) ?? 1, write: (to) => this.#marks.set(id, to), remove() {} },
+      ask: async (peer, question, ms) =>
+        jsonCodec.decode(
+          await network.requests.ask(this.world.address(peer, port), jsonCodec.encode(question), ms),
+        ) as never,
+      clock,
+      logger,
+      onError,
+    };
+    const overseer: Overseer = new Overseer(ports, values);
+    const server: Server = { machine, overseer };
+    network.requests.answer = (bytes) => {
+      const facts = this.old.has(id) ? { formatLevel: 3 } : overseer.answer(jsonCodec.decode(bytes) as {});
+      return jsonCodec.encode({ id: facts === undefined ? null : id, ...facts });
+    };
+    const open = async (): Promise<void> => {
+      await sleep(clock, 1);
+      const log = await openLog({ disk, clock, config: small, exclusive: false });
+      const addresses = Object.fromEntries(names.map((name) => [name, this.world.address(name, port)]));
+      const config = { snapshotEntries: 10 + 7 * names.indexOf(id), trailingEntries: 2, chunkBytes: 20_000 };
+      const stateMachine = overseer.watch(values.stateMachine);
+      const options = { id, stateMachine, overseer, config, clients: true, onError };
+      server.raft = createRaft(
+        { log, network, clock, random },
+        { ...options, bootstrap: { voters: names, addresses } },
+      );
+      server.raft.on('fault', ({ error }) => (server.fault = error.cause));
+      await server.raft.start();
+    };
+    open().catch((cause: unknown) => (server.fault = cause));
+    return server;
+  }
+}
+
+/** Counters. Version 2 keeps them in cents, and knows `reset`. */
+export function counters(version: number): Code {
+  return () => {
+    let state: Record<string, number> = {};
+    return {
+      version,
+      versionOf: ({ reset }: { reset?: string }) => (version > 1 && reset !== undefined ? 2 : 1),
+      migrate: () =>
+        void (state = Object.fromEntries(Object.entries(state).map(([name, value]) => [name, value * 100]))),
+      apply({ add, reset }: { add?: string; reset?: string }, _, inForce) {
+        const unit = inForce > 1 ? 100 : 1;
+        if (add !== undefined) return (state[add] = (state[add] ?? 0) + unit) / unit;
+        if (version < 2) throw new Error('unknown command');
+        return delete state[reset as string];
+      },
+      query: (name: string, inForce) => (state[name] ?? 0) / (inForce > 1 ? 100 : 1),
+      snapshot: () => state,
+      // Another order of the keys, which must raise no alarm.
+      restore: (saved: typeof state) => void (state = Object.fromEntries(Object.entries(saved).toReversed())),
+    };
+  };
+}
+
+/** Upgrades and rollbacks under writes, crashes and partitions. Returns what went wrong. */
+export async function rollOut(seed: number): Promise<readonly string[]> {
+  const group = new Deployment(seed, counters(1));
+  const { world, client } = group;
+  const draw = (count: number): number => world.random.nextU32() % count;
+  const counts = { acknowledged: 0, sent: 0 };
+  for (let step = 0; step < 40; step++) {
+    const [name, action] = [names[draw(3)] as string, draw(10)];
+    if (action < 3) group.deploy(name, counters(2));
+    else if (action === 3) group.deploy(name, counters(1));
+    else if (action === 4) world.network.partition([name], [...names.filter((other) => other !== name), 'client']);
+    else if (action < 7) world.network.heal();
+    else client.propose({ reset: `k${draw(4)}` }).catch(() => {});
+    counts.sent++;
+    client.propose({ add: 'sum' }).then(
+      () => counts.acknowledged++,
+      () => {},
+    );
+    client.propose({ add: `k${draw(4)}` }).catch(() => {});
+    await world.run(draw(900));
+  }
+  world.network.heal();
+  for (const name of names) group.deploy(name, counters(2));
+  await world.run(6_000);
+  await group.outcome(world.node('a').overseer.versions.raise(2));
+  const verified = (await group.outcome(world.node('b').overseer.check.verify())) as { isEqual?: boolean };
+  const sum = (await group.outcome(client.read('sum'))) as number;
+  const states = group.each(
+    ({ machine, overseer }) =>
+      `${overseer.versions.current} ${Object.entries(machine.snapshot(2) as {})
+        .map(String)
+        .toSorted()
+        .join()}`,
+  );
+  return [
+    ...(verified.isEqual === true && new Set(states).size === 1 && states[0]?.startsWith('2 ')
+      ? []
+      : [`not equal: ${states.join(' | ')}`]),
+    ...(sum >= counts.acknowledged && sum <= counts.sent ? [] : [`${sum} of ${counts.acknowledged} commands are left`]),
+    ...group.errors.filter(({ code }) => code === 'RAFT_REPLICAS_DIFFER').map(({ message }) => message),
+  ];
+}
