@@ -245,14 +245,21 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     { file: 'kv/src/service', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
   ],
   ceb86d0: [
-    ...values('raft/src/nodejs/open-raft', 'export interface RaftServer<Command, Answer, Query> {', ['versions', 'verify']),
+    ...values('raft/src/nodejs/open-raft', 'export interface RaftServer<Command, Answer, Query> {', [
+      'versions',
+      'verify',
+    ]),
     ...values('raft/src/replica', 'export declare class Replica {', ['standAside']),
     ...values('host/src/raft/replicate', 'export interface Replicated<State, Command, Answer> {', ['versions']),
     ...values('host/src/raft/api', 'export declare const raftApi: {', ['verify']),
     ...values('host/src/raft/raft-requests', 'export declare class RaftRequests {', ['verify']),
     ...values('host/src/raft/hosted-group', 'export declare class HostedGroup {', ['overseer']),
     ...values('kv/src/store', 'export declare class Store {', ['live']),
-    { file: 'raft/src/effects', before: 'type Input =', after: `type Input = { readonly type: 'aside'; readonly isAside: boolean } |` },
+    {
+      file: 'raft/src/effects',
+      before: 'type Input =',
+      after: `type Input = { readonly type: 'aside'; readonly isAside: boolean } |`,
+    },
     {
       file: 'raft/src/node',
       before: 'type RaftEvent =',

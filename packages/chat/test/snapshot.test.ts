@@ -183,7 +183,9 @@ test('outcomes, and the records of accounts, rooms, messages and members do not 
       let copy = copyOf(script.state);
       for (const [one, isRestored] of steps) {
         const outcome = script.do(one);
-        expect(encodeOutcome(copy.apply(script.log.length, script.log.at(-1) as Uint8Array))).toEqual(encodeOutcome(outcome));
+        expect(encodeOutcome(copy.apply(script.log.length, script.log.at(-1) as Uint8Array))).toEqual(
+          encodeOutcome(outcome),
+        );
         if (isRestored) copy = copyOf(copy);
       }
       expect(recordsOf(copy)).toEqual(recordsOf(script.state));

@@ -74,6 +74,7 @@ export class Overseer implements Oversight {
     this.check = new ReplicaCheck({
       state: checked,
       version: this.#known,
+      level: this.level,
       group: () => group().name,
       raft,
       ask: async (id, check) => {

@@ -125,7 +125,8 @@ export function valueMachine<Command, Answer, Query>(
       return snapshots.write(state());
     },
     // A released program may call it with the bytes alone.
-    restore: (piece, position?: PiecePlace) => snapshots.read(piece, position ?? { isFirst: true, isLast: true }) as void,
+    restore: (piece, position?: PiecePlace) =>
+      snapshots.read(piece, position ?? { isFirst: true, isLast: true }) as void,
     ...(levels && { inPieces: true }),
   };
 
@@ -136,8 +137,7 @@ export function valueMachine<Command, Answer, Query>(
     checked: {
       isStrict: declared !== undefined,
       outcome: () => commands.outcome,
-      // With another codec, 0.1.0 might take the entry that begins a comparison for a command.
-      isOnRequestOnly: declared === undefined && !isJson,
+      needsLevel: !isJson,
       ...(lack === undefined && { digests: () => digestsOf(state(), codec) }),
     },
     query,
@@ -205,18 +205,18 @@ function commandsOf<Command, Answer, Query>(
   return commands;
 }
 
-  /** An error stops the server. The entry stays in the log, so corrected code migrates at its start. */
-  function migrateTo(version: number, machine: Pick<VersionedStateMachine, 'migrate'>, numbers: Numbers): void {
-    checkKnown(version, numbers);
-    while (numbers.version < version) {
-      const next = ++numbers.version;
-      try {
-        callNow('migrate', () => machine.migrate?.(next));
-      } catch (thrown) {
-        throw failureOf(`The migration to version ${next}`, thrown);
-      }
+/** An error stops the server. The entry stays in the log, so corrected code migrates at its start. */
+function migrateTo(version: number, machine: Pick<VersionedStateMachine, 'migrate'>, numbers: Numbers): void {
+  checkKnown(version, numbers);
+  while (numbers.version < version) {
+    const next = ++numbers.version;
+    try {
+      callNow('migrate', () => machine.migrate?.(next));
+    } catch (thrown) {
+      throw failureOf(`The migration to version ${next}`, thrown);
     }
   }
+}
 
 /** The digest of a value as every server would have it, also one that has restored it. */
 function digestIn(codec: Codec, value: unknown, isState: boolean): number {

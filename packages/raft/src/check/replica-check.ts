@@ -2,20 +2,34 @@ import { causeText, defined, sleep, type Cancel, type Clock, type Millis } from 
 import { waitChecks } from '@grp/core/edge';
 import { checkWait, type WaitOptions } from '../checks.ts';
 import { raftError } from '../errors.ts';
+import type { GroupLevel } from '../level/group-level.ts';
 import { levelEntry, levelInEntry } from '../level/rules.ts';
 import type { Raft } from '../node.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
+import { extendedLevel } from '../state-json.ts';
 import type { StateMachine } from '../state-machine.ts';
 import type { LogIndex, ServerId } from '../types.ts';
 import { digestOfBytes } from './digest.ts';
 import { Outcomes, type Span } from './outcomes.ts';
-import { checkScheme, isOpen, judge, serversOf, sparesOf, type CheckAnswer, type CheckedState, type CheckQuestion, type ReplicaDifference, type Verification } from './rules.ts';
+import {
+  checkScheme,
+  isOpen,
+  judge,
+  serversOf,
+  sparesOf,
+  type CheckAnswer,
+  type CheckedState,
+  type CheckQuestion,
+  type ReplicaDifference,
+  type Verification,
+} from './rules.ts';
 import { StateDigest } from './state-digest.ts';
 
 interface CheckPorts {
   readonly state: CheckedState;
   /** The newest version that this code knows. Code of another version may keep the same state in another form. */
   readonly version: number;
+  readonly level: Pick<GroupLevel, 'required' | 'raise'>;
   readonly group: () => string;
   /** @throws GrpError while the server does not run */
   readonly raft: () => Raft;
@@ -135,7 +149,11 @@ export class ReplicaCheck {
       const digests = isBegun ? await this.#compareStates(index) : undefined;
       if (digests !== undefined) return this.#verification(index, digests, status);
       if (clock.now() >= deadline)
-        throw failure(isBegun ? `it takes longer than ${timeoutMs} ms` : 'no leader of this release has begun it');
+        throw failure(
+          isBegun
+            ? `it takes longer than ${timeoutMs} ms`
+            : 'there is no leader, or a server with an older release prevents it',
+        );
       if (isBegun || clock.now() < askedAt + roundMs || status.leader === undefined) continue;
       askedAt = clock.now();
       await this.#begin(status).catch(() => {}); // the leader has changed
@@ -176,8 +194,7 @@ export class ReplicaCheck {
     const hasNews = status.role === 'leader' && this.#outcomes.span.through > mark.index;
     const pauseMs = isSuspect || mark.index === 0 ? pausesMs.short : pausesMs.long;
     const isDue = clock.now() >= mark.at + Math.max(pauseMs, pauseFactor * (this.#digest?.tookMs ?? 0));
-    if (!isDue || !(isSuspect || hasNews) || state.isOnRequestOnly === true || this.#digest?.value === 'pending')
-      return;
+    if (!isDue || !(isSuspect || hasNews) || this.#lacksLevel || this.#digest?.value === 'pending') return;
     mark.at = clock.now();
     await this.#begin(status);
   }
@@ -311,7 +328,12 @@ export class ReplicaCheck {
     this.#ports.onChange();
   }
 
+  get #lacksLevel(): boolean {
+    return this.#ports.state.needsLevel === true && this.#ports.level.required < extendedLevel;
+  }
+
   async #begin({ role, leader }: RaftStatus): Promise<void> {
+    if (role === 'leader' && this.#lacksLevel && (await this.#ports.level.raise(extendedLevel)) !== undefined) return;
     if (role === 'leader') await this.#ports.raft().propose(levelEntry(markLevel));
     else if (leader !== undefined) await this.#ask(leader, { begin: true });
   }

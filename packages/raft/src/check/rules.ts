@@ -14,8 +14,11 @@ export interface CheckedState {
    * applied. Absent: only outcomes are compared.
    */
   readonly digests?: () => Iterable<number> | AsyncIterable<number>;
-  /** States are not compared from time to time (default false). */
-  readonly isOnRequestOnly?: boolean;
+  /**
+   * Older releases might take the entry that begins a comparison of states for a command. So it needs format level 4,
+   * which only a request raises (default false).
+   */
+  readonly needsLevel?: boolean;
 }
 
 /** How the replicas of a group differ. */
