@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { defineErrors, type ErrorText } from '@grp/core';
 import { expect, test } from 'vitest';
+import { COMMANDS } from '../src/commands.ts';
 
 const packages = fileURLToPath(new URL('../../', import.meta.url));
 const files = globSync('*/src/**/*.ts', { cwd: packages })
@@ -49,4 +50,33 @@ test.each(nesting)('$code does not repeat its own text', ({ code, text, make }) 
   const [name = ''] = /(?<=\$)(?:problem|reason)s?\b/.exec(text.message) ?? [];
   const twice = make(code, { context: { ...context, [name]: once.message } });
   expect(twice.message).toBe(once.message);
+});
+
+/** Only a program that uses a library can get these errors, so their hints may name its functions. */
+const ofPrograms = new Set([
+  'CHAT_CREDENTIALS_UNKNOWN',
+  'CLI_ROLE_MISSING',
+  'GMS_BATCH_FREED',
+  'GMS_READER_BEHIND',
+  'GMS_READER_BUSY',
+  'RAFT_OTHER_GROUP',
+  'SIM_NEEDS_ASYNC',
+  'SIM_NODE_UNKNOWN',
+  'SWIM_NOT_STARTED',
+  'TRACKER_SEED_INVALID',
+]);
+
+test('no hint that the command can print names a function', () => {
+  const call = /\w\(|\b(?:kv|raft|dfs|world|swim|gms)\.(?!limits\.)[a-z]|(?<!\$)\btimeoutMs\b/;
+  const naming = errors.filter(({ code, text }) => !ofPrograms.has(code) && call.test(text.hint ?? ''));
+  expect(naming.map(({ code, text }) => `${code}: ${text.hint}`)).toEqual([]);
+});
+
+test('each command that a hint names exists', () => {
+  const ids = Object.keys(COMMANDS);
+  const hints = errors.map(({ text }) => text.hint ?? '').join('\n');
+  const named = [...hints.matchAll(/[:"`] ?\$?grp ([a-z]+)(?: ([a-z][a-z-]*))?/g)];
+  expect(named.length).toBeGreaterThan(10);
+  const unknown = named.filter(([, noun = '', verb]) => !ids.includes(noun) && !ids.includes(`${noun}:${verb}`));
+  expect(unknown.map(([words]) => words)).toEqual([]);
 });

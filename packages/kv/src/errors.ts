@@ -55,7 +55,7 @@ const texts = {
   KV_COMPACTED: {
     kind: 'not-found',
     message: 'Revision $revision was deleted; the oldest available one is $oldest.',
-    hint: 'Read the current state, and watch from the revision after it. In a program, kv.observe does both.',
+    hint: 'Read the current state, and watch from the revision after it.',
   },
   KV_REVISION_FUTURE: {
     kind: 'usage',

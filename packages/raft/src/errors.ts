@@ -156,7 +156,7 @@ export const raftError = defineErrors({
     message: 'The node at $address did not answer: $problem.',
     hint: 'Check that it is running, and that this host can reach its raft port.',
   },
-  RAFT_NOT_STARTED: { kind: 'usage', message: '$id has not been started.', hint: 'Call start() first.' },
+  RAFT_NOT_STARTED: { kind: 'usage', message: '$id has not been started.', hint: 'Try again when it has started.' },
 });
 
 /** The error for a command that was applied, and whose answer does not reach the caller. */

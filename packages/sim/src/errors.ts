@@ -14,7 +14,7 @@ export const simError = defineErrors({
   SIM_TIMEOUT: {
     kind: 'violated',
     message: 'This did not happen within $withinMs ms: $what (virtual time $now ms, seed $seed).',
-    hint: 'createWorld({ seed, trace: { recordMax } }) and world.trace() show what happened.',
+    hint: 'Run this seed again with a trace, which shows what happened.',
   },
   SIM_SEEDS_FAILED: {
     kind: 'violated',
