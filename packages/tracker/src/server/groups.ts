@@ -139,8 +139,12 @@ export function leave(tracker: TrackerState, actor: MemberActor, { group: name, 
   return 'later';
 }
 
-export function policy(tracker: TrackerState, actor: Actor, command: CommandBody<'policy'>): Reply {
-  const { group: name, ...change } = command;
+export function policy(
+  tracker: TrackerState,
+  actor: Actor,
+  command: CommandBody<'policy'> & { readonly do?: 'policy' },
+): Reply {
+  const { do: _verb, group: name, ...change } = command;
   const group = findGroup(tracker, actor, name);
   if (Object.keys(change).length > 0) {
     requireRole(group, actor, 'owner');
