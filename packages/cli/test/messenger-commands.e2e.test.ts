@@ -42,6 +42,8 @@ test('an owner returns after a closed window, ends what she has begun, and does 
   expect((await answer(ann, '!b eve', 'banned'))?.text).toContain('!ub eve');
   expect((await answer(ann, '!ub', 'bans'))?.text).toBe('banned: eve');
   await answer(ann, '!ub eve', 'unbanned');
+  await answer(ann, '!i EVE', 'ignored');
+  expect((await answer(ann, '!i eve', 'ignored'))?.text).toBe('you see eve again');
   await answer(ann, '!n eve', 'invited');
   await answer(ann, '!un eve', 'uninvited');
   await answer(ann, '!t milk', 'topic');

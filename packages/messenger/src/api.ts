@@ -111,6 +111,8 @@ export interface GroupState {
 export interface GroupMetricsReport {
   readonly group: string;
   readonly order: GroupOrder;
+  /** The total order is that of ISIS. */
+  readonly isis?: boolean;
   readonly sent: number;
   /** Messages from other members. */
   readonly received: number;

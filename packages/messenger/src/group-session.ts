@@ -60,12 +60,13 @@ export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, pas
   const { clock, config, logger, random, signer, crypto, tracker, defer } = shared;
   const { group: name, order } = joined.info;
   const group = new GroupState(shared, name, order, self, past);
+  group.isIsis = joined.info.isis === true;
   const { folded, links } = group;
   group.door = doorOf(group);
   links.send = (to, bytes) => sendFrame(group, to as string as NodeId, 'ordering', bytes);
   const ordering = createOrdering({
     order,
-    sequencer: joined.info.isis !== true,
+    sequencer: !group.isIsis,
     self: { id: self, address: addressOf(self) },
     links,
     config: { payloadBytesMax: config.textBytesMax + 64 },
@@ -186,15 +187,18 @@ export function setView(group: GroupState, event?: Extract<TrackerEvent, { type:
   const { number, members } = joined.view;
   const changed = [...(event?.left ?? []), ...(event?.joined ?? [])].map(({ member }) => member);
   learnNicks(group, event?.isFresh === false ? changed : [...changed, ...members]);
+  const ownNick = members.find(({ id }) => id === self)?.nick;
+  // Departures first, because a nick can go and come in one view, with a new session.
+  for (const { member, reason, text } of event?.left ?? []) {
+    if (member.nick === ownNick) continue; // this member's earlier session
+    const departure = { nick: member.nick, reason, text };
+    group.went.push(departure);
+    shared.emit({ type: 'left', group: group.group, ...departure });
+  }
   for (const { member, isBack } of event?.joined ?? []) {
     if (member.id === self) continue;
     group.came.push(member.nick);
     shared.emit({ type: 'joined', group: group.group, nick: member.nick, isBack });
-  }
-  for (const { member, reason, text } of event?.left ?? []) {
-    const departure = { nick: member.nick, reason, text };
-    group.went.push(departure);
-    shared.emit({ type: 'left', group: group.group, ...departure });
   }
   setPeers(group, members);
   // Members of later views may already be known.
@@ -436,7 +440,7 @@ function peerInfo({ clock, isIgnored, trackerAddress }: Shared, peer: Peer): Pee
 }
 
 /** The measurements for people. */
-export function metricsOf({ past, shared, group, order }: GroupState): GroupMetricsReport {
+export function metricsOf({ past, shared, group, order, isIsis }: GroupState): GroupMetricsReport {
   const { sent, received, bytesSent, bytesReceived, latency } = past;
   const durationMs = shared.clock.now() - past.startedAt;
   const exchanged = sent + received;
@@ -444,6 +448,7 @@ export function metricsOf({ past, shared, group, order }: GroupState): GroupMetr
   return {
     group,
     order,
+    ...(isIsis && { isis: true }),
     sent,
     received,
     exchanged,

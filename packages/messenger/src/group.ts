@@ -74,6 +74,8 @@ export class GroupState {
   /** The last body that was sent, and its frame. */
   framed: { readonly body: Uint8Array; readonly frame: Uint8Array } | undefined;
 
+  /** The total order is that of ISIS. */
+  isIsis = false;
   /** The last installed view. */
   installed = 0;
   /** Members that want the history before a view that is not installed here. */

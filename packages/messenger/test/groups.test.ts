@@ -163,3 +163,29 @@ describe('a large group', () => {
     expect(await room.until(isOut, 'they are out')).toBeLessThan(20_000);
   });
 });
+
+test('reading the policy changes nothing and needs no owner; a moderator sees the bans', async () => {
+  const room = await openRoom();
+  await room.gather('tea', ['ann', 'bob', 'eve']);
+  const read = (name: string) => room.settle(room.chatter(name).messenger.tracker.request('policy', { group: 'tea' }));
+  const { tracker } = room.chatter('ann').messenger;
+  await room.settle(tracker.request('role', { group: 'tea', nick: 'bob', role: 'moderator' }));
+  await room.settle(tracker.request('ban', { group: 'tea', nick: 'joe' }));
+  expect(await read('ann')).toMatchObject({ bans: ['joe'] });
+  expect(await read('bob')).toMatchObject({ bans: ['joe'] });
+  expect(await read('eve')).not.toHaveProperty('bans');
+  expect(room.chatter('eve').events.filter(({ type }) => type === 'policy')).toEqual([]);
+});
+
+test('the metrics of a group say that it uses ISIS', async () => {
+  const room = await openRoom();
+  await room.gather('tea', ['ann'], { order: 'isis' });
+  const { messenger } = room.chatter('ann');
+  await room.settle(messenger.leave('tea'));
+  await room.settle(messenger.join('pub', { order: 'total' }));
+  const { groups } = messenger.metrics();
+  expect(Object.fromEntries(groups.map(({ group, isis }) => [group, isis]))).toStrictEqual({
+    tea: true,
+    pub: undefined,
+  });
+});

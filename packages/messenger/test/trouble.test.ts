@@ -204,3 +204,23 @@ test('a session that is gone is replaced: the group goes on with a new id, and t
   sameScreens(room, few);
   expect(messagesOf(room.chatter('eve'), 'tea').map(({ isReplay }) => isReplay)).toEqual([true, true, false]);
 });
+
+test('after a tracker has lost its data, the notices add up to the members, and nobody is told of its own loss', async () => {
+  const room = await openRoom();
+  await room.gather('tea', names);
+  for (const name of names) room.chatter(name).events.length = 0;
+  room.world.crash('tracker');
+  room.world.restart('tracker', { disk: 'empty' });
+  await room.until(
+    () => names.every((name) => viewOf(room.chatter(name), 'tea').length === names.length),
+    'all are back',
+  );
+  for (const name of names) {
+    const present = new Set(names);
+    for (const event of room.chatter(name).events) {
+      if (event.type === 'joined') present.add(event.nick);
+      if (event.type === 'left') present.delete(event.nick);
+    }
+    expect([...present].toSorted()).toEqual(names);
+  }
+});

@@ -10,7 +10,7 @@ import type {
   Messenger,
   StopOptions,
 } from '@grp/messenger';
-import type { GroupInfo, ListedMember } from '@grp/tracker';
+import { foldName, type GroupInfo, type ListedMember } from '@grp/tracker';
 import { GrpError, type Address, type NodeId, type WaitOptions } from '@grp/core';
 import { usageError } from '../frame/errors.ts';
 
@@ -238,9 +238,8 @@ export class Conversation {
           'ignored',
           ignored.size === 0 ? 'you ignore nobody' : `you ignore ${[...ignored].join(', ')}`,
         );
-      const isIgnored = !ignored.has(nick);
-      if (isIgnored) ignored.add(nick);
-      else ignored.delete(nick);
+      const isIgnored = !ignored.delete(foldName(nick));
+      if (isIgnored) ignored.add(foldName(nick));
       this.#options.messenger.ignore(nick, isIgnored);
       this.#note('ignored', isIgnored ? `you do not see ${nick} any more` : `you see ${nick} again`);
     },

@@ -100,7 +100,7 @@ const texts: {
       value === undefined ? '-' : `${value.toFixed(value < 10 ? 2 : 0)} ms`;
     return table(groups, [
       { title: 'GROUP', text: ({ group }) => group },
-      { title: 'ORDER', text: ({ order }) => order },
+      { title: 'ORDER', text: ({ order, isis }) => (isis === true ? 'isis' : order) },
       { title: 'SENT', ...right, text: ({ sent }) => String(sent) },
       { title: 'RECEIVED', ...right, text: ({ received }) => String(received) },
       { title: 'EXCHANGED', ...right, text: ({ exchanged }) => String(exchanged) },
