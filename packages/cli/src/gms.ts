@@ -1,4 +1,4 @@
-import { sanitizeText } from '@grp/core';
+import { plural, sanitizeText } from '@grp/core';
 import { type ViewDocument, gmsApi, timeText } from '@grp/node/api';
 import { NodeClient } from './client/http-client.ts';
 import { killNode } from './cluster/control.ts';
@@ -20,7 +20,7 @@ function viewText(document: ViewDocument, colours: Colours): string {
     const marks = [id === view.leader ? 'leads' : '', id === self ? 'this node' : ''].filter(Boolean).join(', ');
     return `  ${sanitizeText(id)}  ${sanitizeText(address)}${marks === '' ? '' : `  ${colours.dim(marks)}`}`;
   });
-  return [head, `view ${view.id}, ${view.members.length} members:`, ...members].join('\n');
+  return [head, `view ${view.id}, ${plural(view.members.length, 'member')}:`, ...members].join('\n');
 }
 
 /** A delivered message for people. */

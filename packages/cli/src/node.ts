@@ -262,6 +262,8 @@ function faultsText(faults: NodeStatusDocument['faults']): string {
   return active.length === 0 ? 'none' : active.map(([name, value]) => `${name} ${JSON.stringify(value)}`).join(', ');
 }
 
+const noFaults = { loss: 0, lossIncoming: 0, duplicate: 0, delayMs: 0, delayJitterMs: 0, block: [] };
+
 export const nodeCommands = {
   ...routeCommands(nodeApi),
   'node:start': NodeStart,
@@ -287,6 +289,25 @@ export const nodeCommands = {
         document('grp.node.stop/1', { name, id, leave: flags.leave, state: 'stopped' }),
         () => `${name} has stopped.`,
       );
+    },
+  }),
+  'node:faults': command(GrpCommand, {
+    summary: 'Show, change or end the network faults that a node simulates',
+    description: 'For tests. The faults last until you end them, or until the node stops.',
+    examples: {
+      'Show them': 'grp node faults',
+      'Lose datagrams': 'grp node faults --loss 10%',
+      'End all of them': 'grp node faults --clear',
+    },
+    flags: { loss: share('lose this share of outgoing datagrams'), clear: toggle('end all faults') },
+    async run({ flags }) {
+      const { loss, clear } = flags;
+      const client = await this.client(flags);
+      const change = { ...(clear && noFaults), ...(loss !== undefined && { loss }) };
+      const isRead = Object.keys(change).length === 0;
+      const answer = await (isRead ? client.ask(nodeApi.faults, {}) : client.ask(nodeApi.changeFaults, change));
+      const { schema: _schema, ...faults } = answer;
+      return this.show(answer, () => `faults: ${faultsText(faults)}`);
     },
   }),
   'node:events': command(GrpCommand, {

@@ -92,6 +92,14 @@ describe('a detached cluster', () => {
     expect((await runGrp('cluster', 'wait', '--for', 'converged', '--timeout', '30s', ...here)).code).toBe(0);
   });
 
+  test('a node loses datagrams until its faults are ended', async () => {
+    const faults = async (...flags: readonly string[]) =>
+      (await runGrp('node', 'faults', '--node', 'n2', ...flags, ...here)).documents[0];
+    await faults('--loss', '1%');
+    expect(await faults()).toMatchObject({ schema: 'grp.node.faults/1', loss: 0.01 });
+    expect(await faults('--clear')).toMatchObject({ loss: 0 });
+  });
+
   test('is cut in two and healed', async () => {
     const cut = await runGrp('cluster', 'partition', 'n1/n2,n3', ...here);
     expect(cut.documents[0]).toMatchObject({

@@ -111,6 +111,10 @@ test('people see the order of versions, get several at once, and learn that only
     code: 3,
     document: { error: { code: 'DFS_NOT_FOUND', message: 'Not found: version 1 of "dir/v.txt".', hint } },
   });
+  expect((await json('rm', 'dir/v.txt')).code).toBe(0);
+  expect((await json('restore-version', 'dir/v.txt', '1')).code).toBe(3);
+  expect((await json('restore-version', 'dir/v.txt', String(numbers[2]))).code).toBe(0);
+  expect((await grp('dfs', 'cat', 'dir/v.txt', ...here)).stdout).toBe('three');
   expect((await json('cat', 'nothing', '--version', '1')).document).toMatchObject({
     error: { message: 'Not found: "nothing".' },
   });

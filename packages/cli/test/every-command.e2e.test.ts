@@ -40,6 +40,7 @@ grp top --once # again
 grp console --no-open # until: http://
 grp node status
 grp node api
+grp node faults --clear
 grp node check-stop n3 # again
 grp node events --duration 100ms
 
@@ -115,6 +116,7 @@ grp dfs repair # again
 grp dfs export exported
 grp dfs backup files.backup
 grp dfs restore files.backup --check
+grp dfs restore-version file $(grp dfs stat file --json | grep -o '"version":[0-9]*' | head -n 1 | cut -d : -f 2)
 grp dfs rm file
 grp dfs delete other
 grp dfs key ann --json > key.json

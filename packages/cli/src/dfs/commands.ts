@@ -421,7 +421,8 @@ Exit code 1: the store has another file with the same name, or the backup lacks 
 function removeCommand(verb: string, summary: string) {
   return command(DfsCommand, {
     summary,
-    description: 'You can read older versions with --version for an hour (default). Then they are deleted.',
+    description:
+      'For an hour (default), you can read older versions with --version, and undo this with "dfs restore-version". Then they are deleted.',
     examples: {
       'A file': `grp dfs ${verb} reports/2026/report.pdf`,
       'Only if nobody has changed it since version 42': `grp dfs ${verb} config.json --if-version 42 --json`,
@@ -437,6 +438,23 @@ function removeCommand(verb: string, summary: string) {
   });
 }
 
+const DfsRestoreVersion = command(DfsCommand, {
+  summary: 'Make an earlier version of a file the newest one',
+  description: `Stores its content as a new version. This also brings back a removed file, while the store keeps its versions.
+To list them: grp dfs versions NAME`,
+  examples: {
+    'Back to version 42': 'grp dfs restore-version config.json 42',
+    'For a program': 'grp dfs restore-version config.json 42 --json',
+  },
+  args: { name: argument('name in the store'), version: argument('its number from "dfs versions"') },
+  async run({ args, flags }) {
+    const version = parseWhole(args.version, 1, Number.MAX_SAFE_INTEGER);
+    const name = await this.storedName(flags, args.name);
+    const put = await this.ask(flags, (client) => client.ask(dfsApi.restoreVersion, { name, version }), false);
+    return this.show(put, () => `Version ${version} is the newest one again, as version ${put.version}.`);
+  },
+});
+
 const watchMsDefault = 500;
 
 const jsonBytesMax = 8_388_608;
@@ -450,6 +468,7 @@ export const dfsCommands = {
   'dfs:get-versions': DfsGetVersions,
   'dfs:put': DfsPut,
   'dfs:restore': DfsRestore,
+  'dfs:restore-version': DfsRestoreVersion,
   'dfs:rm': removeCommand('rm', 'Remove a file from the store'),
   'dfs:delete': removeCommand('delete', 'The same as "dfs rm"'),
   'dfs:repair': command(DfsCommand, {
