@@ -92,7 +92,7 @@ export class BackupDecoder {
   /** Returns the complete parts so far. @throws GrpError STORAGE_NO_BACKUP, STORAGE_NEWER, STORAGE_BACKUP_DAMAGED */
   push(bytes: Uint8Array): readonly BackupPart[] {
     checkValue('backup.push', 'bytes', bytes, is.bytes);
-    this.#chunks.push(new Uint8Array(bytes)); // the caller may fill its bytes again
+    this.#chunks.push(Uint8Array.prototype.slice.call(bytes)); // a copy, also of a Buffer, which the caller may fill again
     this.#size += bytes.length;
     const parts: BackupPart[] = [];
     for (;;) {
