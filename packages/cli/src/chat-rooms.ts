@@ -76,7 +76,7 @@ export const roomCommands = {
     change: (client, room) => client.join(room),
   }),
   'chat:leave': command(ChatCommand, {
-    summary: 'Leave a room',
+    summary: 'Leave a room of the chat',
     description:
       'A room for invited people is deleted when it has no member and no invitation any more, so its last member needs --force.',
     examples: { 'The room plans': 'grp chat leave plans', 'As its last member': 'grp chat leave plans --force --json' },
