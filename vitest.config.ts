@@ -1,11 +1,15 @@
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
+import { longFiles } from './scripts/long-files.ts';
 import { LongestFirst } from './scripts/longest-first.ts';
 
 const conditions = ['@grp/source', 'node', 'import', 'default'];
 const sources = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
 // Node.js loads the modules itself. Vite would make each use of an import a call, which costs 15 % in simulations.
 const native = { experimental: { viteModuleRunner: false, nodeLoader: false }, execArgv: sources };
+
+// A file that is named on the command line runs also if it is long.
+const leftOut = process.env['TEST_BUILT'] && !process.env['GRP_LONG'] ? [...longFiles] : [];
 
 export default defineConfig({
   resolve: { conditions },
@@ -22,7 +26,7 @@ export default defineConfig({
           name: 'unit',
           ...native,
           include: ['packages/*/test/**/*.test.ts', 'scripts/test/**/*.test.ts'],
-          exclude: ['**/*.e2e.test.ts'],
+          exclude: ['**/*.e2e.test.ts', ...leftOut],
           testTimeout: 60_000,
           maxWorkers: 2, // vitest would take one on two cores
           isolate: false, // modules here keep no state, and to load them again for each file takes half a minute
@@ -36,6 +40,7 @@ export default defineConfig({
           name: 'e2e',
           ...native,
           include: ['packages/*/test/**/*.e2e.test.ts', 'scripts/test/**/*.e2e.test.ts'],
+          exclude: leftOut,
           pool: 'forks',
           globalSetup: './scripts/test-run.ts',
           setupFiles: './scripts/test-file.ts',

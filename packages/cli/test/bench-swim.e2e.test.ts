@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, expect, test } from 'vitest';
 import { serfVersion } from '../src/bench-swim/measure.ts';
 import { isAlive } from '../src/cluster/state.ts';
@@ -42,7 +43,6 @@ function leftovers(): readonly string[] {
 }
 
 /** `npm run soak -- long-tests` runs whole benchmarks; `npm test` only begins them. */
-const isLong = process.env['GRP_LONG'] !== undefined;
 
 test.runIf(isLong)('ours alone: keeps its promises, and leaves nothing behind', async () => {
   const bench = startBench('--against', 'none', '--json');

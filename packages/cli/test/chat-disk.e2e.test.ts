@@ -2,6 +2,7 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ChatClient } from '@grp/chat';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { killClusterNow, restartNode } from '../src/cluster/control.ts';
 import { untilLed } from '../src/cluster/up.ts';
@@ -12,7 +13,6 @@ import { unequal } from './support/rot.ts';
 import { feltBy, makeSick, makeWell, preloadSickDisk, Pulse, untilBeats, whyNoSickDisk } from './support/sick-disk.ts';
 
 /** `npm run soak -- long-tests` also lets a sync fail, and expects the speed of an idle machine. */
-const isLong = process.env['GRP_LONG'] !== undefined;
 const why = whyNoSickDisk();
 const reason = why === undefined ? '' : ` (skipped: ${why})`;
 

@@ -2,6 +2,7 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ChatClient } from '@grp/chat';
+import { isLong } from '@grp/testkit/long';
 import { afterEach, expect, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { killNode, pauseNode, restartNode, resumeNode, killClusterNow } from '../src/cluster/control.ts';
@@ -12,7 +13,6 @@ import { chatClient, judge, write } from '../src/demo/story.ts';
 import { drawFrom, flipText, rotRound, unequal } from './support/rot.ts';
 
 /** `npm run soak -- long-tests` damages files in many rounds. */
-const isLong = process.env['GRP_LONG'] !== undefined;
 const room = 'storm';
 const timeoutMs = 60_000;
 const dirs: string[] = [];

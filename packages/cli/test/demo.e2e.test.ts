@@ -1,5 +1,6 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { killNode } from '../src/cluster/control.ts';
@@ -23,8 +24,6 @@ test('the demo keeps its promises and leaves nothing behind', async () => {
   expect(report).toMatchObject({ schema: 'grp.demo.report/1', ok: true });
   expect(folders()).toEqual([]);
 }, 600_000);
-
-const isLong = process.env['GRP_LONG'] !== undefined;
 
 test.runIf(isLong)(
   'a node dies that should not: the promises are broken (npm run soak -- long-tests)',

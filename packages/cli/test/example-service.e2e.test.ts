@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { Machines } from './support/machines.ts';
@@ -17,7 +18,6 @@ const read = (file: string): string => readFileSync(join(example, file), 'utf8')
 const hasNamespaces =
   process.getuid?.() === 0 &&
   ['ip', 'nft', 'unshare', 'curl'].every((tool) => spawnSync(tool, ['-V']).error === undefined);
-const isLong = process.env['GRP_LONG'] !== undefined;
 const key = randomBytes(32).toString('base64');
 
 /** How a platform runs one container. */

@@ -2,6 +2,7 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { killNode, pauseNode, restartNode, resumeNode, killClusterNow } from '../src/cluster/control.ts';
@@ -25,7 +26,6 @@ async function leader(): Promise<string> {
 }
 
 /** A minute and five kills under `npm run soak -- long-tests`. */
-const isLong = process.env['GRP_LONG'] !== undefined;
 const kills = isLong ? 5 : 2;
 const durationMs = isLong ? 60_000 : 15_000;
 

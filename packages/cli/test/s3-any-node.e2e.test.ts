@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { delimiter, dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Machines } from './support/machines.ts';
 import { startCommand } from './support/operations-page.ts';
@@ -100,8 +101,6 @@ mounted() {
   "$@"; result=$?
   fusermount -u mount; wait $rclone; return $result
 }`;
-
-const isLong = process.env['GRP_LONG'] !== undefined;
 
 describe.runIf(hasHosts && isLong)('one name for three hosts (needs root; npm run soak -- long-tests)', () => {
   const servers = new Servers(new Machines('grp-s3', 3));

@@ -4,6 +4,7 @@ import { spawnSync, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { foreignOutput, installed } from './support/installed.ts';
 import { Machines } from './support/machines.ts';
@@ -62,7 +63,7 @@ test.each([readme, ...systems])('%s starts nodes on several hosts and uses them'
 });
 
 describe.skipIf(!hasHosts)('on hosts (needs root, ip, nft and unshare; all pages: npm run soak -- long-tests)', () => {
-  const pages = process.env['GRP_LONG'] === undefined ? [readme] : [readme, ...systems];
+  const pages = isLong ? [readme, ...systems] : [readme];
 
   test.each(pages)('every command of %s does what the page says', { timeout: 600_000 }, async (_, page) => {
     const machines = new Machines('grp-systems', hostCountOf(page));

@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { foreignOutput, installed, type Installed } from './support/installed.ts';
 
@@ -19,7 +20,7 @@ function commandsOf(name: string): readonly string[] {
 }
 
 // Three clusters and forty commands take a minute: a student's page now, all of them by the long run.
-const pages = process.env['GRP_LONG'] === undefined ? ['student'] : ['cron', 'developer', 'operator', 'student'];
+const pages = isLong ? ['cron', 'developer', 'operator', 'student'] : ['student'];
 
 describe.each(pages)('the tutorial of the %s (all: npm run soak -- long-tests)', (name) => {
   const folder = mkdtempSync(join(tmpdir(), 'grp-tutorial-'));

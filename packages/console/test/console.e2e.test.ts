@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { labScenarios, runLevel, type LabScenario, type Plan } from '@grp/lab';
 import type { Browser, Page } from 'playwright-core';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from 'vitest';
 import { planOf } from '../src/lab/catalogue.ts';
 import { noBrowser, openBrowser } from '@grp/testkit/browser';
@@ -238,7 +239,7 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
   });
 
   // A busy machine says nothing about the page, so only the long run measures this.
-  test.runIf(process.env['GRP_LONG'])('50,000 messages scroll at 50 frames a second', async () => {
+  test.runIf(isLong)('50,000 messages scroll at 50 frames a second', async () => {
     const nodes = Array.from({ length: 8 }, (_, index) => `n${index + 1}`);
     const steps = nodes.map((node) => ({ type: 'multicast', at: 0, node, count: 800, everyMs: 8 }));
     const plan = JSON.stringify({ founders: 8, settleMs: 200, delayMs: [2, 8], steps });

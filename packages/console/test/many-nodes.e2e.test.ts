@@ -1,4 +1,5 @@
 import type { Browser, Page } from 'playwright-core';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { noBrowser, openBrowser } from '@grp/testkit/browser';
 import { cutParts, findings } from './support/findings.ts';
@@ -8,7 +9,6 @@ import { startNodes, type NodesProcess } from './support/many-nodes.ts';
 const why = noBrowser === undefined ? '' : ` (skipped: ${noBrowser})`;
 
 // The cases share one cluster and one page. What changes the cluster is done once, before the cases that look at it.
-const isLong = process.env['GRP_LONG'] !== undefined;
 
 describe.runIf(noBrowser === undefined && isLong)(`the console of 50 nodes (npm run soak -- long-tests)${why}`, () => {
   let browser: Browser;

@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, Cookie, Locator, Page } from 'playwright-core';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '@grp/testkit/free-ports';
 import { noBrowser, openBrowser } from '@grp/testkit/browser';
@@ -13,7 +14,7 @@ import { password, register, startWebNode, type WebNode } from './support/web-no
 const why = noBrowser === undefined ? '' : ` (skipped: ${noBrowser})`;
 
 /** A phone; `npm run soak -- long-tests` adds a desktop. */
-const widths = process.env['GRP_LONG'] === undefined ? [390] : [390, 1_280];
+const widths = isLong ? [390, 1_280] : [390];
 
 // Three nodes with chat and files, on which a reader loses one after the other.
 describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => {

@@ -1,3 +1,4 @@
+import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { addressOf, groupWorld } from './support/world.ts';
 
@@ -12,7 +13,7 @@ test.each([
 ])('without a majority rule, all sides of $split continue and become one group again', async ({ split, crashed }) => {
   const sides = split.split(' | ').map((side) => side.split(' '));
   const running = names.filter((name) => !crashed.includes(name));
-  for (let seed = 1; seed <= 5; seed++) {
+  for (let seed = 1; seed <= scaled(5); seed++) {
     const world = groupWorld(names, () => ({ quorum: 'none' }), seed);
     const addresses = names.map((name) => addressOf(world, name));
     for (const name of names) void world.node(name).join(addresses, { expect: 1 });

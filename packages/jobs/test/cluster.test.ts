@@ -1,3 +1,4 @@
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import type { JobDefinition } from '../src/machine.ts';
 import { SimulatedCluster, type Mistake } from './cluster.ts';
@@ -75,12 +76,15 @@ function simulate({ job, years, seed, workMs = 60_000, mistake, faults = 0.3, aw
 }
 
 describe('jobs in a cluster with faults', () => {
-  test('ten years of a daily job: every run takes place once, and no two attempts at the same time', () => {
-    const { cluster, expected, ...wrong } = simulate({ years: 10, seed: 1 });
-    expect({ ...wrong, problems: cluster.problems }).toEqual({ missed: [], doubled: [], invented: [], problems: [] });
-    expect(expected.length).toBeGreaterThan(3_640);
-    expect(cluster.takeOvers).toBeGreaterThan(100);
-  });
+  test.runIf(isLong)(
+    'ten years of a daily job: every run takes place once, and no two attempts at the same time',
+    () => {
+      const { cluster, expected, ...wrong } = simulate({ years: 10, seed: 1 });
+      expect({ ...wrong, problems: cluster.problems }).toEqual({ missed: [], doubled: [], invented: [], problems: [] });
+      expect(expected.length).toBeGreaterThan(3_640);
+      expect(cluster.takeOvers).toBeGreaterThan(100);
+    },
+  );
 
   test.each([2, 3, 4])('a job that often takes longer than its period misses no run (seed %i)', (seed) => {
     const job = { cron: '0,30 * * * *' };

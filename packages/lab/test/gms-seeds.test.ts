@@ -1,4 +1,5 @@
 import { assertSeeds, runSeeds } from '@grp/sim';
+import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { gmsChaosRun, gmsScenarios, runGmsScenario } from '../src/runs.ts';
 
@@ -19,7 +20,7 @@ const mustHappen = [
 test.each(['agreed', 'safe'] as const)('%s: chaos breaks no property of group communication', async (delivery) => {
   const report = await runSeeds({
     from: 1,
-    to: 30,
+    to: scaled(30),
     repeatEvery: 20,
     run: (seed) => gmsChaosRun({ seed, nodeCount: 5, durationMs: 6_000, network, delivery }),
     replay: (seed) => `grp sim run gms --seed ${seed} --scenario ${delivery === 'safe' ? 'safe' : 'chaos'} --loss 0.1`,

@@ -2,13 +2,14 @@
 // Each rule behind the lease is needed in at least one of them: without it, the seed fails.
 import { checkEvents } from '@grp/sim';
 import type { RaftEvent } from '@grp/sim/checkers';
+import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { dfsReadsRun } from '../src/dfs/chaos.ts';
 import { leaseExcludesOthers, type LeaseEvent } from '../src/raft/lease-checker.ts';
 import { runDfsScenario, runRaftScenario } from '../src/runs.ts';
 
 test('while a server of a raft group believes in its lease, no other one leads, and its copy is complete', () => {
-  const broken = Array.from({ length: 30 }, (_, index) => {
+  const broken = Array.from({ length: scaled(30) }, (_, index) => {
     const { violations } = runRaftScenario('lease', { seed: index + 1, nodeCount: 3, durationMs: 5_000 });
     return violations.map((violation) => ({ seed: index + 1, ...violation }));
   });

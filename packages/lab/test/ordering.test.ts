@@ -1,5 +1,6 @@
 import { assertSeeds, checkEvents, runSeeds } from '@grp/sim';
 import type { GroupEvent } from '@grp/sim/checkers';
+import { isLong, scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { orderingSteps, sequencerSteps } from '../src/ordering/scenarios.ts';
 import { runOrderingScenario, type OrderingScenario } from '../src/protocols.ts';
@@ -23,10 +24,10 @@ test.each<[OrderingScenario, number, readonly string[]]>([
   ['sequencer-mixed', 40, ['crash', 'leave', 'flush']],
   ['path', 20, ['path.broken', 'path.bypassed', 'flush']],
   ['sequencer-step', 48, sequencerSteps.map((step) => `step.${step}`)],
-])('%s: %i seeds without a violation', async (scenario, seedCount, mustHappen) => {
+])('%s: up to %i seeds without a violation', async (scenario, seedCount, mustHappen) => {
   const report = await runSeeds({
     from: 1,
-    to: seedCount,
+    to: scaled(seedCount),
     repeatEvery: 20,
     run: (seed) =>
       runOrderingScenario(scenario, {
@@ -37,8 +38,8 @@ test.each<[OrderingScenario, number, readonly string[]]>([
       }),
     replay: (seed) => `npm run soak -- seeds ordering --scenario ${scenario} --first ${seed} --seeds 1`,
   });
-  assertSeeds(report, { mustHappen });
-  expect(report.seedCount).toBe(seedCount);
+  assertSeeds(report, { mustHappen: isLong ? mustHappen : [] });
+  expect(report.seedCount).toBe(scaled(seedCount));
 });
 
 test('ISIS over FIFO links is FIFO and causal, which is no luck: without them hardly a run is', () => {

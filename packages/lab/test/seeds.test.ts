@@ -1,5 +1,6 @@
 // Several hundred runs with random faults, each with its own seed. Some run twice and must give equal hashes.
 import { assertSeeds, runSeeds } from '@grp/sim';
+import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { chaosKinds, chaosRun, runSwimScenario, swimScenarios, type SwimScenario } from '../src/runs.ts';
 
@@ -24,9 +25,9 @@ const faults = [
 
 test.each([5, 6, 7])('chaos among %i members', async (nodeCount) => {
   const run = (seed: number) => chaosRun({ seed, nodeCount, durationMs: 40_000 });
-  const report = await runSeeds({ from: 1, to: 60, run, repeatEvery: 10, replay: replay('chaos', nodeCount) });
+  const report = await runSeeds({ from: 1, to: scaled(60), run, repeatEvery: 10, replay: replay('chaos', nodeCount) });
   assertSeeds(report, { mustHappen: faults });
-  expect(report.seedCount).toBe(60);
+  expect(report.seedCount).toBe(scaled(60));
 });
 
 test('chaos among 12 members, everything lossy from the start', async () => {

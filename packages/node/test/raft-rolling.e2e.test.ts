@@ -1,5 +1,6 @@
 // A rolling restart, as an operator or a platform does it: one server after the other, each when all are ready again.
 import { join } from 'node:path';
+import { isLong } from '@grp/testkit/long';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
@@ -44,7 +45,7 @@ class Writer {
 }
 
 // `npm run soak -- long-tests` also restarts five servers.
-test.each(process.env['GRP_LONG'] === undefined ? [3] : [3, 5])(
+test.each(isLong ? [3, 5] : [3])(
   '%i servers: while one after the other restarts, a majority takes writes, and none is lost',
   async (count) => {
     const folder = await temporaryFolder();

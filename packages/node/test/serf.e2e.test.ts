@@ -1,3 +1,4 @@
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { freePorts } from '@grp/testkit/free-ports';
 import { MixedCluster, portsNeeded } from './support/serf-cluster.ts';
@@ -35,7 +36,7 @@ async function violations(key: string | undefined): Promise<readonly Violation[]
 }
 
 // Everything that this one tries is in the other one, too.
-test.skipIf(version === undefined || process.env['GRP_LONG'] === undefined).concurrent(
+test.skipIf(version === undefined || !isLong).concurrent(
   'three Serf agents and three grp nodes are one cluster, without a key (npm run soak -- long-tests)',
   async () => {
     expect(await violations(undefined)).toEqual([]);

@@ -98,6 +98,7 @@ async function runTests(root: string, files: readonly string[], limit: number): 
   }, 500);
   // Threads, because their processor time is that of this process.
   const run = { watch: false, bail: 1, cache: false, pool: 'threads', maxWorkers: 1 } as const;
+  process.env['GRP_LONG'] = '1'; // with all seeds
   const vitest = await createVitest({ root, project: ['unit'], reporters: [{}], ...run });
   const { testModules, unhandledErrors } = await vitest.start([...files]);
   await vitest.close();
