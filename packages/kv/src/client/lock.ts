@@ -71,7 +71,7 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
    * A condition for transactions. It is true only while this process holds the lock, so a former holder cannot change
    * anything.
    */
-  get condition(): KvCondition {
+  get condition(): { readonly [Name in keyof KvCondition]: Exclude<KvCondition[Name], undefined> } {
     return { key: this.key, createdRevision: this.token };
   }
 
