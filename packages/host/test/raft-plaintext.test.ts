@@ -14,7 +14,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-const streams = { self: '127.0.0.1:1', dial: () => {}, onAccept: () => () => {} } as unknown as Streams;
+const streams = { self: '127.0.0.1:1', onAccept: () => () => {} } as unknown as Streams;
 const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [new Uint8Array(32)] });
 
 function phase(plaintext?: RaftPlaintext) {

@@ -58,7 +58,8 @@ export interface SealStreamsOptions {
 }
 
 const sealChecks: OptionChecks<SealStreamsOptions> = {
-  streams: required(is.objectWith('dial', 'onAccept')),
+  // The streams of a mere server need no `dial`.
+  streams: required(is.objectWith('onAccept')),
   keyring: required(secret(is.objectWith('keys'))),
   oldHandshake: secret(is.anything),
   meter: is.objectWith('opened'),
