@@ -9,7 +9,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { replacementsIn } from './surface/deprecations.ts';
-import { surfaceOf } from './surface/surface.ts';
+import { isLasting, surfaceOf } from './surface/surface.ts';
 import { packTypes, typesOf } from './surface/types.ts';
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { release: { type: 'boolean' } } });
@@ -27,13 +27,6 @@ process.stdout.write(`${lines.length} entries, ${lines.length - known.length} of
 if (values.release === true) {
   const commit = execFileSync('git', ['rev-parse', '--short=7', 'HEAD'], { cwd: checkout, encoding: 'utf8' }).trim();
   writeFileSync(join(import.meta.dirname, 'surface', 'released', `${commit}.br`), packTypes(await typesOf(checkout)));
-}
-
-/** Sub-paths that are not named here are for other packages of grp, and a field whose type is not known promises nothing. */
-function isLasting(entry: string): boolean {
-  return (
-    !/^export @grp\/[\w-]+\/(?!(?:node|etcd|socket\.io|cluster-file) )/.test(entry) && !entry.endsWith(' anything')
-  );
 }
 
 /** A program that follows a deprecation note must be as safe as before, so the name that the note gives lasts, too. */

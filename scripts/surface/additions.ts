@@ -8,6 +8,20 @@ interface Addition {
 }
 
 const optionalField = 'import("./fields.ts").OptionalField';
+const handle = ['closed', 'on', 'events', '[Symbol.asyncDispose]'];
+const banResult = `ban: { host: ${optionalField}<string>; others: ${optionalField}<readonly string[]> }; uninvite: {};`;
+const roomEnds = [
+  'deletedRoom',
+  'deletedRooms',
+  'ownerOf',
+  'isAbandoned',
+  'retention',
+  'deletedMessages',
+  'sizeBytes',
+  'sizeBytesMax',
+  'sessions',
+];
+const messageEvent = `{ readonly type: 'message'; readonly group: string; readonly from: import("@grp/core").NodeId; readonly payload: any } |`;
 const annotate = `{ readonly kind: 'annotate'; readonly name: any; readonly version: any; readonly attributes: any } |`;
 const newRequests = `${annotate} { readonly kind: 'browse'; readonly prefix: any; readonly limit: any } |`;
 const keepBlobs = `{ readonly kind: 'keep-blobs'; readonly reader: any; readonly blobs: any } |`;
@@ -23,7 +37,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     ...values('dfs/src/node/store/blob-reader', 'export declare class BlobReader {', ['outlive']),
     ...values('dfs/src/node/store/blob-writer', 'export declare class BlobWriter {', ['ended']),
     ...values('dfs/src/node/net/peers', 'export declare class Peers {', ['isClosed']),
-    ...values('dfs/src/node/store/blob-store', 'export declare class BlobStore {', ['writing', 'keep']),
+    ...values('dfs/src/node/store/blob-store', 'export declare class BlobStore {', ['writing', 'keep', ...handle]),
     ...values('chat/src/message-list', 'export declare class MessagePage {', ['number']),
     ...values('chat/src/state', 'export interface ChatView {', [
       'appliedIndex',
@@ -84,7 +98,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     { file: 'lab/src/dfs/chaos', before: "'rot', 'client']", after: "'rot', 'client', 'skew']" },
     { file: 'lab/src/dfs/table', before: "'rot', 'steady']", after: "'rot', 'steady', 'lease', 'clocks']" },
     ...values('lab/src/gms/levels/member', 'export interface MemberEnvironment {', ['messages', 'tap']),
-    { file: 'lab/src/gms/run', before: "'safe']", after: "'safe', 'founding']" },
+    { file: 'lab/src/gms/run', before: "'safe']", after: "'safe', 'founding', 'path']" },
     { file: 'node/src/role', before: 'context: RoleContext', after: 'context: any' },
     { file: 'node/src/role', before: "type RoleName = 'swim'", after: "type RoleName = 'kv' | 'swim'" },
     {
@@ -109,6 +123,18 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   b3ef1ef: [
+    ...values('chat/src/view', 'export interface ChatView {', roomEnds),
+    ...values('chat/src/message-list', 'export declare class MessageList {', ['forgotten', 'textBytes', 'forget']),
+    ...values('chat/src/message-list', 'export declare class MessagePage {', ['isFull', 'drop']),
+    ...values('node/src/http/raft-requests', 'export declare class RaftRequests {', ['verify']),
+    { file: 'tracker/src/client/api', before: 'type TrackerEvent =', after: `type TrackerEvent = ${messageEvent}` },
+    { file: 'lab/src/gms/table', before: "GmsScenario = 'chaos'", after: "GmsScenario = 'path' | 'chaos'" },
+    { file: 'tracker/src/wire/results', before: 'readonly ban: {};', after: banResult },
+    {
+      file: 'tracker/src/wire/results',
+      before: 'GroupOrder>;',
+      after: `GroupOrder>; isis: ${optionalField}<boolean>;`,
+    },
     ...values('kv/src/client/live-lease', 'export declare class KvLease implements AsyncDisposable {', [
       'ttlMs',
       'close',
@@ -223,7 +249,9 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     { file: 'node/src/role', before: 'raft: () => RaftHost', after: 'raft: () => any' },
     { file: 'node/src/raft/raft-requests', before: 'undefined): HostedGroup', after: 'undefined): any' },
     { file: 'node/src/api/node', before: 'interface NodeHandle {', after: 'interface NodeHandle { departure: any;' },
-    { file: 'node/src/ports', before: "'no-store'", after: "'no-store', 'other-group'" },
+    { file: 'node/src/ports', before: "'no-store'", after: "'no-store', 'other-group', 'differs'" },
+    { file: 'node/src/ports', before: "'certificate'", after: "'certificate', 'replicas'" },
+    ...values('node/src/raft/raft-requests', 'export declare class RaftRequests {', ['verify']),
     ...values('chat/src/model', 'export declare class MessageList {', ['deletedCount']),
     ...values('s3/src/access', 'export declare class Access {', ['withinQuota']),
     { file: 'dfs/src/messages', before: 'type MetaRequest =', after: `type MetaRequest = ${keepBlobs}` },
@@ -239,10 +267,10 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       before: '<GroupAccess>;\n        readonly after:',
       after: '<GroupAccess>; readonly limit: import("./fields.ts").OptionalField<number>; readonly after:',
     },
-    // TypeScript cannot compare these types with themselves.
+    // TypeScript cannot compare this type with itself.
     { file: 'core/src/wire/fields', before: 'Field<CaseOf<Cases>>', after: 'any' },
-    { file: 'kv/src/backend', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
-    { file: 'kv/src/service', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
+    // Only the routes of grp call this.
+    { file: 'node/src/dfs/dfs-requests', before: 'checkAll(): ', after: 'checkAll(): any; readonly checked?: ' },
   ],
   ceb86d0: [
     ...values('raft/src/nodejs/open-raft', 'export interface RaftServer<Command, Answer, Query> {', [
@@ -267,17 +295,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
     { file: 'host/src/ports', before: "'other-group'", after: "'other-group', 'differs'" },
     { file: 'host/src/ports', before: "'certificate'", after: "'certificate', 'replicas'" },
-    ...values('chat/src/state', 'export interface ChatView {', [
-      'deletedRoom',
-      'deletedRooms',
-      'ownerOf',
-      'isAbandoned',
-      'retention',
-      'deletedMessages',
-      'sizeBytes',
-      'sizeBytesMax',
-      'sessions',
-    ]),
+    ...values('chat/src/state', 'export interface ChatView {', roomEnds),
     ...values('chat/src/model', 'export declare class MessageList {', ['forgotten', 'textBytes', 'forget']),
     ...values('chat/src/model', 'export declare class MessagePage {', ['isFull', 'drop']),
     ...values('chat/src/server/server', 'export interface ChatServer {', ['deleteRoom', 'setRetention']),
@@ -293,12 +311,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       before: 'type MetaRequest =',
       after: `type MetaRequest = { readonly kind: 'check-copies' } |`,
     },
-    ...values('dfs/src/nodejs/store/blob-store', 'export declare class BlobStore {', [
-      'closed',
-      'on',
-      'events',
-      '[Symbol.asyncDispose]',
-    ]),
+    ...values('dfs/src/nodejs/store/blob-store', 'export declare class BlobStore {', handle),
     ...values('dfs/src/nodejs/client/dfs-client', 'export declare class DfsClient {', [
       'closed',
       'on',
@@ -344,17 +357,20 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     {
       file: 'tracker/src/client/groups',
       before: 'type TrackerEvent =',
-      after: `type TrackerEvent = { readonly type: 'message'; readonly group: string; readonly from: NodeId; readonly payload: unknown } |`,
+      after: `type TrackerEvent = ${messageEvent}`,
     },
     ...values('tracker/src/server/server', 'export interface Tracker {', ['on', 'events', 'close', 'closed']),
     // Optional fields and a further command. TypeScript cannot compare the generic types of commands unless they are the same.
     ...Object.entries({
       'order: Field<GroupOrder>;': `order: Field<GroupOrder>; isis: ${optionalField}<boolean>;`,
       'OptionalField<GroupOrder>;': `OptionalField<GroupOrder>; isis: ${optionalField}<boolean>;`,
-      'readonly ban: {};': `ban: { host: ${optionalField}<string>; others: ${optionalField}<readonly string[]> }; uninvite: {};`,
+      'readonly ban: {};': banResult,
       'const commandShapes: {': 'const commandShapes: { uninvite: { group: Field<string>; nick: Field<string> };',
     }).map(([before, after]) => ({ file: 'tracker/src/wire/messages', before, after })),
     { file: 'lab/src/protocols', before: 'GmsScenario = keyof', after: "GmsScenario = 'path' | keyof" },
+    // TypeScript cannot compare these types with themselves.
+    { file: 'kv/src/backend', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
+    { file: 'kv/src/service', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
   ],
 };
 

@@ -33,6 +33,13 @@ export async function surfaceOf(root: string): Promise<readonly string[]> {
   return [...new Set(lines)].toSorted();
 }
 
+/** Sub-paths that are not named here are for other packages of grp, and a field whose type is not known promises nothing. */
+export function isLasting(entry: string): boolean {
+  return (
+    !/^export @grp\/[\w-]+\/(?!(?:node|etcd|socket\.io|cluster-file) )/.test(entry) && !entry.endsWith(' anything')
+  );
+}
+
 /** The names of every entry that a package has in its `exports`: a name may move to a sub-path as long as the old entry keeps it. */
 export function exportedNames(root: string): readonly string[] {
   return globSync(join(root, 'packages/*/package.json')).flatMap((file) => {
