@@ -173,6 +173,7 @@ export async function checkTests(
     execArgv: ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'],
     disableConsoleIntercept: true,
     maxWorkers: 2,
+    isolate: false, // as in the release
     retry: process.env['GRP_NO_RETRY'] ? 0 : 1,
     testTimeout: 90_000,
     hookTimeout: 120_000,

@@ -44,6 +44,14 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
     },
   ],
   ceb86d0: [
+    {
+      file: 'console-server/test/cluster-ways.test.ts',
+      title: 'an older release that cannot send its documents together',
+      why: 'It makes up a private record, which now has the HTTP status as a field and not only in its text.',
+    },
+    { file: 'host/test/unprotected-ports.test.ts', why: 'It imports a private value, which is in another file now.' },
+    { file: 'node/test/options.test.ts', why: 'It imports a private value, which is in another file now.' },
+    { file: 'raft/test/client-session.test.ts', why: 'It imports a private class, which now has a file of its own.' },
     { file: 'chat/test/message-ids.test.ts', why: 'It imports a private class, which now has a file of its own.' },
     {
       file: 'chat/test/reflection.e2e.test.ts',
