@@ -45,6 +45,11 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
   ],
   ceb86d0: [
     {
+      file: 'tracker/test/readme.test.ts',
+      title: 'every command and notice has a row in PROTOCOL.md',
+      why: 'It reads the page of the release, and there are further optional fields and a further command.',
+    },
+    {
       file: 'console-server/test/cluster-ways.test.ts',
       title: 'an older release that cannot send its documents together',
       why: 'It makes up a private record, which now has the HTTP status as a field and not only in its text.',
