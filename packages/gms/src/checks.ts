@@ -22,7 +22,7 @@ export const memberChecks: OptionChecks<Omit<TypedGroupOptions, 'onError'>> = {
   delivery: is.oneOf('agreed', 'safe'),
   quorum: is.oneOf('majority', 'none'),
   state: is.either(is.objectWith('capture', 'restore'), is.objectWith('capture', 'restoreChunk')),
-  hasUniqueNames: is.boolean,
+  hasUniqueNames: is.flag,
   config: is.recordOf(is.anything),
   codec: codecCheck,
 };

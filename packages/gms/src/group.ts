@@ -232,7 +232,7 @@ class GroupNode implements OpenedGroup<unknown> {
 
   onBatch(listener: (batch: DeliveredBatch) => void, options: BatchOptions = {}): Cancel {
     checkValue('group.onBatch', 'the listener', listener, is.function);
-    const { isReadOnce = false } = checkOptions('group.onBatch', options, { isReadOnce: is.boolean });
+    const { isReadOnce = false } = checkOptions('group.onBatch', options, { isReadOnce: is.flag });
     return this.#listeners.batches.on((batch) => {
       if (!isReadOnce) this.#mayReadLater = true;
       return listener(batch);

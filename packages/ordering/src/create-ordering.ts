@@ -72,7 +72,7 @@ export interface OrderingOptions extends Pick<OpenOptions, 'onError'> {
 
 export const orderingChecks: OptionChecks<OrderingOptions> = {
   order: required(is.oneOf('fifo', 'causal', 'total')),
-  sequencer: is.boolean,
+  sequencer: is.flag,
   self: required(is.such('an object with the strings id and address', isMember)),
   links: required(is.objectWith('send', 'onReceive', 'onWritable', 'onReset')),
   clock: is.objectWith('now', 'wakeAt'),

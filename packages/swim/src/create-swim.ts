@@ -195,9 +195,9 @@ export class SwimNode implements OpenedSwim {
     checkValue('swim.sendEvent', 'the name', given, textCheck);
     const name = String(given);
     checkValue('swim.sendEvent', 'the payload', payload, is.bytes);
-    const { coalesce = false } = checkOptions('swim.sendEvent', options, { coalesce: is.boolean });
+    const { coalesce = false } = checkOptions('swim.sendEvent', options, { coalesce: is.flag });
     checkSize('SWIM_EVENT_TOO_LONG', userEventBytes(name, payload), eventBytesMax);
-    this.#submit({ type: 'send-event', name, payload: new Uint8Array(payload), coalesce });
+    this.#submit({ type: 'send-event', name, payload: new Uint8Array(payload), coalesce: Number(coalesce) === 1 });
   }
 
   query(name: string | number, options: QueryOptions = {}): Promise<QueryResult> {

@@ -98,3 +98,12 @@ test('a program that changes the tags of a listed member changes only its copy',
   for (const { tags } of [ann.self, ...ann.members()]) Object.assign(tags, { role: 'mine' });
   expect(ann.members().map(({ tags }) => tags)).toEqual([{ role: 'web' }, { role: 'web' }]);
 });
+
+test('1 and 0 work as true and false', async () => {
+  const { world, ann, bob } = await pair();
+  const heard: Record<string, boolean> = {};
+  bob.on('user-event', ({ name, coalesce }) => void (heard[name] = coalesce));
+  for (const flag of [0, 1]) ann.sendEvent(`e${flag}`, undefined, { coalesce: flag as never });
+  await world.run(2_000);
+  expect(heard).toEqual({ e0: false, e1: true });
+});

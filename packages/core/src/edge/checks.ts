@@ -41,6 +41,8 @@ export const is: {
   /** For a value that is checked elsewhere. */
   readonly anything: Check;
   readonly boolean: Check;
+  /** A boolean for which 0 and 1 have always worked, too. */
+  readonly flag: Check;
   readonly function: Check;
   readonly string: Check;
   /** A string that is not empty. */
@@ -67,6 +69,7 @@ export const is: {
   such,
   anything: such('anything', () => true),
   boolean: such('true or false', (value) => typeof value === 'boolean'),
+  flag: such('true or false', (value) => typeof value === 'boolean' || value === 0 || value === 1),
   function: such('a function', (value) => typeof value === 'function'),
   string: such('a string', (value) => typeof value === 'string'),
   name: such('a string that is not empty', (value) => typeof value === 'string' && value !== ''),

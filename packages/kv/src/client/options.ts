@@ -68,7 +68,6 @@ export interface LockOptions extends BarrierOptions {
 export const clockCheck: Check = is.objectWith('now', 'wakeAt');
 export const randomCheck: Check = is.objectWith('nextU32');
 
-const flag = is.such('true or false', (value) => typeof value === 'boolean' || value === 0 || value === 1);
 /** The value of a flag, which can also be 0 or 1. */
 export const isSet = (value: unknown): boolean => value === true || value === 1;
 const ttlMs = is.such('a number of milliseconds above 0', (value) => Number.isFinite(value) && Number(value) > 0);
@@ -80,14 +79,18 @@ const seconds = is.such(
 
 export const readChecks: OptionChecks<KvListOptions> = {
   ...waitChecks,
-  local: flag,
+  local: is.flag,
   revision: is.anything,
   limit: is.anything,
-  keysOnly: flag,
+  keysOnly: is.flag,
 };
 export const putChecks: OptionChecks<KvPutOptions> = { ...waitChecks, lease: is.anything, ttlMs, ttl: is.anything };
 export const signalChecks: OptionChecks<WatchOptions> = { signal: is.signal };
-export const watchChecks: OptionChecks<KvWatchOptions> = { ...signalChecks, fromRevision: is.anything, previous: flag };
+export const watchChecks: OptionChecks<KvWatchOptions> = {
+  ...signalChecks,
+  fromRevision: is.anything,
+  previous: is.flag,
+};
 export const barrierChecks: OptionChecks<BarrierOptions> = { ...waitChecks, ttlMs, ttl: is.anything };
 export const campaignChecks: OptionChecks<Omit<LockOptions, 'value'>> = {
   ...barrierChecks,
