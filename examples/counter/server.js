@@ -10,40 +10,32 @@ if (!Object.hasOwn(places, id)) {
   process.exit(2);
 }
 
-/** The state: every server has a copy, and changes it by the same commands in the same order. */
-let counters = new Map();
+// In production, each deployment has only its own version.
+const { createCounters } = await import(process.argv[3] === '2' ? './counters-2.js' : './counters-1.js');
 
 const raft = await openRaft({
   id,
   servers: Object.fromEntries(Object.entries(places).map(([name, place]) => [name, place.raft])),
   dataDir: `data-${id}`,
-  stateMachine: {
-    apply({ name, add }) {
-      const value = (counters.get(name) ?? 0) + add;
-      if (value < 0) throw new Error(`${name} would fall below zero`);
-      counters.set(name, value);
-      return value;
-    },
-    query: (name) => counters.get(name) ?? 0,
-    snapshot: () => counters,
-    restore: (saved) => {
-      counters = new Map(saved);
-    },
-  },
+  stateMachine: createCounters(),
 });
 
-/** GET /tea reads a counter, POST /tea?add=2 changes it. */
+/** GET /tea reads a counter, POST /tea?add=2 changes it, and PUT /tea?max=9 limits it (version 2). */
 async function answer({ method, url }) {
   const { pathname, searchParams } = new URL(url, 'http://localhost');
   const name = decodeURIComponent(pathname.slice(1));
   if (method === 'GET') return [200, await raft.read(name)];
-  if (method !== 'POST') return [405, 'Use GET or POST.'];
+  if (method === 'PUT') {
+    const max = Number(searchParams.get('max') ?? Number.NaN);
+    return Number.isSafeInteger(max) ? [200, await raft.propose({ name, max })] : [400, 'max is a whole number.'];
+  }
+  if (method !== 'POST') return [405, 'Use GET, POST or PUT.'];
   const add = Number(searchParams.get('add') ?? 1);
   if (!Number.isSafeInteger(add)) return [400, 'add is a whole number.'];
   return [200, await raft.propose({ name, add })];
 }
 
-const statuses = { RAFT_COMMAND_REFUSED: 409, RAFT_NO_LEADER: 503 };
+const statuses = { RAFT_COMMAND_REFUSED: 409, RAFT_NO_LEADER: 503, RAFT_VERSION_UNAVAILABLE: 501 };
 
 const http = createServer(async (request, response) => {
   const [status, text] = await answer(request).catch((error) => [statuses[error.code] ?? 500, error.message]);

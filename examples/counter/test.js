@@ -1,10 +1,22 @@
-// Starts the three servers, kills each of them with SIGKILL while they count, and compares the sum.
+// Checks the state machine. Then starts the three servers, kills each of them with SIGKILL while they count, deploys
+// version 2 under writes, and compares the sums.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { checkStateMachine } from '@grp/raft/testing';
+import { createCounters as previous } from './counters-1.js';
+import { createCounters as machine } from './counters-2.js';
+
+const commands = [
+  { name: 'tea', add: 2 },
+  { name: 'tea', add: -3 },
+  { name: 'milk', add: 1 },
+  { name: 'tea', max: 4 },
+];
+await checkStateMachine({ machine, previous, commands, queries: ['tea', 'milk'], runs: 20 });
 
 const program = join(import.meta.dirname, 'server.js');
 const folder = mkdtempSync(join(tmpdir(), 'counter-'));
@@ -15,7 +27,7 @@ writeFileSync(join(folder, 'servers.json'), JSON.stringify(places));
 
 const running = {};
 try {
-  await Promise.all(names.map(start));
+  await Promise.all(names.map((name) => start(name)));
   let sum = 0;
   for (const killed of names) {
     for (const name of names) sum = expectEqual(await ask(name, 'POST', '?add=2'), `${sum + 2}`);
@@ -28,23 +40,51 @@ try {
     expectEqual(await ask(killed, 'GET'), `${sum}`);
   }
   expectEqual(await ask('a', 'POST', '?add=-100'), '409');
+  await deploy();
   for (const name of names) running[name].kill('SIGTERM');
   const codes = await Promise.all(names.map((name) => once(running[name], 'close')));
   expectEqual(codes.map(([code]) => code).join(), '0,0,0');
+  await checkStateMachine({ machine, commands, backup: join(folder, 'data-a') }); // replays the real log
   console.log(`counted to ${sum}, and every server was killed once`);
 } finally {
   for (const child of Object.values(running)) child.kill('SIGKILL');
   rmSync(folder, { recursive: true, force: true });
 }
 
-async function start(name) {
-  running[name] = spawn(process.execPath, [program, name], { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
+/** Replaces one server after the other by version 2, while a client counts at another server. */
+async function deploy() {
+  let count = 0;
+  for (const [at, name] of names.entries()) {
+    const other = names[(at + 1) % names.length];
+    if (at === 2) expectEqual(await ask(other, 'PUT', '?max=99999', 'milk'), '501'); // c has the old code
+    const replacing = { isDone: false };
+    const counting = (async () => {
+      while (!replacing.isDone) count = expectEqual(await ask(other, 'POST', '', 'milk'), `${count + 1}`);
+    })();
+    const replace = async () => {
+      running[name].kill('SIGTERM');
+      await once(running[name], 'close');
+      await start(name, '2');
+      if (at === 2) expectEqual(await ask(other, 'PUT', '?max=99'), await ask(other, 'GET')); // raises the version
+      replacing.isDone = true;
+    };
+    await Promise.all([counting, replace()]);
+  }
+  for (const name of names) expectEqual(await ask(name, 'GET', '', 'milk'), `${count}`);
+  expectEqual(await ask('b', 'POST', '?add=100'), '409');
+}
+
+async function start(name, version = '1') {
+  running[name] = spawn(process.execPath, [program, name, version], {
+    cwd: folder,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   await Promise.race([once(running[name].stdout, 'data'), once(running[name], 'close')]);
   if (running[name].exitCode !== null) throw new Error(`the server ${name} has ended`);
 }
 
-async function ask(name, method, query = '') {
-  const response = await fetch(`http://127.0.0.1:${places[name].http}/tea${query}`, { method });
+async function ask(name, method, query = '', counter = 'tea') {
+  const response = await fetch(`http://127.0.0.1:${places[name].http}/${counter}${query}`, { method });
   return response.ok ? (await response.text()).trim() : `${response.status}`;
 }
 

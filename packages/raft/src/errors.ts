@@ -91,6 +91,11 @@ export const raftError = defineErrors({
     message: 'The replicas of the group $group differ: $problem.',
     hint: 'Find out which copy is right, and correct the state machine. Then refill the other servers.',
   },
+  RAFT_MACHINE_FAULTY: {
+    kind: 'failure',
+    message: '$problem\nThe shortest sequence that shows it (seed $seed):\n$sequence',
+    hint: 'Correct the state machine. The same seed gives the same commands.',
+  },
   RAFT_NOT_VERIFIED: {
     kind: 'failure',
     message: 'The replicas of the group $group were not compared: $problem.',

@@ -1,0 +1,80 @@
+// Reads the data of a real cluster for the test kit.
+import { cp, mkdtemp, readFile, rm, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { systemClock, systemRandom } from '@grp/core';
+import { BackupDecoder, openLog } from '@grp/storage';
+import { nodeDisk } from '@grp/storage/node';
+import { openRaftStorage } from '../../log-storage.ts';
+import { PayloadCodec } from '../../payload.ts';
+import { SessionedStateMachine } from '../../state-machine.ts';
+import type { Entry } from '../../types.ts';
+import type { Server } from './server.ts';
+
+/** A snapshot, and the entries after it. */
+export interface Backup {
+  readonly pieces: readonly Uint8Array[];
+  readonly index: number;
+  readonly entries: readonly Entry[];
+}
+
+/** @param path a file of `grp raft backup`, or the folder of a stopped server, which is not changed */
+export async function readBackup(path: string): Promise<Backup> {
+  if ((await stat(path)).isDirectory()) return readFolder(path);
+  const decoder = new BackupDecoder(path);
+  const parts = decoder.push(await readFile(path));
+  decoder.finish();
+  const { index = 0 } = (parts[0]?.type === 'facts' ? parts[0].facts : {}) as { readonly index?: number };
+  return { pieces: parts.flatMap((part) => (part.type === 'bytes' ? [part.bytes] : [])), index, entries: [] };
+}
+
+async function readFolder(path: string): Promise<Backup> {
+  const copy = await mkdtemp(join(tmpdir(), 'grp-replay-'));
+  const disk = nodeDisk(copy);
+  try {
+    await cp(path, copy, {
+      recursive: true,
+      filter: async (file) => !(await stat(file).catch(() => undefined))?.isSocket(),
+    });
+    const log = await openLog({ disk, clock: systemClock(), exclusive: false });
+    try {
+      const { storage, restored, snapshot } = await openRaftStorage(log, {
+        payloads: new PayloadCodec(),
+        random: systemRandom(),
+      });
+      if (restored === undefined)
+        throw new Error(`${path} has no log. For a role, give the folder raft/NAME of the node.`);
+      const [pieces, entries]: [Uint8Array[], Entry[]] = [[], []];
+      for await (const piece of snapshot ?? []) pieces.push(piece);
+      const index = restored.snapshot?.index ?? 0;
+      while (index + entries.length < restored.log.last) {
+        const range = { from: index + entries.length + 1, to: restored.log.last, bytesMax: 1_048_576 };
+        const read = await new Promise<readonly Entry[] | undefined>((resolve) => storage.readLog(range, resolve));
+        if (read === undefined) throw new Error(`The entry ${range.from} in ${path} cannot be read.`);
+        for (const entry of read) entries.push(entry);
+      }
+      storage.close();
+      return { pieces, index, entries };
+    } finally {
+      await log.close();
+    }
+  } finally {
+    disk.close();
+    await rm(copy, { recursive: true, force: true });
+  }
+}
+
+/** Starts a server from a backup, as a real one would. */
+export async function replay(server: Server, { pieces, index, entries }: Backup): Promise<void> {
+  const machine = new SessionedStateMachine({
+    ...server.values.stateMachine,
+    apply(command, at) {
+      const answer = server.applyEntry(command, at);
+      server.replayed.push(server.outcome(`the outcome of entry ${at} of the backup`, answer));
+      return answer;
+    },
+  });
+  if (pieces.length > 0) await Promise.resolve<unknown>(machine.restore(pieces));
+  for (const entry of entries) machine.apply(entry);
+  server.index = index + entries.length;
+}

@@ -1,0 +1,92 @@
+import { jsonCodec, type Codec } from '@grp/core';
+import { checkOptions, is, required, type OptionChecks } from '@grp/core/edge';
+import { mix } from '../../check/digest.ts';
+import { codecCheck } from '../../checks.ts';
+import { raftError } from '../../errors.ts';
+import { readBackup, replay } from './backup.ts';
+import { probe, shortest, type Bench } from './probes.ts';
+import { raise, Server, show, type TestedMachine } from './server.ts';
+
+export type { GroupMember, TestedMachine } from './server.ts';
+
+/** A state machine, and what to try with it. */
+export interface MachineTest<Command> {
+  /** Returns a new machine with a state of its own. */
+  readonly machine: () => TestedMachine<Command>;
+  /** Commands to choose from, or a function that makes one. `random` returns a number from 0 to below 1. */
+  readonly commands: readonly Command[] | ((random: () => number) => Command);
+  /** They show what commands do not, such as a field that no answer contains (default: none). */
+  readonly queries?: readonly unknown[];
+  /** The code that runs in production now. It must agree with `machine` until the version rises. */
+  readonly previous?: () => TestedMachine<never>;
+  /** A file of `grp raft backup`, or the `dataDir` of a stopped server. The servers start from it, and replay its log. */
+  readonly backup?: string;
+  /** Default JSON. */
+  readonly codec?: Codec;
+  /** The number of sequences (default 50; with `backup`, 1). */
+  readonly runs?: number;
+  /** The most commands in a sequence (default 20). */
+  readonly commandsMax?: number;
+  /** Default 1. */
+  readonly seed?: number;
+}
+
+const optionChecks: OptionChecks<MachineTest<unknown>> = {
+  machine: required(is.function),
+  commands: required(
+    is.either(
+      is.function,
+      is.such('a list that is not empty', (list) => Array.isArray(list) && list.length > 0),
+    ),
+  ),
+  queries: is.listOf(is.anything),
+  previous: is.function,
+  backup: is.name,
+  codec: codecCheck,
+  runs: is.whole({ min: 1 }),
+  commandsMax: is.whole({ min: 1, max: 1_000 }),
+  seed: is.whole(),
+};
+
+/**
+ * Runs a state machine on simulated servers that have different clocks, crash, and restore snapshots. It needs no sockets,
+ * and works with every test runner.
+ * @throws GrpError RAFT_MACHINE_FAULTY with the mistake and the shortest sequence of commands that shows it
+ * @example
+ * const machine = () => ({
+ *   initial: { total: 0 },
+ *   apply: (state: { total: number }, add: number) => (state.total += add),
+ * });
+ * await checkStateMachine({ machine, commands: [1, 2, -1] });
+ */
+export async function checkStateMachine<Command>(test: MachineTest<Command>): Promise<void> {
+  const options = checkOptions('checkStateMachine', test as MachineTest<unknown>, optionChecks);
+  const { machine, previous, commands, queries = [], codec = jsonCodec, commandsMax = 20, seed = 1 } = options;
+  const backup = options.backup === undefined ? undefined : await readBackup(options.backup);
+  const { runs = backup === undefined ? 50 : 1 } = options;
+  const bench: Bench = {
+    async start({ isEmpty = false, isPrevious = false, isLater = false } = {}) {
+      const server = new Server((isPrevious && previous ? previous : machine)(), codec, isLater);
+      if (backup !== undefined && !isEmpty) await replay(server, backup);
+      return server;
+    },
+    hasPrevious: previous !== undefined,
+    queries,
+    cuts: (count) => (backup === undefined ? Array.from({ length: count + 1 }, (_, cut) => cut) : [0, count]),
+  };
+  let drawn = 0;
+  const random = (): number => (mix(mix(seed, ++drawn), 0) >>> 0) / 2 ** 32;
+  const draw = (): unknown =>
+    typeof commands === 'function' ? commands(random) : commands[Math.floor(random() * commands.length)];
+  const hasVersions = (await bench.start({ isEmpty: true })).values.versioned.known > 1;
+  for (let run = 1; run <= runs; run++) {
+    // Short sequences come first.
+    const steps = Array.from({ length: Math.ceil((commandsMax * run) / runs) }, draw);
+    if (hasVersions) steps.splice(Math.floor(random() * (steps.length + 1)), 0, raise);
+    const found = await probe(bench, steps);
+    if (found === undefined) continue;
+    const { mistake, problem, steps: needed, cause } = await shortest(bench, found);
+    const sequence = needed.map((step, at) => `  ${at + 1}. ${show(step)}`).join('\n') || '  (no command)';
+    throw raftError('RAFT_MACHINE_FAULTY', { context: { mistake, problem, seed, sequence }, cause });
+  }
+}

@@ -1,0 +1,166 @@
+// One simulated server of the test kit. Raft gives all servers the same log, so the kit hands it over directly.
+import { causeText, type Codec } from '@grp/core';
+import { joined } from '@grp/core/wire';
+import { inspect } from 'node:util';
+import { digestOf } from '../../check/digest.ts';
+import { versionEntry } from '../../level/rules.ts';
+import { machineOfState, type StateFunctions } from '../../state-functions.ts';
+import type { VersionedStateMachine } from '../../state-machine.ts';
+import { bytesOf, valueMachine, valueOf, type ValueMachine } from '../../value-machine.ts';
+
+/** A member of a group of `@grp/gms`: what it does with a message, and its option `state`. */
+export interface GroupMember<Message> {
+  deliver(message: Message): unknown;
+  query?(query: never): unknown;
+  readonly state: {
+    capture(): Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
+    restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
+  };
+}
+
+/** The machine of `openRaft`, that of `replicate`, or a member of a group. */
+export type TestedMachine<Command> =
+  | VersionedStateMachine<Command, unknown, never>
+  // oxlint-disable-next-line typescript/no-explicit-any -- the state is both an argument and a result
+  | StateFunctions<any, Command, unknown>
+  | GroupMember<Command>;
+
+/** A step of a test that is no command: the group's version rises to the newest one. */
+export const raise = Symbol('raise');
+
+/** Something that all servers must agree on. */
+export interface Seen {
+  readonly what: string;
+  readonly digest: number;
+  readonly shown: () => string;
+}
+
+/** Shows a value in one line. */
+export function show(value: unknown): string {
+  return value === raise ? '(the version rises)' : inspect(value, { depth: 6, breakLength: Infinity }).slice(0, 400);
+}
+
+function asStateMachine(machine: TestedMachine<unknown>): VersionedStateMachine<unknown, unknown, never> {
+  if ('initial' in machine) return machineOfState(machine);
+  if (!('deliver' in machine)) return machine;
+  return {
+    apply: (message) => void machine.deliver(message),
+    query: (query) => machine.query?.(query),
+    async *snapshot() {
+      for await (const chunk of machine.state.capture()) yield Buffer.from(chunk).toString('latin1');
+    },
+    async restore(parts: AsyncIterable<string>) {
+      const chunks = async function* (): AsyncGenerator<Uint8Array> {
+        for await (const part of parts) yield Buffer.from(part, 'latin1');
+      };
+      await machine.state.restore(chunks());
+    },
+  };
+}
+
+/** More than a year, and no whole number of any unit. */
+const aheadMs = 34_567_890_123;
+const laterDate = (real: DateConstructor): DateConstructor =>
+  new Proxy(real, {
+    construct: (target, args, made) =>
+      Reflect.construct(target, args.length === 0 ? [real.now() + aheadMs] : args, made) as object,
+    get: (target, key) => (key === 'now' ? () => real.now() + aheadMs : (Reflect.get(target, key) as unknown)),
+  });
+
+export class Server {
+  readonly values: ValueMachine<unknown, never>;
+  /** The outcomes of the commands of a backup. */
+  readonly replayed: Seen[] = [];
+  /** The last entry that it has. */
+  index = 0;
+  readonly #codec: Codec;
+  readonly #hasOtherClock: boolean;
+
+  constructor(machine: TestedMachine<unknown>, codec: Codec, hasOtherClock: boolean) {
+    const levels = () => ({ obtain: async () => undefined });
+    this.values = valueMachine(asStateMachine(machine), { codec, report() {}, levels });
+    this.#codec = codec;
+    this.#hasOtherClock = hasOtherClock;
+  }
+
+  /** The version that a step needs. */
+  neededBy(step: unknown): number {
+    const { versioned } = this.values;
+    return step === raise ? versioned.known : versioned.neededBy(bytesOf(step, this.#codec));
+  }
+
+  /** Raises the version if a step needs that, as a leader would. */
+  prepare(step: unknown): void {
+    const version = Math.min(this.neededBy(step), this.values.versioned.known);
+    if (version > this.values.versioned.current()) this.applyEntry(versionEntry(version), ++this.index);
+  }
+
+  apply(step: unknown): Seen & { readonly isRefused: boolean } {
+    this.prepare(step);
+    if (step === raise) return { what: show(step), digest: 0, shown: () => '', isRefused: false };
+    const answer = this.applyEntry(bytesOf(step, this.#codec), ++this.index);
+    return { ...this.outcome(`the outcome of ${show(step)}`, answer), isRefused: answer[0] === 1 };
+  }
+
+  applyEntry(command: Uint8Array, index: number): Uint8Array {
+    const real = globalThis.Date;
+    if (this.#hasOtherClock) globalThis.Date = laterDate(real);
+    try {
+      return this.values.stateMachine.apply(command, index);
+    } finally {
+      globalThis.Date = real;
+    }
+  }
+
+  /** Call it right after the command. */
+  outcome(what: string, answer: Uint8Array): Seen {
+    const shown = (): string => attempt(() => show(valueOf(answer, this.#codec, 'command')));
+    return { what, digest: this.values.checked.outcome?.() ?? 0, shown };
+  }
+
+  query(query: unknown): Seen {
+    const what = `the answer to the query ${show(query)}`;
+    try {
+      const answer = this.#codec.decode(bytesOf(this.values.query(query as never), this.#codec));
+      return { what, digest: digestOf(answer, true), shown: () => show(answer) };
+    } catch (cause) {
+      return { what, digest: 0, shown: () => causeText(cause) };
+    }
+  }
+
+  async state(): Promise<Seen> {
+    let digest = 0;
+    for await (const part of this.values.checked.digests?.() ?? []) digest = (digest + part) | 0;
+    return { what: 'the state', digest, shown: () => `the digest ${(digest >>> 0).toString(16)}` };
+  }
+
+  /** Begins a snapshot. The returned function reads it, perhaps after later commands. */
+  snapshot(): () => Promise<Snapshot> {
+    const { index } = this;
+    const given = this.values.stateMachine.snapshot();
+    const pieces = ArrayBuffer.isView(given) ? [new Uint8Array(given)] : given;
+    return async () => {
+      const all: Uint8Array[] = [];
+      for await (const piece of pieces) all.push(piece);
+      return { index, bytes: joined(all) };
+    };
+  }
+
+  async restore({ index, bytes }: Snapshot): Promise<void> {
+    this.index = index;
+    await Promise.resolve<unknown>(this.values.stateMachine.restore(bytes, { isFirst: true, isLast: true }));
+  }
+}
+
+interface Snapshot {
+  readonly index: number;
+  readonly bytes: Uint8Array;
+}
+
+function attempt(text: () => string): string {
+  try {
+    return text();
+  } catch (cause) {
+    return causeText(cause);
+  }
+}
