@@ -89,7 +89,7 @@ For files: grp dfs backup`,
 
 const RaftRecover = command(GrpCommand, {
   summary: 'LAST RESORT: continue from one server after the majority is lost for ever',
-  description: `Use this only if so many servers have lost their disks that the others can never be a majority again. If the lost servers can return, start them instead: nothing is lost then.
+  description: `Use this only if so many servers have lost their disks that the others can never be a majority again. If the lost servers can return, start them instead: nothing is lost then. It also lets a server that runs alone go on without the damaged part of its log.
 
 WHAT MAY BE LOST: commands that other servers acknowledged and this one had not received yet, usually the last moments before the failure.
 
@@ -116,12 +116,12 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
       this.say(factsText(facts));
       if (!flags['accept-data-loss']) await askForName(this, facts);
     };
-    const { group, id, voters, lastIndex, lastTerm, lineage } = await goOnFromSurvivor({
+    const { group, id, voters, lastIndex, lastTerm, lineage, lost } = await goOnFromSurvivor({
       dataDir,
       group: flags.group,
       confirm,
     });
-    const recovered = { dataDir, group, id, lastIndex, lastTerm, formerVoters: voters, lineage };
+    const recovered = { dataDir, group, id, lastIndex, lastTerm, formerVoters: voters, lineage, ...(lost && { lost }) };
     return this.show(document('grp.raft.recover/1', recovered), () =>
       [`The group ${group} now has one server, ${id}.`, nextStepsText({ group, name: nodeOfServer(id), dataDir })].join(
         '\n',
@@ -164,7 +164,7 @@ Stop the node. This command says what it gives up, asks, and moves the group's d
 async function askForName(
   grp: GrpCommand,
   { group }: Pick<SurvivorFacts, 'group'>,
-  loss = 'Data that only the other servers had will be lost.',
+  loss = 'Data that this server cannot read or never had will be lost.',
 ): Promise<void> {
   if (grp.jsonEnabled() || !process.stdin.isTTY) throw cliError('RECOVERY_NOT_CONFIRMED', { context: { group } });
   const lines = createInterface({ input: process.stdin, output: process.stderr });
@@ -176,14 +176,26 @@ async function askForName(
   }
 }
 
-function factsText({ group, id, voters, learners, lastIndex, lastTerm, isCut }: SurvivorFacts): string {
+function factsText({ group, id, voters, learners, lastIndex, lastTerm, isCut, lost }: SurvivorFacts): string {
   const others = voters.filter((voter) => voter !== id);
   return [
     `${id} has the group ${group} up to term ${lastTerm}, entry ${lastIndex}${isCut ? '; what came after it cannot be read' : ''}.`,
     `Voters were ${voters.join(', ')}${learners.length === 0 ? '' : `; learners ${learners.join(', ')}`}.`,
-    others.length === 0
-      ? 'It is the only voter: just start it. Nothing is lost.'
-      : `WARNING: what was acknowledged by ${others.join(', ')} and is not here is LOST if you go on. They can never rejoin.`,
+    ...(lost === undefined
+      ? []
+      : [
+          `Damaged: ${lost.files.join(', ')}.`,
+          `WARNING: if you go on, you give up ${lost.entries}, with all writes in them.`,
+        ]),
+    ...(lost?.contentKeptIn === undefined
+      ? []
+      : [`The content of all files stays in ${lost.contentKeptIn} until you delete it.`]),
+    ...(others.length === 0 && lost === undefined ? ['It is the only voter: just start it. Nothing is lost.'] : []),
+    ...(others.length === 0
+      ? []
+      : [
+          `WARNING: what was acknowledged by ${others.join(', ')} and is not here is LOST if you go on. They can never rejoin.`,
+        ]),
   ].join('\n');
 }
 

@@ -112,6 +112,7 @@ export class OpenHost {
       logger,
       state: () => this.#lifecycle.state,
       roles: this.#roles,
+      groups: () => this.#groups(),
       disk,
       tls: this.#secrets.tls,
       onChange: (event) => {

@@ -79,6 +79,8 @@ interface ReadinessParts {
   readonly state: () => NodeState;
   /** The roles that have been built. */
   readonly roles: ReadonlyMap<string, Pick<RunningRole, 'ready' | 'notReady' | 'warning'>>;
+  /** The raft groups of the roles. */
+  readonly groups?: () => readonly { readonly name: string; readonly damage: string | undefined }[];
   /** The data disk, if there is one. */
   readonly disk: Pick<DataDisk, 'problem' | 'warning'> | undefined;
   /** The certificate that clients see now, if there is one. */
@@ -147,6 +149,11 @@ export class ProcessWatch {
   }
 }
 
+function damageWarning(damage: string | undefined): Impaired | undefined {
+  if (damage === undefined) return undefined;
+  return { code: 'damage', reason: `its log was damaged, and a new snapshot replaces that part: ${damage}` };
+}
+
 function cpuMicros(): number {
   const { user, system } = process.cpuUsage();
   return user + system;
@@ -190,6 +197,7 @@ export class Readiness {
     const tls = this.#parts.tls?.();
     const all = [
       ...[...roles].map(([role, running]) => ({ role, found: running.warning?.() })),
+      ...(this.#parts.groups?.() ?? []).map(({ name, damage }) => ({ role: name, found: damageWarning(damage) })),
       { role: 'disk', found: disk?.warning() } as const,
       { role: 'node', found: this.process.warning() } as const,
       { role: 'node', found: tls && certificateWarning(tls, clock.wallMs()) } as const,

@@ -47,7 +47,11 @@ export type Input =
   /** The state of this server differs from that of the majority, so it must not lead. */
   | { readonly type: 'aside'; readonly isAside: boolean }
   /** Take a snapshot as soon as possible, however little was applied since the last one. */
-  | { readonly type: 'snapshot' }
+  | {
+      readonly type: 'snapshot';
+      /** What it must replace: the entries up to this index, or the newest snapshot. */
+      readonly damaged?: LogIndex | 'snapshot';
+    }
   /** Answers `read-log`; undefined: those entries are gone, or cannot be read now. */
   | { readonly type: 'log-read'; readonly ticket: Ticket; readonly entries: readonly Entry[] | undefined }
   | { readonly type: 'applied'; readonly index: LogIndex }

@@ -1,8 +1,15 @@
-import type { Log, SnapshotInfo as HeldSnapshot, SnapshotReader, SnapshotWriter } from '@grp/storage';
+import {
+  isUnreadable,
+  type Log,
+  type SnapshotInfo as HeldSnapshot,
+  type SnapshotReader,
+  type SnapshotWriter,
+} from '@grp/storage';
 import { GrpError, sleep, type Clock, type Random } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { Done, LogRange, PersistWrite, RaftStorage, SnapshotPosition, SnapshotRange } from './effects.ts';
+import { lossOf } from './loss.ts';
 import type { ConfigurationEntry } from './protocol/configurations.ts';
 import type { TermRun } from './protocol/log.ts';
 import type { Restored } from './protocol/state.ts';
@@ -61,13 +68,18 @@ export async function openRaftStorage(log: Log, ports: StoragePorts): Promise<Op
   const isLogDamaged =
     damage !== undefined &&
     (damage.corrupt.length > 0 || damage.uncertainFrom !== undefined || damage.snapshotLost !== undefined);
+  const loss = lossOf(log);
   const restored: Restored = {
     hardState: readHardState(hardState),
     log: found,
     configurations,
     snapshot: info,
     commit,
-    damage: { log: isLogDamaged, hardState: damage?.hardState === 'suspect' },
+    damage: {
+      log: isLogDamaged,
+      hardState: damage?.hardState === 'suspect',
+      ...(loss && { committed: Math.max(commit, compacted.index) }),
+    },
   };
   return { storage, restored, snapshot: info && piecesOf(log, info.id) };
 }
@@ -101,6 +113,8 @@ export class LogStorage implements RaftStorage {
   onSpace: (isLow: boolean) => void = () => {};
   /** Called when a snapshot could not be saved for a reason that is no bug, such as a full disk. */
   onUnsaved: (error: GrpError) => void = () => {};
+  /** Called when this entry cannot be read; without an index, the newest snapshot. */
+  onDamage: (error: GrpError, index?: LogIndex) => void = () => {};
 
   constructor(
     log: Log,
@@ -150,7 +164,10 @@ export class LogStorage implements RaftStorage {
         const decoded = decodeAll(found, this.#payloads);
         done(decoded.length === 0 ? undefined : decoded);
       },
-      () => done(undefined),
+      (cause: unknown) => {
+        if (isUnreadable(cause)) this.onDamage(cause, from);
+        done(undefined);
+      },
     );
   }
 
@@ -194,7 +211,10 @@ export class LogStorage implements RaftStorage {
   }
 
   readSnapshot({ id, offset, bytesMax }: SnapshotRange, done: Done<Uint8Array>): void {
-    this.#readChunk(id, offset, bytesMax).then(done, () => done(undefined));
+    this.#readChunk(id, offset, bytesMax).then(done, (cause: unknown) => {
+      if (isUnreadable(cause) && latestId(this.#log) === id) this.onDamage(cause);
+      done(undefined);
+    });
   }
 
   saveChunk(snapshot: SnapshotInfo, offset: number, bytes: Uint8Array, done: (isSaved: boolean) => void): void {
@@ -366,6 +386,11 @@ async function* piecesOf(log: Log, id: string): AsyncGenerator<Uint8Array, void,
   } finally {
     reader.close();
   }
+}
+
+/** The servers of the group at a snapshot. */
+export function configurationOf(held: HeldSnapshot): Configuration {
+  return infoOf(held).configuration;
 }
 
 function infoOf(held: HeldSnapshot): SnapshotInfo {

@@ -50,10 +50,12 @@ import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from './con
 import type { MembershipStep } from './effects.ts';
 import { answerLost, raftError } from './errors.ts';
 import { openRaftStorage, type LogStorage } from './log-storage.ts';
+import { lossOf, lossText } from './loss.ts';
 import type { GroupGreeting, RaftNetwork } from './network.ts';
 import { commandHeadBytesMax, PayloadCodec } from './payload.ts';
 import { RaftMachine, type RaftStatus } from './protocol/machine.ts';
 import { Replica, type Ended, type ReadEnded } from './replica.ts';
+import { Scrubber } from './scrubber.ts';
 import { serveClient, type Serving } from './serve-client.ts';
 import { SessionedStateMachine, type StateMachine } from './state-machine.ts';
 import type { Configuration, LogIndex, RoleName, ServerId, Term } from './types.ts';
@@ -250,6 +252,7 @@ const eventNames: readonly RaftEvent['type'][] = [
 interface RunningParts {
   readonly replica: Replica;
   readonly storage: LogStorage;
+  readonly scrubber: Scrubber;
   readonly peers: { close(): void };
 }
 
@@ -357,7 +360,20 @@ class RaftNode implements Raft {
     });
     const serving = this.#serving(replica);
     peers.configure(machine.status().configuration);
-    this.#parts = { replica, storage, peers };
+    const { logger } = this.#ports;
+    const scrubber = new Scrubber({ log, replica, clock, logger, group });
+    this.#parts = { replica, storage, scrubber, peers };
+    storage.onDamage = (error, index) => {
+      // The state machine lacks such an entry. The next start fetches it from another server.
+      if (index !== undefined && index > replica.status().appliedIndex) this.#fault(error.message, error);
+      else scrubber.mend(error, index);
+    };
+    scrubber.run().catch((cause: unknown) => this.#fault(causeText(cause), cause));
+    const loss = lossOf(log);
+    if (loss !== undefined) {
+      const hint = 'This server waits until another one gives them back. If none has them, restore a backup.';
+      logger.log('warn', 'raft.entries-lost', { group, lost: lossText(loss), files: loss.files.join(' '), hint });
+    }
     storage.onSpace = (isLow) => replica.setLowOnSpace(isLow);
     storage.onUnsaved = (error) => this.#snapshotFailed(error);
     this.#options.overseer?.attach({
@@ -444,7 +460,9 @@ class RaftNode implements Raft {
   }
 
   status(): RaftStatus {
-    return this.#running().replica.status();
+    const { replica, scrubber } = this.#running();
+    const { damage } = scrubber;
+    return damage === undefined ? replica.status() : { ...replica.status(), damage };
   }
 
   on(...args: [unknown, unknown?]): Cancel {
@@ -468,6 +486,7 @@ class RaftNode implements Raft {
     this.#endedFor ??= reason;
     const parts = this.#parts;
     this.#cancelSnapshot();
+    parts?.scrubber.stop();
     parts?.replica.stop();
     parts?.storage.close();
     parts?.peers.close();

@@ -3,6 +3,7 @@ import { systemRandom, type Random, defineErrors } from '@grp/core';
 import type { Log } from '@grp/storage';
 import type { PersistWrite } from './effects.ts';
 import { openRaftStorage, type LogStorage } from './log-storage.ts';
+import { lossOf, type Loss } from './loss.ts';
 import { SessionedStateMachine, type SnapshotPieces, type StateMachine } from './state-machine.ts';
 import type { Configuration, Entry, LogPosition, Payload, ServerId } from './types.ts';
 import { PayloadCodec } from './payload.ts';
@@ -77,6 +78,8 @@ export interface Survival {
   readonly last: LogPosition;
   /** Entries after the last one were damaged and are dropped. */
   readonly isCut: boolean;
+  /** Set if this is more than a torn last write. */
+  readonly loss?: Loss;
 }
 
 /**
@@ -94,7 +97,8 @@ export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival>
     const { damage, log: held, hardState } = restored;
     if (recovered.compacted.index > (restored.snapshot?.index ?? 0))
       throw offlineError('RAFT_SURVIVOR_INCOMPLETE', { context: { index: recovered.compacted.index } });
-    if (held.last === 0 && restored.snapshot === undefined) throw offlineError('RAFT_LOG_EMPTY');
+    const loss = lossOf(log);
+    if (held.last === 0 && restored.snapshot === undefined && loss === undefined) throw offlineError('RAFT_LOG_EMPTY');
     const machine = new SessionedStateMachine(stateMachine);
     if (snapshot !== undefined) await machine.restore(snapshot);
     const from = Math.max(held.base.index, restored.snapshot?.index ?? 0) + 1;
@@ -108,25 +112,29 @@ export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival>
     const last = { index: Math.max(held.last, from - 1), term: held.runs.at(-1)?.term ?? held.base.term };
     const term = Math.max(hardState.term, last.term, restored.snapshot?.term ?? 0) + 1;
     const configuration = restored.configurations.at(-1)?.configuration ?? restored.snapshot?.configuration;
-    const survival = { configuration, last, isCut: damage.log };
+    const survival = { configuration, last, isCut: damage.log, ...(loss && { loss }) };
     const commands = (await prepare?.(survival)) ?? [];
-    if (damage.log || damage.hardState) storage.recovered();
+    if (loss === undefined && (damage.log || damage.hardState)) storage.recovered();
     const added: Payload[] = [
       { type: 'configuration', configuration: only(id) },
       ...commands.map((command) => ({ type: 'command', session: 0, sequence: 0, acknowledged: 0, command }) as const),
     ];
     const entries = added.map((payload, at) => ({ index: last.index + 1 + at, term, payload }));
     const { commit } = restored;
-    if (rewrite === undefined) {
+    if (rewrite === undefined && loss === undefined) {
       await persisted(storage, { number: 1, entries, hardState: { term, vote: undefined }, commit });
       return survival;
     }
     for (const entry of entries) machine.apply(entry);
-    rewrite();
+    rewrite?.();
     // Only the snapshot makes this server the only voter, so it never runs alone with the state as it was.
     await persisted(storage, { number: 1, entries: [], hardState: { term, vote: undefined }, commit });
-    const position = { index: last.index + entries.length, term };
+    // The indexes of lost entries are not used again, because clients may know them.
+    const position = { index: Math.max(last.index, loss?.to ?? 0) + entries.length, term };
     await replaceBySnapshot(storage, { id, position, content: machine.snapshot() }, 2);
+    if (loss === undefined) return survival;
+    storage.recovered();
+    await persisted(storage, { number: 3, entries: [], commit: position.index });
     return survival;
   } finally {
     storage.close();

@@ -152,6 +152,11 @@ export class Replica {
     this.#push({ type: 'snapshot' });
   }
 
+  /** Replaces the damaged entries up to this index by a snapshot; without an index, the damaged snapshot. */
+  mend(index?: LogIndex): void {
+    this.#push({ type: 'snapshot', damaged: index ?? 'snapshot' });
+  }
+
   propose(payload: ClientPayload, done: (ended: Ended) => void): void {
     this.#ask({ done }, (ticket) => ({ type: 'propose', ticket, payload }));
   }

@@ -1,4 +1,4 @@
-import { defineErrors } from '@grp/core';
+import { defineErrors, GrpError } from '@grp/core';
 
 /** The errors of `@grp/storage`. Codes are stable; the kind gives exit code and HTTP status. */
 export const storageError = defineErrors({
@@ -51,3 +51,15 @@ export const storageError = defineErrors({
     hint: 'Use 1 to 200 of A-Z, a-z, 0-9, dots, underscores and hyphens. The first one must not be a dot.',
   },
 });
+
+/** Whether a call of the disk has failed for lack of a file descriptor. Then it has done nothing. */
+export function lacksDescriptor(cause: unknown): boolean {
+  const problem = cause instanceof GrpError && cause.code === 'DISK_IO' ? cause.context['problem'] : undefined;
+  return problem === 'EMFILE' || problem === 'ENFILE';
+}
+
+/** Whether the error of a read means that the stored bytes are damaged or gone. */
+export function isUnreadable(cause: unknown): cause is GrpError {
+  const codes = ['STORAGE_DAMAGED', 'DISK_NOT_FOUND', 'DISK_IO'];
+  return cause instanceof GrpError && codes.includes(cause.code) && !lacksDescriptor(cause);
+}

@@ -10,7 +10,18 @@ export { BackupDecoder, BackupEncoder, backupPartBytesMax, backupVersion, type B
 export { hardStateBytesMax, logConfig, type LogConfig } from './config.ts';
 export { type Log, type LogEntries, inspectLog, openLog, type LogInspection, type OpenLogOptions } from './log.ts';
 export type { SnapshotReader, Snapshots, SnapshotWriter } from './snapshots.ts';
-export type { Damage, Entry, IndexRange, LogEvent, LogPoint, Recovered, SnapshotInfo, Ticket } from './types.ts';
+export type {
+  Damage,
+  DamageSites,
+  Entry,
+  IndexRange,
+  LogEvent,
+  LogPoint,
+  Recovered,
+  SnapshotInfo,
+  Ticket,
+} from './types.ts';
+export { isUnreadable } from './errors.ts';
 export { newestLevel } from './container.ts';
 
 // Names that this entry keeps for released programs.

@@ -52,6 +52,8 @@ export class LogWriter {
   readonly #buffers: Uint8Array[] = [];
   /** The segment of the last synced batch. */
   #durableId = 0;
+  /** The segment that the state file names. Without this name, a missing newest segment would go unnoticed. */
+  #savedId = 0;
   #cancelRetry: Cancel = () => {};
   #isStopped = false;
   /** Whether the disk is full, so that a batch waits and is tried again regularly. */
@@ -112,7 +114,9 @@ export class LogWriter {
   async saveState(): Promise<void> {
     const { image, state } = this.#parts;
     const { compacted, hardState } = image;
-    await state.write({ activeId: this.#durableId, compacted, hardState });
+    const activeId = this.#durableId;
+    await state.write({ activeId, compacted, hardState });
+    this.#savedId = activeId;
   }
 
   /** Adds a frame to the log, which must have enough space. `commit` writes it. */
@@ -236,7 +240,8 @@ export class LogWriter {
 
   async #flush(batch: Batch): Promise<void> {
     // Waits for both writes before another attempt, because they must not overlap.
-    const writes = [this.#write(batch), ...(batch.hasHardState ? [this.saveState()] : [])];
+    const hasNews = batch.hasHardState || this.#savedId !== this.#durableId;
+    const writes = [this.#write(batch), ...(hasNews ? [this.saveState()] : [])];
     const outcomes = await Promise.allSettled(writes);
     if (this.#isStopped) return;
     const problems = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason as unknown] : []));

@@ -42,12 +42,16 @@ import { frameBytes, frameTypes, numbers, type FrameContent } from './frame.ts';
 import type { LogImage } from './log-image.ts';
 import { LogReader } from './log-reader.ts';
 import { LogWriter, openingBytesOf } from './log-writer.ts';
+import { PatientDisk } from './patient-disk.ts';
 import type { SegmentFile } from './segment.ts';
 import { SegmentPool, type LogGround, type LogOwner } from './segment-pool.ts';
 import { type Snapshots, SnapshotStore } from './snapshots.ts';
-import type { Entry, LogEvent, LogPoint, Recovered, Ticket } from './types.ts';
-import { describe, recover, type RecoveredLog } from './recovery.ts';
+import { TailCache } from './tail-cache.ts';
+import type { DamageSites, Entry, LogEvent, LogPoint, Recovered, Ticket } from './types.ts';
+import { describe, lostEndFile, recover, type RecoveredLog } from './recovery.ts';
 import { StateFile } from './state-file.ts';
+
+export { TailCache };
 
 /** The current entries of a log, including those that are not synced yet. */
 export interface LogEntries {
@@ -64,6 +68,8 @@ export interface LogEntries {
    * @throws GrpError STORAGE_DAMAGED if the first one is damaged
    */
   read(from: number, to: number, bytesMax: number): Promise<readonly Entry[]>;
+  /** Like `read`, but never from memory, so it finds damage on the disk. Use it only for synced entries. */
+  readStored?(from: number, to: number, bytesMax: number): Promise<readonly Entry[]>;
 }
 
 /**
@@ -74,6 +80,8 @@ export interface LogEntries {
 export interface Log extends Listenable<LogEvent>, Closable {
   /** The state of the log when it was opened. */
   readonly recovered: Recovered;
+  /** Where the damage of `recovered` is. */
+  readonly damageSites?: DamageSites;
   readonly entries: LogEntries;
   readonly snapshots: Snapshots;
   /** The setting `entryBytesMax`. */
@@ -127,6 +135,7 @@ const sideBytes = 2 * frameBytes(8 + hardStateBytesMax);
 /** The implementation of `Log`; see `openLog`. */
 class OpenLog implements Log, LogOwner {
   readonly recovered: Recovered;
+  readonly damageSites: DamageSites;
   readonly entries: LogEntries;
   readonly snapshots: SnapshotStore;
   readonly entryBytesMax: number;
@@ -134,6 +143,7 @@ class OpenLog implements Log, LogOwner {
   /** After a failure of the disk, this resolves at once. `close` still has to release the folder. */
   readonly closed = this.#ended.promise;
   readonly #ground: LogGround;
+  readonly #patience: PatientDisk;
   readonly #image: LogImage;
   readonly #cache: TailCache;
   readonly #reader: LogReader;
@@ -156,9 +166,16 @@ class OpenLog implements Log, LogOwner {
   #dropping: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(ground: LogGround, { found, snapshots, state }: Finding, unlock: () => Promise<void>, report: Report) {
+  constructor(
+    ground: LogGround,
+    { found, snapshots, state, patience }: Finding & { readonly patience: PatientDisk },
+    unlock: () => Promise<void>,
+    report: Report,
+  ) {
     const { image, idMax, tail } = found;
     this.#ground = ground;
+    this.#patience = patience;
+    this.damageSites = found.sites;
     this.#unlock = unlock;
     this.#image = image;
     this.#cache = new TailCache(ground.config.cacheBytesMax);
@@ -190,6 +207,7 @@ class OpenLog implements Log, LogOwner {
     this.#planDrop(0); // segments that a snapshot has replaced
     for (const { type, index, term, payload } of copies)
       if (type === frameTypes.entry) this.#cache.push({ index, term, payload });
+    this.#patience.begin();
     pool.prepare();
   }
 
@@ -314,7 +332,7 @@ class OpenLog implements Log, LogOwner {
       this.#dropping = this.#drop(ticket).finally(() => (this.#dropping = undefined));
     if (this.#settledBy !== undefined && ticket >= this.#settledBy) {
       this.#settledBy = undefined;
-      this.snapshots.forgetDamaged().catch((cause: unknown) => this.fail(cause));
+      this.#forgetDamage().catch((cause: unknown) => this.fail(cause));
     }
     this.#events.emit({ type: 'durable', ticket });
     const isEmptier = this.#writer.queuedBytes * 2 <= this.#ground.config.queueBytesMax;
@@ -341,7 +359,16 @@ class OpenLog implements Log, LogOwner {
     return this.#pool.isFull || this.#writer.isStalled;
   }
 
+  async #forgetDamage(): Promise<void> {
+    const { disk, folder } = this.#ground;
+    await this.snapshots.forgetDamaged();
+    if (!this.damageSites.isEndLost) return;
+    await disk.remove(lostEndFile(folder)).catch(() => {}); // an earlier `settle` has removed it
+    await disk.syncDirectory(folder);
+  }
+
   #end(): void {
+    this.#patience.end();
     this.#events.close();
     this.#ended.resolve(this.#failure);
   }
@@ -437,6 +464,7 @@ class OpenLog implements Log, LogOwner {
 
   async #close(): Promise<void> {
     const writer = this.#writer;
+    this.#patience.end();
     if (this.#state === 'open') {
       this.#mark();
       writer.commit();
@@ -486,6 +514,12 @@ function entriesOf(image: LogImage, cache: TailCache, reader: LogReader, check: 
       checkThat('entries.read', 'from', from, image.index.has(from) && to >= from, 'an index in the log, at most `to`');
       return peek(from, to, bytesMax) ?? (await reader.read(from, Math.min(to, image.index.last), bytesMax));
     },
+    async readStored(from, to, bytesMax) {
+      check();
+      checkRange('entries.readStored', from, to, bytesMax);
+      checkThat('entries.readStored', 'from', from, image.index.has(from) && to >= from, 'an index in the log');
+      return reader.read(from, Math.min(to, image.index.last), bytesMax);
+    },
   };
 }
 
@@ -511,6 +545,8 @@ export interface OpenLogOptions extends OpenOptions {
   readonly config?: Partial<LogConfig>;
   /** Locks the disk, so that no other process opens it (default true). Use false if the caller has the lock. */
   readonly exclusive?: boolean;
+  /** Called if the log has damage, before anything on the disk changes. If it throws, `openLog` throws that error. */
+  readonly onDamage?: (found: LogInspection) => void | Promise<void>;
 }
 
 const optionChecks: OptionChecks<OpenLogOptions> = {
@@ -520,6 +556,7 @@ const optionChecks: OptionChecks<OpenLogOptions> = {
   folder: folderCheck,
   config: is.recordOf(is.anything),
   exclusive: is.boolean,
+  onDamage: is.function,
 };
 
 /**
@@ -534,22 +571,33 @@ export async function openLog(options: OpenLogOptions): Promise<Log> {
 }
 
 async function open(options: OpenLogOptions): Promise<Log> {
-  const { disk, clock, folder = 'log', exclusive = true, onError } = options;
+  const { clock, folder = 'log', exclusive = true, onError, onDamage } = options;
   const logger = guardedLogger(options.logger);
+  const patience = new PatientDisk(options.disk, clock, logger);
+  const { disk } = patience;
   const report = reporterOf({ onError, logger }, 'storage.listener-threw');
   const config = logConfig.resolve(options.config);
   const unlock = exclusive ? await disk.lock() : async (): Promise<void> => {};
   try {
     const finding = await find(disk, folder, logger);
+    const inspection = inspectionOf(disk, folder, finding);
+    if (inspection.recovered.damage !== undefined) await onDamage?.(inspection);
+    await markEnd(disk, folder, finding.found);
     await finding.snapshots.tidy(await disk.list(`${folder}/`));
     await finding.state.create();
-    const log = new OpenLog({ disk, clock, logger, folder, config }, finding, unlock, report);
+    const log = new OpenLog({ disk, clock, logger, folder, config }, { ...finding, patience }, unlock, report);
     await log.begin(finding.found);
     return log;
   } catch (cause) {
     await unlock();
     throw cause;
   }
+}
+
+async function markEnd(disk: Disk, folder: string, { sites, isEndMarked }: RecoveredLog): Promise<void> {
+  if (sites.isEndLost === isEndMarked) return;
+  await (isEndMarked ? disk.remove(lostEndFile(folder)) : disk.append(lostEndFile(folder), noPayload));
+  await disk.syncDirectory(folder);
 }
 
 // Segments of earlier starts are not continued, so their unused bytes are released. Otherwise, each restart of an idle
@@ -570,7 +618,7 @@ async function shortened(
 }
 
 /** The contents of a log on disk. */
-export interface LogInspection extends Pick<Log, 'entries' | 'recovered'> {
+export interface LogInspection extends Pick<Log, 'entries' | 'recovered' | 'damageSites'> {
   readonly snapshots: Pick<SnapshotStore, 'latest' | 'open'>;
 }
 
@@ -582,10 +630,13 @@ export async function inspectLog(options: Pick<OpenLogOptions, 'disk' | 'logger'
   // The options of `openLog` can be passed as they are.
   const checks = { ...optionChecks, clock: is.anything };
   const { disk, folder = 'log', logger } = checkOptions('inspectLog', options, checks);
-  const { found, snapshots } = await find(disk, folder, guardedLogger(logger));
-  const { image } = found;
+  return inspectionOf(disk, folder, await find(disk, folder, guardedLogger(logger)));
+}
+
+function inspectionOf(disk: Disk, folder: string, { found, snapshots }: Finding): LogInspection {
+  const { image, sites } = found;
   const entries = entriesOf(image, new TailCache(0), new LogReader(disk, folder, image), () => {});
-  return { recovered: describe(image, snapshots.latest), snapshots, entries };
+  return { recovered: describe(image, snapshots.latest), damageSites: sites, snapshots, entries };
 }
 
 interface Finding {
@@ -598,7 +649,7 @@ async function find(disk: Disk, folder: string, logger: Logger): Promise<Finding
   const snapshots = new SnapshotStore(disk, folder);
   await snapshots.load(await disk.list(`${folder}/`), logger);
   const state = new StateFile(disk, folder);
-  const snapshot = { info: snapshots.latest, lost: snapshots.lostIndex };
+  const snapshot = { info: snapshots.latest, lost: snapshots.lostIndex, damaged: snapshots.damagedFiles };
   const found = await recover({ disk, folder, logger, state, snapshot });
   return { found, snapshots, state };
 }
@@ -628,65 +679,4 @@ async function frames(reader: LogReader, type: number, from: number, to: number)
     at += entries.length;
   }
   return contents;
-}
-
-/** The newest entries without gaps, as many as fit. Unwritten entries are never removed. */
-export class TailCache {
-  readonly #bytesMax: number;
-  readonly #entries = new Map<number, Entry>();
-  #oldest = 0;
-  bytes = 0;
-  /** Entries elsewhere in the log that are not written yet. */
-  readonly #pinned = new Map<number, Entry>();
-
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
-  }
-
-  push(entry: Entry): void {
-    if (this.#entries.size === 0) this.#oldest = entry.index;
-    this.#set(entry.index, entry);
-  }
-
-  /** Removes the oldest entries up to `writtenTo` until the rest fits. */
-  trim(writtenTo: number): void {
-    while (this.bytes > this.#bytesMax && this.#oldest <= writtenTo) this.#set(this.#oldest++, undefined);
-  }
-
-  truncate(from: number): void {
-    for (const index of this.#pinned.keys()) if (index >= from) this.#pinned.delete(index);
-    for (let index = Math.max(from, this.#oldest); this.#entries.has(index); index++) this.#set(index, undefined);
-  }
-
-  /** Adds another entry for an index that is already in the log. It is kept until `unpin`. */
-  pin(entry: Entry): void {
-    this.#pinned.set(entry.index, entry);
-    if (this.#entries.has(entry.index)) this.#set(entry.index, entry);
-  }
-
-  unpin(): void {
-    this.#pinned.clear();
-  }
-
-  clear(): void {
-    this.#pinned.clear();
-    this.#entries.clear();
-    this.bytes = 0;
-  }
-
-  /** Undefined: the entry is not in the cache. */
-  get(index: number): Entry | undefined {
-    return this.#pinned.get(index) ?? this.#entries.get(index);
-  }
-
-  #set(index: number, entry: Entry | undefined): void {
-    this.bytes += cost(entry) - cost(this.#entries.get(index));
-    if (entry === undefined) this.#entries.delete(index);
-    else this.#entries.set(index, entry);
-  }
-}
-
-// An entry needs memory for its object in addition to its payload.
-function cost(entry: Entry | undefined): number {
-  return entry === undefined ? 0 : entry.payload.length + 160;
 }

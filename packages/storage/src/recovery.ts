@@ -8,6 +8,7 @@ import {
   formatVersion,
   segmentHeaderBytes,
   segmentIdOf,
+  segmentName,
   startBytes,
   type SegmentFile,
   type StartRecord,
@@ -16,7 +17,7 @@ import {
 import { hardStateBytesMax } from './config.ts';
 import { storageError } from './errors.ts';
 import type { StateFile, StateFound } from './state-file.ts';
-import type { Damage, Recovered, SnapshotInfo } from './types.ts';
+import type { Damage, DamageSites, Recovered, SnapshotInfo } from './types.ts';
 
 /** Everything that was found in a log's folder. */
 export interface RecoveredLog {
@@ -36,6 +37,17 @@ export interface RecoveredLog {
   readonly previous: PreviousSegment;
   /** Ids up to here may have been used. */
   readonly idMax: number;
+  readonly sites: DamageSites;
+  /** Whether the file `lostEndFile` exists. */
+  readonly isEndMarked: boolean;
+}
+
+/**
+ * An empty file that stays until the damage is settled. Once the log has continued in a new segment, nothing else tells
+ * a lost end from a torn write.
+ */
+export function lostEndFile(folder: string): string {
+  return `${folder}/lost-end`;
 }
 
 export interface RecoverOptions {
@@ -43,7 +55,11 @@ export interface RecoverOptions {
   readonly folder: string;
   readonly logger: Logger;
   readonly state: StateFile;
-  readonly snapshot: { readonly info: SnapshotInfo | undefined; readonly lost: number | undefined };
+  readonly snapshot: {
+    readonly info: SnapshotInfo | undefined;
+    readonly lost: number | undefined;
+    readonly damaged: readonly string[];
+  };
 }
 
 /** The previous segment, as the next one stores it. */
@@ -87,17 +103,45 @@ export async function recover(options: RecoverOptions): Promise<RecoveredLog> {
     if (end !== undefined) ends.set(segment.id, end);
   }
   if (!ends.has(scan.tail.segment)) ends.set(scan.tail.segment, scan.tail.end + frameHeaderBytes);
-  const isEndLost = lacksSuccessor({ used, unused, isSealed: scan.isSealed, found });
-  const isUncertain = scan.isUncertain || isEndLost;
+  const isUncertain = scan.isUncertain || lacksSuccessor({ used, unused, isSealed: scan.isSealed, found });
   judge(image, { found, snapshot, isUncertain });
   const { damageCount } = scan;
-  if (damageCount > 0 || isUncertain) logger.log('warn', 'storage.damage', { folder, damageCount, isUncertain });
+  const isEndMarked = files.includes(lostEndFile(folder));
+  const sites = sitesOf(options, { scan, image, used, activeId: found.record?.activeId ?? 0, isEndMarked });
+  if (damageCount > 0 || isUncertain)
+    logger.log('warn', 'storage.damage', { folder, damageCount, isUncertain, files: sites.files.join(' ') });
   const idMax = Math.max(0, found.record?.activeId ?? 0, ...candidates.map(({ id }) => id));
   for (const file of files) {
     const id = segmentIdOf(folder, file, 'spare');
     if (id !== undefined) spares.push({ id, file, sizeBytes: await disk.size(file) });
   }
-  return { image, segments: used, ends, spares, tail: scan.tail, previous: previousOf(scan.tail, used), idMax };
+  const { tail } = scan;
+  return { image, segments: used, ends, spares, tail, previous: previousOf(tail, used), idMax, sites, isEndMarked };
+}
+
+interface Traces {
+  readonly scan: Scan;
+  readonly image: LogImage;
+  readonly used: readonly Candidate[];
+  /** The newest segment with a synced batch, as far as the state file knows. */
+  readonly activeId: number;
+  readonly isEndMarked: boolean;
+}
+
+function sitesOf(
+  { folder, snapshot }: RecoverOptions,
+  { scan, image, used, activeId, isEndMarked }: Traces,
+): DamageSites {
+  const { index, unsettled } = image;
+  const isActiveMissing = activeId > (used.at(-1)?.id ?? 0);
+  const ids = [...scan.damagedIds];
+  if (isActiveMissing) ids.push(activeId);
+  const firstId = used[0]?.start?.previousId ?? 0;
+  if (firstId > 0 && ids.length === 0 && index.holeCount > 0) ids.push(firstId);
+  const files = [...ids.map((id) => segmentName(folder, id)), ...snapshot.damaged];
+  if ((unsettled?.snapshotLost ?? 0) > 0 && snapshot.damaged.length === 0) files.push(`${folder}/*.snapshot`);
+  const isUncertain = (unsettled?.uncertainFrom ?? 0) > 0;
+  return { files, isEndLost: isUncertain && (isActiveMissing || scan.isCut || isEndMarked) };
 }
 
 // The last batch is written again in the next segment. If a segment contains nothing else, it is not needed.

@@ -73,7 +73,10 @@ export class Scan {
   tail: ScanTail = { segment: 0, end: segmentHeaderBytes, batchStart: segmentHeaderBytes, chain: 0, epoch: 0 };
   /** Whether the last read segment says that another one follows. */
   isSealed = false;
-  #isCut = false;
+  /** Whether the last read segment is shorter than it was made. */
+  isCut = false;
+  /** The segments with a damaged or incomplete part. */
+  readonly damagedIds = new Set<number>();
   /** The number of damaged parts that were synced before. */
   damageCount = 0;
 
@@ -84,7 +87,7 @@ export class Scan {
 
   /** Whether the end is incomplete, so that entries may be missing. */
   get isUncertain(): boolean {
-    return this.#isCut || this.#open.length > 0;
+    return this.isCut || this.#open.length > 0;
   }
 
   /** A segment is missing. */
@@ -162,6 +165,7 @@ export class Scan {
     header?: FrameHeader,
   ): void {
     const { segment, from, to } = location;
+    this.damagedIds.add(segment);
     let gap = this.#open.at(-1);
     if (gap === undefined || 'header' in gap) {
       gap = { from, segment, bytes: 0, lost: [], isUnknown: false, chain: undefined };
@@ -193,7 +197,8 @@ export class Scan {
     // If the end of a segment is known, all bytes up to it must exist. If not, no segment follows.
     if (end !== undefined && at < end) this.#lose({ segment: id, from: at, to: end });
     if (end === undefined && !isLast && !this.isSealed) this.#lose({ segment: id, from: at, to: at });
-    this.#isCut = isLast && !this.isSealed && (at >= sizeBytes || sizeBytes < declaredBytes);
+    this.isCut = isLast && !this.isSealed && (at >= sizeBytes || sizeBytes < declaredBytes);
+    if (this.isCut) this.damagedIds.add(id);
   }
 }
 

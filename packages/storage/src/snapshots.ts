@@ -2,7 +2,7 @@ import { GrpError, type Disk, type Logger } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 import { checkPoint, checkThat } from './checks.ts';
 import { decodeLevelMark, levelMarkName, ContainerWriter, openContainer } from './container.ts';
-import { storageError } from './errors.ts';
+import { isUnreadable, storageError } from './errors.ts';
 import type { SnapshotInfo } from './types.ts';
 
 /** A snapshot that is being written, in pieces of any size. Make one call after the other. */
@@ -10,7 +10,7 @@ export interface SnapshotWriter {
   /** The size of the content so far, after which an interrupted transfer continues. */
   readonly sizeBytes: number;
   write(bytes: Uint8Array): Promise<void>;
-  /** Resolves when the snapshot is synced, or if there is already a later one. */
+  /** Resolves when the snapshot is synced, or if there is already a later one. It replaces an unreadable one. */
   commit(): Promise<void>;
   abort(): Promise<void>;
 }
@@ -36,6 +36,8 @@ interface Held {
   readonly file: string;
   readonly info: SnapshotInfo;
   readerCount: number;
+  /** `unreadable`: a read has failed. `overwritten`: its file now has another snapshot with the same index. */
+  state?: 'unreadable' | 'overwritten';
 }
 
 /** Stores the snapshots of a log in its folder. */
@@ -63,6 +65,11 @@ export class SnapshotStore implements Snapshots {
   /** The index of a snapshot newer than the latest that is damaged. */
   get lostIndex(): number | undefined {
     return this.#lostIndex > (this.latest?.index ?? 0) ? this.#lostIndex : undefined;
+  }
+
+  /** The files that `load` has found damaged. */
+  get damagedFiles(): readonly string[] {
+    return this.#damaged;
   }
 
   /** Finds the newest valid snapshot by reading all of it. Changes nothing. */
@@ -119,9 +126,14 @@ export class SnapshotStore implements Snapshots {
       abort: () => this.#step(() => writer.abort()),
       commit: () =>
         this.#step(async () => {
-          if (index <= (this.latest?.index ?? 0)) return writer.abort();
+          const held = this.#held;
+          const isMending = held?.file === file && held.state !== undefined;
+          if (isMending) held.state = 'overwritten';
+          else if (index <= (held?.info.index ?? 0)) return writer.abort();
           await writer.commit();
-          await this.#replace({ file, info: { index, term, metadata, sizeBytes: writer.sizeBytes }, readerCount: 0 });
+          const next = { file, info: { index, term, metadata, sizeBytes: writer.sizeBytes }, readerCount: 0 };
+          if (isMending && this.#held === held) this.#held = next;
+          else await this.#replace(next);
         }),
     };
   }
@@ -145,14 +157,14 @@ export class SnapshotStore implements Snapshots {
     held.readerCount++;
     const close = (): void => {
       held.readerCount--;
-      if (held.readerCount === 0 && held !== this.#held) this.#disk.remove(held.file).catch(() => {});
+      if (held.readerCount === 0 && held.file !== this.#held?.file) this.#disk.remove(held.file).catch(() => {});
     };
     try {
-      const reader = await openContainer(this.#disk, held.file);
+      const reader = await watched(held, openContainer(this.#disk, held.file));
       let isOpen = true;
       return {
         info: held.info,
-        read: (offset, bytesMax) => reader.read(offset, bytesMax),
+        read: (offset, bytesMax) => watched(held, reader.read(offset, bytesMax)),
         close() {
           if (isOpen) close();
           isOpen = false;
@@ -174,6 +186,16 @@ export class SnapshotStore implements Snapshots {
     this.#damaged = this.#damaged.filter((file) => file > next.file);
     for (const file of passed) await this.#disk.remove(file);
   }
+}
+
+/** Notes a read that fails, and refuses bytes that may belong to another snapshot. */
+async function watched<Result>(held: Held, reading: Promise<Result>): Promise<Result> {
+  const result = await reading.catch((cause: unknown) => {
+    if (isUnreadable(cause)) held.state ??= 'unreadable';
+    throw cause;
+  });
+  if (held.state !== 'overwritten') return result;
+  throw storageError('STORAGE_DAMAGED', { context: { what: 'The snapshot', file: held.file } });
 }
 
 function nameOf(folder: string, index: number, term: number): string {

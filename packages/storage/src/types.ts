@@ -45,6 +45,14 @@ export interface Damage {
   readonly snapshotLost: number | undefined;
 }
 
+/** Where the damage of a log is. */
+export interface DamageSites {
+  /** The damaged or missing files, below the disk's root. */
+  readonly files: readonly string[];
+  /** The newest file is missing or too short. No power cut does this, so more than the last write may be lost. */
+  readonly isEndLost: boolean;
+}
+
 /** The state of a log when it was opened. */
 export interface Recovered {
   /** The index of the first entry. If there are no entries, `lastIndex` is `firstIndex - 1`. */

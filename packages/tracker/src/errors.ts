@@ -72,6 +72,11 @@ const table = {
     message: 'The journal is damaged at byte $offset, before records that were safely written.',
     hint: 'Restore the data folder from a copy, or start with an empty one.',
   },
+  TRACKER_KEY_DAMAGED: {
+    kind: 'failure',
+    message: 'The file tracker.key in the data folder is damaged or missing, or does not fit tracker.pub.',
+    hint: 'Put back a copy of both. If tracker.key is right, delete tracker.pub. For a new key, which clients must accept again, delete both.',
+  },
   TRACKER_JOURNAL_NEWER: {
     kind: 'failure',
     message: 'The journal was written by a newer version ($format).',

@@ -69,6 +69,19 @@ test('a first connection that fails says so, and does not promise another attemp
   });
 });
 
+test('a tracker does not replace a damaged or missing key', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'grp-tracker-'));
+  onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
+  await (await serve({ dataDir })).close();
+  const file = join(dataDir, 'tracker.key');
+  const key = readFileSync(file, 'utf8');
+  for (const other of [(key.startsWith('A') ? 'C' : 'A') + key.slice(1), key.slice(0, 20), undefined]) {
+    if (other === undefined) rmSync(file);
+    else writeFileSync(file, other);
+    await expect(serve({ dataDir })).rejects.toMatchObject({ code: 'TRACKER_KEY_DAMAGED' });
+  }
+});
+
 test('a secret key of the wrong length is refused', async () => {
   const { address: tracker } = await serve();
   await expect(connect({ tracker, nick: 'ann', seed: randomBytes(16) })).rejects.toMatchObject({

@@ -29,6 +29,8 @@ export function reasonNotReady({ group, status, address, isRemoved }: ServerSitu
       code: 'not-added',
       reason: `it waits to be added to the group ${group}; if its leader has an older release, run this on another server: grp raft add ${id} --address ${address} --group ${group}`,
     };
+  if (leader === undefined && status.isLowOnSpace === true)
+    return { code: 'disk', reason: 'its disk is full, so it cannot lead; free some space, and it goes on by itself' };
   if (leader === undefined)
     return voters.length === 1
       ? { code: 'starting', reason: 'it is not the leader yet' }
@@ -49,6 +51,11 @@ export function aloneReason(group: string): Unready {
 
 function quoted(word: string): string {
   return /^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
+}
+
+/** The command that makes a new group from what one server has. */
+export function recoverCommand(group: string, dataDir: string): string {
+  return `grp raft recover --data-dir ${quoted(dataDir)} --group ${group}`;
 }
 
 /** The command that moves a group's data out of the way. */
@@ -153,7 +160,7 @@ export function majorityWatch(group: string, folder: string, logger: Logger) {
     aloneSince ??= now;
     if (hasTold || now - aloneSince < patienceMs) return;
     hasTold = true;
-    const recover = `grp raft recover --data-dir ${folder} --group ${group}`;
+    const recover = recoverCommand(group, folder);
     const hint = `Start these servers with their disks: then nothing is lost. If their disks are lost for good, stop all remaining servers and continue from one of them: ${recover}`;
     logger.log('error', 'raft.majority-away', { group, missing: missing.join(' '), hint });
   };

@@ -11,6 +11,7 @@ import {
 } from '@grp/raft';
 import {
   GroupKeeper,
+  refuseLoss,
   votersMax,
   votersMin,
   type FoundingQuestion,
@@ -37,6 +38,7 @@ import {
   conflictReason,
   majorityWatch,
   reasonNotReady,
+  recoverCommand,
   roleNews,
   strangerWatch,
 } from './group-reports.ts';
@@ -290,6 +292,11 @@ export class HostedGroup {
     return reasonNotReady({ group: this.name, status, address: this.#address, isRemoved: this.isRemoved });
   }
 
+  /** The damage that the running server has found on its disk within the last day. */
+  get damage(): string | undefined {
+    return this.#status()?.damage;
+  }
+
   /** The servers of the group with their addresses, the leader first. */
   servers(): readonly ServerAddresses[] {
     return this.serving ? this.#directory.servers() : [];
@@ -501,7 +508,22 @@ export class HostedGroup {
     const disk = timedDisk(nodeDisk(folder), clock, this.syncs);
     const cache = defined({ cacheBytesMax });
     const config = { ...cache, ...defined(options.given.raftLog ?? {}) };
-    const log = await openLog({ disk, clock, logger, exclusive: false, config }); // the data folder is locked already
+    const user = {
+      id: identity.id,
+      folder,
+      firstVoters: identity.bootstrap?.voters,
+      hasPeers: options.seeds.length > 0 || this.#parts.contacts.addresses().length > 0,
+      recoverCommand: recoverCommand(this.name, this.#parts.dataDir.folder),
+    };
+    // The data folder is locked already.
+    const log = await openLog({
+      disk,
+      clock,
+      logger,
+      exclusive: false,
+      config,
+      onDamage: (found) => refuseLoss(found, user),
+    });
     const raft = createRaft(
       { log, network: this.#network, clock, random: random.fork(`raft-${this.name}`), logger, defer: setImmediate },
       {

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { systemClock } from '@grp/core';
+import { defined, systemClock } from '@grp/core';
 import { checkOptions, is, required } from '@grp/core/edge';
 import type { SnapshotPieces } from '@grp/raft';
 import { openLog, type Log } from '@grp/storage';
@@ -133,6 +133,15 @@ export interface SurvivorFacts {
   readonly lastTerm: number;
   /** Whether entries after the last one were damaged. */
   readonly isCut: boolean;
+  /** What is given up, if the damage is more than a torn last write. */
+  readonly lost?: {
+    /** In words, such as `the entries 4 to 25`. */
+    readonly entries: string;
+    /** The damaged or missing files. */
+    readonly files: readonly string[];
+    /** The folder that keeps the stored content as it is now, if the group has any. */
+    readonly contentKeptIn?: string;
+  };
 }
 
 /** The options of `goOnFromSurvivor`. */
@@ -161,7 +170,9 @@ export async function goOnFromSurvivor(
   roles: RecoveredRoles,
 ): Promise<ContinuedGroup> {
   const group = await groupIn(path, given);
-  const { goOnAlone } = await import('@grp/raft/protocol');
+  const { goOnAlone, lossText } = await import('@grp/raft/protocol');
+  const { keepContent } = await import('../keep-content.ts');
+  const content = replicatedFacts(roles, group)?.contentFolder;
   const state = await replicatedFacts(roles, group)?.offline();
   if (state === undefined) throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
   const { stateMachine, lastCommands, rewrite } = state;
@@ -179,10 +190,27 @@ export async function goOnFromSurvivor(
         id,
         stateMachine,
         rewrite,
-        async prepare({ configuration, last, isCut }) {
+        async prepare({ configuration, last, isCut, loss }) {
           const { voters = [id], learners = [] } = configuration ?? { voters: bootstrap?.voters };
-          facts = { group, id, voters, learners, lastIndex: last.index, lastTerm: last.term, isCut };
+          const contentKeptIn = content && join(dataDir.folder, 'set-aside', `${content}-before-${lineage}`);
+          const lost = loss && {
+            entries: lossText(loss),
+            files: loss.files.map((file) => join(folder, file)),
+            ...defined({ contentKeptIn }),
+          };
+          facts = {
+            group,
+            id,
+            voters,
+            learners,
+            lastIndex: last.index,
+            lastTerm: last.term,
+            isCut,
+            ...defined({ lost }),
+          };
           await confirm(facts);
+          if (content !== undefined && lost?.contentKeptIn !== undefined)
+            await keepContent(dataDir.file(content), lost.contentKeptIn);
           // This is written before the log changes. After a crash in between, no other server can connect to this one,
           // and the command can be repeated.
           const former = [...voters, ...learners].filter((other) => other !== id);

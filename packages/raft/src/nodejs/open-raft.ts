@@ -45,6 +45,7 @@ import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from '../co
 import { raftError } from '../errors.ts';
 import type { Versions } from '../level/group-version.ts';
 import { JoiningNetwork } from '../level/joining-network.ts';
+import { refuseLoss } from '../lone-server.ts';
 import { createRaft, type Raft, type RaftEvent } from '../node.ts';
 import type { Overseer } from '../overseer.ts';
 import type { TypedStateMachine, VersionedStateMachine } from '../state-machine.ts';
@@ -245,7 +246,8 @@ async function openParts<Command, Answer, Query>(
   const protect = protection('openRaft', options);
   const disk = nodeDisk(dataDir);
   ends.push(() => disk.close());
-  const log = await openLog({ disk, clock, logger, onError });
+  const user = { id, folder: disk.folder, firstVoters: Object.keys(servers), hasPeers: false };
+  const log = await openLog({ disk, clock, logger, onError, onDamage: (found) => refuseLoss(found, user) });
   ends.push(() => log.close());
   const owner = await claimFolder(disk, { id, group });
   const port = await openNetwork({ bind: options.bind ?? address, logger });

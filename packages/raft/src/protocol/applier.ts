@@ -73,11 +73,29 @@ export function forgetOpen({ applier }: RaftState): void {
   applier.openBytes = 0;
 }
 
+export function wantSnapshot({ applier, snapshot }: RaftState, damaged: LogIndex | 'snapshot' | undefined): void {
+  if (damaged === undefined) applier.isSnapshotWanted = true;
+  else if (damaged === 'snapshot') applier.damagedSnapshot = snapshot?.id;
+  else applier.damagedIndex = Math.max(applier.damagedIndex, damaged);
+}
+
+/** Removes damaged entries that the snapshot has. True: only a new snapshot can replace what is damaged. */
+function mend(state: RaftState): boolean {
+  const { applier, snapshot, applied, log } = state;
+  const { damagedIndex, damagedSnapshot } = applier;
+  if (damagedSnapshot !== undefined && damagedSnapshot === snapshot?.id) return true;
+  if (damagedIndex > (snapshot?.index ?? 0)) return damagedIndex <= applied;
+  if (damagedIndex <= log.durable) compact(state, damagedIndex);
+  return false;
+}
+
 /** Starts a snapshot if enough entries were applied since the last one. */
 export function considerSnapshot(state: RaftState): void {
   const { applied, applying, config, log, snapshot, applier, now } = state;
   if (applier.isTakingSnapshot || state.installing !== undefined || applied !== applying) return;
-  const count = applied - (snapshot?.index ?? 0);
+  const isMending = mend(state) && now >= applier.noSnapshotBefore;
+  applier.isSnapshotWanted ||= isMending;
+  const count = Math.max(applied - (snapshot?.index ?? 0), Number(isMending));
   // A large state is not written again because of a few entries. The entries must have at least half of the
   // snapshot's size.
   const isWorthIt = applier.bytesSince * 2 >= (snapshot?.sizeBytes ?? 0);
@@ -102,10 +120,15 @@ export function onSnapshotTaken(state: RaftState, snapshot: SnapshotInfo | undef
     applier.bytesSince += applier.bytesTaken;
   }
   const before = state.snapshot?.index ?? 0;
-  if (snapshot === undefined || snapshot.index <= before) return;
+  if (snapshot === undefined || snapshot.index < before) return;
   state.snapshot = snapshot;
+  if (snapshot.index === before) return; // it replaces a damaged one
   const meanBytes = applier.bytesTaken / (snapshot.index - before);
-  const through = Math.min(notNeededThrough(state, snapshot.index, meanBytes), log.durable);
+  compact(state, Math.min(notNeededThrough(state, snapshot.index, meanBytes), log.durable));
+}
+
+function compact(state: RaftState, through: LogIndex): void {
+  const { log } = state;
   if (through <= log.base.index) return;
   log.compact(through);
   state.configurations.compact(through);

@@ -189,7 +189,8 @@ function tellOffset(state: RaftState, to: ServerId, id: string, nextOffset: numb
 //   committed entry that this server has acknowledged: entries from this leader were in its log, and entries from
 //   earlier leaders, too (leader completeness), because the leader was elected without the vote of this server.
 // - All voters have answered, and none leads. Then the best log that any of them can read is the minimum. This server
-//   votes for logs that are at least as up-to-date, and may lead if its own log is.
+//   votes for logs that are at least as up-to-date, and may lead if its own log is. If it has lost more than a torn
+//   write, that log must be another voter's, and reach every entry that is known to be committed.
 //
 // A quorum of undamaged servers can elect a leader without it.
 
@@ -267,7 +268,8 @@ function lowestLog({ recovery, configuration, id, log, rules }: RaftState): LogP
     if (report === undefined || report.isLeader) return undefined;
     if (rules.isUpToDate(report.last, bar)) bar = report.last;
   }
-  return bar;
+  if (recovery.committed === undefined) return bar;
+  return bar.index >= recovery.committed && allVoters(configuration).some((voter) => voter !== id) ? bar : undefined;
 }
 
 /** This server cannot have voted in a term above all reported ones, because each candidate knows its own term. */

@@ -50,3 +50,5 @@ export { Overseer, type OverseenState } from '../overseer.ts';
 export { machineOfState, type StateFunctions } from '../state-functions.ts';
 export { valueMachine, type AnswerFormat } from '../value-machine.ts';
 export { digestsOfMap } from '../map-state-machine.ts';
+export { refuseLoss } from '../lone-server.ts';
+export { lossText, type Loss } from '../loss.ts';

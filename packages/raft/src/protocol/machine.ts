@@ -41,6 +41,10 @@ export interface RaftStatus {
    */
   readonly isCaughtUp: boolean;
   readonly isRecovering: boolean;
+  /** True while its disk is full. Then it does not lead. */
+  readonly isLowOnSpace?: boolean;
+  /** The damage that it has found on its disk within the last day, while it was running. */
+  readonly damage?: string;
   readonly stoppedFor: string | undefined;
   /** Only on the leader: the progress of each follower. */
   readonly followers: Readonly<Record<ServerId, FollowerStatus>>;
@@ -124,6 +128,7 @@ export class RaftMachine implements Machine<Input, Effect> {
       committedConfiguration: configurations.entryAt(state.commit),
       isCaughtUp: isCaughtUp(state),
       isRecovering: state.recovery.isNeeded,
+      ...(state.isLowOnSpace && { isLowOnSpace: true }),
       stoppedFor: state.stoppedFor,
       followers: Object.fromEntries(
         [...leading.followers].map(([id, { match, next, mode, heardAt }]) => [
@@ -191,7 +196,7 @@ const inputHandlers: {
     state.isAside = isAside;
     if (isAside) leader.escape(state);
   },
-  snapshot: ({ applier: own }) => (own.isSnapshotWanted = true),
+  snapshot: (state, { damaged }) => applier.wantSnapshot(state, damaged),
   applied: (state, { index }) => applier.onApplied(state, index),
   connected: (state, { peer }) => state.election.connected.add(peer),
   disconnected(state, { peer }) {

@@ -152,6 +152,8 @@ interface Damage {
   readonly log: boolean;
   /** The term and the vote may be older than those that this server has sent. */
   readonly hardState: boolean;
+  /** Set if more than a torn write is lost: entries up to here are known to have been committed. */
+  readonly committed?: LogIndex;
 }
 
 type DeadlineName = 'election' | 'heartbeat' | 'news' | 'stall' | 'transfer' | 'recovery';
@@ -278,6 +280,10 @@ class ApplierState {
   /** The last command that was handed over since the start. */
   commandIndex: LogIndex = 0;
   noSnapshotBefore: Millis = -Infinity;
+  /** Entries up to here are removed as soon as a snapshot has them, because one of them cannot be read. */
+  damagedIndex: LogIndex = 0;
+  /** The id of a snapshot that cannot be read. */
+  damagedSnapshot: string | undefined;
 }
 
 /** What a server with a damaged log or hard state has learned: `recovery.ts`. */
@@ -289,7 +295,11 @@ class RecoveryState {
   readonly reports = new Map<ServerId, RecoveryResponse>();
   goal: { readonly term: Term; readonly through: LogIndex } | undefined;
 
-  constructor({ log, hardState }: Damage) {
+  /** As in `Damage`. */
+  readonly committed: LogIndex | undefined;
+
+  constructor({ log, hardState, committed }: Damage) {
+    this.committed = committed;
     this.isNeeded = log || hardState;
     this.isTermUnknown = hardState;
   }

@@ -37,11 +37,12 @@ import {
 } from '@grp/core/edge';
 import { commandOf, commonChecks, configCheck, cryptoCheck } from '../checks.ts';
 import { trackerConfig, type TrackerConfig } from '../config.ts';
-import { fromBase64, randomBytes, toBase64 } from '../encoding.ts';
+import { randomBytes, toBase64 } from '../encoding.ts';
 import { faultError, trackerError } from '../errors.ts';
 import type { Body, Caller, Signer, TrackerCrypto } from '../ports.ts';
 import type { Command, GroupInfo } from '../wire/messages.ts';
 import { ConnectionEdge } from './connections.ts';
+import { storedSeed } from './stored-key.ts';
 import { Journal } from './journal.ts';
 import { TrackerMachine } from './machine.ts';
 import type { GroupMetrics, TrackerHealth } from './reports.ts';
@@ -119,8 +120,6 @@ export const trackerChecks: OptionChecks<TrackerOptions> = {
   onError: commonChecks.onError,
 };
 
-const keyFile = 'tracker.key';
-
 /**
  * Creates a tracker. Call `start()` afterwards.
  * @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID
@@ -186,7 +185,8 @@ class TrackerServer implements Tracker {
     this.#phase = 'starting';
     const { crypto, disk, streams } = this.#ports;
     const { adminToken, motd } = this.#options;
-    const signer = crypto.signer(await this.#seed(disk));
+    const fresh = randomBytes(this.#random.fork('key'), 32);
+    const signer = crypto.signer(disk ? await storedSeed(disk, fresh, (seed) => crypto.signer(seed).publicKey) : fresh);
     const onDurable = (record: number): void => this.#push({ type: 'durable', record });
     const onFailure = (error: GrpError): void => this.#fail(error);
     const journal = disk && new Journal({ disk, crypto, logger: this.#logger, onDurable, onFailure });
@@ -271,24 +271,6 @@ class TrackerServer implements Tracker {
 
   onFault(listener: (fault: TrackerFault) => void): Cancel {
     return this.#faults.on('fault', listener);
-  }
-
-  /** Reads the tracker's secret key, or creates one and syncs it before it is used. */
-  async #seed(disk: Disk | undefined): Promise<Uint8Array> {
-    const fresh = randomBytes(this.#random.fork('key'), 32);
-    if (disk === undefined) return fresh;
-    const names = await disk.list('');
-    if (names.includes(keyFile)) {
-      const stored = await disk.read(keyFile, 0, 64);
-      const seed = fromBase64(new TextDecoder().decode(stored).trim());
-      if (seed?.length === 32) return seed;
-      this.#logger.log('warn', 'tracker.key-unreadable', {});
-    }
-    await disk.write(`${keyFile}.new`, 0, new TextEncoder().encode(`${toBase64(fresh)}\n`));
-    await disk.sync(`${keyFile}.new`);
-    await disk.rename(`${keyFile}.new`, keyFile);
-    await disk.syncDirectory('');
-    return fresh;
   }
 
   #push(input: Input): void {

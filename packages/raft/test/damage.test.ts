@@ -1,0 +1,310 @@
+// Whole servers on the simulator's disks, whose files are damaged while they are stopped and while they run.
+import type { Disk, GrpError } from '@grp/core';
+import { createWorld, type Host, type World } from '@grp/sim';
+import { openLog } from '@grp/storage';
+import { describe, expect, test } from 'vitest';
+import { createRaft, encodeMapCommand, MapStateMachine, RaftNetwork, type Raft } from '../src/index.ts';
+import { goOnAlone, refuseLoss, type Survival } from '../src/protocol/index.ts';
+import { scrubIntervalMs } from '../src/scrubber.ts';
+
+interface Server {
+  readonly raft: Raft;
+  readonly map: MapStateMachine;
+}
+
+type Files = ReadonlyMap<string, Uint8Array>;
+
+const port = 7_950;
+const small = { segmentBytes: 8_192, firstSegmentBytes: 8_192, entryBytesMax: 1_024, batchBytesMax: 1_024 };
+const keys = Array.from({ length: 60 }, (_, at) => `key-${100 + at}`);
+
+class Cluster {
+  readonly world: World<Host>;
+  readonly servers = new Map<string, Server>();
+  readonly #names: readonly string[];
+  readonly #config: object;
+
+  constructor(names: readonly string[], { seed = 1, config = {} } = {}) {
+    this.#names = names;
+    this.#config = { cacheBytesMax: 1_024, ...config };
+    this.world = createWorld<Host>({ seed, nodes: [...names], start: (host) => host });
+  }
+
+  async settle<Value>(promise: Promise<Value>): Promise<Value> {
+    let isOver = false;
+    const over = (): void => void (isOver = true);
+    promise.then(over, over);
+    await this.world.runUntil(() => isOver, { withinMs: 600_000, everyMs: 1 });
+    return promise;
+  }
+
+  /** @param isGuarded false: as a program that opens the log itself */
+  async start(id: string, { voters = this.#names, isGuarded = true } = {}): Promise<Server> {
+    const { world } = this;
+    const { disk, clock, logger, random, streams } = world.host(id);
+    const user = { id, folder: 'data', firstVoters: voters, hasPeers: false };
+    const guard = isGuarded && { onDamage: (found: Parameters<typeof refuseLoss>[0]) => refuseLoss(found, user) };
+    const log = await this.settle(openLog({ disk, clock, logger, config: { ...small, cacheBytesMax: 0 }, ...guard }));
+    const map = new MapStateMachine();
+    const addresses = Object.fromEntries(voters.map((voter) => [voter, world.address(voter, port)]));
+    const network = new RaftNetwork({ streams: streams(port), clock, logger });
+    const first = voters.includes(id) && { bootstrap: { voters, addresses } };
+    const raft = createRaft(
+      { log, network, clock, random, logger },
+      { id, stateMachine: map, config: this.#config, ...first },
+    );
+    await this.settle(raft.start());
+    this.servers.set(id, { raft, map });
+    return { raft, map };
+  }
+
+  async leader(): Promise<Raft> {
+    const find = () => [...this.servers.values()].find(({ raft }) => raft.status().role === 'leader')?.raft;
+    await this.world.runUntil(() => find() !== undefined, { withinMs: 600_000 });
+    return find() as Raft;
+  }
+
+  async write(some: readonly string[]): Promise<void> {
+    const raft = await this.leader();
+    for (const key of some)
+      await this.settle(raft.propose(encodeMapCommand({ type: 'put', key, value: 'v'.repeat(200) })));
+  }
+
+  /** Every server gets several segments and a snapshot. */
+  async fill(): Promise<this> {
+    for (const id of this.#names) await this.start(id);
+    await this.write(keys.slice(0, 10));
+    for (const { raft } of this.servers.values()) raft.snapshot();
+    await this.world.run(200);
+    await this.write(keys.slice(10));
+    await this.world.run(200);
+    return this;
+  }
+
+  /** Cuts the power of a host. It comes back without a server. */
+  cut(id: string): void {
+    this.servers.delete(id);
+    this.world.crash(id, 'host');
+    this.world.restart(id);
+  }
+
+  files(id: string): Files {
+    const disk = this.world.disk(id);
+    return new Map(disk.files().map((file) => [file, disk.peek(file)]));
+  }
+
+  async put(id: string, files: Files): Promise<void> {
+    const { disk } = this.world.host(id);
+    await this.settle(
+      Promise.all([...files].map(([file, bytes]) => disk.write(file, 0, bytes).then(() => disk.sync(file)))),
+    );
+    await this.settle(disk.syncDirectory(''));
+  }
+
+  /** Flips a bit in a key, and returns the file. */
+  rot(id: string, key: string, ending: string): string {
+    const has = ([file, bytes]: [string, Uint8Array]) => file.endsWith(ending) && Buffer.from(bytes).includes(key);
+    const [file, bytes] = [...this.files(id)].find(has) as [string, Uint8Array];
+    this.world.disk(id).rot(file, Buffer.from(bytes).indexOf(key));
+    return file;
+  }
+
+  missing(id: string): readonly string[] {
+    return keys.filter((key) => this.servers.get(id)?.map.get(key) === undefined);
+  }
+}
+
+/** Each file with a flipped bit in each region, cut short, and removed. */
+function* damaged(files: Files, regionBytes: number): Generator<{ what: string; file: string; files: Files }> {
+  for (const [file, bytes] of files) {
+    const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
+    const others = [...files].filter(([name]) => name !== file);
+    const withBytes = (what: string, other: Uint8Array) => ({ what, file, files: new Map([...others, [file, other]]) });
+    for (let at = 3; at < used; at += at < 130 ? 40 : regionBytes)
+      yield withBytes(`${file}: byte ${at}`, bytes.with(at, (bytes[at] as number) ^ 4));
+    for (const size of [0, used >> 1]) yield withBytes(`${file}: cut to ${size}`, bytes.slice(0, size));
+    yield { what: `${file}: removed`, file, files: new Map(others) };
+  }
+}
+
+const refusalOf = (starting: Promise<unknown>): Promise<GrpError | undefined> =>
+  starting.then(
+    () => undefined,
+    (cause: GrpError) => cause,
+  );
+
+describe('a server that runs alone', () => {
+  test('has all its data after any damage, or names the file and changes nothing', async () => {
+    const whole = (await new Cluster(['a']).fill()).files('a');
+    expect([...whole.keys()].filter((file) => file.endsWith('.seg')).length).toBeGreaterThan(3);
+    const outcomes = new Set<string>();
+    for (const { what, file, files } of damaged(whole, 617)) {
+      const cluster = new Cluster(['a']);
+      await cluster.put('a', files);
+      const refusal = await refusalOf(cluster.start('a'));
+      outcomes.add(refusal?.code ?? 'whole');
+      if (refusal === undefined) {
+        await cluster.leader();
+        await cluster.world.run(100);
+        // Damage in the last write looks like a power cut.
+        expect(
+          cluster.missing('a').filter((key) => key !== keys.at(-1)),
+          what,
+        ).toEqual([]);
+      } else {
+        expect(refusal.message, what).toContain(
+          files.has(file) ? file : file.replace(/[\d-]+\.snapshot/, '*.snapshot'),
+        );
+        const isKept = [...cluster.files('a')].every(([name, bytes]) =>
+          Buffer.from(bytes).equals(files.get(name) ?? Buffer.of(1)),
+        );
+        expect([isKept, cluster.files('a').size], what).toEqual([true, files.size]);
+      }
+    }
+    expect([...outcomes].toSorted()).toEqual(['RAFT_DATA_LOST', 'whole']);
+  });
+
+  test('needs nobody after a power cut in the middle of a write', async () => {
+    for (let seed = 1; seed <= 12; seed++) {
+      const cluster = new Cluster(['a'], { seed });
+      const acknowledged: string[] = [];
+      for (let round = 0; round < 6; round++) {
+        const { raft, map } = await cluster.start('a');
+        await cluster.write(['first']);
+        expect(
+          acknowledged.filter((key) => map.get(key) === undefined),
+          `seed ${seed}`,
+        ).toEqual([]);
+        for (const key of keys.slice(0, 20).map((name) => `${name}-${round}`))
+          raft.propose(encodeMapCommand({ type: 'put', key, value: 'v'.repeat(600) })).then(
+            () => acknowledged.push(key),
+            () => {},
+          );
+        await cluster.world.run(1 + ((seed * 7 + round * 5) % 30));
+        cluster.cut('a');
+      }
+    }
+  });
+
+  test('does not lead with a loss even if its program has opened the log', async () => {
+    const cluster = await new Cluster(['a']).fill();
+    cluster.cut('a');
+    cluster.rot('a', 'key-120', '.seg');
+    const { raft } = await cluster.start('a', { isGuarded: false });
+    await cluster.world.run(10_000);
+    expect(raft.status()).toMatchObject({ role: 'follower', isRecovering: true });
+  });
+
+  test.each(['a damaged entry', 'a removed newest file'])(
+    'goes on after %s only when a person agrees',
+    async (kind) => {
+      const cluster = await new Cluster(['a']).fill();
+      const { lastIndex } = (await cluster.leader()).status();
+      cluster.cut('a');
+      const newest = [...cluster.files('a')].find(([, bytes]) => Buffer.from(bytes).includes('key-159'))?.[0] as string;
+      const file = kind === 'a damaged entry' ? cluster.rot('a', 'key-120', '.seg') : newest;
+      if (file === newest) await cluster.settle(cluster.world.host('a').disk.remove(file));
+      const recover = async (disk: Disk, prepare: (found: Survival) => Promise<[]>): Promise<Survival> => {
+        await using log = await openLog({ disk, clock: cluster.world.host('a').clock, config: small });
+        return await goOnAlone(log, { id: 'a', stateMachine: new MapStateMachine(), prepare });
+      };
+      const calledOff = recover(cluster.world.host('a').disk, () => Promise.reject(new Error('called off')));
+      await expect(cluster.settle(calledOff)).rejects.toThrow('called off');
+      await expect(cluster.start('a')).rejects.toMatchObject({ code: 'RAFT_DATA_LOST' });
+      const { loss } = await cluster.settle(recover(cluster.world.host('a').disk, async () => []));
+      cluster.cut('a');
+      await cluster.start('a');
+      await cluster.write(['new']);
+      // The first entry is that of the election.
+      expect(cluster.missing('a')).toEqual(keys.slice((loss?.from ?? 0) - 2));
+      if (file === newest) expect(loss?.isEndLost).toBe(true);
+      else expect(loss).toMatchObject({ from: 22, to: lastIndex, files: [file] });
+      expect((await cluster.leader()).status().firstIndex).toBeGreaterThan(loss?.to ?? Infinity);
+    },
+  );
+});
+
+describe('of three servers', () => {
+  test('one gets all its data back after any damage', async () => {
+    const original = await new Cluster(['a', 'b', 'c']).fill();
+    for (const { what, files } of damaged(original.files('a'), 4_001)) {
+      const cluster = new Cluster(['a', 'b', 'c']);
+      for (const id of ['a', 'b', 'c']) {
+        await cluster.put(id, id === 'a' ? files : original.files(id));
+        await cluster.start(id);
+      }
+      await cluster.world.runUntil(() => cluster.missing('a').length === 0, { withinMs: 20_000, what });
+      expect(cluster.missing('a')).toEqual([]);
+    }
+  });
+
+  test('none leads if all have lost the same committed entry', async () => {
+    const cluster = await new Cluster(['a', 'b', 'c']).fill();
+    for (const id of ['a', 'b', 'c']) cluster.cut(id);
+    for (const id of ['a', 'b', 'c']) {
+      cluster.rot(id, 'key-120', '.seg');
+      await cluster.start(id);
+    }
+    await cluster.world.run(10_000);
+    expect([...cluster.servers.values()].map(({ raft }) => raft.status().leader)).toEqual([
+      undefined,
+      undefined,
+      undefined,
+    ]);
+  });
+
+  test('the first one does not take itself for alone if the damage is before the entries that add the others', async () => {
+    const cluster = new Cluster(['a', 'b', 'c']);
+    for (const id of ['a', 'b', 'c']) await cluster.start(id, { voters: ['a'] });
+    await cluster.write(keys.slice(0, 30));
+    const raft = await cluster.leader();
+    for (const id of ['b', 'c']) {
+      await cluster.settle(raft.change([{ type: 'add-learner', id, address: cluster.world.address(id, port) }]));
+      await cluster.world.run(500);
+      await cluster.settle(raft.change([{ type: 'promote', id }]));
+    }
+    await cluster.write(keys.slice(30));
+    cluster.cut('a');
+    cluster.rot('a', 'key-105', '.seg');
+    await cluster.start('a', { voters: ['a'] });
+    await cluster.world.run(5_000);
+    expect(cluster.missing('a')).toEqual([]);
+  });
+});
+
+describe('a running server', () => {
+  const calm = { heartbeatMs: 5_000, electionTimeoutMs: 20_000, quorumTimeoutMs: 40_000 };
+
+  test.each([
+    ['.seg', 'key-120'],
+    ['.snapshot', 'key-101'],
+  ])('finds and mends damage in a %s file that nobody reads', async (ending, key) => {
+    const cluster = await new Cluster(['a'], { config: calm }).fill();
+    const raft = await cluster.leader();
+    // No entry follows this snapshot, so the next one has the same index.
+    if (ending === '.snapshot') raft.snapshot();
+    await cluster.world.run(1_000);
+    const file = cluster.rot('a', key, ending);
+    await cluster.world.run(scrubIntervalMs + 10_000);
+    expect(raft.status().damage).toContain(file);
+    cluster.cut('a');
+    await cluster.start('a');
+    await cluster.write(['new']);
+    expect(cluster.missing('a')).toEqual([]);
+    expect([...cluster.files('a').keys()].filter((name) => name.endsWith('.snapshot'))).toHaveLength(1);
+    expect(
+      Buffer.from([...cluster.files('a')].find(([name]) => name.endsWith('.snapshot'))?.[1] ?? []).includes(key),
+    ).toBe(true);
+  });
+
+  test('that leads mends an entry which a new server needs', async () => {
+    const cluster = new Cluster(['a', 'b']);
+    for (const id of ['a', 'b']) await cluster.start(id, { voters: ['a'] });
+    await cluster.write(keys);
+    const file = cluster.rot('a', 'key-105', '.seg');
+    const raft = await cluster.leader();
+    await cluster.settle(raft.change([{ type: 'add-learner', id: 'b', address: cluster.world.address('b', port) }]));
+    await cluster.world.run(3_000);
+    expect([cluster.missing('b'), raft.status().damage]).toEqual([[], expect.stringContaining(file)]);
+  });
+});
