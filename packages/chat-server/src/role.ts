@@ -47,6 +47,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     },
     notReady: () => group.notReady() ?? limits.notReady(),
     warning: () => limits.warning(),
+    capacities: () => [limits.capacity('messages', machine.view.sizeBytes, 'delete rooms, set a retention')],
     reload: ({ cert, key, ca }) => server.setTls({ cert, key, ...(ca && { ca }) }),
     routes(app) {
       const resetPassword: ChatServer['resetPassword'] = (...given) => server.resetPassword(...given);

@@ -87,7 +87,7 @@ const texts = {
   CHAT_FULL: {
     kind: 'failure',
     message: 'The chat has reached its memory limit and accepts no more data. Nothing was lost.',
-    hint: 'Delete messages or rooms, forget old messages with "grp chat retention --days N", or raise chat.limits.stateBytesMax, accountsMax or roomsMax on all servers.',
+    hint: 'Delete messages or rooms, forget old messages with "grp chat retention --days N", or raise chat.limits.stateBytesMax, accountsMax or roomsMax on all servers. If their memory sets the limit, grp node status says so.',
   },
   CHAT_REQUEST_INVALID: {
     kind: 'usage',

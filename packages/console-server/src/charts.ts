@@ -125,6 +125,14 @@ export const alerts: readonly AlertDefinition[] = [
     action: 'grp node status shows the details.',
   },
   {
+    name: 'GrpLimitNear',
+    expr: 'grp_node_limit_used / grp_node_limit_max > 0.95',
+    for: '1m',
+    severity: 'critical',
+    summary: `The node ${node} has almost reached its limit for {{ $labels.limit }}.`,
+    action: 'grp node status shows the way out.',
+  },
+  {
     name: 'GrpS3Fails',
     for: '5m',
     severity: 'warning',

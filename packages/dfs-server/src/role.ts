@@ -1,7 +1,7 @@
 import { invariant } from '@grp/core';
 import { declareAllDown, DfsMeta, type RepairStatus } from '@grp/dfs';
 import { openBlobStore, type DfsClient } from '@grp/dfs/node';
-import { serve, type Registry, type RoleContext, type Router, type RunningRole } from '@grp/host';
+import { serve, type Capacity, type Registry, type RoleContext, type Router, type RunningRole } from '@grp/host';
 import { byLabel, httpError, nodeError } from '@grp/host/api';
 import type { OfflineState } from '@grp/host/internal';
 import { LimitedState } from '@grp/host/raft';
@@ -52,6 +52,7 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
     started: () => part.hasStarted,
     notReady: () => part.notReady(),
     warning: () => part.registration.warning() ?? part.limits.warning(),
+    capacities: () => dfsCapacities(part),
     obstacles: (name, intent) => obstaclesTo(part.client, name, intent),
     retire: (name, how) =>
       retire({ client: part.client, registration: part.registration, node: context.name }, name, how),
@@ -65,6 +66,34 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
     },
     metrics: (registry) => dfsMetrics(part, registry),
   };
+}
+
+function dfsCapacities({ meta: { state }, store }: DfsPart): readonly Capacity[] {
+  const setting = state.hasDetails ? 'objectsMax' : 'filesMax';
+  const { bytes, freeBytes } = store.status();
+  const wayOut = (more: string): string => `remove files, or ${more}`;
+  return [
+    {
+      name: 'files',
+      used: state.files.size,
+      max: state.config[setting],
+      wayOut: wayOut(`raise dfs.limits.${setting}`),
+    },
+    {
+      name: 'quota',
+      used: state.bytes,
+      max: state.config.quotaBytes,
+      unit: 'bytes',
+      wayOut: wayOut('raise dfs.limits.quotaBytes'),
+    },
+    {
+      name: 'content',
+      used: bytes,
+      max: bytes + freeBytes,
+      unit: 'bytes',
+      wayOut: wayOut('add disk space or file servers'),
+    },
+  ];
 }
 
 /** Bodies that are streams need more than a `Router` offers. The front ends of grp pass all of Fastify. */

@@ -301,7 +301,8 @@ export class DataDisk {
       this.#failure = undefined;
       this.#hasChecked = true;
     } catch (cause) {
-      this.#failure = cause;
+      // A lack of file descriptors says nothing about the disk, and has a warning of its own.
+      if (!['EMFILE', 'ENFILE'].includes(systemErrorCode(cause) ?? '')) this.#failure = cause;
     }
     this.#checkingSince = undefined;
     if (!this.#isStopped) this.#log();

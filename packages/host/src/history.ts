@@ -148,7 +148,8 @@ export class History {
   sample(read: () => Promise<object>): void {
     const wait = figuresMs - (this.#clock.wallMs() % figuresMs);
     this.#cancelSample = this.#clock.wakeAt(this.#clock.now() + wait, () => {
-      void read().then((figures) => this.add('figures', figures));
+      const leaveGap = (): void => {};
+      read().then((figures) => this.add('figures', figures), leaveGap);
       this.sample(read);
     });
   }

@@ -1,8 +1,10 @@
 import { readdir } from 'node:fs/promises';
 import { performance } from 'node:perf_hooks';
 import type { HandshakeReport } from '@grp/transport-udp';
+import type { RoleCapacity } from './capacity.ts';
 import type { DiskStatus } from './data-dir.ts';
 import { Registry } from './metrics.ts';
+import { processLimits } from './process-limits.ts';
 import type { NodeWarning, NotReady } from './status.ts';
 
 interface NodeMetricsOptions {
@@ -12,6 +14,8 @@ interface NodeMetricsOptions {
   readonly startedAt: number;
   readonly notReady: () => readonly NotReady[];
   readonly warnings: () => readonly NodeWarning[];
+  readonly capacities?: () => readonly RoleCapacity[];
+  readonly connectionsRefused?: () => number;
   readonly timerDelayMs: () => number;
   /** The disk of the data folder, if there is one. */
   readonly disk: () => DiskStatus | undefined;
@@ -40,6 +44,22 @@ export function createMetrics(options: NodeMetricsOptions, registry = new Regist
     grp_node_timer_delay_seconds: [
       'Average delay of timers: the process does not get the processor in time.',
       ({ timerDelayMs }) => Math.round(timerDelayMs()) / 1_000,
+    ],
+  });
+  registry.add(() => options.capacities?.(), {
+    grp_node_limit_used: [
+      'Use of each thing that can fill up, in bytes or as a count.',
+      (all) => all.map(({ role, name, used }) => [{ role, limit: name }, used]),
+    ],
+    grp_node_limit_max: [
+      'The limit for grp_node_limit_used.',
+      (all) => all.map(({ role, name, max }) => [{ role, limit: name }, max]),
+    ],
+  });
+  registry.add(() => options.connectionsRefused?.(), {
+    grp_node_connections_refused_total: [
+      'Connections that were closed to keep file descriptors free.',
+      (count) => count,
     ],
   });
   registry.add(() => options.handshakes?.(), {
@@ -93,6 +113,9 @@ function processMetrics(registry: Registry): void {
   });
   registry.add(() => readdir('/proc/self/fd').catch(() => undefined), {
     process_open_fds: ['Open file descriptors (Linux).', ({ length }) => length],
+  });
+  registry.add(() => processLimits.descriptors, {
+    process_max_fds: ['Limit of open file descriptors (Linux).', (max) => max],
   });
   registry.add(() => performance, {
     process_start_time_seconds: ['Unix time at which the process began.', ({ timeOrigin }) => timeOrigin / 1_000],

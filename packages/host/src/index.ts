@@ -10,6 +10,7 @@ export { defineConfig, flag, fractional, GrpError, setting } from '@grp/core';
 export { asDocument } from './api/documents.ts';
 export { choice, optional, pairs, text, texts, toggle, whole, type Field } from './api/fields.ts';
 export { get, post, type Route } from './api/route.ts';
+export type { Capacity } from './capacity.ts';
 export { hostConfig, type HostConfig } from './config.ts';
 export { createHost } from './create-host.ts';
 export { defineRole, isRoleFactory } from './define-role.ts';

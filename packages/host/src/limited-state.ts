@@ -27,6 +27,13 @@ export interface LimitedParts {
   use(limits: Limits): void;
   /** The limits that the machine takes over only when it restores a snapshot. */
   readonly builtIn: readonly string[];
+  /** For a state in the heap. */
+  readonly memory?: {
+    /** Its size now. */
+    usedBytes(): number;
+    /** The limits with which it stays within a budget. */
+    within(limits: Limits, budgetBytes: number): Limits;
+  };
 }
 
 /** Begins the entry with limits, and a snapshot with them. Then come their length (two bytes) and JSON. */
@@ -46,6 +53,11 @@ function frameSize(bytes: Uint8Array): number | undefined {
   return bytes.length < size ? undefined : size;
 }
 
+function budgetIn(frame: Uint8Array): number | undefined {
+  const bytes = parseRecord(frame.subarray(jsonAt))?.['budgetBytes'];
+  return Number.isSafeInteger(bytes) && (bytes as number) >= 1_048_576 ? (bytes as number) : undefined;
+}
+
 /** The names of the limits that differ. */
 export function differing(one: Limits, other: Limits): readonly string[] {
   return Object.keys(one).filter((name) => one[name] !== other[name]);
@@ -58,6 +70,7 @@ export class LimitedState implements StateMachine {
   /** The limits until the log has some. */
   #first: Limits;
   #limits: Limits;
+  #budgetBytes: number | undefined;
   #isInLog = false;
   #hasApplied = false;
   #hasDiverged = false;
@@ -83,6 +96,19 @@ export class LimitedState implements StateMachine {
     return this.#limits;
   }
 
+  /** The size of the state that the server with the least memory can hold; undefined: the log has none. */
+  get budgetBytes(): number | undefined {
+    return this.#budgetBytes;
+  }
+
+  /** The limits that the machine has: those of the log, within the budget. */
+  get inForce(): Limits {
+    const budgetBytes = this.#budgetBytes;
+    return (
+      (budgetBytes === undefined ? undefined : this.#parts.memory?.within(this.#limits, budgetBytes)) ?? this.#limits
+    );
+  }
+
   get isInLog(): boolean {
     return this.#isInLog;
   }
@@ -94,8 +120,8 @@ export class LimitedState implements StateMachine {
   }
 
   /** The entry that changes the present limits to these. */
-  entryFor(limits: Limits): Uint8Array {
-    return framed({ limits, before: this.#limits });
+  entryFor(limits: Limits, budgetBytes = this.#budgetBytes): Uint8Array {
+    return framed({ limits, before: this.#limits, budgetBytes });
   }
 
   apply(command: Uint8Array, index: number): Uint8Array {
@@ -108,7 +134,7 @@ export class LimitedState implements StateMachine {
   snapshot(): Iterable<Uint8Array> {
     if (this.#hasDiverged) throw invalid('this server has applied entries with other limits than the leader');
     const pieces = this.#parts.machine.snapshot();
-    return this.#isInLog ? after(framed({ limits: this.#limits }), pieces) : pieces;
+    return this.#isInLog ? after(framed({ limits: this.#limits, budgetBytes: this.#budgetBytes }), pieces) : pieces;
   }
 
   /** @throws GrpError NODE_LIMITS_INVALID, and as the machine */
@@ -123,6 +149,7 @@ export class LimitedState implements StateMachine {
     if (limits === undefined) throw invalid('a snapshot has limits that this release does not know');
     this.#isInLog = size > 0;
     this.#hasApplied = false;
+    this.#budgetBytes = budgetIn(bytes.subarray(0, size));
     this.#use(limits);
     machine.restore(bytes.subarray(size), { isFirst: true, isLast });
     this.onChange();
@@ -136,10 +163,11 @@ export class LimitedState implements StateMachine {
       this.#hasDiverged = this.onDiverged !== undefined;
       this.onDiverged?.(before);
     } else if (!this.#isInLog && differing(before, table.defaults).length > 0) this.onFirst();
-    const mustRebuild = differing(limits, this.#limits).some((name) => builtIn.includes(name));
+    const former = this.inForce;
     this.#isInLog = true;
+    this.#budgetBytes = budgetIn(entry);
     this.#use(limits);
-    if (mustRebuild) {
+    if (differing(this.inForce, former).some((name) => builtIn.includes(name))) {
       let isFirst = true;
       for (const piece of machine.snapshot()) {
         machine.restore(piece, { isFirst, isLast: false });
@@ -161,7 +189,7 @@ export class LimitedState implements StateMachine {
 
   #use(limits: Limits): void {
     this.#limits = limits;
-    this.#parts.use(limits);
+    this.#parts.use(this.inForce);
   }
 }
 

@@ -2,6 +2,8 @@ import { invariant, type Events, type NodeId } from '@grp/core';
 import { checkValue, is, reporterOf, within, type Report } from '@grp/core/edge';
 import manifest from '../package.json' with { type: 'json' };
 import { unprotectedPorts } from './addresses.ts';
+import type { RoleCapacity } from './capacity.ts';
+import { ConnectionGuard } from './connection-guard.ts';
 import { forbiddenIn, type DataDir, type DataDisk } from './data-dir.ts';
 import { nodeError } from './errors.ts';
 import type { History } from './history.ts';
@@ -15,6 +17,7 @@ import { Registry } from './metrics.ts';
 import type { Networks } from './networks.ts';
 import type { HostContext, ResolvedOptions } from './options.ts';
 import type { HostParts, RoleStop } from './ports.ts';
+import { processCapacities, processLimits } from './process-limits.ts';
 import type { Departure } from './raft/departure.ts';
 import type { HostedGroup } from './raft/hosted-group.ts';
 import type { RaftHost } from './raft/raft-host.ts';
@@ -70,6 +73,11 @@ export class OpenHost {
   readonly #lifecycle: Lifecycle;
   readonly #readiness: Readiness;
   readonly #registry: Registry;
+  /** Undefined: the limit of file descriptors is not known. */
+  readonly #connections =
+    processLimits.descriptors === undefined
+      ? undefined
+      : new ConnectionGuard(processLimits.descriptors, () => this.#allPorts());
   #endpoints: Endpoints = {};
   #membership: Membership | undefined;
   /** Undefined: no role is replicated. */
@@ -113,6 +121,7 @@ export class OpenHost {
       state: () => this.#lifecycle.state,
       roles: this.#roles,
       groups: () => this.#groups(),
+      capacities: () => this.#capacities(),
       disk,
       tls: this.#secrets.tls,
       onChange: (event) => {
@@ -129,6 +138,8 @@ export class OpenHost {
       startedAt: this.#startedAt,
       notReady: () => this.#readiness.missing(),
       warnings: () => this.#readiness.warnings(),
+      capacities: () => this.#capacities(),
+      connectionsRefused: () => this.#connections?.refusedCount ?? 0,
       timerDelayMs: () => this.#readiness.process.delayMs,
       disk: () => disk?.status(),
       handshakes: () => options.keyring && options.handshakes.meter.report(),
@@ -147,6 +158,8 @@ export class OpenHost {
   async open(): Promise<Host> {
     const { name, options, opened, history } = this.#resources;
     const control = this.#control();
+    this.#connections?.start();
+    opened.push({ what: 'connection guard', run: async () => this.#connections?.stop() });
     for (const role of options.roles) await this.#openRole(role, control);
     opened.push({ what: 'event streams', run: async () => this.#events.close() });
     history.watch();
@@ -289,6 +302,14 @@ export class OpenHost {
 
   #all(): readonly RunningRole[] {
     return [...this.#roles.values()];
+  }
+
+  #capacities(): readonly RoleCapacity[] {
+    const ofProcess = [...processCapacities(), ...(this.#connections ? [this.#connections.capacity()] : [])];
+    return [
+      ...[...this.#roles].flatMap(([role, running]) => (running.capacities?.() ?? []).map((one) => ({ ...one, role }))),
+      ...ofProcess.map((one) => ({ ...one, role: 'node' })),
+    ];
   }
 
   #groups(): readonly HostedGroup[] {

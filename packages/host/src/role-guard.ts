@@ -65,6 +65,16 @@ function peersIn(result: unknown): unknown {
   throw new TypeError('it must return an array');
 }
 
+function capacitiesIn(result: unknown): unknown {
+  const isCapacity = (one: unknown): boolean =>
+    isRecord(one) &&
+    typeof one['name'] === 'string' &&
+    typeof one['used'] === 'number' &&
+    typeof one['max'] === 'number';
+  if (Array.isArray(result) && result.every(isCapacity)) return result;
+  throw new TypeError('it must return an array of { name, used, max, wayOut }');
+}
+
 const asGiven = (result: unknown): unknown => result;
 
 /**
@@ -80,6 +90,7 @@ const guards: Readonly<Record<Hook, 'called' | 'added' | 'told' | 'ending' | Fin
   ready: [asGiven, () => false],
   notReady: [problemIn, failure],
   warning: [problemIn, failure],
+  capacities: [capacitiesIn, () => []],
   started: [asGiven, () => false],
   routes: 'added',
   userRoutes: 'added',

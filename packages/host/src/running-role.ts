@@ -1,4 +1,5 @@
 import type { Address } from '@grp/core';
+import type { Capacity } from './capacity.ts';
 import type { HttpRequest, Router } from './http/router.ts';
 import type { Registry } from './metrics.ts';
 import type { Impaired, RoleStop, Unready } from './ports.ts';
@@ -61,6 +62,8 @@ export interface RunningRole<Service = unknown> {
   notReady?(): Unready | undefined;
   /** A problem with which it still works. */
   warning?(): Impaired | undefined;
+  /** What can fill up in it. The host has metrics for each, and warns before the end. */
+  capacities?(): readonly Capacity[];
   /** Whether it has started and waits only for other nodes. `host.ready()` waits for this (default: `ready`). */
   started?(): boolean;
 

@@ -1,10 +1,12 @@
 import { readFileSync } from 'node:fs';
 import type { Cancel, Clock, Logger, Millis, NodeId } from '@grp/core';
 import type { HandshakeReport } from '@grp/transport-udp';
+import { capacityWarning, type RoleCapacity } from './capacity.ts';
 import type { DataDisk, DiskStatus } from './data-dir.ts';
 import type { NodeEventBody } from './http/events.ts';
 import type { NodeFaults } from './networks.ts';
 import type { Impaired, Unready } from './ports.ts';
+import { residentBytes } from './process-limits.ts';
 import { isRoleReady, type RunningRole } from './running-role.ts';
 import { certificateWarning, type TlsFiles } from './secrets.ts';
 
@@ -79,6 +81,7 @@ interface ReadinessParts {
   readonly state: () => NodeState;
   /** The roles that have been built. */
   readonly roles: ReadonlyMap<string, Pick<RunningRole, 'ready' | 'notReady' | 'warning'>>;
+  readonly capacities?: () => readonly RoleCapacity[];
   /** The raft groups of the roles. */
   readonly groups?: () => readonly { readonly name: string; readonly damage: string | undefined }[];
   /** The data disk, if there is one. */
@@ -135,7 +138,7 @@ export class ProcessWatch {
 
   status(): ProcessStatus {
     return {
-      memoryBytes: process.memoryUsage.rss(),
+      memoryBytes: residentBytes(),
       cores: Math.round(this.#cores * 1_000) / 1_000,
       wallMs: Math.round(this.#clock.wallMs()),
       clockSetMs: Math.round(this.#clockSetMs),
@@ -198,6 +201,7 @@ export class Readiness {
     const all = [
       ...[...roles].map(([role, running]) => ({ role, found: running.warning?.() })),
       ...(this.#parts.groups?.() ?? []).map(({ name, damage }) => ({ role: name, found: damageWarning(damage) })),
+      ...(this.#parts.capacities?.() ?? []).map((one) => ({ role: one.role, found: capacityWarning(one) })),
       { role: 'disk', found: disk?.warning() } as const,
       { role: 'node', found: this.process.warning() } as const,
       { role: 'node', found: tls && certificateWarning(tls, clock.wallMs()) } as const,

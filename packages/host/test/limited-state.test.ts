@@ -13,6 +13,10 @@ function counter() {
   const state = new LimitedState({
     table,
     builtIn: ['slots'],
+    memory: {
+      usedBytes: () => own.count << 20,
+      within: (limits, bytes) => ({ ...limits, itemsMax: Math.min(Number(limits['itemsMax']), bytes >> 20) }),
+    },
     use: (limits) => void (own.limits = limits),
     machine: {
       apply(command) {
@@ -105,4 +109,15 @@ test('the entry and the snapshot of level 4 stay as they are', () => {
   expect(Buffer.from(raised)).toEqual(golden('limits-entry-v1.bin'));
   run(golden('limits-entry-v1.bin'), add);
   expect(Buffer.concat([...state.snapshot()])).toEqual(golden('limits-snapshot-v1.bin'));
+});
+
+test('a budget lowers a limit on every server, also through a snapshot, until a larger one follows', () => {
+  const mebibyte = 1_048_576;
+  const [first, second] = [counter(), counter()];
+  const limits = { itemsMax: 9, slots: 8 };
+  expect(first.run(first.state.entryFor(limits, 3 * mebibyte), add, add, add, add)).toBe(3);
+  second.state.restore(Buffer.concat([...first.state.snapshot()]), { isFirst: true, isLast: true });
+  expect([second.run(add), second.state.limits]).toEqual([3, limits]);
+  expect(second.run(second.state.entryFor({ ...limits, itemsMax: 10 }), add)).toBe(3);
+  expect(second.run(second.state.entryFor(limits, 4 * mebibyte), add, add)).toBe(4);
 });

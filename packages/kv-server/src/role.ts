@@ -56,6 +56,14 @@ function limitedStore(machine: KvMachine): LimitedParts {
     // All parts of the machine share this object, also after a restore.
     use: (limits) => void Object.assign(machine.state.config, limits),
     builtIn: ['requestsMax', 'requestBytesMax'],
+    memory: {
+      usedBytes: () => machine.state.store.bytes,
+      within: (limits, budgetBytes) => ({
+        ...limits,
+        stateBytesMax: Math.min(Number(limits['stateBytesMax']), budgetBytes),
+        historyBytesMax: Math.min(Number(limits['historyBytesMax']), Math.floor(budgetBytes / 2)),
+      }),
+    },
   };
 }
 
@@ -124,6 +132,7 @@ export async function openKvRole(
     },
     notReady: () => group.notReady() ?? limits.notReady(),
     warning: () => limits.warning(),
+    capacities: () => [limits.capacity('keys', machine.state.store.liveBytes, 'delete keys')],
     async stop(how) {
       if (how.leave) await group.handOver().catch(() => {});
       service.close();

@@ -360,9 +360,23 @@ class RaftNode implements Raft {
     });
     const serving = this.#serving(replica);
     peers.configure(machine.status().configuration);
-    const { logger } = this.#ports;
+    this.#parts = { replica, storage, scrubber: this.#watchDamage(replica, storage), peers };
+    storage.onSpace = (isLow) => replica.setLowOnSpace(isLow);
+    storage.onUnsaved = (error) => this.#snapshotFailed(error);
+    this.#options.overseer?.attach({
+      standAside: (why) => {
+        this.#asideFor = why;
+        replica.standAside(why !== undefined);
+      },
+      emit: (event) => this.#events.emit(event),
+    });
+    replica.start();
+  }
+
+  #watchDamage(replica: Replica, storage: LogStorage): Scrubber {
+    const { log, clock, logger } = this.#ports;
+    const { group = 'raft' } = this.#options;
     const scrubber = new Scrubber({ log, replica, clock, logger, group });
-    this.#parts = { replica, storage, scrubber, peers };
     storage.onDamage = (error, index) => {
       // The state machine lacks such an entry. The next start fetches it from another server.
       if (index !== undefined && index > replica.status().appliedIndex) this.#fault(error.message, error);
@@ -374,16 +388,7 @@ class RaftNode implements Raft {
       const hint = 'This server waits until another one gives them back. If none has them, restore a backup.';
       logger.log('warn', 'raft.entries-lost', { group, lost: lossText(loss), files: loss.files.join(' '), hint });
     }
-    storage.onSpace = (isLow) => replica.setLowOnSpace(isLow);
-    storage.onUnsaved = (error) => this.#snapshotFailed(error);
-    this.#options.overseer?.attach({
-      standAside: (why) => {
-        this.#asideFor = why;
-        replica.standAside(why !== undefined);
-      },
-      emit: (event) => this.#events.emit(event),
-    });
-    replica.start();
+    return scrubber;
   }
 
   stop(): Promise<void> {

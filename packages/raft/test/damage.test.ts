@@ -1,4 +1,5 @@
 // Whole servers on the simulator's disks, whose files are damaged while they are stopped and while they run.
+import { isDeepStrictEqual } from 'node:util';
 import type { Disk, GrpError } from '@grp/core';
 import { createWorld, type Host, type World } from '@grp/sim';
 import { openLog } from '@grp/storage';
@@ -138,6 +139,7 @@ describe('a server that runs alone', () => {
     const whole = (await new Cluster(['a']).fill()).files('a');
     expect([...whole.keys()].filter((file) => file.endsWith('.seg')).length).toBeGreaterThan(3);
     const outcomes = new Set<string>();
+    const wrong: string[] = [];
     for (const { what, file, files } of damaged(whole, 617)) {
       const cluster = new Cluster(['a']);
       await cluster.put('a', files);
@@ -147,20 +149,14 @@ describe('a server that runs alone', () => {
         await cluster.leader();
         await cluster.world.run(100);
         // Damage in the last write looks like a power cut.
-        expect(
-          cluster.missing('a').filter((key) => key !== keys.at(-1)),
-          what,
-        ).toEqual([]);
-      } else {
-        expect(refusal.message, what).toContain(
-          files.has(file) ? file : file.replace(/[\d-]+\.snapshot/, '*.snapshot'),
-        );
-        const isKept = [...cluster.files('a')].every(([name, bytes]) =>
-          Buffer.from(bytes).equals(files.get(name) ?? Buffer.of(1)),
-        );
-        expect([isKept, cluster.files('a').size], what).toEqual([true, files.size]);
+        if (cluster.missing('a').some((key) => key !== keys.at(-1))) wrong.push(`${what}: keys are missing`);
+        continue;
       }
+      const named = files.has(file) ? file : file.replace(/[\d-]+\.snapshot/, '*.snapshot');
+      if (!refusal.message.includes(named)) wrong.push(`${what}: ${refusal.message}`);
+      if (!isDeepStrictEqual(cluster.files('a'), files)) wrong.push(`${what}: the folder has changed`);
     }
+    expect(wrong).toEqual([]);
     expect([...outcomes].toSorted()).toEqual(['RAFT_DATA_LOST', 'whole']);
   });
 

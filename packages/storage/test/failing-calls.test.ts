@@ -21,6 +21,10 @@ function failingAt(disk: Disk, number: number, problem: string) {
   return { failing, calls };
 }
 
+function ignoreRefusal(cause: unknown): void {
+  if (!(cause instanceof GrpError)) throw cause;
+}
+
 /** Appends over several segments, with a snapshot and a compaction, until the log fails. */
 async function run(number: number, problem: string) {
   const world = oneHost();
@@ -39,9 +43,10 @@ async function run(number: number, problem: string) {
     open.compact(8);
   };
   void log?.closed.then((error) => (seen.hasFailed = error !== undefined));
-  for (let attempt = 0; log !== undefined && attempt < entryCount + 3; attempt++) {
+  for (let attempt = 0; attempt < entryCount + 3; attempt++) {
+    if (log === undefined) break;
     const next = log.entries.lastIndex + 1;
-    if (next <= entryCount) await append(log, next).catch((cause: unknown) => expect(cause).toBeInstanceOf(GrpError));
+    if (next <= entryCount) await append(log, next).catch(ignoreRefusal);
     await world.run(1_500);
   }
   world.crash('a', 'host');

@@ -29,6 +29,7 @@ import { nodeError } from '../errors.ts';
 import { Histogram } from '../metrics.ts';
 import type { RaftContext } from '../options.ts';
 import type { RoleStop, Unready } from '../ports.ts';
+import { budgetBytes } from '../process-limits.ts';
 import { settlesWithin } from '../waiting.ts';
 import type { Contacts } from './contacts.ts';
 import { asideReason } from './differences.ts';
@@ -290,6 +291,14 @@ export class HostedGroup {
     if (this.isEmpty && this.keeper.finalId !== undefined)
       return { code: 'not-added', reason: `it waits for the leader of the group ${this.name} to add it` };
     return reasonNotReady({ group: this.name, status, address: this.#address, isRemoved: this.isRemoved });
+  }
+
+  /** The size of a state that all its servers can hold, and whether each of them has told. */
+  budget(): { readonly bytes: number; readonly isComplete: boolean } {
+    const others = this.keeper.servers().filter((id) => id !== this.#identity?.id);
+    const told = others.map((id) => (this.keeper.peer(id)?.facts as ServerFacts | undefined)?.budgetBytes);
+    const known = told.filter((bytes): bytes is number => Number.isSafeInteger(bytes));
+    return { bytes: Math.min(budgetBytes(), ...known), isComplete: known.length === others.length };
   }
 
   /** The damage that the running server has found on its disk within the last day. */
@@ -615,7 +624,13 @@ export class HostedGroup {
   /** The keeper's facts, with those that only a node has. */
   #described<Facts extends PeerFacts>(facts: Facts) {
     const { commandVersion = 1, membership } = this.#parts;
-    return { ...facts, ...this.#addresses(), commandVersion, hasSwim: membership !== undefined };
+    return {
+      ...facts,
+      ...this.#addresses(),
+      commandVersion,
+      hasSwim: membership !== undefined,
+      budgetBytes: budgetBytes(),
+    };
   }
 
   #removed(): void {

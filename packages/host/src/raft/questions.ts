@@ -35,6 +35,8 @@ export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   readonly http: string | null;
   /** False: its node does not run the membership, so it answers at no seed address. */
   readonly hasSwim?: boolean;
+  /** The size of a state that its memory can hold. Release 0.1.0 does not tell. */
+  readonly budgetBytes?: number;
 }
 
 /** The leader's answer to a change: its status, or an error. */
