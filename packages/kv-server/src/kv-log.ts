@@ -59,6 +59,10 @@ export class KvLog implements ReplicatedLog {
     return (await this.#options.level.raise(level))?.problem;
   }
 
+  clockDoubt(): string | undefined {
+    return this.#options.group.clockDoubt();
+  }
+
   members(): readonly KvMember[] {
     return membersOf(this.#options);
   }

@@ -123,6 +123,8 @@ export interface ReplicatedLog {
   notReady?(): string | undefined;
   /** Makes sure that all servers read this format level. Only on the leader. Resolves with the reason if they do not. */
   raiseLevel?(level: number): Promise<string | undefined>;
+  /** Why the time of this server must not become a revision. Undefined: the other servers have about the same. */
+  clockDoubt?(): string | undefined;
   /** The servers that have this log. */
   members?(): readonly KvMember[];
 }

@@ -71,7 +71,9 @@ export class ClockStart {
   async #propose(clock: Clock): Promise<boolean> {
     const revision = revisionAt(clock.wallMs());
     const refusal =
-      revision < clockRevisionMin ? "the leader's clock is not set" : await this.#log.raiseLevel?.(formatLevel);
+      revision < clockRevisionMin
+        ? "the leader's clock is not set"
+        : (this.#log.clockDoubt?.() ?? (await this.#log.raiseLevel?.(formatLevel)));
     if (refusal === undefined) await this.#log.propose(encodeShape(ClockCommand, { revision }), {});
     else this.#problem = refusal;
     return refusal === undefined;

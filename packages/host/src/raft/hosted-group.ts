@@ -24,6 +24,7 @@ import {
 } from '@grp/raft/protocol';
 import { openLog, type Log, type SnapshotReader } from '@grp/storage';
 import { makeFolder, nodeDisk, type NodeDisk } from '@grp/storage/node';
+import { clockDoubt } from '../clock-vote.ts';
 import type { DataDir } from '../data-dir.ts';
 import { nodeError } from '../errors.ts';
 import { Histogram } from '../metrics.ts';
@@ -299,6 +300,18 @@ export class HostedGroup {
     const told = others.map((id) => (this.keeper.peer(id)?.facts as ServerFacts | undefined)?.budgetBytes);
     const known = told.filter((bytes): bytes is number => Number.isSafeInteger(bytes));
     return { bytes: Math.min(budgetBytes(), ...known), isComplete: known.length === others.length };
+  }
+
+  /** Why this server must not store its time for good; undefined: a majority of the voters has about the same. */
+  clockDoubt(): string | undefined {
+    const { clock } = this.#parts;
+    const { id, configuration } = this.raft.status();
+    const others = configuration.voters.filter((voter) => voter !== id).map((voter) => this.keeper.peer(voter));
+    const aheadMs = others.map((peer) => {
+      const told = (peer?.facts as ServerFacts | undefined)?.wallMs;
+      return peer && (told === undefined ? 0 : told + clock.now() - peer.heardAt - clock.wallMs());
+    });
+    return clockDoubt(aheadMs);
   }
 
   /** The damage that the running server has found on its disk within the last day. */
@@ -630,6 +643,7 @@ export class HostedGroup {
       commandVersion,
       hasSwim: membership !== undefined,
       budgetBytes: budgetBytes(),
+      wallMs: this.#parts.clock.wallMs(),
     };
   }
 

@@ -37,6 +37,8 @@ export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   readonly hasSwim?: boolean;
   /** The size of a state that its memory can hold. Release 0.1.0 does not tell. */
   readonly budgetBytes?: number;
+  /** Its clock when it sent these facts, in Unix ms. Release 0.1.0 does not tell. */
+  readonly wallMs?: number;
 }
 
 /** The leader's answer to a change: its status, or an error. */
