@@ -1,5 +1,5 @@
 import { invariant } from '@grp/core';
-import { declareAllDown, DfsMeta, type RepairStatus } from '@grp/dfs';
+import { declareAllDown, DfsMeta, serviceConfig, type RepairStatus } from '@grp/dfs';
 import { openBlobStore, type DfsClient } from '@grp/dfs/node';
 import { serve, type Capacity, type Registry, type RoleContext, type Router, type RunningRole } from '@grp/host';
 import { byLabel, httpError, nodeError } from '@grp/host/api';
@@ -52,7 +52,7 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
     started: () => part.hasStarted,
     notReady: () => part.notReady(),
     warning: () => part.registration.warning() ?? part.limits.warning(),
-    capacities: () => dfsCapacities(part),
+    capacities: () => dfsCapacities(part, own.service?.reserveBytes),
     obstacles: (name, intent) => obstaclesTo(part.client, name, intent),
     retire: (name, how) =>
       retire({ client: part.client, registration: part.registration, node: context.name }, name, how),
@@ -68,7 +68,11 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
   };
 }
 
-function dfsCapacities({ meta: { state }, store }: DfsPart): readonly Capacity[] {
+/** @param reserveBytes a server with less free space gets no new copies */
+function dfsCapacities(
+  { meta: { state }, store }: DfsPart,
+  reserveBytes = serviceConfig.defaults.reserveBytes,
+): readonly Capacity[] {
   const setting = state.hasDetails ? 'objectsMax' : 'filesMax';
   const { bytes, freeBytes } = store.status();
   const wayOut = (more: string): string => `remove files, or ${more}`;
@@ -89,7 +93,7 @@ function dfsCapacities({ meta: { state }, store }: DfsPart): readonly Capacity[]
     {
       name: 'content',
       used: bytes,
-      max: bytes + freeBytes,
+      max: bytes + Math.max(0, freeBytes - reserveBytes),
       unit: 'bytes',
       wayOut: wayOut('add disk space or file servers'),
     },

@@ -213,8 +213,7 @@ describe('a server that runs alone', () => {
       await cluster.write(['new']);
       // The first entry is that of the election.
       expect(cluster.missing('a')).toEqual(keys.slice((loss?.from ?? 0) - 2));
-      if (file === newest) expect(loss?.isEndLost).toBe(true);
-      else expect(loss).toMatchObject({ from: 22, to: lastIndex, files: [file] });
+      expect(loss).toMatchObject(file === newest ? { isEndLost: true } : { from: 22, to: lastIndex, files: [file] });
       expect((await cluster.leader()).status().firstIndex).toBeGreaterThan(loss?.to ?? Infinity);
     },
   );
