@@ -277,11 +277,16 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       'versions',
       'verify',
     ]),
-    ...values('raft/src/replica', 'export declare class Replica {', ['standAside']),
+    ...values('raft/src/replica', 'export declare class Replica {', ['standAside', 'mend']),
     ...values('host/src/raft/replicate', 'export interface Replicated<State, Command, Answer> {', ['versions']),
     ...values('host/src/raft/api', 'export declare const raftApi: {', ['verify']),
     ...values('host/src/raft/raft-requests', 'export declare class RaftRequests {', ['verify']),
-    ...values('host/src/raft/hosted-group', 'export declare class HostedGroup {', ['overseer']),
+    ...values('host/src/raft/hosted-group', 'export declare class HostedGroup {', [
+      'overseer',
+      'damage',
+      'budget',
+      'clockDoubt',
+    ]),
     ...values('kv/src/store', 'export declare class Store {', ['live']),
     {
       file: 'raft/src/effects',

@@ -1,6 +1,7 @@
 // The limits that the system and Node.js set for this process.
 import { readdirSync, readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
+import { performance } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import type { Capacity } from './capacity.ts';
 
@@ -59,7 +60,17 @@ function heapBytes(): number {
   return lasting.reduce((sum, space) => sum + space.space_used_size, 0);
 }
 
+/** Counting thousands of descriptors takes milliseconds, so a count is used for this time. */
+const countMs = 5_000;
+let counted = { at: -Infinity, count: 0 };
+
 function openDescriptors(max: number): number {
+  const now = performance.now();
+  if (now >= counted.at + countMs) counted = { at: now, count: countDescriptors(max) };
+  return counted.count;
+}
+
+function countDescriptors(max: number): number {
   try {
     return readdirSync('/proc/self/fd').length;
   } catch {

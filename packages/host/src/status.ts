@@ -262,6 +262,7 @@ export class Readiness {
   /** Checks regularly, until `stop`. */
   watch(): void {
     this.note();
+    if (this.#parts.state() === 'running') this.warnings(); // so that `since` is right although nobody has asked
     this.#cancel = this.#parts.clock.wakeAt(this.process.check(), () => this.watch());
   }
 
