@@ -43,7 +43,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        soak: ['', long-tests, histories, upgrades, mistakes, node-versions, release, site]
+        soak:
+          ['', long-tests, histories, upgrades, mistakes, node-versions, release, site, deployments, hosts, operators]
     env:
       GRP_NO_RETRY: '1' # a second try can hide a race
       SOAK: ${{ matrix.soak }}
