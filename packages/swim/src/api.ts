@@ -183,6 +183,8 @@ export interface OpenedSwim extends Swim, AsyncDisposable {
   leave(options?: WaitOptions): Promise<void>;
   /** The payload is empty by default. */
   sendEvent(name: string, payload?: Uint8Array, options?: { readonly coalesce?: boolean }): void;
+  /** Removes a member that is down or has left from the lists of all members. It can join again. Others are ignored. */
+  forget(name: string): void;
   /** A key is bytes or base64. @throws GrpError SWIM_NO_KEYRING, SWIM_TIMEOUT */
   readonly keys: {
     list(options?: WaitOptions): Promise<KeyReport>;

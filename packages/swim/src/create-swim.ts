@@ -259,6 +259,11 @@ export class SwimNode implements OpenedSwim {
     this.#push({ type: 'hint', member });
   }
 
+  forget(name: string): void {
+    checkValue('swim.forget', 'the name', name, is.string);
+    this.#push({ type: 'forget', name });
+  }
+
   #manageKeys(
     action: 'list' | 'install' | 'use' | 'remove',
     key: Uint8Array | string | undefined,

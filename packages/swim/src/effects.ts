@@ -19,6 +19,7 @@ export type Input =
   | { readonly type: 'set-meta'; readonly meta: Uint8Array }
   /** A name or an id. */
   | { readonly type: 'hint'; readonly member: string }
+  | { readonly type: 'forget'; readonly name: string }
   | { readonly type: 'send-event'; readonly name: string; readonly payload: Uint8Array; readonly coalesce: boolean }
   | { readonly type: 'ask'; readonly ticket: number; readonly name: string; readonly options: QueryOptions }
   | { readonly type: 'respond'; readonly queryKey: string; readonly payload: Uint8Array }

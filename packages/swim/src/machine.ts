@@ -35,6 +35,7 @@ import { noteReached } from './reachability.ts';
 import { endRelay, expireRelay, onIndirectPing } from './relay.ts';
 import { announceSelf, leaveRound, setMeta, startLeave } from './self.ts';
 import { sendEvent } from './serf/events.ts';
+import { sendPruneIntent } from './serf/intents.ts';
 import { manageKeys, receiveSerf } from './serf/layer.ts';
 import { askQuery, expireQueries, respond } from './serf/queries.ts';
 import { canSweep, drop, emit, SwimState, type DeadlineKey, type MachineOptions } from './state.ts';
@@ -136,6 +137,8 @@ function onInput(swim: SwimState, input: Input | Wake): void {
       return setMeta(swim, input.meta);
     case 'hint':
       return onHint(swim, input.member);
+    case 'forget':
+      return sendPruneIntent(swim, input.name);
     case 'send-event':
       return sendEvent(swim, input.name, input.payload, input.coalesce);
     case 'ask':

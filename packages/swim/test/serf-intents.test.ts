@@ -3,7 +3,7 @@ import { decodeSerf, encodeSerf, isMalformed, type SerfMessage } from '@grp/memb
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { afterDeparture, forgetMember } from '../src/departure.ts';
-import { applyEarlyIntent, sendJoinIntent, sendLeaveIntent } from '../src/serf/intents.ts';
+import { applyEarlyIntent, sendJoinIntent, sendLeaveIntent, sendPruneIntent } from '../src/serf/intents.ts';
 import { localSerfState, receiveSerf } from '../src/serf/layer.ts';
 import { dropsOf, recordOf, SerfCluster, setStatus, type TestNode } from './serf-cluster.ts';
 
@@ -58,6 +58,17 @@ describe('join and leave intents', () => {
       expect(leaving(node)).toEqual(['n0']);
       expect(node.gossiped).toHaveLength(2);
     }
+  });
+
+  test('a member that is down is forgotten by everyone, and one that is alive is not', () => {
+    const cluster = new SerfCluster({ count: 3 });
+    for (const node of cluster.nodes) {
+      appear(node, 'n3');
+      setStatus(node, 'n3', 'down');
+    }
+    for (const name of ['n2', 'n3']) sendPruneIntent(cluster.node(0).swim, name);
+    cluster.run(1_000);
+    for (const { swim } of cluster.nodes) expect([...swim.claims.pruned].map(({ name }) => name)).toEqual(['n3']);
   });
 
   test('a leave intent marks a member as leaving until it is gone', () => {

@@ -35,10 +35,21 @@ export function sendLeaveIntent(swim: SwimState): void {
   broadcastIntent(swim, encodeSerf({ type: 'leave', time, node: name, prune: false }), name);
 }
 
+/** Removes a member that is down or has left from all lists, as `serf force-leave -prune` does. */
+export function sendPruneIntent(swim: SwimState, name: string): void {
+  const status = swim.list.get(name)?.status;
+  if (status !== 'down' && status !== 'left') return;
+  // Other members may have given its leave the next time: see `mergeIntents`.
+  swim.intents.clock.witness((swim.intents.statuses.get(name)?.time ?? 0) + 1);
+  const message = { type: 'leave', time: swim.intents.clock.take(), node: name, prune: true } as const;
+  if (takeLeave(swim, message)) broadcastIntent(swim, encodeSerf(message), name, true);
+}
+
 export function receiveIntent(swim: SwimState, message: Leave | Join, body: Uint8Array): void {
   const news = message.type === 'leave' ? takeLeave(swim, message) : takeJoin(swim, message);
   if (!news) return;
-  if (body.length <= passOnBytesMax) broadcastIntent(swim, body.slice(), message.node);
+  if (body.length <= passOnBytesMax)
+    broadcastIntent(swim, body.slice(), message.node, 'prune' in message && message.prune);
   else refuse(swim, 'too-long-to-pass-on');
 }
 
@@ -132,9 +143,9 @@ function isValid(swim: SwimState, time: number, name: string): boolean {
   return true;
 }
 
-function broadcastIntent(swim: SwimState, body: Uint8Array, name: string): void {
-  // Grp members need only the messages alive and dead. Only Serf agents need intents.
-  if (!swim.list.hasSerfAgents) return;
+function broadcastIntent(swim: SwimState, body: Uint8Array, name: string, isPrune = false): void {
+  // Except to forget a member, grp members need only the messages alive and dead.
+  if (!swim.list.hasSerfAgents && !isPrune) return;
   // A leave intent must arrive before the end of the member. Otherwise, a Serf agent counts the leave as a failure.
   broadcast(swim, body, `serf|intent|${name}`, swim.isOriginating || body[0] === leaveType);
 }
