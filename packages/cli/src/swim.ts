@@ -1,7 +1,15 @@
 import { sanitizeText } from '@grp/core';
-import { swimApi, type KeysDocument, membersText, nodeApi, tagsText, type MembersDocument } from '@grp/node/api';
+import {
+  swimApi,
+  type ClusterOverview,
+  type KeysDocument,
+  membersText,
+  nodeApi,
+  tagsText,
+  type MembersDocument,
+} from '@grp/node/api';
 import { Args } from './frame/oclif.ts';
-import { command, GrpCommand } from './frame/base.ts';
+import { command, GrpCommand, type GlobalFlags } from './frame/base.ts';
 import { usageError } from './frame/errors.ts';
 import { choice, text, argument, duration, list, optionalArgument, toggle, whole } from './frame/flags.ts';
 import { document } from './frame/output.ts';
@@ -36,9 +44,25 @@ Keys are shown as the first 16 digits of: base64 -d KEY_FILE | sha256sum`,
     const missed = Object.keys(answer.errors).length > 0 || answer.answered < answer.members;
     if (missed && args.action !== 'list') process.exitCode = 1;
     const shown = await withoutKeys(answer);
-    return this.show(document('grp.swim.keys/1', shown), () => keysText(this, shown));
+    const lockedOut = action === 'remove' ? await stoppedVoters(this, flags) : [];
+    const warnings = lockedOut.map(
+      (name) => `${sanitizeText(name)} has a vote but does not run. Replace its key file before you start it.`,
+    );
+    return this.show(document('grp.swim.keys/1', { ...shown, ...(lockedOut.length > 0 && { lockedOut }) }), () =>
+      [keysText(this, shown), ...warnings.map(this.colours.yellow)].join('\n'),
+    );
   },
 });
+
+/** The voters that a change of the keys does not reach. Previews, and nodes without the console, name none. */
+async function stoppedVoters(grp: GrpCommand, flags: GlobalFlags): Promise<readonly string[]> {
+  const overview = await (await grp.client(flags)).get<ClusterOverview>('/v1/cluster/overview').catch(() => undefined);
+  const seats = overview?.services.flatMap((service) => service.seats ?? []) ?? [];
+  const voters = seats.filter(({ part }) => part === 'voter' || part === 'leader').map(({ node }) => node);
+  const isLiving = (name: string): boolean =>
+    overview?.nodes.some((node) => node.name === name && !['down', 'left', 'silent'].includes(node.state)) === true;
+  return [...new Set(voters)].filter((name) => !isLiving(name));
+}
 
 function keysText(grp: GrpCommand, { answered, members, keys, errors }: KeysDocument): string {
   const rows = Object.entries(keys).map(([key, count]) => ({ key, count }));
