@@ -273,6 +273,15 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     { file: 'node/src/dfs/dfs-requests', before: 'checkAll(): ', after: 'checkAll(): any; readonly checked?: ' },
   ],
   ceb86d0: [
+    ...values('raft/src/group/keeper', 'export declare class GroupKeeper {', ['reports', 'awaitsOthers']),
+    ...values('host/src/raft/departure', 'export declare class Departure {', ['forget', 'warning', 'close']),
+    ...values('http-server/src/host-api', 'export declare const hostApi: {', ['forget']),
+    ...values('node/src/api/node', 'export declare const nodeApi: {', ['forget']),
+    {
+      file: 'swim/src/effects',
+      before: 'type Input =',
+      after: `type Input = { readonly type: 'forget'; readonly name: string } |`,
+    },
     ...values('raft/src/nodejs/open-raft', 'export interface RaftServer<Command, Answer, Query> {', [
       'versions',
       'verify',

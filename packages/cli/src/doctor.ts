@@ -8,7 +8,7 @@ import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { lookup } from 'node:dns/promises';
 import { GrpError, formatAddress, parseAddress, sanitizeText } from '@grp/core';
-import { httpModule } from '@grp/node/api';
+import { httpModule, type ClusterOverview } from '@grp/node/api';
 import type { NodeStatusDocument } from './client/http-client.ts';
 import { portsPerNode, takenPort } from './cluster/up.ts';
 import { command, GrpCommand, type GlobalFlags } from './frame/base.ts';
@@ -264,7 +264,8 @@ const s3FailuresMax = 0.01;
 /** The node that --node names, or one with this base port on this machine. Undefined: there is none, or it does not answer. */
 async function runningNode(grp: GrpCommand, flags: GlobalFlags, port: number) {
   if (flags.node === undefined && port === 0) return undefined;
-  const client = await grp.client({ ...flags, node: flags.node ?? `127.0.0.1:${port + 7}` }, 1_000);
+  const node = flags.node ?? `127.0.0.1:${port + 7}`;
+  const client = await grp.client({ ...flags, node }, 1_000);
   const status = await client.get<NodeStatusDocument>('/v1/node/status').catch(() => undefined);
   if (status === undefined) return undefined;
   const { name, ready, roles } = status;
@@ -293,7 +294,27 @@ async function runningNode(grp: GrpCommand, flags: GlobalFlags, port: number) {
         'Start it with --advertise and an address that the others can reach, and allow UDP and TCP to its port.',
       ),
     );
-  return { name, ports, findings };
+  return { name, ports, findings: [...findings, ...(await clusterFindings(grp, { ...flags, node }))] };
+}
+
+/** The node waits for silent nodes before it judges. */
+const overviewMs = 5_000;
+
+/** What the node says about its whole cluster, as in `grp top`. Previews, and nodes without the console, say nothing. */
+async function clusterFindings(grp: GrpCommand, flags: GlobalFlags): Promise<readonly Finding[]> {
+  try {
+    const { findings } = await (await grp.client(flags, overviewMs)).get<ClusterOverview>('/v1/cluster/overview');
+    return findings.flatMap(({ level, what, why, effect, todo, commands = [] }) => {
+      const message = `${what}${why === undefined ? '' : `: ${why}`}. ${effect ?? ''}`.trim();
+      if (level === 'well') return [ok('cluster', message)];
+      // A notice without advice passes by itself.
+      if (level === 'notice' && todo === undefined) return [];
+      return [warning('cluster', message, `${todo ?? ''} ${commands.join('; ')}`.trim() || 'See more: grp top')];
+    });
+  } catch (cause) {
+    if (cause instanceof GrpError && cause.kind === 'not-found') return [];
+    return [warning('cluster', 'The node does not tell the state of its cluster.', 'See more: grp top')];
+  }
 }
 
 const answerWithinMs = 2_000;
@@ -575,7 +596,7 @@ function dateOf(url: string, timeoutMs: number) {
 
 export const Doctor = command(GrpCommand, {
   summary: 'Find out why grp does not work here',
-  description: `Checks Node.js, network, ports, disk, clock, key file and open-file limit, and a node that is running here. For each --peer, also name, TCP, UDP and clock. Each problem comes with a solution.
+  description: `Checks Node.js, network, ports, disk, clock, key file and open-file limit, and a node that is running here, with its cluster. For each --peer, also name, TCP, UDP and clock. Each problem comes with a solution.
 Writes and removes a small file in --data-dir, and changes nothing else. Exit code 1: something does not work.`,
   examples: {
     'This machine, for a node with defaults': 'grp doctor',

@@ -275,6 +275,7 @@ const table: Readonly<Record<string, Kinds>> = {
   'node:status': [...asks, 'no-quorum'],
   'node:check-stop': [...asks, 'no-quorum'],
   'node:retire': [...asks, 'no-quorum'],
+  'node:forget': changes,
   'node:set-aside': [...local, 'conflict'],
   node: asks,
   'cluster:up': [...local, 'unreachable', 'conflict'],

@@ -1,11 +1,12 @@
-// The commands for a node that is to go: `check-stop`, `retire` and `set-aside`.
+// The commands for a node that is to go: `check-stop`, `retire`, `forget` and `set-aside`.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { exitCodes, GrpError, sanitizeText } from '@grp/core';
+import { stopVerdict } from '@grp/core/judgement';
 import { nodeApi, timeText, type RetireDocument, type StopCheckDocument } from '@grp/node/api';
 import { NodeClient } from './client/http-client.ts';
 import { command, GrpCommand, type GlobalFlags } from './frame/base.ts';
 import { cliError } from './frame/errors.ts';
-import { text, toggle } from './frame/flags.ts';
+import { argument, list, text, toggle } from './frame/flags.ts';
 import { Args } from './frame/oclif.ts';
 import { document, openProgress } from './frame/output.ts';
 import { TransferProgress } from './frame/transfer.ts';
@@ -19,22 +20,47 @@ const nameArgument = Args.string({
 });
 const safe = (words: string): string => sanitizeText(words, { lengthMax: 1_000 });
 
-function checkText({ name, mayStop, mayDiscardDisk, obstacles }: StopCheckDocument): string {
-  const verdict = !mayStop
-    ? `Do not stop ${name} now.`
-    : mayDiscardDisk
-      ? `${name} may be stopped, and its disk may be given up.`
-      : `${name} may be stopped, but keep its disk.`;
+function verdictText({ name, obstacles }: StopCheckDocument): string {
+  const stop = stopVerdict(obstacles, 'stop');
+  if (stop !== 'yes')
+    return stop === 'no' ? `Do not stop ${name} now.` : `It is not known whether ${name} may be stopped.`;
+  const disk = {
+    yes: 'and its disk may be given up',
+    no: 'but keep its disk',
+    unknown: 'but keep its disk: it may be needed',
+  };
+  return `${name} may be stopped, ${disk[stopVerdict(obstacles, 'discard-disk')]}.`;
+}
+
+/** The answer without the obstacles of these groups and roles. */
+function ignoring(answer: StopCheckDocument, names: readonly string[] = []): StopCheckDocument {
+  if (names.length === 0) return answer;
+  const obstacles = answer.obstacles.filter(({ of }) => !names.includes(of));
+  const [stop, discardDisk] = [stopVerdict(obstacles, 'stop'), stopVerdict(obstacles, 'discard-disk')];
+  const checked = answer.checked?.filter((group) => !names.includes(group)) ?? [];
+  return {
+    ...answer,
+    mayStop: stop === 'yes',
+    mayDiscardDisk: discardDisk === 'yes',
+    stop,
+    discardDisk,
+    checked,
+    obstacles,
+  };
+}
+
+function checkText(answer: StopCheckDocument): string {
+  const { mayStop, obstacles } = answer;
   const shown = obstacles.filter(({ against }) => mayStop || against === 'stop');
   const reasons = shown.map(
     ({ of, reason, waitMs }) => `  ${of}: ${reason}${waitMs === null ? '' : ` (about ${timeText(waitMs)})`}`,
   );
-  return [verdict, ...reasons].map(safe).join('\n');
+  return [verdictText(answer), ...reasons].map(safe).join('\n');
 }
 
 const NodeCheckStop = command(GrpCommand, {
   summary: nodeApi.checkStop.summary,
-  description: `Any node of the cluster can answer. Exit code 7: the node must keep running; with --disk, also if its disk is still needed.
+  description: `The answer is yes, no or unknown. Exit code 7: the node must keep running, or this is not known; with --disk, also if its disk is still needed.
 The answer holds for one node at a time. In a rolling upgrade, ask again before you stop the next one.`,
   examples: {
     'Before a restart of this node': 'grp node check-stop',
@@ -44,12 +70,13 @@ The answer holds for one node at a time. In a rolling upgrade, ask again before 
   flags: {
     disk: toggle('ask whether its disk may be given up, too'),
     wait: toggle('ask again until the answer is yes, or --timeout has passed (default: no limit)'),
+    ignore: list('groups and roles that you are removing, named as in the answer', 'NAME'),
   },
   async run({ args, flags }) {
     const client = await this.client({ ...flags, timeout: undefined }, answerMs);
     const deadline = flags.wait ? performance.now() + (flags.timeout || Infinity) : 0;
     for (;;) {
-      const answer = await client.ask(nodeApi.checkStop, { name: args.name });
+      const answer = ignoring(await client.ask(nodeApi.checkStop, { name: args.name }), flags.ignore);
       const isAllowed = flags.disk ? answer.mayDiscardDisk : answer.mayStop;
       if (isAllowed || performance.now() >= deadline) {
         if (!isAllowed) process.exitCode = exitCodes['no-quorum'];
@@ -127,6 +154,30 @@ If the cluster has no other node for them, the command waits until you start one
   },
 });
 
+const NodeForget = command(GrpCommand, {
+  summary: nodeApi.forget.summary,
+  description: `For a host that will not return. No data is deleted, and a node with this name and an empty folder can join later.
+Exit code 6: the node still runs. Exit code 7: a group may still have it; the answer says why.`,
+  examples: {
+    'A host that is lost': 'grp node forget server3',
+    'For a script': 'grp node forget n3 --json',
+  },
+  args: { name: argument('name of the node') },
+  async run({ args, flags }) {
+    const answer = await this.request(nodeApi.forget, { name: args.name }, flags);
+    const { name, removed, left } = answer;
+    if (left.length > 0) process.exitCode = exitCodes['no-quorum'];
+    const lines = [
+      ...(removed.length === 0 ? [] : [`${name} is removed from ${removed.join(', ')}.`]),
+      left.length === 0
+        ? `${name} is forgotten. Remove it from --join and the cluster file, too.`
+        : `${name} is not forgotten yet.`,
+      ...left.map(({ group, reason }) => `  ${group}: ${reason}`),
+    ];
+    return this.show(answer, () => lines.map(safe).join('\n'));
+  },
+});
+
 const NodeSetAside = command(GrpCommand, {
   summary: 'Move the data of another group out of a data folder',
   description: `Use this if a node is not ready because its folder has another group than the cluster. Stop the node first. At its next start with --join, it joins as a new server.
@@ -155,5 +206,6 @@ Nothing is deleted. To read the old data, start a node alone with the new folder
 export const departureCommands = {
   'node:check-stop': NodeCheckStop,
   'node:retire': NodeRetire,
+  'node:forget': NodeForget,
   'node:set-aside': NodeSetAside,
 };

@@ -88,3 +88,37 @@ test('a node that was tried alone is refused with a command that lets it join, a
   const old = await start({ bind: '127.0.0.1:0', dataDir: aside as string });
   expect(await old.kv?.get('whose')).toMatchObject({ value: 'trial' });
 });
+
+test('a node without the role judges from the facts of the others, and a dead node is forgotten', async () => {
+  const [folder, binds] = await Promise.all([temporaryFolder(), addresses(4)]);
+  const nodes = await Promise.all(
+    binds.map(async (bind, index) => {
+      const own = index === 3 ? {} : { expect: 3, dataDir: join(folder, `${index}`) };
+      const roles = index === 3 ? (['swim'] as const) : (['swim', 'kv'] as const);
+      const node = await createNode({ name: `n${index}`, roles, bind, join: binds, ...own });
+      onTestFinished(() => node.stop({ leave: false }));
+      await node.start();
+      return node;
+    }),
+  );
+  const [first, second, dead, bare] = nodes as [Node, Node, Node, Node];
+  const ask = (node: Node, ...words: string[]) => grp('node', ...words, '--node', node.http);
+  await untilReady(...nodes);
+  expect(await ask(bare, 'check-stop', 'n0', '--disk', '--wait')).toMatchObject({ code: 0 });
+  expect(await ask(first, 'forget', 'n2')).toMatchObject({ code: 6 });
+
+  await dead.stop();
+  expect(await ask(bare, 'check-stop', 'n0')).toMatchObject({
+    code: 7,
+    stdout: expect.stringContaining('n2 does not run'),
+  });
+  expect(await ask(bare, 'check-stop', 'n0', '--ignore', 'kv')).toMatchObject({ code: 0 });
+  await expect
+    .poll(() => ask(bare, 'forget', 'n2'))
+    .toMatchObject({ code: 7, stdout: expect.stringContaining('kv: run the') });
+  await expect
+    .poll(() => ask(first, 'forget', 'n2'))
+    .toMatchObject({ code: 0, stdout: expect.stringContaining('from kv') });
+  for (const node of [first, second, bare])
+    await expect.poll(() => ask(node, 'check-stop', 'n2')).toMatchObject({ code: 3 });
+});

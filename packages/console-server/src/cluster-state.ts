@@ -1,5 +1,6 @@
 import { defined, nodeOfServer } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
+import type { ServerReport } from '@grp/core/judgement';
 import { number, record, records, text, texts, type Json } from './read.ts';
 
 /** The status in swim. Without swim, a node that does not answer is down. */
@@ -16,6 +17,8 @@ export interface RaftServer {
   readonly leader: string | undefined;
   readonly commit: number;
   readonly voters: readonly string[];
+  /** What the judgement needs of this. */
+  readonly facts?: Omit<ServerReport, 'node' | 'ageMs'>;
 }
 
 export interface RaftGroup {
@@ -71,6 +74,8 @@ export interface NodeRow {
   readonly isMute?: boolean;
   /** Its last answer, if it does not answer now and has done so before. */
   readonly silentSince: number | undefined;
+  /** The age of its documents, if they are those of an earlier answer. */
+  readonly ageMs?: number | undefined;
   readonly http: string | undefined;
   /** Its server for S3 clients, with counts since its start. */
   readonly s3: { readonly url: string; readonly requests: number; readonly failed: number } | undefined;
@@ -249,6 +254,7 @@ function rowOf(node: Json, { members, answered, now }: Known): NodeRow {
     reason: text(node['reason']),
     isMute: node['reach'] === 'ok' && !('node.status' in record(node['documents'])),
     silentSince,
+    ageMs: node['reach'] === 'late' && silentSince !== undefined ? now - silentSince : undefined,
     http: httpOf(node['http']),
     s3:
       text(s3['url']) === ''
@@ -328,14 +334,15 @@ function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): reado
     const isNew = uptimeMs < startMs || (told !== undefined && now - told < briefMs[kind]);
     const since = told && (Math.abs(aheadMs) < 5_000 ? told : told - aheadMs);
     const words = text(one['reason'], 'it is not ready');
-    const command = text(one['command']) || commandOfOlderNode(code, words);
-    const isBrief = isNew && role !== 'disk' && code !== 'damage';
+    const command = text(one['command']) || commandOfOlderNode(code, words, one);
+    const isBrief = isNew && role !== 'disk' && code !== 'damage' && code !== 'retiring';
     return { role, code, words, since, isBrief, ...defined({ command }) };
   });
 }
 
-/** Nodes that do not send the field `command` have it only at the end of these two reasons. */
-function commandOfOlderNode(code: string, words: string): string | undefined {
+/** Release 0.1.0 has the command only at the end of these two reasons. Newer nodes send it, or advice without one. */
+function commandOfOlderNode(code: string, words: string, reason: Json): string | undefined {
+  if ('advice' in reason) return undefined;
   return code === 'not-added' || code === 'other-group' ? /: (grp .+)$/.exec(words)?.[1] : undefined;
 }
 
@@ -369,9 +376,28 @@ function raftOf(node: Json, name: string): readonly RaftServer[] {
         leader: nodeOfServer(text(status['leader'])) || undefined,
         commit: number(status['commitIndex']),
         voters: texts(status['voters']),
+        facts: factsIn(status, name),
       },
     ];
   });
+}
+
+/** Reads `grp.raft.status/1`. Release 0.1.0 does not send `leaving` and `full`. */
+function factsIn(status: Json, node: string): NonNullable<RaftServer['facts']> {
+  const id = text(status['id'], node);
+  const [voters, outgoing, learners] = [texts(status['voters']), texts(status['outgoing']), texts(status['learners'])];
+  const isEmpty = status['removed'] === true || (status['lastIndex'] === 0 && voters.length === 0);
+  return {
+    id,
+    state: status['recovering'] === true ? 'starting' : isEmpty ? 'empty' : 'member',
+    leader: status['role'] === 'leader' ? id : text(status['leader']) || undefined,
+    term: number(status['term']),
+    servers: { voters, outgoing, learners },
+    isCaughtUp: status['caughtUp'] === true,
+    isLeaving: status['leaving'] === true,
+    isFull: status['full'] === true,
+    isBarred: texts(status['permanentLearners']).includes(id),
+  };
 }
 
 function raftGroups(rows: readonly NodeRow[]): readonly RaftGroup[] {

@@ -1,5 +1,6 @@
 import { listText, nodeOfServer, plural } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
+import type { Weakness } from '@grp/core/judgement';
 import type { NotReadyCode, warningCodes } from '@grp/host/api';
 import {
   addAdvice,
@@ -18,10 +19,12 @@ import {
   type ClusterModel,
   type MemberState,
   type NodeRow,
+  type RaftGroup,
   type Reason,
 } from './cluster-state.ts';
+import { logs, roleOfGroup } from './group-reports.ts';
 import { number } from './read.ts';
-import { logName, logs, missingVoters, servicesOf, spareOf, unreplicatedServices, type Service } from './services.ts';
+import { judgementOf, logName, servicesOf, spareOf, unreplicatedServices, type Service } from './services.ts';
 
 /** A problem of a cluster, as an operator needs to know it. All texts are parts of one line. */
 export interface Finding extends Advice {
@@ -82,6 +85,7 @@ const unshown: ReadonlySet<string> = new Set<keyof NodeRow>([
   'clock',
   'key',
   'isMute',
+  'ageMs',
   'notReady',
   'warnings',
   'summaries',
@@ -114,6 +118,7 @@ export function healthOf(model: ClusterModel): readonly Finding[] {
     ...voterFindings(model),
     ...deliveryFindings(rows),
     ...fileFindings(model),
+    ...retirementFindings(rows),
     ...warningFindings(rows),
     ...clockFindings(rows),
     ...jobFindings(model),
@@ -182,22 +187,26 @@ function spareText(model: ClusterModel): string | undefined {
 }
 
 /** Logs without a leader, to which nobody can write, and nodes that do not reach the leader of a log. */
-function leaderFindings({ rows, raft }: ClusterModel): readonly Finding[] {
+function leaderFindings(model: ClusterModel): readonly Finding[] {
+  const { rows, raft } = model;
   const found = raft.flatMap((group): readonly (Finding & { readonly log: string })[] => {
     const { name, leader, voters } = group;
     const waiting = rows.flatMap((row) =>
       row.notReady.filter((one) => isLeaderless(one, name)).map((reason) => ({ name: row.name, ...reason })),
     );
-    const missing = missingVoters(rows, group);
+    const { missing, tolerance } = judgementOf(model, name);
     // An election is over in a moment if a majority is there.
-    const isBrief = waiting.every((one) => one.isBrief) && (leader !== undefined || missing.length * 2 < voters.length);
-    if (voters.length === 0 || (leader !== undefined && isBrief)) return [];
+    const isBrief = waiting.every((one) => one.isBrief) && (leader !== undefined || tolerance >= 0);
+    // A leader stays while full servers answer it, but commits nothing.
+    const isStuck = tolerance < 0 && missing.some(({ cause }) => cause === 'full');
+    if (voters.length === 0 || (leader !== undefined && isBrief && !isStuck)) return [];
     const [log, since] = [logName(name), earliest(waiting.map((one) => one.since))];
-    if (isBrief) return [{ log, level: 'notice', what: 'A new leader is being elected for' }];
+    if (isBrief && !isStuck) return [{ log, level: 'notice', what: 'A new leader is being elected for' }];
     const common = { log, level: 'trouble', since } as const;
-    if (leader === undefined) {
-      const why = `${voters.length - missing.length} of ${plural(voters.length, 'server')} running`;
-      return [{ ...common, what: 'No writes to', why, ...majorityAdvice(rows, voters, missing) }];
+    if (leader === undefined || isStuck) {
+      const able = voters.filter((id) => !missing.some((one) => one.id === id)).length;
+      const why = `${able} of ${plural(voters.length, 'server')} ${isStuck ? 'can store data' : 'running'}`;
+      return [{ ...common, what: 'No writes to', why, ...majorityAdvice(rows, group, missing, -tolerance) }];
     }
     const names = waiting.map((one) => one.name);
     const why = `${names.length === 1 ? 'it does' : 'they do'} not reach the leader ${leader}`;
@@ -232,48 +241,58 @@ function ownFindings({ rows, raft }: ClusterModel): readonly Finding[] {
 }
 
 function isLeaderless({ role, code }: Reason, group: string): boolean {
-  return code === 'no-leader' && role === (logs[group]?.role ?? group);
+  return code === 'no-leader' && role === roleOfGroup(group);
 }
 
-/** Voters that the membership does not call down: those that were stopped, and those whose disk was replaced. */
+/** Voters that the membership does not call down: they were stopped, have a new disk, or run without their role. */
 function voterFindings(model: ClusterModel): readonly Finding[] {
   const { rows, raft } = model;
-  const effect = spareText(model);
+  const spare = spareText(model);
+  const common = { level: 'trouble', ...(spare && { effect: spare }) } as const;
   const missing = raft
     .filter(({ leader }) => leader !== undefined)
-    .flatMap((group) => missingVoters(rows, group).map((voter) => ({ group: group.name, voter })));
-  const stopped = rows.filter(
-    ({ name, state }) => state === 'left' && missing.some(({ voter }) => nodeOfServer(voter) === name),
-  );
-  const replaced = missing.filter(({ voter }) => rows.some((row) => row.name === nodeOfServer(voter) && isThere(row)));
-  const found = replaced.map(({ group, voter }): Finding => ({
-    level: 'trouble',
-    what: `${nodeOfServer(voter)} has a new disk, but its old server still has a vote in ${logName(group)}`,
-    ...(effect && { effect }),
-    todo: 'Remove the old server:',
-    commands: [`grp raft remove ${voter} --group ${group}`],
-  }));
+    .flatMap(({ name: group }) => judgementOf(model, group).missing.map((voter) => ({ group, ...voter })));
+  const found = missing.flatMap(({ group, id, node, cause }): readonly Finding[] => {
+    const commands = [`grp raft remove ${id} --group ${group}`];
+    const [role, vote] = [roleOfGroup(group), `still has a vote in ${logName(group)}`];
+    if (cause === 'replaced') {
+      const what = `${node} has a new disk, but its old server ${vote}`;
+      return [{ ...common, what, todo: 'Remove the old server:', commands }];
+    }
+    const todo = `Start ${node} with the role ${role} again, start another node with it, or remove the server:`;
+    const what = `${node} runs without the role ${role}, but ${vote}`;
+    return cause === 'absent' ? [{ ...common, what, todo, commands }] : [];
+  });
+  const stopped = rows.filter(({ name, state }) => state === 'left' && missing.some(({ node }) => node === name));
   if (stopped.length === 0) return found;
   const names = namesOf(stopped);
   const since = earliest(stopped.map(({ changedAt }) => changedAt));
-  const what = `${listText(names)} ${is(names)} stopped`;
-  return [{ level: 'trouble', what, since, ...(effect && { effect }), ...startAdvice(rows, stopped) }, ...found];
+  return [
+    { ...common, what: `${listText(names)} ${is(names)} stopped`, since, ...startAdvice(rows, stopped) },
+    ...found,
+  ];
 }
 
-function majorityAdvice(rows: Rows, voters: readonly string[], missing: readonly string[]): Advice {
-  const needed = Math.floor(voters.length / 2) + 1 - (voters.length - missing.length);
+/** @param needed so many of the missing voters must return */
+function majorityAdvice(rows: Rows, group: RaftGroup, missing: readonly Weakness[], needed: number): Advice {
   if (needed <= 0) {
-    const { commands = [] } = networkAdvice(rows, voters.map(nodeOfServer));
+    const { commands = [] } = networkAdvice(rows, group.voters.map(nodeOfServer));
     return { todo: 'A majority runs, but elects no leader. Check the network between the servers:', commands };
   }
-  const nodes = missing.map(nodeOfServer);
-  const away = rows.filter((row) => nodes.includes(row.name) && !isThere(row));
-  if (away.length < needed)
+  const withCause = (...causes: readonly Weakness['cause'][]): Rows =>
+    rows.filter(({ name }) => missing.some(({ node, cause }) => node === name && causes.includes(cause)));
+  const [away, absent, [full]] = [withCause('silent'), namesOf(withCause('absent')), withCause('full')];
+  if (away.length >= needed) return startAdvice(rows, away, needed);
+  if (full !== undefined) return diskAdvice(full.name, full.disk?.folder);
+  if (absent.length > 0) return { todo: `Start ${listText(absent)} with the role ${roleOfGroup(group.name)} again.` };
+  // A recovery can lose writes, so it is advised only if too few disks are left.
+  if (withCause('silent', 'starting').length < needed)
     return {
       todo: 'Too many servers have lost their data. On a remaining one, see what it has:',
       commands: ['grp raft recover --help'],
     };
-  return startAdvice(rows, away, needed);
+  if (away.length > 0) return startAdvice(rows, away);
+  return { todo: `Wait until ${listText(namesOf(withCause('starting')))} can serve.` };
 }
 
 type Rule = readonly [level: 'notice' | 'trouble', effect: (role: string) => string, todo?: string];
@@ -303,7 +322,8 @@ export const reasonRules: Readonly<Record<NotReadyCode, Rule>> = {
 };
 
 /** The reasons of `/readyz` of all nodes. Nodes with the same reason share a sentence. */
-function reasonFindings(rows: Rows, { raft, rows: all }: ClusterModel): readonly Finding[] {
+function reasonFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
+  const { raft, rows: all } = model;
   const found = rows.filter(isThere).flatMap((row) =>
     row.notReady
       // Logs with servers have their own sentences.
@@ -319,7 +339,8 @@ function reasonFindings(rows: Rows, { raft, rows: all }: ClusterModel): readonly
     const what = `${listText(names)} ${is(names)} ${effect(role)}`;
     const given = code === 'not-added' ? addAdvice(command ?? '', all) : { commands: [command ?? ''] };
     const advice = command === undefined ? reasonAdvice(row, code, todo) : given;
-    return { level, what, since, why, ...advice };
+    const spare = code === 'disk' ? spareText(model) : undefined;
+    return { level, what, since, why, ...(spare && { effect: spare }), ...advice };
   });
 }
 
@@ -472,7 +493,19 @@ function fileFindings(model: ClusterModel): readonly Finding[] {
   return found;
 }
 
-/** The state of the repair of files, in a few words. */
+/** A retirement lasts until it is cancelled or its node restarts, so somebody else may have begun it long ago. */
+function retirementFindings(rows: Rows): readonly Finding[] {
+  return rows.filter(isThere).flatMap(({ name, warnings }) =>
+    warnings
+      .filter(({ code }) => code === 'retiring')
+      .map(({ words: why, since }): Finding => {
+        const advice = { todo: `To keep ${name} after all, run there:`, commands: ['grp node retire --cancel'] };
+        return { level: 'notice', what: `${name} is to be removed`, since, why, ...advice };
+      }),
+  );
+}
+
+/** What a warning says, and what helps, by its code. */
 const warningRules: Readonly<
   Record<(typeof warningCodes)[number], readonly [what: (name: string) => string, todo: string, command: string]>
 > = {
@@ -491,7 +524,7 @@ const warningRules: Readonly<
 function warningFindings(rows: Rows): readonly Finding[] {
   return rows.filter(isThere).flatMap(({ name, warnings, disk }) =>
     warnings
-      .filter(({ isBrief }) => !isBrief)
+      .filter(({ isBrief, code }) => !isBrief && code !== 'retiring')
       .map(({ code, words: why, since }): Finding => {
         const rule = Object.entries(warningRules).find(([known]) => known === code)?.[1];
         const [what, todo, command] = rule ?? [

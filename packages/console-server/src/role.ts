@@ -3,8 +3,10 @@ import { defined, invariant } from '@grp/core';
 import type { RoleContext, RunningRole } from '@grp/host';
 import { httpApi } from '@grp/http-server';
 import { PageFiles, pageRoutes } from '@grp/http-server/api';
+import { clusterModel } from './cluster-state.ts';
 import { askedMax, ClusterEvents, ClusterView } from './cluster.ts';
 import { readFigures } from './figures.ts';
+import { groupReports } from './group-reports.ts';
 import type { ConsoleOptions } from './options.ts';
 import { overviewRoutes } from './overview.ts';
 import { openPeerChannel } from './peer-channel.ts';
@@ -61,6 +63,7 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
       });
       if (page !== undefined) pageRoutes(app, new PageFiles(page), { others });
     },
+    groupReports: async () => groupReports(clusterModel({ nodes: await cluster.nodes(token()) }, clock.wallMs())),
     close() {
       events.close();
       client.close();

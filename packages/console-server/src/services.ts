@@ -1,18 +1,12 @@
 // The services of a cluster: who leads each, and how many more of its servers may fail.
-import { nodeOfServer, plural } from '@grp/core';
+import { plural } from '@grp/core';
+import { judgeGroup, type GroupJudgement } from '@grp/core/judgement';
 import { isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import { logs, reportsOn } from './group-reports.ts';
 import { number } from './read.ts';
 import { seatsOfGroup, seatsOfLog, type Seat } from './seats.ts';
 
 type Rows = readonly NodeRow[];
-
-/** What the replicated logs are for, by the name of their group. */
-export const logs: Readonly<Record<string, { readonly role: string; readonly name: string }>> = {
-  raft: { role: 'raft', name: 'the log raft' },
-  chat: { role: 'chat', name: 'the chat' },
-  'dfs-meta': { role: 'dfs', name: 'the file store' },
-  kv: { role: 'kv', name: 'the key-value store' },
-};
 
 /** What a replicated log is for, by the name of its group. */
 export function logName(group: string): string {
@@ -36,9 +30,9 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
   const { rows, raft, repair, trackerGroups } = model;
   const services = raft.map((group): Service => {
     const { name, leader, voters } = group;
-    const missing = missingVoters(rows, group);
+    const { missing: weak, tolerance: spare } = judgementOf(model, name);
+    const missing = weak.map(({ id }) => id).filter((id) => voters.includes(id));
     const running = voters.length - missing.length;
-    const spare = running - Math.floor(voters.length / 2) - 1;
     const note = name === 'dfs-meta' && 'files' in repair ? repairText(repair) : noteOf(rows, name, leader);
     return {
       name: logName(name),
@@ -101,20 +95,15 @@ export function unreplicatedServices({ rows, raft }: ClusterModel): readonly Ser
 
 /** How many more nodes may fail before a log stops; undefined if there is no log. */
 export function spareOf(model: ClusterModel): number | undefined {
-  const spares = servicesOf({ ...model, trackerGroups: 0 }).map(({ spare }) => spare);
+  // A group that is not founded yet has nothing to lose.
+  const founded = servicesOf({ ...model, trackerGroups: 0 }).filter(({ servers }) => servers > 0);
+  const spares = founded.map(({ spare }) => spare);
   return spares.length === 0 ? undefined : Math.min(...spares);
 }
 
-/** The voters whose servers do not run. */
-export function missingVoters(
-  rows: Rows,
-  { name, voters }: { readonly name: string; readonly voters: readonly string[] },
-): readonly string[] {
-  return voters.filter((voter) => {
-    const row = rows.find((one) => one.name === nodeOfServer(voter));
-    const own = row?.raft.find(({ group }) => group === name);
-    return row === undefined || !isThere(row) || (own !== undefined && own.id !== voter);
-  });
+/** The judgement of one group. */
+export function judgementOf(model: ClusterModel, group: string): GroupJudgement {
+  return judgeGroup(reportsOn(model, group));
 }
 
 function repairText(repair: ClusterModel['repair']): string {

@@ -490,3 +490,34 @@ test('a leader that has stepped down does not lead, although its followers still
     node(name, {}, { 'raft.status kv': { role: 'follower', term: 2, leader, voters: names } });
   expect(clusterModel({ nodes: [told('n1', 'n2'), told('n2', null)] }).raft[0]?.leader).toBeUndefined();
 });
+
+/** Three nodes with the store and the chat, of which n10 tells this about itself. */
+function withThird(status: object, groups: readonly string[]) {
+  const logs = (id: string, some: readonly string[]) =>
+    Object.fromEntries(some.map((group) => [`raft.status ${group}`, { id, term: 1, leader: 'n1', voters: names }]));
+  const usual = { 'node.status': { version: '1.0.0', roles: ['kv', 'chat'] } };
+  const own = { 'node.status': { ...usual['node.status'], ...status }, ...logs('n10', groups) };
+  const others = ['n1', 'n2'].map((name) => node(name, {}, { ...usual, ...logs(name, ['kv', 'chat']) }));
+  return clusterModel({ nodes: [...others, node('n10', {}, own)] });
+}
+
+test('the tolerance of a role counts only the nodes that have it', () => {
+  const model = withThird({ roles: ['kv'] }, ['kv']);
+  expect(servicesOf(model).map(({ name, spare }) => `${name} ${spare}`)).toEqual([
+    'the chat 0',
+    'the key-value store 1',
+  ]);
+  expect(texts(model)).toEqual([expect.stringMatching(/^n10 runs without the role chat.* the next loss stops them/)]);
+});
+
+test('a full disk is no voter to rely on', () => {
+  const model = withThird({ notReady: [{ role: 'disk', code: 'disk', reason: 'it is full' }] }, ['kv', 'chat']);
+  expect(texts(model)).toEqual([expect.stringMatching(/^n10 is unable to store data.* the next loss stops them/)]);
+});
+
+test('a retirement is shown at once, with what it waits for', () => {
+  const warnings = [{ role: 'node', code: 'retiring', reason: 'it is retiring: kv: start one' }];
+  expect(texts(withThird({ uptimeMs: 10, warnings }, ['kv', 'chat']))).toEqual([
+    expect.stringMatching(/^n10 is to be removed: it is retiring: kv: start one\..*\n {2}grp node retire --cancel$/),
+  ]);
+});

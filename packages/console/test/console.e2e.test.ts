@@ -183,7 +183,10 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
     await opened.getByRole('button', { name: 'guarded' }).click();
     await opened.getByText('node.listening').waitFor();
     await opened
-      .locator('[data-stop-check]', { hasText: /^(?:It may be stopped, but keep its disk|Do not stop it now): ./ })
+      .locator('[data-stop-check]', {
+        hasText:
+          /^(?:It may be stopped, but keep its disk|Do not stop it now|It is not known whether it may be stopped): ./,
+      })
       .waitFor();
     await opened.reload();
     await opened.getByText('The node works').waitFor();

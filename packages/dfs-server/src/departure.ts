@@ -8,6 +8,7 @@ import type { Registration } from './registration.ts';
 
 type Client = Pick<DfsClient, 'request'>;
 
+const silentLeader = 'the leader of the file store does not answer';
 const olderLeader = 'the leader of the file store has an older release, which cannot say where copies are missing';
 
 /** `older`: the leader does not know the question. Undefined: no leader has answered. */
@@ -23,8 +24,8 @@ export async function obstaclesTo(
   intent: Exclude<Intent, 'retire'>,
 ): Promise<readonly Obstacle[]> {
   const departure = await ask(client, name, intent);
-  if (departure === undefined) return [{ reason: 'the leader of the file store does not answer' }];
-  if (departure === 'older') return [{ reason: olderLeader }];
+  if (departure === undefined) return [{ reason: silentLeader, isUnknown: true }];
+  if (departure === 'older') return [{ reason: olderLeader, isUnknown: true }];
   const { versions, lastCopies, bytes, names, waitMs } = departure;
   if (versions === 0) return [];
   const parts = [
@@ -57,7 +58,7 @@ export async function retire(
     return { filesLeft: 0, bytesLeft: 0 };
   }
   const departure = await ask(client, name, 'retire');
-  if (departure === undefined) return unknown;
+  if (departure === undefined) return { ...unknown, obstacle: silentLeader };
   if (departure === 'older') return { ...unknown, obstacle: olderLeader };
   const { versions, bytes: bytesLeft, serversMissing, isClosed, waitMs } = departure;
   // Without enough other servers, puts need this one.

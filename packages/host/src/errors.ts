@@ -120,6 +120,11 @@ export const nodeError = defineErrors({
     message: 'Only $name itself can retire, and this node is $self.',
     hint: 'Run the command on the host of $name, or give its HTTP address with --node and its token with --token-file.',
   },
+  NODE_STILL_RUNS: {
+    kind: 'conflict',
+    message: 'The node $name still runs, or is not known to be down yet.',
+    hint: 'To remove a node that runs, use "grp node retire" and then stop it.',
+  },
   RAFT_STARTING: {
     kind: 'no-quorum',
     message: 'The server of the group $group is not ready, because $reason.',

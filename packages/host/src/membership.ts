@@ -20,6 +20,8 @@ export interface Membership {
   /** With this node. */
   members(): readonly ClusterMember[];
   setTags(tags: Readonly<Record<string, string>>): void;
+  /** Removes a member that is down or has left from the lists of all members. */
+  forget?(name: string): void;
 }
 
 /** The base port of an address without a port. */

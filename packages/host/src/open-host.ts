@@ -82,6 +82,8 @@ export class OpenHost {
   #membership: Membership | undefined;
   /** Undefined: no role is replicated. */
   #raft: RaftHost | undefined;
+  /** Undefined: nobody has asked about a node that is to go. */
+  #departure: Departure | undefined;
 
   constructor(resources: Resources) {
     const { name, options, parts, networks, opened, history, disk } = resources;
@@ -124,6 +126,8 @@ export class OpenHost {
       capacities: () => this.#capacities(),
       disk,
       tls: this.#secrets.tls,
+      isAwaited: (role) => this.#isAwaited(role),
+      retirement: () => this.#departure?.warning(),
       onChange: (event) => {
         history.note(event);
         const { type, reasons } = event;
@@ -242,7 +246,11 @@ export class OpenHost {
     const network = this.#resources.networks.of('raft');
     invariant(network !== undefined, 'a node with a replicated role has the port of raft');
     const { RaftHost: Groups } = await import('./raft/raft-host.ts');
-    this.#raft = new Groups({ ...this.#context(), network });
+    this.#raft = new Groups({
+      ...this.#context(),
+      network,
+      isDiskFull: () => this.#resources.disk?.problem() !== undefined,
+    });
     this.#raft.metrics(this.#registry);
     return this.#raft;
   }
@@ -287,7 +295,7 @@ export class OpenHost {
       statusStreams: networks.status,
       status: () => this.#status(),
       groups: () => this.#groups(),
-      departure: () => this.#departure(),
+      departure: () => this.#openDeparture(),
       routes: (router) => {
         this.#raft?.routes(router);
         for (const role of this.#all()) role.routes?.(router);
@@ -316,6 +324,19 @@ export class OpenHost {
     return this.#raft?.groups ?? [];
   }
 
+  #groupOf(role: string): HostedGroup | undefined {
+    const { replicated } = this.#resources.options.roles.find((one) => one.definition.name === role)?.definition ?? {};
+    const name = typeof replicated === 'object' ? replicated.group : role;
+    return replicated ? this.#groups().find((group) => group.name === name) : undefined;
+  }
+
+  /** See `Readiness`. Another group that works shows that the cluster is not just starting. */
+  #isAwaited(role: string): boolean {
+    const group = this.#groupOf(role);
+    if (group === undefined || group.lacksGroup || !group.keeper.awaitsOthers()) return false;
+    return this.#groups().some((other) => other.notReady() === undefined);
+  }
+
   get #id(): NodeId {
     return this.#membership?.self.id ?? (`${this.#resources.name}#${this.#startedAt}` as NodeId);
   }
@@ -335,6 +356,7 @@ export class OpenHost {
   async #leave(how: RoleStop): Promise<void> {
     const { clock } = this.#resources.parts;
     const deadline = clock.now() + how.timeoutMs;
+    this.#departure?.close();
     if (how.leave) await this.#raft?.giveUpVotes({ ...how, timeoutMs: how.timeoutMs * votesShare });
     const rest = { ...how, timeoutMs: Math.max(0, Math.round(deadline - clock.now())) };
     // A role that fails to stop must not keep the others running.
@@ -349,14 +371,25 @@ export class OpenHost {
     if (failures.length > 0) throw failures[0];
   }
 
-  async #departure(): Promise<Departure> {
-    const { Departure: Requests } = await import('./raft/departure.ts');
-    return new Requests({
-      name: this.#resources.name,
+  async #openDeparture(): Promise<Departure> {
+    const { name, parts, dataDir } = this.#resources;
+    const [{ Departure: Requests }, { groupsIn }] = await Promise.all([
+      import('./raft/departure.ts'),
+      import('./raft/identity.ts'),
+    ]);
+    this.#departure ??= new Requests({
+      name,
       groups: () => this.#groups(),
+      groupOf: (role) => this.#groupOf(role),
+      storedGroups: async () => (dataDir === undefined ? [] : groupsIn(dataDir.folder)),
       roles: this.#roles,
-      members: () => this.#membership?.members().map(({ name }) => name) ?? [],
+      membership: this.#membership,
+      members: () => this.#membership?.members().map((member) => member.name) ?? [],
+      clock: parts.clock,
+      report: onceEach(this.#report),
     });
+    if (this.#lifecycle.state === 'stopping' || this.#lifecycle.state === 'stopped') this.#departure.close();
+    return this.#departure;
   }
 
   #publish(event: NodeEventBody, told: HostEvent = { type: 'published', event }): void {

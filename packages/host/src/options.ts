@@ -184,4 +184,6 @@ export interface HostContext {
 export interface RaftContext extends HostContext {
   /** The port of raft. */
   readonly network: Network;
+  /** Whether the data disk is full or fails. */
+  readonly isDiskFull?: () => boolean;
 }

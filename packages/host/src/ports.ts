@@ -96,6 +96,8 @@ export interface Unready {
   readonly code: NotReadyCode | (string & {});
   /** A text for operators, with what to do. */
   readonly reason: string;
+  /** The command that helps, with which `reason` ends. */
+  readonly command?: string;
 }
 
 /** Every kind of problem with which a node still works. */

@@ -102,6 +102,7 @@ const guards: Readonly<Record<Hook, 'called' | 'added' | 'told' | 'ending' | Fin
   lacksGroup: [asGiven, () => true],
   peers: [peersIn, () => []],
   obstacles: 'called',
+  groupReports: 'called',
   retire: 'called',
 };
 

@@ -1,4 +1,5 @@
 import type { Address } from '@grp/core';
+import type { GroupReports } from '@grp/core/judgement';
 import type { Capacity } from './capacity.ts';
 import type { HttpRequest, Router } from './http/router.ts';
 import type { Registry } from './metrics.ts';
@@ -16,6 +17,8 @@ export interface Obstacle {
   readonly reason: string;
   /** About how long it lasts. Absent: it does not pass without help. */
   readonly waitMs?: number;
+  /** The role cannot tell whether the node may go (default false). */
+  readonly isUnknown?: boolean;
 }
 
 /** What a node that retires still has to move. It is done when both numbers are 0. */
@@ -88,6 +91,8 @@ export interface RunningRole<Service = unknown> {
   peers?(): readonly Peer[];
   /** Why this role on the node `name` may not be stopped now, or lose its disk; empty: it may. Works on every node. */
   obstacles?(name: string, intent: 'stop' | 'discard-disk'): Promise<readonly Obstacle[]>;
+  /** The facts of all nodes about their raft groups. The console has this, so that a node can judge roles that it lacks. */
+  groupReports?(): Promise<readonly GroupReports[]>;
   /** Begins or continues to move the data of this node away, or ends that. It is called each second. */
   retire?(name: string, how: { readonly isCancelled: boolean }): Promise<RetireProgress>;
 }

@@ -88,11 +88,20 @@ interface ReadinessParts {
   readonly disk: Pick<DataDisk, 'problem' | 'warning'> | undefined;
   /** The certificate that clients see now, if there is one. */
   readonly tls?: () => TlsFiles | undefined;
+  /** Whether a role is being added to a working cluster, and waits for other nodes to get it. */
+  readonly isAwaited?: (role: string) => boolean;
+  /** Says that the node retires. */
+  readonly retirement?: () => Impaired | undefined;
   /** Called when the node becomes ready, or is not ready for other reasons than before. */
   readonly onChange: (event: NodeEventBody) => void;
 }
 
 const stillStarting: Unready = { code: 'starting', reason: 'it is still starting' };
+/** If this node were not ready, a rolling restart would never reach the nodes that it waits for. */
+const awaited = (role: string): Impaired => ({
+  code: 'unfounded',
+  reason: `the role ${role} is new, and works when enough nodes have been restarted with it`,
+});
 /** Time between checks, for roles that do not report a change. */
 const checkMs = 1_000;
 
@@ -196,10 +205,14 @@ export class Readiness {
 
   /** Problems with which the node still works. */
   warnings(): readonly NodeWarning[] {
-    const { roles, disk, clock } = this.#parts;
+    const { roles, disk, clock, isAwaited, retirement } = this.#parts;
     const tls = this.#parts.tls?.();
     const all = [
-      ...[...roles].map(([role, running]) => ({ role, found: running.warning?.() })),
+      ...[...roles].map(([role, running]) => ({
+        role,
+        found: isAwaited?.(role) ? awaited(role) : running.warning?.(),
+      })),
+      { role: 'node', found: retirement?.() } as const,
       ...(this.#parts.groups?.() ?? []).map(({ name, damage }) => ({ role: name, found: damageWarning(damage) })),
       ...(this.#parts.capacities?.() ?? []).map((one) => ({ role: one.role, found: capacityWarning(one) })),
       { role: 'disk', found: disk?.warning() } as const,
@@ -226,12 +239,13 @@ export class Readiness {
   }
 
   #reasons(): readonly Omit<NotReady, 'since'>[] {
-    const { state, roles, disk } = this.#parts;
+    const { state, roles, disk, isAwaited } = this.#parts;
     if (state() === 'stopping' || state() === 'stopped')
       return [{ role: 'node', code: 'stopping', reason: 'it is stopping' }];
     const found: Omit<NotReady, 'since'>[] = [];
     for (const [role, running] of roles) {
-      if (!isRoleReady(running)) found.push({ role, ...(running.notReady?.() ?? stillStarting) });
+      if (!isRoleReady(running) && isAwaited?.(role) !== true)
+        found.push({ role, ...(running.notReady?.() ?? stillStarting) });
     }
     const problem = disk?.problem();
     if (problem !== undefined) found.push({ role: 'disk', code: 'disk', reason: problem });

@@ -53,6 +53,12 @@ export const hostApi = {
     waitMs: 15_000,
     answer: async (node: NodeHandle, input) => (await node.departure()).retire(input),
   }),
+  forget: post('/v1/node/forget', {
+    summary: 'Remove a dead node from every list and group',
+    args: { name: text('name of the node', 256) },
+    waitMs: 30_000,
+    answer: async (node: NodeHandle, input) => (await node.departure()).forget(input.name),
+  }),
   leave: post('/v1/swim/leave', {
     summary: 'Let a node leave the cluster and stop',
     flags: { timeoutMs },

@@ -1,10 +1,11 @@
-// The rules by which the leader gives the votes to the hosts, and says who may stop.
+// The rules by which the leader gives the votes to the hosts.
 import { describe, expect, test } from 'vitest';
-import { isForgotten, obstacleToStop, voteSteps, type ServerHealth } from '../src/group/votes.ts';
+import { isForgotten, voteSteps, type ServerHealth } from '../src/group/votes.ts';
 
 const running: ServerHealth = { absentMs: undefined, isCaughtUp: true, isLeaving: false, isReplaced: false };
 const states: Readonly<Record<string, Partial<ServerHealth>>> = {
   behind: { isCaughtUp: false },
+  full: { isFull: true },
   leaving: { isLeaving: true },
   left: { isLeaving: true, absentMs: 0 },
   replaced: { isReplaced: true, absentMs: 0 },
@@ -39,6 +40,9 @@ describe('the leader', () => {
     ['gives no vote to a learner that stops', 'a b c:9 | d:leaving', ''],
     ['waits for a voter that is away for a moment', 'a b c:2.9 | d', ''],
     ['replaces a voter after three seconds', 'a b c:3 | d', '-c +d'],
+    ['gives no vote to a learner with a full disk', 'a b c:9 | d:full', ''],
+    ['replaces a voter with a full disk', 'a:full b c | d', '-a +d'],
+    ['keeps no full disk when it shrinks', 'a:full b c d e:leaving |', '-a -e'],
     ['replaces a voter before it grows', 'a b c:3 | d e', '-c +d'],
     ['replaces a voter whose node has a new disk at once', 'a b c:replaced | c2', '-c +c2'],
     ['replaces a voter that stops at once', 'a b c:leaving | d', '-c +d'],
@@ -64,18 +68,4 @@ describe('the leader', () => {
     expect([forgets({ absentMs: 599_999 }), forgets({ absentMs: 600_000 })]).toEqual([false, true]);
     expect([forgets({ isLeaving: true }), forgets({ isLeaving: true, absentMs: 0 })]).toEqual([false, true]);
   });
-});
-
-test.each<[servers: string, reason: string | undefined, waitMs?: number]>([
-  ['a b c |', undefined],
-  ['b c d:9 | a', undefined],
-  ['a b c d e:9 |', undefined],
-  ['a | b', undefined],
-  ['a |', 'writes need 1 of 1 voters, and 0 would be left: start another node first'],
-  ['a b c:9 |', 'writes need 2 of 3 voters, and 1 would be left: c does not run'],
-  ['a b c:behind |', 'writes need 2 of 3 voters, and 1 would be left: c has not caught up yet'],
-  ['a b c:leaving |', 'writes need 2 of 3 voters, and 1 would be left: c is stopping'],
-  ['a b c:1 | d', 'writes need 2 of 3 voters, and 1 would be left: c does not run', 3_000],
-])('with the servers %s, the obstacle to stopping a is: %s', (servers, reason, waitMs) => {
-  expect(obstacleToStop(situation(servers), 'a')).toEqual(reason && { reason, waitMs });
 });

@@ -11,5 +11,7 @@ export function stopText(check: StopCheck | undefined): string {
   const why = [...new Set(obstacles.map(({ reason }) => reason))].join('; ');
   const waitMs = Math.max(...obstacles.map((one) => one.waitMs ?? Infinity));
   const wait = Number.isFinite(waitMs) ? ` Wait about ${durationText(Math.max(1_000, waitMs))}.` : '';
-  return `${check.mayStop ? 'It may be stopped, but keep its disk' : 'Do not stop it now'}: ${why}.${wait}`;
+  const isUnknown = obstacles.every((one) => one.isUnknown === true);
+  const refusal = isUnknown ? 'It is not known whether it may be stopped' : 'Do not stop it now';
+  return `${check.mayStop ? 'It may be stopped, but keep its disk' : refusal}: ${why}.${wait}`;
 }

@@ -1,21 +1,16 @@
-// What happens before a node goes: whether it may, and the handover of its votes and its data.
-import { nodeOfServer } from '@grp/core';
-import { allVoters } from '@grp/raft/protocol';
+// What happens before and after a node goes: whether it may, the handover of its votes and data, and forgetting it.
+import { nodeOfServer, systemClock, type Clock } from '@grp/core';
+import type { Report } from '@grp/core/edge';
+import { reportAgeMaxMs, stopVerdict, type StopObstacle, type StopVerdict } from '@grp/core/judgement';
 import { asDocument } from '../api/documents.ts';
 import { nodeError } from '../errors.ts';
-import { isRoleReady, type RunningRole } from '../running-role.ts';
-import type { HostedGroup } from './hosted-group.ts';
+import { livingMembers } from '../membership.ts';
+import type { Impaired } from '../ports.ts';
+import { RaftRequests } from './raft-requests.ts';
+import { isRetired, Retirement } from './retirement.ts';
+import { groupObstacles, roleObstacles, serversOf, survey, type Survey, type Witnesses } from './stop-check.ts';
 
-/** Why a node must not go yet. */
-export interface StopObstacle {
-  /** The raft group or the role that needs the node. */
-  readonly of: string;
-  /** `stop`: it must keep running. `discard-disk`: it may stop, but its disk is still needed. */
-  readonly against: 'stop' | 'discard-disk';
-  readonly reason: string;
-  /** After about this time, the obstacle ends by itself; null: it needs an operator, or the time is not known. */
-  readonly waitMs: number | null;
-}
+export type { StopObstacle };
 
 /** `grp.node.check-stop/1` */
 export type StopCheckDocument = Awaited<ReturnType<Departure['check']>>;
@@ -23,54 +18,49 @@ export type StopCheckDocument = Awaited<ReturnType<Departure['check']>>;
 /** `grp.node.retire/1` */
 export type RetireDocument = Awaited<ReturnType<Departure['retire']>>;
 
-interface DepartureParts {
-  /** The name of this node. */
-  readonly name: string;
-  readonly groups: () => readonly HostedGroup[];
-  readonly roles: ReadonlyMap<string, RunningRole>;
-  /** The names of the other nodes, as far as the membership knows them. */
-  readonly members: () => readonly string[];
+/** Release 0.1.0 does not send these fields. */
+interface Verdicts {
+  readonly stop?: StopVerdict;
+  readonly discardDisk?: StopVerdict;
+  /** The raft groups that the check has looked at. */
+  readonly checked?: readonly string[];
 }
 
-/** The servers that a node has in a group. An old one may be left from a disk that it has lost. */
-function serversOf(group: HostedGroup, name: string): readonly string[] {
-  const own = group.serving ? group.raft.status().id : undefined;
-  const nodeOf = (id: string): string =>
-    id === own ? group.nodeName : (group.keeper.peer(id)?.facts.node ?? nodeOfServer(id));
-  const ids = group.servers().flatMap(({ id }) => (nodeOf(id) === name ? id : []));
-  const running = ids.filter((id) => group.keeper.running().includes(id));
-  return running.length > 0 ? running : ids;
+interface DepartureParts extends Witnesses {
+  /** The names of the other nodes, as far as the membership knows them. */
+  readonly members: () => readonly string[];
+  readonly clock?: Clock;
+  /** Gets the errors of a retirement that no request waits for. */
+  readonly report?: Report;
 }
+
+const groupsOf = ({ own, others = [] }: Survey): Survey['own'] => [...own, ...others];
 
 /** The requests of the HTTP API about a node that is to go. */
 export class Departure {
   readonly #parts: DepartureParts;
+  readonly #retirement: Retirement;
 
   constructor(parts: DepartureParts) {
+    const { clock = systemClock(), report = () => {} } = parts;
     this.#parts = parts;
+    this.#retirement = new Retirement(parts, clock, report);
   }
 
   /** Whether a node of this cluster may be stopped now, and its disk be given up. @throws GrpError NODE_UNKNOWN */
   async check(name: string = this.#parts.name) {
-    const { groups, roles } = this.#parts;
-    await Promise.all(groups().map(({ keeper }) => keeper.survey()));
-    this.#requireKnown(name);
-    const obstacles = groups().flatMap((group) => this.#voteObstacles(group, name));
-    for (const [of, role] of roles) {
-      // A role that cannot answer has a group that is an obstacle already.
-      if (obstacles.length > 0 && !isRoleReady(role)) continue;
-      for (const against of ['stop', 'discard-disk'] as const) {
-        const found = (await role.obstacles?.(name, against)) ?? [];
-        obstacles.push(...found.map(({ reason, waitMs = null }) => ({ of, against, reason, waitMs })));
-      }
-    }
-    const mayStop = obstacles.every(({ against }) => against !== 'stop');
-    const servers = groups().flatMap((group) =>
-      group.servers().filter(({ id }) => serversOf(group, name).includes(id)),
-    );
+    const parts = this.#parts;
+    const seen = await survey(parts);
+    this.#requireKnown(name, seen);
+    const obstacles = [...(await groupObstacles(parts, seen, name)), ...(await roleObstacles(parts, seen, name))];
+    const ids = seen.own.flatMap((group) => serversOf(group, name));
+    const servers = parts.groups().flatMap((group) => group.servers().filter(({ id }) => ids.includes(id)));
     // The address of its HTTP API, if this host can reach it.
     const http = servers.find((server) => server.http !== null)?.http ?? null;
-    return asDocument('node.check-stop', { name, http, mayStop, mayDiscardDisk: obstacles.length === 0, obstacles });
+    const [stop, discardDisk] = [stopVerdict(obstacles, 'stop'), stopVerdict(obstacles, 'discard-disk')];
+    const verdicts: Verdicts = { stop, discardDisk, checked: groupsOf(seen).map((group) => group.name) };
+    const allowed = { mayStop: stop === 'yes', mayDiscardDisk: discardDisk === 'yes' };
+    return asDocument('node.check-stop', { name, http, ...allowed, ...verdicts, obstacles });
   }
 
   /**
@@ -85,86 +75,70 @@ export class Departure {
     readonly name?: string | undefined;
     readonly cancel?: boolean;
   }) {
-    const { groups, roles } = this.#parts;
-    this.#requireSelf(name);
-    for (const { keeper } of groups()) {
-      if (cancel) keeper.stay();
-      else if (!keeper.isLeaving) void keeper.leave();
+    const parts = this.#parts;
+    if (name !== parts.name) {
+      this.#requireKnown(name, await survey(parts));
+      throw nodeError('NODE_NOT_THIS_ONE', { context: { name, self: parts.name } });
     }
-    const moves = await Promise.all(
-      Array.from(roles.values(), async (role) => role.retire?.(name, { isCancelled: cancel })),
-    );
-    const sum = (field: 'filesLeft' | 'bytesLeft'): number => moves.reduce((all, one) => all + (one?.[field] ?? 0), 0);
-    const voting = groups().filter((group) => hasVote(group));
-    const waitsFor = [
-      ...voting.flatMap((group) => successorNeeded(group) ?? []),
-      ...moves.flatMap((one) => one?.obstacle ?? []),
-    ];
-    const left = { votesLeft: voting.length, filesLeft: sum('filesLeft'), bytesLeft: sum('bytesLeft') };
-    const isDone = waitsFor.length === 0 && Object.values(left).every((count) => count === 0);
-    return asDocument('node.retire', {
-      name,
-      state: cancel ? 'cancelled' : isDone ? 'retired' : 'retiring',
-      ...left,
-      waitsFor,
-    } as const);
+    let left = await this.#retirement.want(!cancel);
+    if (!cancel && isRetired(left)) {
+      // Its disk may have data that no vote stands for.
+      const obstacles = await groupObstacles(parts, await survey(parts), name);
+      left = { ...left, waitsFor: obstacles.map(({ of, reason }) => `${of}: ${reason}`) };
+    }
+    const state = cancel ? 'cancelled' : isRetired(left) ? 'retired' : 'retiring';
+    return asDocument('node.retire', { name, state, ...left } as const);
   }
 
-  #voteObstacles(group: HostedGroup, name: string): readonly StopObstacle[] {
-    const of = group.name;
-    const unready = group.notReady();
-    if (
-      !group.serving ||
-      unready?.code === 'not-added' ||
-      unready?.code === 'removed' ||
-      unready?.code === 'unfounded'
-    ) {
-      const isOutside = unready?.code !== 'starting' && unready?.code !== 'recovering';
-      if (name === this.#parts.name && isOutside) return [];
-      const reason = `${this.#parts.name} cannot tell, because ${unready?.reason ?? 'it is starting'}`;
-      return [{ of, against: 'stop', reason, waitMs: null }];
+  /**
+   * Removes a node that does not run from the groups of this node, and from the lists of all members.
+   * @throws GrpError NODE_UNKNOWN, NODE_STILL_RUNS, and as a change of a group's servers
+   */
+  async forget(name: string) {
+    const { name: self, groups, membership } = this.#parts;
+    const seen = await survey(this.#parts);
+    this.#requireKnown(name, seen);
+    const heard = groupsOf(seen).flatMap(({ reports }) => reports.filter(({ ageMs }) => ageMs <= reportAgeMaxMs));
+    const living = membership === undefined ? [] : livingMembers(membership).map((member) => member.name);
+    if ([self, ...heard.map(({ node }) => node), ...living].includes(name))
+      throw nodeError('NODE_STILL_RUNS', { context: { name } });
+    const removed: string[] = [];
+    const left: { readonly group: string; readonly reason: string }[] = [];
+    for (const group of groupsOf(seen)) {
+      const steps = serversOf(group, name).map((id) => ({ type: 'remove', id }) as const);
+      const server = group.reports.find(({ state }) => state === 'member')?.node;
+      if (group.doubt !== undefined) left.push({ group: group.name, reason: group.doubt.reason });
+      else if (steps.length === 0) continue;
+      else if (!seen.own.includes(group)) left.push({ group: group.name, reason: `run the command on ${server}` });
+      else {
+        await new RaftRequests(groups).change(group.name, { steps });
+        removed.push(group.name);
+      }
     }
-    return serversOf(group, name).flatMap((id): StopObstacle[] => {
-      const found = group.keeper.obstacleToStop(id);
-      if (found === undefined) return [];
-      // A server that does not run is stopped already, but the group may need it back.
-      const against = group.keeper.running().includes(id) ? 'stop' : 'discard-disk';
-      return [{ of, against, reason: found.reason, waitMs: found.waitMs ?? null }];
-    });
+    // While a group still has the node, operators must go on seeing it.
+    if (left.length === 0) membership?.forget?.(name);
+    return asDocument('node.forget', { name, removed, left });
   }
 
-  #requireKnown(name: string): void {
-    const { name: self, groups, members } = this.#parts;
-    const servers = groups().flatMap((group) => group.servers().map(({ id }) => nodeOfServer(id)));
-    const known = new Set([self, ...members(), ...servers]);
-    if (known.has(name) || groups().some((group) => !group.serving || serversOf(group, name).length > 0)) return;
+  /** Says that this node retires. */
+  warning(): Impaired | undefined {
+    return this.#retirement.warning();
+  }
+
+  /** Ends the work in the background. */
+  close(): void {
+    this.#retirement.close();
+  }
+
+  #requireKnown(name: string, seen: Survey): void {
+    const named = groupsOf(seen).flatMap(({ servers, reports }) => [
+      ...[...servers.voters, ...servers.learners].map(nodeOfServer),
+      // A seed that has been silent since it left the group is no node of the cluster.
+      ...reports.flatMap(({ node, ageMs, state }) => (ageMs === Infinity && state !== 'foreign' ? [] : node)),
+    ]);
+    const known = new Set([this.#parts.name, ...this.#parts.members(), ...named]);
+    // A group without a leader may have servers that are not known here.
+    if (known.has(name) || seen.own.some(({ doubt }) => doubt !== undefined)) return;
     throw nodeError('NODE_UNKNOWN', { context: { name, nodes: [...known].toSorted().join(', ') } });
   }
-
-  #requireSelf(name: string): void {
-    const { name: self } = this.#parts;
-    if (name === self) return;
-    this.#requireKnown(name);
-    throw nodeError('NODE_NOT_THIS_ONE', { context: { name, self } });
-  }
-}
-
-/** Whether the group may still count on the vote of this node's server. One that is starting may have a vote. */
-function hasVote(group: HostedGroup): boolean {
-  if (!group.serving) return ['starting', 'recovering'].includes(group.notReady()?.code ?? '');
-  const { id, configuration, committedConfiguration } = group.raft.status();
-  return (
-    !group.isRemoved && [configuration, committedConfiguration.configuration].some((one) => allVoters(one).includes(id))
-  );
-}
-
-/** What a retiring voter waits for if the group cannot take its vote by itself. */
-function successorNeeded(group: HostedGroup): string | undefined {
-  const unready = group.notReady();
-  if (unready !== undefined) return `${group.name}: ${unready.reason}`;
-  const { voters, learners } = group.raft.status().configuration;
-  const spares = learners.filter((id) => !group.keeper.permanentLearners().includes(id));
-  const canShrink = voters.length > group.votersMin;
-  if (canShrink || spares.some((id) => group.keeper.running().includes(id))) return undefined;
-  return `${group.name}: no other node can take its vote; start one`;
 }

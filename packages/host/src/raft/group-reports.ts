@@ -24,11 +24,11 @@ export function reasonNotReady({ group, status, address, isRemoved }: ServerSitu
       code: 'removed',
       reason: `it was removed from the group ${group}; to bring this host back, start it with an empty folder and a new name`,
     };
-  if (![...voters, ...outgoing, ...learners].includes(id))
-    return {
-      code: 'not-added',
-      reason: `it waits to be added to the group ${group}; if its leader has an older release, run this on another server: grp raft add ${id} --address ${address} --group ${group}`,
-    };
+  if (![...voters, ...outgoing, ...learners].includes(id)) {
+    const command = `grp raft add ${id} --address ${address} --group ${group}`;
+    const reason = `it waits to be added to the group ${group}; if its leader has an older release, run this on another server: ${command}`;
+    return { code: 'not-added', reason, command };
+  }
   if (leader === undefined && status.isLowOnSpace === true)
     return { code: 'disk', reason: 'its disk is full, so it cannot lead; free some space, and it goes on by itself' };
   if (leader === undefined)
@@ -85,12 +85,18 @@ export function conflictReason(
   }[cause];
   // A recovered group still has the names of these files.
   const keep = cause === 'superseded' && hasFiles ? ' --keep-files' : '';
+  const command = {
+    'set-aside': `${setAsideCommand(group, dataDir)}${keep}`,
+    fork: `grp raft fork --data-dir ${quoted(dataDir)} --label ${quoted(label)}`,
+    wait: undefined,
+  }[advice.action];
   const todo = {
-    'set-aside': `to join that group, stop this node, run this command, which deletes nothing, and start the node with --join: ${setAsideCommand(group, dataDir)}${keep}`,
-    fork: `to make a cluster of its own, stop each node with such a copy, run this command there, and start it again: grp raft fork --data-dir ${quoted(dataDir)} --label ${quoted(label)}`,
+    'set-aside': `to join that group, stop this node, run this command, which deletes nothing, and start the node with --join: ${command}`,
+    fork: `to make a cluster of its own, stop each node with such a copy, run this command there, and start it again: ${command}`,
     wait: `wait: this group goes on if that of ${other} stays without a leader`,
   }[advice.action];
-  return { code: cause === 'superseded' ? cause : 'other-group', reason: `${finding}; ${todo}`, cause, advice };
+  const code = cause === 'superseded' ? cause : 'other-group';
+  return { code, reason: `${finding}; ${todo}`, cause, advice, ...(command !== undefined && { command }) };
 }
 
 /** Returns a function to call regularly. It logs each server of another group once. */

@@ -473,6 +473,7 @@ export class HostedGroup {
           contacts: contacts.addresses(),
           members: this.#directory.addresses(),
           announced: announced?.() ?? [],
+          isDiskFull: this.#parts.isDiskFull?.(),
         }),
         ask: (to, { from, ...question }) => {
           const described = { ...question, from: from && this.#described(from) };

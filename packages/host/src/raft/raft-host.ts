@@ -1,5 +1,6 @@
 import { Readable } from 'node:stream';
 import { invariant, type Address } from '@grp/core';
+import { judgeGroup } from '@grp/core/judgement';
 import type { Message, RaftNetwork, RaftStatus, StateMachine } from '@grp/raft';
 import { JoiningNetwork, Overseer, type GroupLevel, type OverseenState } from '@grp/raft/protocol';
 import { newestLevel } from '@grp/storage';
@@ -210,6 +211,10 @@ function raftMetrics(host: RaftHost, registry: Registry): void {
       each((_, { overseer }) => Number(overseer.isStrict && overseer.check.difference !== undefined)),
     ],
     grp_raft_voters: ['Servers that vote.', each(({ configuration }) => configuration.voters.length)],
+    grp_raft_failures_tolerated: [
+      'How many more voters may fail before writes stop; negative: they have stopped.',
+      each((_, { keeper }) => judgeGroup(keeper.reports()).tolerance),
+    ],
     grp_raft_role: [
       '1 for the role this server has, 0 for the others.',
       (groups) =>

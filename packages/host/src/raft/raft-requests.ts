@@ -205,6 +205,7 @@ function raftStatus(group: HostedGroup) {
     recovering: status.isRecovering,
     caughtUp: status.isCaughtUp,
     removed: group.isRemoved,
+    ...defined({ leaving: group.keeper.isLeaving || undefined, full: status.isLowOnSpace === true || undefined }),
     notReady: group.notReady()?.reason ?? null,
     servers: group.servers(),
     followers,

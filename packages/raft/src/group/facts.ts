@@ -54,6 +54,11 @@ export interface GroupFacts extends GroupMemory {
   /** Its log has another address for it. */
   readonly isMoved?: boolean | undefined;
   readonly isCaughtUp: boolean;
+  /** The index of its newest configuration. Release 0.1.0 does not send this and the next two. */
+  readonly configurationIndex?: LogIndex | undefined;
+  readonly isRecovering?: boolean | undefined;
+  /** Its disk is full or fails. */
+  readonly isFull?: boolean | undefined;
   /** It stops or retires, and wants to give up its vote. */
   readonly isLeaving: boolean;
   /** Its node was told never to vote. Release 0.1.0 does not send this, and knows no pinned learners. */
@@ -152,7 +157,9 @@ function isGroupFacts(value: unknown): boolean {
     phases.includes(phase) &&
     typeof label === 'string' &&
     [lineage, value['leader']].every((text) => isOptional(text, isText)) &&
-    [value['commandIndex'], value['leaderlessMs']].every((count) => isOptional(count, isWhole)) &&
+    [value['commandIndex'], value['leaderlessMs'], value['configurationIndex']].every((count) =>
+      isOptional(count, isWhole),
+    ) &&
     [lastIndex, votersMin, runningCount].every(isWhole) &&
     isTexts(voters, referralsMax) &&
     isGroupMemory(value)

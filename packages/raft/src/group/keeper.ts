@@ -1,4 +1,5 @@
 import { drive, GrpError, nodeOfServer, type Clock, type Driver, type Logger, type Random } from '@grp/core';
+import { judgeGroup, type GroupReports } from '@grp/core/judgement';
 import type { MembershipStep } from '../effects.ts';
 import { raftError } from '../errors.ts';
 import type { Raft, WaitOptions } from '../node.ts';
@@ -27,9 +28,9 @@ import {
   rivalOf,
   strangersOf,
 } from './identity.ts';
-import { healthIn } from './leader.ts';
 import { factsOf, GroupMachine, hasLeft, runningServers, verdictOn, viewOf, type GroupInput } from './machine.ts';
 import { isPinned, listAfter, neverVotes, pinnedNodes, serversMeant } from './pinned.ts';
+import { awaitsOthers, reportsOf } from './reports.ts';
 import {
   knownPeers,
   type GroupEffect,
@@ -39,7 +40,14 @@ import {
   type ServerIdentity,
   type Surroundings,
 } from './state.ts';
-import { obstacleToStop, type Obstacle } from './votes.ts';
+
+/** Why a server must keep running. */
+export interface Obstacle {
+  /** A sentence for operators, with what to do. */
+  readonly reason: string;
+  /** After about this time, the obstacle ends by itself. Absent: it needs an operator, or the time is not known. */
+  readonly waitMs?: number;
+}
 
 /** What a `GroupKeeper` needs from its host. */
 export interface KeeperPorts {
@@ -263,11 +271,21 @@ export class GroupKeeper {
     return this.#until(() => this.isSuperseded || isDone());
   }
 
-  /** Why writes would stop without this server of the group; undefined: they would go on. Call `survey` first. */
+  /** What the nodes have said about this group, for `judgeGroup`. After `survey`, nothing in it is old. */
+  reports(): GroupReports {
+    const state = { ...this.#state, status: this.#status(), now: this.#ports.clock.now() };
+    return { name: this.#group, reports: reportsOf(state) };
+  }
+
+  /** Whether the group has no data yet, and waits for nodes that run without its role. */
+  awaitsOthers(): boolean {
+    return awaitsOthers(this.#state);
+  }
+
+  /** @deprecated Use `reports`, which also has what is not known. */
   obstacleToStop(id: ServerId): Obstacle | undefined {
-    const status = this.#status();
-    if (status === undefined) return undefined;
-    return obstacleToStop({ configuration: status.configuration, healthOf: healthIn(this.#state, status) }, id);
+    const found = judgeGroup(this.reports()).obstacleTo(nodeOfServer(id));
+    return found && { reason: found.reason, ...(found.waitMs !== null && { waitMs: found.waitMs }) };
   }
 
   /** The learners that get no vote by themselves: they are pinned, or their nodes never vote. */

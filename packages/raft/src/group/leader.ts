@@ -7,7 +7,7 @@ import type { RaftStatus } from '../protocol/machine.ts';
 import type { ServerId } from '../types.ts';
 import { peerOf } from './identity.ts';
 import { isPinned, neverVotes } from './pinned.ts';
-import { hasServer, knownPeers, type GroupState, type KnownPeer, type RunningServer } from './state.ts';
+import { hasServer, isFull, knownPeers, type GroupState, type KnownPeer, type RunningServer } from './state.ts';
 import { absenceLimits, isForgotten, voteSteps, type ServerHealth, type VoteSituation } from './votes.ts';
 
 /** A server that lacks more entries cannot take a vote yet. */
@@ -76,6 +76,7 @@ export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) 
         id,
         {
           absentMs: running.includes(id) ? undefined : state.now - (state.absentSince.get(id) ?? state.now),
+          isFull: isSelf ? isFull(state) : follower?.isLowOnSpace === true || facts?.view?.isFull === true,
           isCaughtUp: isSelf ? status.isCaughtUp : hasLog && facts?.view?.isCaughtUp !== false,
           isLeaving: wantsToLeave(state, id),
           isReplaced: !running.includes(id) && runningNodes.has(nodeOfServer(id)),
@@ -185,9 +186,9 @@ export function mayLeave(state: GroupState, status: RaftStatus, id: ServerId): b
   if (!allVoters(status.configuration).includes(id)) return true;
   if (voteSteps(situation).length > 0) return false;
   const isComing = (learner: ServerId): boolean => {
-    const { absentMs, isLeaving, isCaughtUp } = situation.healthOf(learner);
+    const { absentMs, isLeaving, isCaughtUp, isFull: isStuck } = situation.healthOf(learner);
     if (isPinned(state, learner) || neverVotes(state, learner)) return false;
-    return absentMs === undefined && !isLeaving && !isCaughtUp;
+    return absentMs === undefined && !isLeaving && !isCaughtUp && isStuck !== true;
   };
   return !status.configuration.learners.some(isComing) && newServers(state, status).length === 0;
 }

@@ -26,6 +26,7 @@ import { isChangePending, mayLeave, nextSteps, noteAbsences } from './leader.ts'
 import { isAwaited, settledPins } from './pinned.ts';
 import {
   hasServer,
+  isFull,
   isMoved,
   knownPeers,
   phaseOf,
@@ -464,6 +465,9 @@ export function viewOf(state: GroupState): GroupFacts {
     leader,
     leaderlessMs: leader === undefined ? Math.ceil(state.now - state.ledAt) : 0,
     isMoved: isMoved(state),
+    configurationIndex: status?.configurationIndex,
+    isRecovering: status?.isRecovering,
+    isFull: isFull(state),
     // A leader of release 0.1.0 promotes each learner that has caught up.
     isCaughtUp: status?.isCaughtUp === true && !status.isRecovering && options.neverVotes !== true,
     neverVotes: options.neverVotes === true,

@@ -40,6 +40,8 @@ export interface Surroundings {
   readonly members: readonly string[];
   /** Servers of older releases that ask to be added in another way than by their facts. */
   readonly announced: readonly RunningServer[];
+  /** The host has found its disk full or failing. The log may not have noticed that yet. */
+  readonly isDiskFull?: boolean | undefined;
 }
 
 /** Who this server is, according to its folder. */
@@ -158,6 +160,11 @@ export function hasServer({ status }: GroupState, id: ServerId | null | undefine
 /** Whether the log has another address for this server than the one that it has now. */
 export function isMoved({ status, options }: GroupState): boolean {
   return (status?.configuration.addresses[status.id] ?? options.address) !== options.address;
+}
+
+/** Whether this server's disk may refuse the next entries. */
+export function isFull({ status, surroundings }: GroupState): boolean {
+  return status?.isLowOnSpace === true || surroundings.isDiskFull === true;
 }
 
 /** A peer that has sent its facts. */

@@ -1,7 +1,7 @@
 // Which servers vote. The leader applies these rules, so that the votes follow the hosts without an operator.
-import { nodeOfServer, type Millis } from '@grp/core';
+import type { Millis } from '@grp/core';
 import type { MembershipStep } from '../effects.ts';
-import { allVoters, majority } from '../protocol/configurations.ts';
+import { majority } from '../protocol/configurations.ts';
 import type { Configuration, ServerId } from '../types.ts';
 
 /** Most voters that a group gets by itself. More would make each write slower, with little benefit. */
@@ -31,6 +31,8 @@ export interface ServerHealth {
   readonly isReplaced: boolean;
   /** An operator wants it to have no vote, or this is not known yet (default false). */
   readonly isBarred?: boolean;
+  /** Its disk is full or fails (default false). */
+  readonly isFull?: boolean;
 }
 
 /** The data from which the leader chooses the voters. */
@@ -45,6 +47,13 @@ export interface VoteSituation {
 /** How much a server should vote, from most to least. `spare` is a learner that could. */
 const claims = ['voter', 'late', 'spare', 'absent', 'leaving', 'lost', 'none'] as const;
 type Claim = (typeof claims)[number];
+
+/** A voter with a full disk gives its vote to a learner, but the group does not shrink for it. */
+function claimWithDisk(situation: VoteSituation, id: ServerId): Claim {
+  const claim = claimOf(situation, id);
+  if (situation.healthOf(id).isFull !== true) return claim;
+  return claim === 'voter' ? 'absent' : claim === 'spare' ? 'none' : claim;
+}
 
 function claimOf({ configuration: { voters }, healthOf }: VoteSituation, id: ServerId): Claim {
   if (healthOf(id).isBarred === true) return 'none';
@@ -67,7 +76,7 @@ export function wantedVoters(situation: VoteSituation): readonly ServerId[] {
   const { configuration, bounds, isFirst } = situation;
   const { voters, learners } = configuration;
   const ranked = [...voters, ...learners]
-    .map((id) => ({ id, rank: claims.indexOf(claimOf(situation, id)) }))
+    .map((id) => ({ id, rank: claims.indexOf(claimWithDisk(situation, id)) }))
     .toSorted((a, b) => a.rank - b.rank);
   const countUpTo = (claim: Claim): number => ranked.filter(({ rank }) => rank <= claims.indexOf(claim)).length;
   const sizeFor = (hostCount: number): number => largestOdd(Math.min(hostCount, bounds.max));
@@ -95,46 +104,4 @@ export function voteSteps(situation: VoteSituation): readonly MembershipStep[] {
 /** Whether the leader should remove a learner, because it is not expected back. */
 export function isForgotten({ absentMs, isLeaving, isReplaced }: ServerHealth): boolean {
   return absentMs !== undefined && (isReplaced || isLeaving || absentMs >= absenceLimits.forgetMs);
-}
-
-/** Why a server must keep running. */
-export interface Obstacle {
-  /** A sentence for operators, with what to do. */
-  readonly reason: string;
-  /** After about this time, the obstacle ends by itself. Absent: it needs an operator, or the time is not known. */
-  readonly waitMs?: Millis;
-}
-
-/** Why writes would stop if this server were stopped properly, or had no disk any more; undefined: they would go on. */
-export function obstacleToStop(
-  { configuration, healthOf }: Pick<VoteSituation, 'configuration' | 'healthOf'>,
-  id: ServerId,
-): Obstacle | undefined {
-  const { voters, outgoing, learners } = configuration;
-  if (!allVoters(configuration).includes(id)) return undefined;
-  if (outgoing.length > 0) return { reason: 'the voters are changing', waitMs: 1_000 };
-  const isFit = (other: ServerId): boolean => {
-    const { absentMs, isCaughtUp, isLeaving } = healthOf(other);
-    return other !== id && absentMs === undefined && isCaughtUp && !isLeaving;
-  };
-  const neededCount = majority(voters.length);
-  const fitCount = voters.filter(isFit).length;
-  if (fitCount >= neededCount) return undefined;
-  const mayVote = (learner: ServerId): boolean => healthOf(learner).isBarred !== true;
-  const hasSpare = learners.filter(mayVote).some(isFit);
-  const isOnlyOne = fitCount === voters.length - 1 && healthOf(id).absentMs === undefined;
-  // It hands its vote over when it stops.
-  if (hasSpare && isOnlyOne) return undefined;
-  const stateOf = (other: ServerId): string => {
-    const { absentMs, isLeaving } = healthOf(other);
-    const state = absentMs !== undefined ? 'does not run' : isLeaving ? 'is stopping' : 'has not caught up yet';
-    return `${nodeOfServer(other)} ${state}`;
-  };
-  const unfit = [...voters, ...learners.filter(mayVote)].filter(
-    (other) => other !== id && !isFit(other) && (voters.includes(other) || healthOf(other).absentMs === undefined),
-  );
-  const count = `writes need ${neededCount} of ${voters.length} voters, and ${fitCount} would be left`;
-  const reason = `${count}: ${unfit.length === 0 ? 'start another node first' : unfit.map(stateOf).join(', ')}`;
-  const isReplaceable = hasSpare && voters.filter((one) => healthOf(one).absentMs === undefined).length >= neededCount;
-  return isReplaceable ? { reason, waitMs: absenceLimits.replaceMs } : { reason };
 }

@@ -58,6 +58,8 @@ export interface FollowerStatus {
   readonly mode: 'probe' | 'replicate' | 'snapshot';
   /** The time since its last answer. */
   readonly silentMs?: Millis;
+  /** Set while its disk has no room for more entries. */
+  readonly isLowOnSpace?: boolean;
 }
 
 /**
@@ -131,9 +133,9 @@ export class RaftMachine implements Machine<Input, Effect> {
       ...(state.isLowOnSpace && { isLowOnSpace: true }),
       stoppedFor: state.stoppedFor,
       followers: Object.fromEntries(
-        [...leading.followers].map(([id, { match, next, mode, heardAt }]) => [
+        [...leading.followers].map(([id, { match, next, mode, heardAt, isLowOnSpace }]) => [
           id,
-          { match, next, mode, silentMs: state.now - heardAt },
+          { match, next, mode, silentMs: state.now - heardAt, ...(isLowOnSpace && { isLowOnSpace }) },
         ]),
       ),
       votes: state.role === 'leader' ? [] : [...election.votes].flatMap(([id, isGranted]) => (isGranted ? id : [])),

@@ -1,4 +1,5 @@
-// Many seeds of an operator who founds, grows, replaces, clones and recovers a simulated cluster: `npm run soak -- operators [FROM TO]`.
+// Many seeds of an operator who founds, grows, replaces, clones and recovers a simulated cluster, and acts on its
+// verdicts: `npm run soak -- operators [FROM TO]`.
 import { assertSeeds, runSeeds } from '@grp/sim';
 import { playOperator } from '../support/operator.ts';
 

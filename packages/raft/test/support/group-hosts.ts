@@ -1,5 +1,6 @@
 // Simulated hosts that run one group as nodes do: the real log, network, founding and keeper on the simulator's ports.
 import { sleep } from '@grp/core';
+import type { NodeAdvice, ServerReport } from '@grp/core/judgement';
 import { createWorld, type Host, type World } from '@grp/sim';
 import { openLog } from '@grp/storage';
 import { createRaft, RaftNetwork, type Raft, type RaftOptions, type RaftStatus } from '../../src/index.ts';
@@ -16,6 +17,7 @@ import {
 
 const port = 7_950;
 const group = 'g';
+const smallLog = { firstSegmentBytes: 16_384, entryBytesMax: 4_096, batchBytesMax: 4_096 };
 
 /** How a node is started. */
 export interface Flags {
@@ -31,6 +33,10 @@ export interface Flags {
   isPreview?: boolean;
   neverVotes?: boolean;
   label?: string;
+  /** The node runs, but not the role of the group. */
+  lacksRole?: boolean;
+  /** Its log has so little room in reserve that it soon notices a full disk. */
+  hasSmallLog?: boolean;
 }
 
 /** Mistakes that a test plants in the hosts. */
@@ -42,6 +48,9 @@ export interface Mistakes {
   stopsAtOnce?: boolean;
   votersMax?: number;
   alwaysFirstVoter?: boolean;
+  /** Changes the facts before they are judged, or the advice afterwards. */
+  report?: (report: ServerReport) => ServerReport;
+  advice?: (advice: NodeAdvice) => NodeAdvice;
 }
 
 export interface GroupHost {
@@ -102,6 +111,7 @@ export class Platform {
   readonly faults: string[] = [];
   readonly mistakes: Mistakes;
   readonly #hosts = new Map<string, GroupHost>();
+  readonly #fullDisks = new Set<string>();
 
   /** What the next process does instead of running a node. */
   #task: ((host: Host) => unknown) | undefined;
@@ -208,6 +218,13 @@ export class Platform {
     }
   }
 
+  /** Fills or frees the disk of a host. Its node notices this, as a real one does by its regular check. */
+  setFull(name: string, isFull: boolean): void {
+    this.world.disk(name).setFaults({ full: isFull });
+    if (isFull) this.#fullDisks.add(name);
+    else this.#fullDisks.delete(name);
+  }
+
   isRunning(name: string): boolean {
     return this.world.names.includes(name) && this.world.state(name) !== 'crashed' && this.#hosts.has(name);
   }
@@ -241,6 +258,7 @@ export class Platform {
     };
     let closeLog = async (): Promise<void> => {};
     let wireName = group;
+    const told = new Map<string, string>();
     const reopen = (kept: Kept, origin: 'stored' | 'new'): void => {
       const { raft } = app;
       app.raft = undefined;
@@ -254,7 +272,8 @@ export class Platform {
       wireName = kept.lineage === undefined ? group : `${group}+${kept.lineage}`;
       if (flags.isOld !== true) await keeper.identify(kept, origin, await load(host, 'group.json'));
       await save(host, 'server.json', kept);
-      const log = await openLog({ disk: host.disk, clock, exclusive: false });
+      const config = flags.hasSmallLog === true ? smallLog : {};
+      const log = await openLog({ disk: host.disk, clock, exclusive: false, config });
       closeLog = () => log.close();
       const stateMachine = machineOf(app);
       const groupId = flags.isOld === true || mistakes.admitsAll === true ? {} : { groupId: keeper.groupId };
@@ -292,10 +311,15 @@ export class Platform {
             (id) => network.addressOf(wireName, id) ?? [],
           ),
           announced: [],
+          isDiskFull: this.#fullDisks.has(name),
         }),
         ask,
         save: (memory) => save(host, 'group.json', memory),
-        learn: (id, learned) => network.learn(wireName, id, [learned]),
+        // As a node does, it passes on only news, because each call makes the network begin again at its first address.
+        learn: (id, learned) => {
+          if (told.get(`${wireName} ${id}`) !== learned) network.learn(wireName, id, [learned]);
+          told.set(`${wireName} ${id}`, learned);
+        },
         startOver: () => reopen(newcomer(), 'new'),
         onLook: () => {
           if (mistakes.ignoresOriginal !== true && keeper.conflict()?.isFinal === true) app.raft?.stop().catch(fail);
@@ -341,6 +365,10 @@ export class Platform {
       },
     };
     this.#hosts.set(name, app);
+    if (flags.lacksRole === true) {
+      network.requests.answer = () => encode({ node: name, id: null, peer: address, wantsIn: false });
+      return app;
+    }
 
     let founding: Founding | undefined;
     let pledge: Parameters<typeof answerAsMember>[1];

@@ -1,5 +1,6 @@
 // An operator and a platform that do ordinary things to a cluster while a client writes, and the checks of the result.
-import { below } from '@grp/core';
+import { below, nodeOfServer } from '@grp/core';
+import { judgeGroup, stopVerdict, type GroupJudgement, type NodeAdvice } from '@grp/core/judgement';
 import type { MembershipStep } from '../../src/index.ts';
 import { Platform, type Flags, type Image, type Mistakes } from './group-hosts.ts';
 
@@ -152,19 +153,29 @@ export class Operator {
     if (way === 'file') for (const name of names) await this.restart(name);
   }
 
-  /** Asks a node, as `grp node check-stop` does, until it says that it may go. */
-  async untilSafe(name: string): Promise<void> {
-    let [isSafe, isAsking] = [false, false];
-    await this.until(`${name} safe to stop`, () => {
-      const host = this.platform.host(name);
-      if (isAsking || isSafe || !host.isReady()) return isSafe;
-      isAsking = true;
-      void host.keeper.survey().then(() => {
-        isSafe = host.keeper.obstacleToStop(host.status()?.id ?? '') === undefined;
-        isAsking = false;
-      });
-      return false;
+  /** The judgement of a node that has asked all others, as for `grp node check-stop`. Undefined: the node has ended. */
+  async judgementOf(name: string): Promise<GroupJudgement | undefined> {
+    const { platform } = this;
+    const host = platform.host(name);
+    const hasEnded = (): boolean => !platform.isRunning(name) || platform.host(name) !== host;
+    let judgement: GroupJudgement | undefined;
+    if (hasEnded()) return undefined;
+    void host.keeper.survey().then(() => {
+      const { name: group, reports } = host.keeper.reports();
+      judgement = judgeGroup({ name: group, reports: reports.map((one) => platform.mistakes.report?.(one) ?? one) });
     });
+    await this.until(`an answer of ${name}`, () => judgement !== undefined || hasEnded());
+    return judgement;
+  }
+
+  /** Asks a node until it says that it may go. */
+  async untilSafe(name: string): Promise<void> {
+    for (const deadline = this.world.now + 30_000; this.world.now < deadline; await this.world.run(50)) {
+      await this.untilReady([name]);
+      const judgement = await this.judgementOf(name);
+      if (judgement !== undefined && judgement.obstacleTo(name) === undefined) return;
+    }
+    throw new Error(`${name} is never safe to stop`);
   }
 
   async restart(name: string, how: Parameters<Platform['start']>[2] = {}): Promise<void> {
@@ -280,6 +291,108 @@ export class Operator {
   }
 }
 
+/** What can be wrong with a node when an operator asks whether another one may go. */
+export const troubles = {
+  crash: async ({ world }: Operator, name: string) => world.crash(name, 'host'),
+  stop: ({ platform }: Operator, name: string) => platform.stop(name),
+  async 'interrupted stop'(operator: Operator, name: string) {
+    void operator.platform.host(name).stop();
+    await operator.world.run(operator.below(100));
+    operator.world.crash(name);
+  },
+  'interrupted retire': async ({ platform }: Operator, name: string) => void platform.host(name).keeper.leave(),
+  'cut off': async ({ world }: Operator, name: string) =>
+    world.network.partition(
+      [name],
+      world.names.filter((other) => other !== name),
+    ),
+  async 'no role'({ platform }: Operator, name: string) {
+    await platform.stop(name);
+    platform.start(name, { ...(platform.flags.get(name) as Flags), lacksRole: true });
+  },
+  async 'full disk'(operator: Operator, name: string) {
+    const { platform, counts } = operator;
+    // After the first ballast, a new log has too much room in reserve.
+    if (counts['full disk'] !== undefined) return;
+    counts['full disk'] = 1;
+    await operator.untilSafe(name);
+    platform.flags.set(name, { ...(platform.flags.get(name) as Flags), hasSmallLog: true });
+    await operator.restart(name, { disk: 'empty' });
+    await operator.untilSafe(name);
+    platform.setFull(name, true);
+    const ballast = new TextEncoder().encode(JSON.stringify('main'.padEnd(3_000)));
+    await operator.until(`${name} full`, () => {
+      for (const other of platform.running)
+        platform
+          .host(other)
+          .raft?.propose(ballast)
+          .catch(() => {});
+      const lastOf = (one: string): number => platform.host(one).status()?.lastIndex ?? 0;
+      return platform.running.some((other) => lastOf(other) > lastOf(name) + 30);
+    });
+  },
+} as const;
+
+/** Does what a verdict advises. An operator who is told to start a host that is lost starts a new one. */
+async function follow(operator: Operator, { action, node }: NodeAdvice): Promise<void> {
+  const { platform, world, nodes } = operator;
+  if (action === 'wait' || action === 'ask') return;
+  if (node === null || !nodes.includes(node)) {
+    // New nodes that reach only each other would create a group of their own.
+    world.network.heal();
+    return operator.untilReady([operator.add()]).catch(() => {});
+  }
+  if (action === 'set-aside') return operator.violate('advice', `${node} is told to set aside the cluster's own data`);
+  if (action === 'free-space') return platform.setFull(node, false);
+  if (action === 'end-retirement') return platform.host(node).keeper.stay();
+  if (action === 'start' && platform.isRunning(node)) return world.network.heal();
+  platform.setFull(node, false);
+  platform.start(node, { ...(platform.flags.get(node) as Flags), lacksRole: false });
+}
+
+const adviceStepsMax = 20;
+
+/**
+ * Asks any node whether `target` may stop or lose its disk, or how many may fail, and follows its advice until it says
+ * yes. Then does it, and checks that writes go on.
+ */
+export async function actOnVerdict(operator: Operator, question: 'stop' | 'discard-disk' | 'fail', target: string) {
+  const { platform, world } = operator;
+  let asked: string | null = null;
+  for (let step = 0; ; step++) {
+    if (step === adviceStepsMax) return operator.violate('advice', `it does not lead to a yes for ${target}`);
+    await world.run(1_500);
+    const able = operator.nodes.filter((name) => platform.isRunning(name) && !platform.flags.get(name)?.lacksRole);
+    const judgement = await operator.judgementOf(
+      able.find((name) => name === asked) ?? (operator.shuffled(able)[0] as string),
+    );
+    if (judgement === undefined) continue;
+    const obstacles = [judgement.obstacleTo(target) ?? []].flat();
+    if (question === 'fail' && judgement.doubt === undefined) {
+      const voters = judgement.servers.voters.map(nodeOfServer).filter((name) => platform.isRunning(name));
+      const fit = voters.filter((name) => !judgement.missing.some(({ node }) => node === name));
+      for (const name of operator.shuffled(fit).slice(0, judgement.tolerance)) world.crash(name, 'host');
+      break;
+    }
+    if (question !== 'fail' && stopVerdict(obstacles, question) === 'yes') {
+      await platform.stop(target);
+      // A node that has no part in a group without a leader may stop, although there are no writes.
+      if (judgement.doubt !== undefined) return;
+      break;
+    }
+    const [given] = operator.shuffled((question === 'fail' ? judgement.doubt : obstacles[0])?.advice ?? []);
+    if (given === undefined) return operator.violate('advice', `there is none for ${target}`);
+    const advice = platform.mistakes.advice?.(given) ?? given;
+    operator.counts[`advice ${advice.action}`] = (operator.counts[`advice ${advice.action}`] ?? 0) + 1;
+    asked = advice.action === 'ask' ? advice.node : null;
+    await follow(operator, advice);
+  }
+  await operator.untilWritten().catch(() => operator.violate('verdict', `no writes after a yes to ${question}`));
+  if (question !== 'discard-disk') return;
+  platform.setFull(target, false);
+  platform.start(target, operator.flags, { disk: 'empty' });
+}
+
 /** What operators and platforms do. Each leaves all nodes of `operator.nodes` running. */
 export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boolean) => Promise<void>>> = {
   async grow(operator, hasFault) {
@@ -354,6 +467,30 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
     // An even number of voters stays as the operator has made it, until one of them goes.
     if (operator.nodes.length % 2 === 0) await operator.restart(name);
   },
+  /** Up to two nodes have a trouble. The operator acts on a verdict, and then ends the troubles. */
+  async verdict(operator) {
+    const { platform, world } = operator;
+    const kinds = operator.shuffled(Object.keys(troubles) as (keyof typeof troubles)[]).slice(0, operator.below(3));
+    const victims = operator.shuffled(operator.nodes);
+    // Only a cluster that works can fill a disk.
+    for (const kind of kinds.toSorted((a, b) => Number(b === 'full disk') - Number(a === 'full disk')))
+      await troubles[kind](operator, victims.pop() as string);
+    await world.run(operator.below(4_000));
+    const question = (['stop', 'discard-disk', 'fail'] as const)[operator.below(3)] ?? 'stop';
+    world.note(`${kinds.join(', ')}; ${question}`);
+    await actOnVerdict(operator, question, operator.shuffled(operator.nodes)[0] as string);
+    world.network.heal();
+    for (const name of operator.nodes) {
+      const { lacksRole, ...flags } = platform.flags.get(name) as Flags;
+      platform.setFull(name, false);
+      if (lacksRole === true || !platform.isRunning(name)) platform.start(name, flags);
+      else platform.host(name).keeper.stay();
+    }
+    await operator.untilReady();
+    const acknowledged = [...operator.acknowledged];
+    await world.run(2_000);
+    operator.checkWrites(acknowledged);
+  },
   /** A host is cloned once or twice, and the clones start beside it. */
   async clone(operator) {
     const { platform, world } = operator;
@@ -391,6 +528,7 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
     const backup = [...operator.acknowledged];
     await operator.untilWritten();
     await world.run(1_000);
+    await operator.until('a leader', () => operator.livingVoters.length > 1);
     const [first, second] = operator.shuffled(operator.livingVoters) as [string, string];
     const lost = operator.nodes.filter((name) => name !== first && name !== second);
     const way = operator.below(3);

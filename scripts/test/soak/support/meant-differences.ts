@@ -45,6 +45,10 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
   ],
   ceb86d0: [
     {
+      file: 'raft/test/votes.test.ts',
+      why: 'It imports a private function, whose rule is now a part of the one judgement in @grp/core.',
+    },
+    {
       file: 'tracker/test/readme.test.ts',
       title: 'every command and notice has a row in PROTOCOL.md',
       why: 'It reads the page of the release, and there are further optional fields and a further command.',

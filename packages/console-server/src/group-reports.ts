@@ -1,0 +1,58 @@
+// What the documents of all nodes say about each raft group, in the form that the judgement takes.
+import { nodeOfServer } from '@grp/core';
+import type { GroupReports, ServerReport } from '@grp/core/judgement';
+import { isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
+
+/** What the replicated logs are for, by the name of their group. */
+export const logs: Readonly<Record<string, { readonly role: string; readonly name: string }>> = {
+  raft: { role: 'raft', name: 'the log raft' },
+  chat: { role: 'chat', name: 'the chat' },
+  'dfs-meta': { role: 'dfs', name: 'the file store' },
+  kv: { role: 'kv', name: 'the key-value store' },
+};
+
+/** The role that keeps a group. */
+export function roleOfGroup(group: string): string {
+  return logs[group]?.role ?? group;
+}
+
+/** The state of a server, by the code of the reason for which it is not ready. */
+const states: Readonly<Record<string, ServerReport['state']>> = {
+  'other-group': 'apart',
+  superseded: 'apart',
+  unfounded: 'empty',
+  removed: 'empty',
+  starting: 'starting',
+  recovering: 'starting',
+};
+
+/** The facts of all nodes about one group. A node that does not run has no report. */
+export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, name: string): GroupReports {
+  const group = raft.find((one) => one.name === name);
+  const role = roleOfGroup(name);
+  const reportOf = (row: NodeRow): readonly ServerReport[] => {
+    const own = row.raft.find((server) => server.group === name);
+    const isFull = row.notReady.some(({ code }) => code === 'disk');
+    const common = { node: row.name, ageMs: row.ageMs ?? 0, isFull };
+    if (own?.facts !== undefined) return [{ ...common, ...own.facts, isFull: isFull || own.facts.isFull }];
+    const code = row.notReady.find((one) => one.role === role)?.code ?? '';
+    const isAwaited = row.warnings.some((one) => one.role === role && one.code === 'unfounded');
+    const isAbsent = row.version !== '' && !row.roles.includes(role);
+    const state = Object.hasOwn(states, code) ? states[code] : isAwaited ? 'empty' : isAbsent ? 'absent' : undefined;
+    if (state !== undefined) return [{ ...common, id: null, state }];
+    // Only the membership says that it runs. So its vote counts, but no stop relies on it.
+    const id = group?.voters.find((voter) => nodeOfServer(voter) === row.name);
+    if (id === undefined) return [];
+    return [{ ...common, id, state: 'member', leader: group?.leader === row.name ? id : undefined }];
+  };
+  return { name, reports: rows.filter(isThere).flatMap(reportOf), hasContentElsewhere: role === 'dfs' };
+}
+
+/** The facts about all groups of the cluster, also about those whose servers cannot tell their status. */
+export function groupReports(model: Pick<ClusterModel, 'rows' | 'raft'>): readonly GroupReports[] {
+  const announced = Object.keys(logs).filter((name) =>
+    // The tag of a member has the port of raft for each replicated role.
+    model.rows.some((row) => row.roles.includes(roleOfGroup(name)) && (name !== 'raft' || row.version !== '')),
+  );
+  return [...new Set([...model.raft.map(({ name }) => name), ...announced])].map((name) => reportsOn(model, name));
+}

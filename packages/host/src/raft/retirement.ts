@@ -1,0 +1,116 @@
+// The retirement of this node. It goes on by itself, because the command that has begun it may be interrupted.
+import { plural, type Cancel, type Clock } from '@grp/core';
+import { callbackError, type Report } from '@grp/core/edge';
+import { judgeGroup } from '@grp/core/judgement';
+import { allVoters } from '@grp/raft/protocol';
+import type { Impaired } from '../ports.ts';
+import type { HostedGroup } from './hosted-group.ts';
+import type { Witnesses } from './stop-check.ts';
+
+/** What a node still has to move. */
+export interface Remainder {
+  readonly votesLeft: number;
+  readonly filesLeft: number;
+  readonly bytesLeft: number;
+  /** Why it cannot finish without help. */
+  readonly waitsFor: string[];
+}
+
+const stepMs = 1_000;
+
+/** Whether nothing is left. */
+export function isRetired({ votesLeft, filesLeft, bytesLeft, waitsFor }: Remainder): boolean {
+  return votesLeft + filesLeft + bytesLeft + waitsFor.length === 0;
+}
+
+/** Moves the votes and the data of this node to others, until it is cancelled or the node stops. */
+export class Retirement {
+  readonly #parts: Witnesses;
+  readonly #clock: Clock;
+  readonly #report: Report;
+  /** As of the last step; undefined: the node does not retire. */
+  #left: Remainder | undefined;
+  /** Steps run one at a time, so that a late one cannot undo a cancellation. */
+  #steps: Promise<unknown> = Promise.resolve();
+  #cancelTimer: Cancel = () => {};
+  #isWanted = false;
+  #isClosed = false;
+
+  constructor(parts: Witnesses, clock: Clock, report: Report) {
+    this.#parts = parts;
+    this.#clock = clock;
+    this.#report = report;
+  }
+
+  /** Begins, continues or cancels it, and says what is left. */
+  want(isWanted: boolean): Promise<Remainder> {
+    this.#isWanted = isWanted;
+    for (const { keeper } of this.#isClosed ? [] : this.#parts.groups()) {
+      if (!isWanted) keeper.stay();
+      else if (!keeper.isLeaving) void keeper.leave();
+    }
+    return this.#next();
+  }
+
+  /** For the status of the node. */
+  warning(): Impaired | undefined {
+    if (!this.#isWanted) return undefined;
+    const left = this.#left;
+    if (left !== undefined && isRetired(left)) return { code: 'retiring', reason: 'it has retired' };
+    const { votesLeft = 0, filesLeft = 0, waitsFor = [] } = left ?? {};
+    const counts = [votesLeft > 0 && plural(votesLeft, 'vote'), filesLeft > 0 && plural(filesLeft, 'file')];
+    const rest = counts.filter(Boolean).join(' and ');
+    const reason = [`it is retiring${rest && `, with ${rest} left`}`, ...waitsFor].join('; ');
+    return { code: 'retiring', reason };
+  }
+
+  /** The node stops. */
+  close(): void {
+    this.#isClosed = true;
+    this.#cancelTimer();
+  }
+
+  #next(): Promise<Remainder> {
+    const step = this.#steps.then(() => this.#step());
+    this.#steps = step.catch(() => {}).then(() => this.#plan());
+    return step;
+  }
+
+  /** Also a node that has retired goes on looking: if another one fails, its roles may be needed again. */
+  #plan(): void {
+    this.#cancelTimer();
+    if (!this.#isWanted || this.#isClosed) return;
+    const step = (): void =>
+      void this.#next().catch(
+        (cause: unknown) => this.#isClosed || this.#report(callbackError('The function retire of a role', cause)),
+      );
+    this.#cancelTimer = this.#clock.wakeAt(this.#clock.now() + stepMs, step);
+  }
+
+  async #step(): Promise<Remainder> {
+    const { name, groups, roles } = this.#parts;
+    const isCancelled = !this.#isWanted;
+    const moves = await Promise.all(Array.from(roles.values(), async (role) => role.retire?.(name, { isCancelled })));
+    const sum = (field: 'filesLeft' | 'bytesLeft'): number => moves.reduce((all, one) => all + (one?.[field] ?? 0), 0);
+    const voting = groups().filter((group) => hasVote(group));
+    const waitsFor = [
+      ...voting.flatMap(({ name: group, keeper }) => {
+        const needed = judgeGroup(keeper.reports()).successorNeeded(name);
+        return needed === undefined ? [] : `${group}: ${needed.reason}`;
+      }),
+      ...moves.flatMap((one) => one?.obstacle ?? []),
+    ];
+    const left = { votesLeft: voting.length, filesLeft: sum('filesLeft'), bytesLeft: sum('bytesLeft'), waitsFor };
+    this.#left = isCancelled ? undefined : left;
+    return left;
+  }
+}
+
+/** Whether the group may still count on the vote of this node's server. One that is starting may have a vote. */
+function hasVote(group: HostedGroup): boolean {
+  if (!group.serving) return ['starting', 'recovering'].includes(group.notReady()?.code ?? '');
+  const { id, configuration, committedConfiguration } = group.raft.status();
+  return (
+    !group.isRemoved && [configuration, committedConfiguration.configuration].some((one) => allVoters(one).includes(id))
+  );
+}

@@ -1,0 +1,106 @@
+// Collects the facts of all nodes for the judgement, and asks the roles, when a node is to stop or lose its disk.
+import { listText, nodeOfServer } from '@grp/core';
+import { judgeGroup, type GroupJudgement, type GroupReports, type StopObstacle } from '@grp/core/judgement';
+import type { ClusterMember, Membership } from '../membership.ts';
+import type { RunningRole } from '../running-role.ts';
+import type { HostedGroup } from './hosted-group.ts';
+
+/** The parts of a node that know something about the other nodes. */
+export interface Witnesses {
+  /** The name of this node. */
+  readonly name: string;
+  readonly groups: () => readonly HostedGroup[];
+  readonly roles: ReadonlyMap<string, RunningRole>;
+  readonly groupOf?: (role: string) => HostedGroup | undefined;
+  readonly membership?: Membership | undefined;
+  /** The groups in the data folder, also those of roles that do not run. */
+  readonly storedGroups?: () => Promise<readonly string[]>;
+}
+
+/** The facts about one group, and what follows from them. */
+export type JudgedGroup = GroupReports & GroupJudgement;
+
+/** All groups of the cluster, as far as this node can learn of them. */
+export interface Survey {
+  readonly own: readonly JudgedGroup[];
+  /** The groups that only other nodes have. Undefined: no role of this node can ask them. */
+  readonly others: readonly JudgedGroup[] | undefined;
+}
+
+const judged = (facts: GroupReports): JudgedGroup => ({ ...facts, ...judgeGroup(facts) });
+
+/** Asks all nodes now. Takes about a second if one is silent. */
+export async function survey({ groups, roles }: Witnesses): Promise<Survey> {
+  const reporter = [...roles.values()].find((role) => role.groupReports !== undefined);
+  const [told] = await Promise.all([reporter?.groupReports?.(), ...groups().map(({ keeper }) => keeper.survey())]);
+  const own = groups().map(({ keeper }) => judged(keeper.reports()));
+  return { own, others: told?.filter(({ name }) => !own.some((group) => group.name === name)).map(judged) };
+}
+
+/** The servers that a node has in a group. An old one may be left from a disk that it has lost. */
+export function serversOf({ servers, reports }: JudgedGroup, node: string): readonly string[] {
+  const ids = new Set([...servers.voters, ...servers.outgoing, ...servers.learners]);
+  return [...ids].filter((id) => (reports.find((report) => report.id === id)?.node ?? nodeOfServer(id)) === node);
+}
+
+/** Why the raft groups need a node or its disk, or why this is not known. */
+export async function groupObstacles(parts: Witnesses, seen: Survey, node: string): Promise<readonly StopObstacle[]> {
+  const all = [...seen.own, ...(seen.others ?? [])];
+  const stored = node === parts.name ? ((await parts.storedGroups?.()) ?? []) : [];
+  const idle = stored.filter(
+    (name) => !seen.own.some((one) => one.name === name) && !all.some((one) => one.name === name && !one.doubt),
+  );
+  return [
+    ...all.flatMap((group) => group.obstacleTo(node) ?? []),
+    ...(seen.others?.flatMap((group) => unseenFiles(group, node)) ?? unseenRoles(parts.membership, node)),
+    ...idle.map((of): StopObstacle => ({
+      of,
+      against: 'discard-disk',
+      reason: `${node} has data of this group, but runs without its role; keep it with "grp node set-aside --group ${of}"`,
+      waitMs: null,
+      isUnknown: true,
+      advice: [{ action: 'set-aside', node }],
+    })),
+  ];
+}
+
+function askInstead(of: string, why: string, node: string): StopObstacle {
+  const advice = [{ action: 'ask', node } as const];
+  return { of, against: 'stop', reason: `${why}; ask ${node}`, waitMs: null, isUnknown: true, advice };
+}
+
+/** Only a node with the role knows the copies of its files. */
+function unseenFiles({ name, reports, hasContentElsewhere, doubt }: JudgedGroup, node: string): StopObstacle[] {
+  const isAbsent = reports.some((report) => report.node === node && report.state === 'absent');
+  const server = reports.find(({ state }) => state === 'member');
+  if (hasContentElsewhere !== true || isAbsent || doubt !== undefined || server === undefined) return [];
+  return [askInstead(name, 'this node does not know where the copies of the files are', server.node)];
+}
+
+/** Without facts of the other nodes, only the membership shows that a node has roles that this one lacks. */
+function unseenRoles(membership: Membership | undefined, node: string): StopObstacle[] {
+  const portsOf = (member: ClusterMember | undefined): readonly string[] =>
+    member?.tags['ports']?.split(',').map((entry) => entry.replace(/:.*/, '')) ?? [];
+  const theirs = portsOf(membership?.members().find(({ name }) => name === node));
+  const lacking = theirs.filter((port) => !portsOf(membership?.self).includes(port));
+  if (!theirs.includes('raft') || lacking.length === 0) return [];
+  return [askInstead(lacking.join(','), `this node does not run ${listText(lacking)}`, node)];
+}
+
+/** Why the roles of this node need another node or its disk, for example for the copies of files. */
+export async function roleObstacles(parts: Witnesses, seen: Survey, node: string): Promise<readonly StopObstacle[]> {
+  const obstacles: StopObstacle[] = [];
+  for (const [of, role] of parts.roles) {
+    const hosted = parts.groupOf?.(of);
+    const group = seen.own.find(({ name }) => name === hosted?.name);
+    // The role could not answer: its group forbids the stop already, or does not exist yet.
+    const isForbidden = group?.doubt !== undefined && group.obstacleTo(node)?.against === 'stop';
+    if (isForbidden || hosted?.keeper.awaitsOthers() === true) continue;
+    for (const against of ['stop', 'discard-disk'] as const) {
+      const found = (await role.obstacles?.(node, against)) ?? [];
+      for (const { reason, waitMs = null, isUnknown } of found)
+        obstacles.push({ of, against, reason, waitMs, ...(isUnknown === true && { isUnknown }) });
+    }
+  }
+  return obstacles;
+}
