@@ -1,3 +1,4 @@
+import { checkValue, is } from './edge/checks.ts';
 import { GrpError } from './errors.ts';
 import type { Address } from './ports.ts';
 
@@ -21,6 +22,7 @@ export interface HostPort {
 export function parseAddress(text: string, defaultPort?: number): HostPort {
   const parsed = tryParseAddress(text, defaultPort);
   if (parsed !== undefined) return parsed;
+  checkValue('parseAddress', 'the address', text, is.string);
   throw new GrpError({
     code: 'ADDRESS_INVALID',
     kind: 'usage',

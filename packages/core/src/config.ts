@@ -1,4 +1,4 @@
-import { nearestName } from './edge/checks.ts';
+import { checkValue, is, nearestName } from './edge/checks.ts';
 import { GrpError } from './errors.ts';
 
 /** One setting with inclusive bounds. */
@@ -74,6 +74,7 @@ export function defineConfig<const Table extends ConfigTable>(
   ) as ConfigOf<Table>;
 
   function resolve(given: Partial<ConfigOf<Table>> = {}): ConfigOf<Table> {
+    checkValue('config', 'the settings', given, is.recordOf(is.anything));
     const config: Record<string, unknown> = { ...defaults };
     const problems: string[] = [];
     for (const [name, value] of Object.entries(given)) {

@@ -1,3 +1,5 @@
+import { checkOptions, checkValue, is, required, secret, type OptionChecks } from './edge/checks.ts';
+import { keyBytes, keyCheck } from './edge/keys.ts';
 import { defineErrors } from './errors.ts';
 import type { Aead, Random } from './ports.ts';
 import { joined } from './wire/bytes.ts';
@@ -16,6 +18,12 @@ const keyError = defineErrors({
     hint: 'Remove a key that no member uses.',
   },
 });
+
+const keyringChecks: OptionChecks<KeyringOptions> = {
+  aead: required(is.objectWith('seal', 'open')),
+  random: required(is.objectWith('nextU32')),
+  keys: required(secret(is.listOf(keyCheck))),
+};
 
 const nonceBytes = 12;
 const keysMax = 16;
@@ -42,7 +50,8 @@ export class Keyring {
   readonly #random: Random;
   #keys: readonly Uint8Array[] = []; // the primary first, never empty
 
-  constructor({ aead, random, keys }: KeyringOptions) {
+  constructor(options: KeyringOptions) {
+    const { aead, random, keys } = checkOptions('new Keyring', options, keyringChecks);
     this.#aead = aead;
     this.#random = random;
     for (const key of keys) this.install(key);
@@ -74,23 +83,24 @@ export class Keyring {
   }
 
   /** Adds a key for decryption. Adding it again changes nothing. */
-  install(key: Uint8Array): void {
+  install(given: Uint8Array): void {
+    const key = checkedKey('keyring.install', given);
     if (![16, 24, 32].includes(key.length)) throw keyError('KEY_SIZE', { context: { size: key.length } });
     if (this.#find(key) !== undefined) return;
     if (this.#keys.length >= keysMax) throw keyError('KEY_LIMIT', { context: { max: keysMax } });
-    this.#keys = [...this.#keys, key.slice()];
+    this.#keys = [...this.#keys, key];
   }
 
   /** Makes a key the primary one, which encrypts. @throws GrpError KEY_UNKNOWN */
   use(key: Uint8Array): void {
-    const held = this.#find(key);
+    const held = this.#find(checkedKey('keyring.use', key));
     if (held === undefined) throw keyError('KEY_UNKNOWN');
     this.#keys = [held, ...this.#keys.filter((other) => other !== held)];
   }
 
   /** Removes a key. @throws GrpError KEY_UNKNOWN, KEY_IN_USE */
   remove(key: Uint8Array): void {
-    const held = this.#find(key);
+    const held = this.#find(checkedKey('keyring.remove', key));
     if (held === undefined) throw keyError('KEY_UNKNOWN');
     if (held === this.#keys[0]) throw keyError('KEY_IN_USE');
     this.#keys = this.#keys.filter((other) => other !== held);
@@ -99,4 +109,10 @@ export class Keyring {
   #find(key: Uint8Array): Uint8Array | undefined {
     return this.#keys.find((held) => held.length === key.length && held.every((byte, index) => byte === key[index]));
   }
+}
+
+/** A copy, which `slice` of a Buffer is not. */
+function checkedKey(call: string, key: Uint8Array): Uint8Array {
+  checkValue(call, 'the key', key, keyCheck);
+  return keyBytes(key);
 }

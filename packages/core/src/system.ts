@@ -1,5 +1,6 @@
 // The only file of core that uses the real clock and random numbers. It uses only functions that Node.js and browsers
 // have.
+import { checkOptions, is } from './edge/checks.ts';
 import type { Clock, Random } from './ports.ts';
 
 // setTimeout accepts at most 2³¹−1 ms, so a longer wait needs several timers.
@@ -9,7 +10,8 @@ const timeoutMsMax = 2_147_483_647;
  * The host's monotonic clock and timers.
  * @param options `keepsAlive`: false lets Node.js end although a timer is set (default true)
  */
-export function systemClock({ keepsAlive = true }: { readonly keepsAlive?: boolean } = {}): Clock {
+export function systemClock(options: { readonly keepsAlive?: boolean } = {}): Clock {
+  const { keepsAlive = true } = checkOptions('systemClock', options, { keepsAlive: is.boolean });
   const now = (): number => performance.now();
   return {
     now,

@@ -83,6 +83,11 @@ describe('a check of options', () => {
     expect(() => checkOptions('get', new AbortController().signal as object, {})).toThrow('it is an AbortSignal');
   });
 
+  test.each([new AbortController(), new Request('http://localhost')])('takes the signal of %s', (given) => {
+    expect(checkOptions<{ signal: AbortSignal }>('get', given, { signal: is.signal }).signal).toBe(given.signal);
+    expect(warnings).toEqual([]);
+  });
+
   test('suggests nothing for a name that is like no other', () => {
     expect(nearestName('colour', Object.keys(table))).toBeUndefined();
   });

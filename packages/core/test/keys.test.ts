@@ -6,6 +6,11 @@ test.each([16, 24, 32])('a key of %i bytes is the same as base64, also with a li
   expect(keyBytes(`${key.toString('base64')}\n`)).toEqual(new Uint8Array(key));
 });
 
+test.each(['base64url', 'hex'] as const)('a key is the same as %s', (encoding) => {
+  const key = Buffer.alloc(32, 0xfb);
+  expect(keyBytes(key.toString(encoding))).toEqual(new Uint8Array(key));
+});
+
 test('a Buffer is copied', () => {
   const key = Buffer.alloc(16, 1);
   const copy = keyBytes(key);
@@ -13,7 +18,7 @@ test('a Buffer is copied', () => {
   expect(copy).toEqual(new Uint8Array(16).fill(1));
 });
 
-test.each(['sixteen-letters!', '0123456789abcdef'])(
+test.each(['sixteen-letters!', '0123456789abcdef', '0123456789abcdef'.repeat(2)])(
   'the text %s is no base64 of a key, and counts as its bytes',
   (text) => {
     expect(keyBytes(text)).toEqual(new TextEncoder().encode(text));

@@ -26,7 +26,12 @@ import type { Impaired } from './ports.ts';
 export async function writeAtomically(file: string, text: string, options: { mode?: number } = {}): Promise<void> {
   checkValue('writeAtomically', 'file', file, is.name);
   checkValue('writeAtomically', 'text', text, secret(is.either(is.string, is.bytes)));
-  const { mode = 0o600 } = checkOptions('writeAtomically', options, { mode: is.either(is.whole(), is.name) });
+  const { mode = 0o600 } = checkOptions('writeAtomically', options, {
+    mode: is.either(
+      is.whole({ max: 0xffff_ffff }),
+      is.such('octal digits', (value) => typeof value === 'string' && /^[0-7]+$/.test(value)),
+    ),
+  });
   const draft = `${file}.${process.pid}-${randomUUID().slice(0, 8)}.tmp`;
   try {
     await writeFile(draft, text, { flag: 'wx', mode, flush: true });

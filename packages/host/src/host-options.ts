@@ -3,6 +3,7 @@ import { isRecord } from '@grp/core';
 import {
   checkOptions,
   is,
+  keyBytes,
   nearestName,
   openChecks,
   required,
@@ -34,9 +35,13 @@ export const hostSettings = {
 const file = is.such('a path', (value) => value === null || typeof value === 'string' || value instanceof URL);
 const numeric = (check: Check): Check =>
   is.such(check.wanted, (value) => check.holds(typeof value === 'string' && value !== '' ? Number(value) : value));
+/** 32 hex digits are refused, because a key file reads them as other bytes than `keyBytes` does. */
 const key = is.either(
   is.bytes,
-  is.such('a key in base64', (value) => typeof value === 'string' && parseKey(value) !== undefined),
+  is.such(
+    'a key in base64',
+    (value) => typeof value === 'string' && parseKey(value.trim())?.length === keyBytes(value).length,
+  ),
 );
 
 /** `is.anything`: the code that uses the option checks it, and has an error of its own. */

@@ -1,6 +1,6 @@
 import { Keyring, type HostPort } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
-import { guardedLogger } from '@grp/core/edge';
+import { guardedLogger, keyBytes } from '@grp/core/edge';
 import { HandshakeMeter } from '@grp/transport-udp';
 import { ownAddresses, readCluster, roleAddresses } from './addresses.ts';
 import { hostConfig } from './config.ts';
@@ -17,7 +17,7 @@ import { blamed } from './role-guard.ts';
 import { arrangeRoles, isReplicated, portsOf } from './role-list.ts';
 import { checkSettings } from './role-options.ts';
 import type { Role } from './role.ts';
-import { parseKey, readKeyFile, readTls, readTokenFile, readTrust } from './secrets.ts';
+import { readKeyFile, readTls, readTokenFile, readTrust } from './secrets.ts';
 
 /** Checks everything that can be checked before a socket is opened. @throws GrpError naming the option */
 export async function resolveOptions(
@@ -115,10 +115,9 @@ async function keyringOf(given: HostOptions, parts: Pick<HostParts, 'aead' | 'ra
   if (given.keys !== undefined) {
     if (given.keyFile !== undefined || given.keyring !== undefined)
       throw invalidOption('keys', 'give only one of keys, keyFile and keyring');
-    const keys = given.keys.map((key) => (typeof key === 'string' ? (parseKey(key) ?? []) : key));
-    return new Keyring({ ...parts, keys: keys.map((key) => Uint8Array.from(key)) });
+    return new Keyring({ aead: parts.aead, random: parts.random, keys: given.keys.map(keyBytes) });
   }
   if (given.keyFile === undefined) return given.keyring;
   if (given.keyring !== undefined) throw invalidOption('keyFile', 'give a key file or a keyring, not both');
-  return new Keyring({ ...parts, keys: await readKeyFile(given.keyFile) });
+  return new Keyring({ aead: parts.aead, random: parts.random, keys: await readKeyFile(given.keyFile) });
 }

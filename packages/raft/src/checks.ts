@@ -1,6 +1,6 @@
 // The limits and options that servers and clients have in common.
 import type { Millis } from '@grp/core';
-import { checkOptions, is, required, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
+import { is, required, waitChecks, type Check } from '@grp/core/edge';
 import { raftError } from './errors.ts';
 import { frameBytesMax } from './frames.ts';
 
@@ -21,17 +21,6 @@ export const messageBytesMax = frameBytesMax - 32;
 /** @throws GrpError RAFT_COMMAND_TOO_LONG */
 export function checkLength({ length }: Uint8Array, bytesMax: number): void {
   if (length > bytesMax) throw raftError('RAFT_COMMAND_TOO_LONG', { context: { bytes: length, bytesMax } });
-}
-
-/** As `checkOptions`, for a call that waits. Released programs pass an `AbortController` as the options. */
-export function checkWait<Options extends object>(
-  call: string,
-  given: Options | undefined,
-  table: OptionChecks<NoInfer<Options>>,
-): Options {
-  if (given === undefined) return {} as Options;
-  const isController = typeof (given as Partial<AbortController> | null)?.abort === 'function';
-  return checkOptions(call, isController ? ({ signal: (given as AbortController).signal } as Options) : given, table);
 }
 
 /** A name of a server or group, or an address. Peers drop longer ones. */

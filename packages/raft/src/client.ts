@@ -40,7 +40,6 @@ import { errorOfText } from './callbacks.ts';
 import {
   answerTimeoutMs,
   checkLength,
-  checkWait,
   clientProposeChecks,
   clientReadChecks,
   clockCheck,
@@ -130,7 +129,7 @@ const portChecks: OptionChecks<RaftClientPorts> = {
 export const clientChecks: OptionChecks<RaftClientOptions> = {
   servers: required(is.listOf(is.string)),
   group: nameCheck,
-  label: is.string,
+  label: is.either(nameCheck, is.oneOf('')),
   timeoutMs: is.duration,
   codec: codecCheck,
   logger: openChecks.logger,
@@ -212,7 +211,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    * RAFT_SESSION_REFUSED
    */
   async propose(command: Command, options?: RequestOptions): Promise<Answer> {
-    const { session, signal, timeoutMs } = checkWait('raft.propose', options, clientProposeChecks);
+    const { session, signal, timeoutMs } = checkOptions('raft.propose', options, clientProposeChecks);
     signal?.throwIfAborted();
     if (this.#isClosed) throw withReleasedCode(this.#closedError());
     const patience = this.#patience(signal, timeoutMs);
@@ -230,7 +229,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    * @throws GrpError RAFT_NO_LEADER, RAFT_CLIENTS_REFUSED, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED
    */
   async read(query: Query, options?: ClientReadOptions): Promise<Answer> {
-    const { isStale = false, signal, timeoutMs } = checkWait('raft.read', options, clientReadChecks);
+    const { isStale = false, signal, timeoutMs } = checkOptions('raft.read', options, clientReadChecks);
     const patience = this.#patience(signal, timeoutMs);
     const payload = { type: 'query', isStale, query: bytesOf(query, this.#codec) } as const;
     checkLength(payload.query, messageBytesMax);
@@ -242,7 +241,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    * @throws as `propose`
    */
   async openSession(options?: WaitOptions): Promise<LogIndex> {
-    const { signal, timeoutMs } = checkWait('raft.openSession', options, waitChecks);
+    const { signal, timeoutMs } = checkOptions('raft.openSession', options, waitChecks);
     return (await this.#ask({ type: 'register' }, this.#patience(signal, timeoutMs))).index;
   }
 

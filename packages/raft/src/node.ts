@@ -36,7 +36,6 @@ import { checkedMachine, checkMachine, copyOfBytes, failureOf, lostAnswer, resul
 import {
   answerTimeoutMs,
   checkLength,
-  checkWait,
   clockCheck,
   commandBytesMax,
   nameCheck,
@@ -405,7 +404,7 @@ class RaftNode implements Raft {
   }
 
   async propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
-    const wait = checkWait('raft.propose', options, proposeChecks);
+    const wait = checkOptions('raft.propose', options, proposeChecks);
     checkLength(commandBytes(command), this.#commandBytesMax);
     const { id = 0, sequence = 0, acknowledged = 0 } = wait.session ?? {};
     const payload = this.#payloads.prepare({ type: 'command', session: id, sequence, acknowledged, command });
@@ -422,20 +421,20 @@ class RaftNode implements Raft {
   }
 
   async openSession(options?: WaitOptions): Promise<LogIndex> {
-    const wait = checkWait('raft.openSession', options, waitChecks);
+    const wait = checkOptions('raft.openSession', options, waitChecks);
     return (await this.#ended(wait, (replica, done) => replica.propose({ type: 'register' }, done))).index;
   }
 
   async change(steps: readonly MembershipStep[], options?: WaitOptions): Promise<void> {
     checkValue('raft.change', 'steps', steps, stepsCheck);
-    const wait = checkWait('raft.change', options, waitChecks);
+    const wait = checkOptions('raft.change', options, waitChecks);
     const copies = steps.map((step) => ({ ...step }));
     await this.#ended(wait, (replica, done) => replica.change(copies, done));
   }
 
   async read<Value>(query: () => Value, options?: ReadOptions): Promise<Value> {
     checkValue('raft.read', 'query', query, is.function);
-    const { mode = 'read-index', ...wait } = checkWait('raft.read', options, readChecks);
+    const { mode = 'read-index', ...wait } = checkOptions('raft.read', options, readChecks);
     if (this.#asideFor !== undefined) throw this.#asideFor;
     const ended = await this.#ended<ReadEnded>(wait, (replica, done) =>
       replica.read(mode, (answer) => answer(attempt(query)), done),
@@ -451,7 +450,7 @@ class RaftNode implements Raft {
 
   async transfer(to?: ServerId, options?: WaitOptions): Promise<boolean> {
     if (to !== undefined) checkValue('raft.transfer', 'to', to, is.string);
-    const wait = checkWait('raft.transfer', options, waitChecks);
+    const wait = checkOptions('raft.transfer', options, waitChecks);
     const { replica } = this.#running();
     const limits = { clock: this.#ports.clock, timedOut: () => raftError('RAFT_OUTCOME_UNKNOWN') };
     return within(wait, limits, () => new Promise((resolve) => replica.transfer(to, resolve)));

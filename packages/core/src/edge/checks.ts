@@ -149,8 +149,11 @@ export function checkOptions<Options extends object>(
   rules: OptionRules = {},
 ): Options {
   const options = (given ?? {}) as Record<string, unknown>;
-  if (!isPlain(options)) throw invalid(call, 'options', 'an object', shown(options));
-  return checkTable(call, '', options, table, rules, false) as Options;
+  if (isPlain(options)) return checkTable(call, '', options, table, rules, false) as Options;
+  // An AbortController or a Request has a `signal`, so it fits the type of the options.
+  const { signal } = options;
+  if (!is.signal.holds(signal)) throw invalid(call, 'options', 'an object', shown(options));
+  return checkTable(call, '', { signal }, table, rules, false) as Options;
 }
 
 function checkPart(call: string, name: string, value: unknown, check: Check, isInSecret: boolean): void {

@@ -1,6 +1,6 @@
 import { causeText, defined, sleep, type Cancel, type Clock, type Millis } from '@grp/core';
-import { waitChecks } from '@grp/core/edge';
-import { checkWait, type WaitOptions } from '../checks.ts';
+import { checkOptions, waitChecks } from '@grp/core/edge';
+import { type WaitOptions } from '../checks.ts';
 import { raftError } from '../errors.ts';
 import type { GroupLevel } from '../level/group-level.ts';
 import { levelEntry, levelInEntry } from '../level/rules.ts';
@@ -133,7 +133,7 @@ export class ReplicaCheck {
 
   /** Compares the whole state of all servers. @throws GrpError RAFT_NOT_VERIFIED */
   async verify(options?: WaitOptions): Promise<Verification> {
-    const { signal, timeoutMs = verifyMs } = checkWait('raft.verify', options, waitChecks);
+    const { signal, timeoutMs = verifyMs } = checkOptions('raft.verify', options, waitChecks);
     const { clock, raft, group, state } = this.#ports;
     const failure = (problem: string, cause?: unknown): Error =>
       raftError('RAFT_NOT_VERIFIED', { context: { group: group(), problem }, cause });

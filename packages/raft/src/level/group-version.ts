@@ -1,6 +1,6 @@
 import { causeText, sleep, type Clock, type GrpError, type Millis } from '@grp/core';
-import { checkValue, is, waitChecks, within } from '@grp/core/edge';
-import { answerTimeoutMs, checkWait, type WaitOptions } from '../checks.ts';
+import { checkOptions, checkValue, is, waitChecks, within } from '@grp/core/edge';
+import { answerTimeoutMs, type WaitOptions } from '../checks.ts';
 import { raftError } from '../errors.ts';
 import type { Raft } from '../node.ts';
 import { extendedLevel } from '../state-json.ts';
@@ -117,7 +117,7 @@ export class GroupVersion implements Versions {
 
   #checked(call: string, version: number, options: WaitOptions | undefined): WaitOptions {
     checkValue(call, 'version', version, is.whole({ min: 1, max: this.#ports.state.known }));
-    return checkWait(call, options, waitChecks);
+    return checkOptions(call, options, waitChecks);
   }
 
   async #obtain(version: number, { signal, timeoutMs = answerTimeoutMs }: WaitOptions): Promise<void> {

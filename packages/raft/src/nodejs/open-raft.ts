@@ -32,7 +32,6 @@ import type { Verification } from '../check/rules.ts';
 import { checkMachine, copyOfResult, resultWithin } from '../callbacks.ts';
 import {
   answerTimeoutMs,
-  checkWait,
   clientProposeChecks,
   clientReadChecks,
   codecCheck,
@@ -327,14 +326,14 @@ function requestsOf<Command, Answer, Query>(
       if (error !== undefined) return Promise.reject(error);
       if (!overseer.versions.isBehind) return client.propose(command, given);
       return (async () => {
-        const [bytes, how] = [bytesOf(command, codec), checkWait('raft.propose', given, clientProposeChecks)];
+        const [bytes, how] = [bytesOf(command, codec), checkOptions('raft.propose', given, clientProposeChecks)];
         if (values.versioned.neededBy(bytes) <= overseer.versions.current) return client.propose(command, given);
         await overseer.versions.prepare(bytes, { timeoutMs, ...how });
         return client.propose(codec.decode(bytes) as Command, given); // the caller may have changed its object
       })();
     },
     async read(query, given) {
-      const how = checkWait('raft.read', given, clientReadChecks);
+      const how = checkOptions('raft.read', given, clientReadChecks);
       if (!stateMachine.query) throw raftError('RAFT_QUERIES_REFUSED', { context: { group } });
       const error = refusal();
       if (error !== undefined) throw error;
