@@ -1,4 +1,5 @@
 import { below, chance, fraction, pick, sample, type Millis, type Random } from '@grp/core';
+import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
 import { exponential, seededRandom } from './random.ts';
 import type { LinkSettings } from './links.ts';
 import type { TraceKind } from './trace.ts';
@@ -62,8 +63,19 @@ export interface Chaos {
  * await world.runUntil(() => world.everyNode((node) => node.isHealthy), { withinMs: 10_000 });
  */
 export function chaos(world: World<unknown>, options: ChaosOptions = {}): Chaos {
-  return new Storm(world, options);
+  checkValue('chaos', 'world', world, is.objectWith('at', 'counts'));
+  return new Storm(world, checkOptions('chaos', options, chaosChecks));
 }
+
+const chaosChecks: OptionChecks<ChaosOptions> = {
+  kinds: is.listOf(is.oneOf(...faultKinds)),
+  swarm: is.boolean,
+  durationMs: is.duration,
+  everyMs: is.duration,
+  lastsMs: is.duration,
+  downMax: is.number({ max: Infinity }),
+  spare: is.listOf(is.string),
+};
 
 const withoutDisk = faultKinds.filter((kind) => kind !== 'wipe' && kind !== 'disk');
 

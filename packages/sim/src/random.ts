@@ -1,3 +1,4 @@
+import { checkValue, is, required, type Check } from '@grp/core/edge';
 import { type Random, fraction, type Millis } from '@grp/core';
 
 type Key = readonly [number, number, number, number];
@@ -7,6 +8,7 @@ type Key = readonly [number, number, number, number];
  * labels, not on how many numbers were drawn before. Not for secrets.
  */
 export function seededRandom(seed: number | string): Random {
+  checkValue('seededRandom', 'seed', seed, seedCheck);
   return new Stream(mix([0x9e3779b9, 0x243f6a88, 0xb7e15162, 0x93c467e3], `${typeof seed}:${seed}`));
 }
 
@@ -118,3 +120,5 @@ export function exp(value: number): number {
   for (; halvings > 0; halvings--) sum *= sum;
   return sum;
 }
+
+export const seedCheck: Check = required(is.either(is.number(), is.string));

@@ -1,3 +1,4 @@
+import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/edge';
 import type { Violation } from './history.ts';
 import { simError } from './errors.ts';
 
@@ -44,7 +45,8 @@ export interface SeedsReport {
 }
 
 /** Runs a scenario with many seeds, some of them twice, and collects the failures. */
-export async function runSeeds(options: SeedsOptions): Promise<SeedsReport> {
+export async function runSeeds(given: SeedsOptions): Promise<SeedsReport> {
+  const options = checkOptions('runSeeds', given, seedsChecks);
   const { from, to, repeatEvery = 1, failuresMax = 10 } = options;
   const failures: SeedFailure[] = [];
   const counts: Record<string, number> = {};
@@ -65,10 +67,9 @@ export async function runSeeds(options: SeedsOptions): Promise<SeedsReport> {
  * happened.
  * @throws GrpError SIM_SEEDS_FAILED
  */
-export function assertSeeds(
-  report: SeedsReport,
-  { mustHappen = [] }: { readonly mustHappen?: readonly string[] } = {},
-) {
+export function assertSeeds(report: SeedsReport, options: { readonly mustHappen?: readonly string[] } = {}) {
+  checkValue('assertSeeds', 'report', report, reportCheck);
+  const { mustHappen = [] } = checkOptions('assertSeeds', options, { mustHappen: is.listOf(is.string) });
   const lines = report.failures.flatMap(({ seed, reasons, replay }) => [
     `seed ${seed}: ${reasons.slice(0, 5).join('; ')}${reasons.length > 5 ? `; and ${reasons.length - 5} more` : ''}`,
     `  replay: ${replay}`,
@@ -102,3 +103,15 @@ async function runSeed(
     return { seed, reasons: [reason], replay: replay(seed), cause };
   }
 }
+
+const seedsChecks: OptionChecks<SeedsOptions> = {
+  from: required(is.whole({ min: Number.MIN_SAFE_INTEGER })),
+  to: required(is.number({ max: Infinity })),
+  run: required(is.function),
+  replay: is.function,
+  repeatEvery: is.number({ max: Infinity }),
+  failuresMax: is.number({ max: Infinity }),
+};
+const reportCheck = is.such('the result of runSeeds', (value) =>
+  Array.isArray((value as SeedsReport | undefined)?.failures),
+);

@@ -1,4 +1,6 @@
 import { chance, type Address, type LogFields, type Millis, type Random } from '@grp/core';
+import { callNow, checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
+import { diskChecks, linkChecks, streamChecks, timeCheck } from './checks.ts';
 import { defaultDiskSettings, SimDisk, type DiskControl, type DiskSettings } from './disk.ts';
 import { Engine } from './engine.ts';
 import { simError } from './errors.ts';
@@ -13,6 +15,7 @@ import {
   type NetworkControl,
   type NetworkHost,
 } from './network.ts';
+import { seedCheck } from './random.ts';
 import { Runner, type UntilOptions } from './runner.ts';
 import { defaultStreamSettings, SimStreams, type StreamSettings } from './streams.ts';
 import type { TraceEvent, TraceKind, TraceOptions } from './trace.ts';
@@ -129,7 +132,34 @@ export interface World<App> {
  * await world.run(30_000);
  */
 export function createWorld<App = unknown>(options: WorldOptions<App>): World<App> {
-  return new SimWorld<App>(options);
+  return new SimWorld<App>(checkOptions('createWorld', options, worldChecks));
+}
+
+const worldChecks: OptionChecks<WorldOptions<unknown>> = {
+  seed: seedCheck,
+  start: is.function,
+  nodes: is.listOf(is.string),
+  network: is.options(linkChecks),
+  streams: is.options(streamChecks),
+  disk: is.options(diskChecks),
+  trace: is.options({ recordMax: is.whole({ max: Infinity }) }),
+  buggify: is.boolean,
+  promises: is.oneOf('each-event', 'settled'),
+};
+const restartChecks: OptionChecks<RestartOptions> = {
+  disk: is.oneOf('same', 'empty'),
+  address: is.oneOf('same', 'new'),
+};
+const clockChecks: OptionChecks<ClockChange> = { jumpMs: is.number(), rate: is.number({ min: 0 }) };
+const untilChecks: OptionChecks<UntilOptions> = { withinMs: timeCheck, everyMs: timeCheck, what: is.string };
+const portCheck = is.whole({ max: 65_535 });
+const crashCheck = is.oneOf('process', 'host');
+
+/** A promise would count as true at once. */
+function checkedCondition(call: string, condition: () => boolean): () => boolean {
+  checkValue(call, 'the condition', condition, is.function);
+  const what = `The condition of ${call}`;
+  return () => callNow(what, condition);
 }
 
 /** A machine, and the process on it. */
@@ -186,6 +216,8 @@ class SimWorld<App> implements World<App> {
   }
 
   addNode(name: string, start: Start<App> | undefined = this.#options.start): void {
+    checkValue('world.addNode', 'name', name, is.string);
+    if (start !== undefined) checkValue('world.addNode', 'start', start, is.function);
     this.#start(this.#add(name, start));
   }
 
@@ -215,6 +247,7 @@ class SimWorld<App> implements World<App> {
   }
 
   address(name: string, port: number): Address {
+    checkValue('world.address', 'port', port, portCheck);
     return this.#machine(name).host.endpoint(port).address;
   }
 
@@ -225,12 +258,17 @@ class SimWorld<App> implements World<App> {
   }
 
   everyNode(holds: (app: App, name: string) => boolean): boolean {
-    for (const machine of this.#machines.values())
-      if (isRunning(machine) && (machine.app === undefined || !holds(machine.app, machine.name))) return false;
+    checkValue('world.everyNode', 'the condition', holds, is.function);
+    for (const machine of this.#machines.values()) {
+      if (!isRunning(machine)) continue;
+      const { app, name } = machine;
+      if (app === undefined || !callNow('The condition of world.everyNode', () => holds(app, name))) return false;
+    }
     return true;
   }
 
   crash(name: string, kind: CrashKind = 'process'): void {
+    checkValue('world.crash', 'kind', kind, crashCheck);
     const machine = this.#machine(name);
     const { host, proc, disk } = machine;
     const losesPower = kind === 'host' && host.up;
@@ -242,7 +280,8 @@ class SimWorld<App> implements World<App> {
     if (losesPower) disk.losePower();
   }
 
-  restart(name: string, { disk = 'same', address = 'same' }: RestartOptions = {}): void {
+  restart(name: string, options?: RestartOptions): void {
+    const { disk = 'same', address = 'same' } = checkOptions('world.restart', options, restartChecks);
     const machine = this.#machine(name);
     this.crash(name);
     if (disk === 'empty') {
@@ -273,7 +312,8 @@ class SimWorld<App> implements World<App> {
     this.#trace('resume', machine);
   }
 
-  setClock(name: string, { jumpMs = 0, rate }: ClockChange): void {
+  setClock(name: string, change: ClockChange): void {
+    const { jumpMs = 0, rate } = checkOptions('world.setClock', change, clockChecks);
     const machine = this.#machine(name);
     if (jumpMs !== 0) {
       machine.clock.jump(jumpMs);
@@ -291,6 +331,7 @@ class SimWorld<App> implements World<App> {
   }
 
   setCpuMs(name: string, ms: Millis): void {
+    checkValue('world.setCpuMs', 'ms', ms, is.duration);
     const machine = this.#machine(name);
     if (machine.cpuMs === ms) return;
     machine.cpuMs = ms;
@@ -303,6 +344,7 @@ class SimWorld<App> implements World<App> {
   }
 
   onCalm(listener: () => void): void {
+    checkValue('world.onCalm', 'the listener', listener, is.function);
     this.#calmListeners.push(listener);
   }
 
@@ -323,6 +365,8 @@ class SimWorld<App> implements World<App> {
   }
 
   at(ms: Millis, action: () => void): void {
+    checkValue('world.at', 'ms', ms, timeCheck);
+    checkValue('world.at', 'the action', action, is.function);
     const engine = this.#engine;
     const run = (): void => {
       engine.called = true;
@@ -333,22 +377,31 @@ class SimWorld<App> implements World<App> {
   }
 
   runFor(ms: Millis): void {
+    checkValue('world.runFor', 'ms', ms, timeCheck);
     this.#runner.runSync(this.now + ms);
   }
 
   run(ms: Millis): Promise<void> {
+    checkValue('world.run', 'ms', ms, timeCheck);
     return this.#runner.run(this.now + ms);
   }
 
   runUntil(condition: () => boolean, options?: UntilOptions): Promise<Millis> {
-    return this.#runner.until(condition, options);
+    return this.#runner.until(
+      checkedCondition('world.runUntil', condition),
+      checkOptions('world.runUntil', options, untilChecks),
+    );
   }
 
   runUntilSync(condition: () => boolean, options?: UntilOptions): Millis {
-    return this.#runner.untilSync(condition, options);
+    return this.#runner.untilSync(
+      checkedCondition('world.runUntilSync', condition),
+      checkOptions('world.runUntilSync', options, untilChecks),
+    );
   }
 
   note(text: string, fields?: LogFields): void {
+    checkValue('world.note', 'text', text, is.string);
     this.#engine.trace.text('note', this.now, undefined, text, fields);
   }
 

@@ -1,3 +1,4 @@
+import { checkValue, is } from '@grp/core/edge';
 import { classicLevel, type StartMember } from './member.ts';
 import type { Plan } from '../../engine/plan.ts';
 import type { LabReport } from './divergence.ts';
@@ -34,6 +35,7 @@ export const levels: Readonly<Record<string, Level>> = {
 
 /** Runs a plan under a level, from a seed. The same three give the same report, hash included. */
 export async function runLevel(plan: Plan, level: string, seed: number): Promise<LabReport> {
+  checkRun('runLevel', plan, level, seed);
   const { start, isAsync } = levelOf(level);
   const run = new LabRun({ plan, level, start, seed });
   return isAsync ? run.run() : run.runSync();
@@ -41,7 +43,19 @@ export async function runLevel(plan: Plan, level: string, seed: number): Promise
 
 /** As `runLevel`, at once; for levels that use no promises. */
 export function runLevelSync(plan: Plan, level: string, seed: number): LabReport {
+  checkRun('runLevelSync', plan, level, seed);
   return new LabRun({ plan, level, start: levelOf(level).start, seed }).runSync();
+}
+
+function checkRun(call: string, plan: Plan, level: string, seed: number): void {
+  checkValue(
+    call,
+    'plan',
+    plan,
+    is.such('a plan', (value) => Array.isArray((value as Plan | undefined)?.steps)),
+  );
+  checkValue(call, 'level', level, is.string);
+  checkValue(call, 'seed', seed, is.either(is.number(), is.string));
 }
 
 function levelOf(name: string): Level {

@@ -1,3 +1,4 @@
+import { checkValue, is } from '@grp/core/edge';
 import { levels, runLevel } from './index.ts';
 import { parsePlan, type Plan, type Step } from '../../engine/plan.ts';
 
@@ -78,6 +79,8 @@ export async function measureLevel(
   condition: keyof typeof levelConditions,
   seedCount: number,
 ): Promise<LevelRates> {
+  checkValue('measureLevel', 'condition', condition, is.oneOf(...Object.keys(levelConditions)));
+  checkValue('measureLevel', 'seedCount', seedCount, is.whole());
   let diverged = 0;
   let lostOwn = 0;
   let violated = 0;
