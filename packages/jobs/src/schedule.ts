@@ -29,9 +29,20 @@ export function parseSchedule(text: ScheduleText): Schedule {
   if (typeof text.cron !== 'string') throw wrong(typeof text.cron, 'the option cron must be a string');
   const offsetOf = zoneOffsets(text.timeZone ?? 'UTC');
   const periodMs = periodOf(text.cron);
-  if (periodMs !== undefined) return { next: (after) => (Math.floor(after / periodMs) + 1) * periodMs };
-  return inZone(readCalendar(text.cron), offsetOf);
+  const schedule: Schedule =
+    periodMs === undefined
+      ? inZone(readCalendar(text.cron), offsetOf)
+      : { next: (after) => (Math.floor(after / periodMs) + 1) * periodMs };
+  return {
+    next(after) {
+      checkValue('schedule.next', 'after', after, timeCheck);
+      return schedule.next(after);
+    },
+  };
 }
+
+/** The range of `Date`. Beyond it, the search for the next run would not end. */
+const timeCheck = is.number({ min: -8.64e15, max: 8.64e15 });
 
 /** The period of `every 10 minutes`; undefined: the text has another form. @throws GrpError JOB_SCHEDULE_INVALID */
 export function periodOf(cron: string): Millis | undefined {

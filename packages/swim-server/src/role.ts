@@ -3,6 +3,7 @@ import { serve, type Registry, type RoleContext, type RoleStop, type RunningRole
 import { byLabel, nodeError, type Sample } from '@grp/host/api';
 import { defaultPort, livingMembers, loadPeers, openPeersFile, settlesWithin, type Peer } from '@grp/host/internal';
 import { createSwim, type Swim, type SwimEvent } from '@grp/swim';
+import { callNow } from '@grp/core/edge';
 import { Joiner } from './joiner.ts';
 import type { SwimRoleOptions } from './options.ts';
 import { portsTag } from './ports-tag.ts';
@@ -85,18 +86,20 @@ function createMember(context: RoleContext, { tags: ownTags, config, create = cr
   const { label, preset } = given;
   const { transport, streams, meter } = context.network();
   const tags = { ...ownTags, ...defined({ ports: portsTag(ports) }) };
-  return create(
-    {
-      transport: recorder === undefined ? transport : tapDatagrams(transport, recorder, keyring !== undefined),
-      streams,
-      meter,
-      clock,
-      random: random.fork('swim'),
-      logger,
-      keyring,
-      resolve: (seeds) => parts.resolveSeeds(seeds, { defaultPort }),
-    },
-    { name, tags, label, preset, config, onError: given.onError },
+  return callNow('The option create', () =>
+    create(
+      {
+        transport: recorder === undefined ? transport : tapDatagrams(transport, recorder, keyring !== undefined),
+        streams,
+        meter,
+        clock,
+        random: random.fork('swim'),
+        logger,
+        keyring,
+        resolve: (seeds) => parts.resolveSeeds(seeds, { defaultPort }),
+      },
+      { name, tags, label, preset, config, onError: given.onError },
+    ),
   );
 }
 

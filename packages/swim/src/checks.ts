@@ -5,7 +5,10 @@ import type { QueryOptions, SwimEvent } from './api.ts';
 import type { SwimOptions, SwimPorts } from './config.ts';
 
 /** Numbers and booleans arrive as their text. */
-export const textCheck: Check = is.such('a string', (value) => ['string', 'number', 'boolean'].includes(typeof value));
+export const textCheck: Check = is.such(
+  'a string',
+  (value) => ['string', 'number', 'boolean'].includes(typeof value) && !Number.isNaN(value),
+);
 /** A tag without a value is empty. */
 export const tagsCheck: Check = is.recordOf(
   is.such('a string', (value) => value === undefined || textCheck.holds(value)),

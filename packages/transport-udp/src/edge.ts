@@ -16,6 +16,7 @@ import {
   type OptionChecks,
   type Report,
 } from '@grp/core/edge';
+import { networkError } from './errors.ts';
 import { nodeAead } from './aead.ts';
 import { networkConfig, type NetworkOptions, type NetworkSettings } from './options.ts';
 
@@ -113,4 +114,10 @@ export function acceptedBy(report: Report, accept: () => StreamHandlers | undefi
     handlers = given;
   })();
   return handlers;
+}
+
+/** Checks the option `oldHandshake`. @throws GrpError NETWORK_HANDSHAKE_INVALID */
+export function checkHandshake(value: unknown = 'accept'): void {
+  if (value !== 'accept' && value !== 'refuse')
+    throw networkError('NETWORK_HANDSHAKE_INVALID', { context: { value: String(value) } });
 }

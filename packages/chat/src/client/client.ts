@@ -99,7 +99,7 @@ const pemCheck = is.either(is.string, is.bytes);
 
 const clientChecks: OptionChecks<ChatClientOptions> = {
   servers: required(is.listOf(is.string)),
-  leaders: is.anything,
+  leaders: is.listOf(is.anything),
   tls: secret(is.options({ ca: secret(pemCheck), cert: secret(pemCheck), key: secret(pemCheck) })),
   credentials: secret(is.anything),
   token: secret(is.string),
@@ -157,6 +157,9 @@ export class ChatClient {
   /** @param shared another client whose servers and connections this one uses: see `as` */
   constructor(given: ChatClientOptions, shared?: ChatClient) {
     const options = checkOptions('new ChatClient', given, clientChecks);
+    const { cert, key } = options.tls ?? {};
+    if (cert && !key) checkValue('new ChatClient', 'tls.key', undefined, pemCheck);
+    if (key && !cert) checkValue('new ChatClient', 'tls.cert', undefined, pemCheck);
     this.#token = options.token;
     this.#parent = shared === undefined ? undefined : (shared.#parent ?? shared);
     this.#shared = shared === undefined ? sharedParts(options) : shared.#shared;

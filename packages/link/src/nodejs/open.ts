@@ -1,6 +1,6 @@
 import { is, secret, guardedLogger } from '@grp/core/edge';
 import { openNetwork, sealStreams, type NetworkOptions } from '@grp/transport-udp';
-import { checkOpenOptions, keyringOf, keysCheck, runtimeWithoutTls } from '@grp/transport-udp/internal';
+import { checkHandshake, checkOpenOptions, keyringOf, keysCheck, runtimeWithoutTls } from '@grp/transport-udp/internal';
 import type { LinkSettings } from '../config.ts';
 import { createLinks, type OpenedLinks } from '../links.ts';
 import { sealTransport } from '../sealed.ts';
@@ -29,10 +29,11 @@ export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks>
     keys: keysCheck,
     config: is.recordOf(is.anything),
     streams: is.boolean,
-    oldHandshake: secret(is.anything), // `sealStreams` checks it
+    oldHandshake: secret(is.anything), // `checkHandshake` has its own error
   });
   const { keys, config, oldHandshake, streams: wantsStreams = false, ...given } = checked;
   const { onError } = given;
+  checkHandshake(oldHandshake);
   const keyring = keyringOf(keys);
   // Streams only save processor time, so a runtime that cannot encrypt them sends datagrams.
   const usesStreams = wantsStreams && (keyring === undefined || runtimeWithoutTls() === undefined);

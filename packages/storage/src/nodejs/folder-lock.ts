@@ -3,6 +3,7 @@ import { link, readFile, readlink, rename, rm, stat as statOf, writeFile } from 
 import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
 import { defined, defineErrors, systemErrorCode, unlessMissing, type GrpError } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 import { lockByKernel } from './kernel-lock.ts';
 import { hasEnded, openLivenessSocket, removeLivenessSocket } from './liveness-socket.ts';
 import { makeFolder } from './open-files.ts';
@@ -25,6 +26,8 @@ export function isLockFile(file: string): boolean {
  * @throws GrpError DISK_LOCKED, with `file`, `pid` and `host` in its context
  */
 export async function lockFolder(folder: string, name: string = ownName): Promise<() => Promise<void>> {
+  checkValue('lockFolder', 'folder', folder, is.string);
+  checkValue('lockFolder', 'name', name, is.string);
   await makeFolder(folder);
   const record = join(folder, name);
   const lock = await lockByKernel(`${record}.kernel`);

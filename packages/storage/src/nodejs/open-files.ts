@@ -1,3 +1,4 @@
+import { checkValue, is } from '@grp/core/edge';
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -108,6 +109,7 @@ export class OpenFiles {
 
 /** Creates a folder and its parents, and syncs their names. */
 export async function makeFolder(folder: string): Promise<void> {
+  checkValue('makeFolder', 'folder', folder, is.string);
   const first = await fs.promises.mkdir(folder, { recursive: true, mode: 0o700 });
   if (first === undefined) return;
   for (let made = folder; made.length >= first.length; made = dirname(made)) await syncFolder(dirname(made));
@@ -115,6 +117,7 @@ export async function makeFolder(folder: string): Promise<void> {
 
 /** Syncs the names in a folder. */
 export async function syncFolder(folder: string): Promise<void> {
+  checkValue('syncFolder', 'folder', folder, is.string);
   const handle = await fs.promises.open(folder, 'r');
   try {
     await handle.sync();

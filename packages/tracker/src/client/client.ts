@@ -126,15 +126,21 @@ export interface CloseOptions extends RequestOptions {
   readonly reason?: string | undefined;
 }
 
+/** The tracker closes the connection after a line that is too long, and the client would only try again. */
+const short = is.such(
+  'a string of at most 1,024 characters',
+  (value) => typeof value === 'string' && value.length <= 1_024,
+);
+
 export const clientChecks: OptionChecks<TrackerClientOptions> = {
   ...commonChecks,
   streams: required(is.objectWith('dial')),
-  tracker: required(is.string),
+  tracker: required(short),
   nick: required(is.string),
-  address: required(is.string),
+  address: required(short),
   signer: required(is.objectWith('sign')),
   crypto: required(cryptoCheck),
-  nickToken: secret(is.string),
+  nickToken: secret(short),
   reserve: is.boolean,
   // A key of another length is refused when the tracker shows its own.
   trackerKey: secret(is.bytes),

@@ -93,7 +93,7 @@ async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
     maxStreams: Math.min(65_536, 2 * connectionsMax),
     maxStreamsPerPeer: Math.min(65_536, 2 * connectionsPerHostMax),
   };
-  const network = await openNetwork({ ...given, ...limits, logger, onError });
+  const network = await openNetwork({ ...limits, ...given, logger, onError });
   const disk = dataDir === undefined ? undefined : nodeDisk(dataDir);
   const releases: (() => unknown)[] = [() => network.close(), () => disk?.close()];
   const ending = new Ending();

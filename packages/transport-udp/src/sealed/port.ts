@@ -26,7 +26,7 @@ import {
   type OptionChecks,
   type Report,
 } from '@grp/core/edge';
-import { acceptedBy, clockCheck, guardedHandlers } from '../edge.ts';
+import { acceptedBy, checkHandshake, clockCheck, guardedHandlers } from '../edge.ts';
 import { networkError } from '../errors.ts';
 import { checkDial } from '../streams.ts';
 import { HandshakeMeter } from './meter.ts';
@@ -97,8 +97,7 @@ const quietMs = 60_000;
 export function sealStreams(wanted: SealStreamsOptions): SealedStreams {
   const options = checkOptions('sealStreams', wanted, sealChecks);
   const { streams, keyring, clock = systemClock(), oldHandshake = 'accept' } = options;
-  if (oldHandshake !== 'accept' && oldHandshake !== 'refuse')
-    throw networkError('NETWORK_HANDSHAKE_INVALID', { context: { value: String(oldHandshake) } });
+  checkHandshake(oldHandshake);
   const runtime = runtimeWithoutTls();
   if (runtime !== undefined) throw networkError('NETWORK_TLS_UNSUPPORTED', { context: { runtime } });
   const logger = guardedLogger(options.logger);
