@@ -1,0 +1,222 @@
+// Valid calls of the packages for datagrams, membership and groups.
+import { jsonCodec, Keyring, systemRandom } from '../../../packages/core/src/index.ts';
+import { createGroup, createHeartbeatDetector, valueState } from '../../../packages/gms/src/index.ts';
+import { openGroup } from '../../../packages/gms/src/nodejs/index.ts';
+import { gmsAdapter } from '../../../packages/gms/src/nodejs/socket.io/index.ts';
+import { createLinks, sealTransport } from '../../../packages/link/src/index.ts';
+import { openLinks } from '../../../packages/link/src/nodejs/index.ts';
+import { createOrdering } from '../../../packages/ordering/src/index.ts';
+import { openOrdering } from '../../../packages/ordering/src/nodejs/index.ts';
+import { createSwim } from '../../../packages/swim/src/index.ts';
+import { openSwim } from '../../../packages/swim/src/nodejs/index.ts';
+import * as udp from '../../../packages/transport-udp/src/index.ts';
+import {
+  bind,
+  bytes,
+  fresh,
+  next,
+  nothing,
+  opaque,
+  plain,
+  subject,
+  wait,
+  without,
+  type Opened,
+  type Scene,
+  type Subject,
+} from './subject.ts';
+
+export const codec = { ...jsonCodec };
+const keyring = (): Keyring =>
+  new Keyring({ aead: udp.nodeAead(), random: systemRandom(), keys: [new Uint8Array(32)] });
+
+export async function network(scene: Scene): Promise<Pick<Opened<typeof udp.openNetwork>, 'transport' | 'streams'>> {
+  const { transport, streams } = scene.own(await udp.openNetwork({ bind }));
+  return { transport: opaque(transport), streams: opaque(streams) };
+}
+
+const links = async (scene: Scene): Promise<Opened<typeof openLinks>> => opaque(scene.own(await openLinks({ bind })));
+
+export const udpSubject = subject<Opened<typeof udp.openUdp>, Opened<typeof udp.openUdp>>({
+  entry: udp.openUdp,
+  args: () => [{ bind, codec }],
+  start: async (_, scene) => scene.own(await udp.openUdp({ bind })),
+  async works(socket, peer) {
+    const answer = next(peer, 'message');
+    await socket.send(peer.self, 'ping');
+    await answer;
+    // A codec that fails drops the datagram.
+    const again = setInterval(() => void peer.send(socket.self, 'pong'), 5);
+    await next(socket, 'message').finally(() => clearInterval(again));
+  },
+  event: 'message',
+  methods: { send: (_, peer) => [peer.self, 'ping', wait], onMessage: [nothing], close: [] },
+});
+
+export const swimSubject = subject<Opened<typeof openSwim>, Opened<typeof openSwim>>({
+  entry: openSwim,
+  args: () => [{ bind, name: 'ann', tags: { role: 'web' }, config: { gossipIntervalMs: 10 } }],
+  async start(swim, scene) {
+    const peer = scene.own(await openSwim({ bind, name: 'bob', config: { gossipIntervalMs: 10 } }));
+    await swim.join([]);
+    await peer.join([swim.self.address]);
+    return peer;
+  },
+  async works(swim, peer) {
+    const heard = [next(swim, 'user-event'), next(peer, 'user-event')];
+    swim.sendEvent(fresh(), bytes);
+    await Promise.all(heard);
+  },
+  event: 'user-event',
+  methods: {
+    join: (_, peer) => [[peer.self.address], wait],
+    leave: [wait],
+    sendEvent: ['deploy', bytes, {}],
+    setTags: [{ role: 'db' }],
+    query: ['load', { timeoutMs: 10 }],
+    hint: (_, peer) => [peer.self.id],
+    onSuspect: [nothing],
+    onTrust: [nothing],
+    ...without('members', 'start', 'stop', 'close', 'rtt', 'health', 'bandwidth', 'resetBandwidth'),
+  },
+  lenient: { 'setTags 0': 'Tags have any names.' },
+  skipped: { 'query 1.timeoutMs huge': 'A query collects answers for as long as it is told.' },
+});
+
+export const groupSubject = subject<Opened<typeof openGroup>, Opened<typeof openGroup>>({
+  entry: openGroup,
+  args: () => [{ bind, name: 'ann' }],
+  async start(group, scene) {
+    const peer = scene.own(await openGroup({ bind, name: 'bob' }));
+    await group.join();
+    await peer.join([group.self.address]);
+    return peer;
+  },
+  async works(group, peer) {
+    await Promise.all([next(group, 'message'), next(peer, 'message'), peer.multicast(bytes)]);
+  },
+  event: 'message',
+  methods: {
+    join: [[], wait],
+    multicast: [bytes, wait],
+    post: [bytes],
+    messages: [{}],
+    onBatch: [nothing, {}],
+    learn: (_, peer) => [[peer.self.address]],
+    crashAfterSends: [1_000_000, nothing],
+    leave: [wait],
+    ...without('figures', 'close'),
+  },
+  beforeStart: ['join'],
+});
+
+export const orderingSubject = subject<Opened<typeof openOrdering>, Opened<typeof openOrdering>>({
+  entry: openOrdering,
+  args: () => [{ bind, order: 'total' }],
+  async start(member, scene) {
+    const peer = scene.own(await openOrdering({ bind, order: member.order }));
+    for (const one of [member, peer]) await one.setView({ number: 1, members: [member.self, peer.self] });
+    return peer;
+  },
+  async works(member, peer) {
+    const heard = [next(member, 'message'), next(peer, 'message')];
+    member.send('tea');
+    await Promise.all(heard);
+  },
+  event: 'message',
+  beforeStart: ['setView'],
+  methods: {
+    setView: ({ self }) => [{ number: 1, members: [self.address] }, wait],
+    send: ['tea'],
+    hold: [false],
+    settled: [wait],
+    ...without('statistics', 'close'),
+  },
+  lenient: { 'setView 0': 'A view of the tracker has further fields.' },
+});
+
+/** Programs pass `...network`, so these names are allowed, and not used. */
+export function restOfNetwork(...names: readonly string[]): Record<string, string> {
+  return Object.fromEntries(names.map((name) => [`0.${name}`, 'It is not used.']));
+}
+
+const port = 'It returns a port, which only other packages of grp call.';
+
+export const groupSubjects: readonly Subject[] = [
+  udpSubject,
+  { entry: udp.openNetwork, args: () => [{ bind }], methods: without('close') },
+  { entry: udp.dialStreams, args: () => [{}], methods: port },
+  {
+    entry: udp.sealStreams,
+    args: async (scene) => [{ streams: (await network(scene)).streams, keyring: keyring() }],
+    methods: port,
+  },
+  {
+    entry: udp.injectFaults,
+    args: async (scene) => [opaque(scene.own(await udp.openNetwork({ bind }))), {}],
+    methods: port,
+  },
+  plain(udp.resolveAddress, ['127.0.0.1:1', {}]),
+  plain(udp.resolveSeeds, [['127.0.0.1:1'], { defaultPort: 1 }]),
+  subject<Opened<typeof openLinks>, Opened<typeof openLinks>>({
+    entry: openLinks,
+    args: () => [{ bind }],
+    start: (_, scene) => links(scene),
+    async works(own, peer) {
+      const heard = [next(own, 'message'), next(peer, 'message')];
+      own.send(peer.self, bytes);
+      peer.send(own.self, bytes);
+      await Promise.all(heard);
+    },
+    event: 'message',
+    methods: {
+      send: (_, peer) => [peer.self, bytes],
+      forget: ['127.0.0.1:1'],
+      ...Object.fromEntries(['onWritable', 'onTrouble', 'onReset', 'onReceive'].map((name) => [name, [nothing]])),
+      ...without('flush', 'stats', 'close'),
+    },
+  }),
+  {
+    entry: createLinks,
+    args: async (scene) => [{ transport: (await network(scene)).transport }],
+    methods: 'As openLinks.',
+  },
+  {
+    entry: sealTransport,
+    args: async (scene) => [{ transport: (await network(scene)).transport, keyring: keyring() }],
+    methods: port,
+  },
+  swimSubject,
+  {
+    entry: createSwim,
+    args: async (scene) => [await network(scene), {}],
+    methods: 'As openSwim.',
+    lenient: restOfNetwork('self', 'bound', 'faults', 'close', 'closed'),
+  },
+  groupSubject,
+  {
+    entry: createGroup,
+    async args(scene) {
+      const own = await links(scene);
+      return [{ links: own, detector: opaque(scene.own(createHeartbeatDetector({ links: own, id: 'ann' }))) }, {}];
+    },
+    methods: 'As openGroup.',
+  },
+  { entry: createHeartbeatDetector, args: async (scene) => [{ links: await links(scene), id: 'ann' }], methods: port },
+  {
+    entry: valueState,
+    args: () => [{ capture: () => 1, restore: nothing, codec }],
+    methods: port,
+    lenient: { 0: 'The state is an object of the program.' },
+  },
+  plain(gmsAdapter, async (scene) => [opaque(scene.own(await openGroup({ bind }))), {}]),
+  orderingSubject,
+  {
+    entry: createOrdering,
+    async args(scene) {
+      const own = await links(scene);
+      return [{ order: 'total', self: { id: 'ann', address: own.self }, links: own }];
+    },
+    methods: 'As openOrdering.',
+  },
+];

@@ -1,0 +1,293 @@
+// Valid calls of the host, its roles, and the stores that run on it.
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'vitest';
+import { freeAddress } from '@grp/testkit/free-ports';
+import { chat } from '../../../packages/chat-server/src/index.ts';
+import { ChatClient } from '../../../packages/chat/src/index.ts';
+import { webConsole } from '../../../packages/console-server/src/index.ts';
+import { dfs, openDfs } from '../../../packages/dfs-server/src/index.ts';
+import { DfsClient, openBlobStore } from '../../../packages/dfs/src/nodejs/index.ts';
+import { gms } from '../../../packages/gms-server/src/index.ts';
+import { createHost, defineRole } from '../../../packages/host/src/index.ts';
+import { httpApi } from '../../../packages/http-server/src/index.ts';
+import * as jobs from '../../../packages/jobs/src/index.ts';
+import { kv, openKv } from '../../../packages/kv-server/src/index.ts';
+import { connectEtcd } from '../../../packages/kv/src/etcd-client/index.ts';
+import {
+  connectKv,
+  httpTransport,
+  type Kv,
+  type KvElection,
+  type KvLease,
+  type KvLock,
+} from '../../../packages/kv/src/index.ts';
+import * as node from '../../../packages/node/src/index.ts';
+import { raftMap } from '../../../packages/raft-server/src/index.ts';
+import { swim } from '../../../packages/swim-server/src/index.ts';
+import { tracker } from '../../../packages/tracker-server/src/index.ts';
+import { webPage } from '../../../packages/web-server/src/index.ts';
+import {
+  bind,
+  bytes,
+  fresh,
+  nothing,
+  opaque,
+  plain,
+  subject,
+  wait,
+  without,
+  type Args,
+  type Opened,
+  type Scene,
+  type Subject,
+} from './subject.ts';
+
+const hostMethods = { start: [wait], ready: [wait], joined: [wait], stop: [{}], onStopped: [nothing] };
+const unusedByNode = {
+  '0.keepBlocks': 'It is deprecated, and has no effect.',
+  '0.dfsReplicas': 'The role dfs checks it, and this node has none.',
+  '0.roleOptions.dfs.replicas': 'The same.',
+};
+const stopsAnyway = { 'stop 0': 'It reports wrong options, and stops all the same.' };
+const checkedLater = 'The metadata service checks it when the role dfs opens.';
+const role = defineRole({ name: 'own', summary: 'A role of a program', open: () => ({ service: 1 }) });
+
+async function stores(client: Kv): Promise<void> {
+  const value = fresh();
+  await client.put('works', value);
+  expect((await client.get('works'))?.value).toBeDefined();
+}
+
+const kvMethods: Subject<Kv>['methods'] = {
+  get: ['a', wait],
+  list: [{ prefix: 'a' }, wait],
+  put: ['a', 'b', wait],
+  delete: ['a', wait],
+  txn: [{ if: [{ key: 'a', revision: 1 }], do: [{ put: 'a', value: 'b' }] }, wait],
+  watch: ['a', {}],
+  observe: ['a', {}],
+  lease: [{ ttlMs: 60_000 }, wait],
+  grantLease: [{ ttlMs: 60_000 }, wait],
+  renewLease: async (client) => [(await client.grantLease({ ttlMs: 60_000 })).id, wait],
+  revokeLease: async (client) => [(await client.grantLease({ ttlMs: 60_000 })).id, wait],
+  leases: [wait],
+  lock: () => [fresh(), wait],
+  semaphore: () => [fresh(), 2, wait],
+  once: () => [fresh(), { every: 60 }, async () => {}],
+  barrier: () => [fresh(), 1, wait],
+  election: ['boss'],
+  members: [wait],
+  compact: async (client) => [await client.put('a', 'b'), wait],
+  close: [],
+};
+
+export const kvSubject = subject<Kv>({
+  entry: openKv,
+  args: (scene) => [{ bind, dataDir: scene.folder() }],
+  works: stores,
+  event: 'lost',
+  methods: kvMethods,
+});
+
+export const kvClientSubject = subject<Kv>({
+  entry: connectKv,
+  args: async () => [{ servers: [await freeAddress()] }],
+  event: 'lost',
+  methods: 'As openKv.',
+});
+
+export const etcdClientSubject = subject<Kv>({
+  entry: connectEtcd,
+  args: async () => [{ endpoints: [await freeAddress()] }],
+  event: 'lost',
+  methods: 'As openKv.',
+});
+
+const noLength = { 'put 2.bytesHint': 'NaN, as from a missing Content-Length, counts as no hint.' };
+
+type Files = Pick<DfsClient, 'put' | 'read'>;
+
+async function keepsFiles(files: Files): Promise<void> {
+  await files.put('works', bytes);
+  expect([...(await files.read('works'))]).toEqual([...bytes]);
+}
+
+const fileMethods: Subject<Files>['methods'] & object = {
+  put: ['a', bytes, wait],
+  get: ['works', wait],
+  read: ['works', wait],
+  list: ['w', wait],
+  versions: ['works', wait],
+  stat: ['works', wait],
+  async remove(files) {
+    await files.put('b', bytes);
+    return ['b', wait];
+  },
+  close: [],
+};
+
+export const dfsSubject = subject<Files, void>({
+  entry: openDfs,
+  args: (scene) => [{ bind, dataDir: scene.folder(), replicas: 1 }],
+  start: keepsFiles,
+  works: keepsFiles,
+  event: 'servers',
+  methods: fileMethods,
+  lenient: noLength,
+});
+
+export const dfsClientSubject = subject<Files, void>({
+  entry: DfsClient,
+  async args(scene) {
+    const { host } = await scene.shared('dfs', (own) => openDfs({ bind, dataDir: own.folder(), replicas: 1 }));
+    return [{ servers: [`127.0.0.1:${host.status().ports['dfs']}`] }];
+  },
+  start: keepsFiles,
+  works: keepsFiles,
+  event: 'servers',
+  methods: {
+    ...fileMethods,
+    repairStatus: [wait],
+    servers: [wait],
+    request: [opaque({ kind: 'versions', name: 'works', limit: 1 }), {}],
+    destroy: [new Error('enough')],
+  },
+  lenient: { ...noLength, 'request 0': 'It answers a wrong request with a refusal.' },
+});
+
+export const hostSubject = subject<Opened<typeof createHost>, void>({
+  entry: createHost,
+  args: (scene) => [{ bind, dataDir: scene.folder(), roles: [opaque(role()), opaque(swim())] }],
+  start: (host) => host.start(),
+  works: (host) => host.ready(),
+  event: 'ready',
+  methods: { ...hostMethods, service: [opaque(role())], ...without('status', 'reload', 'close') },
+  lenient: stopsAnyway,
+});
+
+export const nodeSubject = subject<Opened<typeof node.createNode>, void>({
+  entry: node.createNode,
+  args: (scene) => [{ bind, dataDir: scene.folder(), roles: ['swim'] }],
+  start: (own) => own.start(),
+  works: (own) => own.ready(),
+  event: 'ready',
+  methods: { ...hostMethods, service: [opaque(swim())], ...without('status', 'reload', 'close') },
+  lenient: { ...unusedByNode, ...stopsAnyway },
+});
+
+const sharedStore = async (scene: Scene): Promise<Kv> =>
+  opaque(await scene.shared('kv', (own) => openKv({ bind, dataDir: own.folder() })));
+const cron = { cron: '0 0 1 1 *' };
+
+function secretFile(scene: Scene): string {
+  const file = join(scene.folder(), 'secret');
+  writeFileSync(file, Buffer.alloc(32, 1).toString('base64'), { mode: 0o600 });
+  return file;
+}
+
+function leadOnce(): Args {
+  const over = new AbortController();
+  return ['ann', async () => over.abort(), opaque({ signal: over.signal })];
+}
+
+/** A handle that a method of the store returns. The method itself is swept with the store. */
+function partOfStore<Handle>(name: string, make: (client: Kv) => unknown, rest: Partial<Subject<Handle>>): Subject {
+  return subject<Handle, unknown>({
+    name,
+    entry: make,
+    args: async (scene) => [await sharedStore(scene)],
+    isPart: true,
+    ...rest,
+  });
+}
+
+export const lockSubject = partOfStore<KvLock>('KvLock', (client) => client.lock(fresh()), {
+  works: (lock) => lock.setValue('held'),
+  event: 'lost',
+  methods: { setValue: ['a', wait], ...without('check', 'close', 'release') },
+});
+
+export const leaseSubject = partOfStore<KvLease>('KvLease', (client) => client.lease({ ttlMs: 60_000 }), {
+  event: 'lost',
+  methods: { keepWhileBlocked: [{ name: 'work', limitMs: 10 }], lose: ['enough'], ...without('close', 'revoke') },
+  lenient: { 'lose 0': 'A reason is any value.' },
+});
+
+export const hostSubjects: readonly Subject[] = [
+  kvSubject,
+  {
+    entry: node.openKv,
+    args: (scene) => [{ bind, dataDir: scene.folder() }],
+    methods: 'As openKv of kv-server.',
+    name: 'openKv of node',
+    lenient: unusedByNode,
+  },
+  kvClientSubject,
+  etcdClientSubject,
+  lockSubject,
+  leaseSubject,
+  partOfStore<KvElection>('KvElection', (client) => client.election(fresh()), {
+    methods: { campaign: ['ann', wait], lead: leadOnce, leader: [wait], observe: [{}] },
+    skipped: { 'lead 2 missing': 'Without a signal, it leads for ever.' },
+  }),
+  { entry: httpTransport, args: () => [{}], methods: 'Only connectKv calls it.' },
+  {
+    entry: jobs.openJobs,
+    args: async (scene) => [await sharedStore(scene), {}],
+    event: 'started',
+    methods: {
+      schedule: () => [fresh(), cron, nothing],
+      once: () => [fresh(), cron, nothing, wait],
+      ready: [wait],
+      close: [{}],
+    },
+  },
+  { entry: jobs.Jobs, args: async (scene) => [await sharedStore(scene), {}], methods: 'As openJobs.' },
+  plain(jobs.checkJob, ['report', cron]),
+  plain(jobs.listJobs, async (scene) => [await sharedStore(scene), {}]),
+  {
+    entry: jobs.parseSchedule,
+    args: () => [cron],
+    methods: { next: [0] },
+    lenient: { 0: 'It takes all options of a job.' },
+  },
+  dfsSubject,
+  dfsClientSubject,
+  {
+    entry: openBlobStore,
+    args: (scene) => [{ dataDir: scene.folder() }],
+    methods: 'Only the file server calls it.',
+  },
+  hostSubject,
+  nodeSubject,
+  {
+    entry: defineRole,
+    args: () => [{ name: 'own', summary: 'A role of a program', open: () => ({}) }],
+    methods: 'It returns a function.',
+  },
+  ...Object.entries({ swim, gms, tracker, raftMap, kv, chat, dfs, httpApi, webConsole }).map(([name, entry]) => ({
+    name: `the role ${name}`,
+    ...plain(entry, [{}]),
+    ...(entry === dfs && { lenient: { '0.replicas': checkedLater, '0.dfsReplicas': checkedLater } }),
+    ...(entry === webConsole && { lenient: { '0.dfsReplicas': checkedLater } }),
+  })),
+  { name: 'the role webPage', ...plain(webPage, (scene) => [{ address: bind, page: scene.folder() }]) },
+  {
+    entry: node.createLogger,
+    args: () => [{ level: 'silent' }],
+    methods: { setLevel: ['silent'], reopen: [], log: 'It is the port Logger, which grp calls.' },
+  },
+  plain(node.writeAtomically, (scene) => [`${scene.folder()}/file`, 'text', {}]),
+  ...[node.readKeyFile, node.readTokenFile].map((entry) => ({
+    ...plain(entry, (scene) => [secretFile(scene)]),
+    lenient: { 0: 'A wrong path is NODE_FILE_UNREADABLE, as in 0.1.0.' },
+  })),
+  {
+    entry: ChatClient,
+    args: async () => [{ servers: [await freeAddress()] }],
+    methods: 'Its server checks each request: see the tests of chat.',
+  },
+  plain(node.parseKey, ['key']),
+  plain(node.keyFingerprint, ['key']),
+];

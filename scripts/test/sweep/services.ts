@@ -1,0 +1,259 @@
+// Valid calls of the packages with servers and clients: tracker, messenger, raft and storage.
+import { expect, vi } from 'vitest';
+import { freeAddress } from '@grp/testkit/free-ports';
+import { jsonCodec, silentLogger, systemClock } from '../../../packages/core/src/index.ts';
+import { createMessenger, openMessenger } from '../../../packages/messenger/src/index.ts';
+import * as raft from '../../../packages/raft/src/index.ts';
+import { connectRaft, openRaft } from '../../../packages/raft/src/nodejs/index.ts';
+import { inspectLog, openLog } from '../../../packages/storage/src/index.ts';
+import { levelMark, lockFolder, makeFolder, nodeDisk, syncFolder } from '../../../packages/storage/src/nodejs/index.ts';
+import { createTracker, createTrackerClient, verifyTicket } from '../../../packages/tracker/src/index.ts';
+import * as tracker from '../../../packages/tracker/src/nodejs/index.ts';
+import { codec, network, restOfNetwork } from './groups.ts';
+import {
+  bind,
+  bytes,
+  fresh,
+  next,
+  nothing,
+  opaque,
+  plain,
+  subject,
+  wait,
+  without,
+  type Opened,
+  type Scene,
+  type Subject,
+} from './subject.ts';
+
+type Client = Opened<typeof tracker.openTrackerClient>;
+
+const clock = opaque(systemClock());
+const crypto = opaque(tracker.nodeCrypto());
+const fromPeer = 'A ticket comes from a peer. The result says what is wrong with it.';
+const own = 'It is an object of the program, which may have further members.';
+const noRates = { joinsBurst: 10_000, changesBurst: 10_000, readsBurst: 10_000, linesBurst: 100_000 };
+const trackerAddress = async (scene: Scene): Promise<string> =>
+  scene.own(await tracker.openTracker({ bind, config: noRates })).address;
+const disk = (scene: Scene): object => opaque(scene.own(nodeDisk(scene.folder())));
+const ownId = (client: Client): unknown => client.group('tea')?.view.members[0]?.id;
+
+export const trackerSubject = subject<Opened<typeof tracker.openTracker>, Client>({
+  entry: tracker.openTracker,
+  args: () => [{ bind, config: opaque(noRates) }],
+  start: async ({ address }, scene) => scene.own(await tracker.openTrackerClient({ tracker: address, nick: 'ann' })),
+  works: (_, client) => client.request('groups', {}),
+  event: 'fault',
+  methods: { execute: [opaque({ do: 'groups' }), wait], onFault: [nothing], ...without('close', 'metrics', 'groups') },
+});
+
+export const trackerClientSubject = subject<Client, void>({
+  entry: tracker.openTrackerClient,
+  args: async (scene) => [{ tracker: await trackerAddress(scene), nick: 'ann', address: '127.0.0.1:1' }],
+  start: async (client) => void (await client.join('tea', { create: true })),
+  async works(client) {
+    const group = fresh();
+    await client.join(group, { create: true });
+    await client.request('leave', { group });
+  },
+  event: 'view',
+  beforeStart: ['join'],
+  methods: {
+    join: ['milk', { create: true }],
+    request: ['groups', {}, wait],
+    send: (client) => ['tea', ownId(client), 'hello', wait],
+    relay: (client) => ['tea', ownId(client), bytes, wait],
+    group: ['tea'],
+    verifyTicket: ['tea', 'a.b'],
+    adopt: [opaque({ group: 'tea', removed: [], signatures: [] })],
+    onMessage: [nothing],
+    start: 'openTrackerClient has called it, and a second call fails.',
+    stop: [{}],
+    close: [{}],
+    ...without('groups', 'rttMs', 'trackerWallMs'),
+  },
+  lenient: { 'verifyTicket 1': fromPeer },
+});
+
+function counter(): object {
+  let count = 0;
+  return {
+    apply: () => ++count,
+    query: () => count,
+    snapshot: () => count,
+    restore: (saved: number) => void (count = saved),
+  };
+}
+
+/** The default of `onFault` ends the process. */
+const onFault = (error: Error): void => process.emitWarning(error.message);
+
+async function raftOptions(scene: Scene): Promise<Parameters<typeof openRaft>[0]> {
+  const servers = { a: await freeAddress() };
+  return { id: 'a', servers, dataDir: scene.folder(), stateMachine: counter() as never, codec, onFault };
+}
+
+async function counts(server: Pick<Opened<typeof openRaft>, 'propose' | 'read'>): Promise<void> {
+  const count = await server.propose('add', { timeoutMs: 20_000 });
+  expect(await server.read('count', { timeoutMs: 20_000 })).toBeGreaterThanOrEqual(count as number);
+}
+
+export const raftSubject = subject<Opened<typeof openRaft>>({
+  entry: openRaft,
+  args: async (scene) => [await raftOptions(scene)],
+  async works(server) {
+    await counts(server);
+    server.raft.snapshot();
+  },
+  event: 'applied',
+  methods: { propose: ['add', wait], read: ['count', wait], verify: [wait], close: [] },
+});
+
+export const raftClientSubject = subject<Opened<typeof connectRaft>>({
+  entry: connectRaft,
+  async args(scene) {
+    const options = await raftOptions(scene);
+    scene.own(await openRaft(options));
+    return [{ servers: Object.values(options.servers), codec }];
+  },
+  works: counts,
+  event: 'connected',
+  methods: { propose: ['add', wait], read: ['count', wait], openSession: [wait], close: [] },
+});
+
+const command = jsonCodec.encode('add');
+
+export const serviceSubjects: readonly Subject[] = [
+  trackerSubject,
+  trackerClientSubject,
+  {
+    entry: createTracker,
+    args: async (scene) => [{ streams: (await network(scene)).streams, crypto }, {}],
+    methods: 'As openTracker.',
+  },
+  {
+    entry: createTrackerClient,
+    async args(scene) {
+      const [{ streams }, signer] = [await network(scene), opaque(crypto.signer(new Uint8Array(32)))];
+      return [{ streams, tracker: await trackerAddress(scene), nick: 'ann', address: '127.0.0.1:1', signer, crypto }];
+    },
+    methods: 'As openTrackerClient.',
+  },
+  {
+    lenient: { 0: fromPeer },
+    ...plain(verifyTicket, [
+      'a.b',
+      { crypto, trackerKey: new Uint8Array(32), group: 'tea', wallMs: 1, view: opaque({ number: 1, members: [] }) },
+    ]),
+  },
+  plain(tracker.storedSeed, (scene) => [scene.folder(), 'ann']),
+  {
+    entry: tracker.tlsStreams,
+    args: async (scene) => [{ streams: (await network(scene)).streams }],
+    methods: 'It returns a port, which only other packages of grp call.',
+  },
+  {
+    entry: openMessenger,
+    args: async (scene) => [{ tracker: await trackerAddress(scene), nick: 'ann', bind }],
+    event: 'message',
+    methods: { close: [{}] },
+  },
+  subject<Opened<typeof createMessenger>, void>({
+    entry: createMessenger,
+    args: async (scene) => [{ ...(await network(scene)), tracker: await trackerAddress(scene), nick: 'ann', crypto }],
+    async start(messenger) {
+      await messenger.start();
+      await messenger.join('tea');
+    },
+    async works(messenger) {
+      const heard = next(messenger, 'message');
+      messenger.send('tea', 'milk?');
+      await heard;
+    },
+    event: 'message',
+    beforeStart: ['start'],
+    lenient: restOfNetwork('meter', 'self', 'bound', 'close'),
+    methods: {
+      start: [wait],
+      join: () => [fresh(), {}],
+      leave: ['tea', 'bye', wait],
+      send: ['tea', 'milk?'],
+      group: ['tea'],
+      ignore: ['bob', true],
+      close: [{}],
+      stop: [{}],
+      ...without('groups', 'metrics'),
+    },
+  }),
+  raftSubject,
+  raftClientSubject,
+  subject<Opened<typeof raft.createRaft>, void>({
+    entry: raft.createRaft,
+    async args(scene) {
+      const log = opaque(scene.own(await openLog({ disk: disk(scene) as never, clock })));
+      const { streams } = await network(scene);
+      const ports = { log, network: scene.own(new raft.RaftNetwork({ streams, clock, logger: silentLogger })) };
+      const stateMachine = opaque(raft.typedStateMachine(counter() as never, jsonCodec));
+      return [ports, { id: 'a', stateMachine, bootstrap: opaque({ voters: ['a'], addresses: { a: streams.self } }) }];
+    },
+    async start(server) {
+      await server.start();
+      await vi.waitUntil(() => server.status().role === 'leader', { timeout: 20_000, interval: 5 });
+    },
+    skipped: {
+      '0.defer rejects': 'It is the scheduler, without which nothing runs.',
+      '0.defer stays pending': 'The same.',
+      '1.bootstrap missing': 'Such a server waits until a leader adds it.',
+    },
+    works: (server) => server.propose(command, { timeoutMs: 20_000 }),
+    event: 'applied',
+    methods: {
+      propose: [command, wait],
+      openSession: [wait],
+      read: [() => 1, wait],
+      change: 'It needs a second server: see the tests of raft.',
+      transfer: ['a', wait],
+      ...without('start', 'close', 'stop', 'isLeased', 'snapshot', 'status'),
+    },
+  }),
+  {
+    entry: raft.RaftClient,
+    args: async (scene) => [{ streams: (await network(scene)).streams, clock }, { servers: [await freeAddress()] }],
+    methods: 'As connectRaft.',
+  },
+  {
+    entry: raft.RaftNetwork,
+    args: async (scene) => [{ streams: (await network(scene)).streams, clock, logger: opaque(silentLogger) }],
+    methods: 'Only createRaft calls it.',
+  },
+  {
+    entry: raft.typedStateMachine,
+    args: () => [counter(), codec],
+    lenient: { 0: own, 1: own },
+    methods: 'Only createRaft calls it.',
+  },
+  {
+    entry: openLog,
+    args: (scene) => [{ disk: disk(scene), clock }],
+    methods: 'Each call depends on the entries before it: see the tests of storage.',
+  },
+  {
+    ...plain(inspectLog, (scene) => [{ disk: disk(scene) }]),
+    lenient: { '0.clock': 'It takes the options of openLog, and does not use this one.' },
+  },
+  {
+    entry: nodeDisk,
+    args: (scene) => [scene.folder(), {}],
+    methods: 'It returns a port, which only other packages of grp call.',
+  },
+  { entry: levelMark, args: (scene) => [scene.folder()], methods: 'Only a log calls it.' },
+  {
+    entry: lockFolder,
+    args: (scene) => [scene.folder(), 'lock'],
+    start: (unlock, scene) => scene.own({ close: unlock }),
+    skipped: { '1 huge': 'The error is that of the system.' },
+    methods: 'It returns the function that unlocks.',
+  },
+  plain(makeFolder, (scene) => [scene.folder()]),
+  plain(syncFolder, (scene) => [scene.folder()]),
+];

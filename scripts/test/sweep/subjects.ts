@@ -1,0 +1,17 @@
+import { groupSubjects } from './groups.ts';
+import { hostSubjects } from './hosts.ts';
+import { serviceSubjects } from './services.ts';
+import { simulatorSubjects } from './simulator.ts';
+import type { Subject } from './subject.ts';
+
+export const subjects: readonly Subject[] = [
+  ...groupSubjects,
+  ...serviceSubjects,
+  ...hostSubjects,
+  ...simulatorSubjects,
+];
+
+/** For `test.for`. */
+export function titled(all: readonly Subject[]): (readonly [string, Subject])[] {
+  return all.map((subject) => [subject.name ?? subject.entry.name, subject]);
+}
