@@ -75,6 +75,7 @@ export const swimSubject = subject<Opened<typeof openSwim>, Opened<typeof openSw
     setTags: [{ role: 'db' }],
     query: ['load', { timeoutMs: 10 }],
     hint: (_, peer) => [peer.self.id],
+    forget: ['eve'],
     onSuspect: [nothing],
     onTrust: [nothing],
     ...without('members', 'start', 'stop', 'close', 'rtt', 'health', 'bandwidth', 'resetBandwidth'),

@@ -15,6 +15,7 @@ export const unswept: Readonly<Record<string, Readonly<Record<string, string>>>>
     node: 'raftFactsOf',
     s3: 'hasRight restoredAttributes versionIdOf',
     sim: 'checkEvents',
+    storage: 'isUnreadable',
   },
   'It takes no arguments.': { core: 'systemRandom', 'tracker/node': 'nodeCrypto', 'transport-udp': 'nodeAead' },
   'It makes an error.': {
