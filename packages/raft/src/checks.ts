@@ -63,3 +63,9 @@ export const stepsCheck: Check = is.listOf(
 
 export const clientProposeChecks = { ...waitChecks, session: is.either(is.oneOf('none'), sessionCheck) } as const;
 export const clientReadChecks = { ...waitChecks, isStale: is.boolean } as const;
+
+/** @throws GrpError RAFT_COMMAND_NOT_BYTES */
+export function commandBytes(value: unknown): Uint8Array {
+  if (is.bytes.holds(value)) return value as Uint8Array;
+  throw raftError('RAFT_COMMAND_NOT_BYTES', { context: { type: typeof value } });
+}

@@ -44,6 +44,7 @@ import {
   sessionCheck,
   stepsCheck,
   type WaitOptions,
+  commandBytes,
 } from './checks.ts';
 import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from './config.ts';
 import type { MembershipStep } from './effects.ts';
@@ -58,7 +59,6 @@ import { Scrubber } from './scrubber.ts';
 import { serveClient, type Serving } from './serve-client.ts';
 import { SessionedStateMachine, type StateMachine } from './state-machine.ts';
 import type { Configuration, LogIndex, RoleName, ServerId, Term } from './types.ts';
-import { commandBytes } from './value-machine.ts';
 
 export type { WaitOptions };
 

@@ -10,9 +10,9 @@ import {
   type ReplicaDifference,
 } from './check/rules.ts';
 import { raftError } from './errors.ts';
-import { GroupLevel, type GroupLevelPorts, type LeveledState } from './level/group-level.ts';
+import { GroupLevel, type GroupLevelPorts } from './level/group-level.ts';
 import { GroupVersion, type VersionedState } from './level/group-version.ts';
-import type { LevelFacts, LevelQuestion } from './level/rules.ts';
+import type { LevelFacts, LevelQuestion, LeveledState } from './level/rules.ts';
 import type { RaftNetwork } from './network.ts';
 import type { Oversight, OverseenServer } from './node.ts';
 import { wasConnected } from './peer-requests.ts';

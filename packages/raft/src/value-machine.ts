@@ -14,11 +14,10 @@ import {
 } from './callbacks.ts';
 import { digestOf } from './check/digest.ts';
 import type { CheckedState } from './check/rules.ts';
-import { codecCheck } from './checks.ts';
+import { codecCheck, commandBytes } from './checks.ts';
 import { answerLost, raftError } from './errors.ts';
-import type { GroupLevel, LeveledState } from './level/group-level.ts';
 import type { VersionedState } from './level/group-version.ts';
-import { levelInEntry, versionInEntry, versionMax } from './level/rules.ts';
+import { levelInEntry, versionInEntry, versionMax, type LeveledState, type LevelRefusal } from './level/rules.ts';
 import type { PiecePlace, StateMachine, TypedStateMachine, VersionedStateMachine } from './state-machine.ts';
 import { onePart, partsOf } from './state-parts.ts';
 import { checkKnown, ValueSnapshots, type Numbers } from './value-snapshots.ts';
@@ -39,7 +38,7 @@ interface ValueMachineOptions {
   /** Default: the format that `RaftClient` reads. */
   readonly answers?: AnswerFormat;
   /** Absent: the group has no format levels, so there are no versions, and snapshots must be plain JSON. */
-  readonly levels?: () => Pick<GroupLevel, 'obtain'>;
+  readonly levels?: () => { obtain(level: number): Promise<LevelRefusal | undefined> };
 }
 
 /** The first byte of an answer. Clients of 0.1.0 take all but `done` for a refusal. */
@@ -296,12 +295,6 @@ export function bytesOf(value: unknown, codec: Codec | undefined): Uint8Array {
   } catch (thrown) {
     throw failureOf('codec.encode', thrown);
   }
-}
-
-/** @throws GrpError RAFT_COMMAND_NOT_BYTES */
-export function commandBytes(value: unknown): Uint8Array {
-  if (is.bytes.holds(value)) return value as Uint8Array;
-  throw raftError('RAFT_COMMAND_NOT_BYTES', { context: { type: typeof value } });
 }
 
 /**

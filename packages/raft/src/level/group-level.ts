@@ -12,18 +12,11 @@ import {
   levelReadBy,
   markFor,
   refusalToRise,
+  type LeveledState,
   type LevelFacts,
   type LevelQuestion,
   type LevelRefusal,
 } from './rules.ts';
-
-/** The part of a state machine that knows format levels. */
-export interface LeveledState {
-  /** The level that a release must read to restore a snapshot of the present state. */
-  level(): number;
-  /** The log has raised its level. */
-  raise(level: number): void;
-}
 
 /** What a level needs of its server. */
 export interface GroupLevelPorts {

@@ -134,3 +134,11 @@ export function versionInEntry(command: Uint8Array): number | undefined {
   const isEntry = command.length === at + 2 && versionHead.every((byte, index) => command[index] === byte);
   return isEntry ? ((command[at] as number) << 8) + (command[at + 1] as number) : undefined;
 }
+
+/** The part of a state machine that knows format levels. */
+export interface LeveledState {
+  /** The level that a release must read to restore a snapshot of the present state. */
+  level(): number;
+  /** The log has raised its level. */
+  raise(level: number): void;
+}

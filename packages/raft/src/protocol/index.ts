@@ -9,7 +9,8 @@ export { answerAsMember, Founding, FoundingMachine, foundingRules } from '../fou
 export type { FoundingPorts, FoundingResult, FoundingAnswer, FoundingEffect } from '../founding.ts';
 export type { FoundingInput, FoundingMemory, FoundingOptions, FoundingPeer } from '../founding.ts';
 export type { FoundingQuestion, FoundingRound, FoundingRules } from '../founding.ts';
-export { GroupLevel, type LeveledState } from '../level/group-level.ts';
+export { GroupLevel } from '../level/group-level.ts';
+export type { LeveledState } from '../level/rules.ts';
 export { JoiningNetwork } from '../level/joining-network.ts';
 export { hasValidLevels, levelEntry, levelInEntry, type LevelFacts, type LevelQuestion } from '../level/rules.ts';
 export { MemoryStorage } from '../memory-storage.ts';
