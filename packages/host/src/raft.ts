@@ -10,3 +10,4 @@ export type { ServerAddresses } from './raft/server-directory.ts';
 export { encodeAnswer } from './raft/questions.ts';
 export { AgreedLimits } from './agreed-limits.ts';
 export { LimitedState, type LimitedParts } from './limited-state.ts';
+export type { StopVerdict } from '@grp/core/judgement';

@@ -85,6 +85,7 @@ const readsObject = {
   run: objects.getObject,
 } as const;
 
+/** The operations of S3 that the server knows. */
 export const operations: readonly Operation[] = [
   {
     name: 'ListBuckets',

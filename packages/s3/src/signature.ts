@@ -271,6 +271,7 @@ function hmac(key: Buffer | KeyObject, text: string): Buffer {
   return createHmac('sha256', key).update(text).digest();
 }
 
+/** The SHA-256 hash, as SigV4 uses it. */
 export function sha256(content: string | Uint8Array): string {
   return hash('sha256', content, 'hex');
 }

@@ -233,7 +233,7 @@ export class ChatClient {
     return this.#roomPages('unread', options);
   }
 
-  /** @param options `invitation`: the token of an invitation, whose room counts instead of `room` */
+  /** @param given `invitation`: the token of an invitation, whose room counts instead of `room` */
   async join(room: string, given: JoinOptions = {}): Promise<void> {
     const { invitation = '', ...options } = checked('join', { room }, given, { invitation: secret(is.string) });
     await this.#call('joinRoom', { requestId: this.#id(), room, invitation }, options);

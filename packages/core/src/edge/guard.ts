@@ -31,7 +31,10 @@ export function warn(error: GrpError, advice?: string): void {
   emitWarning(message, { code: error.code, cause: error.cause, detail: typeof stack === 'string' ? stack : undefined });
 }
 
-/** @param what the function, as the subject of a sentence: `A listener for "view"` */
+/**
+ * The error for a function of the program that has thrown or rejected.
+ * @param what the function, as the subject of a sentence: `A listener for "view"`
+ */
 export function callbackError(what: string, cause: unknown): GrpError {
   return edgeError('CALLBACK_FAILED', { context: { what, reason: causeText(cause) }, cause });
 }

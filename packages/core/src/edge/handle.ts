@@ -31,6 +31,7 @@ export interface Closable {
   readonly closed: Promise<Error | undefined>;
 }
 
+/** The checks of the options that every opener takes. */
 export const openChecks: OptionChecks<OpenOptions> = {
   signal: is.signal,
   logger: is.such(
@@ -40,6 +41,7 @@ export const openChecks: OptionChecks<OpenOptions> = {
   onError: is.function,
 };
 
+/** The checks of the options of a call that waits. */
 export const waitChecks: OptionChecks<WaitOptions> = { signal: is.signal, timeoutMs: is.duration };
 
 /** The end of a handle. The first reason counts. */

@@ -136,6 +136,7 @@ export function encodeResults(results: readonly Result[]): Uint8Array {
   return encodeShape(resultsShape, { items: results });
 }
 
+/** The results of the commands in one log entry. Undefined: the bytes are invalid. */
 export function decodeResults(bytes: Uint8Array): readonly Result[] | undefined {
   return whole(decodeShape(resultsShape, bytes)) as readonly Result[] | undefined;
 }

@@ -1,3 +1,4 @@
+/** The numbers of the types of frames. */
 export const frameTypes = {
   data: 0,
   headers: 1,
@@ -10,7 +11,9 @@ export const frameTypes = {
   windowUpdate: 8,
   continuation: 9,
 } as const;
+/** The bits of the flags of a frame. */
 export const flags = { ack: 1, endStream: 1, endHeaders: 4, padded: 8, priority: 32 } as const;
+/** The numbers of the settings in a SETTINGS frame. */
 export const settings = {
   headerTable: 1,
   push: 2,
@@ -19,11 +22,14 @@ export const settings = {
   maxFrame: 5,
   maxHeaderList: 6,
 } as const;
+/** The length of the header of each frame. */
 export const frameHeaderBytes = 9;
 /** The largest content of a frame, unless the receiver allows more. */
 export const frameBytesMax = 16_384;
+/** What a client sends first. */
 export const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
+/** One frame of HTTP/2. */
 export interface Frame {
   readonly type: number;
   readonly flags: number;

@@ -65,6 +65,7 @@ const questionError = defineErrors({
 
 const encoder = new TextEncoder();
 
+/** Encodes the answer to the question of another server. */
 export function encodeAnswer(answer: object): Uint8Array {
   return encoder.encode(JSON.stringify(answer));
 }
