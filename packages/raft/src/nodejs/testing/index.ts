@@ -1,3 +1,8 @@
+/**
+ * Tests a state machine on simulated servers, without sockets, in any test runner.
+ *
+ * @module
+ */
 import { jsonCodec, type Codec } from '@grp/core';
 import { checkOptions, is, required, type OptionChecks } from '@grp/core/edge';
 import { mix } from '../../check/digest.ts';
