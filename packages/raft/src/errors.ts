@@ -93,7 +93,7 @@ export const raftError = defineErrors({
   },
   RAFT_MACHINE_FAULTY: {
     kind: 'failure',
-    message: '$problem\nThe shortest sequence that shows it (seed $seed):\n$sequence',
+    message: '$finding\nThe shortest sequence that shows it (seed $seed):\n$sequence',
     hint: 'Correct the state machine. The same seed gives the same commands.',
   },
   RAFT_NOT_VERIFIED: {

@@ -92,6 +92,6 @@ export async function checkStateMachine<Command>(test: MachineTest<Command>): Pr
     if (found === undefined) continue;
     const { mistake, problem, steps: needed, cause } = await shortest(bench, found);
     const sequence = needed.map((step, at) => `  ${at + 1}. ${show(step)}`).join('\n') || '  (no command)';
-    throw raftError('RAFT_MACHINE_FAULTY', { context: { mistake, problem, seed, sequence }, cause });
+    throw raftError('RAFT_MACHINE_FAULTY', { context: { mistake, finding: problem, seed, sequence }, cause });
   }
 }
