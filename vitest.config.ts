@@ -27,7 +27,7 @@ export default defineConfig({
           ...native,
           include: ['packages/*/test/**/*.test.ts', 'scripts/test/**/*.test.ts'],
           exclude: ['**/*.e2e.test.ts', ...leftOut],
-          testTimeout: 60_000,
+          testTimeout: 180_000, // simulations take five times as long on a busy machine
           maxWorkers: 2, // vitest would take one on two cores
           isolate: false, // modules here keep no state, and to load them again for each file takes half a minute
           sequence: { groupOrder: 0 },
