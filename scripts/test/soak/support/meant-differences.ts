@@ -45,6 +45,11 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
   ],
   ceb86d0: [
     {
+      file: 'node/test/peer-channel.e2e.test.ts',
+      title: 'another key or none reads nothing',
+      why: 'A failed answer has the further field status.',
+    },
+    {
       file: 'raft/test/votes.test.ts',
       why: 'It imports a private function, whose rule is now a part of the one judgement in @grp/core.',
     },
