@@ -164,13 +164,14 @@ grp cluster kill n2
 grp cluster restart n2
 grp node retire n2 --cancel # again
 grp cluster wait --for leader
-grp node forget n3 --node n1 || grp node forget n3 --node n2 # again
+grp node forget n3 || test $? = 7 # 7 if the leader of a group must be asked
 grp swim leave --node n2
 grp node stop --node n1
 grp cluster down
 grp raft recover --data-dir .grp/nodes/n1/data --group kv --accept-data-loss
 grp raft refill --data-dir .grp/nodes/n2/data --group raft --accept-data-loss
 grp node set-aside --data-dir .grp/nodes/n2/data
+grp raft fork --data-dir .grp/nodes/n3/data --label staging
 `;
 
 /** Prints a field of the cluster's state. */
