@@ -1,3 +1,6 @@
+// Lets the declarations name the type of a verdict.
+// oxlint-disable-next-line import/no-empty-named-blocks, unicorn/require-module-specifiers -- see above
+import type {} from '@grp/core/judgement';
 import type { HostStatus } from '@grp/host';
 import { asDocument, get, number, optional, post, text, texts, toggle, whole, type Registry } from '@grp/host/api';
 import type { FaultSet } from '@grp/host/internal';

@@ -1,3 +1,6 @@
+// Lets the declarations name the type of a verdict.
+// oxlint-disable-next-line import/no-empty-named-blocks, unicorn/require-module-specifiers -- see above
+import type {} from '@grp/core/judgement';
 import { asDocument, get } from '@grp/host/api';
 import { hostApi } from '@grp/http-server/api';
 import type { NodeStatus } from '../status.ts';
