@@ -1,6 +1,6 @@
 import { BandwidthMeter, type Address } from '@grp/core';
+import { ManualClock } from '@grp/testkit/manual-clock';
 import { describe, expect, test } from 'vitest';
-import { ManualClock } from './manual-clock.ts';
 
 const four = '10.0.0.1:7946' as Address;
 const six = '[fd00::1]:7946' as Address;
@@ -50,10 +50,11 @@ describe('the meter', () => {
     counted.message('in', 'ping', 1);
     counted.stream('in', 1);
     counted.drop('x');
-    clock.advance(500);
-    expect(counted.report().since).toBe(1_700_000_000_000);
+    const began = clock.wallMs();
+    clock.advanceSync(500);
+    expect(counted.report().since).toBe(began);
     counted.reset();
-    expect(counted.report()).toEqual({ ...empty, since: 1_700_000_000_500 });
+    expect(counted.report()).toEqual({ ...empty, since: began + 500 });
   });
 
   test('gives reports that do not change afterwards', () => {

@@ -1,6 +1,6 @@
 import { drive, type Driver, type DriveOptions, type Machine, type Millis, type Wake } from '@grp/core';
+import { ManualClock } from '@grp/testkit/manual-clock';
 import { describe, expect, test } from 'vitest';
-import { ManualClock } from './manual-clock.ts';
 
 type Step = { readonly inputs: readonly (string | Wake)[]; readonly now: Millis };
 
@@ -46,7 +46,7 @@ function rig(options: Partial<DriveOptions<string, string>> = {}, machine = new 
 describe('a step', () => {
   test('happens at once, with the time, and its effects are performed in order', () => {
     const { clock, machine, performed, driver } = rig();
-    clock.advance(5);
+    clock.advanceSync(5);
     expect(driver.push('a')).toBe(true);
     driver.push('b');
     expect(machine.steps).toEqual([
@@ -100,7 +100,7 @@ test('a machine that is busy for long lets the process do other things, if it ha
   const turns: (() => void)[] = [];
   const { clock, machine, performed, driver } = rig({ defer: (callback) => turns.push(callback) });
   machine.onStep = () => {
-    clock.advance(20);
+    clock.advanceSync(20);
     if (machine.steps.length === 1) driver.push('next');
   };
   driver.push('first');
@@ -115,12 +115,12 @@ describe('the timer', () => {
     const machine = new Echo();
     machine.deadline = 100;
     const { clock, performed } = rig({}, machine);
-    expect(clock.timerCount).toBe(1);
+    expect(clock.pendingCount).toBe(1);
     machine.onStep = () => (machine.deadline = undefined);
-    clock.advance(99);
+    clock.advanceSync(99);
     expect(performed).toEqual([]);
-    clock.advance(1);
-    expect([performed, machine.steps[0]?.now, clock.timerCount]).toEqual([['woken'], 100, 0]);
+    clock.advanceSync(1);
+    expect([performed, machine.steps[0]?.now, clock.pendingCount]).toEqual([['woken'], 100, 0]);
   });
 
   test('moves with the deadline, and is left alone when it stays', () => {
@@ -128,23 +128,23 @@ describe('the timer', () => {
     machine.deadline = 100;
     driver.push('a');
     driver.push('b');
-    expect([clock.timerCount, clock.timersSet]).toEqual([1, 1]);
+    expect([clock.pendingCount, clock.setCount]).toEqual([1, 1]);
     machine.deadline = 50;
     driver.push('c');
     machine.onStep = () => (machine.deadline = 200);
-    clock.advance(150);
+    clock.advanceSync(150);
     expect(performed).toEqual(['a', 'b', 'c', 'woken']);
-    expect(clock.timerCount).toBe(1);
+    expect(clock.pendingCount).toBe(1);
   });
 
   test('for a deadline that has passed fires later, never during the step', () => {
     const { clock, machine, performed, driver } = rig();
-    clock.advance(10);
+    clock.advanceSync(10);
     machine.deadline = 3;
     driver.push('a');
     expect(performed).toEqual(['a']);
     machine.onStep = () => (machine.deadline = undefined);
-    clock.advance(0);
+    clock.advanceSync(0);
     expect(performed).toEqual(['a', 'woken']);
   });
 });
@@ -167,11 +167,11 @@ describe('the inbox', () => {
     machine.deadline = 10;
     const { clock, performed, driver } = rig({ inboxMax: 1, defer: (callback) => turns.push(callback) }, machine);
     driver.push('a');
-    clock.advance(10);
+    clock.advanceSync(10);
     turns.shift()?.();
     expect(performed).toEqual(['a']);
     machine.onStep = () => (machine.deadline = undefined);
-    clock.advance(0);
+    clock.advanceSync(0);
     turns.shift()?.();
     expect(performed).toEqual(['a', 'woken']);
   });
@@ -186,8 +186,8 @@ describe('the end', () => {
       throw new Error('bug');
     };
     driver.push('b');
-    clock.advance(100);
-    expect([driver.push('c'), performed, clock.timerCount]).toEqual([false, ['a'], 0]);
+    clock.advanceSync(100);
+    expect([driver.push('c'), performed, clock.pendingCount]).toEqual([false, ['a'], 0]);
     expect(fatal).toEqual([new Error('bug')]);
   });
 
@@ -222,8 +222,8 @@ describe('the end', () => {
     driver.stop();
     driver.stop();
     turns.shift()?.();
-    clock.advance(100);
-    expect([driver.push('b'), performed, machine.steps, clock.timerCount]).toEqual([false, [], [], 0]);
+    clock.advanceSync(100);
+    expect([driver.push('b'), performed, machine.steps, clock.pendingCount]).toEqual([false, [], [], 0]);
     expect(driver.droppedCount).toBe(0); // refused, not lost
   });
 
@@ -244,7 +244,7 @@ describe('the end', () => {
     );
     for (const input of ['a', 'b', 'c']) driver.push(input);
     turns.shift()?.();
-    expect([performed, clock.timerCount]).toEqual([['a', 'b'], 0]);
+    expect([performed, clock.pendingCount]).toEqual([['a', 'b'], 0]);
   });
 
   test('may come from inside a step that has no effects, and is then not undone', () => {
@@ -261,8 +261,8 @@ describe('the end', () => {
       perform: () => {},
       onFatal: () => {},
     });
-    clock.advance(1);
+    clock.advanceSync(1);
     driver.push('a');
-    expect([driver.push('b'), clock.timerCount]).toEqual([false, 0]);
+    expect([driver.push('b'), clock.pendingCount]).toEqual([false, 0]);
   });
 });

@@ -15,8 +15,8 @@ import {
   secret,
   within,
 } from '@grp/core/edge';
+import { ManualClock } from '@grp/testkit/manual-clock';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { ManualClock } from './manual-clock.ts';
 
 let warnings: string[] = [];
 beforeEach(() => {
@@ -217,7 +217,7 @@ describe('a handle', () => {
       signal = given;
       return new Promise(() => {});
     });
-    clock.advance(50);
+    clock.advanceSync(50);
     await expect(waiting).rejects.toThrow('50 ms');
     expect(signal?.aborted).toBe(true);
   });

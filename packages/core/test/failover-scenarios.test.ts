@@ -1,3 +1,4 @@
+import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import {
   callServers,
@@ -7,7 +8,6 @@ import {
   type Random,
   type Setback,
 } from '../src/index.ts';
-import { ManualClock } from './manual-clock.ts';
 
 const names = ['a:1', 'b:1', 'c:1', 'd:1', 'e:1'];
 
@@ -25,7 +25,7 @@ async function until<Value>(clock: ManualClock, value: Promise<Value>): Promise<
   for (;;) {
     for (let turn = 0; turn < 20; turn++) await Promise.resolve();
     if (isOver) return value;
-    clock.advance(1);
+    clock.advanceSync(1);
   }
 }
 

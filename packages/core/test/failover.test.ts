@@ -1,7 +1,7 @@
+import { ManualClock } from '@grp/testkit/manual-clock';
 import { describe, expect, test } from 'vitest';
 import { callServers, FailoverMachine, FailoverServers, type Random, type Setback } from '../src/index.ts';
 import { wake } from '../src/driver.ts';
-import { ManualClock } from './manual-clock.ts';
 
 /** Chance that shortens no pause, and begins with the last server. */
 const random: Random = { nextU32: () => 0xffff_ffff, fork: () => random };
@@ -256,10 +256,10 @@ describe('a call', () => {
       signal.addEventListener('abort', () => ended.push(server));
       return server === a ? new Promise(() => {}) : Promise.resolve(`from ${server}`);
     });
-    clock.advance(300);
+    clock.advanceSync(300);
     expect(await answer).toBe(`from ${b}`);
     expect(ended).toEqual([a, b]);
-    expect(clock.timerCount).toBe(0);
+    expect(clock.pendingCount).toBe(0);
   });
 
   test('ends with the reason of its signal', async () => {
@@ -274,7 +274,7 @@ describe('a call', () => {
     await expect(call(new ManualClock(), () => Promise.reject(new Error('denied')))).rejects.toThrow('denied');
     const clock = new ManualClock();
     const answer = call(clock, () => new Promise(() => {}));
-    clock.advance(5_000);
+    clock.advanceSync(5_000);
     await expect(answer).rejects.toThrow('unreachable');
   });
 });

@@ -1,6 +1,6 @@
+import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { isRecord, sleep, systemErrorCode } from '../src/index.ts';
-import { ManualClock } from './manual-clock.ts';
 
 test('sleep ends after its time, at an abort, and at once if the signal was aborted before', async () => {
   const clock = new ManualClock();
@@ -13,7 +13,7 @@ test('sleep ends after its time, at an abort, and at once if the signal was abor
   ];
   await sleeps[2];
   expect(ended).toEqual(['aborted before']);
-  clock.advance(10);
+  clock.advanceSync(10);
   await sleeps[0];
   abort.abort();
   await sleeps[1];

@@ -15,6 +15,7 @@ export {
   type Query,
 } from './http/serve.ts';
 export { isLoopback, listenError, refuseSlow, refuseUnreadable } from './http/sockets.ts';
+export { cpuSecondsOf, load, machineOf, percentile, round } from './measuring.ts';
 export { addressesOfRole, addressOfRole, announcePort, defaultPort, isSeed, livingMembers } from './membership.ts';
 export { encrypted, FaultSet, reachableHost, type FaultChange, type NodeFaults } from './networks.ts';
 export type { HostContext, ResolvedOptions } from './options.ts';

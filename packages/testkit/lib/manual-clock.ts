@@ -1,6 +1,6 @@
 import type { Cancel, Clock } from '@grp/core';
 
-/** Time that stands still until `advance`. */
+/** Time that stands still until it is advanced. Timers of the same instant fire in the order in which they were set. */
 export class ManualClock implements Clock {
   #now = 0;
   #order = 0;
@@ -24,21 +24,37 @@ export class ManualClock implements Clock {
     return this.#timers.size;
   }
 
+  /** The number of timers that were ever set. */
+  get setCount(): number {
+    return this.#order;
+  }
+
   /** Runs everything that is due in the next `ms`, in order, and lets promises settle after each step. */
   async advance(ms: number): Promise<void> {
     const end = this.#now + ms;
-    for (;;) {
-      await settle();
-      const due = [...this.#timers]
-        .filter(([, { at }]) => at <= end)
-        .toSorted(([a, x], [b, y]) => x.at - y.at || a - b)[0];
-      if (due === undefined) break;
-      this.#timers.delete(due[0]);
-      this.#now = Math.max(this.#now, due[1].at);
-      due[1].callback();
-    }
+    do await settle();
+    while (this.#fireNext(end));
     this.#now = end;
     await settle();
+  }
+
+  /** The same for code that does not wait for promises. */
+  advanceSync(ms: number): void {
+    const end = this.#now + ms;
+    while (this.#fireNext(end));
+    this.#now = end;
+  }
+
+  #fireNext(end: number): boolean {
+    const [due] = [...this.#timers]
+      .filter(([, { at }]) => at <= end)
+      .toSorted(([a, x], [b, y]) => x.at - y.at || a - b);
+    if (due === undefined) return false;
+    const [key, { at, callback }] = due;
+    this.#timers.delete(key);
+    this.#now = Math.max(this.#now, at);
+    callback();
+    return true;
   }
 }
 

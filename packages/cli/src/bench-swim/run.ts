@@ -2,9 +2,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir, totalmem } from 'node:os';
 import { join } from 'node:path';
+import { load, machineOf } from '@grp/host/internal';
 import { timeText } from '@grp/node/api';
 import { document, type terminalOf } from '../frame/output.ts';
-import { load, machineOf } from './figures.ts';
 import {
   compare,
   grpDriver,

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { parseArgs } from 'node:util';
-import { cpuSecondsOf, load, machineOf, percentile, round } from './figures.ts';
+import { cpuSecondsOf, load, machineOf, percentile, round } from '@grp/host/internal';
 import { freePorts } from '../free-ports.ts';
 import { figureOf, inTurns, medianTurn, tableText, turnOptions, type Figure, type Turns } from './turns.ts';
 

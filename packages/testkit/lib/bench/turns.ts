@@ -1,6 +1,6 @@
 // The method of `docs/speed.md`: grp and its peers take turns, and a row of the table is the median of these turns with
 // their range.
-import { percentile, round } from './figures.ts';
+import { percentile, round } from '@grp/host/internal';
 
 /** The options that `npm run bench -- all` passes to each of its sections. */
 export const turnOptions = {

@@ -1,7 +1,8 @@
-// What all benchmarks say of the machine, and how they calculate.
+// What `grp bench` and the other benchmarks say of the machine, and how they calculate.
 import { readFileSync } from 'node:fs';
 import { cpus, loadavg, release, type } from 'node:os';
 
+/** The hardware and software that a report names, and the load before and after the run. */
 export function machineOf(loadBefore: number) {
   const processor = cpus()[0]?.model.trim() ?? 'unknown';
   const system = `${type()} ${release()}`;
@@ -27,6 +28,7 @@ export function cpuSecondsOf(pids: readonly number[]): number {
   return ticks / 100;
 }
 
+/** Rounds to so many digits after the point. */
 export function round(value: number, digits: number): number {
   return Math.round(value * 10 ** digits) / 10 ** digits;
 }
