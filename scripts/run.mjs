@@ -17,6 +17,7 @@ const tasks = {
   test: [['vitest', 'run']],
   build: [['turbo', 'run', 'build']],
   turbo: [['turbo']],
+  changeset: [['changeset']], // it starts pnpm
   bench: [['node', ...sources, 'scripts/run-program.ts', 'bench']],
   soak: [['node', ...sources, 'scripts/run-program.ts', 'soak']],
   verify: [

@@ -1,5 +1,6 @@
 // Tests a release without publishing it: packs all packages, and installs them as somebody does who has only Node.js and npm, with an
-// empty home folder and no other tool of Node.js on the PATH. Then makes the next version in a copy of the repository.
+// empty home folder and no other tool of Node.js on the PATH. Then makes the next version in a copy of the repository,
+// and publishes it to a registry on loopback.
 //
 //   npm run soak -- release [--node VERSION,…] [--npm VERSION,…] [--only STEP,…] [--release COMMIT] [--tests REGEX] [--keep]
 //
@@ -30,6 +31,7 @@ import { importsOf, installedBy, programsOf, withFreePorts } from '../../readme-
 import { deadLinks } from '../support/markdown-links.ts';
 import { checkSettings, checkTests, exportCommit, lastRelease } from './support/last-release.ts';
 import { runCommand } from './support/run-command.ts';
+import { openTrialRegistry } from './support/trial-registry.ts';
 
 interface Result {
   readonly node: string;
@@ -172,22 +174,58 @@ const releaseSteps = {
     exportCommit(root, earlier.commit, work);
     return checkTests(root, work, earlier);
   },
-  async versions({ work, run }: Machine, root: string) {
+  async versions(machine: Machine, root: string) {
+    const { work, run } = machine;
     await run('git', ['clone', '--quiet', '--local', root, '.']);
-    symlinkSync(join(root, 'node_modules'), join(work, 'node_modules'));
+    shareDownloads(machine, root);
     writeFileSync(join(work, '.changeset/trial.md'), `---\n'@grp/core': patch\n---\n\nA trial.\n`);
-    // With the tools of the repository, such as pnpm.
-    const { code, output } = await runCommand('changeset', ['version'], { cwd: work, timeoutMs: commandMs });
-    if (code !== 0) throw new Error(`changeset version ended with exit code ${code}: ${output}`);
+    await run('npm', ['run', 'changeset', '--', 'version']);
     const left = globSync('.changeset/*.md', { cwd: work }).filter((file) => !file.endsWith('README.md'));
     if (left.length > 0) throw new Error(`These notes were not applied: ${left.join(', ')}`);
     const versions = [...new Set(publicPackages(work).map(({ manifest }) => manifest.version))];
     if (versions.length > 1 || versions[0] === readManifest(root).version)
       throw new Error(`All packages must get one new version, but they have ${versions.join(', ')}.`);
-    return `the next version is ${versions[0]}`;
+    return `${await publishTrial(machine, root)} packages of version ${versions[0]}`;
   },
 };
 type Step = keyof typeof releaseSteps;
+
+/** Lets a clone use the Node.js, pnpm and packages that this checkout has downloaded. The step `clone` tests the downloads. */
+function shareDownloads({ work, home }: Machine, root: string): void {
+  mkdirSync(join(work, '.tools'));
+  for (const tool of globSync('.tools/{node,pnpm}-*', { cwd: root })) symlinkSync(join(root, tool), join(work, tool));
+  const store = execFileSync('pnpm', ['store', 'path'], { cwd: root, encoding: 'utf8' }).trim();
+  mkdirSync(join(home, '.config/pnpm'), { recursive: true });
+  writeFileSync(join(home, '.config/pnpm/config.yaml'), `storeDir: ${JSON.stringify(dirname(store))}\n`);
+}
+
+/** Publishes the packages of a clone to a registry on loopback, checks what arrives, and counts it. */
+async function publishTrial({ work, home, run }: Machine, root: string): Promise<number> {
+  // In a release, `.ci/run` installs again and builds at this point.
+  await run('npm', ['run', 'changeset', '--', '--version']);
+  for (const built of globSync('packages/*/{dist,oclif.manifest.json}', { cwd: root }))
+    cpSync(join(root, built), join(work, built), { recursive: true });
+  await using registry = await openTrialRegistry();
+  const url = `http://${registry.address}/`;
+  writeFileSync(
+    join(home, '.npmrc'),
+    `registry=${url}\n@grp:registry=${url}\n//${registry.address}/:_authToken=trial\n`,
+  );
+  writeFileSync(join(home, '.gitconfig'), '[user]\nname = trial\nemail = trial@localhost\n');
+  await run('env', ['no_proxy=127.0.0.1', `npm_config_registry=${url}`, 'npm', 'run', 'changeset', '--', 'publish']);
+  const tags = (await run('git', ['tag'])).split('\n');
+  const problems = publicPackages(work).flatMap(({ manifest: { name, version } }) => {
+    const sent = registry.published.find((one) => one.name === name && one.version === version);
+    if (sent === undefined) return `${name} has not reached the registry.`;
+    if (Object.values(sent.dependencies ?? {}).some((range) => /^(?:workspace|catalog):/.test(range)))
+      return `${name} has a dependency that only this workspace can resolve.`;
+    const files = execFileSync('tar', ['-tzf', '-'], { input: sent.tarball, encoding: 'utf8' });
+    if (!files.includes('package/dist/index.js\n')) return `${name} has no built files.`;
+    return tags.includes(`${name}@${version}`) ? [] : `${name} has no tag.`;
+  });
+  if (problems.length > 0) throw new Error(problems.join('\n'));
+  return registry.published.length;
+}
 
 /** Runs the programs of all READMEs and guides below `source`, except that of the command line, with today's packed packages. */
 async function runReadmes(machine: Machine, root: string, source: string): Promise<string> {
@@ -247,6 +285,7 @@ await first.leave();
 interface Machine {
   readonly node: string;
   readonly npm: string;
+  readonly home: string;
   /** A folder for programs, apart from the home folder. */
   readonly work: string;
   /** Runs a command. @throws Error when its exit code is not 0 */
@@ -284,6 +323,7 @@ function plainMachine(node: string, npm: string, folder: string): Machine {
   return {
     node,
     npm,
+    home,
     work,
     async run(command, args, cwd = work) {
       const { code, stdout, output } = await runCommand(command, args, { cwd, env, timeoutMs: commandMs });
