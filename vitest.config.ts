@@ -28,6 +28,8 @@ export default defineConfig({
           include: ['packages/*/test/**/*.test.ts', 'scripts/test/**/*.test.ts'],
           exclude: ['**/*.e2e.test.ts', ...leftOut],
           testTimeout: 180_000, // simulations take five times as long on a busy machine
+          hookTimeout: 60_000,
+          expect: { poll: { timeout: 60_000, interval: 20 } },
           maxWorkers: 2, // vitest would take one on two cores
           isolate: false, // modules here keep no state, and to load them again for each file takes half a minute
           sequence: { groupOrder: 0 },
@@ -45,8 +47,8 @@ export default defineConfig({
           globalSetup: './scripts/test-run.ts',
           setupFiles: './scripts/test-file.ts',
           env: {
-            // Processes that run from sources start in two thirds of the time.
-            NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/compiled'),
+            // Processes that run from sources start in two thirds of the time. The unit tests have filled this folder.
+            NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node'),
           },
           maxWorkers: 5,
           isolate: false, // as above

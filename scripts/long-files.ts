@@ -4,7 +4,24 @@
  */
 export const longFiles: readonly string[] = [
   // Statistics of simulated runs
-  'packages/lab/test/{faults,detection,swim-outages,gms-levels-rates}.test.ts',
+  'packages/lab/test/{faults,detection,swim-outages,gms-levels-rates,gms-founding,gms-path,moves}.test.ts',
+  // The checkers find planted mistakes
+  'packages/lab/test/raft-broken.test.ts',
+  // Real processes that are killed, frozen, restored or given a failing disk
+  'packages/cli/test/{chat-disk,chat-rot,dfs-power-cut,dfs-recovery,gms-storm,raft-recovery,s3-restore}.e2e.test.ts',
+  'packages/cli/test/{messenger-alone,store-faults}.e2e.test.ts',
+  'packages/dfs/test/nodejs/{badfs,processes}.e2e.test.ts',
+  'packages/node/test/{dfs-departure,jobs-blocking,raft-rolling}.e2e.test.ts',
+  'packages/storage/test/folder-lock.e2e.test.ts',
+  // Other programs: Serf, Patroni, the messages of Maelstrom, and a terminal
+  'packages/node/test/serf.e2e.test.ts',
+  'packages/cli/test/{patroni,messenger-terminal}.e2e.test.ts',
+  'packages/lab/test/maelstrom.e2e.test.ts',
+  // Pages in a browser
+  'packages/console/test/{course,outages}.e2e.test.ts',
+  'scripts/test/site.e2e.test.ts',
+  // An object of 10,000 parts
+  'packages/dfs-server/test/s3-large.e2e.test.ts',
   // pnpm and turbo in a copy of the repository
   'scripts/test/fresh-clone.e2e.test.ts',
 ];

@@ -6,12 +6,12 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
  * missing in a fresh clone.
  */
 const longest = `
-  console/web cli/released/released node/planted-faults scripts/readme-programs scripts/released-packages cli/demo
-  cli/oldest-node console/console node/s3 node/serf console/outages cli/node storage/badfs cli/dfs-recovery link/udp
-  cli/chat cli/dfs-power-cut cli/job transport-udp/conformance node/kv-stores cli/messenger-alone kv-server/kv-shared
-  node/raft-rolling console/course scripts/fresh-clone cli/example-service node/gms-founding scripts/site cli/gms-storm
-  cli/dfs cli/cluster cli/raft-recovery cli/gms node/raft-members chat/outage scripts/surface lab/ordering raft/group
-  lab/faults lab/seeds lab/raft-seeds lab/gms-levels-rates
+  cli/every-command cli/released/released scripts/wrong-calls scripts/readme-programs cli/demo cli/system-pages
+  cli/example-service scripts/fresh-clone scripts/released-packages cli/tutorials scripts/convention console/web
+  dfs/nodejs/client node/s3 node/planted-faults node/serf cli/dfs cli/chat cli/cluster cli/job link/udp console/console
+  cli/messenger cli/gms node/raft-members transport-udp/conformance cli/oldest-node cli/input cli/contract
+  cli/operations-page cli/node node/kv-stores chat/client kv-server/kv storage/badfs
+  scripts/surface scripts/doc-examples raft/copies raft/verdicts raft/versions raft/group cli/commands lab/ordering
 `
   .trim()
   .split(/\s+/)

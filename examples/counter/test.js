@@ -96,7 +96,7 @@ function expectEqual(found, wanted) {
 /** Systems give the ports from 32,768 on to outgoing connections, also while a killed server needs its own again. */
 async function freePort() {
   for (;;) {
-    const port = 10_000 + Math.floor(Math.random() * 20_000);
+    const port = 20_000 + Math.floor(Math.random() * 10_000);
     const server = createServer().listen(port, '127.0.0.1');
     const isFree = await once(server, 'listening').then(
       () => true,

@@ -5,6 +5,7 @@ import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { build } from 'esbuild';
 import { placeDependencies, publicPackages, readManifest } from '../packages.ts';
@@ -51,7 +52,8 @@ test('there are examples, and each says how it is run', () => {
   for (const app of apps) expect(readFileSync(join(root, 'examples', app, 'README.md'), 'utf8')).toMatch(/npm|node/);
 });
 
-test.each(apps)('%s works with the packages that are released', async (app) => {
+// Two apps that start quickly stand for all in `npm test`.
+test.each(isLong ? apps : ['service', 'workers'])('%s works with the packages that are released', async (app) => {
   const { stdout } = await run('npm', ['test'], { cwd: join(folder, app), env: strangersEnvironment() });
   expect(stdout, 'it says what it did').toMatch(/node test\.js\s+\S/);
 });

@@ -2,6 +2,7 @@
 import { connect, type Socket } from 'node:net';
 import { toBinary, create } from '@bufbuild/protobuf';
 import type { ServiceError } from '@grpc/grpc-js';
+import { busyMs } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { SendRequestSchema, type ConverseResponse } from './gen/grp/chat/v1/chat_pb.ts';
 import { codes, metadataOf, TestServer, type Stream } from './calls.ts';
@@ -44,7 +45,7 @@ describe('sizes', () => {
   ])('a password of 1 MiB: %s is refused before anything is hashed', async (method, body) => {
     const began = performance.now();
     expect(await server.failure(method, body, { token })).toEqual([RESOURCE_EXHAUSTED]);
-    expect(performance.now() - began).toBeLessThan(2_000);
+    expect(performance.now() - began).toBeLessThan(1_000 + busyMs);
     expect(await server.login('ann')).not.toBe('');
   });
 

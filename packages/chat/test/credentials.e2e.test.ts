@@ -37,7 +37,7 @@ test('a client connects with TLS when it gets the certificate to trust', async (
   await expect(signUp('bob', { config, tls: {} }), 'other authorities').rejects.toMatchObject({
     code: 'CHAT_UNREACHABLE',
   });
-}, 30_000);
+});
 
 test('a client takes the credentials that another copy of gRPC has made', async () => {
   const other = anotherCopyOfGrpc();

@@ -5,6 +5,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { systemClock, type Address } from '@grp/core';
 import { credentials } from '@grpc/grpc-js';
+import { isLong } from '@grp/testkit/long';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { freePorts } from '@grp/testkit/free-ports';
 import { ChatMachine } from '../src/chat-machine.ts';
@@ -143,29 +144,32 @@ describe('a server without an answer', () => {
     }
   });
 
-  test.skipIf(process.platform !== 'linux')('is found again soon after its host dropped connections', async () => {
-    // A full queue of connections that nobody accepts: the kernel drops further requests, as a cut network does.
-    const [free] = await freePorts(1);
-    const code = `const server = require('node:net').createServer((socket) => socket.on('error', () => {}));
+  test.runIf(isLong && process.platform === 'linux')(
+    'is found again soon after its host dropped connections',
+    async () => {
+      // A full queue of connections that nobody accepts: the kernel drops further requests, as a cut network does.
+      const [free] = await freePorts(1);
+      const code = `const server = require('node:net').createServer((socket) => socket.on('error', () => {}));
       server.listen({ port: ${free}, host: '127.0.0.1', backlog: 1 }, () => console.log(server.address().port));`;
-    const { child, port } = await launch(['-e', code]);
-    child.kill('SIGSTOP');
-    const fillers = Array.from({ length: 4 }, () => connect(port, '127.0.0.1').on('error', () => {}));
-    endings.push(() => fillers.map((socket) => socket.destroy()));
-    const client = clientOf([`127.0.0.1:${port}`]);
-    const sent = client.register('ann', 'password of ann');
-    await new Promise((resolve) => setTimeout(resolve, 6_000));
-    const ended = once(child, 'exit');
-    child.kill('SIGKILL');
-    await ended;
-    await serve(new ChatMachine(), port);
-    const healedAt = performance.now();
-    await sent;
-    expect(performance.now() - healedAt).toBeLessThan(5_000);
-  });
+      const { child, port } = await launch(['-e', code]);
+      child.kill('SIGSTOP');
+      const fillers = Array.from({ length: 4 }, () => connect(port, '127.0.0.1').on('error', () => {}));
+      endings.push(() => fillers.map((socket) => socket.destroy()));
+      const client = clientOf([`127.0.0.1:${port}`]);
+      const sent = client.register('ann', 'password of ann');
+      await new Promise((resolve) => setTimeout(resolve, 6_000));
+      const ended = once(child, 'exit');
+      child.kill('SIGKILL');
+      await ended;
+      await serve(new ChatMachine(), port);
+      const healedAt = performance.now();
+      await sent;
+      expect(performance.now() - healedAt).toBeLessThan(5_000);
+    },
+  );
 });
 
-test('a pause under load does not end a client', { timeout: 60_000 }, async () => {
+test.runIf(isLong)('a pause under load does not end a client', { timeout: 60_000 }, async () => {
   const { child, port } = await launch([fileURLToPath(new URL('one-server.ts', import.meta.url))]);
   const client = clientOf([`127.0.0.1:${port}`]);
   await arrive(client);

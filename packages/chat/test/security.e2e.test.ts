@@ -1,5 +1,6 @@
 // Who gets in, who does not, and what guessing costs.
 import { credentials } from '@grpc/grpc-js';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { ChatClient } from '../src/client/client.ts';
 import type { PasswordHasher } from '../src/ports.ts';
@@ -137,7 +138,7 @@ describe('a token', () => {
   });
 });
 
-test('a log-in takes as long for a name that there is as for one that there is not', async () => {
+test.runIf(isLong)('a log-in takes as long for a name that there is as for one that there is not', async () => {
   const server = await new TestServer({ hasher: createPasswordHasher(), config: { loginFailuresMax: 1_000 } }).start();
   await server.arrive('ann');
   // Processor time, which other programs on the machine do not disturb; in turn, so that warming up counts for both.
@@ -158,7 +159,7 @@ test('a log-in takes as long for a name that there is as for one that there is n
   // Without a hash for who is unknown it would be a hundredth; the rest is what a busy machine's caches do.
   expect(spent.ann / spent.nobody).toBeGreaterThan(0.5);
   expect(spent.ann / spent.nobody).toBeLessThan(2);
-}, 30_000);
+});
 
 describe('TLS', () => {
   let server: TestServer | undefined;

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ChatClient, ChatMessage } from '@grp/chat';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { killNode, restartNode, killClusterNow } from '../src/cluster/control.ts';
@@ -163,40 +164,43 @@ describe('a chat of five processes', () => {
     expect((await runGrp('raft', 'transfer', heir, '--node', follower, ...here)).code).toBe(0);
   });
 
-  test('two servers, the leader among them, die while ten people write: nothing acknowledged is lost or doubled', async () => {
-    const ended = new AbortController();
-    const seen: { readonly text: string; readonly sequence: number }[] = [];
-    const watching = (async () => {
-      for await (const message of client.watch('storm', { signal: ended.signal })) seen.push(message);
-    })();
-    const stop = new AbortController();
-    const clients = await Promise.all(Array.from({ length: 10 }, () => chatClient(dir, client.token)));
-    const writing = clients.map((one, index) => write(one, 'storm', `w${index}`, stop.signal));
-    await sleep(2_000);
-    const leader = await led();
-    const dead = [leader, ids.find((id) => id !== leader) as string];
-    await Promise.all(dead.map((id) => killNode(dir, id)));
-    await sleep(4_000);
-    for (const id of dead) await restartNode(dir, id, { empty: false, timeoutMs: 60_000 });
-    await sleep(4_000);
-    stop.abort();
-    const writers = await Promise.all(writing);
-    for (const one of clients) one.close();
-    expect(writers.flatMap(({ failed }) => failed)).toEqual([]);
-    const count = writers.reduce((sum, { acknowledged }) => sum + acknowledged.length, 0);
-    expect(count).toBeGreaterThan(50);
-    const history = await client.history('storm');
-    expect(judge(history, writers)).toEqual([]);
-    await expect.poll(() => seen.length).toBe(history.length);
-    expect(judge(seen, writers)).toEqual([]);
-    ended.abort();
-    await watching;
-    await untilEqual('storm');
-    const [log, ...entries] = (await runGrp('raft', 'log', '--node', leader, '--limit', '5', ...here)).documents;
-    expect(log).toMatchObject({ schema: 'grp.raft.log/1', group: 'chat', damage: null });
-    expect(entries).toHaveLength(5);
-    expect(entries.at(-1)).toMatchObject({ schema: 'grp.raft.entry/1', index: log?.['lastIndex'] });
-  });
+  test.runIf(isLong)(
+    'two servers, the leader among them, die while ten people write: nothing acknowledged is lost or doubled',
+    async () => {
+      const ended = new AbortController();
+      const seen: { readonly text: string; readonly sequence: number }[] = [];
+      const watching = (async () => {
+        for await (const message of client.watch('storm', { signal: ended.signal })) seen.push(message);
+      })();
+      const stop = new AbortController();
+      const clients = await Promise.all(Array.from({ length: 10 }, () => chatClient(dir, client.token)));
+      const writing = clients.map((one, index) => write(one, 'storm', `w${index}`, stop.signal));
+      await sleep(2_000);
+      const leader = await led();
+      const dead = [leader, ids.find((id) => id !== leader) as string];
+      await Promise.all(dead.map((id) => killNode(dir, id)));
+      await sleep(4_000);
+      for (const id of dead) await restartNode(dir, id, { empty: false, timeoutMs: 60_000 });
+      await sleep(4_000);
+      stop.abort();
+      const writers = await Promise.all(writing);
+      for (const one of clients) one.close();
+      expect(writers.flatMap(({ failed }) => failed)).toEqual([]);
+      const count = writers.reduce((sum, { acknowledged }) => sum + acknowledged.length, 0);
+      expect(count).toBeGreaterThan(50);
+      const history = await client.history('storm');
+      expect(judge(history, writers)).toEqual([]);
+      await expect.poll(() => seen.length).toBe(history.length);
+      expect(judge(seen, writers)).toEqual([]);
+      ended.abort();
+      await watching;
+      await untilEqual('storm');
+      const [log, ...entries] = (await runGrp('raft', 'log', '--node', leader, '--limit', '5', ...here)).documents;
+      expect(log).toMatchObject({ schema: 'grp.raft.log/1', group: 'chat', damage: null });
+      expect(entries).toHaveLength(5);
+      expect(entries.at(-1)).toMatchObject({ schema: 'grp.raft.entry/1', index: log?.['lastIndex'] });
+    },
+  );
 
   test('a minority refuses to write and to read, and says why; the majority goes on; afterwards all are equal', async () => {
     expect((await runGrp('cluster', 'partition', 'n1,n2/n3,n4,n5', ...here)).code).toBe(0);
@@ -218,18 +222,21 @@ describe('a chat of five processes', () => {
     expect(JSON.stringify(await localHistory('n1', 'general'))).toContain('through n1');
   });
 
-  test('a server whose disk was emptied is a new one, which votes by itself; the commands for that still succeed', async () => {
-    expect((await runGrp('cluster', 'restart', 'n2', '--empty', ...here)).code).toBe(0);
-    const { id } = await statusOf('n2');
-    expect(id).toMatch(/^n2\.[0-9a-f]{8}$/);
-    await expect.poll(async () => (await statusOf(await led())).voters).toContain(id);
-    for (const words of [
-      ['remove', 'n2'],
-      ['add', 'n2'],
-      ['promote', id],
-    ])
-      expect(await runGrp('raft', ...words, ...here)).toMatchObject({ code: 0 });
-    expect((await statusOf(await led())).voters).toContain(id);
-    await untilEqual('storm');
-  });
+  test.runIf(isLong)(
+    'a server whose disk was emptied is a new one, which votes by itself; the commands for that still succeed',
+    async () => {
+      expect((await runGrp('cluster', 'restart', 'n2', '--empty', ...here)).code).toBe(0);
+      const { id } = await statusOf('n2');
+      expect(id).toMatch(/^n2\.[0-9a-f]{8}$/);
+      await expect.poll(async () => (await statusOf(await led())).voters).toContain(id);
+      for (const words of [
+        ['remove', 'n2'],
+        ['add', 'n2'],
+        ['promote', id],
+      ])
+        expect(await runGrp('raft', ...words, ...here)).toMatchObject({ code: 0 });
+      expect((await statusOf(await led())).voters).toContain(id);
+      await untilEqual('storm');
+    },
+  );
 });

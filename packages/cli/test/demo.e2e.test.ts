@@ -43,12 +43,16 @@ test.runIf(isLong)(
   600_000,
 );
 
-test('an interrupted demo cleans up too', async () => {
-  const { demo, folders } = await startDemo();
-  await demo.line(/^2\. /);
-  expect(folders()).toHaveLength(1);
-  demo.child.kill('SIGINT');
-  expect(await demo.ended).toBe(0);
-  expect(demo.stderr()).toContain('Interrupted');
-  expect(folders()).toEqual([]);
-}, 600_000);
+test.runIf(isLong)(
+  'an interrupted demo cleans up too',
+  async () => {
+    const { demo, folders } = await startDemo();
+    await demo.line(/^2\. /);
+    expect(folders()).toHaveLength(1);
+    demo.child.kill('SIGINT');
+    expect(await demo.ended).toBe(0);
+    expect(demo.stderr()).toContain('Interrupted');
+    expect(folders()).toEqual([]);
+  },
+  600_000,
+);

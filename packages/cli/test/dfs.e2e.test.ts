@@ -3,6 +3,7 @@ import { appendFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writ
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { busyMs, isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { killNode, restartNode, killClusterNow } from '../src/cluster/control.ts';
 import { getBytes, putBytes, statOf, untilRepaired, sendFile, openSource } from '../src/dfs/files.ts';
@@ -163,46 +164,49 @@ test('bad input over HTTP: names, lies about length and digest, a source that ch
   await expect(statOf(clients, 'lie')).rejects.toMatchObject({ code: 'DFS_NOT_FOUND' });
 });
 
-test('a holder dies: reads stay right, and there are three replicas again; it comes back empty and takes part', async () => {
-  const before = await clientsOf(cluster);
-  const small = await Promise.all(
-    Array.from({ length: 20 }, (_, index) => putBytes(before, `many/${index}`, randomBytes(20_000))),
-  );
-  await untilRepaired(before, { timeoutMs: 30_000 });
-  const master = await masterOf(cluster);
-  const { replicas } = await statOf(before, 'dir/big');
-  const holder = replicas.map(({ node }) => node).find((node) => node !== master) as string;
-  await killNode(cluster, holder);
-  const others = await clientsOf(
-    cluster,
-    ids.filter((id) => id !== holder),
-  );
-  for (const client of others) expect(sha256((await getBytes([client], 'dir/big')).content)).toBe(sha256(big));
-  await untilRepaired(others, {
-    timeoutMs: 60_000,
-    also: ({ servers }) => servers.some(({ node, up }) => node === holder && !up),
-  });
-  const after = await statOf(others, 'dir/big');
-  expect(after.replicas.map(({ state }) => state)).toEqual(['live', 'live', 'live']);
-  expect(after.replicas.map(({ node }) => node)).not.toContain(holder);
+test.runIf(isLong)(
+  'a holder dies: reads stay right, and there are three replicas again; it comes back empty and takes part',
+  async () => {
+    const before = await clientsOf(cluster);
+    const small = await Promise.all(
+      Array.from({ length: 20 }, (_, index) => putBytes(before, `many/${index}`, randomBytes(20_000))),
+    );
+    await untilRepaired(before, { timeoutMs: 30_000 });
+    const master = await masterOf(cluster);
+    const { replicas } = await statOf(before, 'dir/big');
+    const holder = replicas.map(({ node }) => node).find((node) => node !== master) as string;
+    await killNode(cluster, holder);
+    const others = await clientsOf(
+      cluster,
+      ids.filter((id) => id !== holder),
+    );
+    for (const client of others) expect(sha256((await getBytes([client], 'dir/big')).content)).toBe(sha256(big));
+    await untilRepaired(others, {
+      timeoutMs: 60_000,
+      also: ({ servers }) => servers.some(({ node, up }) => node === holder && !up),
+    });
+    const after = await statOf(others, 'dir/big');
+    expect(after.replicas.map(({ state }) => state)).toEqual(['live', 'live', 'live']);
+    expect(after.replicas.map(({ node }) => node)).not.toContain(holder);
 
-  expect((await runGrp('cluster', 'restart', holder, '--empty', ...here)).code).toBe(0);
-  const isBack = {
-    timeoutMs: 60_000,
-    also: (status: RepairDocument) => status.servers.every(({ up }) => up),
-  };
-  await untilRepaired(before, isBack);
-  // As a new server of the metadata: the old one, which had voted perhaps, is nobody any more.
-  const group = async () => {
-    const { voters = [], learners = [] } =
-      (await before[0]?.get<RaftStatusDocument>('/v1/raft/status?group=dfs-meta')) ?? {};
-    return { voterCount: voters.length, ids: [...voters, ...learners].filter((id) => id.startsWith(holder)) };
-  };
-  const renewed = { voterCount: 5, ids: [expect.stringMatching(/^n\d\.[0-9a-f]{8}$/)] };
-  await expect.poll(group).toEqual(renewed);
-  for (const { name, version, sha256: digest } of small)
-    expect(await getBytes(before, name, version)).toMatchObject({ sha256: digest });
-});
+    expect((await runGrp('cluster', 'restart', holder, '--empty', ...here)).code).toBe(0);
+    const isBack = {
+      timeoutMs: 60_000,
+      also: (status: RepairDocument) => status.servers.every(({ up }) => up),
+    };
+    await untilRepaired(before, isBack);
+    // As a new server of the metadata: the old one, which had voted perhaps, is nobody any more.
+    const group = async () => {
+      const { voters = [], learners = [] } =
+        (await before[0]?.get<RaftStatusDocument>('/v1/raft/status?group=dfs-meta')) ?? {};
+      return { voterCount: voters.length, ids: [...voters, ...learners].filter((id) => id.startsWith(holder)) };
+    };
+    const renewed = { voterCount: 5, ids: [expect.stringMatching(/^n\d\.[0-9a-f]{8}$/)] };
+    await expect.poll(group).toEqual(renewed);
+    for (const { name, version, sha256: digest } of small)
+      expect(await getBytes(before, name, version)).toMatchObject({ sha256: digest });
+  },
+);
 
 test('the master dies: puts go on within a second', async () => {
   const master = await masterOf(cluster);
@@ -216,8 +220,7 @@ test('the master dies: puts go on within a second', async () => {
   const began = performance.now();
   await putBytes([client], 'after', Buffer.from('y'));
   const ms = performance.now() - began;
-  // A second is what is promised on a machine that is not busy with other things.
-  expect(ms).toBeLessThan(5_000);
+  expect(ms).toBeLessThan(1_000 + busyMs);
   process.stderr.write(`a put after the master's death took ${Math.round(ms)} ms\n`);
   await restartNode(cluster, master, { empty: false, timeoutMs: 60_000 });
   expect((await getBytes(others, 'after')).content.toString()).toBe('y');

@@ -153,8 +153,7 @@ async function platform(hostCount: number, { env, probe, preStop = 'true', grace
         const notes = JSON.parse((await inside(host, 'curl -fs http://127.0.0.1:8080/notes')) ?? '') as object;
         expect(Object.keys(notes)).toEqual(expect.arrayContaining(acknowledged));
       }
-      // Beside other tests, a write can reach its time limit.
-      expect(refused.slice(isLong ? 0 : 2)).toEqual([]);
+      expect(refused).toEqual([]);
       expect(runs().toSorted((a, b) => a - b)).toEqual(runs().map((_, at) => at + 1));
     },
   };
@@ -184,64 +183,68 @@ test('Compose reads its file without the key, and the service does not start wit
   expect([status, stderr]).toEqual([2, expect.stringContaining('Set CLUSTER_KEY')]);
 }, 60_000);
 
-describe.skipIf(!hasNamespaces)('nothing is lost and no run of the job is doubled', { timeout: 400_000 }, () => {
-  const first = [1, 2, 3];
+describe.runIf(hasNamespaces && isLong)(
+  'nothing is lost and no run of the job is doubled',
+  { timeout: 400_000 },
+  () => {
+    const first = [1, 2, 3];
 
-  test('when a Deployment replaces all pods by new ones with empty disks', async () => {
-    const [deployment] = manifestsOf('deployment.yaml') as [Manifest];
-    expect(deployment.spec).toMatchObject({
-      replicas: 3,
-      strategy: { rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } },
+    test('when a Deployment replaces all pods by new ones with empty disks', async () => {
+      const [deployment] = manifestsOf('deployment.yaml') as [Manifest];
+      expect(deployment.spec).toMatchObject({
+        replicas: 3,
+        strategy: { rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } },
+      });
+      const pods = await platform(6, podOf(deployment));
+      await Promise.all(first.map((host) => pods.start(host)));
+      await pods.check();
+      // Kubernetes starts the next pod while the last one still ends.
+      const stopping: Promise<void>[] = [];
+      for (const host of first) {
+        await pods.start(host + 3);
+        stopping.push(pods.stop(host));
+      }
+      await Promise.all(stopping);
+      await pods.check();
     });
-    const pods = await platform(6, podOf(deployment));
-    await Promise.all(first.map((host) => pods.start(host)));
-    await pods.check();
-    // Kubernetes starts the next pod while the last one still ends.
-    const stopping: Promise<void>[] = [];
-    for (const host of first) {
-      await pods.start(host + 3);
-      stopping.push(pods.stop(host));
-    }
-    await Promise.all(stopping);
-    await pods.check();
-  });
 
-  test.runIf(isLong)('when a StatefulSet restarts each pod at a new address', async () => {
-    const [set] = manifestsOf('statefulset.yaml') as [Manifest];
-    expect(set.spec).toMatchObject({ replicas: 3, podManagementPolicy: 'Parallel' });
-    const pods = await platform(3, podOf(set));
-    await Promise.all(first.map((host) => pods.start(host)));
-    await pods.check();
-    for (const host of first.toReversed()) {
-      await pods.stop(host);
-      await pods.move(host);
-      await pods.start(host);
-    }
-    await pods.check();
-  });
-
-  test.runIf(isLong)('when Compose stops all containers, and starts them at new addresses', async () => {
-    interface Service {
-      readonly environment: Readonly<Record<string, string>>;
-      readonly stop_grace_period: string;
-    }
-    const { services } = parse(read('compose.yaml'), { merge: true }) as { services: Record<string, Service> };
-    const [service] = Object.values(services) as [Service];
-    const named = {
-      networks: { default: { aliases: ['grp'] } },
-      volumes: [expect.stringMatching(/:\/var\/lib\/service$/)],
-    };
-    expect(Object.values(services)).toMatchObject([named, named, named]);
-    const containers = await platform(3, {
-      env: { ...service.environment, CLUSTER_KEY: key },
-      probe: commandOf(/^HEALTHCHECK .* CMD (.*)$/m),
-      graceMs: Number.parseInt(service.stop_grace_period, 10) * 1_000,
+    test('when a StatefulSet restarts each pod at a new address', async () => {
+      const [set] = manifestsOf('statefulset.yaml') as [Manifest];
+      expect(set.spec).toMatchObject({ replicas: 3, podManagementPolicy: 'Parallel' });
+      const pods = await platform(3, podOf(set));
+      await Promise.all(first.map((host) => pods.start(host)));
+      await pods.check();
+      for (const host of first.toReversed()) {
+        await pods.stop(host);
+        await pods.move(host);
+        await pods.start(host);
+      }
+      await pods.check();
     });
-    await Promise.all(first.map((host) => containers.start(host)));
-    await containers.check();
-    await Promise.all(first.map((host) => containers.stop(host)));
-    for (const host of first) await containers.move(host);
-    await Promise.all(first.map((host) => containers.start(host)));
-    await containers.check();
-  });
-});
+
+    test('when Compose stops all containers, and starts them at new addresses', async () => {
+      interface Service {
+        readonly environment: Readonly<Record<string, string>>;
+        readonly stop_grace_period: string;
+      }
+      const { services } = parse(read('compose.yaml'), { merge: true }) as { services: Record<string, Service> };
+      const [service] = Object.values(services) as [Service];
+      const named = {
+        networks: { default: { aliases: ['grp'] } },
+        volumes: [expect.stringMatching(/:\/var\/lib\/service$/)],
+      };
+      expect(Object.values(services)).toMatchObject([named, named, named]);
+      const containers = await platform(3, {
+        env: { ...service.environment, CLUSTER_KEY: key },
+        probe: commandOf(/^HEALTHCHECK .* CMD (.*)$/m),
+        graceMs: Number.parseInt(service.stop_grace_period, 10) * 1_000,
+      });
+      await Promise.all(first.map((host) => containers.start(host)));
+      await containers.check();
+      await Promise.all(first.map((host) => containers.stop(host)));
+      for (const host of first) await containers.move(host);
+      await Promise.all(first.map((host) => containers.start(host)));
+      await containers.check();
+    });
+  },
+);

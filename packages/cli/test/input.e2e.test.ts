@@ -77,7 +77,7 @@ test('tags are set without the spaces around them, and are found so', async () =
   await runGrp('swim', 'tags', '--set', ' rack = a ', ...here);
   const found = await runGrp('swim', 'members', '--where', 'rack=a', ...here);
   expect(found.documents).toMatchObject([{ members: [{ name: 'n1' }] }]);
-}, 30_000);
+});
 
 test('a command for a cluster that is dead asks no other one', async () => {
   await killNode(cluster, 'n1');
@@ -88,4 +88,4 @@ test('a command for a cluster that is dead asks no other one', async () => {
       { error: { code: 'CLI_NODE_UNREACHABLE', message: expect.stringContaining(cluster) } },
     ]);
   }
-}, 30_000);
+});

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { shellWord } from '@grp/core';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { grpCommand, runGrp, startGrp, type GrpProcess } from './support/process.ts';
 
@@ -69,18 +70,21 @@ test('from a crontab: the first command runs, with its exit code, and the next o
   expect(JSON.stringify(refused.documents)).toContain('cannot be started: EACCES');
 });
 
-test('a command does not outlive its wrapper that is killed, and another host begins it again', async () => {
-  const file = join(dir, 'beats');
-  const first = startGrp(once('backup', 'sh', '-c', `while echo "$GRP_JOB_ATTEMPT" >> ${file}; do sleep 0.1; done`));
-  await expect.poll(() => existsSync(file)).toBe(true);
-  first.child.kill('SIGKILL');
-  const second = startGrp(once('backup', 'sh', '-c', `echo "$GRP_JOB_ATTEMPT" >> ${file}`));
-  expect(await second.ended).toBe(0);
-  const beats = readFileSync(file, 'utf8');
-  expect(beats).toMatch(/^(1\n)+2\n$/);
-  await new Promise((resolve) => setTimeout(resolve, 300));
-  expect(readFileSync(file, 'utf8'), 'the first one has ended').toBe(beats);
-});
+test.runIf(isLong)(
+  'a command does not outlive its wrapper that is killed, and another host begins it again',
+  async () => {
+    const file = join(dir, 'beats');
+    const first = startGrp(once('backup', 'sh', '-c', `while echo "$GRP_JOB_ATTEMPT" >> ${file}; do sleep 0.1; done`));
+    await expect.poll(() => existsSync(file)).toBe(true);
+    first.child.kill('SIGKILL');
+    const second = startGrp(once('backup', 'sh', '-c', `echo "$GRP_JOB_ATTEMPT" >> ${file}`));
+    expect(await second.ended).toBe(0);
+    const beats = readFileSync(file, 'utf8');
+    expect(beats).toMatch(/^(1\n)+2\n$/);
+    await new Promise((resolve) => setTimeout(resolve, 300));
+    expect(readFileSync(file, 'utf8'), 'the first one has ended').toBe(beats);
+  },
+);
 
 /** Runs a line of a crontab in `dir`, in which `job NAME` stands for `grp job once NAME --cron …`. Returns its stdout. */
 async function crontab(line: string): Promise<string> {
@@ -95,15 +99,18 @@ async function lastRun(name: string): Promise<unknown> {
   return (documents[0] as { readonly runs: readonly unknown[] }).runs[0];
 }
 
-test('bytes pass through a job unchanged, from and to files and pipes, and each retry gets the whole input', async () => {
-  const bytes = randomBytes(3_000_000);
-  writeFileSync(join(dir, 'in'), bytes);
-  const twice = `--retries 1 --retry-pause 0s -- sh -c 'cat /dev/stdin >> /dev/stdout; [ $GRP_JOB_ATTEMPT = 2 ]'`;
-  await crontab(`job files ${twice} < in >> file.out`);
-  await crontab(`cat in | job pipes ${twice} | cat > pipe.out`);
-  for (const file of ['file.out', 'pipe.out']) expect(read(file).equals(Buffer.concat([bytes, bytes]))).toBe(true);
-  expect(await lastRun('pipes')).toMatchObject({ result: 'ok', attempt: 2, output: '' });
-});
+test.runIf(isLong)(
+  'bytes pass through a job unchanged, from and to files and pipes, and each retry gets the whole input',
+  async () => {
+    const bytes = randomBytes(3_000_000);
+    writeFileSync(join(dir, 'in'), bytes);
+    const twice = `--retries 1 --retry-pause 0s -- sh -c 'cat /dev/stdin >> /dev/stdout; [ $GRP_JOB_ATTEMPT = 2 ]'`;
+    await crontab(`job files ${twice} < in >> file.out`);
+    await crontab(`cat in | job pipes ${twice} | cat > pipe.out`);
+    for (const file of ['file.out', 'pipe.out']) expect(read(file).equals(Buffer.concat([bytes, bytes]))).toBe(true);
+    expect(await lastRun('pipes')).toMatchObject({ result: 'ok', attempt: 2, output: '' });
+  },
+);
 
 test('a command waits for its reader, and fails if the reader goes away', async () => {
   const command = `sh -c 'touch began; head -c 50000000 /dev/zero && touch printed'`;
@@ -121,7 +128,7 @@ test('both outputs keep their order, a process in the background lives on, and 2
   expect(await lastRun('worker')).toMatchObject({ output: '1\n2\n3\n', error: 'exit code 255' });
 });
 
-test('a command that ends with 0 at its time limit has failed, until the job is removed', async () => {
+test.runIf(isLong)('a command that ends with 0 at its time limit has failed, until the job is removed', async () => {
   const command = `sh -c 'trap "exit 0" TERM; echo begun; sleep 60 & wait'`;
   expect(
     await crontab(`job late --time-limit 2s --hook 'echo told' -- ${command} > late.out 2> late.err; echo $?`),
@@ -137,7 +144,7 @@ test('a command that ends with 0 at its time limit has failed, until the job is 
   expect(await metrics()).not.toContain('"late"');
 });
 
-test('with --shutdown-wait, a command may finish after SIGTERM', async () => {
+test.runIf(isLong)('with --shutdown-wait, a command may finish after SIGTERM', async () => {
   const argv = once('deployed', 'sh', '-c', 'echo begun; sleep 1; echo done');
   const job = startGrp(argv.toSpliced(3, 0, '--shutdown-wait', '1m'));
   await job.line(/begun/);
@@ -146,7 +153,7 @@ test('with --shutdown-wait, a command may finish after SIGTERM', async () => {
   expect(await lastRun('deployed')).toMatchObject({ result: 'ok', attempt: 1 });
 });
 
-test('a command of kv lock --once that ends with 0 at SIGTERM has not done the job', async () => {
+test.runIf(isLong)('a command of kv lock --once that ends with 0 at SIGTERM has not done the job', async () => {
   const lock = ['kv', 'lock', 'nightly', '--once', '1h', '--node', http, '--', 'sh', '-c'];
   const first = startGrp([...lock, 'trap "exit 0" TERM; echo begun; sleep 60 & wait']);
   await first.line(/begun/);

@@ -1,6 +1,7 @@
 import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { busyMs, scaled } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runGrp } from './support/process.ts';
 import { membersOf, startTalker, TrackerNode, until, type Talker } from './support/talker.ts';
@@ -24,9 +25,9 @@ afterAll(async () => {
   await tracker.kill();
 });
 
-const linesEach = 2_000;
+const linesEach = scaled(2_000);
 
-describe('five messengers in total order, each with 2,000 lines as fast as it can', () => {
+describe('five messengers in total order, each with many lines as fast as it can', () => {
   const names = ['ann', 'bob', 'eve', 'joe', 'kim'];
   const metricsFile = join(mkdtempSync(join(tmpdir(), 'grp-messenger-')), 'metrics.json');
   let living: readonly Talker[] = [];
@@ -47,7 +48,7 @@ describe('five messengers in total order, each with 2,000 lines as fast as it ca
     kim.child.kill('SIGKILL');
     const killedAt = performance.now();
     await until(() => living.every((talker) => membersOf(talker).length === 4), 'kim is out everywhere');
-    expect(performance.now() - killedAt).toBeLessThan(10_000); // 8 s, and a machine that has other things to do
+    expect(performance.now() - killedAt).toBeLessThan(8_000 + busyMs);
     const ofLiving = (talker: Talker): number => talker.transcript().filter((line) => !/^\d+ kim:/.test(line)).length;
     await until(() => living.every((talker) => ofLiving(talker) === 4 * linesEach), 'all that the living said');
     const [first, ...others] = living.map((talker) => talker.transcript());
@@ -65,7 +66,7 @@ describe('five messengers in total order, each with 2,000 lines as fast as it ca
     await until(() => heard('without a tracker'), 'all read it');
     await tracker.start();
     const backMs = await until(() => living.every((talker) => told(talker, 'tracker-back')), 'it is back');
-    expect(backMs).toBeLessThan(5_000);
+    expect(backMs).toBeLessThan(5_000 + busyMs);
     for (const talker of living) talker.type(`${talker.nick} with a tracker`);
     await until(() => heard('with a tracker'), 'all read it');
     const [first, ...others] = living.map((talker) => talker.transcript());
@@ -82,7 +83,7 @@ describe('five messengers in total order, each with 2,000 lines as fast as it ca
     ann.type('!q good night');
     expect(await ann.ended).toBe(0);
     const quitMs = performance.now() - startedAt;
-    expect(quitMs).toBeLessThan(3_000); // some 20 ms of its own, and what a busy machine adds
+    expect(quitMs).toBeLessThan(1_000 + busyMs);
     await until(() => told(bob, 'left'), 'bob hears of it');
     expect(bob.lines.findLast(({ code }) => code === 'left')?.text).toContain('good night');
     bob.child.kill('SIGINT');

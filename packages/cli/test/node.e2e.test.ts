@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { freeBasePorts } from '../src/cluster/up.ts';
 import { runGrp, startGrp, type GrpProcess } from './support/process.ts';
@@ -72,38 +73,41 @@ test('node start --json prints one document; node stop ends it', async () => {
   for (const line of node.stderr().trimEnd().split('\n')) expect(() => JSON.parse(line)).not.toThrow();
 });
 
-test('a node whose seed has answered never gives up, and says that it is ready when its group is complete', async () => {
-  const bases = (await freeBasePorts('127.0.0.1', 3)).map((port) => `127.0.0.1:${port}`);
-  const start = (name: string, index: number, timeout: string): GrpProcess => {
-    const place = ['--bind', bases[index] ?? '', '--join', bases.join(), '--expect', '3'];
-    const readyFile = join(folder, `group-${name}.json`);
-    return startGrp([
-      'node',
-      'start',
-      '--name',
-      name,
-      '--role',
-      'gms',
-      ...place,
-      '--timeout',
-      timeout,
-      '--ready-file',
-      readyFile,
-    ]);
-  };
-  const ann = start('ann', 0, '0');
-  await expect.poll(() => ann.stderr()).toContain('node.listening');
-  const bob = start('bob', 1, '1s');
-  await expect.poll(() => bob.stderr()).toContain('node.running');
-  await sleep(2_000);
-  expect([bob.child.exitCode, bob.stdout()]).toEqual([null, '']);
-  const all = [ann, bob, start('cid', 2, '1s')];
-  await Promise.all(all.map((node) => node.line(/ is ready: gms on port/)));
-  for (const name of ['ann', 'bob', 'cid'])
-    expect(JSON.parse(readFileSync(join(folder, `group-${name}.json`), 'utf8'))).toMatchObject({ name });
-  for (const node of all) node.child.kill('SIGTERM');
-  expect(await Promise.all(all.map((node) => node.ended))).toEqual([0, 0, 0]);
-});
+test.runIf(isLong)(
+  'a node whose seed has answered never gives up, and says that it is ready when its group is complete',
+  async () => {
+    const bases = (await freeBasePorts('127.0.0.1', 3)).map((port) => `127.0.0.1:${port}`);
+    const start = (name: string, index: number, timeout: string): GrpProcess => {
+      const place = ['--bind', bases[index] ?? '', '--join', bases.join(), '--expect', '3'];
+      const readyFile = join(folder, `group-${name}.json`);
+      return startGrp([
+        'node',
+        'start',
+        '--name',
+        name,
+        '--role',
+        'gms',
+        ...place,
+        '--timeout',
+        timeout,
+        '--ready-file',
+        readyFile,
+      ]);
+    };
+    const ann = start('ann', 0, '0');
+    await expect.poll(() => ann.stderr()).toContain('node.listening');
+    const bob = start('bob', 1, '1s');
+    await expect.poll(() => bob.stderr()).toContain('node.running');
+    await sleep(2_000);
+    expect([bob.child.exitCode, bob.stdout()]).toEqual([null, '']);
+    const all = [ann, bob, start('cid', 2, '1s')];
+    await Promise.all(all.map((node) => node.line(/ is ready: gms on port/)));
+    for (const name of ['ann', 'bob', 'cid'])
+      expect(JSON.parse(readFileSync(join(folder, `group-${name}.json`), 'utf8'))).toMatchObject({ name });
+    for (const node of all) node.child.kill('SIGTERM');
+    expect(await Promise.all(all.map((node) => node.ended))).toEqual([0, 0, 0]);
+  },
+);
 
 test.each([
   ['a seed that is not there', ['--join', '127.0.0.1:1', '--timeout', '1s'], 5, 'CLI_JOIN_TIMEOUT'],

@@ -2,6 +2,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { startGrp } from './support/process.ts';
 import { grp } from './support/run.ts';
@@ -79,7 +80,7 @@ test('a node runs roles from a file and a package, with options from flags, vari
   expect(await node.ended).toBe(0);
 });
 
-test('a backup of a replicated role is restored into a new folder', async () => {
+test.runIf(isLong)('a backup of a replicated role is restored into a new folder', async () => {
   const seats = file(
     'seats.mjs',
     readFileSync(new URL('../../../examples/own-role/seats.js', import.meta.url), 'utf8'),

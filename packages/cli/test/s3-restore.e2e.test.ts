@@ -94,7 +94,7 @@ test('clients know the same version ids, ETags, times and parts after a restore,
   await s3.send('PUT', '/plain/b', { body: 'old' });
   // Times have whole seconds.
   const stored = Math.floor(Date.now() / 1_000);
-  await expect.poll(() => Math.floor(Date.now() / 1_000), { timeout: 5_000 }).toBeGreaterThan(stored);
+  await expect.poll(() => Math.floor(Date.now() / 1_000)).toBeGreaterThan(stored);
 
   const second = await moved(first, () =>
     s3.send('PUT', '/plain/b', { body: 'new', headers: { 'x-amz-meta-m': '1' } }),

@@ -163,47 +163,50 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
     fake.close();
   });
 
-  test('missing token: the page opens and shows nothing; with the token it shows all, and runs and pauses a job', async () => {
-    const file = join(dir, 'token');
-    await writeFile(file, 'a-token-of-decent-length\n', { mode: 0o600 });
-    const jobs = join(dir, 'jobs.json');
-    await writeFile(
-      jobs,
-      JSON.stringify({ report: { cron: '0 0 29 2 *', command: 'echo "<b>12 pages</b>"; exit 3' } }),
-    );
-    const data = ['--jobs', jobs, '--data-dir', join(dir, 'guarded'), '--token-file', file];
-    const node = await startNode('--role', 'swim', '--bind', '127.0.0.1:0', '--name', 'guarded', ...data);
-    const closed = await open(node.http);
-    await closed.getByText('This node wants a token').waitFor();
-    expect(await closed.getByText('guarded').count()).toBe(0);
-    const opened = await open(`${node.http}/#token=a-token-of-decent-length`);
-    await opened.getByText('The node works').waitFor();
-    expect(opened.url()).toBe(`${node.http}/#/`);
-    // The log of the node needs the token, too.
-    await opened.getByRole('button', { name: 'guarded' }).click();
-    await opened.getByText('node.listening').waitFor();
-    await opened
-      .locator('[data-stop-check]', {
-        hasText:
-          /^(?:It may be stopped, but keep its disk|Do not stop it now|It is not known whether it may be stopped): ./,
-      })
-      .waitFor();
-    await opened.reload();
-    await opened.getByText('The node works').waitFor();
-    await opened.getByRole('link', { name: 'report' }).click();
-    await opened.getByText('It has not run yet.').waitFor();
-    await opened.getByRole('button', { name: 'Run now' }).click();
-    await opened.locator('[data-run="1"]', { hasText: 'failed' }).waitFor();
-    expect(await opened.locator('.output pre').textContent()).toContain('<b>12 pages</b>');
-    await opened.getByRole('button', { name: 'Pause' }).click();
-    await opened.getByRole('button', { name: 'Resume' }).click();
-    await opened.getByRole('button', { name: 'Pause' }).waitFor();
-    await opened.goBack();
-    await opened.locator('[data-lane=report] [data-kind=failing]').waitFor();
-    await closed.close();
-    await opened.close();
-    node.stop();
-  });
+  test.runIf(isLong)(
+    'missing token: the page opens and shows nothing; with the token it shows all, and runs and pauses a job',
+    async () => {
+      const file = join(dir, 'token');
+      await writeFile(file, 'a-token-of-decent-length\n', { mode: 0o600 });
+      const jobs = join(dir, 'jobs.json');
+      await writeFile(
+        jobs,
+        JSON.stringify({ report: { cron: '0 0 29 2 *', command: 'echo "<b>12 pages</b>"; exit 3' } }),
+      );
+      const data = ['--jobs', jobs, '--data-dir', join(dir, 'guarded'), '--token-file', file];
+      const node = await startNode('--role', 'swim', '--bind', '127.0.0.1:0', '--name', 'guarded', ...data);
+      const closed = await open(node.http);
+      await closed.getByText('This node wants a token').waitFor();
+      expect(await closed.getByText('guarded').count()).toBe(0);
+      const opened = await open(`${node.http}/#token=a-token-of-decent-length`);
+      await opened.getByText('The node works').waitFor();
+      expect(opened.url()).toBe(`${node.http}/#/`);
+      // The log of the node needs the token, too.
+      await opened.getByRole('button', { name: 'guarded' }).click();
+      await opened.getByText('node.listening').waitFor();
+      await opened
+        .locator('[data-stop-check]', {
+          hasText:
+            /^(?:It may be stopped, but keep its disk|Do not stop it now|It is not known whether it may be stopped): ./,
+        })
+        .waitFor();
+      await opened.reload();
+      await opened.getByText('The node works').waitFor();
+      await opened.getByRole('link', { name: 'report' }).click();
+      await opened.getByText('It has not run yet.').waitFor();
+      await opened.getByRole('button', { name: 'Run now' }).click();
+      await opened.locator('[data-run="1"]', { hasText: 'failed' }).waitFor();
+      expect(await opened.locator('.output pre').textContent()).toContain('<b>12 pages</b>');
+      await opened.getByRole('button', { name: 'Pause' }).click();
+      await opened.getByRole('button', { name: 'Resume' }).click();
+      await opened.getByRole('button', { name: 'Pause' }).waitFor();
+      await opened.goBack();
+      await opened.locator('[data-lane=report] [data-kind=failing]').waitFor();
+      await closed.close();
+      await opened.close();
+      node.stop();
+    },
+  );
 
   test('another origin and another name for this machine learn nothing: cross-origin requests, DNS rebinding', async () => {
     const { port } = new URL(urls[0] as string);
@@ -264,27 +267,32 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
     await page.close();
   });
 
-  test('the console follows a kill, and the card of the failure opens what the nodes recorded', async () => {
-    onTestFailed(async () => void (await grp('cluster', 'restart', 'n3', '--dir', dir))); // the case may be repeated
-    const page = await open(`${urls[1]}/#/`);
-    await page.getByText('All 5 nodes work').waitFor();
-    const row = page.locator('tr[data-node=n3]');
-    expect(await row.getAttribute('data-state')).toBe('alive');
-    const { nodes } = (await grp('cluster', 'status', '--dir', dir)) as unknown as {
-      nodes: readonly { readonly id: string; readonly pid: number }[];
-    };
-    const { pid } = nodes.find(({ id }) => id === 'n3') as { pid: number };
-    process.kill(pid, 'SIGKILL');
-    await page.locator('tr[data-node=n3]:not([data-state=alive])').waitFor();
-    await page.locator('tr[data-node=n3][data-state=down]').waitFor();
-    await page
-      .locator('.health')
-      .getByText(/n3 is down since /)
-      .waitFor();
-    await page.locator('[data-incident=n3]').first().getByRole('link', { name: 'Replay it in the lab' }).click();
-    await page.getByText('What nodes recorded: ').waitFor();
-    const replay = page.getByRole('application', { name: /^Space-time diagram of 5 processes and [1-9]\d* messages/ });
-    await replay.waitFor();
-    await page.close();
-  });
+  test.runIf(isLong)(
+    'the console follows a kill, and the card of the failure opens what the nodes recorded',
+    async () => {
+      onTestFailed(async () => void (await grp('cluster', 'restart', 'n3', '--dir', dir))); // the case may be repeated
+      const page = await open(`${urls[1]}/#/`);
+      await page.getByText('All 5 nodes work').waitFor();
+      const row = page.locator('tr[data-node=n3]');
+      expect(await row.getAttribute('data-state')).toBe('alive');
+      const { nodes } = (await grp('cluster', 'status', '--dir', dir)) as unknown as {
+        nodes: readonly { readonly id: string; readonly pid: number }[];
+      };
+      const { pid } = nodes.find(({ id }) => id === 'n3') as { pid: number };
+      process.kill(pid, 'SIGKILL');
+      await page.locator('tr[data-node=n3]:not([data-state=alive])').waitFor();
+      await page.locator('tr[data-node=n3][data-state=down]').waitFor();
+      await page
+        .locator('.health')
+        .getByText(/n3 is down since /)
+        .waitFor();
+      await page.locator('[data-incident=n3]').first().getByRole('link', { name: 'Replay it in the lab' }).click();
+      await page.getByText('What nodes recorded: ').waitFor();
+      const replay = page.getByRole('application', {
+        name: /^Space-time diagram of 5 processes and [1-9]\d* messages/,
+      });
+      await replay.waitFor();
+      await page.close();
+    },
+  );
 });

@@ -79,6 +79,6 @@ test('without a majority, the page does not take its reader for logged out', asy
   await expect.poll(() => page.stalledSince.value).toBeDefined();
   expect(page.session.value).toBeUndefined();
   node.hasMajority = true;
-  await expect.poll(() => page.session.value, { timeout: 10_000 }).toMatchObject({ name: 'ann' });
+  await expect.poll(() => page.session.value).toMatchObject({ name: 'ann' });
   expect(page.stalledSince.value).toBeUndefined();
 });

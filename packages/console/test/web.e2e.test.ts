@@ -13,8 +13,8 @@ import { password, register, startWebNode, type WebNode } from './support/web-no
 
 const why = noBrowser === undefined ? '' : ` (skipped: ${noBrowser})`;
 
-/** A phone; `npm run soak -- long-tests` adds a desktop. */
-const widths = isLong ? [390, 1_280] : [390];
+/** A phone and a desktop. */
+const widths = [390, 1_280];
 
 // Three nodes with chat and files, on which a reader loses one after the other.
 describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => {
@@ -134,27 +134,30 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
   const counted = (count: number): readonly string[] =>
     Array.from({ length: count }, (_, index) => `message number ${index + 1}`);
 
-  test.each([390, 1_280])('a room with 50 messages opens at the newest one, above the field (%i px)', async (width) => {
-    const page = await openAs('ann', `${nodes[0]?.url}/#/chat`, width);
-    const room = `fifty-${width}`;
-    await say(page, room, counted(50));
-    await page.getByRole('link', { name: room }).click();
-    const newest = page.getByText('message number 50', { exact: true });
-    const field = page.getByLabel(`Message to ${room}`);
-    await newest.waitFor();
-    await expect.poll(() => isInView(newest)).toBe(true);
-    expect(await isInView(field)).toBe(true);
-    expect(await page.evaluate('document.documentElement.scrollHeight - innerHeight')).toBe(0);
-    await field.fill('five\nlines\nof\none\ntext');
-    await expect.poll(() => isInView(newest)).toBe(true);
-    // As with the keyboard of a phone.
-    await page.setViewportSize({ width, height: 420 });
-    await expect.poll(() => isInView(newest)).toBe(true);
-    expect(await isInView(field)).toBe(true);
-    await page.context().close();
-  });
+  test.each(isLong ? widths : [390])(
+    'a room with 50 messages opens at the newest one, above the field (%i px)',
+    async (width) => {
+      const page = await openAs('ann', `${nodes[0]?.url}/#/chat`, width);
+      const room = `fifty-${width}`;
+      await say(page, room, counted(50));
+      await page.getByRole('link', { name: room }).click();
+      const newest = page.getByText('message number 50', { exact: true });
+      const field = page.getByLabel(`Message to ${room}`);
+      await newest.waitFor();
+      await expect.poll(() => isInView(newest)).toBe(true);
+      expect(await isInView(field)).toBe(true);
+      expect(await page.evaluate('document.documentElement.scrollHeight - innerHeight')).toBe(0);
+      await field.fill('five\nlines\nof\none\ntext');
+      await expect.poll(() => isInView(newest)).toBe(true);
+      // As with the keyboard of a phone.
+      await page.setViewportSize({ width, height: 420 });
+      await expect.poll(() => isInView(newest)).toBe(true);
+      expect(await isInView(field)).toBe(true);
+      await page.context().close();
+    },
+  );
 
-  test('earlier and newer messages do not move the one that somebody reads', async () => {
+  test.runIf(isLong)('earlier and newer messages do not move the one that somebody reads', async () => {
     const [ann, bob] = await Promise.all([
       openAs('ann', `${nodes[0]?.url}/#/chat`),
       openAs('Bob', `${nodes[1]?.url}/#/chat`),
@@ -181,25 +184,28 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await Promise.all([ann.context().close(), bob.context().close()]);
   });
 
-  test('a text stays in the field of its room, after a reload, too, and no other account sees it', async () => {
-    const page = await open(`${nodes[0]?.url}/#/chat/lunch`);
-    await logIn(page, 'ann');
-    await page.getByLabel('Message to lunch').fill('bob is late again');
-    await page.goto(`${nodes[0]?.url}/#/chat/@bob`);
-    const toBob = page.getByLabel('Message to @bob');
-    await toBob.waitFor();
-    expect(await toBob.inputValue()).toBe('');
-    await toBob.fill('when do you come?');
-    await page.reload();
-    expect(await toBob.inputValue()).toBe('when do you come?');
-    await page.goto(`${nodes[0]?.url}/#/chat/lunch`);
-    expect(await page.getByLabel('Message to lunch').inputValue()).toBe('bob is late again');
-    await page.getByRole('button', { name: 'Log out' }).click();
-    await logIn(page, 'Bob');
-    await page.goto(`${nodes[0]?.url}/#/chat/lunch`);
-    expect(await page.getByLabel('Message to lunch').inputValue()).toBe('');
-    await page.context().close();
-  });
+  test.runIf(isLong)(
+    'a text stays in the field of its room, after a reload, too, and no other account sees it',
+    async () => {
+      const page = await open(`${nodes[0]?.url}/#/chat/lunch`);
+      await logIn(page, 'ann');
+      await page.getByLabel('Message to lunch').fill('bob is late again');
+      await page.goto(`${nodes[0]?.url}/#/chat/@bob`);
+      const toBob = page.getByLabel('Message to @bob');
+      await toBob.waitFor();
+      expect(await toBob.inputValue()).toBe('');
+      await toBob.fill('when do you come?');
+      await page.reload();
+      expect(await toBob.inputValue()).toBe('when do you come?');
+      await page.goto(`${nodes[0]?.url}/#/chat/lunch`);
+      expect(await page.getByLabel('Message to lunch').inputValue()).toBe('bob is late again');
+      await page.getByRole('button', { name: 'Log out' }).click();
+      await logIn(page, 'Bob');
+      await page.goto(`${nodes[0]?.url}/#/chat/lunch`);
+      expect(await page.getByLabel('Message to lunch').inputValue()).toBe('');
+      await page.context().close();
+    },
+  );
 
   test('after a logout, no tab shows the next person what the last one has read', async () => {
     const page = await open(`${nodes[0]?.url}/#/chat`);
@@ -219,7 +225,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await page.context().close();
   });
 
-  test('a deleted message leaves the pages of the others', async () => {
+  test.runIf(isLong)('a deleted message leaves the pages of the others', async () => {
     const bob = await openAs('Bob', `${nodes[1]?.url}/#/chat/oops`);
     const ann = await openAs('ann', `${nodes[0]?.url}/#/chat`);
     await say(ann, 'oops', ['pasted by mistake', 'ignore that']);
@@ -230,47 +236,53 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await Promise.all([ann.context().close(), bob.context().close()]);
   });
 
-  test('by keyboard, the lists are a few presses from the field, and arrows reach messages and their actions', async () => {
-    const page = await openAs('ann', `${nodes[0]?.url}/#/chat/general`);
-    await makeRoom(page, 'keys', 'Everybody');
-    await say(
-      page,
-      'keys',
-      counted(20).map((text) => `${text} https://example.org/`),
-    );
-    await page.getByText('message number 20').waitFor();
-    await page.getByRole('link', { name: 'Room files' }).waitFor();
-    const press = async (...keys: readonly string[]): Promise<string> => {
-      for (const key of keys) await page.keyboard.press(key, { delay: 20 });
-      return page.locator(':focus').innerText();
-    };
-    await page.locator('#text:focus').waitFor();
-    expect(await press('Shift+Tab', 'ArrowUp')).toContain('message number 20');
-    expect(await press('Tab', 'Tab')).toBe('Delete');
-    expect(await press('Escape', ...Array.from({ length: 5 }, () => 'Shift+Tab'))).toBe('keys');
-    expect(await press('ArrowUp')).toContain('general');
-    await page.context().close();
-  });
+  test.runIf(isLong)(
+    'by keyboard, the lists are a few presses from the field, and arrows reach messages and their actions',
+    async () => {
+      const page = await openAs('ann', `${nodes[0]?.url}/#/chat/general`);
+      await makeRoom(page, 'keys', 'Everybody');
+      await say(
+        page,
+        'keys',
+        counted(20).map((text) => `${text} https://example.org/`),
+      );
+      await page.getByText('message number 20').waitFor();
+      await page.getByRole('link', { name: 'Room files' }).waitFor();
+      const press = async (...keys: readonly string[]): Promise<string> => {
+        for (const key of keys) await page.keyboard.press(key, { delay: 20 });
+        return page.locator(':focus').innerText();
+      };
+      await page.locator('#text:focus').waitFor();
+      expect(await press('Shift+Tab', 'ArrowUp')).toContain('message number 20');
+      expect(await press('Tab', 'Tab')).toBe('Delete');
+      expect(await press('Escape', ...Array.from({ length: 5 }, () => 'Shift+Tab'))).toBe('keys');
+      expect(await press('ArrowUp')).toContain('general');
+      await page.context().close();
+    },
+  );
 
-  test('a refused message can be changed and sent, and a refused room says which name it can have', async () => {
-    const page = await openAs('ann', `${nodes[0]?.url}/#/chat/Team%20B%C3%BCro`);
-    await page.getByText('1 to 64 of a-z, 0-9, dots, dashes and underscores').waitFor();
-    await page.getByRole('link', { name: 'Open the room team-buro' }).click();
-    const field = page.getByLabel('Message to team-buro');
-    await page.route('**/api/messages', (route) =>
-      route.fulfill({ status: 400, json: { error: { code: 'CHAT_FULL', message: 'There is no room.' } } }),
-    );
-    await field.fill('please keep me');
-    await page.keyboard.press('Enter');
-    await page.getByText('Not sent: There is no room.').waitFor();
-    await page.unroute('**/api/messages');
-    await page.reload();
-    await page.getByRole('button', { name: 'Edit' }).click();
-    expect(await field.inputValue()).toBe('please keep me');
-    await field.press('Enter');
-    await page.getByRole('article').filter({ hasText: 'please keep me' }).getByText('ann').waitFor();
-    await page.context().close();
-  });
+  test.runIf(isLong)(
+    'a refused message can be changed and sent, and a refused room says which name it can have',
+    async () => {
+      const page = await openAs('ann', `${nodes[0]?.url}/#/chat/Team%20B%C3%BCro`);
+      await page.getByText('1 to 64 of a-z, 0-9, dots, dashes and underscores').waitFor();
+      await page.getByRole('link', { name: 'Open the room team-buro' }).click();
+      const field = page.getByLabel('Message to team-buro');
+      await page.route('**/api/messages', (route) =>
+        route.fulfill({ status: 400, json: { error: { code: 'CHAT_FULL', message: 'There is no room.' } } }),
+      );
+      await field.fill('please keep me');
+      await page.keyboard.press('Enter');
+      await page.getByText('Not sent: There is no room.').waitFor();
+      await page.unroute('**/api/messages');
+      await page.reload();
+      await page.getByRole('button', { name: 'Edit' }).click();
+      expect(await field.inputValue()).toBe('please keep me');
+      await field.press('Enter');
+      await page.getByRole('article').filter({ hasText: 'please keep me' }).getByText('ann').waitFor();
+      await page.context().close();
+    },
+  );
 
   test('a link cannot make somebody send a message', async () => {
     const unsent = [{ id: 'a'.repeat(32), room: 'general', text: 'I never wrote this' }];
@@ -283,7 +295,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await page.context().close();
   });
 
-  test('a file that is dropped on the chat goes with the next message', async () => {
+  test.runIf(isLong)('a file that is dropped on the chat goes with the next message', async () => {
     const page = await openAs('ann', `${nodes[0]?.url}/#/chat/general`);
     await page.getByRole('button', { name: 'People' }).waitFor();
     const file = join(dir, 'dropped.txt');
@@ -319,7 +331,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
   }
 
   let attempts = 0;
-  test.each(widths)(
+  test.each(isLong ? widths : [390])(
     'an invited colleague gets an account and the room, and others see nothing (%i px)',
     async (width) => {
       const [room, guest] = [`team-${width}-${++attempts}`, `guest-${width}-${attempts}`];
@@ -386,7 +398,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     },
   );
 
-  test.each(widths)('a search finds an old message and shows it in its place (%i px)', async (width) => {
+  test.runIf(isLong).each(widths)('a search finds an old message and shows it in its place (%i px)', async (width) => {
     const page = await openAs('ann', `${nodes[0]?.url}/#/chat`, width);
     const room = `old-${width}`;
     await say(page, room, ['the needle in the haystack', 'second']);
@@ -410,28 +422,31 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await page.context().close();
   });
 
-  test('the browser notifies of a mention and of a direct message, but not of other messages', async () => {
-    const [ann, bob] = await Promise.all([open(`${nodes[0]?.url}/#/chat`), open(`${nodes[1]?.url}/#/chat`)]);
-    await ann.addInitScript(`
+  test.runIf(isLong)(
+    'the browser notifies of a mention and of a direct message, but not of other messages',
+    async () => {
+      const [ann, bob] = await Promise.all([open(`${nodes[0]?.url}/#/chat`), open(`${nodes[1]?.url}/#/chat`)]);
+      await ann.addInitScript(`
       window.told = [];
       window.Notification = class extends EventTarget {
         static permission = 'granted';
         constructor(title, { body }) { super(); window.told.push(title + ': ' + body); }
       };`);
-    await ann.reload();
-    await Promise.all([logIn(ann, 'ann'), logIn(bob, 'Bob')]);
-    await ann.getByLabel('Message to general').waitFor();
-    // She has never opened this room.
-    await say(bob, 'news', ['nothing for her', 'look, @Ann!']);
-    await expect.poll(() => ann.evaluate('window.told')).toEqual(['Bob in news: look, @Ann!']);
-    await say(bob, '@ann', ['a', 'psst']);
-    await expect.poll(() => ann.evaluate('window.told.length')).toBe(2);
-    expect(await ann.evaluate('window.told[1]')).toBe('Bob: psst');
-    await ann.reload();
-    await ann.getByRole('link', { name: 'news 1 with your name' }).click();
-    await ann.getByText('with your name').waitFor({ state: 'detached' });
-    await Promise.all([ann.context().close(), bob.context().close()]);
-  });
+      await ann.reload();
+      await Promise.all([logIn(ann, 'ann'), logIn(bob, 'Bob')]);
+      await ann.getByLabel('Message to general').waitFor();
+      // She has never opened this room.
+      await say(bob, 'news', ['nothing for her', 'look, @Ann!']);
+      await expect.poll(() => ann.evaluate('window.told')).toEqual(['Bob in news: look, @Ann!']);
+      await say(bob, '@ann', ['a', 'psst']);
+      await expect.poll(() => ann.evaluate('window.told.length')).toBe(2);
+      expect(await ann.evaluate('window.told[1]')).toBe('Bob: psst');
+      await ann.reload();
+      await ann.getByRole('link', { name: 'news 1 with your name' }).click();
+      await ann.getByText('with your name').waitFor({ state: 'detached' });
+      await Promise.all([ann.context().close(), bob.context().close()]);
+    },
+  );
 
   test('files are stored in versions, come back after a deletion, and never open as a page', async () => {
     const page = await openAs('ann', `${nodes[1]?.url}/#/files`);
@@ -460,7 +475,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     return page.getByRole('region', { name: 'Files' }).locator('input[type=file]').setInputFiles([file]);
   }
 
-  test('a new file appears for others, who cannot replace it by accident', async () => {
+  test.runIf(isLong)('a new file appears for others, who cannot replace it by accident', async () => {
     const [ann, bob] = await Promise.all([
       openAs('ann', `${nodes[0]?.url}/#/files`),
       openAs('Bob', `${nodes[1]?.url}/#/files`),
@@ -485,7 +500,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await Promise.all([ann.context().close(), bob.context().close()]);
   });
 
-  test.each(widths)('files of a room are searched and sorted (%i px)', async (width) => {
+  test.runIf(isLong).each(widths)('files of a room are searched and sorted (%i px)', async (width) => {
     const page = await openAs('ann', `${nodes[0]?.url}/#/chat/sorted-${width}`, width);
     // People can choose files before the page knows the folder of the room.
     await page.route('**/api/rooms/people?*', (route) => void setTimeout(() => void route.continue(), 300));
@@ -510,7 +525,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await page.context().close();
   });
 
-  test('an upload can be cancelled, and stores nothing', async () => {
+  test.runIf(isLong)('an upload can be cancelled, and stores nothing', async () => {
     const page = await openAs('ann', `${nodes[0]?.url}/#/files`);
     const client = await page.context().newCDPSession(page);
     const slow = { offline: false, latency: 0, downloadThroughput: -1, uploadThroughput: 500_000 };
@@ -529,67 +544,74 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await page.context().close();
   });
 
-  test('the page asks before it creates a room, and a deleted room takes its files out of reach', async () => {
-    const ann = await openAs('ann', `${nodes[0]?.url}/#/chat/tset`);
-    await ann.getByRole('button', { name: 'Create this room' }).click();
-    await ann.getByLabel(/^Only invited people/).check();
-    await ann.getByRole('button', { name: 'Create room' }).click();
-    await ann.getByRole('button', { name: 'People' }).waitFor();
-    const file = '/v1/dfs/files/.rooms/tset/a.txt';
-    const headers = { 'content-type': 'application/octet-stream' };
-    expect((await ann.request.put(file, { data: Buffer.from('secret'), headers })).ok()).toBe(true);
-    // This tab takes the stream, so the other one gets its messages from the list of rooms.
-    const other = await ann.context().newPage();
-    await other.goto('/#/chat/tset');
-    await other.getByText('No messages yet.').waitFor();
-    await say(other, 'tset', ['first', 'for both tabs']);
-    for (const tab of [ann, other]) await tab.getByText('for both tabs').waitFor();
-    ann.on('dialog', (dialog) => void dialog.accept());
-    await ann.getByRole('button', { name: 'People' }).click();
-    await ann.getByRole('button', { name: 'Delete this room' }).click();
-    await other.getByText('This room was deleted').waitFor();
-    await say(ann, 'tset', ['again', 'a new room']);
-    await other.getByText('a new room').waitFor();
-    expect((await ann.request.get(file)).status()).toBe(403);
-    await ann.context().close();
-  });
+  test.runIf(isLong)(
+    'the page asks before it creates a room, and a deleted room takes its files out of reach',
+    async () => {
+      const ann = await openAs('ann', `${nodes[0]?.url}/#/chat/tset`);
+      await ann.getByRole('button', { name: 'Create this room' }).click();
+      await ann.getByLabel(/^Only invited people/).check();
+      await ann.getByRole('button', { name: 'Create room' }).click();
+      await ann.getByRole('button', { name: 'People' }).waitFor();
+      const file = '/v1/dfs/files/.rooms/tset/a.txt';
+      const headers = { 'content-type': 'application/octet-stream' };
+      expect((await ann.request.put(file, { data: Buffer.from('secret'), headers })).ok()).toBe(true);
+      // This tab takes the stream, so the other one gets its messages from the list of rooms.
+      const other = await ann.context().newPage();
+      await other.goto('/#/chat/tset');
+      await other.getByText('No messages yet.').waitFor();
+      await say(other, 'tset', ['first', 'for both tabs']);
+      for (const tab of [ann, other]) await tab.getByText('for both tabs').waitFor();
+      ann.on('dialog', (dialog) => void dialog.accept());
+      await ann.getByRole('button', { name: 'People' }).click();
+      await ann.getByRole('button', { name: 'Delete this room' }).click();
+      await other.getByText('This room was deleted').waitFor();
+      await say(ann, 'tset', ['again', 'a new room']);
+      await other.getByText('a new room').waitFor();
+      expect((await ann.request.get(file)).status()).toBe(403);
+      await ann.context().close();
+    },
+  );
 
-  test('a large file arrives although a file server is killed meanwhile; then the page itself moves to another node', async () => {
-    const page = await openAs('ann', `${nodes[0]?.url}/#/files`);
-    const client = await page.context().newCDPSession(page);
-    const slow = { offline: false, latency: 0, downloadThroughput: -1, uploadThroughput: 8_000_000 };
-    await client.send('Network.emulateNetworkConditions', slow);
-    const bytes = 40 * 1_048_576;
-    await page.evaluate(`
+  test.runIf(isLong)(
+    'a large file arrives although a file server is killed meanwhile; then the page itself moves to another node',
+    async () => {
+      const page = await openAs('ann', `${nodes[0]?.url}/#/files`);
+      const client = await page.context().newCDPSession(page);
+      const slow = { offline: false, latency: 0, downloadThroughput: -1, uploadThroughput: 8_000_000 };
+      await client.send('Network.emulateNetworkConditions', slow);
+      const bytes = 40 * 1_048_576;
+      await page.evaluate(`
       const input = document.querySelector('input[type=file]');
       const data = new DataTransfer();
       data.items.add(new File([new Uint8Array(${bytes}).fill(7)], 'big.bin'));
       input.files = data.files;
       input.dispatchEvent(new Event('change', { bubbles: true }));
     `);
-    await page.getByRole('progressbar').waitFor();
-    nodes[2]?.child.kill('SIGKILL');
-    await page.getByText('big.bin is stored.').waitFor({ timeout: 110_000 });
-    await page.getByRole('cell', { name: /^40(\.0)? MiB$/ }).waitFor();
+      await page.getByRole('progressbar').waitFor();
+      nodes[2]?.child.kill('SIGKILL');
+      await page.getByText('big.bin is stored.').waitFor({ timeout: 110_000 });
+      await page.getByRole('cell', { name: /^40(\.0)? MiB$/ }).waitFor();
 
-    await page.getByRole('link', { name: 'Chat' }).click();
-    await page.getByRole('link', { name: 'general' }).click();
-    await page.getByText('one more').waitFor();
-    // The third is needed for a majority once the first is gone.
-    await restart(2);
-    nodes[0]?.child.kill('SIGKILL');
-    await page.getByLabel('Message to general').fill('sent while the node is gone');
-    await page.keyboard.press('Enter');
-    await page.getByText('No connection since').waitFor();
-    await page.getByLabel('Message to general').fill('half a sent');
-    await expect.poll(() => page.url()).toMatch(new RegExp(`^(${nodes[1]?.url}|${nodes[2]?.url})/`));
-    // Browsers send the cookie to all ports of a host: nobody has to log in again.
-    const message = page.getByRole('article').filter({ hasText: 'sent while the node is gone' });
-    await message.getByText('ann').waitFor();
-    expect(await message.count()).toBe(1);
-    expect(await page.getByLabel('Message to general').inputValue()).toBe('half a sent');
-    await page.context().close();
-  }, 240_000);
+      await page.getByRole('link', { name: 'Chat' }).click();
+      await page.getByRole('link', { name: 'general' }).click();
+      await page.getByText('one more').waitFor();
+      // The third is needed for a majority once the first is gone.
+      await restart(2);
+      nodes[0]?.child.kill('SIGKILL');
+      await page.getByLabel('Message to general').fill('sent while the node is gone');
+      await page.keyboard.press('Enter');
+      await page.getByText('No connection since').waitFor();
+      await page.getByLabel('Message to general').fill('half a sent');
+      await expect.poll(() => page.url()).toMatch(new RegExp(`^(${nodes[1]?.url}|${nodes[2]?.url})/`));
+      // Browsers send the cookie to all ports of a host: nobody has to log in again.
+      const message = page.getByRole('article').filter({ hasText: 'sent while the node is gone' });
+      await message.getByText('ann').waitFor();
+      expect(await message.count()).toBe(1);
+      expect(await page.getByLabel('Message to general').inputValue()).toBe('half a sent');
+      await page.context().close();
+    },
+    240_000,
+  );
 
   async function restart(index: number): Promise<void> {
     const again = await (nodes[index] as WebNode).again();

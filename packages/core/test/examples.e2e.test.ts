@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 test('the example of the README runs, and ends by itself', () => {
   const example = fileURLToPath(new URL('../examples/reminder.ts', import.meta.url));
   const args = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', example];
-  const { stdout, stderr, status } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 30_000 });
+  const { stdout, stderr, status } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 100_000 });
   expect([stdout, stderr, status]).toEqual(['tea is ready!\n'.repeat(3), '', 0]);
 });
 

@@ -1,4 +1,5 @@
 import { jsonCodec, parseAddress } from '@grp/core';
+import { freeAddress } from '@grp/testkit/free-ports';
 import { expect, test } from 'vitest';
 import { valueState } from '../src/index.ts';
 import { openGroup, type OpenedGroup } from '../src/nodejs/index.ts';
@@ -56,9 +57,10 @@ test('a value that is no JSON is refused where it is sent', async () => {
 
 test('a join that fails says where it looked', async () => {
   await using ann = await openGroup({ name: 'ann', bind });
-  await expect(ann.join(['127.0.0.1:34012'], { timeoutMs: 200 })).rejects.toMatchObject({
+  const nobody = await freeAddress();
+  await expect(ann.join([nobody], { timeoutMs: 200 })).rejects.toMatchObject({
     code: 'GMS_JOIN_TIMEOUT',
-    message: 'No member of the group at 127.0.0.1:34012 accepted this member within 200 ms.',
+    message: `No member of the group at ${nobody} accepted this member within 200 ms.`,
   });
   await expect(ann.join(['no where'])).rejects.toMatchObject({
     code: 'GMS_SEEDS_INVALID',
@@ -93,7 +95,7 @@ test('each option of openGroup takes effect', async () => {
   expect(await joinWith({ keys: undefined }, 100)).toBe('GMS_JOIN_TIMEOUT');
   expect(await joinWith({ allow: [] }, 100)).toBe('GMS_JOIN_TIMEOUT');
   expect(await joinWith({})).toBe(2);
-  await expect.poll(() => ann.view?.members.length, { timeout: 10_000 }).toBe(1); // no majority is needed
+  await expect.poll(() => ann.view?.members.length).toBe(1); // no majority is needed
   expect([logged.includes('gms.view'), errors[0]]).toEqual([true, 7]);
   await using far = await openGroup({ bind, advertise: '127.0.0.2:7' });
   expect(far.self.address).toBe('127.0.0.2:7');

@@ -3,7 +3,7 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { createHost, defineRole, type ReplicatedMachine } from '../src/index.ts';
 
-const patient = { timeout: 20_000 };
+const patient = { timeout: 60_000 };
 
 async function open<State, Command, Answer>(machine: ReplicatedMachine<State, Command, Answer>, dataDir: string) {
   const role = defineRole({

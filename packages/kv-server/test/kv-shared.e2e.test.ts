@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { isLong } from '@grp/testkit/long';
 import { expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
@@ -17,7 +18,7 @@ function isRunning(pid: number): boolean {
   }
 }
 
-test(
+test.runIf(isLong)(
   'workers of node:cluster go on writing when the one with the server is killed, and when it is replaced',
   { timeout: 240_000 },
   async () => {

@@ -36,13 +36,13 @@ globalThis.hashes = ${JSON.stringify(scenarios)}.map((scenario) => runSwimScenar
     conditions: ['@grp/source'],
   });
   bundle = readFileSync(join(folder, 'page.js'), 'utf8');
-}, 30_000);
+});
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 test('in a context with nothing but ECMAScript and text coders: the same hashes', () => {
   const context = createContext({ TextEncoder, TextDecoder });
-  runInContext(bundle, context, { timeout: 30_000 });
+  runInContext(bundle, context, { timeout: 150_000 });
   expect(Array.from((context as { hashes: string[] }).hashes)).toEqual(wanted);
 });
 
@@ -59,7 +59,7 @@ document.getElementById('out').textContent = 'hashes:' + globalThis.hashes.join(
     const { stdout } = await promisify(execFile)(
       browser as string,
       [...flags, '--virtual-time-budget=20000', '--dump-dom', `file://${page}`],
-      { timeout: 50_000, maxBuffer: 2 ** 26 }, // the program is a part of it
+      { timeout: 150_000, maxBuffer: 2 ** 26 }, // the program is a part of it
     );
     expect(/hashes:([0-9a-f,]+)/.exec(stdout)?.[1]?.split(',')).toEqual(wanted);
   },

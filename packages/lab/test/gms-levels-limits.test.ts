@@ -26,7 +26,7 @@ test('a member that waits for a number keeps 4,096 later ones', () => {
   for (const input of later) expect(member.step([input], 0)).toEqual([]);
   // The first one comes to a full mailbox too; with room it would free them all.
   expect(delivered(member.step([numbered(1)], 0))).toBe(0);
-}, 20_000);
+});
 
 test('a member that waits frees what it has when the number comes', () => {
   const member = new Gms3('n2', view);

@@ -1,5 +1,6 @@
 // Bad days of raft clusters, each from its own seed; a sample of them twice, with equal hashes.
 import { assertSeeds, runSeeds } from '@grp/sim';
+import { isLong, scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { raftChaosKinds, raftChaosRun, raftScenarios, runRaftScenario } from '../src/runs.ts';
 
@@ -32,25 +33,25 @@ const faults = [
 
 test.each([3, 5])('chaos among %i servers', async (nodeCount) => {
   const run = (seed: number) => raftChaosRun({ seed, nodeCount, durationMs: 8_000 });
-  const report = await runSeeds({ from: 1, to: 25, run, repeatEvery: 10, replay: replay('chaos', nodeCount) });
-  assertSeeds(report, { mustHappen: faults });
-  expect(report.seedCount).toBe(25);
+  const report = await runSeeds({ from: 1, to: scaled(25), run, repeatEvery: 10, replay: replay('chaos', nodeCount) });
+  assertSeeds(report, { mustHappen: isLong ? faults : [] });
+  expect(report.seedCount).toBe(scaled(25));
 });
 
 describe.each(raftChaosKinds)('chaos with nothing but %s', (kind) => {
   test('holds', async () => {
     const run = (seed: number) => raftChaosRun({ seed, nodeCount: 3, kinds: [kind], durationMs: 8_000 });
-    const report = await runSeeds({ from: 1, to: 4, run, repeatEvery: 4 });
+    const report = await runSeeds({ from: 1, to: scaled(4), run, repeatEvery: 4 });
     assertSeeds(report);
-    expect(report.seedCount).toBe(4);
+    expect(report.seedCount).toBe(scaled(4));
   });
 });
 
 test.each(raftScenarios)('the scenario %s, as the command line runs it', async (scenario) => {
   const run = (seed: number) => runRaftScenario(scenario, { seed, nodeCount: 3, loss: 0.02, durationMs: 8_000 });
-  const report = await runSeeds({ from: 1, to: 3, run, repeatEvery: 3, replay: replay(scenario, 3) });
+  const report = await runSeeds({ from: 1, to: scaled(3), run, repeatEvery: 3, replay: replay(scenario, 3) });
   assertSeeds(report);
-  expect(report.seedCount).toBe(3);
+  expect(report.seedCount).toBe(scaled(3));
 });
 
 test.each([3, 5])(

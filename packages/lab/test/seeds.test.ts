@@ -1,6 +1,6 @@
 // Several hundred runs with random faults, each with its own seed. Some run twice and must give equal hashes.
 import { assertSeeds, runSeeds } from '@grp/sim';
-import { scaled } from '@grp/testkit/long';
+import { isLong, scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { chaosKinds, chaosRun, runSwimScenario, swimScenarios, type SwimScenario } from '../src/runs.ts';
 
@@ -30,7 +30,7 @@ test.each([5, 6, 7])('chaos among %i members', async (nodeCount) => {
   expect(report.seedCount).toBe(scaled(60));
 });
 
-test('chaos among 12 members, everything lossy from the start', async () => {
+test.runIf(isLong)('chaos among 12 members, everything lossy from the start', async () => {
   const run = (seed: number) =>
     chaosRun({ seed, nodeCount: 12, network: { loss: 0.1, reorder: 0.1 }, durationMs: 30_000 });
   const report = await runSeeds({ from: 1, to: 20, run, repeatEvery: 10 });
@@ -40,14 +40,14 @@ test('chaos among 12 members, everything lossy from the start', async () => {
 
 test.each(chaosKinds)('chaos with nothing but %s', async (kind) => {
   const run = (seed: number) => chaosRun({ seed, nodeCount: 6, kinds: [kind], durationMs: 30_000 });
-  const report = await runSeeds({ from: 1, to: 8, run, repeatEvery: 8 });
+  const report = await runSeeds({ from: 1, to: scaled(8), run, repeatEvery: 8 });
   assertSeeds(report);
-  expect(report.seedCount).toBe(8);
+  expect(report.seedCount).toBe(scaled(8));
 });
 
 test.each(swimScenarios)('the scenario %s, as the command line runs it', async (scenario) => {
   const run = (seed: number) => runSwimScenario(scenario, { seed, nodeCount: 6, loss: 0.1, durationMs: 30_000 });
-  const report = await runSeeds({ from: 1, to: 8, run, repeatEvery: 8, replay: replay(scenario, 6) });
+  const report = await runSeeds({ from: 1, to: scaled(8), run, repeatEvery: 8, replay: replay(scenario, 6) });
   assertSeeds(report);
-  expect(report.seedCount).toBe(8);
+  expect(report.seedCount).toBe(scaled(8));
 });

@@ -2,6 +2,7 @@
 import { Keyring, type Address, type Aead } from '@grp/core';
 import { createWorld, type World } from '@grp/sim';
 import { createLinks, sealTransport, type Links } from '@grp/link';
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { bytesOf, linkNode, port, type LinkNode, type LinkNodeOptions } from './world.ts';
 
@@ -93,7 +94,7 @@ test('a message that waits for the end of the turn can be sent now', () => {
   expect(w.counts().send).toBe(before + 1);
 });
 
-test('16 MiB arrive at 10 % loss, and the memory is given back', async () => {
+test.runIf(isLong)('16 MiB arrive at 10 % loss, and the memory is given back', async () => {
   const w = world({}, { loss: 0.1 });
   const message = Uint8Array.from({ length: 16_777_216 }, (_, index) => index * 7 + (index >> 9));
   const heard: Uint8Array[] = [];

@@ -2,6 +2,7 @@
 import { below } from '@grp/core';
 import { createLinks, type Links } from '@grp/link';
 import { createWorld, type World } from '@grp/sim';
+import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { bytesOf, port } from './world.ts';
 
@@ -175,7 +176,7 @@ test('closing brings out what is queued', async () => {
   expect(w.node('b').log.filter((line) => line !== 'reset')).toEqual(numbers(1, 1_100));
 });
 
-test.each([1, 2, 3, 4, 5, 6, 7, 8])(
+test.each([1, 2, 3, 4, 5, 6, 7, 8].slice(0, scaled(8)))(
   'no message is lost, repeated or reordered without a reset (seed %i)',
   async (seed) => {
     const w = streamWorld({ seed, network: { loss: 0.05, reorder: 0.1, duplication: 0.1 } });

@@ -13,6 +13,7 @@ import {
   type NetworkOptions,
 } from '@grp/transport-udp';
 import { createLinks, sealTransport, type Links, type LinkSettings } from '@grp/link';
+import { scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 
 interface Options {
@@ -116,7 +117,7 @@ describe('a stream of messages both ways', () => {
   ] as const)('arrives in order and once, %s', async (_, options) => {
     const [a, b] = [await open(options), await open(options)];
     try {
-      await converse(a.links, b.links, 20_000);
+      await converse(a.links, b.links, scaled(20_000));
       expect(a.links.stats().peers[0]?.resets).toBe(0);
     } finally {
       await Promise.all([a.close(), b.close()]);

@@ -1,4 +1,5 @@
 import * as fc from 'fast-check';
+import { isLong, scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import {
   decodeCoordinatePayload,
@@ -75,7 +76,7 @@ test('no bytes whatever make a decoder throw', () => {
         expect(() => decodeAll(bytes, wrapping)).not.toThrow();
       },
     ),
-    { numRuns: 3_000 },
+    { numRuns: scaled(3_000) },
   );
 });
 
@@ -95,7 +96,7 @@ test('no altered datagram makes a decoder throw', () => {
     fc.property(datagram, mutation, ({ bytes, wrapping }, how) => {
       expect(() => decodeAll(mutate(bytes, how), wrapping)).not.toThrow();
     }),
-    { numRuns: 2_000 },
+    { numRuns: scaled(2_000) },
   );
 });
 
@@ -105,37 +106,40 @@ test('no altered stream, and no altered message of Serf, makes a decoder throw',
       expect(() => decodeAll(mutate(encodeStream(stream, { compress }), how), {})).not.toThrow();
       expect(() => decodeAll(mutate(encodeSerf(serf), how), {})).not.toThrow();
     }),
-    { numRuns: 300 },
+    { numRuns: scaled(300) },
   );
 });
 
-test('120,000 captured datagrams and streams with flipped bits: never a throw, and a sealed or summed one never opens', () => {
-  const random = testRandom(42);
-  const packets = vectors.map(({ key, label, labelWrite = '', hex, transport }) => ({
-    transport,
-    // Bits of a seal or a checksum leave nothing to chance; the label and a bare message are not protected.
-    protectedFrom: key === undefined ? (hex.startsWith('0c') ? 0 : undefined) : 0,
-    bytes: fromHex(labelWrite + hex),
-    wrapping: { keyring: key === undefined ? undefined : keyringOf(key), label } satisfies Wrapping,
-  }));
-  const before = heldBytes();
-  let opened = 0;
-  for (let round = 0; round < 120_000; round++) {
-    // Sealed ones in one round of twelve: AES in JavaScript is what takes the time.
-    const pool = round % 12 === 0 ? packets : packets.filter(({ wrapping }) => wrapping.keyring === undefined);
-    const packet = pool[random.nextU32() % pool.length] as (typeof packets)[number];
-    const bit = random.nextU32() % (8 * packet.bytes.length);
-    const bytes = packet.bytes.slice();
-    for (const at of round % 3 === 0 ? [bit, random.nextU32() % (8 * bytes.length)] : [bit]) {
-      bytes[at >> 3] = (bytes[at >> 3] as number) ^ (1 << (at & 7));
+test.runIf(isLong)(
+  '120,000 captured datagrams and streams with flipped bits: never a throw, and a sealed or summed one never opens',
+  () => {
+    const random = testRandom(42);
+    const packets = vectors.map(({ key, label, labelWrite = '', hex, transport }) => ({
+      transport,
+      // Bits of a seal or a checksum leave nothing to chance; the label and a bare message are not protected.
+      protectedFrom: key === undefined ? (hex.startsWith('0c') ? 0 : undefined) : 0,
+      bytes: fromHex(labelWrite + hex),
+      wrapping: { keyring: key === undefined ? undefined : keyringOf(key), label } satisfies Wrapping,
+    }));
+    const before = heldBytes();
+    let opened = 0;
+    for (let round = 0; round < 120_000; round++) {
+      // Sealed ones in one round of twelve: AES in JavaScript is what takes the time.
+      const pool = round % 12 === 0 ? packets : packets.filter(({ wrapping }) => wrapping.keyring === undefined);
+      const packet = pool[random.nextU32() % pool.length] as (typeof packets)[number];
+      const bit = random.nextU32() % (8 * packet.bytes.length);
+      const bytes = packet.bytes.slice();
+      for (const at of round % 3 === 0 ? [bit, random.nextU32() % (8 * bytes.length)] : [bit]) {
+        bytes[at >> 3] = (bytes[at >> 3] as number) ^ (1 << (at & 7));
+      }
+      const result = decodeOne(bytes, packet.transport, packet.wrapping);
+      const intact = bytes.every((byte, index) => byte === packet.bytes[index]);
+      if (result && packet.protectedFrom === 0 && !intact && bytes[0] === packet.bytes[0]) opened++;
     }
-    const result = decodeOne(bytes, packet.transport, packet.wrapping);
-    const intact = bytes.every((byte, index) => byte === packet.bytes[index]);
-    if (result && packet.protectedFrom === 0 && !intact && bytes[0] === packet.bytes[0]) opened++;
-  }
-  expect(opened).toBe(0);
-  expect(heldBytes() - before).toBeLessThan(16 * 1_048_576);
-});
+    expect(opened).toBe(0);
+    expect(heldBytes() - before).toBeLessThan(16 * 1_048_576);
+  },
+);
 
 function decodeOne(bytes: Uint8Array, transport: 'tcp' | 'udp', wrapping: Wrapping): boolean {
   if (transport === 'tcp') {

@@ -1,4 +1,5 @@
 import type { Address } from '@grp/core';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import {
   decodeCoordinatePayload,
@@ -173,16 +174,16 @@ test('a stream that never makes sense is cut off', () => {
   expect(pieces).toBeLessThan(140);
 });
 
-test('a push-pull that comes byte by byte costs no more than linear time', () => {
+test.runIf(isLong)('a push-pull that comes byte by byte costs no more than linear time', () => {
   const cost = (count: number): number => {
     const nodes = Array.from({ length: count }, (_, index) => node(index, 100));
     const stream = encodeStream({ type: 'push-pull', join: false, nodes, userState: new Uint8Array(0) }, {});
     const reader = new StreamReader({});
-    const from = performance.now();
+    const before = process.cpuUsage(); // other programs on the machine do not count
     let result;
     for (let at = 0; at < stream.length; at++) result = reader.push(stream.subarray(at, at + 1));
     expect(result).toMatchObject({ type: 'push-pull' });
-    return performance.now() - from;
+    return process.cpuUsage(before).user;
   };
   cost(200);
   const small = Math.min(cost(500), cost(500), cost(500));

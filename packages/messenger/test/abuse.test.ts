@@ -3,6 +3,7 @@ import type { NodeId } from '@grp/core';
 import { createLinks, type Links } from '@grp/link';
 import { encodeMessage } from '@grp/ordering/protocol';
 import { encodeAgreement } from '@grp/tracker/protocol';
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { joined, utf8, ByteWriter } from '@grp/core/wire';
 import {
@@ -213,7 +214,7 @@ describe('texts', () => {
 
 const mine = { receiveBytesPerSecond: 1_073_741_824, receiveBytesBurst: 1_073_741_824 };
 
-describe('a flood of 10,000 messages a second from one member', () => {
+describe.runIf(isLong)('a flood of 10,000 messages a second from one member', () => {
   interface Storm {
     readonly room: Room;
     /** p99 in ms from Ann to Bob, without the flood and in it. */

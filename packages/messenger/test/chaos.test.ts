@@ -1,5 +1,6 @@
 import { below, chance, pick } from '@grp/core';
 import { seededRandom } from '@grp/sim';
+import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { messagesOf, openRoom, viewOf, type Room } from './support/world.ts';
 
@@ -47,7 +48,7 @@ function say(room: Room, name: string, text: string): void {
 /** Days that once went wrong stay here. */
 const regressions = [60];
 
-test.each([...Array.from({ length: 12 }, (_, index) => index + 1), ...regressions])(
+test.each([...Array.from({ length: scaled(12) }, (_, index) => index + 1), ...regressions])(
   'a bad day, seed %i: the living end in one view with one order',
   async (seed) => {
     const { room, living } = await badDay(seed);

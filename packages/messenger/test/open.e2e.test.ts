@@ -23,8 +23,8 @@ test('each option of openMessenger takes effect', async () => {
   bob.on('message', () => JSON.parse('{'));
   expect(() => ann.messenger.send('tea', 'x'.repeat(17))).toThrow('at most 16');
   ann.messenger.send('tea', 'milk?');
-  await expect.poll(() => errors, { timeout: 10_000 }).toEqual(['CALLBACK_FAILED']);
-  await expect.poll(() => bob.messenger.group('tea').peers[0]?.path, { timeout: 10_000 }).toBe('direct');
+  await expect.poll(() => errors).toEqual(['CALLBACK_FAILED']);
+  await expect.poll(() => bob.messenger.group('tea').peers[0]?.path).toBe('direct');
   await ann.close();
   expect(await ann.closed).toBeUndefined();
   const again = await open('ann', { dataDir, bind: '0.0.0.0:0', advertise: '127.0.0.2' });

@@ -1,6 +1,7 @@
 import type { Address, Logger } from '@grp/core';
 import { realParts } from '@grp/host/internal';
 import { freePorts } from '@grp/testkit/free-ports';
+import { isLong } from '@grp/testkit/long';
 import { expect, onTestFinished, test } from 'vitest';
 import { createNode, type Node } from '../src/node.ts';
 import type { NodeOptions } from '../src/options.ts';
@@ -54,27 +55,33 @@ test('a first node that comes back with nothing joins the group that lives', asy
   expect(again.gms?.delivered.sequence).toBe(1);
 });
 
-test('groups founded on two sides of a cut become one within ten seconds', { timeout: 120_000 }, async () => {
-  const join = await basePorts();
-  const nodes = await Promise.all(['ann', 'bob', 'cid'].map((name, index) => open(name, join[index] ?? '', { join })));
-  const [ann, ...others] = nodes as [Node, ...Node[]];
-  const block = async (node: Node, bases: readonly string[]): Promise<void> => {
-    const ports = bases.map((base) => Number(base.split(':')[1])).flatMap((port) => [port, port + 1]);
-    const body = JSON.stringify({ block: ports.map((port) => `127.0.0.1:${port}`) });
-    const headers = { 'content-type': 'application/json' };
-    expect((await fetch(`${node.http}/v1/node/faults`, { method: 'POST', headers, body })).status).toBe(200);
-  };
-  await block(ann, join.slice(1));
-  for (const node of others) await block(node, join.slice(0, 1));
-  await Promise.all(nodes.map((node) => node.start()));
-  await expect.poll(() => nodes.map(founding)).toEqual(['ann', 'bob,cid', 'bob,cid']);
-  const yielded: string[] = [];
-  for (const node of nodes) node.gms?.on('yielded', () => yielded.push(node.name));
+test.runIf(isLong)(
+  'groups founded on two sides of a cut become one within ten seconds',
+  { timeout: 120_000 },
+  async () => {
+    const join = await basePorts();
+    const nodes = await Promise.all(
+      ['ann', 'bob', 'cid'].map((name, index) => open(name, join[index] ?? '', { join })),
+    );
+    const [ann, ...others] = nodes as [Node, ...Node[]];
+    const block = async (node: Node, bases: readonly string[]): Promise<void> => {
+      const ports = bases.map((base) => Number(base.split(':')[1])).flatMap((port) => [port, port + 1]);
+      const body = JSON.stringify({ block: ports.map((port) => `127.0.0.1:${port}`) });
+      const headers = { 'content-type': 'application/json' };
+      expect((await fetch(`${node.http}/v1/node/faults`, { method: 'POST', headers, body })).status).toBe(200);
+    };
+    await block(ann, join.slice(1));
+    for (const node of others) await block(node, join.slice(0, 1));
+    await Promise.all(nodes.map((node) => node.start()));
+    await expect.poll(() => nodes.map(founding)).toEqual(['ann', 'bob,cid', 'bob,cid']);
+    const yielded: string[] = [];
+    for (const node of nodes) node.gms?.on('yielded', () => yielded.push(node.name));
 
-  for (const node of nodes) await block(node, []);
-  await expect.poll(() => nodes.map(founding)).toEqual(nodes.map(() => 'ann,bob,cid'));
-  expect(yielded).toEqual(['ann']);
-});
+    for (const node of nodes) await block(node, []);
+    await expect.poll(() => nodes.map(founding)).toEqual(nodes.map(() => 'ann,bob,cid'));
+    expect(yielded).toEqual(['ann']);
+  },
+);
 
 test('a node with seeds waits for the group, even if a seed without the role has answered', async () => {
   const [first = '', second = '', third = ''] = await basePorts();

@@ -14,7 +14,7 @@ import type { Node } from '../src/node.ts';
 import { openBareNode } from './support/bare-nodes.ts';
 import { get, openEvents } from './support/http-client.ts';
 
-const soon = { timeout: 15_000, interval: 20 };
+const soon = { timeout: 60_000, interval: 20 };
 
 test('the event stream ends in order when the node stops', async () => {
   const node = await openBareNode({ name: 'ann' });

@@ -6,6 +6,7 @@ import { withResolvers } from '@grp/core/compat';
 import { listRuns, openJobs } from '@grp/jobs';
 import type { Kv } from '@grp/kv';
 import { connectEtcd, type EtcdClientOptions } from '@grp/kv/etcd';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { testCertificate, testKey } from '@grp/testkit/certificate';
 import { hasEtcd, startEtcd, type EtcdCluster } from '@grp/testkit/etcd';
@@ -180,7 +181,7 @@ describe.skipIf(!hasEtcd)('a client of etcd', () => {
     await expect(connect({ endpoints }).get('a')).rejects.toThrow(/does not match certificate/);
   });
 
-  test('keeps a lease while its process is blocked', { retry: 2 }, async () => {
+  test.runIf(isLong)('keeps a lease while its process is blocked', async () => {
     const kv = connect({});
     const lease = await kv.lease(5);
     await lease.keepWhileBlocked({ name: 'the test', limitMs: 60_000 });
@@ -209,41 +210,44 @@ describe.skipIf(!hasEtcd)('a client of etcd', () => {
     expect(() => connect(options)).toThrow(expect.objectContaining({ code: 'KV_OPTION_INVALID' }));
   });
 
-  test('goes on without a gap or a double write when a server freezes, and when one is killed', async () => {
-    const cluster = await startEtcd(3);
-    onTestFinished(() => cluster.stop());
-    const open = () => closing(connectEtcd({ endpoints: cluster.endpoints, timeoutMs: 3_000 }));
-    await expect.poll(() => open().leases()).toEqual([]);
-    // Each client begins at one server, and stays there. Together, they nearly always use all three.
-    const clients = Array.from({ length: 8 }, open);
-    const writers = Array.from({ length: 8 }, open);
-    const [writer] = writers as [Kv];
-    const seen = clients.map((kv) => {
-      const values: string[] = [];
-      void (async () => {
-        for await (const { changes } of kv.watch('count', { fromRevision: 1 }))
-          for (const change of changes) values.push(change.type === 'put' ? change.entry.value : '');
-      })();
-      return values;
-    });
-    let count = 0;
-    const writeAndSee = async (): Promise<void> => {
-      await Promise.all(
-        writers.map(async (kv) => await expect.poll(() => kv.put('count', `${++count}`)).toBeGreaterThan(0)),
-      );
-      await expect.poll(() => writer.put('count', `${++count}`)).toBeGreaterThan(0);
-      const last = `${count}`;
-      await expect.poll(() => seen.every((values) => values.includes(last))).toBe(true);
-    };
-    await writeAndSee();
-    cluster.processes[0]?.kill('SIGSTOP');
-    await writeAndSee();
-    cluster.processes[0]?.kill('SIGCONT');
-    await writeAndSee();
-    cluster.processes[1]?.kill('SIGKILL');
-    await writeAndSee();
-    await expect.poll(async () => (await writer.members()).filter(({ alive }) => alive)).toHaveLength(2);
-    const version = (await writer.get('count'))?.version;
-    for (const values of seen) expect([values.length, new Set(values).size]).toEqual([version, version]);
-  });
+  test.runIf(isLong)(
+    'goes on without a gap or a double write when a server freezes, and when one is killed',
+    async () => {
+      const cluster = await startEtcd(3);
+      onTestFinished(() => cluster.stop());
+      const open = () => closing(connectEtcd({ endpoints: cluster.endpoints, timeoutMs: 3_000 }));
+      await expect.poll(() => open().leases()).toEqual([]);
+      // Each client begins at one server, and stays there. Together, they nearly always use all three.
+      const clients = Array.from({ length: 8 }, open);
+      const writers = Array.from({ length: 8 }, open);
+      const [writer] = writers as [Kv];
+      const seen = clients.map((kv) => {
+        const values: string[] = [];
+        void (async () => {
+          for await (const { changes } of kv.watch('count', { fromRevision: 1 }))
+            for (const change of changes) values.push(change.type === 'put' ? change.entry.value : '');
+        })();
+        return values;
+      });
+      let count = 0;
+      const writeAndSee = async (): Promise<void> => {
+        await Promise.all(
+          writers.map(async (kv) => await expect.poll(() => kv.put('count', `${++count}`)).toBeGreaterThan(0)),
+        );
+        await expect.poll(() => writer.put('count', `${++count}`)).toBeGreaterThan(0);
+        const last = `${count}`;
+        await expect.poll(() => seen.every((values) => values.includes(last))).toBe(true);
+      };
+      await writeAndSee();
+      cluster.processes[0]?.kill('SIGSTOP');
+      await writeAndSee();
+      cluster.processes[0]?.kill('SIGCONT');
+      await writeAndSee();
+      cluster.processes[1]?.kill('SIGKILL');
+      await writeAndSee();
+      await expect.poll(async () => (await writer.members()).filter(({ alive }) => alive)).toHaveLength(2);
+      const version = (await writer.get('count'))?.version;
+      for (const values of seen) expect([values.length, new Set(values).size]).toEqual([version, version]);
+    },
+  );
 });

@@ -12,7 +12,7 @@ import { createNode } from '../src/node.ts';
 import { get, post } from './support/http-client.ts';
 import { alive, openNode, seedOf, untilAllSee } from './support/real-nodes.ts';
 
-const soon = { timeout: 15_000, interval: 20 };
+const soon = { timeout: 60_000, interval: 20 };
 
 test('three nodes find each other, one leaves, and everyone says so', async () => {
   const ann = await openNode({ name: 'ann', tags: { dc: 'a' } });

@@ -8,6 +8,7 @@ import { systemClock, systemRandom, type Clock } from '@grp/core';
 import { openJobs } from '@grp/jobs';
 import type { Kv } from '@grp/kv';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
@@ -139,7 +140,7 @@ describe('three servers with files and jobs', () => {
     clock.aheadMs = 0;
   });
 
-  test('a host that is too slow', async () => {
+  test.runIf(isLong)('a host that is too slow', async () => {
     clock.lateMs = 500;
     await expect
       .poll(() => firstLine(nodes[0]))
@@ -207,7 +208,7 @@ test('a node with another key', async () => {
   await expect.poll(() => firstLine(a)).toMatch(line);
 });
 
-test('a server whose folder has another group', async () => {
+test.runIf(isLong)('a server whose folder has another group', async () => {
   const dir = await temporaryFolder();
   onTestFinished(async () => void (await stopAll())); // before their folder is removed
   const roles = ['swim', 'raft'] as const;

@@ -1,5 +1,6 @@
 // Who takes part in a raft group, on real sockets: founding without a list, changes through any server, removal, new addresses.
 import { join } from 'node:path';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
@@ -19,27 +20,31 @@ async function foundedByThree(folder: string): Promise<readonly Node[]> {
   return nodes;
 }
 
-test('three nodes found one group of three voters, and go on when all come back at new addresses', async () => {
-  const folder = await temporaryFolder();
-  const nodes = await foundedByThree(folder);
-  for (const node of nodes) expect(await raftStatusOf(node)).toMatchObject({ voters: ['a', 'b', 'c'], caughtUp: true });
-  await writeAtLeader(nodes, 'k');
-  await Promise.all(nodes.map((node) => node.stop()));
+test.runIf(isLong)(
+  'three nodes found one group of three voters, and go on when all come back at new addresses',
+  async () => {
+    const folder = await temporaryFolder();
+    const nodes = await foundedByThree(folder);
+    for (const node of nodes)
+      expect(await raftStatusOf(node)).toMatchObject({ voters: ['a', 'b', 'c'], caughtUp: true });
+    await writeAtLeader(nodes, 'k');
+    await Promise.all(nodes.map((node) => node.stop()));
 
-  const options = { roles: ['raft'], expect: 3 } as const;
-  const first = await startNode({ ...options, name: 'b', dataDir: join(folder, 'b') });
-  const rest = ['a', 'c'].map((name) =>
-    startNode({ ...options, name, dataDir: join(folder, name), join: [seedOf(first)] }),
-  );
-  const again = [first, ...(await Promise.all(rest))];
-  await untilReady(again);
-  expect((await read(first, 'k')).body).toMatchObject({ value: 'x' });
-  // The log, too, learns where they are now.
-  const peers = again.map((node) => `127.0.0.1:${node.status().ports.raft}`).toSorted();
-  const known = async () =>
-    Object.values((await raftStatusOf(first))['addresses'] as Record<string, string>).toSorted();
-  await expect.poll(known).toEqual(peers);
-});
+    const options = { roles: ['raft'], expect: 3 } as const;
+    const first = await startNode({ ...options, name: 'b', dataDir: join(folder, 'b') });
+    const rest = ['a', 'c'].map((name) =>
+      startNode({ ...options, name, dataDir: join(folder, name), join: [seedOf(first)] }),
+    );
+    const again = [first, ...(await Promise.all(rest))];
+    await untilReady(again);
+    expect((await read(first, 'k')).body).toMatchObject({ value: 'x' });
+    // The log, too, learns where they are now.
+    const peers = again.map((node) => `127.0.0.1:${node.status().ports.raft}`).toSorted();
+    const known = async () =>
+      Object.values((await raftStatusOf(first))['addresses'] as Record<string, string>).toSorted();
+    await expect.poll(known).toEqual(peers);
+  },
+);
 
 test('nodes that were started without `expect` say what is missing, and found the group when they are started with it', async () => {
   const folder = await temporaryFolder();

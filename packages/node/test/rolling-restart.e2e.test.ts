@@ -2,6 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { openNetwork } from '@grp/transport-udp';
+import { isLong } from '@grp/testkit/long';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { createNode, type Node } from '../src/node.ts';
@@ -10,7 +11,7 @@ import { post } from './support/http-client.ts';
 /** Without a majority no write would get through before a server is back: here that is never waited for. */
 const pauseMsMax = 10_000;
 
-test.each([3, 5])(
+test.each(isLong ? [3, 5] : [3])(
   'a restart of %d servers, one after the other as /readyz allows, never stops the writes and loses none',
   async (count) => {
     const { names, start } = await cluster(count);

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import { promisify } from 'node:util';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { TestClient } from '@grp/testkit/s3-client';
 import { createNode, type Node } from '../src/node.ts';
@@ -185,32 +186,35 @@ test('a large object has the parts of its upload, and goes with them', async () 
   );
 });
 
-test('operators see how much each bucket contains, also of more files than are counted at once', async () => {
-  const client = new TestClient(portOf(0), key);
-  const put = (name: string) => client.send('PUT', `/space/${name}`, { body: 'four' });
-  await client.send('PUT', '/space');
-  await client.send('PUT', '/space-2');
-  await put('a');
-  await post('bucket', { name: 'space', versions: 'on' });
-  await put('a');
-  for (let from = 0; from < 1_000; from += 50)
-    await Promise.all(Array.from({ length: 50 }, (_, at) => put(`${from + at}`)));
-  await client.send('DELETE', '/space/0');
-  const uploadId = (await client.send('POST', '/space/b', { query: { uploads: '' } })).all('UploadId')[0] ?? '';
-  await client.send('PUT', '/space/b', { query: { uploadId, partNumber: '1' }, body: 'part of b' });
-  const counted = async (): Promise<unknown> => {
-    const answer = await fetch(`${nodes[1]?.status().http}/v1/dfs/buckets`);
-    return ((await answer.json()) as { buckets: readonly { name: string }[] }).buckets.filter(({ name }) =>
-      name.startsWith('space'),
-    );
-  };
-  const none = { objects: 0, bytes: 0, olderBytes: 0, uploadBytes: 0 };
-  // Another node may see the last changes a moment later.
-  await expect.poll(counted).toMatchObject([
-    { name: 'space', objects: 1_000, bytes: 4_000, olderBytes: 8, uploadBytes: 9 },
-    { name: 'space-2', ...none },
-  ]);
-});
+test.runIf(isLong)(
+  'operators see how much each bucket contains, also of more files than are counted at once',
+  async () => {
+    const client = new TestClient(portOf(0), key);
+    const put = (name: string) => client.send('PUT', `/space/${name}`, { body: 'four' });
+    await client.send('PUT', '/space');
+    await client.send('PUT', '/space-2');
+    await put('a');
+    await post('bucket', { name: 'space', versions: 'on' });
+    await put('a');
+    for (let from = 0; from < 1_000; from += 50)
+      await Promise.all(Array.from({ length: 50 }, (_, at) => put(`${from + at}`)));
+    await client.send('DELETE', '/space/0');
+    const uploadId = (await client.send('POST', '/space/b', { query: { uploads: '' } })).all('UploadId')[0] ?? '';
+    await client.send('PUT', '/space/b', { query: { uploadId, partNumber: '1' }, body: 'part of b' });
+    const counted = async (): Promise<unknown> => {
+      const answer = await fetch(`${nodes[1]?.status().http}/v1/dfs/buckets`);
+      return ((await answer.json()) as { buckets: readonly { name: string }[] }).buckets.filter(({ name }) =>
+        name.startsWith('space'),
+      );
+    };
+    const none = { objects: 0, bytes: 0, olderBytes: 0, uploadBytes: 0 };
+    // Another node may see the last changes a moment later.
+    await expect.poll(counted).toMatchObject([
+      { name: 'space', objects: 1_000, bytes: 4_000, olderBytes: 8, uploadBytes: 9 },
+      { name: 'space-2', ...none },
+    ]);
+  },
+);
 
 test('each node counts all objects and parts for the quota of a bucket', async () => {
   const clients = nodes.map((_, index) => new TestClient(portOf(index), key));
@@ -242,9 +246,9 @@ describe.each([
   ['restic', ['version']],
   ['aws', ['--version']],
 ])('%s', (program, version) => {
-  const isThere = spawnSync(program, version, { stdio: 'ignore' }).status === 0;
+  const isTried = (isLong || program === 'rclone') && spawnSync(program, version, { stdio: 'ignore' }).status === 0;
 
-  test.skipIf(!isThere)(`stores files and reads them again (needs ${program})`, async () => {
+  test.runIf(isTried)(`stores files and reads them again (needs ${program})`, async () => {
     const endpoint = `127.0.0.1:${portOf(0)}`;
     const work = join(dir, program);
     await mkdir(work);

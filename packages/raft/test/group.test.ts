@@ -1,5 +1,6 @@
 // A group that looks after itself, on simulated hosts. `npm run soak -- operators` plays many more seeds.
 import { assertSeeds, runSeeds } from '@grp/sim';
+import { isLong, scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import type { Phase } from '../src/group/facts.ts';
 import { listedBeginning } from '../src/group/identity.ts';
@@ -29,11 +30,11 @@ const leaderOf = ({ nodes, platform }: Operator) =>
     .find((host) => host.status()?.role === 'leader');
 
 test('whatever operators and platforms do, nothing is lost and the votes follow the hosts', async () => {
-  const report = await runSeeds({ from: 1, to: 4, repeatEvery: 4, run: (seed) => playOperator(seed) });
+  const report = await runSeeds({ from: 1, to: scaled(4), repeatEvery: 4, run: (seed) => playOperator(seed) });
   expect(() => assertSeeds(report)).not.toThrow();
 });
 
-test.each<[mistake: Mistakes, deed: string, checker: string]>([
+test.runIf(isLong).each<[mistake: Mistakes, deed: string, checker: string]>([
   [{ stopsAtOnce: true }, 'all at once', 'progress'],
   [{ votersMax: 3 }, 'grow', 'tolerance'],
   [{ ignoresRival: true }, 'stray', 'one group'],

@@ -1,5 +1,6 @@
 // Learners that an operator has chosen, names instead of ids, and groups of previews, on simulated hosts.
 import { assertSeeds, runSeeds } from '@grp/sim';
+import { scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { pinnedMax } from '../src/group/facts.ts';
 import type { MembershipStep } from '../src/index.ts';
@@ -96,7 +97,7 @@ describe('a learner stays one until it is promoted', () => {
 
   test('if an operator has demoted it, whatever fails', async () => {
     const run = (seed: number) => playOperator(seed, { names: ['demote'], count: 1 });
-    const report = await runSeeds({ from: 1, to: 3, run });
+    const report = await runSeeds({ from: 1, to: scaled(3), run });
     expect(() => assertSeeds(report)).not.toThrow();
   });
 

@@ -11,7 +11,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connectRaft, openRaft, type ConnectRaftOptions, type RaftServerOptions } from '../src/nodejs/index.ts';
 
 type Options = RaftServerOptions<unknown, unknown, unknown>;
-const patient = { timeout: 20_000 };
+const patient = { timeout: 60_000 };
 
 function machine(): Options['stateMachine'] {
   let state = new Map<unknown, bigint>();

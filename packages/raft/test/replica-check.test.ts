@@ -1,3 +1,4 @@
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { digestOf } from '../src/check/digest.ts';
 import { Outcomes, outcomesMax } from '../src/check/outcomes.ts';
@@ -72,7 +73,7 @@ test.each([
   expect(asides(group)).toEqual([false, false, false]);
 });
 
-test.each([1, 2, 3, 4])('chance in apply never takes a majority out (seed %i)', async (seed) => {
+test.each(isLong ? [1, 2, 3, 4] : [1])('chance in apply never takes a majority out (seed %i)', async (seed) => {
   const group = new Deployment(
     seed,
     sum((_, chance) => chance % 2),

@@ -1,3 +1,4 @@
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { counters, Deployment, names, rollOut, type Code } from './support/deployment.ts';
 
@@ -50,7 +51,7 @@ test('a command that a leader with older code has stored is refused by all serve
   expect(group.errors).toEqual([]);
 });
 
-test.each([1, 2, 3])(
+test.each(isLong ? [1, 2, 3] : [1])(
   'replicas end equal after upgrades and rollbacks with crashes and partitions (seed %i)',
   async (seed) => {
     expect(await rollOut(seed)).toEqual([]);

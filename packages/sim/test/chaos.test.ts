@@ -13,6 +13,7 @@ import {
   type World,
 } from '@grp/sim';
 import { boundedQueues, livenessAfterCalm } from '@grp/sim/checkers';
+import { isLong, scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { addressOf, talker, type Talker } from './apps.ts';
 
@@ -44,9 +45,9 @@ function scenario(seed: number): SeedOutcome {
 
 describe('chaos', () => {
   test('every kind really happens over some seeds, every run repeats itself, and calm restores', async () => {
-    const report = await runSeeds({ from: 1, to: 20, run: scenario });
-    assertSeeds(report, { mustHappen: faultKinds });
-    expect([report.seedCount, report.repeatedCount]).toEqual([20, 20]);
+    const report = await runSeeds({ from: 1, to: scaled(20), run: scenario });
+    assertSeeds(report, { mustHappen: isLong ? faultKinds : [] });
+    expect([report.seedCount, report.repeatedCount]).toEqual([scaled(20), scaled(20)]);
   });
 
   test('each seed has its own kinds, and what is not in its plan does not happen', () => {

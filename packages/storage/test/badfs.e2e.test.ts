@@ -4,6 +4,7 @@ import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { inspectLog } from '../src/index.ts';
 import { nodeDisk } from '../src/nodejs/index.ts';
@@ -19,6 +20,9 @@ function whyNot(): string | undefined {
 
 const reason = whyNot();
 if (reason !== undefined) process.stderr.write(`failing disk calls are not tested: ${reason}\n`);
+
+/** `npm test` tries the first rule of each kind. */
+const some = (...rules: readonly string[]): readonly string[] => (isLong ? rules : rules.slice(0, 1));
 
 interface Told {
   readonly lines: readonly string[];
@@ -78,7 +82,7 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
 
   // A part of a batch that is durable when the rest is refused: all of it is written again, or the log stops. (After a short
   // write libuv asks once more by itself, and tells of an error there as of a short write: the rest is then written anew.)
-  test.each(['write:enospc:45', 'write:short:45,write:enospc:46,write:enospc:47'])(
+  test.each(some('write:enospc:45', 'write:short:45,write:enospc:46,write:enospc:47'))(
     '%s: full once, and it goes on by itself',
     async (rules) => {
       const data = freshFolder();
@@ -89,7 +93,7 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
     },
   );
 
-  test.each(['fsync:eio:20', 'fsync:eio:23+', 'write:eio:30', 'write:short:45,write:eio:46+', 'fsync:enospc:25'])(
+  test.each(some('fsync:eio:20', 'fsync:eio:23+', 'write:eio:30', 'write:short:45,write:eio:46+', 'fsync:enospc:25'))(
     '%s: the log stops, and what was durable is there',
     async (rules) => {
       const data = freshFolder();
@@ -103,20 +107,19 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
     },
   );
 
-  test.each(['write:torn:40', 'write:torn:41', 'write:torn:47', 'write:kill:44', 'fsync:kill:33', 'write:short:40'])(
-    '%s: nothing durable is lost',
-    async (rules) => {
-      const data = freshFolder();
-      const told = run(data, 100, rules);
-      expect(told.signal).toBe(rules.includes('short') ? null : 'SIGKILL');
-      expect(told.durable).toBeGreaterThan(0);
-      await expectAll(data, told.durable);
-      // A torn batch is reported, and stays reported: nobody has settled it.
-      const again = run(data, 20);
-      expect(again.lines[0]).toMatch(/^opened \d+ (null|\{"corrupt":\[\],"uncertainFrom":\d+,.*\})$/);
-      await expectAll(data, told.durable);
-    },
-  );
+  test.each(
+    some('write:torn:40', 'write:torn:41', 'write:torn:47', 'write:kill:44', 'fsync:kill:33', 'write:short:40'),
+  )('%s: nothing durable is lost', async (rules) => {
+    const data = freshFolder();
+    const told = run(data, 100, rules);
+    expect(told.signal).toBe(rules.includes('short') ? null : 'SIGKILL');
+    expect(told.durable).toBeGreaterThan(0);
+    await expectAll(data, told.durable);
+    // A torn batch is reported, and stays reported: nobody has settled it.
+    const again = run(data, 20);
+    expect(again.lines[0]).toMatch(/^opened \d+ (null|\{"corrupt":\[\],"uncertainFrom":\d+,.*\})$/);
+    await expectAll(data, told.durable);
+  });
 
   test('write:enospc for good: nothing is acknowledged that is not written', async () => {
     const data = freshFolder();
@@ -127,14 +130,14 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
     expect(run(data, 10).status).toBe(0);
   });
 
-  test('a slow disk only makes it slow', async () => {
+  test.runIf(isLong)('a slow disk only makes it slow', async () => {
     const data = freshFolder();
     const told = run(data, 40, 'fsync:slow:25+');
     expect([told.status, told.durable]).toEqual([0, 40]);
     await expectAll(data, 40);
   });
 
-  test('a bit that flips while the log is read is found', () => {
+  test.runIf(isLong)('a bit that flips while the log is read is found', () => {
     const data = freshFolder();
     expect(run(data, 500).durable).toBe(500);
     let reported = 0;
@@ -150,7 +153,7 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
     expect(reported).toBeGreaterThan(0);
   });
 
-  test.each(['open:emfile:3', 'open:eio:5', 'rename:eio:1'])(
+  test.each(some('open:emfile:3', 'open:eio:5', 'rename:eio:1'))(
     '%s: refused or failed, and nothing is lost',
     async (rules) => {
       const data = freshFolder();

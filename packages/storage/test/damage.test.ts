@@ -1,3 +1,4 @@
+import { isLong } from '@grp/testkit/long';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { inspectLog, openLog, type Entry, type Recovered } from '../src/index.ts';
 import { copyOf, memoryDisk } from './memory-disk.ts';
@@ -81,7 +82,7 @@ test('the undamaged log is whole', async () => {
 });
 
 describe('one flipped bit', () => {
-  test('anywhere that was written is found, or changes nothing', async () => {
+  test.runIf(isLong)('anywhere that was written is found, or changes nothing', async () => {
     let reportedCount = 0;
     let flipCount = 0;
     const silent: string[] = [];

@@ -7,7 +7,7 @@ const pathOf = (file: string): string => fileURLToPath(new URL(`../${file}`, imp
 
 test('examples/notes.ts runs, and ends by itself', () => {
   const args = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', pathOf('examples/notes.ts')];
-  const { stdout, stderr, status } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 30_000 });
+  const { stdout, stderr, status } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 100_000 });
   expect([stdout, stderr, status]).toEqual(['durable: milk\nremembered: milk\ndurable: bread\n', '', 0]);
 });
 

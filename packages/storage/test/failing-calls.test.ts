@@ -1,5 +1,6 @@
 // Each call of the disk fails in turn, and then the disk works again.
 import { GrpError, type Disk } from '@grp/core';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { openLog, type Log } from '../src/index.ts';
 import { bytes, done, entry, oneHost, readAll } from './world.ts';
@@ -59,14 +60,17 @@ async function run(number: number, problem: string) {
   return { ...seen, isOpen: log !== undefined, callCount: calls.count };
 }
 
-test.each(['ENOSPC', 'EIO', 'EMFILE'])('%s at any call loses nothing that was acknowledged', async (problem) => {
-  const { callCount, acknowledged } = await run(0, problem);
-  expect([acknowledged, callCount > 60]).toEqual([entryCount, true]);
-  for (let number = 1; number <= callCount; number++) {
-    const outcome = await run(number, problem);
-    if (!outcome.isOpen) continue;
-    // The log goes on, or says that it has failed. A lack of descriptors only makes it wait.
-    expect(outcome.hasFailed || outcome.acknowledged === entryCount, `call ${number}`).toBe(true);
-    expect(outcome.hasFailed && problem === 'EMFILE', `call ${number}`).toBe(false);
-  }
-});
+test.each(isLong ? ['ENOSPC', 'EIO', 'EMFILE'] : ['ENOSPC'])(
+  '%s at any call loses nothing that was acknowledged',
+  async (problem) => {
+    const { callCount, acknowledged } = await run(0, problem);
+    expect([acknowledged, callCount > 60]).toEqual([entryCount, true]);
+    for (let number = 1; number <= callCount; number++) {
+      const outcome = await run(number, problem);
+      if (!outcome.isOpen) continue;
+      // The log goes on, or says that it has failed. A lack of descriptors only makes it wait.
+      expect(outcome.hasFailed || outcome.acknowledged === entryCount, `call ${number}`).toBe(true);
+      expect(outcome.hasFailed && problem === 'EMFILE', `call ${number}`).toBe(false);
+    }
+  },
+);

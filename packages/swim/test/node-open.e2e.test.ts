@@ -2,6 +2,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { randomBytes } from 'node:crypto';
 import { parseAddress } from '@grp/core';
+import { freeAddress } from '@grp/testkit/free-ports';
 import { expect, test } from 'vitest';
 import { openSwim } from '../src/nodejs/index.ts';
 
@@ -46,9 +47,10 @@ test('a member says goodbye at the end of its block', async () => {
 });
 
 test('a name that is no member name leaves no socket open', async () => {
-  const failed = openSwim({ name: 'no name', bind: '127.0.0.1:34011' });
+  const bind = await freeAddress();
+  const failed = openSwim({ name: 'no name', bind });
   await expect(failed).rejects.toMatchObject({ code: 'SWIM_NAME_INVALID' });
-  expect(await isFree('127.0.0.1:34011')).toBe(true);
+  expect(await isFree(bind)).toBe(true);
 });
 
 test('each option of openSwim takes effect', async () => {

@@ -5,3 +5,6 @@ export const isLong: boolean = process.env['GRP_LONG'] !== undefined;
 export function scaled(count: number): number {
   return isLong ? count : Math.ceil(count / 4);
 }
+
+/** What other tests on the machine may add to a time that a test measures. The long run allows less. */
+export const busyMs: number = isLong ? 2_000 : 8_000;

@@ -1,5 +1,6 @@
 // Each way to misuse a tracker that we know of, by name: connections.
 import type { Address } from '@grp/core';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { toBase64 } from '../src/encoding.ts';
 import { attacker, attackerOn, teaParty } from './support/attacker.ts';
@@ -35,7 +36,7 @@ test('slow-loris: a line that drips in, and a connection that never says hello, 
   expect(party.tracker().metrics().edge.connections).toBe(1);
 });
 
-test('10,000 idle connections: bounded, and a newcomer gets in all the same', async () => {
+test.runIf(isLong)('10,000 idle connections: bounded, and a newcomer gets in all the same', async () => {
   const party = await trackerWorld({
     config: { strangersMax: 5_000, connectionsPerHostMax: 5_000, helloTimeoutMs: 600_000 },
   });

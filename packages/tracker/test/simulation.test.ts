@@ -1,6 +1,7 @@
 // A tracker and its clients in bad weather: everything that a view promises, from seeds.
 import { chance, pick, type Address } from '@grp/core';
 import { assertSeeds, chaos, createWorld, runSeeds, type Host, type SeedOutcome, type World } from '@grp/sim';
+import { isLong, scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import {
   createTracker,
@@ -150,7 +151,7 @@ function judge(weather: Weather): void {
 }
 
 test('bad weather: one view for one number, rising, and in the end everyone where it wants to be', async () => {
-  const { GRP_SEED: only, GRP_SEEDS: many = '40' } = process.env;
+  const { GRP_SEED: only, GRP_SEEDS: many = scaled(40) } = process.env;
   const [from, to] = only === undefined ? [1, Number(many)] : [Number(only), Number(only)];
   const report = await runSeeds({
     from,
@@ -161,7 +162,9 @@ test('bad weather: one view for one number, rising, and in the end everyone wher
   });
   assertSeeds(
     report,
-    only !== undefined ? {} : { mustHappen: ['partition', 'cut', 'crash', 'host-crash', 'pause', 'clock', 'views'] },
+    only !== undefined || !isLong
+      ? {}
+      : { mustHappen: ['partition', 'cut', 'crash', 'host-crash', 'pause', 'clock', 'views'] },
   );
   expect(report.seedCount).toBe(to - from + 1);
 });

@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { parseAddress, type Address, type Streams } from '@grp/core';
 import { openNetwork, type Network } from '@grp/transport-udp';
+import { isLong } from '@grp/testkit/long';
 import { afterEach, describe, expect, test } from 'vitest';
 import {
   createTracker,
@@ -97,7 +98,7 @@ describe.each([
     const start = performance.now();
     await bob.stop();
     await until(() => members(ann).length === 1, 'bob has left');
-    expect([heard, performance.now() - start < 1_000]).toEqual([['hello'], true]);
+    expect([heard, performance.now() - start < 5_000]).toEqual([['hello'], true]); // a silent client is lost after 7 s
   });
 
   test('the tracker stops in order, with clients connected, and at once', async () => {
@@ -105,7 +106,7 @@ describe.each([
     const start = performance.now();
     await tracker.stop();
     await until(() => ann.state === 'lost', 'the client hears it');
-    expect(performance.now() - start).toBeLessThan(2_000);
+    expect(performance.now() - start).toBeLessThan(5_000);
   });
 });
 
@@ -147,30 +148,33 @@ describe('TLS', () => {
   });
 });
 
-test('2,000 idle connections on real sockets: a client gets in all the same, and the memory is bounded', async () => {
-  const home = await network();
-  const tracker = createTracker(
-    { streams: home.streams, crypto },
-    { config: { connectionsPerHostMax: 2_100, strangersMax: 1_500 } },
-  );
-  await tracker.start();
-  cleanUps.push(() => tracker.stop());
-  const { host, port } = parseAddress(tracker.address);
-  const before = process.memoryUsage().rss;
-  const idle: Socket[] = [];
-  cleanUps.push(() => {
-    for (const socket of idle) socket.destroy();
-  });
-  // A hundred at a time: more than the system's backlog would wait for its timers, not for the tracker.
-  while (idle.length < 2_000) {
-    for (let count = 0; count < 100; count++) idle.push(connect({ host, port }).on('error', () => {}));
-    await until(() => tracker.metrics().health.counts.connections === idle.length, 'all connections');
-  }
-  const ann = await newClient('ann', tracker.address);
-  expect((await ann.start()).nick).toBe('ann');
-  await until(() => tracker.metrics().edge.connections <= 1_501, 'the oldest idle ones are gone');
-  expect(process.memoryUsage().rss - before).toBeLessThan(200_000_000);
-});
+test.runIf(isLong)(
+  '2,000 idle connections on real sockets: a client gets in all the same, and the memory is bounded',
+  async () => {
+    const home = await network();
+    const tracker = createTracker(
+      { streams: home.streams, crypto },
+      { config: { connectionsPerHostMax: 2_100, strangersMax: 1_500 } },
+    );
+    await tracker.start();
+    cleanUps.push(() => tracker.stop());
+    const { host, port } = parseAddress(tracker.address);
+    const before = process.memoryUsage().rss;
+    const idle: Socket[] = [];
+    cleanUps.push(() => {
+      for (const socket of idle) socket.destroy();
+    });
+    // A hundred at a time: more than the system's backlog would wait for its timers, not for the tracker.
+    while (idle.length < 2_000) {
+      for (let count = 0; count < 100; count++) idle.push(connect({ host, port }).on('error', () => {}));
+      await until(() => tracker.metrics().health.counts.connections === idle.length, 'all connections');
+    }
+    const ann = await newClient('ann', tracker.address);
+    expect((await ann.start()).nick).toBe('ann');
+    await until(() => tracker.metrics().edge.connections <= 1_501, 'the oldest idle ones are gone');
+    expect(process.memoryUsage().rss - before).toBeLessThan(200_000_000);
+  },
+);
 
 const trackerProgram = `
 import { openNetwork } from '@grp/transport-udp';

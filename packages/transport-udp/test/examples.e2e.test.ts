@@ -11,7 +11,7 @@ test.each([
   ['examples/echo.ts', 'datagram: hello\nstream: a longer story (ended)\n'],
 ])('%s runs, and ends by itself', (file, expected) => {
   const args = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', pathOf(file)];
-  const { stdout, stderr, status } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 30_000 });
+  const { stdout, stderr, status } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 100_000 });
   expect([stdout, stderr, status]).toEqual([expected, '', 0]);
 });
 

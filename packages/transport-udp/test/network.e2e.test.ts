@@ -5,6 +5,7 @@ import { createServer } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { parseAddress, systemClock } from '@grp/core';
 import { openNetwork } from '@grp/transport-udp';
+import { busyMs } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { address, bytesOf, hasIpv6, Networks, noIpv6, until, hasLoopbackRange, noLoopbackRange } from './helpers.ts';
@@ -179,7 +180,7 @@ describe('closing', () => {
     expect(done.stderr).toBe('');
     expect(done.status).toBe(0);
     const told = JSON.parse(done.stdout) as { closeMs: number; resources: string[] };
-    expect(told.closeMs).toBeLessThan(1_000);
+    expect(told.closeMs).toBeLessThan(1_000 + busyMs);
     expect(told.resources).toEqual([]);
     expect(systemClock().now() - startedAt).toBeLessThan(25_000);
   });

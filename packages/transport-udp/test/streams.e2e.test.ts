@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { parseAddress, systemClock, type ByteStream } from '@grp/core';
+import { busyMs } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import {
   address,
@@ -38,7 +39,7 @@ describe('dialling', () => {
     streams.dial(silent.address, heard, { timeoutMs: 200 });
     await until(() => heard.closed !== undefined, 'it ends');
     expect([heard.closed, heard.opened]).toEqual(['timeout', false]);
-    expect(systemClock().now() - startedAt).toBeLessThan(1_000);
+    expect(systemClock().now() - startedAt).toBeLessThan(5_000); // the default is 10 s
   });
 
   test('names what went wrong', async () => {
@@ -221,7 +222,7 @@ describe('closing', () => {
     while (stream.write(new Uint8Array(65_536)));
     const startedAt = systemClock().now();
     await streams.close();
-    expect(systemClock().now() - startedAt).toBeLessThan(1_000);
+    expect(systemClock().now() - startedAt).toBeLessThan(1_000 + busyMs);
     expect(heard.closed).toBe('aborted');
   });
 });

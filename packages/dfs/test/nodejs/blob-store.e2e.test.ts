@@ -11,6 +11,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { isLong } from '@grp/testkit/long';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { openBlobStore, type BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import { systemFolder } from '../../src/nodejs/store/files.ts';
@@ -130,7 +131,7 @@ test('a write past the cache that the disk refuses is told as such, and the file
   file.release();
 });
 
-test('blobs share syncs: a thousand at once take far fewer than a thousand', async () => {
+test.runIf(isLong)('blobs share syncs: a thousand at once take far fewer than a thousand', async () => {
   const first = await open();
   const blobs = await Promise.all(Array.from({ length: 1_000 }, () => store(first, 300)));
   expect(first.status().blobs).toBe(1_000);

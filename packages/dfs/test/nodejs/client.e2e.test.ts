@@ -3,6 +3,7 @@ import { closeSync, openSync, readdirSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
+import { isLong } from '@grp/testkit/long';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { MetaReply } from '../../src/index.ts';
 import { scrub } from '../../src/nodejs/index.ts';
@@ -131,16 +132,20 @@ describe('a client inside a file server', () => {
     },
   );
 
-  test('stores more large files at once than it has buffers for, and frees the pieces of their streams', async () => {
-    const { client } = inside();
-    const contents = Array.from({ length: 80 }, () => randomBytes(300_000));
-    const pieces = contents.map((content) => new Uint8Array(content));
-    await Promise.all(
-      pieces.map((piece, index) => client.put(`${index}`, Readable.from([piece]), { freesPieces: true })),
-    );
-    expect(pieces.filter(({ length }) => length > 0)).toEqual([]);
-    for (const [index, content] of contents.entries()) expect(content.equals(await client.read(`${index}`))).toBe(true);
-  });
+  test.runIf(isLong)(
+    'stores more large files at once than it has buffers for, and frees the pieces of their streams',
+    async () => {
+      const { client } = inside();
+      const contents = Array.from({ length: 80 }, () => randomBytes(300_000));
+      const pieces = contents.map((content) => new Uint8Array(content));
+      await Promise.all(
+        pieces.map((piece, index) => client.put(`${index}`, Readable.from([piece]), { freesPieces: true })),
+      );
+      expect(pieces.filter(({ length }) => length > 0)).toEqual([]);
+      for (const [index, content] of contents.entries())
+        expect(content.equals(await client.read(`${index}`))).toBe(true);
+    },
+  );
 
   test('uses the other servers if its own store fails, and leaves nothing of a put that is aborted', async () => {
     const { own, client } = inside();
