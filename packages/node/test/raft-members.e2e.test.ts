@@ -107,6 +107,9 @@ test('any server changes who takes part; one that is removed is told so, and is 
   await expect.poll(async () => (await raftStatusOf(other))['removed']).toBe(true);
   expect(await isReady(other)).toBe(false);
   expect((await raftStatusOf(other))['notReady']).toMatch(/was removed from the group raft/);
+  // A change that is already made succeeds.
+  expect((await post(follower, '/v1/raft/remove', { id: other.name })).status).toBe(200);
+  expect((await post(follower, '/v1/raft/promote', { id: follower.name })).status).toBe(200);
 });
 
 test('a leader that removes itself says so, and another one leads', async () => {
