@@ -93,6 +93,8 @@ describe('the config file', () => {
     });
     expect(await readSettings(file('a.json', json), known)).toEqual(expected);
     expect(await readSettings(file('empty.yaml', ''), known)).toEqual({ flags: {}, sections: {} });
+    const commented = file('b.yaml', 'kv:\n  # limits: { keyBytesMax: 9 }\ndfs: {}\n');
+    expect(await readSettings(commented, known)).toEqual({ flags: {}, sections: {} });
   });
 
   test('has a section for each role, with the options that its function takes', async () => {

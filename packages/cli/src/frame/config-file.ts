@@ -72,6 +72,7 @@ export function settingsOf({ file, table }: ConfigTable, known: readonly string[
   };
   for (const [key, value] of Object.entries(table)) {
     const flagNames = roles.get(key);
+    if (flagNames !== undefined && value === null) continue; // an empty section
     if (key === 'servers' && isRecord(value)) {
       problems.push('it is a cluster file: give it to --cluster-config instead of --config');
     } else if (flagNames !== undefined && isRecord(value)) {
