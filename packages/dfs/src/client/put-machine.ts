@@ -103,6 +103,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
         this.#source = { bytes: input.bytes, sha256: input.sha256, ended: true };
         return this.#compare(input.sha256);
       case 'source-failed':
+        if (this.#phase === 'committing') return; // enough servers have the content already
         return this.#fail({ code: 'DFS_SOURCE_CHANGED', context: { problem: input.problem } });
       case 'abort':
         return this.#fail({ code: 'DFS_ABORTED', context: {} });

@@ -210,6 +210,22 @@ test('memory that the program fills again does not change a file', () =>
     expect([...(await client.read('b'))]).toEqual([1, 2, 3]);
   }));
 
+test.each([
+  ['filled again at once', (memory: Buffer) => void memory.fill(2), false],
+  ['changed in its last byte after the first frames', (memory: Buffer) => void memory.fill(2, memory.length - 1), true],
+  ['transferred', ({ buffer: all }: Buffer) => void structuredClone(all, { transfer: [all as ArrayBuffer] }), false],
+])('a put of large memory that is %s fails, and stores nothing', (_, change, isLater) =>
+  inStore(async ({ open }) => {
+    const client = open({ config: { windowBytes: 1_048_576 } });
+    const memory = Buffer.alloc(5_000_000, 1);
+    const put = client.put('a', memory, isLater ? { onProgress: () => change(memory) } : {});
+    if (!isLater) change(memory);
+    expect(await codeOf(() => put)).toBe('DFS_SOURCE_CHANGED');
+    expect(await codeOf(() => client.stat('a'))).toBe('DFS_NOT_FOUND');
+    await client.put('a', Buffer.alloc(2_500_001, 3));
+  }),
+);
+
 test('a program cannot change the metadata of its process through a result', () =>
   inStore(async ({ open, service }) => {
     const client = open({ local: (request) => service.answer(request) });

@@ -77,7 +77,7 @@ import {
   type VersionsOptions,
 } from './options.ts';
 import { PutRun } from './put-run.ts';
-import { sourceOf } from './put-source.ts';
+import { crcsOf, sourceOf } from './put-source.ts';
 import { ServerViews } from './server-views.ts';
 
 const lateMs = 20;
@@ -178,9 +178,10 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const bytes = isCopied ? Buffer.from(given) : given;
     const { replicas = this.#replicas, requestId = blobIdFrom(random), bytesHint = bytes?.length } = asked;
     const parts = asked.parts && { ...asked.parts };
-    const source = sourceOf(bytes ?? from, { name, frees: freesPieces, signal: cancel });
     const isInline = bytes !== undefined && bytes.length <= inlineBytesMax && clock.now() >= this.#refusedUntil;
     const inline = isInline ? { content: bytes, sha256: hash('sha256', bytes, 'hex') } : undefined;
+    const crcs = given === undefined || isCopied || freesPieces ? undefined : await crcsOf(given, clock);
+    const source = sourceOf(bytes ?? from, { name, frees: freesPieces, signal: cancel, crcs });
     const onProgress = tell && guarded(this.#report, 'onProgress', tell);
     const common = this.#common(signal);
     const view = await this.#viewFor(name, replicas, common.signal).catch((cause: unknown) => {

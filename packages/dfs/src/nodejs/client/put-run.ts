@@ -12,7 +12,7 @@ import { failureOf, type ClientContext, type MetaClient } from './meta-client.ts
 import type { Ack, BlobId, ServerId } from '../../model.ts';
 import { bufferedBytesMin } from '../net/frames.ts';
 import { OutgoingPut, putHere, type ActivePut, type OutgoingPutEvents } from '../net/outgoing-put.ts';
-import { frameCrc, type Frame, type FrameBuffers } from '../store/frame-buffers.ts';
+import { frameCrc, frameCrcFrom, type Frame, type FrameBuffers } from '../store/frame-buffers.ts';
 import { attributesCheck } from './options.ts';
 import { chainBytesMin, PutChain } from './put-chain.ts';
 import type { PutSource, SourceFrame } from './put-source.ts';
@@ -62,6 +62,8 @@ export class PutRun {
   #frameCount = 0;
   #sourceBytes = 0;
   #isFailed = false;
+  /** A frame is not what it was at the call. No server gets it, or the end of the content. */
+  #isChanged = false;
   /** What the function `attributes` has returned. */
   #attributes: string | undefined;
   #whole: { readonly bytes: number; readonly sha256: string } | undefined;
@@ -184,7 +186,8 @@ export class PutRun {
     const opened = { put: outgoing, blob, to: to.id };
     this.#streams.set(stream, opened);
     for (const [index, frame] of frames.entries()) this.#send([opened], index, frame);
-    if (this.#whole !== undefined) outgoing.finish(this.#whole.bytes, this.#whole.sha256);
+    if (this.#isChanged) this.#failChanged();
+    else if (this.#whole !== undefined) outgoing.finish(this.#whole.bytes, this.#whole.sha256);
   }
 
   #close(stream: number): void {
@@ -202,7 +205,8 @@ export class PutRun {
     this.#sourceBytes += frame.bytes;
     this.#chain?.read(this.#sourceBytes, false);
     this.#send([...this.#streams.values()], index, frame);
-    this.#driver.push({ type: 'source', bytes: this.#sourceBytes });
+    if (this.#isChanged) this.#failChanged();
+    else this.#driver.push({ type: 'source', bytes: this.#sourceBytes });
   }
 
   #onEnd(bytes: number, sha256: string): void {
@@ -214,14 +218,22 @@ export class PutRun {
   }
 
   #send(streams: readonly Stream[], index: number, frame: SourceFrame): void {
-    if (streams.length === 0) return;
+    if (streams.length === 0 || this.#isChanged) return;
     const copy = copyFor(streams.length, frame, index, this.#context.buffers);
     // Only streams that are left from before a restart of the put have another blob.
     let last = { blob: '', crc: 0 };
     for (const { put, blob } of streams) {
       if (last.blob !== blob) last = { blob, crc: frameCrc(blob, index, copy.parts) };
-      put.write({ ...copy, crc: last.crc });
+      if (frame.crc !== undefined && last.crc !== frameCrcFrom(blob, index, { crc: frame.crc, bytes: frame.bytes }))
+        this.#isChanged = true;
+      if (this.#isChanged) copy.onFree?.();
+      else put.write({ ...copy, crc: last.crc });
     }
+  }
+
+  #failChanged(): void {
+    this.#options.source.stop();
+    this.#driver.push({ type: 'source-failed', problem: 'the program changed its bytes during the put' });
   }
 
   #progress(stream: number, bytes: number): void {

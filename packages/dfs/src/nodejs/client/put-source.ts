@@ -1,6 +1,7 @@
 import { createHash, hash, type Hash } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { causeText, freeMemory } from '@grp/core';
+import { crc32 } from 'node:zlib';
+import { causeText, freeMemory, sleep, type Clock } from '@grp/core';
 import { is } from '@grp/core/edge';
 import { dfsError } from '../../errors.ts';
 import { frameBytes } from '../store/config.ts';
@@ -9,6 +10,8 @@ import { frameBytes } from '../store/config.ts';
 export interface SourceFrame {
   readonly parts: readonly Uint8Array[];
   readonly bytes: number;
+  /** The CRC-32 that the parts had when the put began, if the program can still change them. */
+  readonly crc?: number | undefined;
 }
 
 export interface SourceEvents {
@@ -42,14 +45,29 @@ interface SourceOptions {
   readonly frees: boolean;
   /** The program's signal. */
   readonly signal: AbortSignal | undefined;
+  /** For bytes: the result of `crcsOf`. */
+  readonly crcs?: readonly number[] | undefined;
+}
+
+/** So many take about 10 ms. More would delay the heartbeats of a server in this process. */
+const framesPerTurn = 64;
+
+/** The CRC-32 of each frame, by which a put notices that the program changes its bytes. */
+export async function crcsOf(content: Uint8Array, clock: Clock): Promise<readonly number[]> {
+  const crcs: number[] = [];
+  for (let at = 0; at < content.length; at += frameBytes) {
+    if (at > 0 && crcs.length % framesPerTurn === 0) await sleep(clock, 0);
+    crcs.push(crc32(content.subarray(at, at + frameBytes)));
+  }
+  return crcs;
 }
 
 /**
  * The source for the content of a put: bytes, a Node.js or web stream, or an async iterable.
  * @throws GrpError DFS_REQUEST_INVALID if it is something else; DFS_SOURCE_CHANGED if the stream can no longer be read
  */
-export function sourceOf(from: unknown, { name, frees, signal }: SourceOptions): PutSource {
-  if (is.bytes.holds(from)) return bytesSource(from as Uint8Array);
+export function sourceOf(from: unknown, { name, frees, signal, crcs }: SourceOptions): PutSource {
+  if (is.bytes.holds(from)) return bytesSource(from as Uint8Array, crcs);
   const changed = (problem: string, cause?: unknown): Error =>
     dfsError('DFS_SOURCE_CHANGED', { context: { name, problem }, hint: readHint, cause });
   if (begun.has(from as object)) throw changed('a put that failed has already read from it');
@@ -117,8 +135,8 @@ function problemOf(stream: Readable): string | undefined {
   return stream.destroyed ? 'the stream was closed before its end' : undefined;
 }
 
-/** Bytes in memory. They must not change before the put has ended. */
-function bytesSource(content: Uint8Array): PutSource {
+/** Bytes in memory. */
+function bytesSource(content: Uint8Array, crcs: readonly number[] | undefined): PutSource {
   const frames: SourceFrame[] = [];
   let events: SourceEvents | undefined;
   let at = 0;
@@ -133,12 +151,14 @@ function bytesSource(content: Uint8Array): PutSource {
         const part = content.subarray(at, at + frameBytes);
         at += part.length;
         if (content.length > frameBytes) digest = (digest ?? createHash('sha256')).update(part);
-        const frame = { parts: [part], bytes: part.length };
+        const frame = { parts: [part], bytes: part.length, crc: crcs?.[frames.length] };
         frames.push(frame);
         events?.onFrame(frame);
       }
       if (isEnded || at < content.length) return;
       isEnded = true;
+      if (frames.length < (crcs?.length ?? 0) || at > content.length)
+        return events?.onFailed('its memory was transferred during the put');
       events?.onEnd(content.length, digest?.digest('hex') ?? hash('sha256', content, 'hex'));
     },
     stop: () => void (isEnded = true),
