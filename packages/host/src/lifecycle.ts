@@ -60,7 +60,7 @@ export class Lifecycle {
   start(): Promise<void> {
     if (this.#stopping !== undefined && this.#starting === undefined) return Promise.reject(nodeError('NODE_STOPPED'));
     this.#starting ??= this.#start();
-    return this.#starting;
+    return this.#unlessStopped(this.#starting);
   }
 
   get closed(): Promise<GrpError | undefined> {
@@ -68,11 +68,15 @@ export class Lifecycle {
   }
 
   ready(): Promise<void> {
-    return this.#ready.promise;
+    return this.#unlessStopped(this.#ready.promise);
   }
 
   joined(): Promise<void> {
-    return this.#joined.promise;
+    return this.#unlessStopped(this.#joined.promise);
+  }
+
+  #unlessStopped(promise: Promise<void>): Promise<void> {
+    return this.#stopping === undefined ? promise : this.#ended.promise;
   }
 
   /** `lifetime.started()` or `lifetime.joined()` may have become true. */

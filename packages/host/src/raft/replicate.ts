@@ -8,6 +8,7 @@ import {
   describeThrown,
   errorOfThrown,
   machineOfState,
+  raftError,
   valueMachine,
   type AnswerFormat,
   type GroupLevel,
@@ -79,6 +80,11 @@ function answerIn<Answer>(role: string, outcome: Outcome<Answer>): Answer {
   throw isApplied ? answerLost(cause) : nodeError('NODE_COMMAND_REFUSED', { context: { role, problem }, cause });
 }
 
+function stoppedError(id: string): Error {
+  const hint = 'Nothing was sent. Start a new node.';
+  return raftError('RAFT_STOPPED', { context: { id, reason: 'its node is closed' }, hint });
+}
+
 const machineChecks = {
   initial: required(is.such('an object or an array', (value) => typeof value === 'object' && value !== null)),
   apply: is.anything,
@@ -104,17 +110,18 @@ export function replicate<State, Command, Answer>(
   checkApply('replicate', 'apply', apply);
   const kept = machineOfState(machine);
   const levels = (): GroupLevel => group.overseer.level;
-  const values = valueMachine(kept, { codec: jsonCodec, report: context.report, answers, levels });
-  const { stateMachine, leveled, versioned, checked } = values;
-  const group = open(stateMachine, { leveled, versioned, checked });
+  const { clock, random, network, report } = context;
+  const { stateMachine, ...overseen } = valueMachine(kept, { codec: jsonCodec, report, answers, levels });
+  const group = open(stateMachine, overseen);
   const { versions } = group.overseer;
-  const { clock, random, network } = context;
   const ports = { streams: encrypted(context, network.streams), clock, random: random.fork(`client-${role}`) };
+  let isStopped = false;
   let current: { readonly client: RaftClient; readonly group: string } | undefined;
 
   /** The client finds the leader, and has a session, so that a command that it repeats is applied once. */
   function client(): RaftClient {
     const { raft, wireName } = group; // throws while the server is not running
+    if (isStopped) throw stoppedError(role);
     if (current?.group === wireName) return current.client;
     void current?.client.close();
     const servers = [...new Set([network.self, ...Object.values(raft.status().configuration.addresses)])];
@@ -130,7 +137,7 @@ export function replicate<State, Command, Answer>(
       versions,
       async propose(command, options) {
         const encoded = jsonCodec.encode(command ?? null);
-        if (versions.isBehind && versioned.neededBy(encoded) > versions.current)
+        if (versions.isBehind && overseen.versioned.neededBy(encoded) > versions.current)
           await versions.prepare(encoded, options);
         const bytes = await client().propose(encoded, options);
         return answerIn(role, jsonCodec.decode(bytes) as Outcome<Answer>);
@@ -150,6 +157,7 @@ export function replicate<State, Command, Answer>(
         try {
           await own.stop?.(how);
         } finally {
+          isStopped = true;
           await current?.client.close();
           await group.stop(how);
         }

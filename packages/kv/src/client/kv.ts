@@ -361,6 +361,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   async members(options: ReadOptions = {}): Promise<readonly KvMember[]> {
     const checked = waitOf('kv.members', options);
     checked.signal?.throwIfAborted();
+    if (this.backend.closed?.aborted === true) throw kvError('KV_CLOSED');
     return (await this.backend.members?.(checked)) ?? [];
   }
 

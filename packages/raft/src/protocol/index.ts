@@ -43,7 +43,7 @@ export type { RunningServer, Surroundings } from '../group/state.ts';
 export { votersMax, votersMin } from '../group/votes.ts';
 export { allVoters } from './configurations.ts';
 export { checkApply, copyOfResult, describeThrown, errorOfThrown, type Thrown } from '../callbacks.ts';
-export { answerLost } from '../errors.ts';
+export { answerLost, raftError } from '../errors.ts';
 export { decodeState, encodeState } from '../state-json.ts';
 export { digestOf, digestOfBytes, digestsOfFrames } from '../check/digest.ts';
 export { differenceText, type CheckedState } from '../check/rules.ts';
