@@ -1,7 +1,21 @@
 // docs/conventions.md, for every opener and handle that it names.
+import { setMaxListeners } from 'node:events';
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { GrpError, type Closable, type Listenable } from '../../packages/core/src/index.ts';
-import { methodArgs, open, optionNames, outcomeOf, replaced, run, watchProcess } from './sweep/calls.ts';
+import {
+  methodArgs,
+  open,
+  optionNames,
+  outcomeOf,
+  replaced,
+  run,
+  textOf,
+  watchProcess,
+  type Methods,
+  type Outcome,
+  type Running,
+} from './sweep/calls.ts';
 import { groupSubject, orderingSubject, swimSubject, udpSubject } from './sweep/groups.ts';
 import * as hosts from './sweep/hosts.ts';
 import { raftClientSubject, raftSubject, trackerClientSubject, trackerSubject } from './sweep/services.ts';
@@ -128,7 +142,54 @@ describe.for(titled(openers))('%s', ([, subject]) => {
       expect({ ignoring, warnings }).toEqual({ ignoring: [], warnings: [] });
     },
   );
+
+  test.runIf(typeof subject.methods === 'object')(
+    'lets calls share a signal, takes a deadline that has passed, and refuses calls after close',
+    async () => {
+      const { warnings } = watchProcess();
+      const running = await run(subject);
+      const calls = await waitingCalls(subject, running);
+      const problems: string[] = [];
+      for (const [name, call] of calls) {
+        if (subject.beforeStart?.includes(name) === true) continue;
+        const controller = new AbortController();
+        setMaxListeners(10, controller.signal); // as on Node.js 20
+        const all = Promise.all(Array.from({ length: 11 }, () => call({ signal: controller.signal })));
+        await setImmediate();
+        controller.abort();
+        await all;
+        const late = await call({ timeoutMs: -1 });
+        if ('error' in late && textOf(late.error).includes('timeoutMs must')) problems.push(`${name} refuses -1`);
+      }
+      await (running.handle as unknown as Handle).close();
+      for (const [name, call] of calls) {
+        const outcome = await call({});
+        const error = 'error' in outcome ? outcome.error : undefined;
+        if (!(error instanceof GrpError) || /unknown|may (?:still|have)/.test(error.message))
+          problems.push(`${name} after close: ${'error' in outcome ? textOf(outcome.error) : 'resolves'}`);
+      }
+      expect({ problems, warnings }).toEqual({ problems: [], warnings: [] });
+    },
+  );
 });
+
+test('a join at the tracker that close interrupts says so', async () => {
+  const client = await opened(trackerClientSubject);
+  const joined = outcomeOf(() => (client as unknown as Methods)['join']?.('milk', { create: true }));
+  await client.close();
+  expect(await joined).toMatchObject({ error: { code: 'TRACKER_CLIENT_STOPPED' } });
+});
+
+/** By name, the calls that wait, except `leave`. Each takes the options of the wait. */
+async function waitingCalls(subject: Subject, running: Running) {
+  const calls = new Map<string, (options: object) => Promise<Outcome>>();
+  for (const [name, given] of Object.entries(subject.methods ?? {})) {
+    const args = typeof given === 'string' || name === 'leave' ? [] : await methodArgs(subject, name, running);
+    if (args.at(-1) === wait)
+      calls.set(name, (options) => outcomeOf(() => finished(running.handle[name]?.(...args.slice(0, -1), options))));
+  }
+  return calls;
+}
 
 /** A download or a list fails only while it is read. */
 async function finished(result: unknown): Promise<unknown> {

@@ -15,7 +15,7 @@ export async function* chatLines(
   given: ArchiveOptions & { readonly file: string },
 ): AsyncGenerator<object> {
   checkValue('chatLines', 'parts', parts, is.objectWith('next'));
-  const { file, ...options } = checkOptions('chatLines', given, { file: is.string, passwords: is.boolean });
+  const { file, ...options } = checkOptions('chatLines', given, { file: is.string, passwords: is.anything });
   const { archiveLines } = await import('@grp/chat');
   const { LimitedState } = await import('@grp/host/raft');
   const { limitedChat } = await import('./limits.ts');

@@ -35,8 +35,7 @@ export function archiveLines(view: ChatView, options: ArchiveOptions = {}): Gene
   checkValue('archiveLines', 'view', view, is.objectWith('accounts', 'rooms'));
   const { passwords = true } = checkOptions('archiveLines', options, {
     passwords: is.either(
-      is.boolean,
-      is.oneOf(0, 1),
+      is.flag,
       is.such('null', (value) => value === null),
     ),
   });

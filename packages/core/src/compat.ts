@@ -50,13 +50,22 @@ export function emitWarning(
   else process.emitWarning(message, { type: 'GrpWarning', code, ...(detail !== undefined && { detail }) });
 }
 
-/**
- * A controller whose signal has a listener for each running request. Node.js 20 and 22.12 would print a warning at the
- * eleventh.
- */
+const nodeEvents = nodeProcess()?.getBuiltinModule?.('node:events');
+
+/** Allows a listener for each running request. Node.js 20 and 22.12 would print a warning at the eleventh. */
+export function shareSignal(signal: AbortSignal): AbortSignal {
+  try {
+    nodeEvents?.setMaxListeners(0, signal);
+  } catch {
+    // The signal of a library, which has no limit.
+  }
+  return signal;
+}
+
+/** A controller whose signal has a listener for each running request. */
 export function sharedAbortController(): AbortController {
   const controller = new AbortController();
-  nodeProcess()?.getBuiltinModule?.('node:events').setMaxListeners(0, controller.signal);
+  shareSignal(controller.signal);
   return controller;
 }
 
@@ -66,8 +75,7 @@ export function sharedAbortController(): AbortController {
  */
 export function anySignal(signals: AbortSignal[]): AbortSignal {
   // oxlint-disable-next-line no-restricted-properties -- all others call this function
-  const any = AbortSignal.any(signals);
-  nodeProcess()?.getBuiltinModule?.('node:events').setMaxListeners(0, any); // see `sharedAbortController`
+  const any = shareSignal(AbortSignal.any(signals));
   if (nodeProcess()?.versions?.node?.startsWith('20.') !== true) return any;
   for (const source of linksOf(any, 'kSourceSignals')) {
     const dependants = linksOf(source.deref(), 'kDependantSignals');

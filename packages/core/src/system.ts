@@ -11,7 +11,7 @@ const timeoutMsMax = 2_147_483_647;
  * @param options `keepsAlive`: false lets Node.js end although a timer is set (default true)
  */
 export function systemClock(options: { readonly keepsAlive?: boolean } = {}): Clock {
-  const { keepsAlive = true } = checkOptions('systemClock', options, { keepsAlive: is.boolean });
+  const { keepsAlive = true } = checkOptions('systemClock', options, { keepsAlive: is.flag });
   const now = (): number => performance.now();
   return {
     now,

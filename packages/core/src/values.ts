@@ -1,4 +1,5 @@
 import { checkValue, is, tagOf } from './edge/checks.ts';
+import { isThenable, warn } from './edge/guard.ts';
 import { causeText, GrpError } from './errors.ts';
 
 /** True for an object that is not an array, such as a parsed JSON object. */
@@ -71,8 +72,8 @@ const decoder = new TextDecoder('utf-8', { fatal: true });
 
 /**
  * Converts values to JSON. `undefined` becomes no bytes, a value with `toJSON` (a `Date`, a `Buffer`) what that returns,
- * and an instance of a class a plain object. It refuses what JSON would lose, such as a `Map`, a `bigint`, a function or
- * `NaN`: use another codec for these.
+ * and an instance of a class a plain object. `NaN` becomes `null` and a method is left out, with one warning. It refuses
+ * data that JSON would lose, such as a `Map` or a `bigint`: use another codec for these.
  */
 export const jsonCodec: Codec = {
   encode(value) {
@@ -96,18 +97,18 @@ export function jsonText(value: unknown, replacer?: (key: string, value: unknown
   } catch (cause) {
     throw notJson(value, cause);
   }
-  if (text === undefined) throw notJson(value, new TypeError('its toJSON returns nothing'));
+  if (text === undefined) throw notJson(value, new TypeError('JSON has no text for it'));
   return text;
 }
 
 /**
- * Looks for the parts of a value that JSON would lose without an error.
- * @param isExtended the caller can write a `Map`, a `Set` and a `bigint`
+ * Looks for the parts of a value that JSON would lose without an error. It warns of those that JSON only changes.
+ * @param isExtended the caller can write a `Map`, a `Set`, a `bigint`, `NaN` and `Infinity`
  * @returns whether the value has one of these
  * @throws GrpError VALUE_NOT_JSON
  */
 export function checkJson(value: unknown, isExtended = false): boolean {
-  const walk: Walk = { isExtended, hasExtension: false, path: [], deep: undefined };
+  const walk: Walk = { isExtended, hasExtension: false, path: [], deep: undefined, change: undefined };
   let loss: string | undefined;
   try {
     loss = lossIn(value, walk, 0);
@@ -116,8 +117,23 @@ export function checkJson(value: unknown, isExtended = false): boolean {
   }
   if (loss === undefined) return walk.hasExtension;
   const path = walk.path.toReversed().slice(0, 8).join('.').slice(0, 200);
-  throw notJson(value, new TypeError(`${path === '' ? 'it' : path} is ${loss}`));
+  const error = notJson(value, new TypeError(`${path === '' ? 'it' : path} is ${loss}`));
+  if (walk.change === undefined) throw error;
+  warnedOf.add(walk.change);
+  warn(error, changes[walk.change]);
+  return checkJson(value, isExtended);
 }
+
+/** What JSON does visibly, and released programs rely on. */
+const changes = {
+  null: 'JSON writes null for such values.',
+  function: 'JSON leaves functions out.',
+  array: 'JSON writes such arrays as objects.',
+} as const;
+type Change = keyof typeof changes;
+
+/** Once for each kind of change, because the paths may contain ids. */
+const warnedOf = new Set<Change>();
 
 interface Walk {
   readonly isExtended: boolean;
@@ -126,6 +142,8 @@ interface Walk {
   readonly path: (string | number)[];
   /** The objects around the current one, from `cycleDepth` on. */
   deep: Set<object> | undefined;
+  /** The walk has stopped for a warning, not for a loss. */
+  change: Change | undefined;
 }
 
 /** Most values are less deep, and need no search for cycles. */
@@ -139,11 +157,15 @@ function lossIn(given: unknown, walk: Walk, depth: number): string | undefined {
     if (typeof toJSON === 'function') {
       if (ArrayBuffer.isView(value)) return undefined;
       value = toJSON.call(value, '');
-      if (value === null && tagOf(given) === 'Date') return 'an invalid Date';
+      if (value === null && tagOf(given) === 'Date') return changed('an invalid Date', 'null', walk);
     }
   }
-  if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value);
-  if (typeof value === 'function' || typeof value === 'symbol') return `a ${typeof value}`;
+  if (typeof value === 'number') {
+    if (Number.isFinite(value)) return undefined;
+    return walk.isExtended ? extension(String(value), walk) : changed(String(value), 'null', walk);
+  }
+  if (typeof value === 'function') return depth === 0 ? 'a function' : changed('a function', 'function', walk);
+  if (typeof value === 'symbol') return 'a symbol';
   if (typeof value === 'bigint') return extension('a BigInt', walk);
   if (typeof value !== 'object' || value === null) return undefined;
   if (depth < cycleDepth) return lossInObject(value, walk, depth + 1);
@@ -165,8 +187,10 @@ function lossInObject(value: object, walk: Walk, depth: number): string | undefi
     if (tag === 'Map' || tag === 'Set')
       return extension(`a ${tag}`, walk) ?? lossInItems([...(value as Set<unknown>)], walk, depth);
     if (tag === 'Number' || tag === 'String' || tag === 'Boolean') return lossIn(value.valueOf(), walk, depth);
+    // Nobody sees the change in a state before a restart.
+    if (ArrayBuffer.isView(value) && tag !== 'DataView' && !walk.isExtended) return changed(`a ${tag}`, 'array', walk);
     // An instance without fields has its content elsewhere: a promise, a generator, a class with private fields.
-    if (keys.length === 0 || tag === 'Error' || tag === 'Promise' || ArrayBuffer.isView(value))
+    if (keys.length === 0 || tag === 'Error' || isThenable(value) || ArrayBuffer.isView(value))
       return `an object of the class ${(tag === 'Object' && value.constructor?.name) || tag}`;
   } else if (keys.length === 0 && (Symbol.iterator in value || Symbol.asyncIterator in value)) return 'an iterable';
   for (const key of keys) {
@@ -186,6 +210,12 @@ function lossInItems(items: readonly unknown[], walk: Walk, depth: number): stri
     return loss;
   }
   return undefined;
+}
+
+function changed(what: string, change: Change, walk: Walk): string | undefined {
+  if (warnedOf.has(change)) return undefined;
+  walk.change = change;
+  return what;
 }
 
 function extension(what: string, walk: Walk): string | undefined {

@@ -1,6 +1,6 @@
 import { deserialize, serialize } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { jsonCodec, type Codec } from '../src/index.ts';
 
 test.each([undefined, null, 0, '', 'Grüße 👋', [1, { a: null }], { '': false }])('JSON holds %j', (value) => {
@@ -26,17 +26,13 @@ test.each([
   ['a Map', runInNewContext('new Map()') as unknown],
   ['a Set', new Set()],
   ['a BigInt', 1n],
-  ['NaN', Number.NaN],
-  ['-Infinity', -Infinity],
-  ['a function', () => 1],
   ['a symbol', Symbol('a')],
-  ['an invalid Date', new Date('tomorrow')],
   ['an iterable', { *[Symbol.iterator]() {} }],
   ['an object of the class Promise', Promise.resolve()],
   ['an object of the class Generator', (function* () {})()],
   ['an object of the class RegExp', /a/],
   ['an object of the class Error', Object.assign(new Error('a'), { code: 'A' })],
-  ['an object of the class Uint8Array', Uint8Array.of(1)],
+  ['an object of the class DataView', new DataView(new ArrayBuffer(1))],
   ['an object of the class Hidden', new Hidden()],
   ['a Map', { toJSON: () => new Map() }],
 ])('JSON would lose %s, so it is refused with its path', (what, value) => {
@@ -53,6 +49,20 @@ test('what JSON does visibly stays', () => {
   const foreign: unknown = runInNewContext('({ empty: {} })');
   const value = [new Date(0), Buffer.of(1), new Point(), { gone: undefined }, undefined, Object(1), deep, foreign];
   expect(new TextDecoder().decode(jsonCodec.encode(value))).toBe(JSON.stringify(value));
+});
+
+test('NaN, methods and typed arrays are written as JSON writes them, with one warning for each kind', () => {
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => spy.mockRestore());
+  const value = { mean: Number.NaN, most: Infinity, at: new Date('x'), list: [{ run() {} }], id: Uint8Array.of(1) };
+  const encoded = (given: unknown): string => new TextDecoder().decode(jsonCodec.encode(given));
+  expect([encoded(value), encoded(value)]).toEqual([JSON.stringify(value), JSON.stringify(value)]);
+  expect(spy.mock.calls.map(([message]) => String(message).split(': ')[1])).toEqual([
+    'mean is NaN. JSON writes null for such values.',
+    'list.0.run is a function. JSON leaves functions out.',
+    'id is a Uint8Array. JSON writes such arrays as objects.',
+  ]);
+  expect(() => encoded({ ...value, users: new Map() })).toThrow('users is a Map');
 });
 
 test('bytes that are no JSON are refused', () => {

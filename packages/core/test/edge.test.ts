@@ -13,6 +13,7 @@ import {
   reporterOf,
   required,
   secret,
+  waitChecks,
   within,
 } from '@grp/core/edge';
 import { ManualClock } from '@grp/testkit/manual-clock';
@@ -52,6 +53,38 @@ describe('a check of a value', () => {
   test('takes values of another realm', () => {
     expect(is.bytes.holds(runInNewContext('new Uint8Array(1)'))).toBe(true);
     expect(is.recordOf(is.string).holds(runInNewContext('({})'))).toBe(true);
+  });
+});
+
+describe('what programs of 0.1.0 pass:', () => {
+  const read = (options: unknown) =>
+    checkOptions<object>('read', options as object, { ...waitChecks, isStale: is.flag });
+
+  test('a negative timeout counts as 0', () => {
+    expect(read({ timeoutMs: -5 })).toEqual({ timeoutMs: 0 });
+    expect(() => read({ timeoutMs: Number.NaN })).toThrow('timeoutMs must be a number of milliseconds');
+  });
+
+  test.each([
+    [1, true, 0],
+    [0, false, 0],
+    [3, true, 1],
+    ['yes', true, 1],
+    ['1', true, 1],
+    ['False', false, 1],
+    ['0', false, 1],
+    ['', false, 1],
+  ])('the flag %j counts as %s, with %i warnings', (given, isStale, count) => {
+    expect([read({ isStale: given }), read({ isStale: given })]).toEqual([{ isStale }, { isStale }]);
+    expect(warnings).toHaveLength(count);
+  });
+
+  test('false, the name of a signal and an event stand for no options, and an index gives a warning', () => {
+    expect([false, '', 'SIGTERM', new Event('abort')].map((given) => read(given))).toEqual([{}, {}, {}, {}]);
+    expect(warnings).toEqual([]);
+    expect([0, 1].map((given) => read(given))).toEqual([{}, {}]);
+    expect(warnings).toEqual(['read: options must be an object, but it is a number. It is ignored.']);
+    for (const given of [true, 'utf8', [], Promise.resolve({})]) expect(() => read(given)).toThrow('must be an object');
   });
 });
 

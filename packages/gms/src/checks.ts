@@ -53,6 +53,6 @@ export const joinChecks: OptionChecks<JoinOptions> = {
   ...waitChecks,
   expect: countCheck,
   nodes: countCheck,
-  joinOnly: is.boolean,
+  joinOnly: is.flag,
   foundWith: addressesCheck,
 };

@@ -22,7 +22,7 @@ const isRole = is.such(
   'a role, such as the result of defineRole',
   (value) => typeof (value as { definition?: { name?: unknown } } | null | undefined)?.definition?.name === 'string',
 );
-const stopChecks = { leave: is.boolean, timeoutMs: is.duration };
+const stopChecks = { leave: is.flag, timeoutMs: is.timeout };
 
 /** What a program gets from `createHost`. */
 export function hostHandle({ lifecycle, events, clock, report, service, ...rest }: HandleParts): Host {

@@ -3,7 +3,6 @@ import { isRecord } from '@grp/core';
 import {
   checkOptions,
   is,
-  keyBytes,
   nearestName,
   openChecks,
   required,
@@ -35,12 +34,12 @@ export const hostSettings = {
 const file = is.such('a path', (value) => value === null || typeof value === 'string' || value instanceof URL);
 const numeric = (check: Check): Check =>
   is.such(check.wanted, (value) => check.holds(typeof value === 'string' && value !== '' ? Number(value) : value));
-/** 32 hex digits are refused, because a key file reads them as other bytes than `keyBytes` does. */
+/** A key file reads a string of 24 or 32 characters as other bytes than `keyBytes` does, so it is refused. */
 const key = is.either(
   is.bytes,
   is.such(
-    'a key in base64',
-    (value) => typeof value === 'string' && parseKey(value.trim())?.length === keyBytes(value).length,
+    'the base64 of 32 bytes',
+    (value) => typeof value === 'string' && ![24, 32].includes(value.length) && parseKey(value.trim()) !== undefined,
   ),
 );
 
@@ -73,7 +72,7 @@ export const commonChecks: OptionChecks<CommonOptions> = {
   seed: is.either(is.number(), is.name),
   allow: is.listOf(is.string),
   clusterConfig: file,
-  bootstrap: is.boolean,
+  bootstrap: is.flag,
   raftPlaintext: is.oneOf('auto', 'accept', 'refuse'),
   priority: numeric(is.number({ min: -Infinity, max: Infinity })),
   neverVote: is.boolean,
@@ -91,7 +90,7 @@ export const commonRules: OptionRules = {
 };
 
 /** How long an opener waits. It may be a text from the environment. */
-export const isWaitMs: Check = numeric(is.duration);
+export const isWaitMs: Check = numeric(is.timeout);
 
 /** `arrangeRoles` checks each of them. */
 export const isRoleList: Check = is.listOf(is.anything);

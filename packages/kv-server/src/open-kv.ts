@@ -49,7 +49,7 @@ function seedOf(address: string): string {
  * await kv.put('colour', 'blue');
  */
 export async function openKv(given: OpenKvOptions): Promise<Kv> {
-  const own = { roles: isRoleList, share: is.boolean, timeoutMs: isWaitMs };
+  const own = { roles: isRoleList, share: is.flag, timeoutMs: isWaitMs };
   const { all, host, role } = await splitOptions('openKv', given, kv.definition, own);
   const { share = cluster.isWorker, roles = [], join, signal } = all;
   const clock = systemClock();

@@ -56,7 +56,7 @@ const serviceChecks: OptionChecks<KvServiceOptions> = {
   clock: required(clockCheck),
   random: randomCheck,
   config: is.anything,
-  clockRevisions: is.boolean,
+  clockRevisions: is.flag,
   leaseRoute: is.function,
 };
 

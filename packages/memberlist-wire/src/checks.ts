@@ -22,8 +22,8 @@ export function typeCheck(call: string, types: readonly string[]): (message: { r
 const wrappingChecks = {
   keyring: secret(is.objectWith('seal', 'open')),
   label: textCheck,
-  compress: is.boolean,
-  crc: is.boolean,
+  compress: is.flag,
+  crc: is.flag,
 };
 
 /** @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN for a name such as `keys`, which would leave messages unencrypted */

@@ -8,9 +8,9 @@ export const commonChecks = {
   nick: required(is.string),
   trackerKey: secret(is.bytes),
   nickToken: secret(is.string),
-  reserve: is.boolean,
-  yields: is.boolean,
-  recreate: is.boolean,
+  reserve: is.flag,
+  yields: is.flag,
+  recreate: is.flag,
   clock: is.objectWith('now', 'wallMs', 'wakeAt'),
   random: is.objectWith('nextU32', 'fork'),
   logger: openChecks.logger,
@@ -30,7 +30,7 @@ export const joinChecks: OptionChecks<JoinOptions & { readonly access?: unknown;
   limit: is.anything,
 };
 
-export const closeChecks: OptionChecks<StopOptions> = { reason: is.string, drainMs: is.duration };
+export const closeChecks: OptionChecks<StopOptions> = { reason: is.string, drainMs: is.timeout };
 
 export const eventNames: readonly MessengerEvent['type'][] = [
   'message',

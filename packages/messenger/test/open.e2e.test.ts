@@ -16,7 +16,7 @@ test('each option of openMessenger takes effect', async () => {
     await opened.messenger.join('tea');
     return opened;
   };
-  const key = Buffer.alloc(16, 3);
+  const key = Buffer.alloc(32, 3);
   const errors: string[] = [];
   const ann = await open('ann', { dataDir, keys: [key], config: { textBytesMax: 16 } });
   const bob = await open('bob', { keys: [key.toString('base64')], onError: ({ code }) => void errors.push(code) });

@@ -35,7 +35,7 @@ const loggerChecks: OptionChecks<LoggerOptions> = {
   level: isLevel,
   stream: is.objectWith('write'),
   file: is.such('a path', (value) => typeof value === 'string' || value instanceof URL),
-  color: is.boolean,
+  color: is.flag,
   fields: is.recordOf(is.anything),
 };
 

@@ -67,7 +67,7 @@ export interface OpenKvOptions
  */
 export async function openKv(options: OpenKvOptions): Promise<Kv> {
   const { config: _, ...ofRole } = checksOf(kv.definition);
-  const own = { ...ofRole, share: is.boolean, timeoutMs: isWaitMs };
+  const own = { ...ofRole, share: is.flag, timeoutMs: isWaitMs };
   const given = checkOptions<OpenKvOptions>('openKv', options, { ...nodeChecks, ...own } as never, commonRules);
   const ofNode = picked(given, Object.keys(nodeChecks)) as Omit<NodeOptions, 'roles'>;
   const { roles, config, ...ofHost } = hostOptions({ ...ofNode, roles: ['swim', 'kv'] });

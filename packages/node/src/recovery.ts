@@ -61,5 +61,5 @@ export async function setAside(options: {
   /** Leaves the stored files in place, for a recovered group that still has their names (default false). */
   readonly keepFiles?: boolean | undefined;
 }): Promise<{ readonly groups: readonly string[]; readonly folder: string }> {
-  return moveAside(checkOptions('setAside', options, { ...inFolder, keepFiles: is.boolean }), all);
+  return moveAside(checkOptions('setAside', options, { ...inFolder, keepFiles: is.flag }), all);
 }

@@ -186,8 +186,7 @@ export class OrderingNode implements Ordering {
   }
 
   hold(isHeld: boolean): void {
-    checkValue('ordering.hold', 'isHeld', isHeld, is.boolean);
-    this.#push({ type: 'hold', isHeld });
+    this.#push({ type: 'hold', isHeld: checkValue('ordering.hold', 'isHeld', isHeld, is.flag) });
   }
 
   on<Name extends keyof OrderingEvents>(event: Name, listener: (value: OrderingEvents[Name]) => void): Cancel {

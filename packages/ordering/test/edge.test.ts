@@ -30,7 +30,7 @@ test('wrong values fail at the call, and the member goes on', async () => {
   const wrong = a as unknown as Record<string, (...values: unknown[]) => unknown>;
   for (const payload of ['tea', undefined, [1], Promise.resolve()])
     expect(() => wrong['send']?.(payload)).toThrow(invalid);
-  expect(() => wrong['hold']?.('false')).toThrow(invalid);
+  expect(() => wrong['hold']?.({})).toThrow(invalid);
   expect(() => wrong['on']?.('message', () => {})).toThrow('"deliver"');
   expect(() => wrong['on']?.('view')).toThrow(invalid);
   expect(() => wrong['setView']?.([a.self])).toThrow(invalid);

@@ -62,7 +62,7 @@ export const stepsCheck: Check = is.listOf(
 );
 
 export const clientProposeChecks = { ...waitChecks, session: is.either(is.oneOf('none'), sessionCheck) } as const;
-export const clientReadChecks = { ...waitChecks, isStale: is.boolean } as const;
+export const clientReadChecks = { ...waitChecks, isStale: is.flag } as const;
 
 /** @throws GrpError RAFT_COMMAND_NOT_BYTES */
 export function commandBytes(value: unknown): Uint8Array {

@@ -123,14 +123,14 @@ const portChecks: OptionChecks<RaftClientPorts> = {
   clock: required(clockCheck),
   random: randomCheck,
   resolve: is.function,
-  ownsStreams: is.boolean,
+  ownsStreams: is.flag,
 };
 
 export const clientChecks: OptionChecks<RaftClientOptions> = {
   servers: required(is.listOf(is.string)),
   group: nameCheck,
   label: is.either(nameCheck, is.oneOf('')),
-  timeoutMs: is.duration,
+  timeoutMs: is.timeout,
   codec: codecCheck,
   logger: openChecks.logger,
   onError: is.function,

@@ -228,7 +228,7 @@ const optionChecks: OptionChecks<RaftOptions> = {
     outgoing: is.listOf(nameCheck),
     learners: is.listOf(nameCheck),
   }),
-  clients: is.boolean,
+  clients: is.flag,
   overseer: is.objectWith('attach'),
   onError: is.function,
 };
@@ -293,7 +293,8 @@ class RaftNode implements Raft {
     this.#events = new Events((cause) => this.#report(callbackError('A listener of raft', cause)), eventNames);
   }
 
-  start(): Promise<void> {
+  async start(): Promise<void> {
+    this.#checkNotEnded();
     this.#starting ??= this.#start().catch((cause: unknown) => {
       this.#starting = undefined;
       throw cause;

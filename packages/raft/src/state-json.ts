@@ -1,9 +1,9 @@
-// The snapshot of a state in JSON. From format level 4 on, it can have a Map, a Set and a BigInt: see PROTOCOL.md.
+// The snapshot of a state in JSON. From format level 4 on, it can have a Map, a Set, a BigInt and NaN: see PROTOCOL.md.
 import { jsonCodec } from '@grp/core';
 import { checkJson, jsonText, tagOf } from '@grp/core/edge';
 import { joined } from '@grp/core/wire';
 
-/** The format level of snapshots with a `Map`, a `Set` or a `bigint`. */
+/** The format level of snapshots with a `Map`, a `Set`, a `bigint`, `NaN` or `Infinity`. */
 export const extendedLevel = 4;
 
 /** No JSON begins like this. The level follows. */
@@ -45,10 +45,11 @@ function marked(item: unknown): unknown {
 function replace(_key: string, value: unknown): unknown {
   if (typeof value === 'string') return value.startsWith('$') ? `$${value}` : value;
   if (typeof value === 'bigint') return `$n${value}`;
+  if (typeof value === 'number') return Number.isFinite(value) ? value : `$f${value}`;
   if (typeof value === 'symbol') return value.description; // `checkJson` has refused all but the marks
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
   const tag = tagOf(value);
-  if (tag === 'String') return replace('', value.valueOf());
+  if (tag === 'String' || tag === 'Number') return replace('', value.valueOf());
   if (tag === 'Set') return [marks.set, ...Array.from(value as Set<unknown>, marked)];
   if (tag !== 'Map') return value;
   const items: unknown[] = [marks.map];
@@ -60,6 +61,7 @@ function revive(_key: string, value: unknown): unknown {
   if (typeof value === 'string' && value.startsWith('$')) {
     if (value[1] === '$') return value.slice(1);
     if (value[1] === 'n') return BigInt(value.slice(2));
+    if (value[1] === 'f') return Number(value.slice(2));
     return value === '$undefined' ? undefined : marks[value.slice(1) as keyof typeof marks];
   }
   if (!Array.isArray(value)) return value;

@@ -287,8 +287,8 @@ test('wrong values fail at the call, and the server goes on', async () => {
     () => raft.transfer(1 as never),
     () => raft.on('leader' as never, () => {}),
     () => client.propose(1, { session: 'None' as never }),
-    () => client.read(1, { isStale: 'yes' as never }),
-    () => client.openSession({ timeoutMs: -1 }),
+    () => client.read(1, { isStale: {} as never }),
+    () => client.openSession({ timeoutMs: Number.NaN }),
     () => typed({ apply: async () => 1 }),
     () => encodeMapCommand({ type: 'put', key: 'a', value: 1 as never }),
     () => encodeMapCommand({ type: 'get', key: '\ud800' }),
@@ -297,6 +297,11 @@ test('wrong values fail at the call, and the server goes on', async () => {
   await expect(raft.propose('text' as never)).rejects.toMatchObject({ code: 'RAFT_COMMAND_NOT_BYTES' });
   await expect(client.propose({ tags: new Set() })).rejects.toMatchObject({ code: 'VALUE_NOT_JSON' });
   expect(await settle(client.propose(1))).toBe(1);
+});
+
+test('a deadline that has passed ends a call as a timeout', async () => {
+  const { raft, settle } = await serverWith(typed({}));
+  await expect(settle(raft.openSession({ timeoutMs: -5 }))).rejects.toMatchObject({ code: 'RAFT_OUTCOME_UNKNOWN' });
 });
 
 test('a server and a client listen and close by the convention', async () => {

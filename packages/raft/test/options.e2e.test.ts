@@ -48,7 +48,7 @@ async function group(...ids: string[]) {
 
 test('keys, group, codec, config, logger and onError take effect', async () => {
   const { open, connect } = await group('a');
-  const [first, second] = [Buffer.alloc(32, 1), Buffer.alloc(16, 2)];
+  const [first, second] = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)];
   const [logger, errors] = [recordingLogger(), [] as GrpError[]];
   const common = {
     group: 'shop',

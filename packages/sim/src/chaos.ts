@@ -69,7 +69,7 @@ export function chaos(world: World<unknown>, options: ChaosOptions = {}): Chaos 
 
 const chaosChecks: OptionChecks<ChaosOptions> = {
   kinds: is.listOf(is.oneOf(...faultKinds)),
-  swarm: is.boolean,
+  swarm: is.flag,
   durationMs: is.duration,
   everyMs: is.duration,
   lastsMs: is.duration,

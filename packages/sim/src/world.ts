@@ -143,7 +143,7 @@ const worldChecks: OptionChecks<WorldOptions<unknown>> = {
   streams: is.options(streamChecks),
   disk: is.options(diskChecks),
   trace: is.options({ recordMax: is.whole({ max: Infinity }) }),
-  buggify: is.boolean,
+  buggify: is.flag,
   promises: is.oneOf('each-event', 'settled'),
 };
 const restartChecks: OptionChecks<RestartOptions> = {

@@ -555,7 +555,7 @@ const optionChecks: OptionChecks<OpenLogOptions> = {
   clock: required(is.objectWith('now', 'wakeAt')),
   folder: folderCheck,
   config: is.recordOf(is.anything),
-  exclusive: is.boolean,
+  exclusive: is.flag,
   onDamage: is.function,
 };
 

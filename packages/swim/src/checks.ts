@@ -9,9 +9,9 @@ export const textCheck: Check = is.such(
   'a string',
   (value) => ['string', 'number', 'boolean'].includes(typeof value) && !Number.isNaN(value),
 );
-/** A tag without a value is empty. */
+/** A tag whose value is `undefined` or `null` is left out. */
 export const tagsCheck: Check = is.recordOf(
-  is.such('a string', (value) => value === undefined || textCheck.holds(value)),
+  is.such('a string', (value) => value === undefined || value === null || textCheck.holds(value)),
 );
 export const seedsCheck: Check = is.listOf(is.string);
 
@@ -54,7 +54,7 @@ export const queryChecks: OptionChecks<QueryOptions & WaitOptions> = {
   payload: is.bytes,
   names: is.listOf(is.string),
   tags: tagsCheck,
-  acknowledge: is.boolean,
+  acknowledge: is.flag,
   relayCount: amount,
 };
 

@@ -197,14 +197,14 @@ export class SwimNode implements OpenedSwim {
     checkValue('swim.sendEvent', 'the payload', payload, is.bytes);
     const { coalesce = false } = checkOptions('swim.sendEvent', options, { coalesce: is.flag });
     checkSize('SWIM_EVENT_TOO_LONG', userEventBytes(name, payload), eventBytesMax);
-    this.#submit({ type: 'send-event', name, payload: new Uint8Array(payload), coalesce: Number(coalesce) === 1 });
+    this.#submit({ type: 'send-event', name, payload: new Uint8Array(payload), coalesce });
   }
 
   query(name: string | number, options: QueryOptions = {}): Promise<QueryResult> {
     return this.#running(() => {
       checkValue('swim.query', 'the name', name, textCheck);
       const { payload = noBytes, names = [], tags, ...rest } = checkOptions('swim.query', options, queryChecks);
-      const copies = { payload: new Uint8Array(payload), names: [...names], tags: { ...tags } };
+      const copies = { payload: new Uint8Array(payload), names: [...names], tags: givenTags(tags ?? {}) };
       return this.#requests.query(String(name), { ...rest, ...copies });
     });
   }
@@ -417,9 +417,13 @@ function defaultName(address: string): string {
     .slice(0, 63);
 }
 
+function givenTags(tags: Readonly<Record<string, string | null | undefined>>): Tags {
+  return Object.fromEntries(Object.entries(tags).filter(([, value]) => value !== undefined && value !== null)) as Tags;
+}
+
 /** @throws GrpError SWIM_TAGS_TOO_LONG */
 function checkedMeta(tags: Tags, startedAt: number): Uint8Array {
-  const meta = writeMeta(tags, startedAt);
+  const meta = writeMeta(givenTags(tags), startedAt);
   checkSize('SWIM_TAGS_TOO_LONG', meta.length, metaBytesMax);
   return meta;
 }

@@ -48,9 +48,9 @@ test('wrong arguments fail at the call, and the member goes on', async () => {
   expect(() => ann.setTags(undefined as never)).toThrow('must be a plain object');
   expect(() => ann.on('joined' as never, () => {})).toThrow('must be "join"');
   expect(() => ann.hint(undefined as never)).toThrow('must be a string');
-  ann.setTags({ port: 8080, zone: undefined } as never);
+  ann.setTags({ port: 8080, zone: undefined, rack: null } as never);
   await world.run(1_000);
-  expect(bob.members()[1]?.tags).toEqual({ port: '8080', zone: '' });
+  expect(bob.members()[1]?.tags).toEqual({ port: '8080' });
 });
 
 test('events are sent as they were given, also without a payload and from a listener', async () => {

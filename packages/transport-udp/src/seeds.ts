@@ -52,7 +52,7 @@ export interface SeedsResult {
 const seedChecks: OptionChecks<ResolveSeedsOptions> = {
   defaultPort: is.whole({ max: 65_535 }),
   family: is.oneOf(4, 6),
-  timeoutMs: is.duration,
+  timeoutMs: is.timeout,
   resolver: is.either(is.objectWith('host'), is.objectWith('srv')),
   clock: clockCheck,
 };

@@ -94,7 +94,6 @@ function numberOf(value: number | bigint | string): number {
 
 const countCheck = wholeLike(is.whole());
 const limitCheck = wholeLike(is.whole({ max: Infinity }));
-const switchCheck = is.such('true or false', (value) => [true, false, 0, 1].includes(value as boolean));
 const pemCheck = is.either(is.string, is.bytes);
 
 const clientChecks: OptionChecks<ChatClientOptions> = {
@@ -348,7 +347,7 @@ export class ChatClient {
    * set. With `markRead`, the messages no longer count as unread.
    */
   async history(room: string, given: HistoryOptions = {}): Promise<readonly ChatMessage[]> {
-    const checks = { from: countCheck, limit: limitCheck, local: switchCheck, markRead: switchCheck };
+    const checks = { from: countCheck, limit: limitCheck, local: is.flag, markRead: is.flag };
     const {
       from: first = 0,
       limit: most = 0,

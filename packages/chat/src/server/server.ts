@@ -165,7 +165,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
       }
     },
     async close(graceMs = 1_000) {
-      checkValue('ChatServer.close', 'graceMs', graceMs ?? 0, is.duration);
+      checkValue('ChatServer.close', 'graceMs', graceMs ?? 0, is.timeout);
       upkeep.close();
       health.set(false);
       await server.close(graceMs);

@@ -1,7 +1,8 @@
 // Checks of the arguments and options that a program passes. They run at the call, before a value enters a machine.
+import { shareSignal } from '../compat.ts';
 import type { GrpError } from '../errors.ts';
 import { edgeError } from './errors.ts';
-import { isThenable, warn } from './guard.ts';
+import { isThenable, warnOnce } from './guard.ts';
 
 /** What a value must be. `is` has the usual checks. */
 export interface Check {
@@ -10,6 +11,8 @@ export interface Check {
   holds(value: unknown): boolean;
   /** Checks the parts of a value for which `holds` is true. */
   readonly parts?: (call: string, name: string, value: never, isSecret: boolean) => void;
+  /** What grp takes for a value for which `holds` is true. Default: the value. */
+  readonly read?: (value: never, call: string, name: string) => unknown;
   readonly isRequired?: boolean;
   readonly isSecret?: boolean;
 }
@@ -41,7 +44,7 @@ export const is: {
   /** For a value that is checked elsewhere. */
   readonly anything: Check;
   readonly boolean: Check;
-  /** A boolean for which 0 and 1 have always worked, too. */
+  /** A boolean, for which released programs also pass numbers and texts. All but 0 and 1 give a warning. */
   readonly flag: Check;
   readonly function: Check;
   readonly string: Check;
@@ -49,9 +52,12 @@ export const is: {
   readonly name: Check;
   /** A `Uint8Array`, which includes `Buffer`. */
   readonly bytes: Check;
+  /** Any number of calls may wait with one signal. */
   readonly signal: Check;
   /** Milliseconds, from 0 to `Infinity`. */
   readonly duration: Check;
+  /** Milliseconds to wait. Less than 0 counts as 0, because `deadline - Date.now()` can be that. */
+  readonly timeout: Check;
   /** Finite, unless a bound is `Infinity`. */
   number(range?: Range): Check;
   /** From 0, unless `min` says otherwise. With `max: Infinity`, that value is allowed, too. */
@@ -69,13 +75,26 @@ export const is: {
   such,
   anything: such('anything', () => true),
   boolean: such('true or false', (value) => typeof value === 'boolean'),
-  flag: such('true or false', (value) => typeof value === 'boolean' || value === 0 || value === 1),
+  flag: {
+    wanted: 'true or false',
+    holds: (value) => ['boolean', 'number', 'string'].includes(typeof value) && !Number.isNaN(value),
+    read: flagOf,
+  },
   function: such('a function', (value) => typeof value === 'function'),
   string: such('a string', (value) => typeof value === 'string'),
   name: such('a string that is not empty', (value) => typeof value === 'string' && value !== ''),
   bytes: such('a Uint8Array or Buffer', (value) => value instanceof Uint8Array || tagOf(value) === 'Uint8Array'),
-  signal: such('an AbortSignal', (value) => hasMethods(value, ['addEventListener']) && 'aborted' in (value as object)),
+  signal: {
+    wanted: 'an AbortSignal',
+    holds: (value) => hasMethods(value, ['addEventListener']) && 'aborted' in (value as object),
+    read: shareSignal,
+  },
   duration: such('a number of milliseconds, 0 or more', (value) => typeof value === 'number' && value >= 0),
+  timeout: {
+    wanted: 'a number of milliseconds',
+    holds: (value) => typeof value === 'number' && !Number.isNaN(value),
+    read: (ms: number) => Math.max(0, ms),
+  },
   number: ({ min = -Number.MAX_VALUE, max = Number.MAX_VALUE } = {}) =>
     such(`a number${rangeText(min, max)}`, (value) => typeof value === 'number' && value >= min && value <= max),
   whole: ({ min = 0, max = Number.MAX_SAFE_INTEGER } = {}) =>
@@ -89,6 +108,10 @@ export const is: {
     holds: (value) => checks.some((check) => check.holds(value)),
     parts: (call, name, value, isSecret) =>
       checks.find((check) => check.holds(value))?.parts?.(call, name, value, isSecret),
+    read(value, call, name) {
+      const { read } = checks.find((check) => check.holds(value)) ?? {};
+      return read === undefined ? value : read(value, call, name);
+    },
   }),
   listOf: (item, { min = 0, max = Infinity } = {}) => ({
     wanted: min === 0 && max === Infinity ? 'an array' : `an array with a length${rangeText(min, max)}`,
@@ -118,6 +141,13 @@ export const is: {
   }),
 };
 
+function flagOf(value: boolean | number | string, call: string, name: string): boolean {
+  if (typeof value === 'boolean' || value === 0 || value === 1) return Boolean(value);
+  const isSet = !/^(?:0|false|no?|off|)$/i.test(String(value).trim());
+  warnOnce(invalid(call, name, is.flag.wanted, shown(value)), `It counts as ${isSet}.`);
+  return isSet;
+}
+
 /** The option must be given. */
 export function required(check: Check): Check {
   return { ...check, isRequired: true };
@@ -131,15 +161,16 @@ export function secret(check: Check): Check {
 /**
  * Checks one argument.
  * @param call the function as a program writes it, such as `swim.join`
+ * @returns the value, as the check reads it
  * @throws GrpError ARGUMENT_INVALID
  */
-export function checkValue(call: string, name: string, value: unknown, check: Check): void {
-  checkPart(call, name, value, check, false);
+export function checkValue<Value>(call: string, name: string, value: Value, check: Check): Value {
+  return checkPart(call, name, value, check, false) as Value;
 }
 
 /**
  * Checks the names and values of options. `undefined` and `null` count as not given.
- * @returns the options, without a `null` that their check does not allow
+ * @returns the options as their checks read them, without a `null` that their check does not allow
  * @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN
  */
 export function checkOptions<Options extends object>(
@@ -152,14 +183,25 @@ export function checkOptions<Options extends object>(
   if (isPlain(options)) return checkTable(call, '', options, table, rules, false) as Options;
   // An AbortController or a Request has a `signal`, so it fits the type of the options.
   const { signal } = options;
-  if (!is.signal.holds(signal)) throw invalid(call, 'options', 'an object', shown(options));
-  return checkTable(call, '', { signal }, table, rules, false) as Options;
+  if (is.signal.holds(signal)) return checkTable(call, '', { signal }, table, rules, false) as Options;
+  const isIndex = Number.isSafeInteger(options);
+  if (!isIndex && !isInPassing(options)) throw invalid(call, 'options', 'an object', shown(options));
+  const none = checkTable(call, '', {}, table, rules, false) as Options;
+  // As in `commands.map(server.propose)`. But the number may also be meant as a timeout.
+  if (isIndex) warnOnce(invalid(call, 'options', 'an object', 'a number'), 'It is ignored.');
+  return none;
 }
 
-function checkPart(call: string, name: string, value: unknown, check: Check, isInSecret: boolean): void {
+/** What stands for no options in `isLocal && { local: true }`, and in `process.on('SIGTERM', node.stop)`. */
+function isInPassing(value: unknown): boolean {
+  return value === false || (typeof value === 'string' ? /^(?:SIG[A-Z\d]+)?$/.test(value) : tagOf(value) === 'Event');
+}
+
+function checkPart(call: string, name: string, value: unknown, check: Check, isInSecret: boolean): unknown {
   const isSecret = isInSecret || check.isSecret === true;
   if (!check.holds(value)) throw invalid(call, name, check.wanted, isSecret ? typeText(value) : shown(value));
   check.parts?.(call, name, value as never, isSecret);
+  return check.read === undefined ? value : check.read(value as never, call, name);
 }
 
 function checkTable(
@@ -177,9 +219,10 @@ function checkTable(
   for (const name in table) {
     const check = table[name] as Check;
     const value = given[name];
-    if ((value !== undefined && value !== null) || check.isRequired === true)
-      checkPart(call, prefix + name, value, check, isSecret);
-    else if (value === null && !check.holds(null)) options = { ...options, [name]: undefined };
+    if ((value !== undefined && value !== null) || check.isRequired === true) {
+      const read = checkPart(call, prefix + name, value, check, isSecret);
+      if (!Object.is(read, value)) options = { ...options, [name]: read };
+    } else if (value === null && !check.holds(null)) options = { ...options, [name]: undefined };
   }
   return options;
 }
@@ -187,10 +230,6 @@ function checkTable(
 /** What other libraries call their options for keys, tokens and TLS, in lower case and without separators. */
 const secretNames =
   /^(?:encrypt|encryption|secret|shared|cluster|gossip|auth|access|api|use)?(?:keys?|tokens?|tls|ssl)(?:ring|file|path|cert|key|ca|options)*$/;
-
-/** Each is warned of once, because the call may stand in a loop. */
-const warned = new Set<string>();
-const warnedMax = 1_024;
 
 function reportUnknown(call: string, prefix: string, name: string, table: Table, rules: OptionRules): void {
   const known = Object.keys(table);
@@ -206,10 +245,7 @@ function reportUnknown(call: string, prefix: string, name: string, table: Table,
   else if (isNearSecret) advice = `Its options for keys, tokens and TLS are ${secrets.join(', ')}.`;
   const error = edgeError('OPTION_UNKNOWN', { context: { call, name: prefix + name, advice } });
   if (isNearSecret || rules.unknown === 'refuse') throw error;
-  if (warned.has(error.message)) return;
-  if (warned.size === warnedMax) warned.clear();
-  warned.add(error.message);
-  warn(error, `It is ignored. ${advice}`);
+  warnOnce(error, `It is ignored. ${advice}`);
 }
 
 /** The known name that somebody has probably meant: one with a slip in its spelling, or with more or fewer words. */

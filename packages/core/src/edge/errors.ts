@@ -11,6 +11,11 @@ const texts = {
     message: '$call has no option $name.',
     hint: '$advice',
   },
+  KEY_AMBIGUOUS: {
+    kind: 'usage',
+    message: 'A key string of $length characters counts as its own bytes, and not as base64.',
+    hint: "To say which you mean, pass Buffer.from(key) or Buffer.from(key, 'base64').",
+  },
   CALLBACK_FAILED: {
     kind: 'failure',
     message: '$what failed: $reason.',

@@ -31,6 +31,17 @@ export function warn(error: GrpError, advice?: string): void {
   emitWarning(message, { code: error.code, cause: error.cause, detail: typeof stack === 'string' ? stack : undefined });
 }
 
+const warned = new Set<string>();
+const warnedMax = 1_024;
+
+/** As `warn`, but once for each message, because the call may stand in a loop. */
+export function warnOnce(error: GrpError, advice: string): void {
+  if (warned.has(error.message)) return;
+  if (warned.size === warnedMax) warned.clear();
+  warned.add(error.message);
+  warn(error, advice);
+}
+
 /**
  * The error for a function of the program that has thrown or rejected.
  * @param what the function, as the subject of a sentence: `A listener for "view"`

@@ -42,7 +42,7 @@ export const openChecks: OptionChecks<OpenOptions> = {
 };
 
 /** The checks of the options of a call that waits. */
-export const waitChecks: OptionChecks<WaitOptions> = { signal: is.signal, timeoutMs: is.duration };
+export const waitChecks: OptionChecks<WaitOptions> = { signal: is.signal, timeoutMs: is.timeout };
 
 /** The end of a handle. The first reason counts. */
 export class Ending {

@@ -94,7 +94,7 @@ export const watchChecks: OptionChecks<KvWatchOptions> = {
 export const barrierChecks: OptionChecks<BarrierOptions> = { ...waitChecks, ttlMs, ttl: is.anything };
 export const campaignChecks: OptionChecks<Omit<LockOptions, 'value'>> = {
   ...barrierChecks,
-  waitMs: is.duration,
+  waitMs: is.timeout,
   wait: seconds,
 };
 export const lockChecks: OptionChecks<LockOptions> = { ...campaignChecks, value: is.anything };

@@ -21,7 +21,7 @@ const checks: OptionChecks<EtcdClientOptions> = {
   ),
   user: is.string,
   password: secret(is.string),
-  timeoutMs: is.duration,
+  timeoutMs: is.timeout,
   clock: clockCheck,
   random: randomCheck,
 };

@@ -40,7 +40,7 @@ const checks: OptionChecks<KvClientOptions> = {
   ),
   token: transportChecks.token,
   tls: transportChecks.tls,
-  timeoutMs: is.duration,
+  timeoutMs: is.timeout,
   transport: is.objectWith('post'),
   clock: clockCheck,
   random: randomCheck,

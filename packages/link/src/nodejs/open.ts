@@ -28,7 +28,7 @@ export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks>
   const checked = checkOpenOptions('openLinks', options, {
     keys: keysCheck,
     config: is.recordOf(is.anything),
-    streams: is.boolean,
+    streams: is.flag,
     oldHandshake: secret(is.anything), // `checkHandshake` has its own error
   });
   const { keys, config, oldHandshake, streams: wantsStreams = false, ...given } = checked;

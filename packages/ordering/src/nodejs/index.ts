@@ -100,7 +100,7 @@ const membersCheck = is.listOf(
 const checks = {
   keys: keysCheck,
   oldHandshake: is.anything, // `openLinks` checks it
-  streams: is.boolean,
+  streams: is.flag,
   order: { ...orderingChecks.order, isRequired: false },
   sequencer: orderingChecks.sequencer,
   config: orderingChecks.config,

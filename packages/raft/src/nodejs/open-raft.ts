@@ -108,7 +108,7 @@ const optionChecks: OptionChecks<AnyOptions<unknown, unknown, unknown>> = {
   stateMachine: is.anything,
   codec: codecCheck,
   bind: is.string,
-  timeoutMs: is.duration,
+  timeoutMs: is.timeout,
   onFault: is.function,
 };
 

@@ -26,10 +26,18 @@ test('a plain state stays the JSON of 0.1.0 until the level has risen', () => {
     expect(decodeState(encodeState(value, 4).bytes)).toEqual({ state: value, level: 4 });
 });
 
+test('NaN and Infinity survive, and need level 4', () => {
+  const numbers = { least: Infinity, others: new Set([Number.NaN, -Infinity]) };
+  const text = '{"least":"$fInfinity","others":["$set","$fNaN","$f-Infinity"]}';
+  expect(Buffer.from(encodeState(numbers).bytes)).toEqual(Buffer.concat([head, Buffer.from(text)]));
+  expect(decodeState(encodeState(numbers).bytes).state).toEqual(numbers);
+  expect(encodeState([Number.NaN]).level).toBe(4);
+});
+
 test('a state is refused if a part would be lost, and so is a snapshot of a newer level', () => {
   const ring = new Map<string, unknown>();
   ring.set('self', ring);
-  for (const value of [new Map([['a', Number.NaN]]), new Set([() => 1]), ring])
+  for (const value of [new Map([['a', Uint8Array.of(1)]]), new Set([Symbol('a')]), ring])
     expect(() => encodeState(value)).toThrow(expect.objectContaining({ code: 'VALUE_NOT_JSON' }));
   expect(() => decodeState(Uint8Array.of(...head.subarray(0, -1), 5, 0x31))).toThrow('format level 5');
 });

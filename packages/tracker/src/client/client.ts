@@ -13,6 +13,7 @@ import {
   type Driver,
   type EventName,
   type EventNamed,
+  type GrpError,
   type IterateOptions,
   type Listenable,
   type Logger,
@@ -141,11 +142,11 @@ export const clientChecks: OptionChecks<TrackerClientOptions> = {
   signer: required(is.objectWith('sign')),
   crypto: required(cryptoCheck),
   nickToken: secret(short),
-  reserve: is.boolean,
+  reserve: is.flag,
   // A key of another length is refused when the tracker shows its own.
   trackerKey: secret(is.bytes),
-  yields: is.boolean,
-  recreate: is.boolean,
+  yields: is.flag,
+  recreate: is.flag,
   config: configCheck,
 };
 
@@ -283,7 +284,13 @@ class Client implements TrackerClient {
     const { timeoutMs = this.#config.requestTimeoutMs, signal } = checkOptions(call, options, waitChecks);
     signal?.throwIfAborted();
     const command = make();
-    return this.#ask((caller) => ({ type: 'request', caller, command, timeoutMs }), signal);
+    const answer = this.#ask((caller) => ({ type: 'request', caller, command, timeoutMs }), signal);
+    if (command.do !== 'join') return answer;
+    // The tracker ends a join that waits for its view when this client says goodbye.
+    return answer.catch((cause: Partial<GrpError>) => {
+      const isEnded = this.state === 'stopped' && cause.code === 'TRACKER_NOT_MEMBER';
+      throw isEnded ? trackerError('TRACKER_CLIENT_STOPPED') : cause;
+    });
   }
 
   async join(group: string, options?: JoinOptions): Promise<JoinedGroup> {

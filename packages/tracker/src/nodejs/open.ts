@@ -188,7 +188,7 @@ const openClientChecks: OptionChecks<OpenTrackerClientOptions> = {
   dataDir: is.name,
   tls: tlsClientCheck,
   codec: is.objectWith('encode', 'decode'),
-  timeoutMs: is.duration,
+  timeoutMs: is.timeout,
 };
 
 /**

@@ -162,7 +162,7 @@ export const clientChecks: OptionChecks<DfsClientOptions> = {
   near: is.string,
   store: isStore,
   incarnation: is.function,
-  anyNames: is.boolean,
+  anyNames: is.flag,
   replicas: is.anything, // as that of a put
   config: isSettings,
   transfer: isSettings,
@@ -190,7 +190,7 @@ const changeChecks = {
 
 export const putChecks: OptionChecks<PutFileOptions> = {
   ...changeChecks,
-  ifAbsent: is.boolean,
+  ifAbsent: { ...is.flag, holds: (value) => [true, false, 0, 1].includes(value as boolean) }, // a condition is not guessed
   author: textOf(0, authorMax),
   attributes: is.either(attributesCheck, is.function),
   parts: is.options({ prefix: required(is.name), bytes: required(is.whole()) }),
@@ -199,7 +199,7 @@ export const putChecks: OptionChecks<PutFileOptions> = {
   sha256: is.string,
   replicas: is.whole({ min: 1, max: replicasMax }),
   bytesHint: is.whole(),
-  freesPieces: is.boolean,
+  freesPieces: is.flag,
   onProgress: is.function,
 };
 

@@ -57,7 +57,7 @@ const storeChecks: OptionChecks<OpenBlobStoreOptions> = {
   dataDir: is.name,
   dir: is.string,
   config: isSettings,
-  exclusive: is.boolean,
+  exclusive: is.flag,
 };
 
 const isBlob = is.such('32 hex digits', (value) => typeof value === 'string' && /^[0-9a-f]{32}$/.test(value));
