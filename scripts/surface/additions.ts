@@ -18,7 +18,9 @@ const roomEnds = [
   'retention',
   'deletedMessages',
   'sizeBytes',
-  'sizeBytesMax',
+  'accountCount',
+  'roomCount',
+  'limits',
   'sessions',
 ];
 const messageEvent = `{ readonly type: 'message'; readonly group: string; readonly from: import("@grp/core").NodeId; readonly payload: any } |`;
@@ -285,6 +287,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     ...values('raft/src/nodejs/open-raft', 'export interface RaftServer<Command, Answer, Query> {', [
       'versions',
       'verify',
+      'budget',
     ]),
     ...values('raft/src/replica', 'export declare class Replica {', ['standAside', 'mend']),
     ...values('host/src/raft/replicate', 'export interface Replicated<State, Command, Answer> {', ['versions']),
@@ -296,7 +299,17 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       'budget',
       'clockDoubt',
     ]),
-    ...values('kv/src/store', 'export declare class Store {', ['live']),
+    ...values('kv/src/store', 'export declare class Store {', ['live', 'oldestWithin']),
+    ...values('kv/src/kv-machine', 'export declare class KvMachine {', ['sized', 'setLimits']),
+    ...values('chat/src/chat-machine', 'export declare class ChatMachine {', ['sized', 'setLimits']),
+    ...values('dfs/src/meta/meta', 'export declare class DfsMeta {', ['sized', 'setLimits']),
+    ...values('dfs/src/meta/tables', 'export declare class NameTable {', ['textBytes']),
+    ...values(
+      'dfs/src/meta/blob-table',
+      'export declare class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {',
+      ['textBytes'],
+    ),
+    ...values('raft/src/state-machine', 'export declare class SessionedStateMachine {', ['isSettled']),
     {
       file: 'raft/src/effects',
       before: 'type Input =',

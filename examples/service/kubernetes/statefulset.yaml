@@ -29,6 +29,7 @@ spec:
           env:
             - { name: PEERS, value: 'grp:7946' }
             - { name: CLUSTER_KEY, valueFrom: { secretKeyRef: { name: notes, key: cluster-key } } }
+          # 160 MiB and three times the data of the store.
           resources: { requests: { memory: 256Mi } }
           readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 2, timeoutSeconds: 3 }
           livenessProbe: { httpGet: { path: /livez, port: 8080 }, periodSeconds: 10, failureThreshold: 9 }

@@ -16,14 +16,13 @@ export async function* chatLines(
 ): AsyncGenerator<object> {
   checkValue('chatLines', 'parts', parts, is.objectWith('next'));
   const { file, ...options } = checkOptions('chatLines', given, { file: is.string, passwords: is.anything });
-  const { archiveLines } = await import('@grp/chat');
+  const { archiveLines, ChatMachine, stateConfig } = await import('@grp/chat');
   const { LimitedState } = await import('@grp/host/raft');
-  const { limitedChat } = await import('./limits.ts');
   const { SessionedStateMachine } = await import('@grp/raft');
   raftFactsOf(file, await firstPart(parts));
-  const chat = limitedChat();
-  await new SessionedStateMachine(new LimitedState(chat)).restore(contentOf(parts));
-  yield* archiveLines(chat.machine.view, options);
+  const machine = new ChatMachine();
+  await new SessionedStateMachine(new LimitedState({ machine, table: stateConfig })).restore(contentOf(parts));
+  yield* archiveLines(machine.view, options);
 }
 
 /** The result of an import. */

@@ -6,10 +6,10 @@
  * @module
  */
 import { defineRole } from '@grp/host';
-import type { ChatRoleOptions } from './options.ts';
+import type { ChatRoleOptions } from './role.ts';
 
 export { chatLines, importChat, type ImportedChat } from './archive.ts';
-export type { ChatRoleOptions } from './options.ts';
+export type { ChatRoleOptions } from './role.ts';
 
 /** The role chat: one of the servers of a replicated chat, for gRPC clients. */
 export const chat = defineRole<ChatRoleOptions>({

@@ -1,12 +1,25 @@
-import { createChatServer, type ChatMachine, type ChatServer } from '@grp/chat';
+import {
+  ChatMachine,
+  createChatServer,
+  stateConfig,
+  type ChatServer,
+  type ServerConfig,
+  type StateConfig,
+} from '@grp/chat';
 import { defined, formatAddress } from '@grp/core';
 import type { Registry, RoleContext, RoleStop, RunningRole } from '@grp/host';
 import type { OfflineState } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
-import { checkedChat } from './digests.ts';
-import { limitedChat } from './limits.ts';
-import type { ChatRoleOptions } from './options.ts';
 import { chatRoutes, operatorRoutes } from './routes.ts';
+import { chatCapacities, checkedChat } from './state.ts';
+
+/** The options of the role chat. */
+export interface ChatRoleOptions {
+  /** Limits of the chat: `stateConfig`. The leader writes its own to the log, so give all servers the same. */
+  readonly limits?: Partial<StateConfig> | undefined;
+  /** Settings of this server: `serverConfig`. */
+  readonly config?: Partial<ServerConfig> | undefined;
+}
 
 const chatGroup = 'chat';
 const graceMs = 300;
@@ -18,13 +31,19 @@ const cacheBytesMax = 131_072;
 
 /** Connects the chat's state machine with its raft group and the gRPC port. */
 export async function openChatRole(context: RoleContext, own: ChatRoleOptions): Promise<RunningRole<undefined>> {
-  const parts = limitedChat();
-  const { machine } = parts;
+  const machine = new ChatMachine();
   const leveled = { level: () => machine.view.version, raise: (level: number) => machine.raiseLevel(level) };
   const limits = new AgreedLimits(
     context,
-    { ...parts, group: chatGroup, given: own.limits },
-    { clientRole: 'chat', cacheBytesMax, commandVersion: 2, leveled, checked: checkedChat(parts.machine) },
+    { machine, table: stateConfig, group: chatGroup, given: own.limits },
+    {
+      clientRole: 'chat',
+      cacheBytesMax,
+      commandVersion: 2,
+      leveled,
+      checked: checkedChat(machine),
+      sized: machine.sized,
+    },
   );
   const { group } = limits;
   const server = createServer(context, own, machine, group);
@@ -47,7 +66,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     },
     notReady: () => group.notReady() ?? limits.notReady(),
     warning: () => limits.warning(),
-    capacities: () => [limits.capacity('messages', machine.view.sizeBytes, 'delete rooms, set a retention')],
+    capacities: () => chatCapacities(machine, group),
     reload: ({ cert, key, ca }) => server.setTls({ cert, key, ...(ca && { ca }) }),
     routes(app) {
       const resetPassword: ChatServer['resetPassword'] = (...given) => server.resetPassword(...given);
@@ -71,7 +90,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
 
 /** The chat without a running node. */
 export function offlineChat(): OfflineState {
-  return { stateMachine: new LimitedState(limitedChat()) };
+  return { stateMachine: new LimitedState({ machine: new ChatMachine(), table: stateConfig }) };
 }
 
 function createServer(context: RoleContext, own: ChatRoleOptions, machine: ChatMachine, group: HostedGroup) {
@@ -107,16 +126,10 @@ function chatMetrics(machine: ChatMachine, registry: Registry): void {
   let applied = 0;
   machine.onMessage(() => applied++);
   registry.add(() => machine.view, {
-    grp_chat_accounts: ['Accounts.', (view) => count(view.accounts())],
-    grp_chat_rooms: ['Rooms and conversations.', (view) => count(view.rooms())],
+    grp_chat_accounts: ['Accounts.', (view) => view.accountCount],
+    grp_chat_rooms: ['Rooms and conversations.', (view) => view.roomCount],
     grp_chat_state_bytes: ['Size of the accounts, rooms and messages.', (view) => view.sizeBytes],
-    grp_chat_state_limit_bytes: ['Size above which the chat refuses new data.', (view) => view.sizeBytesMax],
+    grp_chat_state_limit_bytes: ['Size above which the chat refuses new data.', (view) => view.limits.stateBytesMax],
     grp_chat_messages_total: ['Messages applied here since the start, replayed ones too.', () => applied],
   });
-}
-
-function count(items: Iterable<unknown>): number {
-  let sum = 0;
-  for (const _ of items) sum++;
-  return sum;
 }

@@ -1,6 +1,7 @@
 import type { Cancel } from '@grp/core';
-import { checkValue, guarded, is, warn } from '@grp/core/edge';
-import type { StateConfig } from './config.ts';
+import { checkValue, guarded, is, warn, type SizedState } from '@grp/core/edge';
+import { stateConfig, type StateConfig } from './config.ts';
+import { sizedChat } from './fullness.ts';
 import type { Outcome, Room } from './model.ts';
 import { encodeOutcome } from './hot-codec.ts';
 import { captureState, StateRestorer } from './snapshot.ts';
@@ -20,18 +21,18 @@ export interface AppliedMessage {
  * the same snapshot on every server. If a listener throws an error or rejects, this becomes a process warning.
  */
 export class ChatMachine {
-  readonly #config: Partial<StateConfig>;
   readonly #messages = new Set<(applied: AppliedMessage) => void>();
   /** Listeners by room. */
   readonly #followers = new Map<string, Set<(room: Room) => void>>();
   readonly #restored = new Set<() => void>();
   /** Snapshots are restored piece by piece, so they are never in memory as a whole. */
   readonly inPieces = true;
+  /** The size of the chat and of its commands, for a log whose leader keeps it within the memory of its servers. */
+  readonly sized: SizedState = sizedChat(() => this.#state);
   #state: ChatState;
   #restorer: StateRestorer;
 
   constructor(config: Partial<StateConfig> = {}) {
-    this.#config = config;
     this.#state = new ChatState(config);
     this.#restorer = new StateRestorer(config);
   }
@@ -59,6 +60,14 @@ export class ChatMachine {
     this.#state.raise(level);
   }
 
+  /**
+   * Replaces the limits. Every server must call it at the same place in the log.
+   * @throws GrpError CONFIG_INVALID
+   */
+  setLimits(limits: Partial<StateConfig>): void {
+    this.#state.limits = stateConfig.resolve(limits);
+  }
+
   /** Returns the current state in pieces. They can be read while later commands are applied. */
   snapshot(): Iterable<Uint8Array> {
     return captureState(this.#state);
@@ -72,11 +81,11 @@ export class ChatMachine {
     checkValue('ChatMachine.restore', 'piece', piece, is.bytes);
     checkValue('ChatMachine.restore', 'position', position, is.recordOf(is.anything));
     const { isFirst, isLast } = position;
-    if (isFirst) this.#restorer = new StateRestorer(this.#config);
+    if (isFirst) this.#restorer = new StateRestorer(this.#state.limits);
     this.#restorer.push(piece);
     if (!isLast) return;
     this.#state = this.#restorer.finish();
-    this.#restorer = new StateRestorer(this.#config);
+    this.#restorer = new StateRestorer(this.#state.limits);
     for (const listener of this.#restored) listener();
   }
 

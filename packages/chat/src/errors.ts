@@ -86,8 +86,8 @@ const texts = {
   },
   CHAT_FULL: {
     kind: 'failure',
-    message: 'The chat has reached its memory limit and accepts no more data. Nothing was lost.',
-    hint: 'Delete messages or rooms, forget old messages with "grp chat retention --days N", or raise chat.limits.stateBytesMax, accountsMax or roomsMax on all servers. If their memory sets the limit, grp node status says so.',
+    message: 'The chat accepts no more data: $problem. Nothing was lost.',
+    hint: 'Delete messages or rooms, forget old messages with "grp chat retention --days N", or raise that limit: a setting on all servers, or the memory of that server.',
   },
   CHAT_REQUEST_INVALID: {
     kind: 'usage',

@@ -3,7 +3,7 @@ export interface ReplicatedLog {
   /**
    * Resolves with the answer of `apply` when the command is committed and applied on this server.
    * @throws GrpError of kind `conflict` (another server leads), `no-quorum`, `unreachable` (the outcome is not known),
-   * or `failure` with `retryAfterMs` in its context (overloaded)
+   * or `failure` with `retryAfterMs` in its context (overloaded), or RAFT_FULL with a `problem` in its context
    */
   propose(command: Uint8Array, options: { readonly signal?: AbortSignal }): Promise<Uint8Array>;
   /**

@@ -20,7 +20,8 @@ import { MessageIds } from './message-ids.ts';
 import { allRooms, clockErrorMaxMs, Retention } from './retention.ts';
 import type { ChatView } from './view.ts';
 
-const overheadBytes = 200;
+/** The memory for an account, a room, a message or an invitation, besides its text. */
+export const overheadBytes = 200;
 /** From version 4 on, a deleted message or room counts with about its true size. */
 const remainderBytes = 64;
 
@@ -36,7 +37,7 @@ const newestCases: ReadonlySet<Change['case']> = new Set(['deleteRoom', 'purgeRo
  * clocks or random numbers. A command with the id of an earlier one changes nothing and gets the same answer.
  */
 export class ChatState implements ChatView {
-  readonly #config: StateConfig;
+  limits: StateConfig;
   /** By folded name. */
   readonly #accounts = new Map<string, Account>();
   readonly #accountsByIndex = new Map<number, Account>();
@@ -63,7 +64,7 @@ export class ChatState implements ChatView {
   sizeBytes = 0;
 
   constructor(config: Partial<StateConfig> = {}) {
-    this.#config = stateConfig.resolve(config);
+    this.limits = stateConfig.resolve(config);
   }
 
   /** Applies one log entry. Never throws; invalid bytes give an outcome. */
@@ -94,8 +95,12 @@ export class ChatState implements ChatView {
     if (version === newestVersion) this.sizeBytes -= this.deletedMessages * (overheadBytes - remainderBytes);
   }
 
-  get sizeBytesMax(): number {
-    return this.#config.stateBytesMax;
+  get accountCount(): number {
+    return this.#accounts.size;
+  }
+
+  get roomCount(): number {
+    return this.#rooms.size;
   }
 
   account(name: string): Account | undefined {
@@ -295,7 +300,7 @@ export class ChatState implements ChatView {
   #register(index: number, { name, passwordHash }: ChangeOf<'register'>): Outcome {
     if (!isName(name)) return failed('name-invalid');
     if (this.account(name) !== undefined) return failed('name-taken');
-    if (this.#accounts.size >= this.#config.accountsMax || this.#isFull(name.length)) return failed('full');
+    if (this.#accounts.size >= this.limits.accountsMax || this.#isFull(name.length)) return failed('full');
     this.restoreAccount({ name, passwordHash, index, passwordIndex: index, createdAtMs: this.nowMs });
     return this.#done(index);
   }
@@ -319,7 +324,7 @@ export class ChatState implements ChatView {
       if (this.#canDrop(session)) this.#sessions.delete(key);
       else own.push(key);
     }
-    const excess = own.length - this.#config.sessionsPerAccountMax + 1;
+    const excess = own.length - this.limits.sessionsPerAccountMax + 1;
     for (const key of own.slice(0, Math.max(0, excess))) this.#sessions.delete(key);
   }
 
@@ -361,7 +366,7 @@ export class ChatState implements ChatView {
 
   #send(index: number, id: string, account: Account, { room: wanted, text }: ChangeOf<'send'>): Outcome {
     if (text.length === 0) return failed('text-empty');
-    if (text.length > this.#config.textBytesMax) return failed('text-too-long');
+    if (text.length > this.limits.textBytesMax) return failed('text-too-long');
     if (this.#isFull(text.length)) return failed('full');
     const room = this.#openRoom(account, wanted);
     if ('error' in room) return failed(room.error);
@@ -385,7 +390,7 @@ export class ChatState implements ChatView {
     if ('error' in resolved) return resolved;
     const known = this.#rooms.get(resolved.name);
     if (known !== undefined && !resolved.name.startsWith('@')) return this.#allowed('write', known, account);
-    if (known === undefined && this.#rooms.size >= this.#config.roomsMax) return { error: 'full' };
+    if (known === undefined && this.#rooms.size >= this.limits.roomsMax) return { error: 'full' };
     const room = known ?? this.restoreRoom(resolved.name, this.nowMs);
     if (wanted.startsWith('@')) {
       const other = this.account(wanted.slice(1)) as Account;
@@ -438,7 +443,7 @@ export class ChatState implements ChatView {
     const asked = parseRoom(wanted);
     if (asked?.type !== 'room') return failed('room-invalid');
     if (this.#rooms.has(asked.name)) return failed('name-taken');
-    if (this.#rooms.size >= this.#config.roomsMax || this.#isFull(wanted.length)) return failed('full');
+    if (this.#rooms.size >= this.limits.roomsMax || this.#isFull(wanted.length)) return failed('full');
     this.raise(invitedVersion);
     const room = this.restoreRoom(asked.name, this.nowMs, true);
     room.members.set(account.index, room.messages.length);
@@ -514,7 +519,7 @@ export class ChatState implements ChatView {
     // Somebody who was invited must not use the same token for another room.
     if (invitation.length !== 32 || this.#invitations.has(hash)) return failed('malformed');
     const own = [...this.#invitations.values()].filter(({ from }) => from === account.index);
-    for (const old of own.slice(0, Math.max(0, own.length + 1 - this.#config.invitationsPerAccountMax)))
+    for (const old of own.slice(0, Math.max(0, own.length + 1 - this.limits.invitationsPerAccountMax)))
       this.#dropInvitation(old);
     for (const old of this.#invitations.values()) if (this.#canDrop(old)) this.#dropInvitation(old);
     if (this.#isFull(0)) return failed('full');
@@ -570,7 +575,7 @@ export class ChatState implements ChatView {
   }
 
   #isFull(moreBytes: number): boolean {
-    return this.sizeBytes + moreBytes + overheadBytes > this.#config.stateBytesMax;
+    return this.sizeBytes + moreBytes + overheadBytes > this.limits.stateBytesMax;
   }
 
   #done(index: number) {
@@ -579,7 +584,7 @@ export class ChatState implements ChatView {
 
   #remember(id: string, outcome: Outcome): void {
     this.#requests.set(id, outcome);
-    if (this.#requests.size > this.#config.requestsMax) {
+    while (this.#requests.size > this.limits.requestsMax) {
       this.#requests.delete(this.#requests.keys().next().value as string);
     }
   }

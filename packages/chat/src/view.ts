@@ -1,3 +1,4 @@
+import type { StateConfig } from './config.ts';
 import type { Account, DeletedRoom, Invitation, MessageRecord, OutcomeError, Room, Session } from './model.ts';
 import type { Retention } from './retention.ts';
 
@@ -26,10 +27,12 @@ export interface ChatView {
   readonly retention: Pick<Retention, 'ages' | 'nowMs' | 'due'>;
   /** How many deleted messages still have their place in a room. */
   readonly deletedMessages: number;
-  /** The size that counts towards `sizeBytesMax`. */
+  /** The size that counts towards `stateBytesMax`. */
   readonly sizeBytes: number;
-  /** The setting `stateBytesMax`. */
-  readonly sizeBytesMax: number;
+  readonly accountCount: number;
+  readonly roomCount: number;
+  /** The limits that are in force. */
+  readonly limits: StateConfig;
   sessions(): Iterable<Session>;
   invitations(): Iterable<Invitation>;
   /** Returns the invitation for a token's hash, unless it has expired at `nowMs`. */

@@ -1,5 +1,5 @@
 // A server without its port, in virtual time: wrong clocks, retention, deleted rooms, and a full chat.
-import { silentLogger, type Clock } from '@grp/core';
+import { GrpError, silentLogger, type Clock } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -19,7 +19,7 @@ const { signal } = new AbortController();
 
 function open(limits: Partial<StateConfig> = {}) {
   const manual = new ManualClock();
-  const world = { aheadMs: 0, hasOlderServer: false };
+  const world = { aheadMs: 0, hasOlderServer: false, budgetBytes: Infinity };
   const clock: Clock = {
     now: () => manual.now(),
     wallMs: () => 50 * yearMs + manual.now() + world.aheadMs,
@@ -33,6 +33,14 @@ function open(limits: Partial<StateConfig> = {}) {
     return undefined;
   };
   const log = Object.assign(new LocalLog(machine), { levels: { current: 1, raise } });
+  const store = log.propose.bind(log);
+  log.propose = async (command) => {
+    const take = (bytes: number): boolean => bytes <= Math.max(0, world.budgetBytes - machine.sized.usedBytes());
+    const context = { usedBytes: 0, maxBytes: 0, server: 'b', problem: 'the memory of b is full' };
+    if (machine.sized.admit(command, { ...context, take }) === undefined || machine.sized.isRepeated?.(command))
+      return store(command);
+    throw new GrpError({ code: 'RAFT_FULL', kind: 'failure', message: '', context });
+  };
   const config = serverConfig.resolve({});
   const upkeep = new Upkeep({ log, view, clock, logger: silentLogger, sessionMs: config.sessionMs });
   const hasher = { hash: async () => '$hash', verify: async () => true };
@@ -50,7 +58,7 @@ function open(limits: Partial<StateConfig> = {}) {
     const { messages } = await chat.history({ room, fromSequence: 1, limit: 0, local: false }, caller);
     return messages.map(({ message }) => message.text);
   };
-  return { world, clock, view, chat, id, login, pass, texts };
+  return { world, clock, machine, view, chat, id, login, pass, texts };
 }
 
 describe('a wrong clock', () => {
@@ -208,5 +216,34 @@ describe('a room', () => {
     expect([...archiveLines(reader.finish().machine.view)]).toEqual(lines);
     expect(lines).toContainEqual(expect.objectContaining({ type: 'room', forgotten: 2 }));
     expect(lines[0]).toMatchObject({ schema: 'grp.chat.export/4' });
+  });
+});
+
+describe('a refusal of a full chat', () => {
+  const full = (cause: string) => ({ code: 'CHAT_FULL', message: expect.stringContaining(cause) });
+
+  test('names the server that lacks memory; logins, repetitions and deletions pass, and free the room', async () => {
+    const { world, view, chat, id, login } = open();
+    const [ann, first] = [await login('ann'), id()];
+    await chat.send(first, 'general', 'one', ann);
+    world.budgetBytes = view().sizeBytes;
+    await expect(chat.send(id(), 'general', 'two', ann)).rejects.toMatchObject(full('the memory of b'));
+    await expect(chat.join(id(), 'other', '', ann)).rejects.toMatchObject(full('the memory of b'));
+    await expect(login('bob')).rejects.toMatchObject(full('the memory of b'));
+    await chat.join(id(), 'general', '', await login('ann'));
+    expect((await chat.send(first, 'general', 'one', ann)).message.sequence).toBe(1);
+    await chat.change(id(), { case: 'deleteMessage', value: { room: 'general', sequence: 1n } }, ann);
+    expect((await chat.send(id(), 'general', 'two', ann)).message.sequence).toBe(2);
+  });
+
+  test('names the setting, which can rise', async () => {
+    const { machine, chat, id, login } = open({ accountsMax: 1, roomsMax: 1, stateBytesMax: 1_024 });
+    const ann = await login('ann');
+    await chat.send(id(), 'general', 'one', ann);
+    await expect(login('bob')).rejects.toMatchObject(full('accountsMax is 1'));
+    await expect(chat.send(id(), 'other', 'two', ann)).rejects.toMatchObject(full('roomsMax is 1'));
+    await expect(chat.send(id(), 'general', 'x'.repeat(900), ann)).rejects.toMatchObject(full('stateBytesMax is 1024'));
+    machine.setLimits({});
+    await chat.send(id(), 'other', 'x'.repeat(900), await login('bob'));
   });
 });

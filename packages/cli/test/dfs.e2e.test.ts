@@ -116,6 +116,8 @@ test('people see the order of versions, get several at once, and learn that only
   expect((await json('restore-version', 'dir/v.txt', '1')).code).toBe(3);
   expect((await json('restore-version', 'dir/v.txt', String(numbers[2]))).code).toBe(0);
   expect((await grp('dfs', 'cat', 'dir/v.txt', ...here)).stdout).toBe('three');
+  expect((await json('rm', 'dir/v.txt', '--erase')).code).toBe(0);
+  expect((await json('restore-version', 'dir/v.txt', String(numbers[2]))).code).toBe(3);
   expect((await json('cat', 'nothing', '--version', '1')).document).toMatchObject({
     error: { message: 'Not found: "nothing".' },
   });

@@ -521,12 +521,20 @@ const warningRules: Readonly<
   ],
 };
 
+/** The rule for everything that can fill up. The node's reason names the way out. */
+function limitRule(code: string): (typeof warningRules)['slow'] | undefined {
+  const limit = /^(.+)-limit$/.exec(code)?.[1];
+  if (limit === undefined) return undefined;
+  const what = (name: string): string => `${name} is running out of room for ${limit}`;
+  return [what, 'take this way out before requests fail, and check the result:', 'grp node status'];
+}
+
 function warningFindings(rows: Rows): readonly Finding[] {
   return rows.filter(isThere).flatMap(({ name, warnings, disk }) =>
     warnings
       .filter(({ isBrief, code }) => !isBrief && code !== 'retiring')
       .map(({ code, words: why, since }): Finding => {
-        const rule = Object.entries(warningRules).find(([known]) => known === code)?.[1];
+        const rule = Object.entries(warningRules).find(([known]) => known === code)?.[1] ?? limitRule(code);
         const [what, todo, command] = rule ?? [
           (one: string) => `${one} has a problem`,
           'see its state:',

@@ -336,6 +336,7 @@ test('a problem with which a node still works is a notice, unless it is over in 
   };
   expect(texts(warned('disk-low', 1))[0]).toMatch(/^The disk of n1 is almost full since 03:00:00: the reason\./);
   expect(texts(warned('certificate', 1))[0]).toMatch(/^n1 needs a new certificate since .* On n1, replace the files/);
+  expect(texts(warned('messages-limit', 1))[0]).toMatch(/^n1 is running out of room for messages since .*: the reason/);
   expect(texts(warned('of a later version', 1))[0]).toMatch(/^n1 has a problem since/);
 });
 

@@ -44,10 +44,8 @@ import {
 import { Access, S3Server, type ObjectStore } from '@grp/s3';
 import type { Swim } from '@grp/swim';
 import type { Network } from '@grp/transport-udp';
-import { checkedMeta } from './digests.ts';
 import type { DfsSource } from './asked.ts';
 import type { DfsServerConfig } from './config.ts';
-import { limitedMeta } from './limits.ts';
 import { NewDisk } from './new-disk.ts';
 import { objectStore } from './object-store.ts';
 import type { DfsRoleOptions } from './options.ts';
@@ -56,6 +54,7 @@ import { tapOrders } from './record.ts';
 import { Registration } from './registration.ts';
 import type { S3Summary } from './s3-routes.ts';
 import { createScrubber } from './scrubber.ts';
+import { checkedMeta, limitedMeta } from './state.ts';
 
 /** The context of the role, with its port and its own options. */
 export interface DfsContext extends Omit<RoleContext, 'network'> {
@@ -321,6 +320,7 @@ export class DfsPart {
       clientRole: 'dfs',
       hasContentElsewhere: true,
       checked: checkedMeta(this.meta),
+      sized: this.meta.sized,
       leveled: { level: () => this.meta.level, raise: (level) => this.meta.raiseLevel(level) },
       voterCount: this.#context.own.voters?.length || undefined,
       announced: () => this.peers.servers(),

@@ -257,7 +257,12 @@ async function removeFile(ask: Ask<'delete'>): Promise<object> {
   const { attributes, at } = detailsOf(ask);
   const isKept = ask.takesObjects && headerOf(request, 'grp-keeps-all') === 'true';
   const marker = isKept ? { attributes, at, keep: keepsAll } : {};
-  const options = defined({ signal: patience.signal, requestId: request.query['request-id'], ...marker });
+  const { 'request-id': requestId, erase = false } = request.query;
+  if (erase && ask.userOf !== undefined)
+    throw dfsError('DFS_REQUEST_INVALID', {
+      context: { problem: 'only an operator can erase the versions of a file' },
+    });
+  const options = defined({ signal: patience.signal, requestId, ...(erase ? { erase: 0 } : marker) });
   // If the file does not exist, the log answers this, unless the file was created meanwhile.
   const { client } = ask.takesObjects ? part.objects : part;
   const run = (when: LogCondition) => client.remove(name, { ...options, ...(when.ifAbsent ? { ifVersion: 0 } : when) });

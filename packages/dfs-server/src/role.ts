@@ -1,7 +1,7 @@
 import { invariant } from '@grp/core';
 import { declareAllDown, DfsMeta, serviceConfig, type RepairStatus } from '@grp/dfs';
 import { openBlobStore, type DfsClient } from '@grp/dfs/node';
-import { serve, type Capacity, type Registry, type RoleContext, type Router, type RunningRole } from '@grp/host';
+import { serve, type Registry, type RoleContext, type Router, type RunningRole } from '@grp/host';
 import { byLabel, httpError, nodeError } from '@grp/host/api';
 import type { OfflineState } from '@grp/host/internal';
 import { LimitedState } from '@grp/host/raft';
@@ -14,11 +14,11 @@ import { DfsPart, type DfsContext } from './dfs-part.ts';
 import { DfsRequests, type ListDocument } from './dfs-requests.ts';
 import { fileIn, fileRoutes, Transfers } from './file-routes.ts';
 import { inventoryRoute } from './inventory.ts';
-import { limitedMeta } from './limits.ts';
 import { markNewDisk } from './new-disk.ts';
 import type { DfsRoleOptions } from './options.ts';
 import { dfsApi } from './routes.ts';
 import { s3Api } from './s3-routes.ts';
+import { dfsCapacities, limitedMeta } from './state.ts';
 
 const folder = 'dfs';
 
@@ -52,7 +52,11 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
     started: () => part.hasStarted,
     notReady: () => part.notReady(),
     warning: () => part.registration.warning() ?? part.limits.warning(),
-    capacities: () => dfsCapacities(part, own.service?.reserveBytes),
+    capacities() {
+      const { bytes, freeBytes } = store.status();
+      const reserveBytes = own.service?.reserveBytes ?? serviceConfig.defaults.reserveBytes;
+      return dfsCapacities(part.meta, part.group, { bytes, freeBytes: freeBytes - reserveBytes });
+    },
     obstacles: (name, intent) => obstaclesTo(part.client, name, intent),
     retire: (name, how) =>
       retire({ client: part.client, registration: part.registration, node: context.name }, name, how),
@@ -66,38 +70,6 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
     },
     metrics: (registry) => dfsMetrics(part, registry),
   };
-}
-
-/** @param reserveBytes a server with less free space gets no new copies */
-function dfsCapacities(
-  { meta: { state }, store }: DfsPart,
-  reserveBytes = serviceConfig.defaults.reserveBytes,
-): readonly Capacity[] {
-  const setting = state.hasDetails ? 'objectsMax' : 'filesMax';
-  const { bytes, freeBytes } = store.status();
-  const wayOut = (more: string): string => `remove files, or ${more}`;
-  return [
-    {
-      name: 'files',
-      used: state.files.size,
-      max: state.config[setting],
-      wayOut: wayOut(`raise dfs.limits.${setting}`),
-    },
-    {
-      name: 'quota',
-      used: state.bytes,
-      max: state.config.quotaBytes,
-      unit: 'bytes',
-      wayOut: wayOut('raise dfs.limits.quotaBytes'),
-    },
-    {
-      name: 'content',
-      used: bytes,
-      max: bytes + Math.max(0, freeBytes - reserveBytes),
-      unit: 'bytes',
-      wayOut: wayOut('add disk space or file servers'),
-    },
-  ];
 }
 
 /** Bodies that are streams need more than a `Router` offers. The front ends of grp pass all of Fastify. */

@@ -25,6 +25,7 @@ export const fileQuery = {
   },
   delete: {
     'if-version': whole('only if this is the newest version', 1, Number.MAX_SAFE_INTEGER),
+    erase: toggle('delete all its versions at once, which frees their room and cannot be undone'),
     'request-id': anyText(''),
   },
 };

@@ -21,3 +21,14 @@ test('the limits of a file store can rise, and earlier entries keep their result
   await files.close();
   expect(await files.closed).toBeUndefined();
 });
+
+test('to erase a file frees its room in the quota at once', async () => {
+  const [port] = await freePorts(1, 9);
+  const at = { bind: `127.0.0.1:${port}`, dataDir: await temporaryFolder(), service: { replicasDefault: 1 } };
+  await using files = await openDfs({ ...at, limits: { quotaBytes: 1 } });
+  await files.put('a', content);
+  await files.remove('a');
+  await expect(files.put('b', content)).rejects.toMatchObject({ code: 'DFS_FULL' });
+  await files.remove('a', { erase: 0 });
+  await files.put('b', content);
+});

@@ -61,7 +61,7 @@ const errorOf = defineErrors({
   DFS_FULL: {
     kind: 'failure',
     message: 'The store has reached a limit: $problem.',
-    hint: 'Remove files, keep fewer versions (--keep), or raise dfs.limits.filesMax, objectsMax or quotaBytes on all nodes.',
+    hint: 'Remove files; "grp dfs rm --erase" frees their room at once. Or raise that limit: dfs.limits.filesMax, objectsMax or quotaBytes on all nodes, or the memory of that node.',
   },
   DFS_DISK_FULL: {
     kind: 'failure',

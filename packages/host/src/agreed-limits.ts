@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { causeText, defined, parseRecord, type Cancel, type Millis } from '@grp/core';
 import { makeFolder } from '@grp/storage/node';
-import type { Capacity } from './capacity.ts';
 import { readOwnText, writeAtomically } from './data-dir.ts';
 import { nodeError } from './errors.ts';
 import { differing, LimitedState, limitsLevel, type LimitedParts, type Limits } from './limited-state.ts';
@@ -100,39 +99,6 @@ export class AgreedLimits {
     return { code: 'limits', reason: `${differenceText(wanted, limits, 'in the log')}, because ${why}` };
   }
 
-  /**
-   * The size of a state in the heap, against `stateBytesMax` or the memory of the smallest server.
-   * @param remove how to make it smaller
-   */
-  capacity(name: string, used: number, remove: string): Capacity {
-    const set = Number(this.#state.limits['stateBytesMax']);
-    const max = Math.min(set, this.#state.budgetBytes ?? Infinity, this.group.budget().bytes);
-    const raise =
-      max < set
-        ? 'give each server more memory: the smallest one sets this limit'
-        : `raise ${this.group.name}.limits.stateBytesMax`;
-    return { name, used, max, unit: 'bytes', wayOut: `${remove}, or ${raise}` };
-  }
-
-  /**
-   * The budget that this server would write to the log; undefined: that of the log is right. A small state needs none, so
-   * its log stays readable for earlier releases.
-   */
-  #newBudget(): number | undefined {
-    const { memory } = this.#options;
-    if (memory === undefined) return undefined;
-    const { limits, budgetBytes: inLog } = this.#state;
-    const { bytes, isComplete } = this.group.budget();
-    if (inLog !== undefined) return bytes < inLog || (bytes > inLog && isComplete) ? bytes : undefined;
-    return memory.usedBytes() > bytes / 2 && differing(memory.within(limits, bytes), limits).length > 0
-      ? bytes
-      : undefined;
-  }
-
-  get #hasNews(): boolean {
-    return this.#missing() !== undefined || this.#newBudget() !== undefined;
-  }
-
   get #folder(): string {
     return logFolder(this.#context.dataDir?.folder ?? '', this.#options.group);
   }
@@ -148,7 +114,7 @@ export class AgreedLimits {
   #lookIn(ms: Millis): void {
     const { clock } = this.#context;
     this.#cancelLook();
-    const isDone = this.#isSettled && this.#missing() === undefined && this.#options.memory === undefined;
+    const isDone = this.#isSettled && this.#missing() === undefined;
     if (this.#isStopped || isDone) return;
     this.#cancelLook = clock.wakeAt(clock.now() + ms, () => this.#look());
   }
@@ -158,7 +124,7 @@ export class AgreedLimits {
     const status = this.group.serving ? this.group.raft.status() : undefined;
     this.#leaderSince = status?.leader === undefined ? undefined : (this.#leaderSince ?? clock.now());
     if (status?.role !== 'leader') this.#problem = undefined;
-    else if (!this.#isProposing && this.#hasNews) void this.#propose();
+    else if (!this.#isProposing && this.#missing() !== undefined) void this.#propose();
     const isEqual = differing(this.#wanted ?? {}, this.#state.limits).length === 0;
     if (!this.#isSettled && (isEqual || clock.now() - (this.#leaderSince ?? Infinity) >= patienceMs)) {
       this.#isSettled = true;
@@ -175,13 +141,13 @@ export class AgreedLimits {
     try {
       const { raft, name: group } = this.group;
       await raft.read(() => undefined); // a new leader may not have applied the newest limits yet
-      if (!this.#hasNews) return;
+      if (this.#missing() === undefined) return;
       this.#problem = (await groups().levelOf(group).raise(limitsLevel))?.problem;
-      if (this.#problem !== undefined || !this.#hasNews) return;
-      const [limits, budgetBytes] = [this.#missing() ?? this.#state.limits, this.#newBudget()];
+      const limits = this.#missing();
+      if (this.#problem !== undefined || limits === undefined) return;
       const changed = differing(limits, this.#state.limits).map((name) => `${name}=${limits[name]}`);
-      await raft.propose(this.#state.entryFor(limits, budgetBytes));
-      logger.log('info', 'raft.limits', { group, changed: changed.join(' '), ...defined({ budgetBytes }) });
+      await raft.propose(this.#state.entryFor(limits));
+      logger.log('info', 'raft.limits', { group, changed: changed.join(' ') });
     } catch (cause) {
       this.#problem = `the log has not taken them: ${causeText(cause)}`; // the next look tries again
     } finally {

@@ -1,4 +1,5 @@
 // What can fill up in a node, and the warning that comes before it does.
+import type { BudgetStatus } from '@grp/core/edge';
 import { bytesText } from './api/text.ts';
 import type { Impaired } from './ports.ts';
 
@@ -17,6 +18,22 @@ export interface Capacity {
 /** A capacity of a role, or of the process (`node`). */
 export interface RoleCapacity extends Capacity {
   readonly role: string;
+}
+
+/**
+ * A replicated state against the memory of its smallest server; nothing, if its size is not known.
+ * @param remove how to make the state smaller
+ */
+export function memoryCapacity(name: string, budget: BudgetStatus | undefined, remove: string): readonly Capacity[] {
+  if (budget === undefined) return [];
+  const { usedBytes: used, maxBytes, server } = budget;
+  const wayOut = `${remove}, or give ${server} more memory, because it has the least`;
+  return [{ name, used, max: Math.max(1, maxBytes), unit: 'bytes', wayOut }];
+}
+
+/** The capacity that is nearest to its limit. */
+export function fullest(first: Capacity, ...others: readonly Capacity[]): Capacity {
+  return others.reduce((one, other) => (other.used / other.max > one.used / one.max ? other : one), first);
 }
 
 const nearShare = 0.8;

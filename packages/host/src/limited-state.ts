@@ -21,19 +21,9 @@ export interface LimitedParts {
     apply(command: Uint8Array, index: number): Uint8Array;
     snapshot(): Iterable<Uint8Array>;
     restore(piece: Uint8Array, place: PiecePlace): void;
+    setLimits(limits: {}): void;
   };
   readonly table: Pick<ConfigDefinition<ConfigTable>, 'defaults'> & { resolve(given: {}): Limits };
-  /** Gives the machine other limits. */
-  use(limits: Limits): void;
-  /** The limits that the machine takes over only when it restores a snapshot. */
-  readonly builtIn: readonly string[];
-  /** For a state in the heap. */
-  readonly memory?: {
-    /** Its size now. */
-    usedBytes(): number;
-    /** The limits with which it stays within a budget. */
-    within(limits: Limits, budgetBytes: number): Limits;
-  };
 }
 
 /** Begins the entry with limits, and a snapshot with them. Then come their length (two bytes) and JSON. */
@@ -53,11 +43,6 @@ function frameSize(bytes: Uint8Array): number | undefined {
   return bytes.length < size ? undefined : size;
 }
 
-function budgetIn(frame: Uint8Array): number | undefined {
-  const bytes = parseRecord(frame.subarray(jsonAt))?.['budgetBytes'];
-  return Number.isSafeInteger(bytes) && (bytes as number) >= 1_048_576 ? (bytes as number) : undefined;
-}
-
 /** The names of the limits that differ. */
 export function differing(one: Limits, other: Limits): readonly string[] {
   return Object.keys(one).filter((name) => one[name] !== other[name]);
@@ -70,7 +55,6 @@ export class LimitedState implements StateMachine {
   /** The limits until the log has some. */
   #first: Limits;
   #limits: Limits;
-  #budgetBytes: number | undefined;
   #isInLog = false;
   #hasApplied = false;
   #hasDiverged = false;
@@ -96,19 +80,6 @@ export class LimitedState implements StateMachine {
     return this.#limits;
   }
 
-  /** The size of the state that the server with the least memory can hold; undefined: the log has none. */
-  get budgetBytes(): number | undefined {
-    return this.#budgetBytes;
-  }
-
-  /** The limits that the machine has: those of the log, within the budget. */
-  get inForce(): Limits {
-    const budgetBytes = this.#budgetBytes;
-    return (
-      (budgetBytes === undefined ? undefined : this.#parts.memory?.within(this.#limits, budgetBytes)) ?? this.#limits
-    );
-  }
-
   get isInLog(): boolean {
     return this.#isInLog;
   }
@@ -120,8 +91,8 @@ export class LimitedState implements StateMachine {
   }
 
   /** The entry that changes the present limits to these. */
-  entryFor(limits: Limits, budgetBytes = this.#budgetBytes): Uint8Array {
-    return framed({ limits, before: this.#limits, budgetBytes });
+  entryFor(limits: Limits): Uint8Array {
+    return framed({ limits, before: this.#limits });
   }
 
   apply(command: Uint8Array, index: number): Uint8Array {
@@ -134,7 +105,7 @@ export class LimitedState implements StateMachine {
   snapshot(): Iterable<Uint8Array> {
     if (this.#hasDiverged) throw invalid('this server has applied entries with other limits than the leader');
     const pieces = this.#parts.machine.snapshot();
-    return this.#isInLog ? after(framed({ limits: this.#limits, budgetBytes: this.#budgetBytes }), pieces) : pieces;
+    return this.#isInLog ? after(framed({ limits: this.#limits }), pieces) : pieces;
   }
 
   /** @throws GrpError NODE_LIMITS_INVALID, and as the machine */
@@ -149,7 +120,6 @@ export class LimitedState implements StateMachine {
     if (limits === undefined) throw invalid('a snapshot has limits that this release does not know');
     this.#isInLog = size > 0;
     this.#hasApplied = false;
-    this.#budgetBytes = budgetIn(bytes.subarray(0, size));
     this.#use(limits);
     machine.restore(bytes.subarray(size), { isFirst: true, isLast });
     this.onChange();
@@ -158,23 +128,13 @@ export class LimitedState implements StateMachine {
   #applyLimits(entry: Uint8Array): void {
     const [limits, before] = [this.#read(entry, 'limits'), this.#read(entry, 'before')];
     if (limits === undefined || before === undefined) return; // no leader writes this, so a client has made it up
-    const { machine, builtIn, table } = this.#parts;
+    const { table } = this.#parts;
     if (!this.#isInLog && this.#hasApplied && differing(before, this.#limits).length > 0) {
       this.#hasDiverged = this.onDiverged !== undefined;
       this.onDiverged?.(before);
     } else if (!this.#isInLog && differing(before, table.defaults).length > 0) this.onFirst();
-    const former = this.inForce;
     this.#isInLog = true;
-    this.#budgetBytes = budgetIn(entry);
     this.#use(limits);
-    if (differing(this.inForce, former).some((name) => builtIn.includes(name))) {
-      let isFirst = true;
-      for (const piece of machine.snapshot()) {
-        machine.restore(piece, { isFirst, isLast: false });
-        isFirst = false;
-      }
-      machine.restore(new Uint8Array(0), { isFirst, isLast: true });
-    }
     this.onChange();
   }
 
@@ -189,7 +149,7 @@ export class LimitedState implements StateMachine {
 
   #use(limits: Limits): void {
     this.#limits = limits;
-    this.#parts.use(this.inForce);
+    this.#parts.machine.setLimits(limits);
   }
 }
 

@@ -1,27 +1,9 @@
 // The limits that the system and Node.js set for this process.
 import { readdirSync, readFileSync } from 'node:fs';
-import { totalmem } from 'node:os';
 import { performance } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
+import { memoryLimits } from '@grp/storage/node';
 import type { Capacity } from './capacity.ts';
-
-const mebibyte = 1_048_576;
-/** The memory of a node without data. */
-const idleBytes = 32 * mebibyte;
-
-/** The heap for lasting objects. The limit that V8 reports includes the room for young ones. */
-function heapBytesMax(): number {
-  const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
-  const given = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0) * mebibyte;
-  const reported = getHeapStatistics().heap_size_limit;
-  return given > 0 ? Math.min(given, reported) : Math.round(Math.max(reported * 0.75, reported - 192 * mebibyte));
-}
-
-/** Undefined: no container limits the memory. */
-function containerBytesMax(): number | undefined {
-  const bytes = process.constrainedMemory();
-  return bytes > 0 && bytes < totalmem() ? bytes : undefined;
-}
 
 /** Undefined: the system does not tell, or there is no limit. */
 function descriptorsMax(): number | undefined {
@@ -33,17 +15,7 @@ function descriptorsMax(): number | undefined {
 }
 
 /** These do not change while the process runs. */
-export const processLimits = {
-  heapBytes: heapBytesMax(),
-  containerBytes: containerBytesMax(),
-  descriptors: descriptorsMax(),
-};
-
-/** The size of a replicated state that this process can hold. The other half is for its history, snapshots and requests. */
-export function budgetBytes(): number {
-  const { heapBytes, containerBytes = Infinity } = processLimits;
-  return Math.max(mebibyte, Math.floor((Math.min(heapBytes, containerBytes) - idleBytes) / 2));
-}
+export const processLimits = { ...memoryLimits, descriptors: descriptorsMax() };
 
 /** The resident memory. Asking for it needs a file descriptor; without one, this is the heap. */
 export function residentBytes(): number {

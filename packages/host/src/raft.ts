@@ -9,5 +9,6 @@ export { lifecycleOf, overloaded, replicatedLog } from './raft/replicated-log.ts
 export type { ServerAddresses } from './raft/server-directory.ts';
 export { encodeAnswer } from './raft/questions.ts';
 export { AgreedLimits } from './agreed-limits.ts';
+export { fullest, memoryCapacity } from './capacity.ts';
 export { LimitedState, type LimitedParts } from './limited-state.ts';
 export type { StopVerdict } from '@grp/core/judgement';

@@ -6,19 +6,14 @@ import { LimitedState } from '../src/limited-state.ts';
 const table = defineConfig({ itemsMax: setting(2, 'count', [1, 100]), slots: setting(8, 'count', [1, 100]) });
 const add = Uint8Array.of(1);
 
-/** Counts up to its limit. It takes over `slots` only when it restores a snapshot. */
+/** Counts up to its limit. */
 function counter() {
-  const own = { count: 0, slots: 8, limits: table.defaults as Readonly<Record<string, unknown>>, isReleased: false };
+  const own = { count: 0, limits: table.defaults as Readonly<Record<string, unknown>>, isReleased: false };
   let text = '';
   const state = new LimitedState({
     table,
-    builtIn: ['slots'],
-    memory: {
-      usedBytes: () => own.count << 20,
-      within: (limits, bytes) => ({ ...limits, itemsMax: Math.min(Number(limits['itemsMax']), bytes >> 20) }),
-    },
-    use: (limits) => void (own.limits = limits),
     machine: {
+      setLimits: (limits) => void (own.limits = limits),
       apply(command) {
         if (command[0] === 1 && own.count < Number(own.limits['itemsMax'])) own.count++;
         return Uint8Array.of(own.count);
@@ -32,7 +27,7 @@ function counter() {
       },
       restore(piece, { isFirst, isLast }) {
         text = (isFirst ? '' : text) + Buffer.from(piece).toString();
-        if (isLast) Object.assign(own, { count: Number(/^count (\d+)$/.exec(text)?.[1]), slots: own.limits['slots'] });
+        if (isLast) own.count = Number(/^count (\d+)$/.exec(text)?.[1]);
       },
     },
   });
@@ -69,12 +64,6 @@ test('without limits in the log, a snapshot is that of earlier releases, and giv
   expect([second.state.isInLog, second.run(add, add)]).toEqual([false, 2]);
 });
 
-test('the machine is built again for a limit that it has built in, and keeps its state', () => {
-  const { state, own, run } = counter();
-  run(add, state.entryFor({ itemsMax: 2, slots: 9 }));
-  expect(own).toMatchObject({ count: 1, slots: 9 });
-});
-
 test('a reader that stops after the first piece releases the snapshot of the machine', () => {
   const { state, own, run } = counter();
   run(raised);
@@ -109,15 +98,4 @@ test('the entry and the snapshot of level 4 stay as they are', () => {
   expect(Buffer.from(raised)).toEqual(golden('limits-entry-v1.bin'));
   run(golden('limits-entry-v1.bin'), add);
   expect(Buffer.concat([...state.snapshot()])).toEqual(golden('limits-snapshot-v1.bin'));
-});
-
-test('a budget lowers a limit on every server, also through a snapshot, until a larger one follows', () => {
-  const mebibyte = 1_048_576;
-  const [first, second] = [counter(), counter()];
-  const limits = { itemsMax: 9, slots: 8 };
-  expect(first.run(first.state.entryFor(limits, 3 * mebibyte), add, add, add, add)).toBe(3);
-  second.state.restore(Buffer.concat([...first.state.snapshot()]), { isFirst: true, isLast: true });
-  expect([second.run(add), second.state.limits]).toEqual([3, limits]);
-  expect(second.run(second.state.entryFor({ ...limits, itemsMax: 10 }), add)).toBe(3);
-  expect(second.run(second.state.entryFor(limits, 4 * mebibyte), add, add)).toBe(4);
 });

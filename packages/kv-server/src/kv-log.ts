@@ -63,6 +63,11 @@ export class KvLog implements ReplicatedLog {
     return this.#options.group.clockDoubt();
   }
 
+  freeBytes(): number {
+    const { usedBytes = 0, maxBytes = Infinity } = this.#options.group.budget?.status ?? {};
+    return maxBytes - usedBytes;
+  }
+
   members(): readonly KvMember[] {
     return membersOf(this.#options);
   }

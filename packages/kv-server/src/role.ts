@@ -2,15 +2,15 @@ import { nodeOfServer } from '@grp/core';
 import type { Registry, RoleContext, RunningRole } from '@grp/host';
 import { nodeError } from '@grp/host/api';
 import { encrypted, type OfflineState } from '@grp/host/internal';
-import { AgreedLimits, lifecycleOf, LimitedState, type HostedGroup, type LimitedParts } from '@grp/host/raft';
+import { AgreedLimits, lifecycleOf, LimitedState, type HostedGroup } from '@grp/host/raft';
 import { Kv, kvConfig, KvMachine, KvService, skipLostRevisions, type LeaseRoute } from '@grp/kv';
-import { checkedStore } from './digests.ts';
 import { etcdServer } from './etcd.ts';
 import { jobMetrics, jobRoutes } from './jobs.ts';
 import { KvLog } from './kv-log.ts';
 import type { LeaseTarget } from './lease-route.ts';
 import type { KvRoleOptions } from './options.ts';
 import { kvRoutes } from './routes.ts';
+import { checkedStore, storeCapacities } from './state.ts';
 
 /** The metrics of this server's copy of the store. */
 function kvMetrics(service: KvService, machine: KvMachine, registry: Registry): void {
@@ -48,25 +48,6 @@ async function leaseRouteOf(group: HostedGroup, options: RoleContext['options'])
 
 const kvGroup = 'kv';
 
-/** A store whose limits come from its log. */
-function limitedStore(machine: KvMachine): LimitedParts {
-  return {
-    machine,
-    table: kvConfig,
-    // All parts of the machine share this object, also after a restore.
-    use: (limits) => void Object.assign(machine.state.config, limits),
-    builtIn: ['requestsMax', 'requestBytesMax'],
-    memory: {
-      usedBytes: () => machine.state.store.bytes,
-      within: (limits, budgetBytes) => ({
-        ...limits,
-        stateBytesMax: Math.min(Number(limits['stateBytesMax']), budgetBytes),
-        historyBytesMax: Math.min(Number(limits['historyBytesMax']), Math.floor(budgetBytes / 2)),
-      }),
-    },
-  };
-}
-
 /** Lets the first commands of a server wait until the log has its limits. The store repeats them meanwhile. */
 class LimitedLog extends KvLog {
   readonly #limits: AgreedLimits;
@@ -93,8 +74,8 @@ export async function openKvRole(
   const machine = new KvMachine();
   const limits = new AgreedLimits(
     context,
-    { ...limitedStore(machine), group: kvGroup, given, wasGivenBefore: true },
-    { servesClients: true, clientRole: 'kv', checked: checkedStore(machine) },
+    { machine, table: kvConfig, group: kvGroup, given, wasGivenBefore: true },
+    { servesClients: true, clientRole: 'kv', checked: checkedStore(machine), sized: machine.sized },
   );
   const { group } = limits;
   const streams = encrypted(context, context.network().streams);
@@ -132,7 +113,7 @@ export async function openKvRole(
     },
     notReady: () => group.notReady() ?? limits.notReady(),
     warning: () => limits.warning(),
-    capacities: () => [limits.capacity('keys', machine.state.store.liveBytes, 'delete keys')],
+    capacities: () => storeCapacities(machine, group),
     async stop(how) {
       if (how.leave) await group.handOver().catch(() => {});
       service.close();
@@ -158,7 +139,7 @@ export function offlineStore(): OfflineState {
   const machine = new KvMachine();
   // Holders of locks may have got fencing tokens that this state does not know.
   return {
-    stateMachine: new LimitedState(limitedStore(machine)),
+    stateMachine: new LimitedState({ machine, table: kvConfig }),
     rewrite: () => skipLostRevisions(machine.state.store, Date.now()),
   };
 }

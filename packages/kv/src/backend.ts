@@ -125,6 +125,8 @@ export interface ReplicatedLog {
   raiseLevel?(level: number): Promise<string | undefined>;
   /** Why the time of this server must not become a revision. Undefined: the other servers have about the same. */
   clockDoubt?(): string | undefined;
+  /** By how many bytes the store may grow until the memory of a server is full. */
+  freeBytes?(): number;
   /** The servers that have this log. */
   members?(): readonly KvMember[];
 }

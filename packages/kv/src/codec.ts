@@ -122,8 +122,12 @@ export function decodeAnswer(bytes: Uint8Array): Answer {
 
 /** Converts a refusal to an error. */
 export function errorOfRefusal({ code, context }: Extract<AnswerBody, { case: 'refusal' }>['value']): GrpError {
-  if (isKvErrorCode(code))
-    return kvError(code, { context: Object.fromEntries(context.map(({ key = '', value = '' }) => [key, value])) });
+  const facts = Object.fromEntries(context.map(({ key = '', value = '' }) => [key, value]));
+  if (code === 'KV_FULL' && facts['server'] !== undefined) {
+    const hint = `The memory of ${facts['server']} sets this limit. Delete some keys, which still works, or give that server more memory.`;
+    return kvError(code, { context: facts, hint });
+  }
+  if (isKvErrorCode(code)) return kvError(code, { context: facts });
   return kvError('KV_REQUEST_INVALID', { context: { problem: `the leader, which has a newer version, says ${code}` } });
 }
 

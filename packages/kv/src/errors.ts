@@ -65,7 +65,7 @@ const texts = {
   KV_FULL: {
     kind: 'failure',
     message: 'The store is full: $bytes of $max bytes are in use.',
-    hint: 'Delete some keys, which works even when the store is full, or raise kv.limits.stateBytesMax on all servers. If their memory sets the limit, grp node status says so.',
+    hint: 'Delete some keys, which works even when the store is full, or raise kv.limits.stateBytesMax on all servers.',
   },
   KV_LEASE_NOT_FOUND: {
     kind: 'not-found',

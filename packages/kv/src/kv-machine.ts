@@ -1,4 +1,5 @@
 import { type Cancel, Events } from '@grp/core';
+import type { SizedState } from '@grp/core/edge';
 import { ByteWriter, chunksOf, decodeShape, FrameReader } from '@grp/core/wire';
 import { bytesOf, keyOf } from './bytes.ts';
 import { applyClockCommand } from './clock-revisions.ts';
@@ -6,6 +7,7 @@ import * as codec from './codec.ts';
 import { kvConfig, type KvConfig } from './config.ts';
 import { kvError } from './errors.ts';
 import { type Command, SnapshotRecord } from './log-messages.ts';
+import { sizedStore } from './memory.ts';
 import { keyValueOf } from './reads.ts';
 import { type AnswerBody, KvState } from './state.ts';
 import type { Version } from './store.ts';
@@ -30,6 +32,11 @@ export class KvMachine {
   readonly #restored = new Events<void>();
   /** Snapshots are restored piece by piece, so they are never in memory as a whole. */
   readonly inPieces = true;
+  /** The size of the store and of its commands, for a log whose leader keeps it within the memory of its servers. */
+  readonly sized: SizedState = sizedStore(
+    () => this.state,
+    (requestId) => this.#whole.requests.get(keyOf(requestId)) !== undefined,
+  );
   #whole: Whole;
   #restorer: SnapshotRestorer;
 
@@ -55,6 +62,15 @@ export class KvMachine {
     return answeredOnce(requests, codec.requestIdOf(command), () =>
       codec.encodeBatchAnswer(batch.map((one) => this.#carryOutPart(one))),
     );
+  }
+
+  /**
+   * Replaces the limits. Every server must call it at the same place in the log.
+   * @throws GrpError CONFIG_INVALID
+   */
+  setLimits(limits: Partial<KvConfig>): void {
+    Object.assign(this.#config, kvConfig.resolve(limits)); // all parts of the state share this object
+    this.#whole.requests.trim();
   }
 
   /** Returns the current state in pieces. They can be read while later commands are applied. */
@@ -268,10 +284,15 @@ class AnsweredRequests {
   }
 
   add(id: string, answer: Uint8Array): void {
-    const { requestsMax, requestBytesMax } = this.#config;
     this.#answers.set(id, answer);
     this.#ids.push(id);
     this.#bytes += answer.length;
+    this.trim();
+  }
+
+  /** Drops the oldest answers above the limits. */
+  trim(): void {
+    const { requestsMax, requestBytesMax } = this.#config;
     while (this.#answers.size > requestsMax || (this.#bytes > requestBytesMax && this.#answers.size > 1)) {
       const oldest = this.#ids[this.#start++] as string;
       this.#bytes -= this.#answers.get(oldest)?.length ?? 0;

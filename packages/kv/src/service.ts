@@ -124,7 +124,7 @@ export class KvService implements KvBackend {
   /** Whether the store is full, so that keys must be deleted before others are added. */
   get isFull(): boolean {
     const { store, config } = this.#machine.state;
-    return store.liveBytes + smallestEntryBytes > config.stateBytesMax;
+    return Math.min(config.stateBytesMax - store.liveBytes, this.#log.freeBytes?.() ?? Infinity) < smallestEntryBytes;
   }
 
   get watcherCount(): number {

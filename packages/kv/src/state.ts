@@ -34,6 +34,9 @@ type Request = Command['request'];
 /** The answer to a command. */
 export type AnswerBody = Answer['answer'];
 
+/** Why every release refuses a command without a kind. */
+export const unknownKind = 'its kind is unknown';
+
 /** Keys, history and leases. `apply` is the only way to change them. */
 export class KvState {
   readonly config: KvConfig;
@@ -112,7 +115,7 @@ export class KvState {
       case 'leaseExpiry':
         return this.#expire(request.value);
       default:
-        throw invalid('its kind is unknown');
+        throw invalid(unknownKind);
     }
   }
 

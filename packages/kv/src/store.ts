@@ -231,6 +231,19 @@ export class Store {
     }
   }
 
+  /** The revision for `compact` after which the history has at most about this size. */
+  oldestWithin(historyBytes: number): number {
+    let bytes = this.#historyBytes;
+    for (let at = this.#start; at < this.#changes.length; at++) {
+      const change = this.#changes[at] as StoredVersion;
+      if (change.revision === this.revision) break;
+      bytes -=
+        (change.previous === undefined ? 0 : sizeOf(change.previous)) + (change.version === 0 ? sizeOf(change) : 0);
+      if (bytes <= historyBytes) return change.revision + 1;
+    }
+    return this.revision;
+  }
+
   /**
    * Returns the current versions in the order that `restore` needs. They can be read while the store changes. Call
    * `release` at the end.

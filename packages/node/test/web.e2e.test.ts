@@ -117,6 +117,7 @@ test('a file of somebody else is saved, and never a page of this origin', async 
     versions: object[];
   };
   expect(versions).toMatchObject([{ author: 'Ann' }]);
+  expect((await ask('/v1/dfs/files/a.html?erase=true', { method: 'DELETE', headers: { cookie } })).status).toBe(400);
   const got = await ask('/v1/dfs/files/a.html', { headers: { cookie } });
   expect(await got.text()).toBe('<script>');
   expect(Object.fromEntries(got.headers)).toMatchObject({

@@ -1,9 +1,9 @@
 import { asDocument, type RoleContext, type Router, type RunningRole } from '@grp/host';
 import { httpError } from '@grp/host/api';
 import type { OfflineState, Recorder } from '@grp/host/internal';
-import { lifecycleOf, type HostedGroup } from '@grp/host/raft';
+import { lifecycleOf, memoryCapacity, type HostedGroup } from '@grp/host/raft';
 import { decodeMapAnswer, encodeMapCommand, MapStateMachine, type MapCommand } from '@grp/raft';
-import { digestsOfMap } from '@grp/raft/protocol';
+import { digestsOfMap, sizedMap } from '@grp/raft/protocol';
 
 /** The group of the role raft. */
 const mapGroup = 'raft';
@@ -11,11 +11,11 @@ const mapGroup = 'raft';
 /** A small linearizable map from keys to values, replicated by raft. */
 export function openMapRole(context: RoleContext): RunningRole<undefined> {
   const map = new MapStateMachine();
-  const group = context
-    .raft()
-    .open(mapGroup, map, { checked: { isStrict: true, digests: () => digestsOfMap(map.snapshot()) } });
+  const checked = { isStrict: true, digests: () => digestsOfMap(map.snapshot()) };
+  const group = context.raft().open(mapGroup, map, { checked, sized: sizedMap(map) });
   return {
     ...lifecycleOf(group),
+    capacities: () => memoryCapacity('state', group.budget?.status, 'delete keys'),
     routes: (app) => mapRoutes(app, group, map, context.recorder),
   };
 }

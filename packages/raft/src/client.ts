@@ -450,6 +450,7 @@ function sessionError(reason: string, { payload, isUncertain }: Asked): GrpError
   if (name === frames.finalReasons.answerLost) return answerLost(new Error(detail));
   if (name === frames.finalReasons.version)
     return raftError('RAFT_VERSION_UNAVAILABLE', { context: { problem: detail } });
+  if (name === frames.finalReasons.full) return raftError('RAFT_FULL', { context: { problem: detail } });
   if (name === frames.finalReasons.tooLong && payload.type === 'command')
     return raftError('RAFT_COMMAND_TOO_LONG', { context: { bytes: payload.command.length, bytesMax: Number(detail) } });
   return raftError('RAFT_SESSION_REFUSED', { context: { reason, isUncertain } });

@@ -26,6 +26,11 @@ export const raftError = defineErrors({
     message: 'The disk of $id is nearly full.',
     hint: 'Nothing was changed. Free some disk space.',
   },
+  RAFT_FULL: {
+    kind: 'failure',
+    message: 'The state cannot grow: $problem.',
+    hint: 'Nothing was changed. Delete data, which still works, or give that server more memory.',
+  },
   RAFT_OUTCOME_UNKNOWN: {
     kind: 'unreachable',
     message: 'It is not known whether the proposal was carried out.',

@@ -154,6 +154,7 @@ export const finalReasons = {
   tooLong: 'command-too-long',
   answerLost: 'applied-but-answer-lost',
   version: 'version-unavailable',
+  full: 'state-full',
 } as const;
 
 const responseTypes = ['done', 'session-refused', 'not-done', 'unknown'] as const;

@@ -109,3 +109,4 @@ export type {
   /** @deprecated Import it from `@grp/raft/protocol`. */
   Ticket,
 } from './protocol/index.ts';
+export type { StateMemory } from './budget.ts';

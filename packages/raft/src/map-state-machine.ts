@@ -1,5 +1,5 @@
 import { invariant } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
+import { checkValue, is, type SizedState } from '@grp/core/edge';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import { digestOf } from './check/digest.ts';
 import { type PiecePlace, RecordReader, type StateMachine } from './state-machine.ts';
@@ -87,6 +87,12 @@ interface Restoring {
   readonly records: RecordReader;
   readonly map: Map<string, string>;
   left: number | undefined;
+  bytes: number;
+}
+
+/** The memory for a pair. A text may need two bytes for each character. */
+function sizeOf(key: string, value: string | undefined): number {
+  return value === undefined ? 0 : 100 + 2 * (key.length + value.length);
 }
 
 /**
@@ -100,6 +106,12 @@ export class MapStateMachine implements StateMachine {
   #changes = new Map<string, string | undefined>();
   #isDrawn = false;
   #restoring: Restoring | undefined;
+  #bytes = 0;
+
+  /** About how much memory the map needs. */
+  get usedBytes(): number {
+    return this.#bytes;
+  }
 
   get(key: string): string | undefined {
     if (this.#changes.size === 0) return this.#map.get(key);
@@ -122,6 +134,7 @@ export class MapStateMachine implements StateMachine {
     if (type === 'compare-and-set' && this.get(key) !== command.expected)
       return answer({ holds: false, value: undefined });
     const value = type === 'delete' ? undefined : command.value;
+    this.#bytes += sizeOf(key, value) - sizeOf(key, this.get(key));
     if (this.#isDrawn) this.#changes.set(key, value);
     else this.#set(key, value);
     return doneAnswer;
@@ -152,7 +165,7 @@ export class MapStateMachine implements StateMachine {
   }
 
   restore(piece: Uint8Array, { isFirst, isLast }: PiecePlace): void {
-    if (isFirst) this.#restoring = { records: new RecordReader(), map: new Map(), left: undefined };
+    if (isFirst) this.#restoring = { records: new RecordReader(), map: new Map(), left: undefined, bytes: 0 };
     const restoring = this.#restoring;
     invariant(restoring !== undefined, 'a snapshot begins with its first piece');
     const { records, map } = restoring;
@@ -162,12 +175,14 @@ export class MapStateMachine implements StateMachine {
       const pair = records.take((reader) => [reader.text(), reader.text()] as const);
       if (pair === undefined) break;
       map.set(...pair);
+      restoring.bytes += sizeOf(...pair);
       (restoring.left as number)--;
     }
     if (!isLast) return;
     invariant(restoring.left === 0, 'the snapshot is whole');
     this.#restoring = undefined;
     this.#map = map;
+    this.#bytes = restoring.bytes;
     this.#changes = new Map();
     this.#isDrawn = false;
   }
@@ -196,6 +211,19 @@ function* written(map: ReadonlyMap<string, string>): Iterable<Uint8Array> {
     writer = new ByteWriter(pieceBytes + 4_096);
   }
   yield writer.finish();
+}
+
+/** The map, for the budget of its group. */
+export function sizedMap(map: MapStateMachine): SizedState {
+  return {
+    usedBytes: () => map.usedBytes,
+    admit(bytes, { take }) {
+      const command = decodeMapCommand(bytes);
+      if (command === undefined || !('value' in command)) return undefined;
+      const { key, value } = command;
+      return take(sizeOf(key, value) - sizeOf(key, map.get(key))) ? undefined : {};
+    },
+  };
 }
 
 /** The digests of the pairs in a snapshot of the map. Their order depends on when snapshots were taken. */

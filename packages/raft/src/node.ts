@@ -31,6 +31,7 @@ import {
   type Report,
 } from '@grp/core/edge';
 import type { Log } from '@grp/storage';
+import type { Budget, Proposed } from './budget.ts';
 import type { ReplicaDifference } from './check/rules.ts';
 import { checkedMachine, checkMachine, copyOfBytes, failureOf, lostAnswer, resultWithin } from './callbacks.ts';
 import {
@@ -102,6 +103,8 @@ export interface RaftOptions {
   readonly onError?: ((error: GrpError) => void) | undefined;
   /** For `openRaft` and hosts: the `Overseer` of `@grp/raft/protocol`. */
   readonly overseer?: Oversight;
+  /** For `openRaft` and hosts: the `Budget` of `@grp/raft/protocol`. */
+  readonly budget?: Pick<Budget, 'attach' | 'propose'> | undefined;
 }
 
 /** What a server asks its overseer. */
@@ -164,7 +167,7 @@ export interface Raft extends Listenable<RaftEvent>, Closable {
   /**
    * Returns the state machine's answer when the command was applied on this server.
    * @throws GrpError RAFT_NOT_LEADER, RAFT_NO_LEADER, RAFT_TRANSFERRING, RAFT_OVERLOADED, RAFT_LOW_ON_SPACE,
-   * RAFT_OVERWRITTEN, RAFT_COMMAND_TOO_LONG (in all of these nothing was done), RAFT_OUTCOME_UNKNOWN,
+   * RAFT_OVERWRITTEN, RAFT_COMMAND_TOO_LONG, RAFT_FULL (in all of these nothing was done), RAFT_OUTCOME_UNKNOWN,
    * RAFT_SESSION_REFUSED, RAFT_ANSWER_LOST
    */
   propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
@@ -230,6 +233,7 @@ const optionChecks: OptionChecks<RaftOptions> = {
   }),
   clients: is.flag,
   overseer: is.objectWith('attach'),
+  budget: is.objectWith('attach', 'propose'),
   onError: is.function,
 };
 
@@ -358,7 +362,7 @@ class RaftNode implements Raft {
       onFatal: (cause) => this.#fault(causeText(cause), cause),
       ...(defer && { defer }),
     });
-    const serving = this.#serving(replica);
+    const serving = this.#serving(replica, sessioned);
     peers.configure(machine.status().configuration);
     this.#parts = { replica, storage, scrubber: this.#watchDamage(replica, storage), peers };
     storage.onSpace = (isLow) => replica.setLowOnSpace(isLow);
@@ -411,7 +415,7 @@ class RaftNode implements Raft {
     const payload = this.#payloads.prepare({ type: 'command', session: id, sequence, acknowledged, command });
     const { answer } = await this.#ended(wait, (replica, done) =>
       // The next command may fill the same bytes, and a session may keep them.
-      replica.propose(payload, (ended) =>
+      (this.#options.budget ?? replica).propose(payload, (ended) =>
         done(
           ended.type === 'done' && ended.answer.length > 0 ? { ...ended, answer: copyOfBytes(ended.answer) } : ended,
         ),
@@ -527,8 +531,9 @@ class RaftNode implements Raft {
     this.#report(raftError('RAFT_SNAPSHOT_FAILED', { context: { id: this.#options.id, reason }, cause }));
   }
 
-  #serving(replica: Replica): Serving {
-    const { id, clients = false, stateMachine, groupId } = this.#options;
+  #serving(replica: Replica, sessioned: SessionedStateMachine): Serving {
+    const { id, clients = false, stateMachine, groupId, budget } = this.#options;
+    budget?.attach({ id, replica, isSettled: (command) => sessioned.isSettled(command) });
     const mayServe = (): boolean => this.#endedFor === undefined && groupId?.mayServe() !== false;
     const { logger } = this.#ports;
     const mayRead = (): boolean => this.#asideFor === undefined;
@@ -536,6 +541,7 @@ class RaftNode implements Raft {
     return {
       id,
       replica,
+      proposer: budget ?? replica,
       stateMachine,
       clients,
       mayServe,
@@ -559,7 +565,7 @@ class RaftNode implements Raft {
   }
 
   /** Waits until a request is carried out. @throws the error of a failure, a timeout or the signal */
-  async #ended<Result extends Ended | ReadEnded = Ended>(
+  async #ended<Result extends Proposed | ReadEnded = Proposed>(
     { timeoutMs = answerTimeoutMs, signal }: WaitOptions,
     ask: (replica: Replica, done: (ended: Result) => void) => void,
   ): Promise<Extract<Result, { type: 'done' }>> {
@@ -581,8 +587,9 @@ class RaftNode implements Raft {
     }
   }
 
-  #failure(ended: Exclude<Ended, { type: 'done' }>): GrpError {
+  #failure(ended: Exclude<Proposed, { type: 'done' }>): GrpError {
     const { id } = this.#options;
+    if (ended.type === 'full') return raftError('RAFT_FULL', { context: { problem: ended.problem } });
     if (ended.type === 'unknown') return raftError('RAFT_OUTCOME_UNKNOWN');
     if (ended.type === 'refused') return raftError('RAFT_SESSION_REFUSED', { context: { reason: ended.reason } });
     const { reason, leader } = ended;

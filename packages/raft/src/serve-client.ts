@@ -1,10 +1,11 @@
 // The server's side of a client's request. The client may have any release, so its sizes are checked again.
 import { causeText, type Logger } from '@grp/core';
+import type { Proposed } from './budget.ts';
 import { lostAnswer, textOfThrown } from './callbacks.ts';
 import { messageBytesMax } from './checks.ts';
 import type { ClientPayload } from './effects.ts';
 import { finalReasons, isClientRefusal, type ClientRequest, type ClientResponse } from './frames.ts';
-import type { Ended, Replica } from './replica.ts';
+import type { Replica } from './replica.ts';
 import type { StateMachine } from './state-machine.ts';
 import type { ServerId } from './types.ts';
 
@@ -12,6 +13,8 @@ import type { ServerId } from './types.ts';
 export interface Serving {
   readonly id: ServerId;
   readonly replica: Replica;
+  /** The replica, or the budget before it. */
+  readonly proposer: { propose(payload: ClientPayload, done: (ended: Proposed) => void): void };
   readonly stateMachine: StateMachine;
   /** The option `clients`. */
   readonly clients: boolean;
@@ -51,20 +54,21 @@ export function serveClient(
 }
 
 function proposeAdmitted(server: Serving, payload: ClientPayload, answer: (response: ClientResponse) => void): void {
-  const { replica } = server;
-  const done = (ended: Ended): void => answer(responseTo(server, ended));
+  const { replica, proposer } = server;
+  const done = (ended: Proposed): void => answer(responseTo(server, ended));
   const admission = payload.type === 'command' ? server.admit?.(payload.command) : undefined;
-  if (admission === undefined) return replica.propose(payload, done);
+  if (admission === undefined) return proposer.propose(payload, done);
   admission.then(
     (problem) =>
       problem === undefined
-        ? replica.propose(payload, done)
+        ? proposer.propose(payload, done)
         : answer({ type: 'session-refused', reason: `${finalReasons.version}:${problem}` }),
     () => answer(refusal(server, 'not-leader', replica.status().leader)),
   );
 }
 
-function responseTo(server: Serving, ended: Ended): ClientResponse {
+function responseTo(server: Serving, ended: Proposed): ClientResponse {
+  if (ended.type === 'full') return { type: 'session-refused', reason: `${finalReasons.full}:${ended.problem}` };
   if (ended.type === 'unknown') return ended;
   if (ended.type === 'refused') return { type: 'session-refused', reason: ended.reason };
   if (ended.type === 'not-done') return refusal(server, ended.reason, ended.leader);

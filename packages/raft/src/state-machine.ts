@@ -72,6 +72,11 @@ export class SessionedStateMachine {
     return { type: 'done', index, answer };
   }
 
+  /** Whether the session of a command would answer or refuse it without the state machine. */
+  isSettled(command: Command): boolean {
+    return command.session !== 0 && this.#sessions.isSettled(command);
+  }
+
   /** Returns the current state. It is iterable without promises if that of the state machine is. */
   snapshot(): SnapshotPieces {
     const sessions = this.#sessions.capture(new ByteWriter(4_096).varint(formatVersion));
@@ -268,6 +273,11 @@ export class SessionTable {
       this.#answerBytes -= answer.length;
     }
     return verdict;
+  }
+
+  /** As `judge`, without a change. */
+  isSettled(command: Command): boolean {
+    return this.#rules.judge(this.#sessions.get(command.session), command).type !== 'apply';
   }
 
   /** Stores the answer of an applied command, for the case that the command arrives again. */

@@ -228,3 +228,14 @@ test('a server whose folder has another group is refused, and keeps its data', a
   await a.close();
   expect(await (await open('a', await freeAddresses(['a']))).read({ name: 'visits' })).toBe(5);
 });
+
+test('with the option memory, a state that the heap cannot hold takes only commands that do not grow', async () => {
+  let usedBytes = 0;
+  const memory = { usedBytes: () => usedBytes, grows: ({ add }: Add) => add > 0 };
+  const servers = await freeAddresses(['a']);
+  await using server = await openRaft({ id: 'a', servers, dataDir: folder, stateMachine: counters(), memory });
+  await server.propose({ name: 'tea', add: 2 });
+  usedBytes = server.budget?.maxBytes ?? 0;
+  await expect(server.propose({ name: 'tea', add: 1 })).rejects.toMatchObject({ code: 'RAFT_FULL' });
+  expect(await server.propose({ name: 'tea', add: -1 })).toBe(1);
+});

@@ -100,7 +100,7 @@ async function counts(server: Pick<Opened<typeof openRaft>, 'propose' | 'read'>)
 
 export const raftSubject = subject<Opened<typeof openRaft>>({
   entry: openRaft,
-  args: async (scene) => [await raftOptions(scene)],
+  args: async (scene) => [{ ...(await raftOptions(scene)), memory: { usedBytes: () => 0, grows: () => true } }],
   async works(server) {
     await counts(server);
     server.raft.snapshot();

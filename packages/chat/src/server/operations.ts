@@ -1,9 +1,10 @@
-import { isGranted, type GrpError } from '@grp/core';
+import { GrpError, isGranted } from '@grp/core';
 import { encodeShape } from '@grp/core/wire';
 import { createHash, randomBytes } from 'node:crypto';
 import { deletedHash, foldName, isDeleted, matchesPattern, nameProblem, parseRoom } from '../names.ts';
 import { chatError, outcomeCodes } from '../errors.ts';
 import { ByteRange, keyOf, textOf, utf8 } from '../fields.ts';
+import { limitReached } from '../fullness.ts';
 import { AskedSend, encodeSend } from '../hot-codec.ts';
 import { Command, decodeOutcome } from '../log-messages.ts';
 import type { ResponseOf } from '../messages.ts';
@@ -115,6 +116,7 @@ type Change = Changes extends infer One
   : never;
 
 type Success = Extract<Outcome, { ok: true }>;
+type Refusal = Exclude<Outcome, Success> & { readonly problem?: string };
 
 const listLimit = 1_000;
 /** Each reads thousands of messages. */
@@ -603,20 +605,35 @@ export class ChatOperations {
     const proposed = upkeep.isTimeStuck(atMs)
       ? upkeep.mendTime().then(() => log.propose(command, caller))
       : log.propose(command, caller);
-    return proposed.then((answer) => {
-      const outcome = decodeOutcome(answer);
-      return outcome.ok ? take(outcome) : this.#afterRefusal(outcome, command, caller).then(take);
-    });
+    const refused = (refusal: Refusal): Promise<Result> => this.#afterRefusal(refusal, command, caller).then(take);
+    return proposed.then(
+      (answer) => {
+        const outcome = decodeOutcome(answer);
+        return outcome.ok ? take(outcome) : refused(outcome);
+      },
+      (cause: unknown) => refused(lackOfMemory(cause)),
+    );
   }
 
-  async #afterRefusal(refusal: Exclude<Outcome, Success>, command: Uint8Array, caller: Caller): Promise<Success> {
-    const { log, upkeep, config } = this.#options;
+  async #afterRefusal(refusal: Refusal, command: Uint8Array, caller: Caller): Promise<Success> {
+    const { log, view, upkeep, config } = this.#options;
     const hasSpace = refusal.error === 'full' && (await upkeep.freeSpace());
-    const outcome = hasSpace ? decodeOutcome(await log.propose(command, caller)) : refusal;
+    const outcome: Success | Refusal = hasSpace
+      ? await log.propose(command, caller).then(decodeOutcome, lackOfMemory)
+      : refusal;
     if (outcome.ok) return outcome;
-    const problem = 'the server did not understand what it proposed itself';
+    const problem =
+      outcome.error === 'full'
+        ? (outcome.problem ?? limitReached(view(), command))
+        : 'the server did not understand what it proposed itself';
     throw chatError(outcomeCodes[outcome.error], { context: { max: config.textBytesMax, problem } });
   }
+}
+
+/** The refusal of a leader that knows a server without the memory for a command. Throws all other errors. */
+function lackOfMemory(cause: unknown): Refusal {
+  if (!(cause instanceof GrpError) || cause.code !== 'RAFT_FULL') throw cause;
+  return { ok: false, error: 'full', problem: String(cause.context['problem']) };
 }
 
 const atSign = 0x40;

@@ -430,10 +430,13 @@ function removeCommand(verb: string, summary: string) {
     args: { name: argument('name in the store') },
     flags: flagsOf(fileQuery.delete),
     async run({ args, flags }) {
-      const path = filePath(await this.storedName(flags, args.name), { 'if-version': flags['if-version'] });
+      const query = { 'if-version': flags['if-version'], erase: flags.erase || undefined };
+      const path = filePath(await this.storedName(flags, args.name), query);
       const remove = (client: NodeClient) => client.delete<{ readonly name: string; readonly version: number }>(path);
       const removed = await this.ask(flags, remove, false);
-      return this.show(removed, () => `Removed, as version ${removed.version}.`);
+      return this.show(removed, () =>
+        query.erase ? 'Erased, with all its versions.' : `Removed, as version ${removed.version}.`,
+      );
     },
   });
 }

@@ -9,4 +9,5 @@ export { edgeError } from './errors.ts';
 export { callbackError, callNow, guarded, guardedLogger, isThenable, reporterOf, warn, type Report } from './guard.ts';
 export { Ending, openChecks, opening, stoppable, waitChecks, within } from './handle.ts';
 export { keyBytes, keyCheck } from './keys.ts';
+export type { Allowance, BudgetStatus, Shortfall, SizedState } from './sized-state.ts';
 export { checkJson, jsonText } from '../values.ts';

@@ -104,6 +104,8 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   deficientCount = 0;
   /** Blobs with more holders than wanted. */
   excessCount = 0;
+  /** The length of all attributes. */
+  textBytes = 0;
 
   /** @param names has the names of the files of all blobs */
   constructor(names = new NameTable()) {
@@ -174,7 +176,9 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     this.#describe(slot, record);
     const { author, parts, attributes } = record;
     if (attributes !== undefined) chunk.attributes ??= new Texts();
+    this.textBytes -= attributeBytes(chunk, slot);
     chunk.attributes?.set(slot, attributes);
+    this.textBytes += attributeBytes(chunk, slot);
     // A chunk without details needs no memory for them.
     const details = (author ?? parts) === undefined ? undefined : defined({ author, parts });
     if (details !== chunk.details[index]) chunk.details[index] = details;
@@ -193,6 +197,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     for (let word = 0; word < idWords; word++) chunk.words[at++] = wordIn(encoded, blobAt + 4 * word);
     for (let word = 0; word < sha256Words; word++) chunk.words[at++] = wordIn(encoded, sha256At + 4 * word);
     if (attributesAt !== undefined) (chunk.attributes ??= new Texts()).setBytes(slot, encoded, attributesAt);
+    this.textBytes += attributeBytes(chunk, slot);
     this.#describe(slot, file);
     this.#index.add(this.#firstWordAt(slot), slot);
     this.#enterGroup(slot, file);
@@ -228,6 +233,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     this.#leaveGroup(slot);
     const chunk = this.#chunks.changeable(slot);
     chunk.names[slot % chunkSlots] = 0;
+    this.textBytes -= attributeBytes(chunk, slot);
     chunk.attributes?.set(slot, undefined);
     if (chunk.details[slot % chunkSlots] !== undefined) chunk.details[slot % chunkSlots] = undefined;
     this.#free.push(slot);
@@ -372,6 +378,10 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     const { words } = this.#chunks.of(slot);
     return words[(slot % chunkSlots) * recordWords] as number;
   }
+}
+
+function attributeBytes({ attributes }: Chunk, slot: Slot): number {
+  return attributes?.lengthOf(slot) ?? 0;
 }
 
 function keyOf({ holders, replicas }: Pick<BlobGroup, 'holders' | 'replicas'>): string {

@@ -1,10 +1,11 @@
 import { invariant } from '@grp/core';
-import { checkValue, guarded, is, warn } from '@grp/core/edge';
+import { checkValue, guarded, is, warn, type SizedState } from '@grp/core/edge';
 import { joined } from '@grp/core/wire';
 import { metaConfig, type MetaConfig } from '../config.ts';
 import { isSettings } from '../port-checks.ts';
 import { applyCommand } from './apply.ts';
 import { decodeCommands, encodeResults, encodeCommands, type Command } from './commands.ts';
+import { sizedMeta } from './memory.ts';
 import { safeRules, type MetaRules } from './records.ts';
 import { captureState, SnapshotRestorer } from './snapshot.ts';
 import { MetaState } from './state.ts';
@@ -18,6 +19,8 @@ const isWhole = is.whole();
  * The same entries at the same indices give the same results and the same snapshot on every node.
  */
 export class DfsMeta {
+  /** The size of the metadata and of its commands, for a log whose leader keeps it within the memory of its servers. */
+  readonly sized: SizedState = sizedMeta(() => this.#state);
   readonly #config: MetaConfig;
   readonly #rules: MetaRules;
   readonly #listeners = new Set<() => void>();
@@ -60,6 +63,21 @@ export class DfsMeta {
     checkValue('raiseLevel', 'level', level, isWhole);
     // This changes only the format of snapshots.
     if (level >= 2) this.#state.files.hasLong = true;
+  }
+
+  /**
+   * Replaces the limits. Every node must call it at the same place in the log.
+   * @throws GrpError CONFIG_INVALID
+   */
+  setLimits(limits: Partial<MetaConfig>): void {
+    checkValue('setLimits', 'limits', limits, isSettings);
+    const { keepVersions, requestsMax } = this.#config;
+    Object.assign(this.#config, metaConfig.resolve(limits)); // the state shares this object
+    if (keepVersions === this.#config.keepVersions && requestsMax === this.#config.requestsMax) return;
+    // These two decide the layout of tables.
+    const restorer = new SnapshotRestorer(new MetaState(this.#config, this.#rules));
+    for (const piece of captureState(this.#state)) restorer.push(piece);
+    this.#state = restorer.finish();
   }
 
   /**

@@ -95,6 +95,10 @@ export class Texts {
     this.#ends[slot % chunkSlots] = this.#end = end;
   }
 
+  lengthOf(slot: Slot): number {
+    return (this.#ends[slot % chunkSlots] as number) - (this.#starts[slot % chunkSlots] as number);
+  }
+
   /** The bytes of a text, until the next change. */
   view(slot: Slot): Uint8Array {
     return this.#bytes.subarray(this.#starts[slot % chunkSlots], this.#ends[slot % chunkSlots]);
@@ -167,6 +171,9 @@ export class NameTable {
   /** After `deferOrder`: the parts that end with unsorted names, and how many names are before these. */
   #unsorted: Map<Slot[], number> | undefined;
 
+  /** The length of all names. */
+  textBytes = 0;
+
   /** The name in a slot in use. */
   at(slot: Slot): string {
     if (slot === this.#lastSlot) return this.#last as string;
@@ -187,6 +194,7 @@ export class NameTable {
     texts.set(slot, name);
     this.#index.add(this.#lastHash, slot);
     const bytes = texts.view(slot);
+    this.textBytes += bytes.length;
     const at = this.#partOf(bytes);
     const part = this.#sorted[at] as Slot[];
     if (this.#unsorted?.has(part) === false) this.#unsorted.set(part, part.length);
@@ -224,6 +232,7 @@ export class NameTable {
     if (slot === undefined) return;
     this.#last = this.#lastSlot = undefined;
     const bytes = utf8(name);
+    this.textBytes -= bytes.length;
     const at = this.#partOf(bytes);
     const part = this.#sorted[at] as Slot[];
     part.splice(this.#positionIn(part, bytes), 1);

@@ -14,6 +14,7 @@ import {
   refuseLoss,
   votersMax,
   votersMin,
+  type Budget,
   type FoundingQuestion,
   type GroupConflict,
   type Origin,
@@ -30,7 +31,6 @@ import { nodeError } from '../errors.ts';
 import { Histogram } from '../metrics.ts';
 import type { RaftContext } from '../options.ts';
 import type { RoleStop, Unready } from '../ports.ts';
-import { budgetBytes } from '../process-limits.ts';
 import { settlesWithin } from '../waiting.ts';
 import type { Contacts } from './contacts.ts';
 import { asideReason } from './differences.ts';
@@ -89,6 +89,7 @@ interface GroupParts extends RaftContext, OpenOptions {
   readonly dataDir: DataDir;
   readonly contacts: Contacts;
   readonly overseer: Overseer;
+  readonly budget: Budget | undefined;
 }
 
 const answerTimeoutMs: Millis = 1_000;
@@ -184,6 +185,11 @@ export class HostedGroup {
   /** Its format level, the version of its state machine, and the comparison of its replicas. */
   get overseer(): Overseer {
     return this.#parts.overseer;
+  }
+
+  /** The memory for its state; undefined: the size of the state is not known. */
+  get budget(): Budget | undefined {
+    return this.#parts.budget;
   }
 
   get nodeName(): string {
@@ -292,14 +298,6 @@ export class HostedGroup {
     if (this.isEmpty && this.keeper.finalId !== undefined)
       return { code: 'not-added', reason: `it waits for the leader of the group ${this.name} to add it` };
     return reasonNotReady({ group: this.name, status, address: this.#address, isRemoved: this.isRemoved });
-  }
-
-  /** The size of a state that all its servers can hold, and whether each of them has told. */
-  budget(): { readonly bytes: number; readonly isComplete: boolean } {
-    const others = this.keeper.servers().filter((id) => id !== this.#identity?.id);
-    const told = others.map((id) => (this.keeper.peer(id)?.facts as ServerFacts | undefined)?.budgetBytes);
-    const known = told.filter((bytes): bytes is number => Number.isSafeInteger(bytes));
-    return { bytes: Math.min(budgetBytes(), ...known), isComplete: known.length === others.length };
   }
 
   /** Why this server must not store its time for good; undefined: a majority of the voters has about the same. */
@@ -555,6 +553,7 @@ export class HostedGroup {
         groupId: this.keeper.groupId,
         stateMachine: this.#stateMachine,
         overseer: this.overseer,
+        budget: this.budget,
         onError: options.given.onError, // the server logs the error itself
         address,
         priority: options.given.priority ?? 0,
@@ -577,6 +576,7 @@ export class HostedGroup {
     const { clock, contacts, noteReady } = this.#parts;
     const { keeper } = this;
     void contacts.look();
+    this.budget?.look(keeper);
     const status = this.#status();
     if (status !== undefined) this.#directory.tellNetwork();
     const conflict = keeper.conflict();
@@ -643,7 +643,7 @@ export class HostedGroup {
       ...this.#addresses(),
       commandVersion,
       hasSwim: membership !== undefined,
-      budgetBytes: budgetBytes(),
+      ...this.budget?.facts,
       wallMs: this.#parts.clock.wallMs(),
     };
   }

@@ -35,7 +35,7 @@ export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   readonly http: string | null;
   /** False: its node does not run the membership, so it answers at no seed address. */
   readonly hasSwim?: boolean;
-  /** The size of a state that its memory can hold. Release 0.1.0 does not tell. */
+  /** The size of the group's state that its memory can hold, beside its other states. Release 0.1.0 does not tell. */
   readonly budgetBytes?: number;
   /** Its clock when it sent these facts, in Unix ms. Release 0.1.0 does not tell. */
   readonly wallMs?: number;

@@ -1,10 +1,11 @@
 import { Readable } from 'node:stream';
 import { invariant, type Address } from '@grp/core';
+import type { SizedState } from '@grp/core/edge';
 import { judgeGroup } from '@grp/core/judgement';
 import type { Message, RaftNetwork, RaftStatus, StateMachine } from '@grp/raft';
-import { JoiningNetwork, Overseer, type GroupLevel, type OverseenState } from '@grp/raft/protocol';
+import { Budget, budgetOf, JoiningNetwork, Overseer, type GroupLevel, type OverseenState } from '@grp/raft/protocol';
 import { newestLevel } from '@grp/storage';
-import { levelMark } from '@grp/storage/node';
+import { levelMark, memoryLimits } from '@grp/storage/node';
 import { text, whole, type Input } from '../api/fields.ts';
 import { nodeError } from '../errors.ts';
 import type { Router } from '../http/router.ts';
@@ -26,12 +27,17 @@ import { replicate, type ReplicatedMachine } from './replicate.ts';
 
 type Join = RaftNetwork['join'];
 
+/** How a role opens its group. With `sized`, the leader keeps the state within the memory of the smallest server. */
+type GroupOptions = OpenOptions & OverseenState & { readonly sized?: SizedState | undefined };
+
 /** The raft groups of one node, which share its port of raft, its HTTP API and its metrics. */
 export class RaftHost {
   readonly #parts: RaftContext;
   readonly #network: RaftNetwork;
   readonly #groups = new Map<string, HostedGroup>();
   readonly #contacts: Contacts;
+  /** The states of all groups share this memory. */
+  readonly #budgetBytes = budgetOf(memoryLimits);
 
   constructor(parts: RaftContext) {
     const { network, clock, logger, recorder, options } = parts;
@@ -69,7 +75,7 @@ export class RaftHost {
    * Prepares a group. Its `start` opens the log.
    * @throws GrpError NODE_DATA_DIR_NEEDED
    */
-  open(group: string, stateMachine: StateMachine, options: OpenOptions & OverseenState = {}): HostedGroup {
+  open(group: string, stateMachine: StateMachine, options: GroupOptions = {}): HostedGroup {
     const { dataDir, recorder, clock, logger } = this.#parts;
     // A server without a disk would forget its votes.
     if (dataDir === undefined) throw nodeError('NODE_DATA_DIR_NEEDED', { context: { group } });
@@ -90,7 +96,9 @@ export class RaftHost {
       },
       options,
     );
-    const hosted = new HostedGroup({ ...parts, overseer }, this.#network, group, overseer.watch(machine));
+    const ports = { group, name: this.#parts.name, ownBytes: () => this.#bytesLeftFor(group), clock, logger };
+    const budget = options.sized && new Budget(ports, options.sized);
+    const hosted = new HostedGroup({ ...parts, overseer, budget }, this.#network, group, overseer.watch(machine));
     this.#groups.set(group, hosted);
     return hosted;
   }
@@ -105,6 +113,12 @@ export class RaftHost {
   /** The format level of a group that was opened. */
   levelOf(group: string): GroupLevel {
     return this.#opened(group).overseer.level;
+  }
+
+  #bytesLeftFor(name: string): number {
+    let bytes = this.#budgetBytes;
+    for (const group of this.#groups.values()) if (group.name !== name) bytes -= group.budget?.usedBytes ?? 0;
+    return Math.max(0, Math.floor(bytes));
   }
 
   #opened(name: string): HostedGroup {

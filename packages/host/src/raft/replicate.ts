@@ -1,5 +1,5 @@
 import { jsonCodec } from '@grp/core';
-import { checkOptions, checkValue, is, required } from '@grp/core/edge';
+import { checkOptions, checkValue, is, required, type Report, type SizedState } from '@grp/core/edge';
 import { RaftClient, type StateMachine, type Versions, type WaitOptions } from '@grp/raft';
 import {
   answerLost,
@@ -8,7 +8,9 @@ import {
   describeThrown,
   errorOfThrown,
   machineOfState,
+  memoryCheck,
   raftError,
+  sizedValues,
   valueMachine,
   type AnswerFormat,
   type GroupLevel,
@@ -16,6 +18,7 @@ import {
   type StateFunctions,
   type Thrown,
 } from '@grp/raft/protocol';
+import { memoryCapacity } from '../capacity.ts';
 import { nodeError } from '../errors.ts';
 import { encrypted } from '../networks.ts';
 import type { RaftContext } from '../options.ts';
@@ -34,6 +37,13 @@ export interface ReplicatedMachine<State, Command, Answer> extends Omit<
    * If the machine declares a `version`, that of the group is passed, too.
    */
   apply(state: State, command: Command, version?: number): Answer;
+  /** With it, the node shows the size of the state, and commands fail with RAFT_FULL before a node runs out of memory. */
+  readonly memory?: {
+    /** About how much memory the state needs. It is called for each command, so keep a running sum in the state. */
+    usedBytes(state: State): number;
+    /** Whether a command can make the state larger. All others pass also when the state is full. */
+    grows(command: Command): boolean;
+  };
 }
 
 /** A state of which every node with the role has a copy. */
@@ -44,7 +54,7 @@ export interface Replicated<State, Command, Answer> {
   readonly versions: Versions;
   /**
    * Applies a command once, and resolves when a majority has it on disk. Works on every node.
-   * @throws GrpError NODE_COMMAND_REFUSED if `apply` throws; RAFT_STARTING, RAFT_NO_LEADER, RAFT_VERSION_UNAVAILABLE
+   * @throws GrpError NODE_COMMAND_REFUSED if `apply` throws; RAFT_STARTING, RAFT_NO_LEADER, RAFT_VERSION_UNAVAILABLE, RAFT_FULL
    * (nothing was done); RAFT_ANSWER_LOST (it was applied); RAFT_OUTCOME_UNKNOWN
    */
   propose(command: Command, options?: { readonly signal?: AbortSignal; readonly timeoutMs?: number }): Promise<Answer>;
@@ -93,6 +103,7 @@ const machineChecks = {
   migrate: is.function,
   snapshot: is.function,
   restore: is.function,
+  memory: memoryCheck,
 };
 
 /** Opens the raft group of a role. Returns its state, and the function that adds the group's lifecycle to the role. */
@@ -100,7 +111,10 @@ export function replicate<State, Command, Answer>(
   context: RaftContext,
   role: string,
   machine: ReplicatedMachine<State, Command, Answer>,
-  open: (stateMachine: StateMachine, overseen: OverseenState) => HostedGroup,
+  open: (
+    stateMachine: StateMachine,
+    overseen: OverseenState & { readonly sized: SizedState | undefined },
+  ) => HostedGroup,
 ): { readonly state: Replicated<State, Command, Answer>; readonly runWith: (role: RunningRole) => RunningRole } {
   const { apply } = checkOptions<{ [Name in keyof typeof machineChecks]?: unknown }>(
     'replicate',
@@ -112,7 +126,7 @@ export function replicate<State, Command, Answer>(
   const levels = (): GroupLevel => group.overseer.level;
   const { clock, random, network, report } = context;
   const { stateMachine, ...overseen } = valueMachine(kept, { codec: jsonCodec, report, answers, levels });
-  const group = open(stateMachine, overseen);
+  const group = open(stateMachine, { ...overseen, sized: sizedOf(machine, kept.state, report) });
   const { versions } = group.overseer;
   const ports = { streams: encrypted(context, network.streams), clock, random: random.fork(`client-${role}`) };
   let isStopped = false;
@@ -147,25 +161,46 @@ export function replicate<State, Command, Answer>(
         return group.raft.read(() => copyOfResult(read(kept.state())), options);
       },
     },
-    runWith: (own) => ({
-      ...own,
-      async start() {
-        await group.start();
-        await own.start?.();
-      },
-      async stop(how) {
-        try {
-          await own.stop?.(how);
-        } finally {
-          isStopped = true;
-          await current?.client.close();
-          await group.stop(how);
-        }
-      },
-      started: () => group.hasStarted && (own.started?.() ?? isRoleReady(own)),
-      ready: () => group.notReady() === undefined && isRoleReady(own),
-      warning: () => differenceWarning(group.overseer) ?? own.warning?.(),
-      notReady: () => group.notReady() ?? own.notReady?.(),
-    }),
+    runWith: (own) =>
+      withGroup(own, group, async () => {
+        isStopped = true;
+        await current?.client.close();
+      }),
+  };
+}
+
+function sizedOf<State, Command>(
+  { memory }: Pick<ReplicatedMachine<State, Command, unknown>, 'memory'>,
+  state: () => State,
+  report: Report,
+): SizedState | undefined {
+  if (memory === undefined) return undefined;
+  return sizedValues<Command>(
+    { usedBytes: () => memory.usedBytes(state()), grows: (command) => memory.grows(command) },
+    { decode: (command) => jsonCodec.decode(command), report },
+  );
+}
+
+/** Adds the lifecycle and the findings of its group to a role. */
+function withGroup(own: RunningRole, group: HostedGroup, closeClient: () => Promise<void>): RunningRole {
+  return {
+    ...own,
+    async start() {
+      await group.start();
+      await own.start?.();
+    },
+    async stop(how) {
+      try {
+        await own.stop?.(how);
+      } finally {
+        await closeClient();
+        await group.stop(how);
+      }
+    },
+    started: () => group.hasStarted && (own.started?.() ?? isRoleReady(own)),
+    ready: () => group.notReady() === undefined && isRoleReady(own),
+    warning: () => differenceWarning(group.overseer) ?? own.warning?.(),
+    capacities: () => [...memoryCapacity('state', group.budget?.status, 'delete data'), ...(own.capacities?.() ?? [])],
+    notReady: () => group.notReady() ?? own.notReady?.(),
   };
 }

@@ -22,14 +22,16 @@ import {
   openChecks,
   reporterOf,
   required,
+  type BudgetStatus,
   type OptionChecks,
   type Report,
 } from '@grp/core/edge';
 import { openLog } from '@grp/storage';
-import { nodeDisk } from '@grp/storage/node';
+import { memoryLimits, nodeDisk } from '@grp/storage/node';
 import { openNetwork, resolveSeeds, dialStreams } from '@grp/transport-udp';
+import { Budget, budgetOf, memoryCheck, sizedValues, type StateMemory } from '../budget.ts';
 import type { Verification } from '../check/rules.ts';
-import { checkMachine, copyOfResult, resultWithin } from '../callbacks.ts';
+import { checkMachine, copyOfResult, decoded, resultWithin } from '../callbacks.ts';
 import {
   answerTimeoutMs,
   clientProposeChecks,
@@ -67,6 +69,8 @@ export interface RaftServerOptions<Command, Answer, Query> extends OpenOptions, 
    */
   readonly dataDir: string;
   readonly stateMachine: VersionedStateMachine<Command, Answer, Query>;
+  /** The size of the state. With it, commands fail with RAFT_FULL before a server runs out of memory. */
+  readonly memory?: StateMemory<Command> | undefined;
   /** Encodes commands, answers, queries and snapshots (default JSON). */
   readonly codec?: Codec;
   /** `host:port` to listen on (default: this server's address in `servers`). */
@@ -106,6 +110,7 @@ const optionChecks: OptionChecks<AnyOptions<unknown, unknown, unknown>> = {
   dataDir: is.name,
   folder: is.string,
   stateMachine: is.anything,
+  memory: memoryCheck,
   codec: codecCheck,
   bind: is.string,
   timeoutMs: is.timeout,
@@ -118,6 +123,8 @@ export interface RaftServer<Command, Answer, Query> extends Listenable<RaftEvent
   readonly raft: Raft;
   /** The version of the group's state machine. */
   readonly versions: Versions;
+  /** The size of the state, and the size that the smallest server can hold. Undefined without the option `memory`. */
+  readonly budget: BudgetStatus | undefined;
   /** Compares the whole state of all servers; the default of `timeoutMs` is 60 s. @throws GrpError RAFT_NOT_VERIFIED */
   verify(options?: WaitOptions): Promise<Verification>;
   /**
@@ -183,6 +190,9 @@ export async function openRaft<Command, Answer, Query = Command>(
     return {
       raft,
       versions: overseer.versions,
+      get budget() {
+        return parts.budget?.status;
+      },
       verify: (how) => overseer.check.verify(how),
       ...requestsOf(checked, { ...parts, clock, ending }),
       on: raft.on.bind(raft),
@@ -231,6 +241,7 @@ interface Parts<Command, Answer, Query> {
   readonly raft: Raft;
   readonly client: RaftClient<Command, Answer, Query>;
   readonly overseer: Overseer;
+  readonly budget: Budget | undefined;
   readonly values: ValueMachine<Answer, Query>;
   /** The error for a server that must not serve. */
   readonly otherGroup: () => GrpError | undefined;
@@ -260,7 +271,8 @@ async function openParts<Command, Answer, Query>(
     overseer.join(joining, join),
   );
   ends.push(() => network.close());
-  const keeper = openKeeper({ ...own, servers, network, overseer, onFault: fault });
+  const budget = openBudget(options, { clock, logger, report });
+  const keeper = openKeeper({ ...own, servers, network, overseer, budget, onFault: fault });
   ends.push(() => keeper.stop());
   const isNew = log.recovered.hardState === undefined;
   const first = await identify(keeper, { disk, owner, servers, isNew, clock, signal });
@@ -280,6 +292,7 @@ async function openParts<Command, Answer, Query>(
       stateMachine,
       onError,
       overseer,
+      budget,
       ...first,
     },
   );
@@ -292,7 +305,16 @@ async function openParts<Command, Answer, Query>(
   const asked = { servers: Object.values(servers), group, codec, ...defined({ timeoutMs }) };
   const client = new RaftClient<Command, Answer, Query>({ streams, clock, resolve }, asked);
   ends.push(() => client.close());
-  return { raft, client, overseer, values, otherGroup: () => otherGroupError(keeper, disk, group) };
+  return { raft, client, overseer, budget, values, otherGroup: () => otherGroupError(keeper, disk, group) };
+}
+
+function openBudget<Command, Answer, Query>(
+  { id: name, group = 'raft', codec = jsonCodec, memory }: RaftServerOptions<Command, Answer, Query>,
+  { clock, logger, report }: Pick<Opening, 'clock' | 'logger' | 'report'>,
+): Budget | undefined {
+  const bytes = budgetOf(memoryLimits);
+  const state = memory && sizedValues(memory, { decode: (command) => decoded(command, codec), report });
+  return state && new Budget({ group, name, ownBytes: () => bytes, clock, logger }, state);
 }
 
 /** `propose` and `read` of a server. */

@@ -3,6 +3,7 @@ import { causeText, parseRecord, systemRandom, type Clock, type Disk, type GrpEr
 import { within } from '@grp/core/edge';
 import { newestLevel } from '@grp/storage';
 import { levelMark } from '@grp/storage/node';
+import type { Budget } from '../budget.ts';
 import { raftError } from '../errors.ts';
 import { isGroupMemory, isPeerFacts, isPeerQuestion, type GroupMemory, type PeerAnswer } from '../group/facts.ts';
 import { GroupKeeper } from '../group/keeper.ts';
@@ -109,12 +110,20 @@ interface KeeperParts {
   readonly logger: Logger;
   readonly raft: () => Raft | undefined;
   readonly overseer: Overseer;
+  readonly budget: Budget | undefined;
   readonly onFault: (error: GrpError) => void;
 }
 
 /** The overseer of the server's group. */
 export function openOverseer(
-  { id, group, disk, clock, logger, raft }: Omit<KeeperParts, 'servers' | 'network' | 'onFault' | 'overseer'>,
+  {
+    id,
+    group,
+    disk,
+    clock,
+    logger,
+    raft,
+  }: Omit<KeeperParts, 'servers' | 'network' | 'onFault' | 'overseer' | 'budget'>,
   { onError, ...state }: OverseenState & Pick<RaftOptions, 'onError'>,
   network: () => RaftNetwork,
 ): Overseer {
@@ -166,6 +175,7 @@ export function openKeeper({
   logger,
   raft,
   overseer,
+  budget,
   onFault,
 }: KeeperParts): GroupKeeper {
   const contacts = Object.entries(servers).flatMap(([name, address]) => (name === id ? [] : address));
@@ -178,11 +188,15 @@ export function openKeeper({
       logger,
       raft,
       surroundings: () => ({ contacts, members, announced: [] }),
-      ask: (to, question) => ask(network, to, { group, question }, answerTimeoutMs),
+      ask(to, { from, ...rest }) {
+        const question = { ...rest, from: from && { ...from, ...budget?.facts } };
+        return ask(network, to, { group, question }, answerTimeoutMs);
+      },
       save: (memory) => writeJson(disk, groupFile, memory),
       learn: () => {}, // the servers tell each other their addresses when they connect
       startOver: () => {}, // only servers whose origin is `founded` do
       onLook() {
+        budget?.look(keeper);
         members = keeper.servers().flatMap((server) => (server === id ? [] : (network.addressOf(group, server) ?? [])));
         for (const { node } of keeper.strangers().filter((one) => !told.has(one.node))) {
           told.add(node);
@@ -201,7 +215,7 @@ export function openKeeper({
       throw new Error('that is no question for this server');
     // Without an id, the peer asks again. It sends no entries until the folder has its mark.
     const facts = overseer.answer(question as LevelQuestion) ?? { id: null, formatLevel: newestLevel };
-    return encode({ ...keeper.answer(question), ...facts });
+    return encode({ ...keeper.answer(question), ...budget?.facts, ...facts });
   };
   return keeper;
 }

@@ -2,18 +2,21 @@
 import { jsonCodec, sleep, type GrpError } from '@grp/core';
 import { createWorld, type Host, type World } from '@grp/sim';
 import { openLog } from '@grp/storage';
-import { createRaft, RaftClient, type Raft, type VersionedStateMachine } from '../../src/index.ts';
-import { JoiningNetwork, Overseer, valueMachine } from '../../src/protocol/index.ts';
+import { createRaft, RaftClient, type Raft, type StateMemory, type VersionedStateMachine } from '../../src/index.ts';
+import { Budget, JoiningNetwork, Overseer, sizedValues, valueMachine } from '../../src/protocol/index.ts';
 
 const port = 7_950;
 const small = { segmentBytes: 65_536, firstSegmentBytes: 65_536, entryBytesMax: 4_096, batchBytesMax: 16_384 };
 export const names = ['a', 'b', 'c'];
 
-export type Code = (host: Host) => VersionedStateMachine<never, unknown, never>;
+export type Code = (
+  host: Host,
+) => VersionedStateMachine<never, unknown, never> & { readonly memory?: StateMemory<never> };
 
 interface Server {
   readonly machine: ReturnType<Code>;
   readonly overseer: Overseer;
+  readonly budget: Budget | undefined;
   raft?: Raft;
   fault?: unknown;
 }
@@ -24,6 +27,8 @@ export class Deployment {
   readonly errors: GrpError[] = [];
   /** Servers that answer as release 0.1.0 does. */
   readonly old = new Set<string>();
+  /** The memory of servers, for code that tells its size. */
+  readonly budgets = new Map<string, number>();
   readonly #code = new Map<string, Code>();
   readonly #marks = new Map<string, number>();
 
@@ -66,6 +71,20 @@ export class Deployment {
     return names.map((name) => read(this.world.node(name)));
   }
 
+  #budget({ name, clock, logger }: Host, memory: StateMemory<never> | undefined, report: (error: GrpError) => void) {
+    if (memory === undefined) return undefined;
+    const ports = { group: 'raft', name, clock, logger, ownBytes: () => this.budgets.get(name) ?? 2 ** 30 };
+    const budget = new Budget(ports, sizedValues(memory, { decode: (bytes) => jsonCodec.decode(bytes), report }));
+    const peer = (id: string) => ({ facts: this.old.has(id) ? {} : this.world.node(id).budget?.facts });
+    const look = (): void =>
+      void clock.wakeAt(clock.now() + 1_000, () => {
+        budget.look({ servers: () => names, peer });
+        look();
+      });
+    look();
+    return budget;
+  }
+
   #start(host: Host): Server {
     const { name: id, clock, random, logger, disk } = host;
     const machine = (this.#code.get(id) as Code)(host);
@@ -86,7 +105,8 @@ export class Deployment {
       onError,
     };
     const overseer: Overseer = new Overseer(ports, values);
-    const server: Server = { machine, overseer };
+    const budget = this.#budget(host, machine.memory, onError);
+    const server: Server = { machine, overseer, budget };
     network.requests.answer = (bytes) => {
       const facts = this.old.has(id) ? { formatLevel: 3 } : overseer.answer(jsonCodec.decode(bytes) as {});
       return jsonCodec.encode({ id: facts === undefined ? null : id, ...facts });
@@ -97,7 +117,7 @@ export class Deployment {
       const addresses = Object.fromEntries(names.map((name) => [name, this.world.address(name, port)]));
       const config = { snapshotEntries: 10 + 7 * names.indexOf(id), trailingEntries: 2, chunkBytes: 20_000 };
       const stateMachine = overseer.watch(values.stateMachine);
-      const options = { id, stateMachine, overseer, config, clients: true, onError };
+      const options = { id, stateMachine, overseer, budget, config, clients: true, onError };
       server.raft = createRaft(
         { log, network, clock, random },
         { ...options, bootstrap: { voters: names, addresses } },

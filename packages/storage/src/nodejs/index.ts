@@ -9,3 +9,4 @@ export { lockFolder } from './folder-lock.ts';
 export { levelMark, type LevelMark } from './level-mark.ts';
 export { nodeDisk, type NodeDisk, type NodeDiskOptions } from './node-disk.ts';
 export { makeFolder, syncFolder } from './open-files.ts';
+export { memoryLimits } from './memory.ts';

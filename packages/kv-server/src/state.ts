@@ -1,3 +1,6 @@
+// The store as a replicated state: what replicas compare, and what can fill up.
+import type { Capacity } from '@grp/host';
+import { fullest, memoryCapacity, type HostedGroup } from '@grp/host/raft';
 import type { KvMachine } from '@grp/kv';
 import { digestOf, digestOfBytes, type CheckedState } from '@grp/raft/protocol';
 
@@ -16,4 +19,16 @@ export function checkedStore(machine: KvMachine): Required<Pick<CheckedState, 'i
       }
     },
   };
+}
+
+export function storeCapacities({ state }: KvMachine, { budget }: HostedGroup): readonly Capacity[] {
+  const { store, leases, config } = state;
+  const wayOut = 'delete keys, or raise kv.limits.stateBytesMax';
+  return [
+    fullest(
+      { name: 'keys', used: store.liveBytes, max: config.stateBytesMax, unit: 'bytes', wayOut },
+      ...memoryCapacity('keys', budget?.status, 'delete keys'),
+    ),
+    { name: 'leases', used: leases.size, max: config.leasesMax, wayOut: 'revoke leases, or raise kv.limits.leasesMax' },
+  ];
 }
