@@ -44,7 +44,20 @@ jobs:
       fail-fast: false
       matrix:
         soak:
-          ['', long-tests, histories, upgrades, mistakes, node-versions, release, site, deployments, hosts, operators]
+          [
+            '',
+            long-tests,
+            histories,
+            upgrades,
+            mistakes,
+            node-versions,
+            release,
+            site,
+            deployments,
+            hosts,
+            operators,
+            years,
+          ]
     env:
       GRP_NO_RETRY: '1' # a second try can hide a race
       SOAK: ${{ matrix.soak }}

@@ -2,18 +2,15 @@
 // No command about votes is used. Prints one JSON document for each kind of cluster; exit code 8: a promise is broken.
 //
 //   npm run soak -- deployments [--roles kv,chat,dfs] [--rounds 20] [--megabytes 2048] [--port 28000]
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { createHash, randomBytes, randomInt } from 'node:crypto';
-import { once } from 'node:events';
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
-import { parseArgs, promisify } from 'node:util';
+import { parseArgs } from 'node:util';
 import { ChatClient } from '@grp/chat';
 import { connectKv } from '@grp/kv';
 import { until } from '../support/servers.ts';
+import { Cluster, httpOf, type Host } from './support/platform.ts';
 
 const { values } = parseArgs({
   options: {
@@ -23,106 +20,10 @@ const { values } = parseArgs({
     port: { type: 'string', default: '28000' },
   },
 });
-const grp = [...process.execArgv, fileURLToPath(new URL('../../bin/dev.ts', import.meta.url))];
 const pauseMsMax = 2_000;
 const jobPeriodMs = 2_000;
-const children = new Set<ChildProcess>();
 
-interface Host {
-  readonly name: string;
-  readonly port: number;
-  readonly seeds: readonly string[];
-  child?: ChildProcess;
-}
-
-const httpOf = ({ port }: Host): string => `http://127.0.0.1:${port + 7}`;
 const anyOf = <Item>(items: readonly Item[]): Item => items[randomInt(items.length)] as Item;
-
-/** The platform. It knows of a node only whether it is ready. */
-class Cluster {
-  readonly role: string;
-  readonly dir = mkdtempSync(join(tmpdir(), 'grp-deployments-'));
-  /** The nodes that are ready and not stopping, as a load balancer has them. */
-  hosts: Host[] = [];
-  startCount = 0;
-
-  constructor(role: string) {
-    this.role = role;
-  }
-
-  async start(host: Host): Promise<void> {
-    const { name, port, seeds } = host;
-    const flags = [
-      '--role',
-      this.role,
-      '--name',
-      name,
-      '--bind',
-      `127.0.0.1:${port}`,
-      '--data-dir',
-      join(this.dir, name),
-    ];
-    if (seeds.length > 0) flags.push('--join', seeds.join(','));
-    // Without time to finish, a run that is cut off by SIGTERM is repeated on another node.
-    if (this.role === 'kv') flags.push('--jobs', join(this.dir, 'jobs.json'), '--shutdown-wait', '5s');
-    const log = openSync(join(this.dir, `${name}.log`), 'a');
-    host.child = spawn(process.execPath, [...grp, 'node', 'start', ...flags], { stdio: ['ignore', log, log] });
-    closeSync(log);
-    children.add(host.child);
-    await this.untilReady(host);
-    this.hosts.push(host);
-  }
-
-  async untilReady(host: Host): Promise<void> {
-    const isReady = async (): Promise<boolean> =>
-      (await fetch(`${httpOf(host)}/readyz`).catch(() => undefined))?.ok === true;
-    await until(`${host.name} is ready`, 300_000, isReady);
-  }
-
-  seeds(): readonly string[] {
-    return this.hosts.map(({ port }) => `127.0.0.1:${port}`);
-  }
-
-  async add(): Promise<Host> {
-    const number = ++this.startCount;
-    const host = { name: `n${number}`, port: Number(values.port) + (number % 90) * 10, seeds: this.seeds() };
-    await this.start(host);
-    return host;
-  }
-
-  async end(host: Host, signal: NodeJS.Signals): Promise<void> {
-    this.hosts = this.hosts.filter((other) => other !== host);
-    const child = host.child as ChildProcess;
-    if (child.exitCode !== null) throw new Error(`${host.name} has ended by itself with ${child.exitCode}`);
-    child.kill(signal);
-    await once(child, 'exit');
-    children.delete(child);
-  }
-
-  /** Stops a node and deletes its disk. Files need longer than a stop allows, so they retire first. */
-  async remove(host: Host): Promise<void> {
-    if (this.role === 'dfs')
-      await promisify(execFile)(process.execPath, [
-        ...grp,
-        'node',
-        'retire',
-        '--node',
-        httpOf(host),
-        '--timeout',
-        '10m',
-      ]);
-    await this.end(host, 'SIGTERM');
-    rmSync(join(this.dir, host.name), { recursive: true });
-  }
-
-  /** Kills a node in the next moments, and starts it again with its disk. */
-  async crash(host: Host): Promise<void> {
-    await sleep(randomInt(150));
-    await this.end(host, 'SIGKILL');
-    await sleep(randomInt(4_000));
-    await this.start({ ...host, seeds: this.seeds() });
-  }
-}
 
 /** What a platform does. With `hasCrash`, a node that stays is killed in the middle. */
 const deployments: Readonly<Record<string, (cluster: Cluster, hasCrash: boolean) => Promise<unknown>>> = {
@@ -224,7 +125,12 @@ function judgeJobs(file: string, untilMs: number) {
 }
 
 async function deploy(role: string): Promise<boolean> {
-  const cluster = new Cluster(role);
+  const cluster = new Cluster({
+    role,
+    port: Number(values.port),
+    // Without time to finish, a run that is cut off by SIGTERM is repeated on another node.
+    flags: (dir) => (role === 'kv' ? ['--jobs', join(dir, 'jobs.json'), '--shutdown-wait', '5s'] : []),
+  });
   const runs = join(cluster.dir, 'runs');
   const job = { cron: 'every 2 seconds', missed: 'all', command: `echo $GRP_JOB_AT >> ${runs}` };
   writeFileSync(join(cluster.dir, 'jobs.json'), JSON.stringify({ tick: job }));
@@ -280,8 +186,4 @@ async function deploy(role: string): Promise<boolean> {
   return isKept;
 }
 
-process.on('exit', () => {
-  for (const child of children) child.kill('SIGKILL');
-});
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(1));
 for (const role of values.roles.split(',')) if (!(await deploy(role))) process.exitCode = 8;

@@ -1,0 +1,22 @@
+// A node that imports this answers each message of its parent process with what it needs. Start it with --expose-gc.
+
+/** What a process needs. */
+export interface Usage {
+  /** The heap and the buffers, without garbage. */
+  readonly liveBytes: number;
+  readonly peakBytes: number;
+  readonly cpuMs: number;
+}
+
+process.on('message', () => {
+  const { user, system } = process.cpuUsage();
+  globalThis.gc?.();
+  // Buffers are freed after the collection.
+  setTimeout(() => {
+    globalThis.gc?.();
+    const { heapUsed, arrayBuffers } = process.memoryUsage();
+    const peakBytes = process.resourceUsage().maxRSS * 1_024;
+    process.send?.({ liveBytes: heapUsed + arrayBuffers, peakBytes, cpuMs: (user + system) / 1_000 } satisfies Usage);
+  }, 100);
+});
+process.channel?.unref?.();
