@@ -51,7 +51,7 @@ import {
   type WaitOptions,
 } from './checks.ts';
 import { ClientSession, waitingMax, type Patience } from './client-session.ts';
-import { answerLost, raftError } from './errors.ts';
+import { answerLost, raftError, sessionRefused } from './errors.ts';
 import { dialer, type Dial, type ResolveAddress } from './dial.ts';
 import type { LogIndex } from './types.ts';
 import { bytesOf, valueOf } from './value-machine.ts';
@@ -453,7 +453,7 @@ function sessionError(reason: string, { payload, isUncertain }: Asked): GrpError
   if (name === frames.finalReasons.full) return raftError('RAFT_FULL', { context: { problem: detail } });
   if (name === frames.finalReasons.tooLong && payload.type === 'command')
     return raftError('RAFT_COMMAND_TOO_LONG', { context: { bytes: payload.command.length, bytesMax: Number(detail) } });
-  return raftError('RAFT_SESSION_REFUSED', { context: { reason, isUncertain } });
+  return sessionRefused(reason, { isUncertain });
 }
 
 /**

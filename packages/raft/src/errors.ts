@@ -1,5 +1,7 @@
-import { causeText, defineErrors, type GrpError } from '@grp/core';
+import { causeText, defineErrors, type GrpError, type LogFields } from '@grp/core';
+import { pinnedMax } from './group/facts.ts';
 
+/** Makes an error of this package. */
 export const raftError = defineErrors({
   RAFT_NOT_LEADER: {
     kind: 'conflict',
@@ -43,12 +45,12 @@ export const raftError = defineErrors({
   },
   RAFT_SESSION_REFUSED: {
     kind: 'conflict',
-    message: 'The session refused the command: $reason.',
-    hint: 'After session-expired, the command may have been carried out. Open a new session and check the state.',
+    message: 'The session refused the command: $problem.',
+    hint: 'If the session has ended, the command may have been carried out. Open a new session and check the state.',
   },
   RAFT_CHANGE_REFUSED: {
     kind: 'conflict',
-    message: 'This change of the servers is not possible: $reason.',
+    message: 'This change of the servers is not possible: $problem.',
     hint: 'Nothing was changed. Check the status of the group.',
   },
   RAFT_COMMAND_TOO_LONG: {
@@ -172,4 +174,36 @@ export const raftError = defineErrors({
 /** The error for a command that was applied, and whose answer does not reach the caller. */
 export function answerLost(cause: unknown): GrpError {
   return raftError('RAFT_ANSWER_LOST', { context: { reason: causeText(cause) }, cause });
+}
+
+/** Why a change of the servers is refused, and what to do. Programs compare the key, which is the context's `reason`. */
+const changeRefusals = {
+  'change-pending': ['an earlier change is not committed yet', 'Try again in a moment.'],
+  'no-change': ['the group has these servers already', 'There is nothing to do.'],
+  'not-caught-up': [
+    'the new voter does not answer, or has not caught up with the log',
+    'Check that it runs at the address that the group has for it, and try again when it is ready.',
+  ],
+  'unknown-server': ['the group has no such server', 'The status of the group lists its servers.'],
+  'no-voter-left': ['the group would have no voter', 'Promote another server first.'],
+  'never-votes': ['its node was told never to vote', 'Start that node without --never-vote first.'],
+  'too-many-pins': [`the group has ${pinnedMax} pinned learners`, 'Promote or remove one of them first.'],
+} as const;
+
+/** The error for a change of the servers that the leader refuses. */
+export function changeRefused(reason: keyof typeof changeRefusals): GrpError {
+  const [problem, todo] = changeRefusals[reason];
+  return raftError('RAFT_CHANGE_REFUSED', { context: { reason, problem }, hint: `Nothing was changed. ${todo}` });
+}
+
+const sessionProblems: ReadonlyMap<string, string> = new Map([
+  ['session-expired', 'the session has ended'],
+  ['acknowledged', 'the client has already acknowledged its answer'],
+  ['window-exceeded', 'too many earlier commands of the session are not acknowledged'],
+]);
+
+/** The error for a command that its session refuses. A newer server may have a reason that has no sentence here. */
+export function sessionRefused(reason: string, context: LogFields = {}): GrpError {
+  const problem = sessionProblems.get(reason) ?? reason;
+  return raftError('RAFT_SESSION_REFUSED', { context: { ...context, reason, problem } });
 }

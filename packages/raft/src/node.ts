@@ -49,7 +49,7 @@ import {
 } from './checks.ts';
 import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from './config.ts';
 import type { MembershipStep } from './effects.ts';
-import { answerLost, raftError } from './errors.ts';
+import { answerLost, changeRefused, raftError, sessionRefused } from './errors.ts';
 import { openRaftStorage, type LogStorage } from './log-storage.ts';
 import { lossOf, lossText } from './loss.ts';
 import type { GroupGreeting, RaftNetwork } from './network.ts';
@@ -591,16 +591,13 @@ class RaftNode implements Raft {
     const { id } = this.#options;
     if (ended.type === 'full') return raftError('RAFT_FULL', { context: { problem: ended.problem } });
     if (ended.type === 'unknown') return raftError('RAFT_OUTCOME_UNKNOWN');
-    if (ended.type === 'refused') return raftError('RAFT_SESSION_REFUSED', { context: { reason: ended.reason } });
+    if (ended.type === 'refused') return sessionRefused(ended.reason);
     const { reason, leader } = ended;
     if (reason === 'stopped')
       return raftError('RAFT_STOPPED', { context: { id, reason: this.#endedFor ?? 'its disk failed' } });
     if (reason === 'not-leader' && leader !== undefined && leader !== id)
       return raftError('RAFT_NOT_LEADER', { context: { id, leader } });
-    const code = refusals[reason];
-    return code === undefined
-      ? raftError('RAFT_CHANGE_REFUSED', { context: { reason } })
-      : raftError(code, { context: { id } });
+    return hasOwnCode(reason) ? raftError(refusals[reason], { context: { id } }) : changeRefused(reason);
   }
 }
 
@@ -620,13 +617,17 @@ function attempt<Value>(query: () => Value): Attempt<Value> {
   }
 }
 
-const refusals: Partial<Record<Extract<Ended, { type: 'not-done' }>['reason'], Parameters<typeof raftError>[0]>> = {
+const refusals = {
   'not-leader': 'RAFT_NO_LEADER',
   transferring: 'RAFT_TRANSFERRING',
   overloaded: 'RAFT_OVERLOADED',
   'low-on-space': 'RAFT_LOW_ON_SPACE',
   overwritten: 'RAFT_OVERWRITTEN',
-};
+} as const;
+
+function hasOwnCode(reason: string): reason is keyof typeof refusals {
+  return Object.hasOwn(refusals, reason);
+}
 
 /**
  * The steps that store new addresses of servers in the configuration, so that servers that were not running find them.

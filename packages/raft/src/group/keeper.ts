@@ -1,7 +1,7 @@
 import { drive, GrpError, nodeOfServer, type Clock, type Driver, type Logger, type Random } from '@grp/core';
 import { judgeGroup, type GroupReports } from '@grp/core/judgement';
 import type { MembershipStep } from '../effects.ts';
-import { raftError } from '../errors.ts';
+import { changeRefused } from '../errors.ts';
 import type { Raft, WaitOptions } from '../node.ts';
 import { wasConnected } from '../peer-requests.ts';
 import { allServers, allVoters } from '../protocol/configurations.ts';
@@ -95,8 +95,7 @@ function listsAfter(state: GroupState, status: RaftStatus, steps: readonly Membe
     ({ type, id }) => type === 'demote' || (type === 'add-learner' && !status.configuration.voters.includes(id)),
   );
   const pins = [...new Set([...pinnedNodes(state, status), ...learners.map(({ id }) => nodeOfServer(id))])].toSorted();
-  if (learners.length > 0 && pins.length > pinnedMax)
-    throw raftError('RAFT_CHANGE_REFUSED', { context: { reason: `the group has ${pinnedMax} pinned learners` } });
+  if (learners.length > 0 && pins.length > pinnedMax) throw changeRefused('too-many-pins');
   return {
     removals: listAfter(memory.removals, removals, status),
     pinned: learners.length === 0 ? memory.pinned : listAfter(memory.pinned, pins, status),
@@ -325,7 +324,7 @@ export class GroupKeeper {
       await this.#until(() => state.status?.role !== 'leader' || isSettled());
       const steps = await this.withIds(named);
       if (steps.some(({ type, id }) => (type === 'promote' || type === 'add-voter') && neverVotes(state, id)))
-        throw raftError('RAFT_CHANGE_REFUSED', { context: { reason: 'its node was told never to vote' } });
+        throw changeRefused('never-votes');
       const before = state.memory.removals?.ids ?? [];
       await this.#storeLists((status) => listsAfter(state, status, steps));
       const needed = steps.filter(({ type, id }) => type !== 'remove' || !this.hasDropped(id));
