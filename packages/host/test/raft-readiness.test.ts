@@ -23,7 +23,7 @@ test('a server that is no member is not ready, and says what to do', () => {
   expect(reason({ id: 'e' })).toBe(
     'it waits to be added to the group chat; if its leader has an older release, run this on another server: grp raft add e --address h:7950 --group chat',
   );
-  expect(reason({}, true)).toMatch(/removed from the group chat; .* empty folder and a new name/);
+  expect(reason({}, true)).toMatch(/removed from the group chat; .*: grp raft add a --address h:7950 --group chat$/);
 });
 
 test('that nobody leads is news once; the next news says how often it was repeated', () => {

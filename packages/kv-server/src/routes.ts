@@ -27,6 +27,7 @@ interface KvRouteOptions {
 /** The share of the client's timeout after which the store gives up. `patienceOf` ends the request a little later. */
 const share = 0.8;
 const timeoutMsMax = 60_000;
+const removedHint = 'Ask a server that belongs to the store. An unanswered write may still take effect.';
 /** Enough for keys and values in base64. */
 const bodyLimit = 2_000_000;
 
@@ -39,9 +40,14 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
       try {
         return asDocument(`kv.${name}`, await answerKvRequest(service, { name, body: request.body ?? {} }, options));
       } catch (cause) {
-        if (cause instanceof GrpError || !ranOut()) throw cause;
+        const isUnavailable = cause instanceof GrpError ? cause.code === 'KV_UNAVAILABLE' : ranOut();
+        if (!isUnavailable || (cause instanceof GrpError && !group.isRemoved)) throw cause;
         const problem = group.notReady()?.reason ?? 'no majority of the servers answered in time';
-        throw kvError('KV_UNAVAILABLE', { context: { problem }, cause });
+        throw kvError('KV_UNAVAILABLE', {
+          context: { problem },
+          cause,
+          hint: group.isRemoved ? removedHint : undefined,
+        });
       }
     });
   }

@@ -1,7 +1,7 @@
 // Who takes part in a raft group, on real sockets: founding without a list, changes through any server, removal, new addresses.
 import { join } from 'node:path';
 import { isLong } from '@grp/testkit/long';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
 import { post } from './support/http-client.ts';
@@ -96,7 +96,11 @@ test('any server changes who takes part; one that is removed is told so, and is 
     body: { learners: ['d'], warning: expect.stringMatching(/Nobody answers/) },
   });
   expect((await post(follower, '/v1/raft/promote', { id: 'd' })).body).toMatchObject({
-    error: { code: 'RAFT_CHANGE_REFUSED' },
+    error: {
+      code: 'RAFT_CHANGE_REFUSED',
+      message: expect.stringContaining('the new voter does not answer, or has not caught up'),
+      hint: expect.stringContaining('Check that it runs'),
+    },
   });
   expect((await post(follower, '/v1/raft/remove', { id: 'nobody' })).status).toBe(404);
   expect((await post(follower, '/v1/raft/remove', { id: 'd' })).body).toMatchObject({ learners: [] });
@@ -106,10 +110,45 @@ test('any server changes who takes part; one that is removed is told so, and is 
   expect((await post(follower, '/v1/raft/remove', { id: other.name })).status).toBe(200);
   await expect.poll(async () => (await raftStatusOf(other))['removed']).toBe(true);
   expect(await isReady(other)).toBe(false);
-  expect((await raftStatusOf(other))['notReady']).toMatch(/was removed from the group raft/);
   // A change that is already made succeeds.
   expect((await post(follower, '/v1/raft/remove', { id: other.name })).status).toBe(200);
   expect((await post(follower, '/v1/raft/promote', { id: follower.name })).status).toBe(200);
+  const advice = String((await raftStatusOf(other))['notReady']);
+  const [, id, address] = /was removed from the group raft; .*: grp raft add (\S+) --address (\S+)/.exec(advice) ?? [];
+  expect((await post(follower, '/v1/raft/add', { id, address })).status).toBe(200);
+  await untilReady([other]);
+});
+
+test('any server passes a transfer on to the leader, and says within the time limit that there is none', async () => {
+  const nodes = await foundedByThree(await temporaryFolder());
+  const transfer = async () => {
+    const leader = await leaderOf(nodes);
+    const follower = nodes.find((node) => node !== leader) as Node;
+    const { body } = await post(follower, '/v1/raft/transfer', { id: follower.name });
+    expect(body).toMatchObject({ from: leader.name, leader: expect.any(String) });
+  };
+  await vi.waitFor(transfer, { timeout: 20_000 });
+  const leader = await leaderOf(nodes);
+  const [last, other] = nodes.filter((node) => node !== leader) as [Node, Node];
+  await vi.waitFor(
+    async () => {
+      const { body } = await post(last, '/v1/raft/transfer', { id: 'nobody' });
+      expect(body).toMatchObject({ error: { code: 'RAFT_SERVER_UNKNOWN' } });
+    },
+    { timeout: 20_000 },
+  );
+
+  await Promise.all([leader, other].map((node) => node.stop({ leave: false })));
+  await expect.poll(async () => (await raftStatusOf(last))['leader']).toBeNull();
+  const noLeader = { status: 503, body: { error: { code: 'RAFT_NO_LEADER' } } };
+  expect(await post(last, '/v1/raft/demote', { id: other.name, timeoutMs: 100 })).toMatchObject(noLeader);
+  expect(await post(last, '/v1/raft/transfer', {})).toMatchObject(noLeader);
+});
+
+test('a first node that never votes says that it creates no group', async () => {
+  const node = await startNode({ roles: ['raft'], name: 'a', dataDir: await temporaryFolder(), neverVote: true });
+  const reason = expect.stringContaining('a node with --never-vote creates none');
+  expect(node.status().notReady).toMatchObject([{ code: 'unfounded', reason }]);
 });
 
 test('a leader that removes itself says so, and another one leads', async () => {

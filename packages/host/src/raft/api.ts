@@ -14,7 +14,7 @@ const change = (raft: RaftRequests, { group: name, timeoutMs: ms }: ChangeInput,
 /** Longest time for a change of the servers. */
 const changeMs = 10_000;
 
-/** `/v1/raft/…`: the state of a server, and changes of the servers. Only the leader accepts changes; other servers answer 409. */
+/** `/v1/raft/…`: the state of a server, and changes of the servers. Any server passes a change on to the leader. */
 export const raftApi = {
   status: get('/v1/raft/status', {
     summary: 'Show the state of a server in a raft group',

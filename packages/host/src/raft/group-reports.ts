@@ -19,13 +19,12 @@ export function reasonNotReady({ group, status, address, isRemoved }: ServerSitu
   const { voters, outgoing, learners } = configuration;
   if (isRecovering)
     return { code: 'recovering', reason: 'its log has lost entries, and it fetches them from the other servers' };
-  if (isRemoved)
-    return {
-      code: 'removed',
-      reason: `it was removed from the group ${group}; to bring this host back, start it with an empty folder and a new name`,
-    };
+  const command = addCommand(group, id, address);
+  if (isRemoved) {
+    const reason = `it was removed from the group ${group}; to bring it back, run this on another server: ${command}`;
+    return { code: 'removed', reason, command };
+  }
   if (![...voters, ...outgoing, ...learners].includes(id)) {
-    const command = `grp raft add ${id} --address ${address} --group ${group}`;
     const reason = `it waits to be added to the group ${group}; if its leader has an older release, run this on another server: ${command}`;
     return { code: 'not-added', reason, command };
   }
@@ -47,6 +46,19 @@ export function aloneReason(group: string): Unready {
     code: 'unfounded',
     reason: `it knows no group ${group}; to create one, start all nodes with --expect and their number, or the first one without --join; to join one, give --join the address of one of its nodes`,
   };
+}
+
+/** The reason for a node that never votes, and has found no server of the group. */
+export function barredReason(group: string): Unready {
+  return {
+    code: 'unfounded',
+    reason: `it knows no group ${group}, and a node with --never-vote creates none; start the voters without this flag, and give --join the address of one of them`,
+  };
+}
+
+/** The command that makes a server a learner. */
+export function addCommand(group: string, id: ServerId, address: string): string {
+  return `grp raft add ${id} --address ${address} --group ${group}`;
 }
 
 function quoted(word: string): string {

@@ -36,7 +36,9 @@ import type { Contacts } from './contacts.ts';
 import { asideReason } from './differences.ts';
 import { openFounder, type GroupFounder } from './founder.ts';
 import {
+  addCommand,
   aloneReason,
+  barredReason,
   conflictReason,
   majorityWatch,
   reasonNotReady,
@@ -294,6 +296,8 @@ export class HostedGroup {
         ? { code: 'starting', reason: 'it reads its log' }
         : { code: 'unfounded', reason: waitsFor };
     if (this.overseer.check.isAside) return asideReason(this.overseer, this.name, this.#parts.dataDir.folder);
+    if (this.#parts.options.given.neverVote === true && this.isEmpty && !this.keeper.hasMetServer())
+      return barredReason(this.name);
     if (this.lacksGroup) return aloneReason(this.name);
     if (this.isEmpty && this.keeper.finalId !== undefined)
       return { code: 'not-added', reason: `it waits for the leader of the group ${this.name} to add it` };
@@ -651,8 +655,7 @@ export class HostedGroup {
   #removed(): void {
     const { logger, publish } = this.#parts;
     const id = this.#identity?.id ?? '';
-    const hint =
-      'It holds no vote and gets no news. Start this host with an empty folder and a new name to bring it back.';
+    const hint = `It has no vote and gets no entries. To bring it back, run this on another server: ${addCommand(this.name, id, this.#address)}`;
     logger.log('warn', 'raft.removed', { group: this.name, id, hint });
     publish({ noun: 'raft', type: 'removed', group: this.name, id });
   }

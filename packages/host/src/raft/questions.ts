@@ -25,6 +25,8 @@ export type NodeQuestion =
       readonly steps: readonly MembershipStep[];
       readonly timeoutMs?: number | undefined;
     }
+  /** Hands over the leadership; for the leader. Release 0.1.0 does not know it. */
+  | { readonly ask: 'transfer'; readonly group: string; readonly to?: string | undefined }
   | { readonly ask: 'founding'; readonly group: string; readonly question: FoundingQuestion };
 
 /** The facts that a server sends about itself. */
@@ -41,7 +43,7 @@ export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   readonly wallMs?: number;
 }
 
-/** The leader's answer to a change: its status, or an error. */
+/** The leader's answer to a change or a transfer: the document for the operator, or an error. */
 export type ChangeAnswer =
   | { readonly status: object }
   | {
@@ -52,6 +54,7 @@ export type ChangeAnswer =
 export interface Answers {
   readonly server: ServerFacts;
   readonly change: ChangeAnswer;
+  readonly transfer: ChangeAnswer;
   readonly founding: FoundingAnswer;
 }
 
@@ -93,6 +96,7 @@ export function decodeQuestion(bytes: Uint8Array): NodeQuestion | undefined {
     return value as unknown as NodeQuestion;
   if (ask === 'change' && isOptional(value['timeoutMs'], isWhole) && isListOf(value['steps'], isStep))
     return value as unknown as NodeQuestion;
+  if (ask === 'transfer' && isOptional(value['to'], isText)) return value as unknown as NodeQuestion;
   if (ask === 'founding' && isFoundingQuestion(value['question'])) return value as unknown as NodeQuestion;
   return undefined;
 }
@@ -118,9 +122,14 @@ const isAnswer: Readonly<Record<NodeQuestion['ask'], (answer: Record<string, unk
     [facts['client'], facts['http']].every((value) => value === null || isText(value)) &&
     hasValidLevels(facts) &&
     isPeerFacts(facts),
-  change: ({ status, error }) => isRecord(status) || (isRecord(error) && typeof error['code'] === 'string'),
+  change: isChangeAnswer,
+  transfer: isChangeAnswer,
   founding: ({ kind }) => typeof kind === 'string',
 };
+
+function isChangeAnswer({ status, error }: Record<string, unknown>): boolean {
+  return isRecord(status) || (isRecord(error) && typeof error['code'] === 'string');
+}
 
 function isFoundingQuestion(value: unknown): boolean {
   if (!isRecord(value) || !isText(value['from'])) return false;

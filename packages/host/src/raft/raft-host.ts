@@ -22,7 +22,7 @@ import { followContacts, type Contacts } from './contacts.ts';
 import { HostedGroup, type OpenOptions } from './hosted-group.ts';
 import { logFolder, raftStreams } from './identity.ts';
 import { askNode, decodeQuestion, encodeAnswer } from './questions.ts';
-import { changeHere, RaftRequests } from './raft-requests.ts';
+import { changeHere, RaftRequests, transferHere } from './raft-requests.ts';
 import { replicate, type ReplicatedMachine } from './replicate.ts';
 
 type Join = RaftNetwork['join'];
@@ -167,6 +167,7 @@ export class RaftHost {
     }
     if (group === undefined) throw new Error('this node is not in that group');
     if (question.ask === 'change') return encodeAnswer(await changeHere(group, question));
+    if (question.ask === 'transfer') return encodeAnswer(await transferHere(group, question.to));
     return encodeAnswer((await group.founding(question.question)) ?? { kind: 'none' });
   }
 

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { defined, GrpError, nodeOfServer } from '@grp/core';
 import type { MembershipStep } from '@grp/raft';
-import { wasConnected } from '@grp/raft/protocol';
+import { raftError, wasConnected } from '@grp/raft/protocol';
 import { asDocument } from '../api/documents.ts';
 import { nodeError } from '../errors.ts';
 import type { HostedGroup } from './hosted-group.ts';
@@ -34,7 +34,8 @@ export class RaftRequests {
 
   /** Changes the servers of a group. */
   change(name: string | undefined, change: Change): Promise<RaftStatusDocument> {
-    return changeAnywhere(this.find(name), change);
+    const group = this.find(name);
+    return untilLed(Math.min(leaderKnownMs, change.timeoutMs ?? Infinity), () => changeOnce(group, change));
   }
 
   async snapshot(name: string | undefined, timeoutMs = snapshotTimeoutMs): Promise<RaftStatusDocument> {
@@ -54,13 +55,33 @@ export class RaftRequests {
   /** Hands over the leadership. @param to undefined: to the best of the other servers */
   async transfer(name: string | undefined, to: string | undefined) {
     const group = this.find(name);
-    const { role, id, leader = '' } = group.raft.status();
+    const { from, leader } = await untilLed<Handover>(transferPatienceMs, () => {
+      const peer = leaderElsewhere(group);
+      if (peer === undefined) return transferHere(group, to);
+      return askLeader(group, peer, { ask: 'transfer', group: group.wireName, to }, transferTimeoutMs);
+    });
+    return asDocument('raft.transfer', { from, leader });
+  }
+}
+
+interface Handover {
+  readonly from: string;
+  readonly leader: string | null;
+}
+
+/** Hands over the leadership on the leader itself. */
+export async function transferHere(group: HostedGroup, to: string | undefined): Promise<ChangeAnswer> {
+  try {
+    const { role, id, leader } = group.raft.status();
+    if (leader === undefined) throw raftError('RAFT_NO_LEADER', { context: { id } });
     if (role !== 'leader') throw nodeError('RAFT_NOT_LEADER', { context: { id, leader } });
     if (to !== undefined) requireServers(group, [{ type: 'promote', id: to }]);
     const [server] = to === undefined ? [] : group.keeper.serversMeant({ type: 'promote', id: to });
     if (!(await group.raft.transfer(server)))
       throw nodeError('RAFT_TRANSFER_FAILED', { context: { to: to ?? 'any other voter' } });
-    return asDocument('raft.transfer', { from: id, leader: (await nextLeader(group)) ?? null });
+    return { status: { from: id, leader: (await nextLeader(group)) ?? null } satisfies Handover };
+  } catch (cause) {
+    return errorAnswer(cause);
   }
 }
 
@@ -77,21 +98,22 @@ async function nextLeader(group: HostedGroup): Promise<string | undefined> {
 const changeTimeoutMs = 5_000;
 const pollMs = 50;
 const lookTimeoutMs = 2_000;
+/** A transfer has no time limit from its caller, so it waits only for one election. */
+const transferPatienceMs = 1_000;
+const transferTimeoutMs = 4_000;
 
 type Change = Pick<Extract<NodeQuestion, { ask: 'change' }>, 'steps' | 'timeoutMs'>;
 
-/** Changes the servers of a group through its leader. Returns the leader's status. @throws GrpError */
-async function changeAnywhere(group: HostedGroup, change: Change): Promise<RaftStatusDocument> {
-  const deadline = performance.now() + leaderKnownMs;
+/** Repeats a request for the leader while the leadership changes, and returns the leader's answer. @throws GrpError */
+async function untilLed<Answer>(patienceMs: number, ask: () => Promise<ChangeAnswer>): Promise<Answer> {
+  const deadline = performance.now() + patienceMs;
   for (;;) {
     try {
-      const answer = await changeOnce(group, change);
-      if ('status' in answer) return answer.status as RaftStatusDocument;
+      const answer = await ask();
+      if ('status' in answer) return answer.status as Answer;
       throw errorOf(answer);
     } catch (cause) {
-      // The leadership is changing. Nothing was done, and there will soon be a new leader.
-      const isMoving = cause instanceof GrpError && movingCodes.has(cause.code) && !wasConnected(cause.cause);
-      if (!isMoving || performance.now() > deadline) throw cause;
+      if (!isLeaderMoving(cause) || performance.now() + pollMs > deadline) throw cause;
       await sleep(pollMs);
     }
   }
@@ -99,10 +121,46 @@ async function changeAnywhere(group: HostedGroup, change: Change): Promise<RaftS
 
 const movingCodes: ReadonlySet<string> = new Set(['RAFT_NO_LEADER', 'RAFT_TRANSFERRING', 'RAFT_NOT_LEADER']);
 
+/** Whether nothing was done, and there may soon be a new leader. */
+function isLeaderMoving(cause: unknown): boolean {
+  return cause instanceof GrpError && movingCodes.has(cause.code) && !wasConnected(cause.cause);
+}
+
+/** The leader and its address, if it is another server. */
+function leaderElsewhere(group: HostedGroup): Leader | undefined {
+  const { role, leader } = group.raft.status();
+  const address = group.servers().find((server) => server.leader)?.peer;
+  return role === 'leader' || leader === undefined || address === undefined ? undefined : { leader, address };
+}
+
+interface Leader {
+  readonly leader: string;
+  readonly address: string;
+}
+
+async function askLeader(
+  group: HostedGroup,
+  { leader, address }: Leader,
+  question: Extract<NodeQuestion, { ask: 'change' | 'transfer' }>,
+  timeoutMs: number,
+): Promise<ChangeAnswer> {
+  const { id } = group.raft.status();
+  try {
+    return await group.ask(address, question, timeoutMs);
+  } catch (cause) {
+    // The leader's version does not accept this from other servers, so the caller must ask it directly.
+    if (wasConnected(cause)) throw nodeError('RAFT_NOT_LEADER', { context: { id, leader }, cause });
+    // The leader has crashed, and this server has not noticed it yet.
+    if (cause instanceof GrpError && cause.context['isConnected'] === false)
+      throw raftError('RAFT_NO_LEADER', { context: { id }, cause });
+    throw cause;
+  }
+}
+
 async function changeOnce(group: HostedGroup, change: Change): Promise<ChangeAnswer> {
-  const { role, id, leader } = group.raft.status();
-  const peer = group.servers().find((server) => server.leader)?.peer;
-  if (role === 'leader' || leader === undefined || peer === undefined) return changeHere(group, change);
+  const peer = leaderElsewhere(group);
+  if (peer === undefined) return changeHere(group, change);
+  const { leader } = peer;
   // A leader of an older release takes only ids, and pins no learners.
   const facts = group.keeper.peer(leader)?.facts;
   const isOlder = facts !== undefined && facts.view?.neverVotes === undefined;
@@ -111,13 +169,7 @@ async function changeOnce(group: HostedGroup, change: Change): Promise<ChangeAns
     throw nodeError('RAFT_LEADER_OLDER', { context: { leader } });
   }
   const question = { ask: 'change', group: group.wireName, ...change, steps } as const;
-  try {
-    return await group.ask(peer, question, (change.timeoutMs ?? changeTimeoutMs) + lookTimeoutMs);
-  } catch (cause) {
-    // The leader's version does not accept changes from other servers, so the caller must ask it directly.
-    if (wasConnected(cause)) throw nodeError('RAFT_NOT_LEADER', { context: { id, leader }, cause });
-    throw cause;
-  }
+  return askLeader(group, peer, question, (change.timeoutMs ?? changeTimeoutMs) + lookTimeoutMs);
 }
 
 /** Changes the servers of a group on the leader itself. */
@@ -127,9 +179,13 @@ export async function changeHere(group: HostedGroup, { steps, timeoutMs }: Chang
     const looks = Promise.all(steps.map(async (step) => successorOf(group, step) ?? silenceOf(group, step)));
     const [warnings] = await Promise.all([looks, group.change(steps, timeoutMs)]);
     const warning = warnings.filter((text) => text !== undefined).join(' ');
+    // A leader that has demoted itself would report that the group has none.
+    if (steps.some(({ type }) => type === 'demote')) await nextLeader(group);
     return { status: { ...raftStatus(group), ...(warning !== '' && { warning }) } };
   } catch (cause) {
-    return errorAnswer(cause);
+    const isUnknown = cause instanceof GrpError && cause.code === 'RAFT_OUTCOME_UNKNOWN';
+    const hint = 'No majority has confirmed the change in time. To see the servers: grp raft status';
+    return errorAnswer(isUnknown ? raftError('RAFT_OUTCOME_UNKNOWN', { hint }) : cause);
   }
 }
 

@@ -302,7 +302,7 @@ export class KvHttpClient implements KvBackend {
         return await ask(server, over);
       } catch (cause) {
         const code = cause instanceof GrpError ? cause.code : undefined;
-        hint = code === 'NODE_ROLE_ABSENT' ? (cause as GrpError).hint : undefined;
+        hint = code === 'NODE_ROLE_ABSENT' || code === 'KV_UNAVAILABLE' ? (cause as GrpError).hint : undefined;
         // Another server may have carried it out.
         if (code === unknownRoute && asked > 1)
           return { type: 'setback', outcome: 'refused', problem: `${server} has an earlier version` };

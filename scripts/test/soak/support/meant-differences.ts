@@ -63,6 +63,11 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       title: 'an older release that cannot send its documents together',
       why: 'It makes up a private record, which now has the HTTP status as a field and not only in its text.',
     },
+    {
+      file: 'host/test/raft-readiness.test.ts',
+      title: 'a server that is no member is not ready, and says what to do',
+      why: 'The advice for a removed server was to give up its data. It now names the command that adds it again.',
+    },
     { file: 'host/test/unprotected-ports.test.ts', why: 'It imports a private value, which is in another file now.' },
     { file: 'node/test/options.test.ts', why: 'It imports a private value, which is in another file now.' },
     { file: 'raft/test/client-session.test.ts', why: 'It imports a private class, which now has a file of its own.' },
