@@ -2,6 +2,7 @@ import { afterEach, expect, test } from 'vitest';
 import { GroupClient } from '../src/client/group-client.ts';
 import { NodeClient } from '../src/client/http-client.ts';
 import { fakeNode, type FakeNode } from './support/fake-node.ts';
+import { runGrp } from './support/process.ts';
 
 const nodes: FakeNode[] = [];
 afterEach(async () => {
@@ -76,4 +77,29 @@ test('what a node refuses is thrown as it is', async () => {
   const answer = groupOf(one.url, other.url).ask((client) => client.post('/v1/raft/remove', {}), change);
   await expect(answer).rejects.toMatchObject({ code: 'RAFT_SERVER_UNKNOWN', kind: 'not-found' });
   expect(one.seen.length + other.seen.length).toBe(1);
+});
+
+const noLeader = { error: { code: 'RAFT_NO_LEADER', message: 'n1 knows no leader.', hint: '' } };
+
+test('without a majority, the error is that of the node that runs, whichever was asked last', async () => {
+  const [node, silent] = [await begin(), await begin()];
+  const servers = [node, silent].map(({ url }) => ({ leader: false, http: new URL(url).host }));
+  node.answer('POST /v1/raft/add', { status: 503, body: noLeader });
+  node.answer('GET /v1/raft/status', { status: 200, body: { servers } });
+  silent.answer('POST /v1/raft/add', (response) => {
+    node.answer('POST /v1/raft/add', () => {});
+    response.destroy();
+  });
+  const request = { isRepeatable: true, timeoutMs: 2_000 };
+  const answer = groupOf(node.url).ask((client) => client.post('/v1/raft/add', {}), request);
+  await expect(answer).rejects.toMatchObject({ code: 'RAFT_NO_LEADER', kind: 'no-quorum' });
+});
+
+test('a change of the servers ends with the reason that the node gives when the time is over', async () => {
+  const node = await begin();
+  node.answer('POST /v1/raft/demote', (response) => {
+    setTimeout(() => response.writeHead(503).end(JSON.stringify(noLeader)), 300);
+  });
+  const { code, documents } = await runGrp('raft', 'demote', 'n2', '--node', node.url, '--timeout', '200ms');
+  expect([code, documents]).toMatchObject([7, [{ error: { code: 'RAFT_NO_LEADER' } }]]);
 });

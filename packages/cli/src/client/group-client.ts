@@ -65,12 +65,14 @@ export class GroupClient {
     { isRepeatable, timeoutMs, group }: GroupRequest,
   ): Promise<Document> {
     let last: unknown;
+    let noLeader: GrpError | undefined;
     const attempt = async (server: string, signal: AbortSignal): Promise<Document | Setback> => {
       const client = this.#at(server);
       try {
         return await question(client, signal);
       } catch (cause) {
         last = signal.aborted ? last : cause;
+        if (cause instanceof GrpError && cause.code === 'RAFT_NO_LEADER') noLeader = cause;
         return this.#setback(client, cause, group);
       }
     };
@@ -82,8 +84,13 @@ export class GroupClient {
       servers: this.#servers,
       clock: this.#clock,
       random: this.#random,
-      errorOf: () =>
-        last instanceof Error ? last : cliError('CLI_NODE_TIMEOUT', { context: { url: this.#first.url, timeoutMs } }),
+      errorOf: ({ reason }) => {
+        // The answer of a running node says more than the silence of those that are down.
+        const told = (reason === 'no-quorum' && noLeader) || last;
+        return told instanceof Error
+          ? told
+          : cliError('CLI_NODE_TIMEOUT', { context: { url: this.#first.url, timeoutMs } });
+      },
     });
   }
 

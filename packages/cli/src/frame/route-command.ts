@@ -45,8 +45,20 @@ export abstract class RaftCommand extends GrpCommand {
   ): Promise<Answer> {
     const { timeout = route.waitMs ?? changeTimeoutMs, group } = flags;
     const servers = new GroupClient([await this.leaderClient(flags)]);
-    const question = (client: NodeClient): Promise<Answer> => client.ask(route, input, { timeoutMs: flags.timeout });
-    return servers.ask(question, { isRepeatable: false, timeoutMs: timeout, group });
+    const deadline = performance.now() + timeout;
+    let underWay: Promise<Answer> | undefined;
+    const question = (client: NodeClient): Promise<Answer> => {
+      const leftMs = Math.max(1, Math.ceil(deadline - performance.now()));
+      underWay = client.ask(route, input, { timeoutMs: route.waitMs === undefined ? flags.timeout : leftMs });
+      return underWay.finally(() => (underWay = undefined));
+    };
+    try {
+      return await servers.ask(question, { isRepeatable: false, timeoutMs: timeout, group });
+    } catch (cause) {
+      // The node's time ends with ours. Only its answer says whether a majority is missing, or the change was made.
+      if (underWay === undefined) throw cause;
+      return underWay;
+    }
   }
 
   async localNodes(flags: RaftFlagValues): Promise<readonly { readonly id: string; readonly http: string }[]> {
