@@ -159,6 +159,15 @@ export function wentBackError(seen: number, newest: number): GrpError {
   return new GrpError({ code, kind, hint, message, context: { revision: seen + 1, oldest: newest, wentBack: true } });
 }
 
+/** For a revision that a restore or a recovery has skipped, and for a watch that would pass over such revisions. */
+export function skippedError(revision: number, first: number, next: number): GrpError {
+  const { code, kind, hint } = kvError('KV_COMPACTED');
+  const what =
+    revision < first ? `A watch cannot begin at revision ${revision}` : `Revision ${revision} was deleted or skipped`;
+  const message = `${what}: the store was restored or recovered at revision ${first - 1}, and went on at ${next}.`;
+  return new GrpError({ code, kind, hint, message, context: { revision, oldest: next } });
+}
+
 /** Whether a code is one of this package. */
 export function isKvErrorCode(code: string): code is KvErrorCode {
   return Object.hasOwn(texts, code);

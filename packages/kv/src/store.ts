@@ -1,7 +1,7 @@
 import { invariant } from '@grp/core';
 import { bytesOf, contentOf, isWithin, type Content, type KeyRange } from './bytes.ts';
 import type { KvConfig } from './config.ts';
-import { kvError } from './errors.ts';
+import { kvError, skippedError } from './errors.ts';
 
 /** The version of a key from one revision on. */
 export interface Version {
@@ -151,13 +151,15 @@ export class Store {
   /** Not for commands of the log, because 0.1.0 answers them. @throws GrpError KV_COMPACTED if the revision was lost */
   checkNotLost(revision: number): void {
     for (const { first, last } of this.#lost)
-      if (revision >= first && revision <= last)
-        throw kvError('KV_COMPACTED', { context: { revision, oldest: Math.max(this.compactedRevision, last + 1) } });
+      if (revision >= first && revision <= last && last >= this.compactedRevision)
+        throw skippedError(revision, first, last + 1);
   }
 
   /** @throws GrpError KV_COMPACTED unless the store has all changes from this revision on */
   checkWatchable(revision: number): void {
-    const oldest = Math.max(this.compactedRevision, (this.#lost.at(-1)?.last ?? -1) + 1);
+    const [lost, oldest] = [this.#lost.at(-1), this.compactedRevision];
+    if (lost !== undefined && revision <= lost.last && lost.last >= oldest)
+      throw skippedError(revision, lost.first, lost.last + 1);
     if (revision < oldest) throw kvError('KV_COMPACTED', { context: { revision, oldest } });
   }
 
