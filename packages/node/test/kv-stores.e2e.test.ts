@@ -173,6 +173,7 @@ describe.skipIf(!hasEtcd)('a client of etcd', () => {
     await expect(connect({ password: 'wrong' }).get('a')).rejects.toMatchObject({ code: 'KV_DENIED', kind: 'denied' });
     const app = connect({ user: 'app', password: 'apple' });
     await (await app.lock('app/report')).release();
+    expect(await app.members()).toMatchObject([{ alive: true }]);
     await expect(app.put('other', '')).rejects.toMatchObject({ code: 'KV_DENIED' });
     await expect(app.watch('other').next()).rejects.toMatchObject({ code: 'KV_DENIED' });
     const message = expect.stringMatching(/self.signed certificate/);

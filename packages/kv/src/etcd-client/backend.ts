@@ -28,7 +28,7 @@ import * as etcd from '../etcd/messages.ts';
 import { newLeaseId } from '../leases.ts';
 import * as kv from '../messages.ts';
 import { Endpoints, keepAliveMethod, type EtcdCall, type EtcdClientOptions } from './endpoints.ts';
-import { decodeResponse, headerOf } from './responses.ts';
+import { decodeResponse, headerOf, isDenial } from './responses.ts';
 import type { Position } from './watches.ts';
 
 type Method = readonly [name: string, request: Shape<object>, response: Shape<object>];
@@ -43,6 +43,7 @@ const commands: Readonly<Partial<Record<string, Method>>> = {
   leaseKeepAlive: [keepAliveMethod, kv.LeaseKeepAliveRequest, kv.LeaseKeepAliveResponse],
 };
 const noBytes = new Uint8Array(0);
+const memberListCall = { method: 'Cluster/MemberList', request: noBytes, isRepeatable: true, needsLeader: false };
 /** A server that has not told its status by then counts as down. */
 const statusMs: Millis = 2_000;
 
@@ -94,19 +95,12 @@ export class EtcdBackend implements KvBackend {
 
   /** Only a server that answers at one of the given endpoints counts as alive. */
   async members(options?: ReadOptions): Promise<readonly KvMember[]> {
-    const local = { request: noBytes, isRepeatable: true, needsLeader: false };
-    const { value } = await this.#ask({ ...local, method: 'Cluster/MemberList' }, etcd.MemberListResponse, options);
+    const { value } = await this.#ask(memberListCall, etcd.MemberListResponse, options);
     const signal = AbortSignal.timeout(statusMs);
-    const answers = await Promise.all(
-      this.#endpoints.addresses.map((server) =>
-        this.#endpoints.askOne(server, { ...local, method: 'Maintenance/Status' }, signal),
-      ),
-    );
-    const statuses = answers.filter((answer) => Buffer.isBuffer(answer));
+    const states = await Promise.all(this.#endpoints.addresses.map((server) => this.#stateOf(server, signal)));
     return value.members.map(({ ID, name, clientURLs: [address = ''] }) => {
-      const own = statuses.find((response) => headerOf(response).memberId === ID);
-      const leader = own !== undefined && decodeResponse(etcd.StatusResponse, own).leader === ID;
-      return { name, address, http: undefined, alive: own !== undefined, leader };
+      const own = states.find((state) => state?.id === ID);
+      return { name, address, http: undefined, alive: own !== undefined, leader: own?.leader === ID };
     });
   }
 
@@ -151,6 +145,19 @@ export class EtcdBackend implements KvBackend {
 
   close(): void {
     this.#endpoints.close();
+  }
+
+  /** The id of the server at an endpoint, and that of its leader if the user may know it. Undefined: it does not answer. */
+  async #stateOf(server: string, signal: AbortSignal): Promise<{ id: bigint; leader?: bigint } | undefined> {
+    try {
+      const told = await this.#endpoints.askOne(server, { ...memberListCall, method: 'Maintenance/Status' }, signal);
+      if (!Buffer.isBuffer(told)) return undefined;
+      return { id: headerOf(told).memberId, leader: decodeResponse(etcd.StatusResponse, told).leader };
+    } catch (cause) {
+      if (!isDenial(cause)) throw cause;
+      const list = await this.#endpoints.askOne(server, memberListCall, signal);
+      return Buffer.isBuffer(list) ? { id: headerOf(list).memberId } : undefined;
+    }
   }
 
   /** With an id that this client has chosen, the request can be sent again. */

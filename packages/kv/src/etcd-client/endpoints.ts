@@ -24,7 +24,7 @@ import { kvError } from '../errors.ts';
 import { AuthenticateRequest, AuthenticateResponse, MemberListResponse, StatusResponse } from '../etcd/messages.ts';
 import { RangeRequest } from '../messages.ts';
 import { Renewals } from './renewals.ts';
-import { decodeResponse, headerOf, setbackOf, tokenOutdated, type Stream } from './responses.ts';
+import { decodeResponse, headerOf, isDenial, setbackOf, tokenOutdated, type Stream } from './responses.ts';
 import { Watches } from './watches.ts';
 
 /** Certificates and the private key, in PEM. */
@@ -221,10 +221,13 @@ export class Endpoints {
         const response = await ask(revisionCall(key), signal);
         return response && Number(headerOf(response).revision);
       },
-      async answersProgress(signal) {
+      answersProgress: async (signal) => {
         const local = { request: new Uint8Array(0), isRepeatable: true };
-        const told = await ask({ ...local, method: 'Maintenance/Status' }, signal);
-        if (told === undefined || !hasExactProgress(decodeResponse(StatusResponse, told).version)) return false;
+        const isExact = await this.#send(endpoint, { ...local, method: 'Maintenance/Status' }, signal).then(
+          (told) => Buffer.isBuffer(told) && hasExactProgress(decodeResponse(StatusResponse, told).version),
+          isDenial, // only versions with exact progress refuse this
+        );
+        if (!isExact) return false;
         // etcd's proxy does not know the request. It lists itself as a member without an id.
         const list = await ask({ ...local, method: 'Cluster/MemberList' }, signal);
         return list !== undefined && decodeResponse(MemberListResponse, list).members.some(({ ID }) => ID !== 0n);

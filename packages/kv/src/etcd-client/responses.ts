@@ -56,6 +56,11 @@ export function refusalOf(details: string): GrpError {
   });
 }
 
+/** Whether etcd has refused a request to this user. Some versions from 3.5.28 on tell their status only to the role root. */
+export function isDenial(cause: unknown): boolean {
+  return cause instanceof GrpError && cause.code === 'KV_DENIED';
+}
+
 /** @throws GrpError what no other server would do better */
 export function setbackOf(server: string, cause: unknown, isSent: boolean): Setback {
   const { code, message: text = '', details = text } = (cause ?? {}) as Partial<ServiceError>;
