@@ -1,11 +1,12 @@
 import { createInterface } from 'node:readline/promises';
-import { shellWord, sanitizeText } from '@grp/core';
+import { exitCodes, shellWord, sanitizeText } from '@grp/core';
 import { bytesText, nodeOfServer, raftApi, raftStatusText } from '@grp/node/api';
 import type { SurvivorFacts, LoggedEntry } from '@grp/node';
 import { invocation, cliError, usageError } from './frame/errors.ts';
+import { GroupClient } from './client/group-client.ts';
 import { withQuery } from './client/http-client.ts';
 import { command, GrpCommand, dirOf } from './frame/base.ts';
-import { argument, text, toggle, whole } from './frame/flags.ts';
+import { argument, optionalArgument, text, toggle, whole } from './frame/flags.ts';
 import { transfer, openBackupTarget, TransferProgress } from './frame/transfer.ts';
 import { document, openProgress } from './frame/output.ts';
 import { groupFlag, RaftCommand, type RaftFlagValues, routeCommands } from './frame/route-command.ts';
@@ -276,12 +277,51 @@ Copy the disks of all voters at the same moment. If you have only one copy, use 
   },
 });
 
+const mapTypes = ['get', 'put', 'delete', 'compare-and-set'];
+
+const RaftMap = command(RaftCommand, {
+  summary: 'Read or change the small replicated map of the role raft',
+  description:
+    'The map shows Raft at work; applications use "grp kv". A change needs the HTTP API of the leader. Exit code 3: get found no value. Exit code 6: compare-and-set found another value.',
+  examples: {
+    'Write a key': 'grp raft map put colour blue',
+    'Read it on another server': 'grp raft map get colour --node n3',
+    'Change it if nobody else has': 'grp raft map compare-and-set colour green --expected blue',
+  },
+  args: {
+    type: argument('get, put, delete or compare-and-set'),
+    key: argument('the key'),
+    value: optionalArgument('the new value'),
+  },
+  flags: { expected: text('compare-and-set: the present value (default: the key has none)', 'TEXT') },
+  async run({ args: { type, key, value }, flags }) {
+    if (!mapTypes.includes(type)) throw usageError(`"${type}" is not possible here: use ${mapTypes.join(', ')}.`);
+    const takesValue = type === 'put' || type === 'compare-and-set';
+    if (takesValue !== (value !== undefined)) throw usageError(`${type} ${takesValue ? 'needs a' : 'takes no'} value.`);
+    const { expected, timeout: timeoutMs = mapTimeoutMs } = flags;
+    if (expected !== undefined && type !== 'compare-and-set')
+      throw usageError('Only compare-and-set takes --expected.');
+    const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'raft' })]);
+    const answer = await servers.ask<{ readonly holds: boolean; readonly value: string | null }>(
+      (client) => client.post('/v1/raft/map', { type, key, value, expected }, timeoutMs),
+      { isRepeatable: type === 'get', timeoutMs, group: 'raft' },
+    );
+    const isMissing = type === 'get' && answer.value === null;
+    const isRefused = type === 'compare-and-set' && !answer.holds;
+    if (isMissing || isRefused) process.exitCode = exitCodes[isMissing ? 'not-found' : 'conflict'];
+    const found = answer.value === null ? 'The key has no value.' : sanitizeText(answer.value, { lengthMax: 60_000 });
+    return this.show(answer, () => (type === 'get' ? found : isRefused ? 'The key has another value.' : 'Done.'));
+  },
+});
+
+const mapTimeoutMs = 10_000;
 const shownDefault = 100;
 
 export const raftCommands = {
   ...routeCommands(raftApi),
   'raft:backup': RaftBackup,
   'raft:fork': RaftFork,
+  'raft:map': RaftMap,
   'raft:recover': RaftRecover,
   'raft:refill': RaftRefill,
   'raft:restore': RaftRestore,

@@ -66,10 +66,21 @@ const ofPrograms = new Set([
   'TRACKER_SEED_INVALID',
 ]);
 
+const call = /\w\(|\b(?:kv|raft|dfs|world|swim|gms)\.(?!limits\.)[a-z]|(?<!\$)\btimeoutMs\b/;
+
 test('no hint that the command can print names a function', () => {
-  const call = /\w\(|\b(?:kv|raft|dfs|world|swim|gms)\.(?!limits\.)[a-z]|(?<!\$)\btimeoutMs\b/;
   const naming = errors.filter(({ code, text }) => !ofPrograms.has(code) && call.test(text.hint ?? ''));
   expect(naming.map(({ code, text }) => `${code}: ${text.hint}`)).toEqual([]);
+});
+
+test('no hint that replaces that of a table names a function', () => {
+  const ofNodes = '{cli,host,node,*-server}/src/**/*.ts';
+  const hints = globSync(ofNodes, { cwd: packages })
+    .filter((file) => !file.endsWith('errors.ts'))
+    .flatMap((file) => [...readFileSync(join(packages, file), 'utf8').matchAll(/[hH]int(?::| =)\s+(['"`])(.*)\1/g)])
+    .map(([, , hint = '']) => hint.replaceAll(/\$\{[^}]*\}/g, '…'));
+  expect(hints.length).toBeGreaterThan(40);
+  expect(hints.filter((hint) => call.test(hint))).toEqual([]);
 });
 
 test('each command that a hint names exists', () => {

@@ -50,6 +50,7 @@ grp swim tags --set rack=a
 grp swim event deploy v1
 grp swim query load --timeout 1s
 grp swim rtt
+grp swim health
 grp swim bandwidth
 grp swim reset
 grp swim reset_time
@@ -130,6 +131,7 @@ grp kv get colour
 grp kv watch colour --from 1 --prefix # until: blue
 grp kv txn '{"if":[{"key":"colour","value":"blue"}],"do":[{"put":"colour","value":"green"}]}'
 grp kv del colour
+grp kv compact 2
 grp kv lease grant 60
 grp kv lock backup -- true
 grp kv elect worker -- true
@@ -144,6 +146,7 @@ grp job run report
 grp job rm report
 
 grp raft status --group raft
+grp raft map put colour blue # again
 grp raft log --group raft
 grp raft snapshot --group raft
 grp raft verify --group raft

@@ -45,6 +45,11 @@ describe('values on the command line', () => {
     expect(() => parseWhole(text, 0, 200)).toThrow(GrpError);
   });
 
+  test('a whole number can be as long as the revision of a restored store', () => {
+    expect(parseWhole('1798357555251001', 1, Number.MAX_SAFE_INTEGER)).toBe(1_798_357_555_251_001);
+    expect(() => parseWhole('9007199254740993', 1, Number.MAX_SAFE_INTEGER)).toThrow(GrpError);
+  });
+
   test('tags keep everything after the first equals sign, and the last of a name wins', () => {
     expect(parseTags(['a=1', 'b=x=y', 'a=2', 'c='])).toEqual({ a: '2', b: 'x=y', c: '' });
     expect(parseTags(['rack = a', ' zone= b c '])).toEqual({ rack: 'a', zone: 'b c' });

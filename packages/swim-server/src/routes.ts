@@ -29,6 +29,13 @@ export const swimApi = {
   health: get('/v1/swim/health', {
     summary: 'Show how overloaded a node is, from 0 (not at all) to 8',
     answer: ({ swim }: SwimRequests) => asDocument('swim.health', swim.health()),
+    description: 'The score rises when the node misses answers or must refute suspicions. Its probes then wait longer.',
+    examples: { 'The first local node': 'grp swim health', 'For a script': 'grp swim health --node n2 --json' },
+    text: ({ score, broadcastsQueued, unreachedAt }) =>
+      [
+        `score ${score} of 8; news that waits to be passed on: ${broadcastsQueued}`,
+        ...(unreachedAt === undefined ? [] : [`Other members cannot reach this node at ${sanitizeText(unreachedAt)}.`]),
+      ].join('\n'),
   }),
   bandwidth: get('/v1/swim/bandwidth', {
     summary: 'Show how much data the membership sends and receives',

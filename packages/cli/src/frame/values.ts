@@ -170,7 +170,7 @@ export function parseShare(text: string): number {
 
 /** A whole number in bounds. @throws GrpError CLI_VALUE */
 export function parseWhole(text: string, min: number, max: number): number {
-  const value = /^\d{1,15}$/.test(text.trim()) ? Number(text) : Number.NaN;
+  const value = /^\d{1,16}$/.test(text.trim()) ? Number(text) : Number.NaN;
   if (!(value >= min && value <= max)) throw valueError(`"${text}" is not a whole number from ${min} to ${max}.`);
   return value;
 }

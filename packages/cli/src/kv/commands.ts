@@ -9,6 +9,7 @@ import { resolveNode, isAlive, readState } from '../cluster/state.ts';
 import { readTls, secured } from '../client/tls.ts';
 import { list, deprecated, duration, argument, optionalArgument, text, toggle, whole } from '../frame/flags.ts';
 import { readSecret } from '../frame/input.ts';
+import { parseWhole } from '../frame/values.ts';
 import { waitFor } from '../frame/wait.ts';
 import { startGuarded } from '../guarded-command.ts';
 import { localTime, document } from '../frame/output.ts';
@@ -449,6 +450,19 @@ export const kvCommands = {
         return { id: lease, ttl: 0 };
       });
       return this.show(document('grp.kv.lease/1', { id: id.toString(16), ttl }), () => id.toString(16));
+    },
+  }),
+  'kv:compact': command(KvCommand, {
+    summary: 'Discard the history before a revision',
+    description:
+      'Earlier revisions can no longer be read or watched, and their memory is free. The store also limits its history by itself.',
+    examples: { 'Keep revision 120 and later ones': 'grp kv compact 120', 'For a script': 'grp kv compact 120 --json' },
+    args: { revision: argument('the oldest revision to keep; "kv members --json" shows the newest') },
+    flags: kvFlags,
+    async run({ args, flags }) {
+      const revision = parseWhole(args.revision, 1, Number.MAX_SAFE_INTEGER);
+      await this.withKv(flags, (kv) => kv.compact(revision));
+      return this.show(document('grp.kv.compact/1', { revision }), () => `The history begins at revision ${revision}.`);
     },
   }),
   'kv:lock': command(HoldingCommand, {
