@@ -1,6 +1,6 @@
 // Which commands make the chat larger, and why a full chat has refused one.
 import type { SizedState } from '@grp/core/edge';
-import { decodeCommand, type Change } from './commands.ts';
+import { decodeCommand, type Change } from './log-messages.ts';
 import { parseRoom } from './names.ts';
 import { overheadBytes } from './state.ts';
 import type { ChatView } from './view.ts';

@@ -15,7 +15,8 @@ import {
   type ValueOf,
 } from '@grp/core/wire';
 import { invariant } from '@grp/core';
-import { decodeSent } from './hot-codec.ts';
+import { ByteRange, keyOf, utf8 } from './fields.ts';
+import { decodeSend, decodeSent, type LoggedSend } from './hot-codec.ts';
 import type { Outcome, OutcomeError } from './model.ts';
 
 /** Clients can send any 64-bit number. It must have the same meaning on all servers. */
@@ -119,4 +120,30 @@ export function decodeOutcome(bytes: Uint8Array): Outcome {
   const record = decodeShape(OutcomeRecord, bytes);
   invariant(record !== undefined, 'an outcome of this cluster is valid');
   return outcomeOf(record);
+}
+
+type SendChange = { readonly case: 'send'; readonly value: Pick<LoggedSend, 'tokenHash' | 'room' | 'text'> };
+/** The change in a log entry. */
+export type Change = Exclude<Command['change'], { case: 'send' }> | SendChange;
+/** A change that needs a session. */
+export type AccountChange = Exclude<
+  Change,
+  { case: 'register' | 'login' | 'logout' | 'purgeRoom' | 'setRetention' | 'upkeep' | undefined }
+>;
+export type ChangeOf<Case extends NonNullable<Change['case']>> = Extract<Change, { case: Case }>['value'];
+
+/** A log entry in the form in which the state applies it. Undefined: the bytes are invalid. */
+export function decodeCommand(
+  bytes: Uint8Array,
+): { readonly requestId: string; readonly atMs: number; readonly change: Change } | undefined {
+  const send = decodeSend(bytes);
+  if (send !== undefined) return { requestId: send.requestId, atMs: send.atMs, change: { case: 'send', value: send } };
+  const command = decodeShape(Command, bytes);
+  if (command === undefined) return undefined;
+  const { atMs, change } = command;
+  const requestId = keyOf(new ByteRange(command.requestId));
+  if (change.case !== 'send') return { requestId, atMs, change };
+  const { tokenHash, room, text } = change.value;
+  const value = { tokenHash: keyOf(new ByteRange(tokenHash)), room, text: utf8(text) };
+  return { requestId, atMs, change: { case: 'send', value } };
 }

@@ -15,7 +15,7 @@ import {
   type Session,
 } from './model.ts';
 import { isGranted, type Cancel, type Right } from '@grp/core';
-import { decodeCommand, type AccountChange, type Change, type ChangeOf } from './commands.ts';
+import { decodeCommand, type AccountChange, type Change, type ChangeOf } from './log-messages.ts';
 import { MessageIds } from './message-ids.ts';
 import { allRooms, clockErrorMaxMs, Retention } from './retention.ts';
 import type { ChatView } from './view.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { sameProblems } from '../src/live/problems.ts';
+import { sameProblems } from '../src/words.ts';
 
 test('roles share a line only if they have the same problem', () => {
   const lines = sameProblems([

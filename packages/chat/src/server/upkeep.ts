@@ -1,8 +1,7 @@
 import { causeText, GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
 import { encodeShape } from '@grp/core/wire';
 import { randomBytes } from 'node:crypto';
-import type { ChangeOf } from '../commands.ts';
-import { Command } from '../log-messages.ts';
+import { Command, type ChangeOf } from '../log-messages.ts';
 import { parseRoom } from '../names.ts';
 import type { ReplicatedLog } from '../ports.ts';
 import { clockErrorMaxMs } from '../retention.ts';
