@@ -259,6 +259,9 @@ importers:
       '@grp/node':
         specifier: workspace:^
         version: link:../node
+      '@grp/storage':
+        specifier: workspace:^
+        version: link:../storage
       '@grp/tracker':
         specifier: workspace:^
         version: link:../tracker
@@ -302,9 +305,6 @@ importers:
       '@grp/sim':
         specifier: workspace:^
         version: link:../sim
-      '@grp/storage':
-        specifier: workspace:^
-        version: link:../storage
       '@grp/transport-udp':
         specifier: workspace:^
         version: link:../transport-udp

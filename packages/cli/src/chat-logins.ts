@@ -1,7 +1,7 @@
-import { mkdir, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { defined, GrpError, isRecord, sanitizeText } from '@grp/core';
-import { writeAtomically } from './cluster/state.ts';
+import { makeFolder, writeAtomically } from './cluster/state.ts';
 import { readSecret } from './frame/input.ts';
 
 /** An account that is logged in from this folder. */
@@ -41,7 +41,7 @@ export async function readLogin(dir: string, name?: string): Promise<Login | und
 }
 
 export async function keepLogin(dir: string, login: Login): Promise<void> {
-  await mkdir(dir, { recursive: true });
+  await makeFolder(dir, { isPlain: true });
   if (namePattern.test(login.name)) await writeAtomically(fileOf(dir, login.name), login, 0o600);
   await writeAtomically(join(dir, lastFile), login, 0o600);
 }

@@ -1,9 +1,9 @@
 import { writeFile, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { mkdirSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
 import { type LogLevel, defined, systemClock } from '@grp/core';
 import type { Node, NodeLogger, NodeOptions, Role } from '@grp/node';
+import { makeFolder } from './cluster/state.ts';
 import { consoleFolder } from './console/page.ts';
 import { cliError } from './frame/errors.ts';
 import { toGrpError, armSignals } from './frame/exit.ts';
@@ -181,7 +181,7 @@ function readyDocument(node: Node): ReadyDocument {
 }
 
 async function writeReady(file: string, ready: ReadyDocument): Promise<void> {
-  mkdirSync(dirname(file), { recursive: true });
+  await makeFolder(dirname(file), { isPlain: true });
   const part = `${file}.${process.pid}.part`;
   await writeFile(part, `${JSON.stringify(ready)}\n`);
   await rename(part, file);

@@ -1,4 +1,4 @@
-import { appendFile, mkdir, readFile, rename, stat, utimes, writeFile } from 'node:fs/promises';
+import { appendFile, readFile, rename, stat, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Cancel, Clock, Logger } from '@grp/core';
 import type { NodeEventBody } from './http/events.ts';
@@ -62,7 +62,8 @@ export class History {
   static async open(parts: HistoryParts): Promise<History> {
     const history = new History(parts);
     if (parts.folder !== undefined) {
-      await mkdir(parts.folder, { recursive: true, mode: 0o700 }).catch(() => {}); // then it is only in memory
+      const { makeFolder } = await import('@grp/storage/node');
+      await makeFolder(parts.folder).catch(() => {}); // then it is only in memory
       await Promise.all(Object.values(history.#parts).map((part) => part.load()));
       const pulse = await stat(history.#pulseFile as string).catch(() => undefined);
       // Older releases have no such file, but store figures every ten seconds.

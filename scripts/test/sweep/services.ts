@@ -254,6 +254,6 @@ export const serviceSubjects: readonly Subject[] = [
     skipped: { '1 huge': 'The error is that of the system.' },
     methods: 'It returns the function that unlocks.',
   },
-  plain(makeFolder, (scene) => [scene.folder()]),
+  plain(makeFolder, (scene) => [scene.folder(), { isPlain: true }]),
   plain(syncFolder, (scene) => [scene.folder()]),
 ];

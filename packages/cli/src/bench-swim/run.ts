@@ -17,6 +17,7 @@ import {
   type SizeResult,
   type Verdict,
 } from './measure.ts';
+import { makeFolder } from '../cluster/state.ts';
 
 type SwimBenchOptions = Parameters<typeof planOf>[0] & {
   /** The version of grp. */
@@ -37,6 +38,8 @@ export async function runSwimBench({ version, against, logs, signal, onProgress,
   const serf = against === 'none' ? undefined : serfVersion();
   if (serf === undefined && against !== 'none') onProgress('serf is not installed: measuring ours alone');
   const folder = logs ?? mkdtempSync(join(tmpdir(), 'grp-bench-'));
+  // Its own folders are made with `recursive`, which never returns below /proc.
+  await makeFolder(join(folder, `grp-${plan.sizes[0]}`), { isPlain: true });
   const startedAt = new Date();
   const loadBefore = load();
   const ours: SizeResult[] = [];

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
-import { mkdir, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { defined, GrpError, type ErrorKind, exitCodes, isRecord, formatAddress, parseAddress } from '@grp/core';
 import type { MembersDocument } from '@grp/node/api';
@@ -11,6 +11,7 @@ import { waitFor } from '../frame/wait.ts';
 import {
   isAlive,
   lookUp,
+  makeFolder,
   nextRecording,
   nodeFiles,
   readJsonFile,
@@ -97,8 +98,8 @@ const youngMiB = { busy: 8, other: 2 };
 export async function launch(dir: string, id: string, spec: NodeSpec): Promise<ProcessMark> {
   const files = nodeFiles(dir, id);
   // Other users of this machine must not read logs and options.
-  await mkdir(files.folder, { recursive: true, mode: 0o700 });
-  await mkdir(dirname(files.log), { recursive: true, mode: 0o700 });
+  await makeFolder(files.folder);
+  await makeFolder(dirname(files.log));
   await Promise.all([rm(files.ready, { force: true }), rm(files.exit, { force: true })]);
   await writeAtomically(files.options, spec, 0o600);
   const log = openSync(files.log, 'a', 0o600);

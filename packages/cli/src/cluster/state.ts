@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { mkdir, open, readFile, rename, rm, writeFile, readdir } from 'node:fs/promises';
+import { open, readFile, rename, rm, writeFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isRecord, formatAddress, parseAddress, parseRecord, unlessMissing } from '@grp/core';
@@ -180,7 +180,7 @@ export async function updateState(
   dir: string,
   change: (state: ClusterState | undefined) => readonly ClusterNode[],
 ): Promise<ClusterState> {
-  await mkdir(dir, { recursive: true });
+  await makeFolder(dir, { isPlain: true });
   const unlock = await lock(dir);
   try {
     const before = await readState(dir);
@@ -201,6 +201,11 @@ export async function updateNode(dir: string, id: string, change: Partial<Cluste
   return updateState(dir, (state) =>
     (state?.nodes ?? []).map((node) => (node.id === id ? { ...node, ...change } : node)),
   );
+}
+
+/** Creates a folder and its parents. Most commands create none, and so do not load the package. */
+export async function makeFolder(folder: string, options?: { readonly isPlain: boolean }): Promise<void> {
+  await (await import('@grp/storage/node')).makeFolder(folder, options);
 }
 
 /** Writes a document so that readers see the complete file or none. */
@@ -271,7 +276,7 @@ const ending = '.trace';
 export async function clearRecordings(dir: string): Promise<void> {
   const folder = join(dir, recordingsFolder);
   await rm(folder, { recursive: true, force: true });
-  await mkdir(folder, { recursive: true, mode: 0o700 });
+  await makeFolder(folder);
 }
 
 /** The file for the next recording of a node. Each start has its own file. */

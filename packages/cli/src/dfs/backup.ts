@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';
 import { join, dirname } from 'node:path';
-import { mkdir } from 'node:fs/promises';
 import { GrpError } from '@grp/core';
 import { linesOf } from '@grp/kv';
 import { BackupEncoder, readBackup, recoveryError } from '@grp/node';
 import { dfsApi, type ListDocument } from '@grp/node/api';
 import type { NodeClient } from '../client/http-client.ts';
+import { makeFolder } from '../cluster/state.ts';
 import { fetchFile, type FetchOptions, filePath, hashed, objectHeaders, sendFile, type Found } from './files.ts';
 import { openTarget, type Target } from '../frame/transfer.ts';
 
@@ -467,7 +467,7 @@ interface ExportOptions {
 /** Writes the newest version of every file that can still be read. Others are listed in the result. */
 export async function exportFiles(options: ExportOptions) {
   const { clients, prefix, dir, signal } = options;
-  await mkdir(dir, { recursive: true });
+  await makeFolder(dir, { isPlain: true });
   const { client, local } = await findSource(clients, prefix);
   const done = { files: 0, bytes: 0 };
   const missing: { name: string; version: number; bytes: number; problem: string }[] = [];
@@ -535,7 +535,7 @@ async function exportFile(
       local,
       signal,
       onFound: async () => {
-        await mkdir(dirname(path), { recursive: true });
+        await makeFolder(dirname(path), { isPlain: true });
         target = await openTarget(path, name, { isNameGiven: false });
       },
       write: async (bytes) => {

@@ -1,4 +1,3 @@
-import { mkdir } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { fromUtf8 } from '@grp/core/wire';
 import { GrpError, plural, problemOf, sanitizeText, shellWord } from '@grp/core';
@@ -19,7 +18,7 @@ import { cliError, invocation } from '../frame/errors.ts';
 import { GrpCommand, dirOf, type GlobalFlags, command } from '../frame/base.ts';
 import { GroupClient } from '../client/group-client.ts';
 import type { NodeClient } from '../client/http-client.ts';
-import { isAlive, lookUp, readState } from '../cluster/state.ts';
+import { isAlive, lookUp, readState, makeFolder } from '../cluster/state.ts';
 import { checkName, lookAlikes, fetchFile, sendFile, openSource, nameOfPut, filePath } from './files.ts';
 import { transfer, openBackupTarget, writeToStdout, openTarget } from '../frame/transfer.ts';
 import { argument, text, toggle, duration } from '../frame/flags.ts';
@@ -269,7 +268,7 @@ If the store keeps fewer than N versions, the command saves all of them. It keep
     const { name, versions } = await this.request(dfsApi.versions, { name: args.name, local }, flags);
     const kept = versions.filter(({ deleted }) => deleted !== true);
     const clients = await this.clients(flags);
-    await mkdir(folder, { recursive: true }).catch((cause: unknown) => {
+    await makeFolder(folder, { isPlain: true }).catch((cause: unknown) => {
       throw cliError('DFS_TARGET_UNWRITABLE', { context: { file: folder, problem: problemOf(cause) }, cause });
     });
     const leftover = () => ['some versions are not saved', `Those in ${folder} are whole. Get them again.`] as const;

@@ -1,4 +1,4 @@
-import { checkValue, is } from '@grp/core/edge';
+import { checkOptions, checkValue, is } from '@grp/core/edge';
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -107,12 +107,36 @@ export class OpenFiles {
   }
 }
 
-/** Creates a folder and its parents, and syncs their names. */
-export async function makeFolder(folder: string): Promise<void> {
+/** Creates a folder and its parents for their owner alone, and syncs their names. */
+export async function makeFolder(
+  folder: string,
+  options?: {
+    /** For folders without data of a server: they get the usual permissions, and no sync (default false). */
+    readonly isPlain?: boolean | undefined;
+  },
+): Promise<void> {
   checkValue('makeFolder', 'folder', folder, is.string);
-  const first = await fs.promises.mkdir(folder, { recursive: true, mode: 0o700 });
-  if (first === undefined) return;
-  for (let made = folder; made.length >= first.length; made = dirname(made)) await syncFolder(dirname(made));
+  const { isPlain = false } = checkOptions('makeFolder', options, { isPlain: is.boolean });
+  // The option `recursive` of Node.js never returns if an existing parent answers ENOENT, as /proc does.
+  const make = async (path: string, hasParent: boolean): Promise<void> => {
+    try {
+      await fs.promises.mkdir(path, isPlain ? 0o777 : 0o700);
+    } catch (cause) {
+      const code = systemErrorCode(cause);
+      if (code === 'ENOENT' && !hasParent && dirname(path) !== path) {
+        await make(dirname(path), false);
+        return make(path, true);
+      }
+      // A link to a disk that is not mounted exists, and `stat` says that its target does not.
+      const found = await fs.promises.stat(path).catch((missing: unknown) => {
+        throw code === 'EEXIST' ? missing : cause;
+      });
+      if (found.isDirectory()) return;
+      throw cause;
+    }
+    if (!isPlain) await syncFolder(dirname(path));
+  };
+  await make(folder, false);
 }
 
 /** Syncs the names in a folder. */

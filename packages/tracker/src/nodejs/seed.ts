@@ -1,8 +1,9 @@
 import { createHash, randomBytes } from 'node:crypto';
-import { link, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { link, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { causeText, systemErrorCode, unlessMissing } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
+import { makeFolder } from '@grp/storage/node';
 import { fromBase64, toBase64 } from '../encoding.ts';
 import { trackerError } from '../errors.ts';
 import { checkName } from '../names.ts';
@@ -33,7 +34,7 @@ export async function storedSeed(dataDir: string, nick: string): Promise<Uint8Ar
 
 /** If two processes do this at once, both get the key of the first. */
 async function create(dataDir: string, file: string): Promise<string> {
-  await mkdir(dataDir, { recursive: true, mode: 0o700 });
+  await makeFolder(dataDir);
   const draft = `${file}.${randomBytes(8).toString('hex')}`;
   try {
     await writeFile(draft, `${toBase64(randomBytes(32))}\n`, { mode: 0o600, flush: true });

@@ -1,4 +1,4 @@
-import { access, constants, mkdir } from 'node:fs/promises';
+import { access, constants } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { Events, GrpError, type Closable, type IterateOptions, type Listenable, type OpenOptions } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
@@ -16,7 +16,7 @@ import {
   type OptionChecks,
   type Report,
 } from '@grp/core/edge';
-import { lockFolder } from '@grp/storage/node';
+import { lockFolder, makeFolder } from '@grp/storage/node';
 import { dfsError } from '../../errors.ts';
 import { isSettings } from '../../port-checks.ts';
 import { BlobReader } from './blob-reader.ts';
@@ -114,10 +114,9 @@ async function openFolder(folder: string, options: OpenBlobStoreOptions): Promis
   const config = storeConfig.resolve(options.config);
   let unlock = async (): Promise<void> => {};
   try {
-    await mkdir(folder, { recursive: true, mode: 0o700 });
-    // In a folder without write permission, `mkdir` reports ENOENT.
+    await makeFolder(folder);
     await access(folder, constants.W_OK);
-    await mkdir(`${folder}/${largeFolder}`, { recursive: true, mode: 0o700 });
+    await makeFolder(`${folder}/${largeFolder}`);
     if (exclusive) unlock = await lockFolder(folder);
     const store = new BlobStore(
       new StoreState(systemFolder(folder), config, logger),
