@@ -289,7 +289,9 @@ export async function identityOf(
     return { seed: await storedSeed(join(state, 'grp', 'messenger'), nick), yields: true };
   } catch (cause) {
     if (cause instanceof GrpError && cause.code === 'TRACKER_NICK_INVALID') throw cause;
-    warn(`* ${safe(causeText(cause))}. Your roles end with this run; to keep them, give --data-dir.`);
+    warn(
+      `* ${safe(causeText(cause)).replace(/\.$/, '')}. Your roles end with this run; to keep them, give --data-dir.`,
+    );
     return {};
   }
 }
