@@ -5,6 +5,7 @@
 export const longFiles: readonly string[] = [
   // Statistics of simulated runs
   'packages/lab/test/{faults,detection,swim-outages,gms-levels-rates,gms-founding,gms-path,moves}.test.ts',
+  'packages/lab/test/dfs-departure.test.ts',
   // The checkers find planted mistakes
   'packages/lab/test/raft-broken.test.ts',
   // Real processes that are killed, frozen, restored or given a failing disk

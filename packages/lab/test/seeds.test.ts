@@ -23,7 +23,7 @@ const faults = [
   'cpu-slow',
 ];
 
-test.each([5, 6, 7])('chaos among %i members', async (nodeCount) => {
+test.each(isLong ? [5, 6, 7] : [5])('chaos among %i members', async (nodeCount) => {
   const run = (seed: number) => chaosRun({ seed, nodeCount, durationMs: 40_000 });
   const report = await runSeeds({ from: 1, to: scaled(60), run, repeatEvery: 10, replay: replay('chaos', nodeCount) });
   assertSeeds(report, { mustHappen: faults });

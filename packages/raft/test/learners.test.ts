@@ -1,6 +1,6 @@
 // Learners that an operator has chosen, names instead of ids, and groups of previews, on simulated hosts.
 import { assertSeeds, runSeeds } from '@grp/sim';
-import { scaled } from '@grp/testkit/long';
+import { isLong, scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { pinnedMax } from '../src/group/facts.ts';
 import type { MembershipStep } from '../src/index.ts';
@@ -51,14 +51,16 @@ async function refusalOf(operator: Operator, steps: readonly MembershipStep[]): 
 }
 
 describe('a rollback of five hosts', () => {
-  test.each(['n1 n2 n3 n4 n5', 'n5 n4 n3 n2 n1'])('in the order %s loses no server and no vote', async (order) => {
+  const orders = isLong ? ['n1 n2 n3 n4 n5', 'n5 n4 n3 n2 n1'] : ['n1 n2 n3 n4 n5'];
+
+  test.each(orders)('in the order %s loses no server and no vote', async (order) => {
     const operator = await previewGroup(5, 0);
     await roll(operator, operator.nodes, 'today');
     await roll(operator, order.split(' '), 'preview');
     expect(operator.voters).toEqual(operator.nodes);
   });
 
-  test('loses no server if all stop first', async () => {
+  test.runIf(isLong)('loses no server if all stop first', async () => {
     const operator = await previewGroup(5, 0);
     await roll(operator, operator.nodes, 'today');
     for (const name of operator.nodes) {

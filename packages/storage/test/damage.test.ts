@@ -122,7 +122,7 @@ describe('one flipped bit', () => {
   });
 });
 
-test('a file cut off at any byte is found, or nothing is missing', async () => {
+test.runIf(isLong)('a file cut off at any byte is found, or nothing is missing', async () => {
   const silent: string[] = [];
   for (const name of names()) {
     const { length } = files.get(name) as Uint8Array;
