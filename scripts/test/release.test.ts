@@ -29,6 +29,16 @@ test('all packages have the version of the repository, and the changelog begins 
   expect(/^## (\S+)/m.exec(readFileSync(join(root, 'CHANGELOG.md'), 'utf8'))?.[1]).toBe(version);
 });
 
+test('change notes name only packages that are published, or `changeset version` fails', () => {
+  const names = packages.map(({ manifest }) => manifest.name);
+  const others = globSync('.changeset/*.md', { cwd: root }).flatMap((file) =>
+    Array.from(readFileSync(join(root, file), 'utf8').matchAll(/^['"](\S+)['"]: \w+$/gm), ([, name = '']) => name)
+      .filter((name) => !names.includes(name))
+      .map((name) => `${file}: ${name}`),
+  );
+  expect(others).toEqual([]);
+});
+
 describe('a packed package', () => {
   test.each(packages.map(({ folder }) => relative(root, folder)))('of %s has no link that leads nowhere', (folder) => {
     const to = packPages(folder);
