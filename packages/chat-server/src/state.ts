@@ -1,8 +1,9 @@
 // The chat as a replicated state: what replicas compare, and what can fill up.
 import type { ChatMachine } from '@grp/chat';
+import { digestsOfFrames } from '@grp/core/wire';
 import type { Capacity } from '@grp/host';
 import { fullest, memoryCapacity, type HostedGroup } from '@grp/host/raft';
-import { digestsOfFrames, type CheckedState } from '@grp/raft/protocol';
+import type { CheckedState } from '@grp/raft/protocol';
 
 /** The fields of a snapshot's record: account, room, message, membership. */
 const compared: ReadonlySet<number> = new Set([2, 4, 5, 6]);

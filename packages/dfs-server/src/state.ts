@@ -1,8 +1,9 @@
 // The metadata as a replicated state: its limits, what replicas compare, and what can fill up.
+import { digestOf } from '@grp/core/wire';
 import { metaConfig, type DfsMeta } from '@grp/dfs';
 import type { Capacity } from '@grp/host';
 import { memoryCapacity, type HostedGroup, type LimitedParts } from '@grp/host/raft';
-import { digestOf, type CheckedState } from '@grp/raft/protocol';
+import type { CheckedState } from '@grp/raft/protocol';
 
 /** The metadata with limits that come from its log. Its snapshots are in pieces, so that they do not block the process. */
 export function limitedMeta(meta: DfsMeta): LimitedParts {

@@ -1,8 +1,9 @@
 // The store as a replicated state: what replicas compare, and what can fill up.
+import { digestOf, digestOfBytes } from '@grp/core/wire';
 import type { Capacity } from '@grp/host';
 import { fullest, memoryCapacity, type HostedGroup } from '@grp/host/raft';
 import type { KvMachine } from '@grp/kv';
-import { digestOf, digestOfBytes, type CheckedState } from '@grp/raft/protocol';
+import type { CheckedState } from '@grp/raft/protocol';
 
 /** Replicas compare the revision, leases and keys. History and remembered answers may come from another release. */
 export function checkedStore(machine: KvMachine): Required<Pick<CheckedState, 'isStrict' | 'digests'>> {

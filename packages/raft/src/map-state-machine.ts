@@ -1,7 +1,6 @@
 import { invariant } from '@grp/core';
 import { checkValue, is, type SizedState } from '@grp/core/edge';
-import { ByteReader, ByteWriter } from '@grp/core/wire';
-import { digestOf } from './check/digest.ts';
+import { ByteReader, ByteWriter, digestOf } from '@grp/core/wire';
 import { type PiecePlace, RecordReader, type StateMachine } from './state-machine.ts';
 
 /** A command for one key. Values are texts. */

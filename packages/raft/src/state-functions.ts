@@ -1,5 +1,5 @@
 import { tagOf } from '@grp/core/edge';
-import { decodeState, encodeState } from './state-json.ts';
+import { decodeState, encodeState } from '@grp/core/wire';
 import type { VersionedStateMachine } from './state-machine.ts';
 
 /** A state machine whose functions get the state as an argument, as `replicate` of a role takes it. */

@@ -1,7 +1,6 @@
 // The snapshot of a state machine for values that has a version above 1, or yields its state in parts: see PROTOCOL.md.
 import { withResolvers, type Resolvers } from '@grp/core/compat';
-import { ByteReader, ByteWriter, FrameReader, joined } from '@grp/core/wire';
-import { extendedLevel } from './state-json.ts';
+import { ByteReader, ByteWriter, extendedLevel, FrameReader, joined } from '@grp/core/wire';
 
 /** No JSON begins like this. The format level follows. */
 const head = Uint8Array.from('\u00ffgrp-parts', (letter) => letter.charCodeAt(0));

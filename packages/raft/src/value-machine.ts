@@ -1,6 +1,7 @@
 // State machines for values. The same code runs them for `openRaft` and for roles.
 import { causeText, InvariantError, jsonCodec, type Codec, type GrpError } from '@grp/core';
 import { callNow, checkValue, is, isThenable, warn, type Report } from '@grp/core/edge';
+import { digestOf } from '@grp/core/wire';
 import {
   decoded,
   encoded,
@@ -12,7 +13,6 @@ import {
   reportsTo,
   textOfThrown,
 } from './callbacks.ts';
-import { digestOf } from './check/digest.ts';
 import type { CheckedState } from './check/rules.ts';
 import { codecCheck, commandBytes } from './checks.ts';
 import { answerLost, raftError } from './errors.ts';
@@ -107,7 +107,7 @@ export function valueMachine<Command, Answer, Query>(
       const version = levels === undefined ? undefined : versionInEntry(bytes);
       if (version === undefined && levelInEntry(bytes) === undefined) return commands.apply(bytes, index);
       if (version !== undefined) migrateTo(version, machine, numbers);
-      commands.outcome = outcomes.none;
+      commands.note(outcomes.none);
       return new Uint8Array(0);
     },
     ...(machine.query && {
@@ -135,7 +135,7 @@ export function valueMachine<Command, Answer, Query>(
     versioned: { known: numbers.known, current: () => numbers.version, neededBy: commands.neededBy },
     checked: {
       isStrict: declared !== undefined,
-      outcome: () => commands.outcome,
+      outcome: commands.outcome,
       needsLevel: !isJson,
       ...(lack === undefined && { digests: () => digestsOf(state(), codec) }),
     },
@@ -153,11 +153,19 @@ interface CommandPorts<Command> extends ValueMachineOptions {
   readonly numbers: Numbers;
 }
 
-/** Applies the program's commands, and keeps the digest of the last outcome. */
+/** Applies the program's commands, and keeps the last outcome. */
 function commandsOf<Command, Answer, Query>(
   machine: VersionedStateMachine<Command, Answer, Query>,
-  { codec, levels, answers, encode, neededBy, told, numbers }: CommandPorts<Command>,
+  { codec, answers, encode, neededBy, told, numbers }: CommandPorts<Command>,
 ) {
+  /** Undefined: the last command has the answer `lastAnswer`. */
+  let lastOutcome: number | undefined = outcomes.none;
+  let lastAnswer: unknown;
+  const note = (outcome: number | undefined, answer?: unknown): void => {
+    lastOutcome = outcome;
+    lastAnswer = answer;
+  };
+
   function apply(bytes: Uint8Array, index: number): Uint8Array {
     let answer: Answer;
     try {
@@ -169,30 +177,33 @@ function commandsOf<Command, Answer, Query>(
     } catch (thrown) {
       // The command stays in the log. If it stopped this server, it would stop all, and again after each restart.
       if (isOutOfMemory(thrown)) throw thrown;
-      commands.outcome = outcomes.refused;
+      note(outcomes.refused);
       return answers.refused(thrown);
     }
-    let done: Uint8Array;
     try {
-      done = answers.done(
+      const done = answers.done(
         callNow('apply', () => answer),
         encode,
       );
+      note(undefined, answer);
+      return done;
     } catch (thrown) {
-      commands.outcome = outcomes.lost;
+      note(outcomes.lost);
       return answers.lost(thrown);
     }
-    try {
-      commands.outcome = levels === undefined ? outcomes.unknown : digestIn(codec, answer, false);
-    } catch {
-      commands.outcome = outcomes.unknown;
-    }
-    return done;
   }
 
-  const commands = {
-    outcome: outcomes.none as number,
+  return {
     apply,
+    note,
+    /** Call it right after the command, because the answer may be a part of the state. */
+    outcome: (): number => {
+      try {
+        return lastOutcome ?? digestIn(codec, lastAnswer, false);
+      } catch {
+        return outcomes.unknown;
+      }
+    },
     neededBy: (bytes: Uint8Array): number => {
       try {
         return Math.ceil(neededBy(decoded(bytes, codec) as Command)) || 1;
@@ -201,7 +212,6 @@ function commandsOf<Command, Answer, Query>(
       }
     },
   };
-  return commands;
 }
 
 /** An error stops the server. The entry stays in the log, so corrected code migrates at its start. */

@@ -2,10 +2,10 @@
 import { jsonCodec, type Codec } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { isThenable, tagOf } from '@grp/core/edge';
+import { decodeState, encodeState, extendedLevel } from '@grp/core/wire';
 import { decoded, encoded, failureOf } from './callbacks.ts';
 import { raftError } from './errors.ts';
 import type { GroupLevel } from './level/group-level.ts';
-import { decodeState, encodeState, extendedLevel } from './state-json.ts';
 import type { PiecePlace, SnapshotPieces } from './state-machine.ts';
 import { onePart, PartsFeed, partsOf, PartsReader, writeParts } from './state-parts.ts';
 

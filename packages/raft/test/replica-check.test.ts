@@ -1,9 +1,9 @@
+import { decodeState, digestOf, encodeState } from '@grp/core/wire';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
-import { digestOf } from '../src/check/digest.ts';
 import { Outcomes, outcomesMax } from '../src/check/outcomes.ts';
-import { decodeState, encodeState } from '../src/state-json.ts';
 import { Deployment, names, type Code } from './support/deployment.ts';
+import { guests } from './support/guests.ts';
 
 /** A sum. The command `odd` shows a mistake in its answer, and `hidden` only in the state. */
 function sum(errorOf: (name: string, chance: number) => number, declared: { version?: 1 } = { version: 1 }): Code {
@@ -89,6 +89,49 @@ test.each(isLong ? [1, 2, 3, 4] : [1])('chance in apply never takes a majority o
   expect(await group.propose('plain')).toBeNull();
 });
 
+// The test kit finds the same mistakes. A change before a throw is the same on all servers.
+test.each([
+  ['', undefined],
+  ['clock', 'outcome'],
+  ['chance', 'outcome'],
+  ['chance in migrate', 'outcome'],
+  ['query', 'state'],
+  ['snapshot', 'outcome'],
+  ['restore', 'state'],
+  ['merge', 'state'],
+  ['other answer', 'outcome'],
+  ['no versionOf', 'outcome'],
+])('a running group finds the mistake "%s"', async (mistake, kind) => {
+  const code = (planted: string, version: number): Code => {
+    const make = guests(planted, version);
+    return ({ clock, random }) => make({ clock: () => clock.wallMs(), chance: () => random.nextU32() });
+  };
+  const isInNewCode = ['other answer', 'no versionOf'].includes(mistake);
+  const group = new Deployment(6, isInNewCode ? code('', 1) : code(mistake, 2));
+  const { world } = group;
+  if (isInNewCode) group.deploy('a', code(mistake, 2));
+  await group.propose({ add: 'ann' });
+  await group.outcome(group.client.read('ann'));
+  if (mistake === 'no versionOf') await group.propose({ clear: true });
+  if (mistake === 'chance in migrate') await group.outcome(world.node('b').overseer.versions.raise(2));
+  // The server a is away for so long that it needs a snapshot.
+  await world.run(3_000);
+  world.node('a').raft?.snapshot();
+  await world.run(500);
+  world.crash('a');
+  await world.run(1_000);
+  if (mistake !== 'query') await group.propose({ drop: 'ann' });
+  for (let count = 0; count < 4; count++) await group.propose({ add: `guest ${count}` });
+  if (mistake !== 'query') for (const name of ['b', 'c']) world.node(name).raft?.snapshot();
+  await world.run(1_000);
+  world.restart('a');
+  await world.run(3_000);
+  if (kind !== 'state') await group.propose({ add: 'bob' });
+  await world.run(3_000);
+  if (kind !== 'outcome') await group.outcome(world.node('b').overseer.check.verify());
+  expect(world.node('b').overseer.check.difference?.kind).toBe(kind);
+});
+
 test('a server returns when its whole state is equal again', async () => {
   const group = new Deployment(4, sum(onC));
   await group.propose('odd');
@@ -104,6 +147,21 @@ test('a server returns when its whole state is equal again', async () => {
     false,
     false,
   ]);
+});
+
+// Seed 460 of the soak store-replicas.
+test('verify on a server that is behind does not return an earlier comparison', async () => {
+  const group = new Deployment(7, sum(onC));
+  const { world } = group;
+  await group.propose('plain');
+  await world.run(5_000);
+  world.network.partition(['a']);
+  const earlier = (await group.outcome(world.node('b').overseer.check.verify())) as { index: number };
+  await world.run(1_000);
+  const asked = world.node('a').overseer.check.verify();
+  world.network.heal();
+  const { index, isEqual } = (await group.outcome(asked)) as { index: number; isEqual: boolean };
+  expect([index > earlier.index, isEqual]).toEqual([true, true]);
 });
 
 test('a server of 0.1.0 is not compared', async () => {

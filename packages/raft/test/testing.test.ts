@@ -1,39 +1,7 @@
 // Each mistake is planted in a machine that passes without it.
 import { expect, test } from 'vitest';
-import { checkStateMachine, type TestedMachine } from '../src/nodejs/testing/index.ts';
-
-type Command = { add?: string; drop?: string; clear?: true };
-const commands: Command[] = [{ add: 'a' }, { add: 'b' }, { drop: 'a' }, { drop: 'b' }];
-
-function guests(mistake = '', version = 1) {
-  return (): TestedMachine<Command> => {
-    let [seats, next] = [new Map<string, number>(), 1];
-    return {
-      version,
-      versionOf: ({ clear }: Command) => (clear && mistake !== 'no versionOf' ? 2 : 1),
-      migrate: () => void (next += mistake === 'chance in migrate' ? Math.random() : 100),
-      apply({ add, drop, clear }: Command) {
-        if (clear && version > 1) return seats.clear();
-        if (drop !== undefined) return seats.delete(drop);
-        if (add === undefined) throw new Error('unknown command');
-        if (mistake === 'throw') next++;
-        if (seats.has(add)) throw new Error('twice');
-        const outside = { clock: new Date().getFullYear(), chance: Math.random(), 'other answer': 7 }[mistake];
-        return seats.set(add, outside ?? next++).get(add);
-      },
-      query: (name: string) => (mistake === 'query' ? seats.delete(name) : seats.has(name)),
-      snapshot: () => ({
-        seats,
-        ...(mistake !== 'snapshot' && { next }),
-        ...(mistake === 'NaN' && { at: Number.NaN }),
-      }),
-      restore(saved: { seats: typeof seats; next?: number }) {
-        seats = mistake === 'merge' ? new Map([...seats, ...saved.seats]) : saved.seats;
-        if (mistake !== 'restore') next = saved.next ?? 1;
-      },
-    };
-  };
-}
+import { checkStateMachine } from '../src/nodejs/testing/index.ts';
+import { commands, guests, type Command } from './support/guests.ts';
 
 const findingOf = (test_: Parameters<typeof checkStateMachine<Command>>[0]) =>
   checkStateMachine(test_).then(
@@ -105,4 +73,21 @@ test.each([
     return { deliver: () => count++, state: { capture: () => [Uint8Array.of(count)], restore } };
   };
   expect(await findingOf({ machine, commands, runs: 5 })).toEqual(finding);
+});
+
+test('a member of a group may restore chunk by chunk, and cut its state anywhere', async () => {
+  let size = 0;
+  const machine = () => {
+    let text = '';
+    const at = size++ % 3;
+    const state = {
+      capture: () => [text.slice(0, at), text.slice(at)].map((part) => Buffer.from(part)),
+      restore: () => Promise.reject(new Error('not used')),
+      restoreChunk(chunk: Uint8Array, { isFirst }: { isFirst: boolean }) {
+        text = (isFirst ? '' : text) + Buffer.from(chunk).toString();
+      },
+    };
+    return { deliver: ({ add = '-' }: Command) => (text += add), state };
+  };
+  expect(await findingOf({ machine, commands, runs: 5, commandsMax: 6 })).toBeUndefined();
 });

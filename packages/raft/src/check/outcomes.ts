@@ -1,5 +1,5 @@
+import { mix } from '@grp/core/wire';
 import type { LogIndex } from '../types.ts';
-import { mix } from './digest.ts';
 
 /** The entries after `after`, up to `through`. */
 export interface Span {

@@ -1,15 +1,14 @@
 import { causeText, defined, sleep, type Cancel, type Clock, type Millis } from '@grp/core';
 import { checkOptions, waitChecks } from '@grp/core/edge';
+import { digestOfBytes, extendedLevel } from '@grp/core/wire';
 import { type WaitOptions } from '../checks.ts';
 import { raftError } from '../errors.ts';
 import type { GroupLevel } from '../level/group-level.ts';
 import { levelEntry, levelInEntry } from '../level/rules.ts';
 import type { Raft } from '../node.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
-import { extendedLevel } from '../state-json.ts';
 import type { StateMachine } from '../state-machine.ts';
 import type { LogIndex, ServerId } from '../types.ts';
-import { digestOfBytes } from './digest.ts';
 import { Outcomes, type Span } from './outcomes.ts';
 import {
   checkScheme,
@@ -139,11 +138,12 @@ export class ReplicaCheck {
       raftError('RAFT_NOT_VERIFIED', { context: { group: group(), problem }, cause });
     if (state.digests === undefined) throw failure('its state machine has no digest');
     const deadline = clock.now() + timeoutMs;
-    const { commitIndex } = raft().status();
+    // The leader's word counts. A server that is behind still meets the entries of earlier comparisons.
+    let after: LogIndex = Infinity;
     for (let askedAt = -Infinity; ; await sleep(clock, pollMs, signal)) {
       const status = raft().status();
       const { index } = this.#mark;
-      const isBegun = index > commitIndex && this.#digest?.index === index;
+      const isBegun = index > after && this.#digest?.index === index;
       if (isBegun && this.#digest?.cause !== undefined)
         throw failure(causeText(this.#digest.cause), this.#digest.cause);
       const digests = isBegun ? await this.#compareStates(index) : undefined;
@@ -156,7 +156,7 @@ export class ReplicaCheck {
         );
       if (isBegun || clock.now() < askedAt + roundMs || status.leader === undefined) continue;
       askedAt = clock.now();
-      await this.#begin(status).catch(() => {}); // the leader has changed
+      after = Math.min(after, await this.#begin(status).catch(() => Infinity)); // it fails if the leader has changed
     }
   }
 
@@ -332,10 +332,13 @@ export class ReplicaCheck {
     return this.#ports.state.needsLevel === true && this.#ports.level.required < extendedLevel;
   }
 
-  async #begin({ role, leader }: RaftStatus): Promise<void> {
-    if (role === 'leader' && this.#lacksLevel && (await this.#ports.level.raise(extendedLevel)) !== undefined) return;
-    if (role === 'leader') await this.#ports.raft().propose(levelEntry(markLevel));
-    else if (leader !== undefined) await this.#ask(leader, { begin: true });
+  /** Returns an entry before the one that begins the comparison; Infinity: none may begin. */
+  async #begin({ role, leader, lastIndex }: RaftStatus): Promise<LogIndex> {
+    if (leader === undefined) return Infinity;
+    if (role !== 'leader') return (await this.#askAble(leader, { begin: true }))?.applied ?? Infinity;
+    if (this.#lacksLevel && (await this.#ports.level.raise(extendedLevel)) !== undefined) return Infinity;
+    await this.#ports.raft().propose(levelEntry(markLevel));
+    return lastIndex;
   }
 
   #marked(index: LogIndex): void {

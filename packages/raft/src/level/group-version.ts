@@ -1,9 +1,9 @@
 import { causeText, sleep, type Clock, type GrpError, type Millis } from '@grp/core';
 import { checkOptions, checkValue, is, waitChecks, within } from '@grp/core/edge';
+import { extendedLevel } from '@grp/core/wire';
 import { answerTimeoutMs, type WaitOptions } from '../checks.ts';
 import { raftError } from '../errors.ts';
 import type { Raft } from '../node.ts';
-import { extendedLevel } from '../state-json.ts';
 import type { ServerId } from '../types.ts';
 import type { GroupLevel } from './group-level.ts';
 import { refusalToRise, versionEntry, versionInEntry, type LevelFacts, type LevelQuestion } from './rules.ts';

@@ -44,8 +44,6 @@ export { votersMax, votersMin } from '../group/votes.ts';
 export { allVoters } from './configurations.ts';
 export { checkApply, copyOfResult, describeThrown, errorOfThrown, type Thrown } from '../callbacks.ts';
 export { answerLost, raftError } from '../errors.ts';
-export { decodeState, encodeState } from '../state-json.ts';
-export { digestOf, digestOfBytes, digestsOfFrames } from '../check/digest.ts';
 export { differenceText, type CheckedState } from '../check/rules.ts';
 export { Overseer, type OverseenState } from '../overseer.ts';
 export { machineOfState, type StateFunctions } from '../state-functions.ts';

@@ -1,6 +1,6 @@
+import { decodeState, encodeState } from '@grp/core/wire';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { decodeState, encodeState } from '../../src/state-json.ts';
 
 const head = Buffer.from('ff6772702d737461746504', 'hex');
 const golden = Buffer.concat([

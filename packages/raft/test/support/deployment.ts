@@ -2,8 +2,22 @@
 import { jsonCodec, sleep, type GrpError } from '@grp/core';
 import { createWorld, type Host, type World } from '@grp/sim';
 import { openLog } from '@grp/storage';
-import { createRaft, RaftClient, type Raft, type StateMemory, type VersionedStateMachine } from '../../src/index.ts';
-import { Budget, JoiningNetwork, Overseer, sizedValues, valueMachine } from '../../src/protocol/index.ts';
+import {
+  createRaft,
+  RaftClient,
+  type Raft,
+  type StateMachine,
+  type StateMemory,
+  type VersionedStateMachine,
+} from '../../src/index.ts';
+import {
+  Budget,
+  JoiningNetwork,
+  Overseer,
+  sizedValues,
+  valueMachine,
+  type OverseenState,
+} from '../../src/protocol/index.ts';
 
 const port = 7_950;
 const small = { segmentBytes: 65_536, firstSegmentBytes: 65_536, entryBytesMax: 4_096, batchBytesMax: 16_384 };
@@ -13,7 +27,11 @@ export type Code = (
   host: Host,
 ) => VersionedStateMachine<never, unknown, never> & { readonly memory?: StateMemory<never> };
 
+/** A state machine for bytes, as a role of grp has it. */
+export type StoreCode = (host: Host) => OverseenState & { readonly stateMachine: StateMachine };
+
 interface Server {
+  /** Only of `Code`. */
   readonly machine: ReturnType<Code>;
   readonly overseer: Overseer;
   readonly budget: Budget | undefined;
@@ -24,15 +42,17 @@ interface Server {
 export class Deployment {
   readonly world: World<Server>;
   readonly client: RaftClient<unknown, unknown>;
+  /** For `StoreCode`. */
+  readonly bytesClient: RaftClient;
   readonly errors: GrpError[] = [];
   /** Servers that answer as release 0.1.0 does. */
   readonly old = new Set<string>();
   /** The memory of servers, for code that tells its size. */
   readonly budgets = new Map<string, number>();
-  readonly #code = new Map<string, Code>();
+  readonly #code = new Map<string, Code | StoreCode>();
   readonly #marks = new Map<string, number>();
 
-  constructor(seed: number, code: Code) {
+  constructor(seed: number, code: Code | StoreCode) {
     const world = createWorld<Server>({ seed, nodes: [], start: (host) => this.#start(host) });
     this.world = world;
     for (const name of names) this.#code.set(name, code);
@@ -40,14 +60,13 @@ export class Deployment {
     world.addNode('client', () => ({}) as Server);
     const { clock, random } = world.host('client');
     const servers = names.map((name) => world.address(name, port));
-    this.client = new RaftClient(
-      { streams: world.host('client').streams(port), clock, random },
-      { servers, codec: jsonCodec },
-    );
+    const ports = { streams: world.host('client').streams(port), clock, random };
+    this.client = new RaftClient(ports, { servers, codec: jsonCodec });
+    this.bytesClient = new RaftClient(ports, { servers });
   }
 
   /** Crashes a server, and starts it with this code. */
-  deploy(name: string, code = this.#code.get(name) as Code): void {
+  deploy(name: string, code = this.#code.get(name) as Code | StoreCode): void {
     this.#code.set(name, code);
     this.world.crash(name);
     this.world.restart(name);
@@ -87,9 +106,10 @@ export class Deployment {
 
   #start(host: Host): Server {
     const { name: id, clock, random, logger, disk } = host;
-    const machine = (this.#code.get(id) as Code)(host);
+    const made = (this.#code.get(id) as Code | StoreCode)(host);
     const onError = (error: GrpError): void => void this.errors.push(error);
-    const values = valueMachine(machine, { codec: jsonCodec, report: onError, levels: () => overseer.level });
+    const levels = () => overseer.level;
+    const values = 'stateMachine' in made ? made : valueMachine(made, { codec: jsonCodec, report: onError, levels });
     const network = new JoiningNetwork({ streams: host.streams(port), clock, logger }, (joining, join) =>
       overseer.join(joining, join),
     );
@@ -105,6 +125,7 @@ export class Deployment {
       onError,
     };
     const overseer: Overseer = new Overseer(ports, values);
+    const machine = made as Server['machine'];
     const budget = this.#budget(host, machine.memory, onError);
     const server: Server = { machine, overseer, budget };
     network.requests.answer = (bytes) => {

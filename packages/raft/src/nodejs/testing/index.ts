@@ -5,7 +5,7 @@
  */
 import { jsonCodec, type Codec } from '@grp/core';
 import { checkOptions, is, required, type OptionChecks } from '@grp/core/edge';
-import { mix } from '../../check/digest.ts';
+import { mix } from '@grp/core/wire';
 import { codecCheck } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
 import { readBackup, replay } from './backup.ts';

@@ -1,8 +1,7 @@
 // One simulated server of the test kit. Raft gives all servers the same log, so the kit hands it over directly.
 import { causeText, type Codec } from '@grp/core';
-import { joined } from '@grp/core/wire';
+import { crc32, digestOf, joined, stateDigest } from '@grp/core/wire';
 import { inspect } from 'node:util';
-import { digestOf } from '../../check/digest.ts';
 import { versionEntry } from '../../level/rules.ts';
 import { machineOfState, type StateFunctions } from '../../state-functions.ts';
 import type { VersionedStateMachine } from '../../state-machine.ts';
@@ -15,6 +14,7 @@ export interface GroupMember<Message> {
   readonly state: {
     capture(): Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
     restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
+    restoreChunk?(chunk: Uint8Array, position: { readonly isFirst: boolean; readonly isLast: boolean }): void;
   };
 }
 
@@ -53,9 +53,22 @@ function asStateMachine(machine: TestedMachine<unknown>): VersionedStateMachine<
       const chunks = async function* (): AsyncGenerator<Uint8Array> {
         for await (const part of parts) yield Buffer.from(part, 'latin1');
       };
-      await machine.state.restore(chunks());
+      const { state } = machine;
+      if (state.restoreChunk === undefined) return state.restore(chunks());
+      let count = 0;
+      for await (const chunk of chunks()) state.restoreChunk(chunk, { isFirst: count++ === 0, isLast: false });
+      state.restoreChunk(new Uint8Array(0), { isFirst: count === 0, isLast: true });
     },
   };
+}
+
+/** As `verify` of a group: the sizes of the chunks do not count, and with `valueState` neither does the order of keys. */
+async function digestOfMember({ state }: GroupMember<unknown>): Promise<number> {
+  const own = (state as { readonly [stateDigest]?: () => Promise<number> })[stateDigest];
+  if (own !== undefined) return own();
+  let digest = 0;
+  for await (const chunk of state.capture()) digest = crc32(chunk, 0, chunk.length, digest);
+  return digest;
 }
 
 /** More than a year, and no whole number of any unit. */
@@ -73,12 +86,14 @@ export class Server {
   readonly replayed: Seen[] = [];
   /** The last entry that it has. */
   index = 0;
+  readonly #member: GroupMember<unknown> | undefined;
   readonly #codec: Codec;
   readonly #hasOtherClock: boolean;
 
   constructor(machine: TestedMachine<unknown>, codec: Codec, hasOtherClock: boolean) {
     const levels = () => ({ obtain: async () => undefined });
     this.values = valueMachine(asStateMachine(machine), { codec, report() {}, levels });
+    this.#member = 'deliver' in machine ? machine : undefined;
     this.#codec = codec;
     this.#hasOtherClock = hasOtherClock;
   }
@@ -130,7 +145,8 @@ export class Server {
 
   async state(): Promise<Seen> {
     let digest = 0;
-    for await (const part of this.values.checked.digests?.() ?? []) digest = (digest + part) | 0;
+    if (this.#member !== undefined) digest = await digestOfMember(this.#member);
+    else for await (const part of this.values.checked.digests?.() ?? []) digest = (digest + part) | 0;
     return { what: 'the state', digest, shown: () => `the digest ${(digest >>> 0).toString(16)}` };
   }
 

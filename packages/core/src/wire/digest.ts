@@ -1,6 +1,10 @@
 // Digests of 32 bits, by which replicas compare outcomes and states. They find accidents, not forgeries.
-import { tagOf } from '@grp/core/edge';
-import { crc32, fnv1a, FrameReader } from '@grp/core/wire';
+import { tagOf } from '../edge/checks.ts';
+import { FrameReader } from './byte-reader.ts';
+import { crc32, fnv1a } from './bytes.ts';
+
+/** The key of a method of a group's option `state` that returns a promise of its digest, if its bytes are no measure. */
+export const stateDigest: unique symbol = Symbol.for('grp.stateDigest');
 
 /** A fixed limit gives all servers the same result, which the end of the stack would not. It also ends cycles. */
 const depthMax = 200;

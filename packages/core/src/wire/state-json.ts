@@ -1,7 +1,7 @@
-// The snapshot of a state in JSON. From format level 4 on, it can have a Map, a Set, a BigInt and NaN: see PROTOCOL.md.
-import { jsonCodec } from '@grp/core';
-import { checkJson, jsonText, tagOf } from '@grp/core/edge';
-import { joined } from '@grp/core/wire';
+// A program's state in JSON. From format level 4 on, it can have a Map, a Set, a BigInt and NaN: see raft's PROTOCOL.md.
+import { tagOf } from '../edge/checks.ts';
+import { checkJson, jsonCodec, jsonText } from '../values.ts';
+import { joined } from './bytes.ts';
 
 /** The format level of snapshots with a `Map`, a `Set`, a `bigint`, `NaN` or `Infinity`. */
 export const extendedLevel = 4;
@@ -11,7 +11,7 @@ const head = Uint8Array.from('\u00ffgrp-state', (letter) => letter.charCodeAt(0)
 const marks = { map: Symbol('$map'), set: Symbol('$set'), undefined: Symbol('$undefined') } as const;
 
 /** A state as bytes, and the format level that they need. */
-export interface EncodedState {
+interface EncodedState {
   readonly bytes: Uint8Array;
   readonly level: number;
 }
@@ -31,11 +31,16 @@ export function encodeState(state: unknown, level = 1): EncodedState {
 
 /** Reads the result of `encodeState`. */
 export function decodeState(bytes: Uint8Array): { readonly state: unknown; readonly level: number } {
-  if (!head.every((byte, at) => bytes[at] === byte)) return { state: jsonCodec.decode(bytes), level: 1 };
-  const level = bytes[head.length];
+  const level = levelOfState(bytes);
+  if (level === 1) return { state: jsonCodec.decode(bytes), level };
   if (level !== extendedLevel) throw new Error(`the snapshot has the format level ${level}, of a newer release`);
   const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes.subarray(head.length + 1));
   return { state: JSON.parse(text, revive) as unknown, level };
+}
+
+/** The format level of the result of `encodeState`; 1 for all other bytes. */
+export function levelOfState(bytes: Uint8Array): number {
+  return head.every((byte, at) => bytes[at] === byte) ? (bytes[head.length] ?? 0) : 1;
 }
 
 function marked(item: unknown): unknown {
