@@ -115,6 +115,16 @@ export interface StateTransfer {
   restoreChunk?(chunk: Uint8Array, position: { readonly isFirst: boolean; readonly isLast: boolean }): void;
 }
 
+/** The result of a comparison of the members' states. */
+export interface GroupVerification {
+  /** The states after this message were compared. */
+  readonly sequence: number;
+  /** True: all members were compared, and are equal. */
+  readonly isEqual: boolean;
+  /** The digest of each member, by its id; null: it has no state yet, cannot capture it, is silent, or has release 0.1.0. */
+  readonly digests: Readonly<Record<string, string | null>>;
+}
+
 /** How long a multicast waits for its delivery. */
 export interface MulticastOptions {
   /** Stops waiting. The message may still be delivered, because it cannot be taken back. */
@@ -297,6 +307,12 @@ export interface OpenedGroup<Message = Uint8Array> extends GroupHandle<Message>,
   on: Listenable<GroupEvent<Message>>['on'] & Group<Message>['on'];
   /** All events from now on. Without `onDropped`, it throws GMS_READER_BEHIND if the reader has lost one. */
   events(options?: IterateOptions): AsyncIterableIterator<GroupEvent<Message>>;
+  /**
+   * Lets all members capture their `state` after the same message, and compares it. Messages go on meanwhile. The default
+   * of `timeoutMs` is 60 s.
+   * @throws GrpError GMS_NOT_VERIFIED, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_CLOSED
+   */
+  verify(options?: MulticastOptions): Promise<GroupVerification>;
   /** Resolves when this member has ended: with GMS_STATE_REFUSED or GMS_BUG, or else with `undefined`. */
   readonly closed: Closable['closed'];
   /** Like `leave()`, at the end of a block with `await using`. */

@@ -1,6 +1,15 @@
-import { jsonCodec, type Codec, causeText, type Cancel, type GrpError } from '@grp/core';
-import { callbackError, callNow, checkOptions, checkValue, is, isThenable, type Report } from '@grp/core/edge';
-import { joined } from '@grp/core/wire';
+import { jsonCodec, type Address, type Codec, causeText, type Cancel, type GrpError } from '@grp/core';
+import {
+  callbackError,
+  callNow,
+  checkOptions,
+  checkValue,
+  is,
+  isThenable,
+  type Check,
+  type Report,
+} from '@grp/core/edge';
+import { decodeState, digestOf, encodeState, joined, levelOfState, stateDigest } from '@grp/core/wire';
 import type { StateTransfer } from './api.ts';
 import { codecCheck } from './checks.ts';
 import { gmsError } from './errors.ts';
@@ -13,7 +22,7 @@ export interface ValueState<State> {
   capture(): State;
   /** Called before the first delivery, with the state that another member has captured. It may return a promise. */
   restore(state: State): unknown;
-  /** Default: JSON. */
+  /** Default: JSON, in which a `Map`, a `Set` and a `bigint` survive, too. */
   readonly codec?: Codec;
 }
 
@@ -21,38 +30,47 @@ export interface ValueState<State> {
  * Gives new members a state that is one value. It is encoded at once, so it should not be larger than some megabytes.
  * For a larger state, write a `StateTransfer`.
  * @example
- * const items = new Set<string>();
- * const state = valueState<string[]>({
- *   capture: () => [...items],
- *   restore: (list) => list.forEach((item) => items.add(item)),
- * });
+ * let items = new Set<string>();
+ * const state = valueState<Set<string>>({ capture: () => items, restore: (all) => (items = all) });
  * const group = createGroup(ports, { state });
  */
 export function valueState<State>(state: ValueState<State>): StateTransfer {
   checkValue('valueState', 'the argument', state, is.objectWith('capture', 'restore'));
   // The object may have further members, as the instance of a class has.
-  const { codec = jsonCodec } = checkOptions('valueState', { codec: state.codec }, { codec: codecCheck });
-  return {
-    capture() {
-      const value = callNow('capture', () => state.capture());
-      const bytes = callNow('codec.encode', () => codec.encode(value));
-      checkValue('valueState', 'the result of codec.encode', bytes, is.bytes);
-      return [new Uint8Array(bytes)]; // a copy, because it is sent while the state changes
-    },
+  const { codec: given = jsonCodec } = checkOptions('valueState', { codec: state.codec }, { codec: codecCheck });
+  const codec = given === jsonCodec ? stateCodec : given;
+  const encoded = (): Uint8Array => {
+    const value = callNow('capture', () => state.capture());
+    const bytes = callNow('codec.encode', () => codec.encode(value));
+    checkValue('valueState', 'the result of codec.encode', bytes, is.bytes);
+    return new Uint8Array(bytes); // a copy, because it is sent while the state changes
+  };
+  const transfer: DigestedState = {
+    capture: () => [encoded()],
+    // Of the value as a new member would get it. The bytes depend on the order of keys.
+    [stateDigest]: async () => digestOf(await codec.decode(encoded()), true),
     async restore(chunks) {
       const parts: Uint8Array[] = [];
       for await (const chunk of chunks) parts.push(chunk);
       await state.restore((await codec.decode(joined(parts))) as State);
     },
   };
+  return transfer;
 }
+
+/** A state that may know its digest. */
+export interface DigestedState extends StateTransfer {
+  readonly [stateDigest]?: () => Promise<number>;
+}
+
+const stateCodec: Codec = { encode: (value) => encodeState(value).bytes, decode: (bytes) => decodeState(bytes).state };
 
 type Chunks = Iterator<Uint8Array> | AsyncIterator<Uint8Array>;
 
 const nothing = new Uint8Array(0);
 
 /** What a transfer of the state needs of its member. */
-interface TransferPorts {
+export interface TransferPorts {
   readonly state: StateTransfer | undefined;
   readonly push: (input: Input) => void;
   readonly report: Report;
@@ -63,12 +81,30 @@ const chunksCheck = is.such(
   'a list or an iterator of Uint8Arrays (for a state that is one value, use valueState)',
   (value) => typeof value === 'object' && value !== null && (Symbol.asyncIterator in value || Symbol.iterator in value),
 );
-const chunkCheck = { ...is.bytes, wanted: 'a Uint8Array (for a state that is one value, use valueState)' };
+export const chunkCheck: Check = {
+  ...is.bytes,
+  wanted: 'a Uint8Array (for a state that is one value, use valueState)',
+};
+
+/** Captures the state now. Read the first chunk at once, because a generator begins only then. */
+export function capturedChunks(state: StateTransfer | undefined): Chunks {
+  const chunks = state === undefined ? [] : callNow('capture', () => state.capture());
+  checkValue('state', 'the result of capture', chunks, chunksCheck);
+  return Symbol.asyncIterator in chunks ? chunks[Symbol.asyncIterator]() : chunks[Symbol.iterator]();
+}
+
+/** A new member, and the newest format level of states that it reads. */
+interface Receiver {
+  readonly to: Address;
+  readonly level: number;
+}
 
 /** Captures states of the application, which are read chunk by chunk for new members. */
 export class Captures {
   readonly #ports: TransferPorts;
   readonly #open = new Map<number, Chunks>();
+  /** The receivers of donations whose first chunk, which shows the format, is not read yet. */
+  readonly #receivers = new Map<number, Receiver>();
   /** Donations whose state is captured when the readers have caught up. */
   readonly #waiting = new Map<number, { cancel: Cancel; isAsked: boolean }>();
   /** A new member asks again every 50 ms, so an error is reported once until a transfer succeeds. */
@@ -79,8 +115,9 @@ export class Captures {
   }
 
   /** Called between two deliveries. The application has the state at this position when its readers get there. */
-  capture(donation: number): void {
+  capture(donation: number, receiver: Receiver): void {
     const { state, listeners } = this.#ports;
+    this.#receivers.set(donation, receiver);
     if (state === undefined || listeners.areReadersDone) return this.#begin(donation);
     const wait = { cancel: () => {}, isAsked: false };
     this.#waiting.set(donation, wait);
@@ -116,6 +153,7 @@ export class Captures {
     if (this.#waiting.delete(donation)) this.#tell(gmsError('GMS_READER_BUSY')); // the new member has given up
     const chunks = this.#open.get(donation);
     this.#open.delete(donation);
+    this.#receivers.delete(donation);
     const cleanUp = async (): Promise<unknown> => chunks?.return?.(); // of a generator
     cleanUp().catch((cause: unknown) => this.#tell(captureError(cause)));
   }
@@ -125,12 +163,8 @@ export class Captures {
   }
 
   #begin(donation: number): void {
-    const { state } = this.#ports;
     try {
-      const chunks = state === undefined ? [] : callNow('capture', () => state.capture());
-      checkValue('state', 'the result of capture', chunks, chunksCheck);
-      const iterator = Symbol.asyncIterator in chunks ? chunks[Symbol.asyncIterator]() : chunks[Symbol.iterator]();
-      this.#open.set(donation, iterator);
+      this.#open.set(donation, capturedChunks(this.#ports.state));
     } catch (cause) {
       this.#fail(donation, captureError(cause));
     }
@@ -140,6 +174,10 @@ export class Captures {
     if (!this.#open.has(donation)) return;
     if (done === true) this.#reported = undefined;
     else checkValue('state', 'a chunk of capture', value, chunkCheck);
+    const receiver = this.#receivers.get(donation);
+    this.#receivers.delete(donation);
+    if (receiver !== undefined && done !== true && levelOfState(value) > receiver.level)
+      return this.#fail(donation, gmsError('GMS_STATE_TOO_NEW', { context: { address: receiver.to } }));
     this.#ports.push({ type: 'chunk', donation, bytes: done === true ? nothing : value, isLast: done === true });
   }
 
@@ -155,7 +193,7 @@ export class Captures {
   }
 }
 
-function captureError(cause: unknown): GrpError {
+export function captureError(cause: unknown): GrpError {
   return callbackError('Capturing the state', cause);
 }
 

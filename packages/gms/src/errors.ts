@@ -56,9 +56,20 @@ export const gmsError = defineErrors({
     message: 'The state of the group could not be restored: $reason',
     hint: 'The group continues without this member. Its version may not understand the state of the others.',
   },
+  GMS_STATE_TOO_NEW: {
+    kind: 'conflict',
+    message: 'The state has a Map, a Set, a BigInt, NaN or Infinity, which the new member at $address cannot read.',
+    hint: 'That member has release 0.1.0 or an earlier one, and does not join. Upgrade it.',
+  },
+  GMS_NOT_VERIFIED: {
+    kind: 'failure',
+    message: 'The states of the members were not compared: $problem.',
+    hint: 'Nothing was changed. The members need the option state, and the leader a release after 0.1.0.',
+  },
   GMS_READER_BUSY: {
     kind: 'failure',
-    message: 'A transfer of the state must wait, because a reader of messages() or events() has not caught up.',
+    message:
+      'A transfer or comparison of the state must wait, because a reader of messages() or events() has not caught up.',
     hint: 'The state must fit one position in the messages. End readers that you do not use, or use on("message") only.',
   },
   GMS_BUG: { kind: 'violated', message: 'This member has stopped because of a bug in grp: $reason.' },

@@ -37,6 +37,7 @@ import type {
   GroupOptions,
   GroupPorts,
   GroupStatus,
+  GroupVerification,
   JoinOptions,
   MulticastOptions,
   OpenedGroup,
@@ -47,6 +48,7 @@ import type {
 } from './api.ts';
 import { Captures, Restores } from './application-state.ts';
 import { addressesCheck, joinChecks, optionChecks, portChecks } from './checks.ts';
+import { Comparisons } from './comparisons.ts';
 import { gmsConfig, type GmsConfig } from './config.ts';
 import type { Effect, Input, JoinFailure } from './state.ts';
 import { gmsError } from './errors.ts';
@@ -104,6 +106,7 @@ class GroupNode implements OpenedGroup<unknown> {
   readonly #receipts: Receipts;
   readonly #captures: Captures;
   readonly #restores: Restores;
+  readonly #comparisons: Comparisons;
   readonly #joining: Joining;
   readonly #release: () => Promise<void>;
   readonly #listeners: Listeners;
@@ -156,8 +159,10 @@ class GroupNode implements OpenedGroup<unknown> {
       onOverflow: (peer) => push({ type: 'reset', peer }),
     });
     this.#receipts = new Receipts(clock);
-    this.#captures = new Captures({ state, push, report, listeners: this.#listeners });
-    this.#restores = new Restores({ state, push, report, listeners: this.#listeners });
+    const transfer = { state, push, report, listeners: this.#listeners };
+    this.#captures = new Captures(transfer);
+    this.#restores = new Restores(transfer);
+    this.#comparisons = new Comparisons({ ...transfer, self: id, clock, patienceMs: config.stateTimeoutMs });
     this.#joining = new Joining({ clock, config, push, resolve: ports.resolve, view: () => this.#view });
     this.#driver = drive<Input, Effect>({
       machine: {
@@ -226,6 +231,12 @@ class GroupNode implements OpenedGroup<unknown> {
     return this.#append(message) !== undefined;
   }
 
+  async verify(given?: MulticastOptions): Promise<GroupVerification> {
+    const options = checkOptions('group.verify', given, waitChecks);
+    this.#checkSend(new Uint8Array(0));
+    return this.#comparisons.verify(this.#machine.view as View, options);
+  }
+
   on(first: unknown, second?: unknown): Cancel {
     return this.#listeners.on(first, second);
   }
@@ -281,6 +292,7 @@ class GroupNode implements OpenedGroup<unknown> {
       for (const cancel of this.#cancels) cancel();
       this.#restores.stop();
       this.#captures.stop();
+      this.#comparisons.stop();
       this.#joining.failAll(gmsError('GMS_CLOSED'));
       this.#receipts.rejectAll(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason } }));
       this.#listeners.close();
@@ -350,6 +362,7 @@ class GroupNode implements OpenedGroup<unknown> {
       case 'view': {
         const change = copyOf(effect.change);
         this.#view = change.view;
+        this.#comparisons.onView(effect.change.view);
         return this.#listeners.emit({ type: 'view', ...change });
       }
       case 'stable':
@@ -403,11 +416,15 @@ class GroupNode implements OpenedGroup<unknown> {
           .catch(() => {}); // `closed` has the error
         return this.#joining.failAll(gmsError('GMS_CLOSED'));
       case 'capture':
-        return this.#captures.capture(effect.donation);
+        return this.#captures.capture(effect.donation, effect);
       case 'draw':
         return this.#captures.draw(effect.donation);
       case 'end-capture':
         return this.#captures.end(effect.donation);
+      case 'digest':
+        return this.#comparisons.digest(effect.mark);
+      case 'verify-answer':
+        return this.#comparisons.onAnswer(effect.member, effect.answer);
       case 'restore':
         // The state waits for the readers, and one of them may wait for its multicast.
         if (!this.#listeners.areReadersDone)

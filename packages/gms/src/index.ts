@@ -22,6 +22,7 @@ export type {
   GroupOptions,
   GroupPorts,
   GroupStatus,
+  GroupVerification,
   JoinOptions,
   Links,
   MulticastOptions,

@@ -42,6 +42,7 @@ import {
   onExcluded,
   onLeaveDeadline,
 } from './lifecycle.ts';
+import { askToVerify, onDigested, onMark, onVerifyRequest } from './marks.ts';
 import { continueAfterLoss, onMeetDeadline, onPresence, tellOutsider } from './meeting.ts';
 import { askToLeave, markFailedAt, isOut, onApplication, onSlow, suspect, trust } from './membership.ts';
 import type { ControlMessage, GroupMessage, JoinRefusal } from './messages.ts';
@@ -206,6 +207,10 @@ function take(group: GroupState, input: Input | Wake): void {
       return onStateConsumed(group, input.transfer, input.bytes);
     case 'restored':
       return onRestored(group, input);
+    case 'verify':
+      return askToVerify(group, input.round);
+    case 'digested':
+      return onDigested(group, input.mark, input.digest);
   }
 }
 
@@ -288,14 +293,24 @@ function handle(group: GroupState, rank: number, from: Address, message: GroupMe
     case 'accepted':
       return onAccepted(group, rank, message);
     default:
-      return handleState(group, from, message);
+      return message.kind.startsWith('verify-')
+        ? handleVerify(group, rank, message)
+        : handleState(group, from, message);
   }
+}
+
+function handleVerify(group: GroupState, rank: number, message: GroupMessage): void {
+  const member = group.table?.view.members[rank]?.id;
+  if (member === undefined) return;
+  if (message.kind === 'verify-request') onVerifyRequest(group, member, message.round);
+  else if (message.kind === 'verify-mark' && rank === 0) onMark(group, message);
+  else if (message.kind === 'verify-answer') emit(group, { type: 'verify-answer', member, answer: message });
 }
 
 function handleState(group: GroupState, from: Address, message: GroupMessage): void {
   switch (message.kind) {
     case 'state-request':
-      return onStateRequest(group, from, message.transfer);
+      return onStateRequest(group, from, message.transfer, message.level);
     case 'state-credit':
       return onStateCredit(group, from, message.transfer, message.bytes);
     case 'state-head':

@@ -143,6 +143,19 @@ const stateHead = converted(
   ({ hashHigh, hashLow, ...rest }) => ({ ...rest, hash: [hashHigh | 0, hashLow | 0] as const }),
 );
 
+const mark = message({ asker: id(1), round: uint(2), sequence: count(3) });
+/** The states after the message `sequence` are compared. `round` counts the requests of the member `asker`. */
+export type Mark = ValueOf<typeof mark>;
+
+const digestAnswer = message({
+  round: uint(1),
+  sequence: count(2),
+  /** `pending`: another answer follows. Only `done` has a digest. */
+  status: choice(3, ['pending', 'done', 'unable']),
+  digest: fixed32(4),
+});
+export type DigestAnswer = ValueOf<typeof digestAnswer>;
+
 /** By kind, the number on the wire and the fields. */
 export const controlBody = union({
   join: [
@@ -177,7 +190,8 @@ export const controlBody = union({
    * leader.
    */
   excluded: [21, message({ size: uint(1), leader: id(2), survivor: optional(address(3)) })],
-  'state-request': [22, message({ transfer: uint(1) })],
+  /** `level`: the newest format level of states that the sender reads. Members of 0.1.0 do not say it. */
+  'state-request': [22, message({ transfer: uint(1), level: optional(uint(2)) })],
   'state-head': [23, stateHead],
   'state-chunk': [24, message({ transfer: uint(1), bytes: blob(2), isLast: bool(3) })],
   'state-credit': [25, message({ transfer: uint(1), bytes: count(2) })],
@@ -208,6 +222,9 @@ export const controlBody = union({
       history: optional(choice(9, ['empty', 'messages'])),
     }),
   ],
+  'verify-request': [28, message({ round: uint(1) })],
+  'verify-mark': [29, mark],
+  'verify-answer': [30, digestAnswer],
 });
 
 /** The body of a control message. */

@@ -80,19 +80,31 @@ export function orderAndDeliver(group: GroupState): void {
     if (group.isSettled && isOpen) sendOwn(group, group.table);
     if (multicast.sequencer !== undefined && isOpen) order(group, group.table, multicast.sequencer);
   }
+  deliverToMarks(group);
   deliver(group);
   if (group.table !== undefined && group.blockedAt === undefined) acknowledge(group, group.table);
   watchQueue(group);
 }
 
+/** A comparison of the states needs the same place between two deliveries on all members. */
+function deliverToMarks(group: GroupState): void {
+  const { marks } = group.multicast;
+  for (let mark = marks[0]; mark !== undefined; mark = marks[0]) {
+    deliver(group, mark.sequence);
+    if (group.log.delivered < mark.sequence) return;
+    marks.shift();
+    emit(group, { type: 'digest', mark });
+  }
+}
+
 /** Delivers all messages that may be delivered, and installs the views between them. */
-export function deliver(group: GroupState): void {
+export function deliver(group: GroupState, upTo = Infinity): void {
   const { log, options, multicast } = group;
   if (!group.isSettled) return;
   for (;;) {
     const install = multicast.installs[0];
     const open = options.delivery === 'agreed' ? (group.blockedAt ?? log.received) : log.stable;
-    const limit = install?.table.proposal.cut ?? open;
+    const limit = install?.table.proposal.cut ?? Math.min(open, upTo);
     for (let batch = log.deliverNext(limit); batch !== undefined; batch = log.deliverNext(limit))
       emit(group, { type: 'deliver', batch });
     if (install === undefined) break;
@@ -107,6 +119,7 @@ export function deliver(group: GroupState): void {
 export function queueView(group: GroupState, table: ViewTable, change: ViewChange): void {
   const { multicast } = group;
   multicast.installs.push({ table, change });
+  multicast.marks = [];
   multicast.sequencer = table.isLeader ? new Sequencer(table, group.options.frameBytes) : undefined;
   multicast.pace = new Pace(group.config.paceBytes);
   multicast.acks = table.view.members.map(() => 0);
@@ -146,6 +159,7 @@ export function stopMulticast(group: GroupState): void {
   const { multicast } = group;
   multicast.sequencer = undefined;
   multicast.installs = [];
+  multicast.marks = [];
   multicast.acks = [];
   multicast.heard = [];
   for (const key of ['ack', 'stable', 'heartbeat', 'slow'] as const) group.deadlines.delete(key);

@@ -1,4 +1,5 @@
 import type { Address } from '@grp/core';
+import { extendedLevel } from '@grp/core/wire';
 import { isOut } from './membership.ts';
 import type { ControlBody } from './messages.ts';
 import type { ViewTable } from './log.ts';
@@ -126,7 +127,7 @@ function askDonor(group: GroupState): boolean {
   intake.transfer++;
   intake.heardAt = now;
   deadlines.set('donor', now + config.stateTimeoutMs);
-  send(group, donor.address, { kind: 'state-request', transfer: intake.transfer });
+  send(group, donor.address, { kind: 'state-request', transfer: intake.transfer, level: extendedLevel });
   return true;
 }
 
@@ -160,10 +161,11 @@ function isFromDonor(group: GroupState, from: Address, transfer: number): boolea
 // The side of the donor: captures the state between two deliveries, and sends it in slices, as fast as the new member
 // allows.
 
-export function onStateRequest(group: GroupState, from: Address, transfer: number): void {
+export function onStateRequest(group: GroupState, from: Address, transfer: number, level = 1): void {
   const { donor } = group;
   donor.requests = donor.requests.filter((request) => request.from !== from); // this request replaces the old one
-  if (group.isSettled && donor.requests.length < group.config.membersMax) donor.requests.push({ from, transfer });
+  if (group.isSettled && donor.requests.length < group.config.membersMax)
+    donor.requests.push({ from, transfer, level });
   else send(group, from, { kind: 'state-refused', transfer, isFinal: false });
 }
 
@@ -202,7 +204,7 @@ export function startDonations(group: GroupState): void {
   // Starts as many transfers as the limit allows. The other requests wait.
   while (donor.requests.length > 0 && donor.donations.size < group.config.stateDonationsMax) {
     const request = donor.requests.shift();
-    if (request !== undefined) donate(group, request.from, request.transfer);
+    if (request !== undefined) donate(group, request.from, request.transfer, request.level);
   }
 }
 
@@ -214,7 +216,7 @@ export function keepDonations(group: GroupState, table: ViewTable | undefined): 
     if (table?.rankAt(to) === undefined) endDonation(group, id);
 }
 
-function donate(group: GroupState, to: Address, transfer: number): void {
+function donate(group: GroupState, to: Address, transfer: number, level: number): void {
   const { donor } = group;
   for (const older of Array.from(donor.donations.values())) if (older.to === to) endDonation(group, older.id);
   const { stateWindowBytes: credit } = group.config;
@@ -226,7 +228,7 @@ function donate(group: GroupState, to: Address, transfer: number): void {
   send(group, to, { kind: 'state-head', ...head });
   const id = donor.nextId++;
   donor.donations.set(id, { id, to, transfer, credit, slices: [], isDrawing: true });
-  emit(group, { type: 'capture', donation: id });
+  emit(group, { type: 'capture', donation: id, to, level });
   emit(group, { type: 'draw', donation: id });
 }
 

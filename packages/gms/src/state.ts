@@ -1,7 +1,16 @@
 import { Deadlines, type Address, type FoundingDecision, type Millis, type NodeId, type Random } from '@grp/core';
 import type { DeliveryLevel, GroupMember, QuorumRule, View, ViewChange } from './api.ts';
 import type { GmsConfig } from './config.ts';
-import type { AcceptedProposal, Ballot, ControlBody, GroupMessage, JoinRefusal, Proposal } from './messages.ts';
+import type {
+  AcceptedProposal,
+  Ballot,
+  ControlBody,
+  DigestAnswer,
+  GroupMessage,
+  JoinRefusal,
+  Mark,
+  Proposal,
+} from './messages.ts';
 import { Log, type Batch, type HashState, type ViewTable } from './log.ts';
 import { SendQueue } from './send-queue.ts';
 import { Pace, type Sequencer } from './sequencer.ts';
@@ -136,6 +145,8 @@ class MulticastState {
   heard: boolean[] = [];
   /** Decided views that are installed after all earlier messages have been delivered. */
   installs: { readonly table: ViewTable; readonly change: ViewChange }[] = [];
+  /** Places at which the state is compared, in their order, and at most one for each member. */
+  marks: Mark[] = [];
   /** The last message that this member has acknowledged. */
   ackedAt = 0;
   unackedBytes = 0;
@@ -293,7 +304,7 @@ class IntakeState {
 class DonorState {
   readonly donations = new Map<number, Donation>();
   /** Requests that wait for their turn. */
-  requests: { readonly from: Address; readonly transfer: number }[] = [];
+  requests: { readonly from: Address; readonly transfer: number; readonly level: number }[] = [];
   nextId = 1;
 }
 
@@ -340,7 +351,11 @@ export type Input =
   | { readonly type: 'capture-failed'; readonly donation: number }
   /** The application has processed this many bytes of the state. */
   | { readonly type: 'consumed'; readonly transfer: number; readonly bytes: number }
-  | { readonly type: 'restored'; readonly transfer: number; readonly isOk: boolean; readonly reason: string };
+  | { readonly type: 'restored'; readonly transfer: number; readonly isOk: boolean; readonly reason: string }
+  /** Begins a comparison of the states. */
+  | { readonly type: 'verify'; readonly round: number }
+  /** The result of the effect `digest`. Undefined: the application has no state, or could not provide it. */
+  | { readonly type: 'digested'; readonly mark: Mark; readonly digest: number | undefined };
 
 export type JoinFailure =
   | { readonly kind: 'refused'; readonly reason: JoinRefusal }
@@ -369,14 +384,18 @@ export type Effect =
   | { readonly type: 'hint'; readonly member: NodeId }
   | { readonly type: 'watch'; readonly members: ViewChange['view']['members'] }
   | { readonly type: 'forget'; readonly peer: Address }
-  /** Captures the application's state as it is now. */
-  | { readonly type: 'capture'; readonly donation: number }
+  /** Captures the application's state as it is now, for a member that reads states up to this format level. */
+  | { readonly type: 'capture'; readonly donation: number; readonly to: Address; readonly level: number }
   | { readonly type: 'draw'; readonly donation: number }
   | { readonly type: 'end-capture'; readonly donation: number }
   /** Starts to restore a state. A new `restore` replaces an older one. */
   | { readonly type: 'restore'; readonly transfer: number }
   | { readonly type: 'restore-chunk'; readonly transfer: number; readonly bytes: Uint8Array; readonly isLast: boolean }
   | { readonly type: 'restore-abort'; readonly transfer: number }
+  /** Calculates the digest of the application's state as it is now. */
+  | { readonly type: 'digest'; readonly mark: Mark }
+  /** A member has answered the input `verify`. */
+  | { readonly type: 'verify-answer'; readonly member: NodeId; readonly answer: DigestAnswer }
   /** The next delivery is the first message after this state. */
   | { readonly type: 'state'; readonly sequence: number; readonly view: number; readonly hash: HashState }
   | { readonly type: 'log'; readonly event: string; readonly fields: Readonly<Record<string, string | number>> };

@@ -59,20 +59,29 @@ describe('values', () => {
     expect(await outcome(world, a.multicast(bytes('x')))).toMatchObject({ sequence: 1 });
   });
 
-  test.each([new Map([['milk', 1]]), new Set(['milk']), 1n])(
-    'the state %o is refused as JSON, and survives with a codec',
-    async (value) => {
-      for (const given of [{}, { codec: { encode: serialize, decode: deserialize } }]) {
-        let restored: unknown;
-        const state = valueState({ capture: () => ({ value }), restore: (all) => (restored = all), ...given });
-        const { world, node, errors } = open(['a', 'b'], () => ({ state }));
-        await outcome(world, node('a').join());
-        await outcome(world, node('b').join([addressOf(world, 'a')], { timeoutMs: 1_000 }));
-        expect(restored).toEqual('codec' in given ? { value } : undefined);
-        expect(errors).toMatchObject('codec' in given ? [] : [{ cause: { code: 'VALUE_NOT_JSON' } }]);
-      }
-    },
-  );
+  test.each([new Map([['milk', 1]]), new Set(['milk']), 1n])('the state %o survives', async (value) => {
+    for (const given of [{}, { codec: jsonCodec }, { codec: { encode: serialize, decode: deserialize } }]) {
+      let restored: unknown;
+      const state = valueState({ capture: () => ({ value }), restore: (all) => (restored = all), ...given });
+      const { world, errors } = open(['a', 'b'], () => ({ state }));
+      await joinAll(world);
+      expect([restored, errors]).toEqual([{ value }, []]);
+    }
+  });
+
+  test.each([
+    ['an array', ['milk'], []],
+    ['a Set', new Set(['milk']), [{ code: 'GMS_STATE_TOO_NEW' }]],
+    ['an Error', new Error('no data'), [{ cause: { code: 'VALUE_NOT_JSON' } }]],
+  ])('a new member of 0.1.0 gets only a state that it can read: %s', async (_, value, reported) => {
+    let restored: unknown;
+    const state = valueState({ capture: () => value, restore: (all) => (restored = all) });
+    const { world, node, errors } = open(['a', 'old'], () => ({ state }));
+    await outcome(world, node('a').join());
+    await outcome(world, node('old').join([addressOf(world, 'a')], { timeoutMs: 1_000 }));
+    expect(restored).toEqual(reported.length === 0 ? value : undefined);
+    expect(errors).toMatchObject(reported);
+  });
 
   test('expect may be given as digits', async () => {
     const { world, node } = open(['a']);

@@ -86,7 +86,7 @@ export const swimSubject = subject<Opened<typeof openSwim>, Opened<typeof openSw
 
 export const groupSubject = subject<Opened<typeof openGroup>, Opened<typeof openGroup>>({
   entry: openGroup,
-  args: () => [{ bind, name: 'ann' }],
+  args: () => [{ bind, name: 'ann', state: opaque(valueState({ capture: () => 1, restore: nothing })) }],
   async start(group, scene) {
     const peer = scene.own(await openGroup({ bind, name: 'bob' }));
     await group.join();
@@ -101,6 +101,7 @@ export const groupSubject = subject<Opened<typeof openGroup>, Opened<typeof open
     join: [[], wait],
     multicast: [bytes, wait],
     post: [bytes],
+    verify: [wait],
     messages: [{}],
     onBatch: [nothing, {}],
     learn: (_, peer) => [[peer.self.address]],

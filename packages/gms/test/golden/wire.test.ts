@@ -40,6 +40,10 @@ const messages: Readonly<Record<string, GroupMessage>> = {
     requests: [{ id: member.id, next: 9 }],
   },
   'state-chunk': { kind: 'state-chunk', ...stamp, transfer: 1, bytes: Uint8Array.of(1, 2, 3), isLast: true },
+  'state-request with a level': { kind: 'state-request', ...stamp, transfer: 1, level: 4 },
+  'verify-request': { kind: 'verify-request', ...stamp, round: 2 },
+  'verify-mark': { kind: 'verify-mark', ...stamp, asker: member.id, round: 2, sequence: 120 },
+  'verify-answer': { kind: 'verify-answer', ...stamp, round: 2, sequence: 120, status: 'done', digest: 0xdead_beef },
 };
 const cases: Readonly<Record<string, Case>> = Object.fromEntries(
   Object.entries(messages).map(([name, value]) => [name, { value, write: () => encode(value), read: decode }]),

@@ -1,13 +1,35 @@
 import { defined, type Address, type NodeId } from '@grp/core';
 import { createLinks } from '@grp/link';
 import { createWorld, type World } from '@grp/sim';
-import { createGroup, createHeartbeatDetector, type GroupHandle, type GroupOptions } from '../../src/index.ts';
+import {
+  createGroup,
+  createHeartbeatDetector,
+  type GroupHandle,
+  type GroupOptions,
+  type Links,
+} from '../../src/index.ts';
+import { decode, encode } from '../../src/messages.ts';
 
 const port = 7_947;
 
+/** Makes a member look like one of release 0.1.0, which knows no comparison and no format level of states. */
+function asReleased(links: Links): Links {
+  const released: Partial<Links> = {
+    send(to, bytes) {
+      const message = decode(bytes);
+      return links.send(to, message?.kind === 'state-request' ? encode({ ...message, level: undefined }) : bytes);
+    },
+    onReceive: (listener) =>
+      links.onReceive((from, bytes) => {
+        if (decode(bytes)?.kind.startsWith('verify-') !== true) listener(from, bytes);
+      }),
+  };
+  return { ...links, ...released };
+}
+
 /**
  * Whole group members over links on the simulated network; nobody has joined yet. With `streamAfterBytes`, peers with more
- * traffic get streams.
+ * traffic get streams. Members whose name begins with `old` look like those of release 0.1.0.
  */
 export function groupWorld(
   names: readonly string[],
@@ -25,7 +47,8 @@ export function groupWorld(
       const config = { intervalMs: 100, suspectMs: 1_000, hintMs: 400 };
       const detector = createHeartbeatDetector({ links, id, clock, config });
       const defer = (run: () => void): void => void clock.wakeAt(clock.now(), run);
-      const ports = { links: detector.links, detector, clock, random, logger, defer };
+      const own = name.startsWith('old') ? asReleased(detector.links) : detector.links;
+      const ports = { links: own, detector, clock, random, logger, defer };
       return createGroup(ports, { name, id, ...options(name) });
     },
   });
