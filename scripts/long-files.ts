@@ -14,6 +14,9 @@ export const longFiles: readonly string[] = [
   'packages/dfs/test/nodejs/{badfs,processes}.e2e.test.ts',
   'packages/node/test/{dfs-departure,jobs-blocking,raft-rolling}.e2e.test.ts',
   'packages/storage/test/folder-lock.e2e.test.ts',
+  // Nodes whose replicas differ, or whose state machine gets a new version
+  'packages/cli/test/replicas-differ.e2e.test.ts',
+  'packages/node/test/own-role-versions.e2e.test.ts',
   // Other programs: Serf, Patroni, the messages of Maelstrom, and a terminal
   'packages/node/test/serf.e2e.test.ts',
   'packages/cli/test/{patroni,messenger-terminal}.e2e.test.ts',

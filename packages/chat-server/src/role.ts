@@ -71,17 +71,13 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     routes(app) {
       const resetPassword: ChatServer['resetPassword'] = (...given) => server.resetPassword(...given);
       const closeAccount: ChatServer['closeAccount'] = (...given) => server.closeAccount(...given);
-      chatRoutes(app, {
-        reads: server.reads,
-        resetPassword,
-        closeAccount,
-        serving: () => group.serving && !group.overseer.check.isAside,
-      });
+      const serving = (): boolean => group.serving && !group.overseer.check.isAside;
+      chatRoutes(app, { reads: server.reads, resetPassword, closeAccount, serving });
       operatorRoutes(app, {
         deleteRoom: (...given) => server.deleteRoom(...given),
         setRetention: (...given) => server.setRetention(...given),
         ages: () => machine.view.retention.ages,
-        serving: () => group.serving,
+        serving,
       });
     },
     metrics: (registry) => chatMetrics(machine, registry),

@@ -149,8 +149,10 @@ Stop the node. This command says what it gives up, asks, and moves the group's d
     if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
     if (group === undefined) throw usageError('Name the group with --group.');
     const { setAside } = await import('@grp/node');
+    const files =
+      group === 'dfs-meta' ? ' Its copies of the files go, too: a file without another copy is then lost.' : '';
     this.say(
-      `This gives up the copy of the group ${group} in ${dataDir}: the effect of every command that only this server has applied correctly.\nUntil the node has joined again, the group has one copy less, and the other servers must keep a majority. The old data is moved, not deleted.`,
+      `This gives up the copy of the group ${group} in ${dataDir}: the effect of every command that only this server has applied correctly.${files}\nUntil the node has joined again, the group has one copy less, and the other servers must keep a majority. The old data is moved, not deleted.`,
     );
     if (!flags['accept-data-loss'])
       await askForName(this, { group }, 'What only this server has will leave the group.');

@@ -86,8 +86,7 @@ export class DfsPart {
   readonly peers: DfsPeers;
   readonly service: MetaService;
   readonly client: DfsClient;
-  /** Reads files with this node's own copy of the metadata: without a majority, but the last changes may be missing. */
-  readonly local: DfsSource;
+  readonly #local: DfsSource;
   readonly server: FileServer;
   readonly store: BlobStore;
   readonly registration: Registration;
@@ -154,14 +153,14 @@ export class DfsPart {
     });
     this.client = this.#openClient();
     this.objects = { client: this.#openClient({ anyNames: true }), group: this.group };
-    const objects = guardingQuotas(objectStore({ ...this.objects, meta: this.meta, clock }), levels);
+    const objects = guardingQuotas(this.#openObjectStore(), levels);
     this.s3 =
       own.s3 === undefined
         ? undefined
         : new S3Server({ store: objects, clock, logger, onError, domains, tls: options.tls, config: own.s3Server });
     // The S3 server at once knows the changes that are made here.
     this.access = this.s3?.access ?? new Access(objects, clock);
-    this.local = { client: this.#openLocalClient(), group: this.group };
+    this.#local = { client: this.#openLocalClient(), group: this.group };
     this.registration = this.#openRegistration();
     this.scrubber = this.#openScrubber();
     this.#inline = new InlineWriter({
@@ -278,7 +277,7 @@ export class DfsPart {
     if (how.leave) await this.group.handOver().catch(() => {});
     await closing;
     const ending = how.cause === undefined ? this.client.close() : this.client.destroy(how.cause);
-    await Promise.all([ending, this.objects.client.close(), this.local.client.close()]);
+    await Promise.all([ending, this.objects.client.close(), this.#local.client.close()]);
     await Promise.all([this.registration.stop(), this.scrubber.stop(), this.#inline.close(), this.server.close()]);
     this.#transfers.close();
     await this.service.close();
@@ -294,6 +293,21 @@ export class DfsPart {
     if (this.#stopping.signal.aborted) return;
     this.peers.announce(this.group.raft.status().id);
     this.service.leadershipChanged();
+  }
+
+  /**
+   * Reads files with this node's own copy of the metadata: without a majority, but the last changes may be missing.
+   * @throws GrpError RAFT_REPLICAS_DIFFER
+   */
+  get local(): DfsSource {
+    const { overseer } = this.group;
+    if (overseer.check.isAside) throw overseer.problem;
+    return this.#local;
+  }
+
+  #openObjectStore(): ReturnType<typeof objectStore> {
+    const differs = (): boolean => this.group.overseer.check.isAside;
+    return objectStore({ ...this.objects, meta: this.meta, differs, clock: this.#context.clock });
   }
 
   #openLocalClient(): DfsClient {

@@ -14,12 +14,14 @@ interface StoreOptions extends DfsSource {
   readonly client: DfsClient;
   /** This node's copy of the metadata. */
   readonly meta: DfsMeta;
+  /** Whether that copy differs from the majority's. Then the leader is asked instead. */
+  readonly differs?: () => boolean;
   readonly clock: Clock;
 }
 
 /** The file store as the S3 server needs it. */
 export function objectStore(options: StoreOptions): ObjectStore {
-  const { client, clock } = options;
+  const { client, clock, differs = () => false } = options;
   /** The answers from which versions were made, so that a read needs no lookup of its own. */
   const answers = new WeakMap<StoredVersion, FoundReply>();
   const ask = async (request: MetaRequest & { readonly kind: 'lookup' | 'stat' }) => {
@@ -44,8 +46,10 @@ export function objectStore(options: StoreOptions): ObjectStore {
     },
     async find(name, { version, isRead = false, mayLag = false } = {}) {
       const { state } = options.meta;
-      const newest = mayLag ? state.newest(name) : undefined;
-      if (mayLag) return newest && storedVersion(state.manifest(name, newest));
+      if (mayLag && !differs()) {
+        const newest = state.newest(name);
+        return newest && storedVersion(state.manifest(name, newest));
+      }
       if (version === undefined && !isRead) return ask({ kind: 'stat', name });
       const inlineMax = isRead ? inlineBytesMax : undefined;
       const found = await ask({ kind: 'lookup', name, version, inlineMax, readsParts: true });
@@ -56,7 +60,7 @@ export function objectStore(options: StoreOptions): ObjectStore {
     },
     async browse({ mayLag = false, ...request }) {
       const browse = { kind: 'browse', ...request } as const;
-      const own = mayLag ? answerLocally(options.meta.state, browse, []) : undefined;
+      const own = mayLag && !differs() ? answerLocally(options.meta.state, browse, []) : undefined;
       const reply = own?.kind === 'browsed' ? own : await asked(options, { request: browse, kind: 'browsed', clock });
       return { ...reply, versions: reply.versions.map(storedVersion) };
     },

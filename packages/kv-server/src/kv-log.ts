@@ -51,6 +51,10 @@ export class KvLog implements ReplicatedLog {
     return leader === undefined ? undefined : term;
   }
 
+  differs(): boolean {
+    return this.#options.group.overseer.check.isAside;
+  }
+
   notReady(): string | undefined {
     return this.#options.group.notReady()?.reason;
   }

@@ -52,7 +52,8 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
     });
   }
   app.post<{ Body: JsonObject | null }>('/v1/kv/watch', async ({ body }, reply) => {
-    const hasLeader = (): boolean => group.serving && group.raft.status().leader !== undefined;
+    if (log.differs()) throw kvError('KV_UNAVAILABLE', { context: { problem: log.notReady() ?? '' } });
+    const hasLeader = (): boolean => log.leaderTerm() !== undefined;
     const lines = watchLines(service, body ?? {}, { clock, signal: goneSignal(reply), hasLeader });
     const first = await lines.next(); // an invalid request can still get an error status
     return reply.type('application/x-ndjson').send(Readable.from(following(first, lines)));

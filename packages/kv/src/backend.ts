@@ -121,6 +121,8 @@ export interface ReplicatedLog {
   readonly serving: boolean;
   /** Why this server cannot serve now, as a clause for error texts. Undefined: it can, or the reason is not known. */
   notReady?(): string | undefined;
+  /** Whether this server's copy differs from that of the majority. Then it answers no reads, and its watches end. */
+  differs?(): boolean;
   /** Makes sure that all servers read this format level. Only on the leader. Resolves with the reason if they do not. */
   raiseLevel?(level: number): Promise<string | undefined>;
   /** Why the time of this server must not become a revision. Undefined: the other servers have about the same. */

@@ -98,7 +98,9 @@ export class KvService implements KvBackend {
     });
     this.#clockStart = clockRevisions === true ? new ClockStart(log, () => this.store) : undefined;
     void this.#clockStart?.run(clock, this.#over.signal);
-    this.#watchers = new Watchers(machine, this.#config.watchersMax);
+    this.#watchers = new Watchers(machine, this.#config.watchersMax, () => {
+      if (log.differs?.() === true) throw this.#unavailable();
+    });
     this.#keeper = new LeaseKeeper({
       machine,
       clock,
@@ -211,6 +213,8 @@ export class KvService implements KvBackend {
 
   /** Resolves when this server's copy has everything that was acknowledged before the call. */
   barrier({ signal, timeoutMs }: ReadOptions = {}): Promise<void> {
+    // At once, and with the code at which a client goes on to another server.
+    if (this.#log.differs?.() === true) return Promise.reject(this.#unavailable());
     const begin = () =>
       this.#patiently(() => this.#log.readBarrier(signal === undefined ? {} : { signal }), signal, timeoutMs);
     if (signal !== undefined || timeoutMs !== undefined) return begin();
@@ -239,6 +243,7 @@ export class KvService implements KvBackend {
       fromRevision = this.revision + 1;
     }
     // Before the first line, because HTTP cannot report an error after it: the client would only connect again.
+    this.#watchers.checkCopy();
     this.store.checkWatchable(fromRevision);
     const watcher = this.openWatcher({ ...range, fromRevision });
     const over = signal === undefined ? this.#over.signal : anySignal([signal, this.#over.signal]);
@@ -320,9 +325,11 @@ export class KvService implements KvBackend {
   }
 
   async #mustServe(): Promise<void> {
-    if (this.#log.serving) return;
-    const problem = this.#log.notReady?.() ?? 'this server reads its log';
-    throw kvError('KV_UNAVAILABLE', { context: { problem } });
+    if (!this.#log.serving) throw this.#unavailable();
+  }
+
+  #unavailable(): GrpError {
+    return kvError('KV_UNAVAILABLE', { context: { problem: this.#log.notReady?.() ?? 'this server reads its log' } });
   }
 
   /** Tries again while there is no leader. A command that was already applied is not applied again. */

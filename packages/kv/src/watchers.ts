@@ -35,10 +35,11 @@ export class Watcher {
     return this.#isIdle ? Math.max(this.#next, this.#watchers.seenRevision + 1) : this.#next;
   }
 
-  /** Returns the next changes. Undefined: there are none now; wait for `onReady`. @throws GrpError KV_COMPACTED */
+  /** Returns the next changes. Undefined: there are none now; wait for `onReady`. @throws GrpError KV_COMPACTED, KV_UNAVAILABLE */
   read(): ChangeBatch | undefined {
     const { store } = this.#machine.state;
     if (this.#isIdle) return undefined;
+    this.#watchers.checkCopy();
     while (this.#next <= store.revision) {
       const { found, next } = store.changesWithin(this.range, this.#next, batchChanges);
       invariant(next >= this.#next, 'a watcher never reads a change twice');
@@ -72,8 +73,11 @@ export class Watchers {
   size = 0;
   /** Idle watchers have seen everything up to this revision. */
   seenRevision: number;
+  /** Throws if this server's copy must not be read. */
+  readonly checkCopy: () => void;
 
-  constructor(machine: KvMachine, max: number) {
+  constructor(machine: KvMachine, max: number, checkCopy: () => void) {
+    this.checkCopy = checkCopy;
     this.#machine = machine;
     this.#max = max;
     this.seenRevision = machine.state.store.revision;

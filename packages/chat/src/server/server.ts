@@ -107,7 +107,7 @@ export interface ChatServer {
   ): Promise<void>;
   /** @throws GrpError CHAT_PORT_IN_USE */
   start(): Promise<{ readonly port: number }>;
-  /** Call this when `log.serving` may have changed, to update the health service. */
+  /** Call this when `log.serving` may have changed, to update the health service and end open streams. */
   noteServing(): void;
   /** Uses this certificate for new connections. Only for a server with `tls`. */
   setTls(tls: ChatServerTls): void;
@@ -125,6 +125,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
   const upkeep = new Upkeep({ log, view, clock, logger, sessionMs: config.sessionMs });
   const operations = new ChatOperations({ log, hasher, config, view, upkeep, nowMs: () => clock.wallMs() });
   const health = new Health([serviceName]);
+  const streams = new Set<OpenStream>();
   const server = new GrpcServer({
     clock,
     tls: options.tls,
@@ -135,7 +136,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
         log,
         unaryHandlers(operations, config, () => clock.now()),
       ),
-      [`/${serviceName}/Converse`, streamMethod(operations, config, { machine, log })],
+      [`/${serviceName}/Converse`, streamMethod(operations, config, { machine, log }, streams)],
       ...health.methods,
       ...reflection([schema]),
     ]),
@@ -147,7 +148,12 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
       return grpcError(cause, leaderOf(log));
     },
   });
-  const noteServing = (): void => health.set(log.serving);
+  const noteServing = (): void => {
+    const { serving } = log;
+    health.set(serving);
+    // Their clients go on at another server. This copy may differ from those of the others.
+    if (!serving) for (const stream of streams) stream.fail(chatError('CHAT_RECOVERING'));
+  };
   return {
     reads: operations,
     ...operatorCalls(operations),
@@ -231,22 +237,24 @@ function unaryMethods(log: ReplicatedLog, unary: UnaryHandlers): GrpcMethods {
   );
 }
 
+type OpenStream = Pick<Parameters<GrpcMethod>[0], 'fail'>;
+
 /** The method `Converse`, whose streams are limited in total and by address. */
 function streamMethod(
   operations: ChatOperations,
   { followsMax, streamsMax, streamsPerAddressMax }: ServerConfig,
   { machine, log }: Pick<ChatServerOptions, 'machine' | 'log'>,
+  streams: Set<OpenStream>,
 ): GrpcMethod {
-  let streams = 0;
   /** By address, in the form of `addressKey`. */
   const streamsOf = new Map<string, number>();
   return (call) => {
     if (!log.serving) throw chatError('CHAT_RECOVERING');
     const address = addressKey(call.peer);
     const count = streamsOf.get(address) ?? 0;
-    if (streams >= streamsMax || count >= streamsPerAddressMax)
+    if (streams.size >= streamsMax || count >= streamsPerAddressMax)
       throw chatError('CHAT_BUSY', { context: { retryAfterMs: 5_000 } });
-    streams++;
+    streams.add(call);
     streamsOf.set(address, count + 1);
     const gone = new AbortController();
     const caller = callerOf(call, gone.signal);
@@ -262,7 +270,7 @@ function streamMethod(
       onClose: () => {
         gone.abort();
         conversation.close();
-        streams--;
+        streams.delete(call);
         const left = (streamsOf.get(address) ?? 1) - 1;
         if (left > 0) streamsOf.set(address, left);
         else streamsOf.delete(address);

@@ -188,7 +188,10 @@ export class WatchStream {
       batch = watcher.read();
     } catch (cause) {
       const oldest = cause instanceof GrpError && cause.code === 'KV_COMPACTED' ? cause.context['oldest'] : undefined;
-      if (typeof oldest !== 'number') throw cause;
+      if (typeof oldest !== 'number') {
+        this.#options.fail(cause);
+        return false;
+      }
       this.#drop(id);
       this.#tell({ watchId: id, canceled: true, compactRevision: BigInt(oldest) });
       return false;
