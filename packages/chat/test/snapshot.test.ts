@@ -5,71 +5,12 @@ import { ChatMachine } from '../src/chat-machine.ts';
 import { encodeOutcome } from '../src/hot-codec.ts';
 import { captureState } from '../src/snapshot.ts';
 import { ChatState } from '../src/state.ts';
+import { change, names } from './random-changes.ts';
 import { factsOf, requestId, restoreState, Script, tokenOf } from './support.ts';
-
-const names = ['ann', 'bob', 'eve'];
 
 function copyOf(state: ChatState): ChatState {
   return restoreState([...captureState(state)]);
 }
-
-const change = fc.oneof(
-  fc.record({
-    case: fc.constant('setRetention' as const),
-    value: fc.record({ room: fc.constantFrom('', 'general'), ageMs: fc.constantFrom(0, 5, 20) }),
-  }),
-  fc.record({
-    case: fc.constant('upkeep' as const),
-    value: fc.record({ elapsedMs: fc.nat(3), sessionsEndMs: fc.constantFrom(0, 500_000), dropsDeleted: fc.boolean() }),
-  }),
-  fc.record({
-    case: fc.constant('send' as const),
-    value: fc.record({
-      tokenHash: fc.constantFrom(...names).map(tokenOf),
-      room: fc.constantFrom('general', 'other', 'ours', '@ann', '@bob'),
-      text: fc.string({ minLength: 1, maxLength: 20 }),
-    }),
-  }),
-  fc.record({
-    case: fc.constantFrom('deleteMessage' as const, 'markRead' as const),
-    value: fc.record({
-      tokenHash: fc.constantFrom(...names).map(tokenOf),
-      room: fc.constantFrom('general', '@bob'),
-      sequence: fc.bigInt(1n, 5n),
-    }),
-  }),
-  fc.record({
-    case: fc.constantFrom('join' as const, 'leave' as const, 'createRoom' as const, 'deleteRoom' as const),
-    value: fc.record({
-      tokenHash: fc.constantFrom(...names).map(tokenOf),
-      room: fc.constantFrom('general', 'other', 'ours'),
-    }),
-  }),
-  fc.record({
-    case: fc.constant('setMember' as const),
-    value: fc.record({
-      tokenHash: fc.constantFrom(...names).map(tokenOf),
-      room: fc.constantFrom('other', 'ours'),
-      name: fc.constantFrom(...names),
-      isRemoved: fc.boolean(),
-    }),
-  }),
-  fc.record({
-    case: fc.constant('invite' as const),
-    value: fc.record({
-      tokenHash: fc.constantFrom(...names).map(tokenOf),
-      room: fc.constantFrom('other', 'ours'),
-      invitation: fc.constantFrom('one', 'two').map(tokenOf),
-      expiresAtMs: fc.constantFrom(1_020, 9_000),
-    }),
-  }),
-  fc.record({
-    case: fc.constantFrom('logout' as const, 'deleteAccount' as const),
-    value: fc.record({
-      tokenHash: fc.constantFrom('eve', 'nobody').map(tokenOf),
-    }),
-  }),
-);
 
 test('a state that was written and read goes on as the one it is a copy of', () => {
   fc.assert(

@@ -1,20 +1,10 @@
 // Replicas compare answers and live keys, so a difference would take a healthy server out.
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { encodeCommand, type CommandRequest } from '../src/codec.ts';
+import { encodeCommand } from '../src/codec.ts';
 import { KvMachine } from '../src/index.ts';
-import { clone, compact, del, grant, keepAlive, op, put, range, revoke, txn } from './support.ts';
-
-const key = fc.constantFrom('a', 'b', 'c', 'd');
-const lease = fc.bigInt(1n, 2n);
-const command = fc.oneof<fc.Arbitrary<CommandRequest>[]>(
-  fc.tuple(key, fc.string()).map(([name, value]) => put(name, value)),
-  fc.tuple(key, lease).map(([name, id]) => put(name, 'x', { lease: id, prevKv: true })),
-  fc.tuple(key, fc.constantFrom('', 'z')).map(([name, end]) => del(name, end, true)),
-  fc.tuple(key, fc.bigInt(0n, 30n)).map(([name, revision]) => txn([], [op(range(name, { revision }))])),
-  fc.nat(30).map(compact),
-  lease.chain((id) => fc.constantFrom<CommandRequest>(grant(id, 10), keepAlive(id), revoke(id))),
-);
+import { command } from './random-commands.ts';
+import { clone } from './support.ts';
 
 function compared({ state: { store, leases } }: KvMachine): unknown {
   const keys = [...store.live()].map((one) => [
