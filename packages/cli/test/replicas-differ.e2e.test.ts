@@ -84,10 +84,8 @@ test('a node whose copies differ stands aside, is reported, and is refilled by a
   await everything.next();
   const followed = chat.watch('general');
   await followed.next();
-  for (const group of groups) {
-    const { code, stdout, stderr } = await verify(a, group);
-    expect([code, stdout + stderr]).toEqual([1, expect.stringMatching(/between the entries.*disagrees with c/)]);
-  }
+  const refusal = { code: 1, stdout: expect.stringMatching(/between the entries.*disagrees with c/) as string };
+  for (const group of groups) await expect.poll(() => verify(a, group)).toMatchObject(refusal);
 
   // Each node reports it.
   await expect.poll(() => c.status().notReady.map(({ code }) => code)).toEqual(groups.map(() => 'differs'));
@@ -95,9 +93,8 @@ test('a node whose copies differ stands aside, is reported, and is refilled by a
   expect((await fetch(`${c.http}/readyz`)).status).toBe(503);
   await expect.poll(() => Promise.all([a, b, c].map(alarms))).toEqual([3, 3, 3]);
   expect(b.status().warnings?.filter(({ code }) => code === 'replicas')).toHaveLength(3);
-  expect(errors.toSorted()).toEqual(
-    ['a', 'b', 'c'].flatMap((name) => groups.map(() => `${name} RAFT_REPLICAS_DIFFER`)),
-  );
+  // A node that first hears only one other server tells it again when it knows the majority.
+  expect([...new Set(errors)].toSorted()).toEqual(['a', 'b', 'c'].map((name) => `${name} RAFT_REPLICAS_DIFFER`));
   await expect.poll(() => events.join('')).toMatch(/"type":"differ".*"odd":\["c"\]/);
 
   // It gives nothing from its own copies, also not to those who follow them already.
@@ -118,7 +115,8 @@ test('a node whose copies differ stands aside, is reported, and is refilled by a
   // Without it, a would have no majority. It stores and votes, but does not lead.
   await b.stop({ leave: false });
   await write('right-3');
-  for (const group of groups) expect(await statusOf(c, group)).toMatchObject({ role: 'follower', leader: 'a' });
+  for (const group of groups)
+    await expect.poll(() => statusOf(c, group)).toMatchObject({ role: 'follower', leader: 'a' });
   const newB = await start('b', [a]);
 
   const refill = (group: string, ...more: string[]) =>
@@ -135,6 +133,7 @@ test('a node whose copies differ stands aside, is reported, and is refilled by a
   const nodes = [a, newB, newC];
   await expect.poll(() => nodes.flatMap((node) => node.status().notReady)).toEqual([]);
   await expect.poll(() => Promise.all(nodes.map(alarms))).toEqual([undefined, undefined, undefined]);
-  for (const group of groups) expect((await verify(newC, group)).lines).toMatchObject([{ isEqual: true }]);
+  for (const group of groups)
+    await expect.poll(async () => (await verify(newC, group)).lines).toMatchObject([{ isEqual: true }]);
   expect(await newC.kv?.get('right-3', { local: true })).toMatchObject({ value: 'right-3' });
 });

@@ -1,5 +1,5 @@
 // The key-value store, the chat and the file store in simulated clusters, with crashes, partitions and snapshots. Their
-// replicas must never be found different: npm run soak -- store-replicas [SEEDS] [FIRST SEED]
+// replicas must never be found different: npm run soak -- store-replicas [SEEDS] [FIRST SEED] [STORE…]
 import * as fc from 'fast-check';
 import { checkedChat } from '../../../packages/chat-server/src/digests.ts';
 import { ChatMachine } from '../../../packages/chat/src/index.ts';
@@ -148,8 +148,10 @@ async function run(store: Store, seed: number, skipped = Infinity): Promise<read
   return [...group.errors, ...faults, ...(isEqual ? [] : [`not found equal: ${JSON.stringify(last)}`])].map(String);
 }
 
-const [count = 1_000, first = 1] = process.argv.slice(2).map(Number);
+const [count = 1_000, first = 1] = process.argv.slice(2, 4).map(Number);
+const wanted = process.argv.slice(4);
 for (const [name, store] of Object.entries(stores)) {
+  if (wanted.length > 0 && !wanted.includes(name)) continue;
   const planted = await run(store, 1, 10);
   if (!planted.some((problem) => problem.includes('disagrees with a')))
     throw new Error(`${name}: a server that skips commands was not found: ${planted.join()}`);

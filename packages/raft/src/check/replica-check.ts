@@ -48,6 +48,8 @@ const pausesMs = { short: 60_000, long: 600_000 } as const;
 /** A pause is at least so many times as long as the last digest took. */
 const pauseFactor = 100;
 const verifyMs: Millis = 60_000;
+/** `verify` asks servers without a digest again for so long, because they may be busy, or the leader may be changing. */
+const againMs: Millis = 2_000;
 /** A server that is further behind, as in a replay, calculates no digest. */
 const lagMax = 10_000;
 /** An entry with this level begins a comparison of the states. It changes nothing, and all releases skip it. */
@@ -140,6 +142,7 @@ export class ReplicaCheck {
     const deadline = clock.now() + timeoutMs;
     // The leader's word counts. A server that is behind still meets the entries of earlier comparisons.
     let after: LogIndex = Infinity;
+    let againUntil: Millis = deadline;
     for (let askedAt = -Infinity; ; await sleep(clock, pollMs, signal)) {
       const status = raft().status();
       const { index } = this.#mark;
@@ -147,7 +150,12 @@ export class ReplicaCheck {
       if (isBegun && this.#digest?.cause !== undefined)
         throw failure(causeText(this.#digest.cause), this.#digest.cause);
       const digests = isBegun ? await this.#compareStates(index) : undefined;
-      if (digests !== undefined) return this.#verification(index, digests, status);
+      if (digests !== undefined) {
+        againUntil = Math.min(againUntil, clock.now() + againMs);
+        const isWhole = digests.size === serversOf(status.configuration).length;
+        if (isWhole || clock.now() >= againUntil) return this.#verification(index, digests, status);
+        continue;
+      }
       if (clock.now() >= deadline)
         throw failure(
           isBegun
