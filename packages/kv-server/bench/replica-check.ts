@@ -1,6 +1,6 @@
 // What the comparison of replicas adds to the CPU time of a write, for a program's state machine and for the key-value store:
 //
-//   npm run bench -- replica-check [--seconds 35] [--keys 100000] [--control]
+//   npm run bench -- replica-check [--seconds 30] [--keys 50000] [--control]
 //
 // Three servers run in this process. The same group writes in short turns with and without the digests of its outcomes, so
 // that noise hits both sides alike. The questions between the servers and the digest of the whole state come by the clock, not
@@ -19,14 +19,16 @@ import { openKv } from '../src/open-kv.ts';
 
 const { values } = parseArgs({
   options: {
-    seconds: { type: 'string', default: '35' },
-    keys: { type: 'string', default: '100000' },
+    seconds: { type: 'string', default: '30' },
+    keys: { type: 'string', default: '50000' },
     control: { type: 'boolean', default: false },
   },
 });
-const [keyCount, writers, turnWrites] = [Number(values.keys), 64, 1_024];
+const [keyCount, writers, turnWrites] = [Number(values.keys), 64, 512];
 /** The pause between two comparisons of the whole state, at least. */
 const stateSeconds = 600;
+/** Fewer would give no interval. */
+const roundsMin = 20;
 const ids = ['a', 'b', 'c'];
 const value = 'x'.repeat(100);
 const cpuUs = (): number => Object.values(process.cpuUsage()).reduce((sum, part) => sum + part);
@@ -136,7 +138,7 @@ async function measure(what: string, open: (folder: string) => Promise<Group>): 
   // In the order A B B A, a steady drift cancels. Which side is A changes, too.
   const [shares, turnsUs]: [number[], number[]] = [[], []];
   const before = { at: performance.now(), us: cpuUs(), questions: questions.count };
-  while (performance.now() - before.at < 1_000 * Number(values.seconds)) {
+  while (shares.length < roundsMin || performance.now() - before.at < 1_000 * Number(values.seconds)) {
     const us = { with: 0, without: 0 };
     for (const isOuter of [true, false, false, true]) {
       const side = isOuter === (shares.length % 2 === 0) ? 'with' : 'without';
