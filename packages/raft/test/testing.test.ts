@@ -28,7 +28,7 @@ test.each([
   ['snapshot', 'snapshot', 2],
   ['restore', 'snapshot', 1],
   ['merge', 'snapshot', 2],
-  ['NaN', 'fails', 1],
+  ['no data', 'fails', 1],
 ])('the mistake "%s" is found, with the shortest sequence', async (mistake, kind, length) => {
   expect(await findingOf({ machine: guests(mistake, 2), commands, queries: ['a'] })).toEqual([kind, length]);
 });

@@ -101,7 +101,8 @@ export const groupSubject = subject<Opened<typeof openGroup>, Opened<typeof open
     join: [[], wait],
     multicast: [bytes, wait],
     post: [bytes],
-    verify: [wait],
+    // On a handle of its own, because it waits for the readers that the sweep of `messages` leaves.
+    verify: (group) => group.join().then(() => [wait]),
     messages: [{}],
     onBatch: [nothing, {}],
     learn: (_, peer) => [[peer.self.address]],
@@ -109,7 +110,7 @@ export const groupSubject = subject<Opened<typeof openGroup>, Opened<typeof open
     leave: [wait],
     ...without('figures', 'close'),
   },
-  beforeStart: ['join'],
+  beforeStart: ['join', 'verify'],
 });
 
 export const orderingSubject = subject<Opened<typeof openOrdering>, Opened<typeof openOrdering>>({

@@ -27,7 +27,7 @@ export function guests(mistake = '', version = 1) {
       snapshot: () => ({
         seats,
         ...(mistake !== 'snapshot' && { next }),
-        ...(mistake === 'NaN' && { at: Number.NaN }),
+        ...(mistake === 'no data' && { last: new Error('twice') }),
       }),
       restore(saved: { seats: typeof seats; next?: number }) {
         seats = mistake === 'merge' ? new Map([...seats, ...saved.seats]) : saved.seats;
