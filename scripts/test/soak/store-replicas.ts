@@ -1,18 +1,17 @@
 // The key-value store, the chat and the file store in simulated clusters, with crashes, partitions and snapshots. Their
 // replicas must never be found different: npm run soak -- store-replicas [SEEDS] [FIRST SEED] [STORE…]
 import * as fc from 'fast-check';
-import { checkedChat } from '../../../packages/chat-server/src/digests.ts';
+import { checkedChat } from '../../../packages/chat-server/src/state.ts';
 import { ChatMachine } from '../../../packages/chat/src/index.ts';
 import { change, names as people } from '../../../packages/chat/test/random-changes.ts';
 import { encode, requestId, tokenOf, type ChangeInit } from '../../../packages/chat/test/support.ts';
 import { sleep } from '../../../packages/core/src/index.ts';
-import { checkedMeta } from '../../../packages/dfs-server/src/digests.ts';
-import { limitedMeta } from '../../../packages/dfs-server/src/limits.ts';
+import { checkedMeta, limitedMeta } from '../../../packages/dfs-server/src/state.ts';
 import { DfsMeta } from '../../../packages/dfs/src/index.ts';
 import { encodeCommands } from '../../../packages/dfs/src/meta/commands.ts';
 import { commandOf, step } from '../../../packages/dfs/test/random-commands.ts';
 import { joinOf } from '../../../packages/dfs/test/support.ts';
-import { checkedStore } from '../../../packages/kv-server/src/digests.ts';
+import { checkedStore } from '../../../packages/kv-server/src/state.ts';
 import { encodeCommand } from '../../../packages/kv/src/codec.ts';
 import { KvMachine } from '../../../packages/kv/src/index.ts';
 import { command } from '../../../packages/kv/test/random-commands.ts';
