@@ -72,7 +72,7 @@ const decoder = new TextDecoder('utf-8', { fatal: true });
 
 /**
  * Converts values to JSON. `undefined` becomes no bytes, a value with `toJSON` (a `Date`, a `Buffer`) what that returns,
- * and an instance of a class a plain object. `NaN` becomes `null` and a method is left out, with one warning. It refuses
+ * and an instance of a class a plain object. A `NaN` field becomes `null` and a method is left out, with one warning. It refuses
  * data that JSON would lose, such as a `Map` or a `bigint`: use another codec for these.
  */
 export const jsonCodec: Codec = {
@@ -162,7 +162,8 @@ function lossIn(given: unknown, walk: Walk, depth: number): string | undefined {
   }
   if (typeof value === 'number') {
     if (Number.isFinite(value)) return undefined;
-    return walk.isExtended ? extension(String(value), walk) : changed(String(value), 'null', walk);
+    if (walk.isExtended) return extension(String(value), walk);
+    return depth === 0 ? String(value) : changed(String(value), 'null', walk); // nothing of the whole value would arrive
   }
   if (typeof value === 'function') return depth === 0 ? 'a function' : changed('a function', 'function', walk);
   if (typeof value === 'symbol') return 'a symbol';

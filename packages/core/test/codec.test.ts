@@ -10,7 +10,7 @@ test.each([undefined, null, 0, '', 'Grüße 👋', [1, { a: null }], { '': false
 test('a value that JSON cannot hold is refused, with the reason', () => {
   const ring: { self?: object } = {};
   ring.self = ring;
-  for (const value of [1n, ring, () => 1, Symbol('a')])
+  for (const value of [1n, Number.NaN, ring, () => 1, Symbol('a')])
     expect(() => jsonCodec.encode(value)).toThrow(expect.objectContaining({ code: 'VALUE_NOT_JSON' }));
 });
 
