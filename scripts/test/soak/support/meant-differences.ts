@@ -77,6 +77,15 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       title: 'is found with its schema',
       why: 'It counts the methods of the service, and there is one more.',
     },
+    {
+      file: 'chat/test/messages.test.ts',
+      why: 'It looks up a private table of methods in the generated code of the release, and there is one more method.',
+    },
+    {
+      file: 'cli/test/messenger.test.ts',
+      title: 'the page of the messenger lists every command',
+      why: 'It reads the page of the release, and there are further commands.',
+    },
     { file: 'chat/test/schema.test.ts', why: 'It compares the bytes of the schema, which has a further method.' },
     {
       file: 'cli/test/precedence.test.ts',
