@@ -1,5 +1,6 @@
 import {
   isUnreadable,
+  type Entry as StoredEntry,
   type Log,
   type SnapshotInfo as HeldSnapshot,
   type SnapshotReader,
@@ -12,7 +13,7 @@ import type { Done, LogRange, PersistWrite, RaftStorage, SnapshotPosition, Snaps
 import { lossOf } from './loss.ts';
 import type { ConfigurationEntry } from './protocol/configurations.ts';
 import type { TermRun } from './protocol/log.ts';
-import type { Restored } from './protocol/state.ts';
+import type { Damage, Restored } from './protocol/state.ts';
 import type { SnapshotPieces } from './state-machine.ts';
 import {
   entryBytes,
@@ -30,6 +31,8 @@ const handedOver = { copy: false } as const;
 const readBytes = 1_048_576;
 /** Bytes of a snapshot that the state machine restores at once. More would cause longer garbage collections. */
 const restoredBytes = 65_536;
+/** The header and padding of an entry in the log, at most. */
+const frameBytes = 48;
 /** Entries that are kept in memory after a start, and their bytes. */
 const tailEntriesMax = 4_096;
 const tailBytesMax = 4_194_304;
@@ -62,26 +65,27 @@ export async function openRaftStorage(log: Log, ports: StoragePorts): Promise<Op
   const isReachable = compacted.index <= (info?.index ?? 0);
   const base: LogPosition = isReachable ? compacted : { index: info?.index ?? 0, term: info?.term ?? 0 };
   const { configurations, ...found } = await scan(log, base, isReachable ? endOf(log) : base.index, payloads);
-  const storage = new LogStorage(log, { ...ports, shown: found });
   const isNew = hardState === undefined && damage === undefined && found.last === 0 && info === undefined;
-  if (isNew) return { storage, restored: undefined, snapshot: undefined };
+  const stored = readHardState(hardState);
+  const restored: Restored | undefined = isNew
+    ? undefined
+    : { ...stored, log: found, configurations, snapshot: info, commit, damage: damageOf(log, stored.damage) };
+  const storage = new LogStorage(log, { ...ports, shown: found, restored });
+  return { storage, restored, snapshot: info && piecesOf(log, info.id) };
+}
+
+/** What this start has found, and what an earlier one has noted before it removed the damaged entries. */
+function damageOf(log: Log, noted: Damage): Damage {
+  const { damage, compacted, commitHint } = log.recovered;
   const isLogDamaged =
     damage !== undefined &&
     (damage.corrupt.length > 0 || damage.uncertainFrom !== undefined || damage.snapshotLost !== undefined);
-  const loss = lossOf(log);
-  const restored: Restored = {
-    hardState: readHardState(hardState),
-    log: found,
-    configurations,
-    snapshot: info,
-    commit,
-    damage: {
-      log: isLogDamaged,
-      hardState: damage?.hardState === 'suspect',
-      ...(loss && { committed: Math.max(commit, compacted.index) }),
-    },
+  const isLoss = lossOf(log) !== undefined || noted.committed !== undefined;
+  return {
+    log: isLogDamaged || noted.log,
+    hardState: damage?.hardState === 'suspect' || noted.hardState,
+    ...(isLoss && { committed: Math.max(commitHint, compacted.index, noted.committed ?? 0) }),
   };
-  return { storage, restored, snapshot: info && piecesOf(log, info.id) };
 }
 
 /** A change of the log, which returns its ticket. `done` is called when it is synced, or with the reason of a failure. */
@@ -100,6 +104,9 @@ export class LogStorage implements RaftStorage {
    * The part of the log that the machine knows. Other entries are damaged, and are removed before new ones are added.
    */
   #shown: { readonly base: LogPosition; readonly last: LogIndex } | undefined;
+  #hardState: HardState;
+  /** Stored with the hard state until the server has recovered, because the log forgets damage in entries that it removes. */
+  #damage: Damage | undefined;
   /** Changes that the log has no space for, in order. */
   readonly #blocked: Change[] = [];
   /** Changes that are not synced yet, by ticket. */
@@ -120,8 +127,12 @@ export class LogStorage implements RaftStorage {
     log: Log,
     options: StoragePorts & {
       readonly shown: { readonly base: LogPosition; readonly last: LogIndex };
+      readonly restored?: Restored | undefined;
     },
   ) {
+    const { hardState = noHardState, damage } = options.restored ?? {};
+    this.#hardState = hardState;
+    this.#damage = damage?.log === true || damage?.hardState === true ? damage : undefined;
     this.#log = log;
     this.#payloads = options.payloads;
     this.#random = options.random;
@@ -141,18 +152,25 @@ export class LogStorage implements RaftStorage {
   }
 
   persist(write: PersistWrite, done: (failure?: string) => void): void {
+    const { truncateFrom, reset, entries, hardState, commit } = write;
+    const log = this.#log;
+    let pieces: readonly (readonly StoredEntry[])[] | undefined;
+    let ticket = 0;
+    /** A refused change goes on with this piece. */
+    let next = 0;
     this.#change(() => {
-      const { truncateFrom, reset, entries, hardState, commit } = write;
-      const log = this.#log;
-      log.hintCommit(commit);
-      if (entries.length > 0 || truncateFrom !== undefined || reset !== undefined) this.#dropDamaged();
-      if (reset !== undefined) log.reset(reset);
-      if (truncateFrom !== undefined && truncateFrom <= log.entries.lastIndex) log.truncate(truncateFrom);
-      return log.append(
-        entries.map(({ index, term, payload }) => ({ index, term, payload: this.#payloads.encode(payload) })),
-        hardState && writeHardState(hardState),
-        handedOver,
-      );
+      pieces ??= inPieces(entries, this.#payloads, log.entryBytesMax);
+      if (next === 0) {
+        log.hintCommit(commit);
+        if (entries.length > 0 || truncateFrom !== undefined || reset !== undefined) this.#dropDamaged();
+        if (reset !== undefined) log.reset(reset);
+        if (truncateFrom !== undefined && truncateFrom <= log.entries.lastIndex) log.truncate(truncateFrom);
+        ticket = log.append(pieces[0] ?? [], hardState && writeHardState(hardState, this.#damage), handedOver);
+        this.#hardState = hardState ?? this.#hardState;
+        next = 1;
+      }
+      for (; next < pieces.length; next++) ticket = log.append(pieces[next] ?? [], undefined, handedOver);
+      return ticket;
     }, done);
   }
 
@@ -178,7 +196,10 @@ export class LogStorage implements RaftStorage {
   recovered(): void {
     this.#change(() => {
       this.#dropDamaged();
-      return this.#log.settle();
+      const ticket = this.#log.settle();
+      if (this.#damage === undefined) return ticket;
+      this.#damage = undefined;
+      return this.#log.append([], writeHardState(this.#hardState, undefined));
     });
   }
 
@@ -261,8 +282,10 @@ export class LogStorage implements RaftStorage {
     const emptied = withResolvers<void>();
     this.#change(
       () => {
+        if (this.#shown !== undefined) this.#noteDamage();
+        const ticket = this.#log.reset({ index, term });
         this.#shown = undefined;
-        return this.#log.reset({ index, term });
+        return ticket;
       },
       (failure) => (failure === undefined ? emptied.resolve() : emptied.reject(new Error(failure))),
     );
@@ -284,17 +307,19 @@ export class LogStorage implements RaftStorage {
     return bytesMax === 0 ? new Uint8Array(0) : this.#reader.reader.read(offset, bytesMax);
   }
 
-  /**
-   * Removes the entries that the machine does not know, because they are damaged or follow a gap. By now, the server
-   * has recovered.
-   */
+  /** Removes the entries that the machine does not know, because they are damaged or follow a gap. */
   #dropDamaged(): void {
     const shown = this.#shown;
     const { entries } = this.#log;
     if (shown === undefined) return;
+    this.#noteDamage();
     if (shown.base.index !== entries.firstIndex - 1) this.#log.reset(shown.base);
     else if (entries.lastIndex > shown.last) this.#log.truncate(shown.last + 1);
     this.#shown = undefined; // not before, because a full disk can refuse both
+  }
+
+  #noteDamage(): void {
+    if (this.#damage !== undefined) this.#log.append([], writeHardState(this.#hardState, this.#damage));
   }
 
   /** Changes the log, at once or when there is space. Later changes wait for earlier ones. */
@@ -316,6 +341,24 @@ export class LogStorage implements RaftStorage {
       this.#blocked.shift();
     }
   }
+}
+
+/** Encodes entries, in pieces that are no larger than the largest entry. The log never has room for more than a segment. */
+function inPieces(entries: readonly Entry[], payloads: PayloadCodec, bytesMax = readBytes): StoredEntry[][] {
+  let piece: StoredEntry[] = [];
+  const pieces = [piece];
+  let bytes = 0;
+  for (const entry of entries) {
+    const payload = payloads.encode(entry.payload);
+    bytes += frameBytes + payload.length;
+    if (bytes > bytesMax && piece.length > 0) {
+      piece = [];
+      pieces.push(piece);
+      bytes = frameBytes + payload.length;
+    }
+    piece.push({ index: entry.index, term: entry.term, payload });
+  }
+  return pieces;
 }
 
 /** Reads the entries after `base`, up to `end` or the first damaged one. */
@@ -445,19 +488,38 @@ function readMetadata({ metadata }: { readonly metadata: Uint8Array }) {
   return reader.isBroken ? undefined : label;
 }
 
-function writeHardState({ term, vote }: HardState): Uint8Array {
-  return new ByteWriter(64)
+const noHardState: HardState = { term: 0, vote: undefined };
+const damageBits = { log: 1, hardState: 2, committed: 4 } as const;
+
+/** Older releases read only the term and the vote. */
+function writeHardState({ term, vote }: HardState, damage: Damage | undefined): Uint8Array {
+  const writer = new ByteWriter(64)
     .varint(term)
     .varint(vote === undefined ? 0 : 1)
-    .text(vote ?? '')
+    .text(vote ?? '');
+  if (damage === undefined) return writer.finish();
+  const bits =
+    (damage.log ? damageBits.log : 0) |
+    (damage.hardState ? damageBits.hardState : 0) |
+    (damage.committed === undefined ? 0 : damageBits.committed);
+  return writer
+    .varint(bits)
+    .varint(damage.committed ?? 0)
     .finish();
 }
 
-function readHardState(bytes: Uint8Array | undefined): HardState {
-  if (bytes === undefined) return { term: 0, vote: undefined };
-  const reader = new ByteReader(bytes);
+function readHardState(bytes: Uint8Array | undefined): Pick<Restored, 'hardState' | 'damage'> {
+  const reader = new ByteReader(bytes ?? writeHardState(noHardState, undefined));
   const term = reader.varint();
   const hasVote = reader.varint() === 1;
   const vote = reader.text();
-  return { term, vote: hasVote ? vote : undefined };
+  const [bits, committed] = reader.remaining > 0 ? [reader.varint(), reader.varint()] : [0, 0];
+  return {
+    hardState: { term, vote: hasVote ? vote : undefined },
+    damage: {
+      log: (bits & damageBits.log) !== 0,
+      hardState: (bits & damageBits.hardState) !== 0,
+      ...((bits & damageBits.committed) !== 0 && { committed }),
+    },
+  };
 }

@@ -147,7 +147,7 @@ export interface Restored {
 }
 
 /** The damage that the storage reports at each start, until the effect `recovered` is on disk. */
-interface Damage {
+export interface Damage {
   /** Entries at the end of the log may be missing: incomplete writes, or damaged acknowledged entries. */
   readonly log: boolean;
   /** The term and the vote may be older than those that this server has sent. */
