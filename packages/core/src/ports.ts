@@ -139,6 +139,10 @@ export interface Disk {
   syncDirectory(prefix: string): Promise<void>;
   rename(from: string, to: string): Promise<void>;
   remove(file: string): Promise<void>;
+  /**
+   * @throws GrpError DISK_NOT_FOUND, also if somebody else has replaced a file that this disk has open; DISK_IO, with the
+   * problem `ESTALE` if that has happened to the whole folder
+   */
   size(file: string): Promise<number>;
   /** Names that start with `prefix`, sorted by code unit. */
   list(prefix: string): Promise<readonly string[]>;

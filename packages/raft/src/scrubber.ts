@@ -1,4 +1,4 @@
-import { sleep, type Clock, type GrpError, type Logger, type Millis } from '@grp/core';
+import { GrpError, sleep, type Clock, type Logger, type Millis } from '@grp/core';
 import { isUnreadable, type Log } from '@grp/storage';
 import type { RaftStatus } from './protocol/machine.ts';
 import type { Replica } from './replica.ts';
@@ -6,6 +6,8 @@ import type { LogIndex } from './types.ts';
 
 /** The pause before each pass. A start has just read everything. */
 export const scrubIntervalMs: Millis = 3_600_000;
+/** Writes into a removed file would be lost at the next start, so files are looked for much more often. */
+export const lookIntervalMs: Millis = 10_000;
 const stepBytes = 262_144;
 /** The pause after each step, which makes about 5 MB a second. */
 const stepMs: Millis = 50;
@@ -40,6 +42,26 @@ export class Scrubber {
   }
 
   async run(): Promise<void> {
+    await Promise.all([this.#watchFiles(), this.#scrub()]).catch((cause: unknown) => {
+      const isClosed = cause instanceof GrpError && cause.code === 'STORAGE_CLOSED';
+      if (!isClosed && !this.#stopping.signal.aborted) throw cause;
+    });
+  }
+
+  async #watchFiles(): Promise<void> {
+    const { log, replica } = this.#parts;
+    while (await this.#pause(lookIntervalMs)) {
+      const lost = await log.checkFiles?.();
+      if (lost === undefined || this.#stopping.signal.aborted) return;
+      const { segments, snapshot, state } = lost;
+      const files = [...segments, snapshot, state].filter((file) => file !== undefined);
+      if (files.length > 0) this.#report(`These files were removed or replaced: ${files.join(', ')}.`);
+      if (segments.length > 0) replica.mend(log.entries.lastIndex);
+      if (snapshot !== undefined) replica.mend();
+    }
+  }
+
+  async #scrub(): Promise<void> {
     while (await this.#pause(scrubIntervalMs)) {
       await this.#checkSnapshot();
       await this.#checkEntries();
@@ -52,13 +74,16 @@ export class Scrubber {
 
   /** A read of this entry has failed; without an index, a read of the newest snapshot. */
   mend(cause: GrpError, index?: LogIndex): void {
-    const { replica, clock, logger, group } = this.#parts;
     if (this.#stopping.signal.aborted) return;
-    const problem = cause.message;
+    this.#report(cause.message);
+    this.#parts.replica.mend(index);
+  }
+
+  #report(problem: string): void {
+    const { clock, logger, group } = this.#parts;
     const hint = 'This server replaces it by a new snapshot. Check the disk for errors.';
     if (problem !== this.damage) logger.log('error', 'raft.damage', { group, problem, hint });
     this.#found = { problem, at: clock.now() };
-    replica.mend(index);
   }
 
   async #checkSnapshot(): Promise<void> {

@@ -6,7 +6,7 @@ import { openLog } from '@grp/storage';
 import { describe, expect, test } from 'vitest';
 import { createRaft, encodeMapCommand, MapStateMachine, RaftNetwork, type Raft } from '../src/index.ts';
 import { goOnAlone, refuseLoss, type Survival } from '../src/protocol/index.ts';
-import { scrubIntervalMs } from '../src/scrubber.ts';
+import { lookIntervalMs, scrubIntervalMs } from '../src/scrubber.ts';
 
 interface Server {
   readonly raft: Raft;
@@ -233,6 +233,46 @@ describe('of three servers', () => {
     }
   });
 
+  test('one that loses power before it has fetched its dropped entries again gives no vote to a short log', async () => {
+    const cluster = await new Cluster(['a', 'b', 'c'], { config: { appendBytesMax: 1, inflightMax: 1 } }).fill();
+    const { world } = cluster;
+    const late = keys.map((key) => `late-${key}`);
+    const restart = async (id: string): Promise<Server> => {
+      cluster.cut(id);
+      return cluster.start(id);
+    };
+    // Only a and b have the late writes.
+    cluster.cut('c');
+    await cluster.write(late);
+    cluster.cut('a');
+    cluster.rot('a', 'late-key-101', '.seg');
+    const { raft } = await cluster.start('a');
+    const shown = raft.status().durableIndex;
+    await restart('b');
+    await cluster.start('c');
+    await world.runUntil(() => raft.status().durableIndex > shown, { withinMs: 60_000, everyMs: 1 });
+    cluster.cut('b');
+    expect(raft.status().isRecovering).toBe(true);
+    const again = await restart('a');
+    await world.run(10_000);
+    expect(again.raft.status()).toMatchObject({ isRecovering: true, leader: undefined });
+    await cluster.start('b');
+    await world.run(10_000);
+    expect(late.filter((key) => again.map.get(key) === undefined)).toEqual([]);
+    expect((await restart('a')).raft.status().isRecovering).toBe(false);
+  });
+
+  test('each one stores more entries at once than fit into a segment', async () => {
+    const cluster = new Cluster(['a', 'b', 'c']);
+    for (const id of ['a', 'b']) await cluster.start(id);
+    const raft = await cluster.leader();
+    const value = 'v'.repeat(800);
+    await cluster.settle(Promise.all(keys.map((key) => raft.propose(encodeMapCommand({ type: 'put', key, value })))));
+    const late = await cluster.start('c');
+    await cluster.world.run(5_000);
+    expect([cluster.missing('c'), late.raft.status().durableIndex]).toEqual([[], raft.status().lastIndex]);
+  });
+
   test('none leads if all have lost the same committed entry', async () => {
     const cluster = await new Cluster(['a', 'b', 'c']).fill();
     for (const id of ['a', 'b', 'c']) cluster.cut(id);
@@ -290,6 +330,32 @@ describe('a running server', () => {
     expect(
       Buffer.from([...cluster.files('a')].find(([name]) => name.endsWith('.snapshot'))?.[1] ?? []).includes(key),
     ).toBe(true);
+  });
+
+  test('writes each file again that somebody removes or cuts short, and all of them at once', async () => {
+    const names = [...(await new Cluster(['a'], { config: calm }).fill()).files('a').keys()];
+    for (const [how, files] of [
+      ...names.flatMap((file) => [['remove', [file]] as const, ['cut', [file]] as const]),
+      ['remove', names] as const,
+    ]) {
+      const cluster = await new Cluster(['a'], { config: calm }).fill();
+      const { disk } = cluster.world.host('a');
+      const hasData = [...cluster.files('a')].some(
+        ([file, bytes]) => files.includes(file) && (file.endsWith('state') || Buffer.from(bytes).includes('key-1')),
+      );
+      for (const file of files) await cluster.settle(how === 'cut' ? disk.truncate(file, 70) : disk.remove(file));
+      await cluster.world.run(2 * lookIntervalMs);
+      const { damage } = (await cluster.leader()).status();
+      expect(hasData && damage === undefined, `${how} ${files.join(' ')} is not reported`).toBe(false);
+      await cluster.write(keys.map((key) => `late-${key}`));
+      cluster.cut('a');
+      const { map } = await cluster.start('a');
+      await cluster.write(['new']);
+      expect([cluster.missing('a'), map.get('late-key-159')], `${how} ${files.join(' ')}`).toEqual([
+        [],
+        expect.anything(),
+      ]);
+    }
   });
 
   test('that leads mends an entry which a new server needs', async () => {

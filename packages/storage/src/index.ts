@@ -17,6 +17,7 @@ export type {
   IndexRange,
   LogEvent,
   LogPoint,
+  LostFiles,
   Recovered,
   SnapshotInfo,
   Ticket,

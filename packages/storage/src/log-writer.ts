@@ -145,6 +145,11 @@ export class LogWriter {
     this.#batch().hasHardState = true;
   }
 
+  /** The next batch writes the state file, too. */
+  touchState(): void {
+    this.#batch().hasHardState = true;
+  }
+
   /** Returns a ticket for all frames since the last commit. They are written when the last write has ended. */
   commit(): Ticket {
     const batch = this.#batch();
@@ -186,7 +191,11 @@ export class LogWriter {
   }
 
   #makeRoom(bytes: number): void {
-    if (bytes <= this.#room()) return;
+    if (bytes > this.#room()) this.endSegment();
+  }
+
+  /** Continues in the next segment, which must be ready. */
+  endSegment(): void {
     const { image, pool } = this.#parts;
     const full = this.#active as SegmentFile;
     this.#put({ type: frameTypes.seal, ...image.last, payload: noPayload });

@@ -42,12 +42,13 @@ import { frameBytes, frameTypes, numbers, type FrameContent } from './frame.ts';
 import type { LogImage } from './log-image.ts';
 import { LogReader } from './log-reader.ts';
 import { LogWriter, openingBytesOf } from './log-writer.ts';
+import { isLost } from './lost-files.ts';
 import { PatientDisk } from './patient-disk.ts';
 import type { SegmentFile } from './segment.ts';
 import { SegmentPool, type LogGround, type LogOwner } from './segment-pool.ts';
 import { type Snapshots, SnapshotStore } from './snapshots.ts';
 import { TailCache } from './tail-cache.ts';
-import type { DamageSites, Entry, LogEvent, LogPoint, Recovered, Ticket } from './types.ts';
+import type { DamageSites, Entry, LogEvent, LogPoint, LostFiles, Recovered, Ticket } from './types.ts';
 import { describe, lostEndFile, recover, type RecoveredLog } from './recovery.ts';
 import { StateFile } from './state-file.ts';
 
@@ -112,6 +113,11 @@ export interface Log extends Listenable<LogEvent>, Closable {
    * more.
    */
   settle(): Ticket;
+  /**
+   * Looks for lost files, and writes nothing more into them. If the whole folder was removed or replaced, the log fails.
+   * @throws GrpError STORAGE_FAILED, STORAGE_CLOSED
+   */
+  checkFiles?(): Promise<LostFiles>;
   /** Stores the commit index with the next batch, as a hint for the next start. */
   hintCommit(index: number): void;
   /** Waits until everything is synced or the log has failed, and releases the folder. Further calls do nothing. */
@@ -148,6 +154,7 @@ class OpenLog implements Log, LogOwner {
   readonly #cache: TailCache;
   readonly #reader: LogReader;
   readonly #pool: SegmentPool;
+  readonly #stateFile: StateFile;
   readonly #writer: LogWriter;
   readonly #unlock: () => Promise<void>;
   /** Segments in use, oldest first, the active one last. */
@@ -164,6 +171,7 @@ class OpenLog implements Log, LogOwner {
   /** Segments up to an id that are not needed after a ticket is synced. Ascending. */
   readonly #superfluous: { readonly ticket: Ticket; readonly id: number }[] = [];
   #dropping: Promise<void> | undefined;
+  #checking: Promise<LostFiles | undefined> | undefined;
   #closing: Promise<void> | undefined;
 
   constructor(
@@ -178,6 +186,7 @@ class OpenLog implements Log, LogOwner {
     this.damageSites = found.sites;
     this.#unlock = unlock;
     this.#image = image;
+    this.#stateFile = state;
     this.#cache = new TailCache(ground.config.cacheBytesMax);
     this.#reader = new LogReader(ground.disk, ground.folder, image);
     this.#pool = new SegmentPool(ground, idMax, this);
@@ -297,6 +306,19 @@ class OpenLog implements Log, LogOwner {
     return this.#settledBy;
   }
 
+  async checkFiles(): Promise<LostFiles> {
+    this.#check();
+    this.#checking ??= this.#leaveLostFiles()
+      .catch((cause: unknown) => {
+        this.fail(cause);
+        return undefined;
+      })
+      .finally(() => (this.#checking = undefined));
+    const lost = await this.#checking;
+    this.#check();
+    return lost as LostFiles;
+  }
+
   hintCommit(index: number): void {
     checkValue('log.hintCommit', 'index', index, wholeCheck);
     this.#commitHint = Math.max(this.#commitHint, index);
@@ -357,6 +379,22 @@ class OpenLog implements Log, LogOwner {
 
   get #isFull(): boolean {
     return this.#pool.isFull || this.#writer.isStalled;
+  }
+
+  async #leaveLostFiles(): Promise<LostFiles> {
+    const writer = this.#writer;
+    const [state, snapshot] = [await this.#stateFile.lostFile(), await this.snapshots.lostFile()];
+    const gone = new Set<SegmentFile>();
+    for (const segment of this.#segments.slice())
+      if (await isLost(this.#ground.disk, segment.file, segment.sizeBytes)) gone.add(segment);
+    await this.#pool.check();
+    const segments = this.#segments.filter((segment) => gone.has(segment)).map(({ file }) => file);
+    if (this.#state === 'open' && (segments.length > 0 || state !== undefined)) {
+      if (gone.has(this.#segments.at(-1) as SegmentFile) && this.#pool.next !== undefined) writer.endSegment();
+      writer.touchState();
+      this.#planDrop(writer.commit());
+    }
+    return { segments, snapshot, state };
   }
 
   async #forgetDamage(): Promise<void> {
@@ -465,6 +503,7 @@ class OpenLog implements Log, LogOwner {
   async #close(): Promise<void> {
     const writer = this.#writer;
     this.#patience.end();
+    if (this.#checking !== undefined) await this.#checking;
     if (this.#state === 'open') {
       this.#mark();
       writer.commit();

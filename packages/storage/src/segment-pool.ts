@@ -1,5 +1,6 @@
 import { GrpError, type Cancel, type Clock, type Disk, type Logger } from '@grp/core';
 import type { LogConfig } from './config.ts';
+import { isLost, unlessGone } from './lost-files.ts';
 import { encodeSegmentHeader, segmentName, type SegmentFile } from './segment.ts';
 import type { Ticket } from './types.ts';
 
@@ -88,10 +89,11 @@ export class SegmentPool {
     return this.#make(usable?.pop());
   }
 
-  async #make(raw: SegmentFile | undefined): Promise<SegmentFile> {
+  async #make(spare: SegmentFile | undefined): Promise<SegmentFile> {
     const { disk, folder } = this.#ground;
     const id = ++this.#idMax;
     const file = segmentName(folder, id);
+    const raw = spare && (await this.#dropIfLost(spare)) ? undefined : spare;
     const sizeBytes = raw?.sizeBytes ?? this.#sizeBytes;
     if (raw === undefined) await this.#allocate(file, sizeBytes);
     else await disk.rename(raw.file, file);
@@ -127,15 +129,36 @@ export class SegmentPool {
     const { disk, folder, config } = this.#ground;
     const isReserve = this.#reserve.length < reserveCount && file.sizeBytes >= config.firstSegmentBytes;
     const isWanted = this.isFull || (this.#raw.length < rawMax && file.sizeBytes >= this.#sizeBytes);
-    if (isWanted || isReserve) {
+    if ((isWanted || isReserve) && !(await this.#dropIfLost(file))) {
       const spare = { ...file, file: segmentName(folder, file.id, 'spare') };
       await disk.rename(file.file, spare.file);
       // If entries wait for a segment, they get it first.
       if (isReserve && !(this.isFull && this.next === undefined)) this.#reserve.push(await this.#shortened(spare));
       else this.#raw.push(spare);
-    } else await disk.remove(file.file);
+    } else await disk.remove(file.file).catch(unlessGone);
     await disk.syncDirectory(folder);
     if (this.isFull) this.prepare();
+  }
+
+  /** Replaces prepared files that are lost. Resolves when the next segment is ready, unless the disk is full. */
+  async check(): Promise<void> {
+    const { disk } = this.#ground;
+    for (const file of [this.next, ...this.#reserve]) {
+      if (file === undefined || !(await isLost(disk, file.file, file.sizeBytes))) continue;
+      if (file === this.next) this.next = undefined;
+      else if (this.#reserve.includes(file)) this.#reserve.splice(this.#reserve.indexOf(file), 1);
+      else continue; // the log uses it by now
+      await disk.remove(file.file).catch(unlessGone);
+    }
+    if (!this.isFull) this.prepare();
+    if (this.next === undefined) await this.#making;
+  }
+
+  async #dropIfLost({ file, sizeBytes }: SegmentFile): Promise<boolean> {
+    const { disk } = this.#ground;
+    if (!(await isLost(disk, file, sizeBytes))) return false;
+    await disk.remove(file).catch(unlessGone);
+    return true;
   }
 
   /** Reuses files of an earlier process. */

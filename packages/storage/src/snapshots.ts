@@ -3,6 +3,7 @@ import { checkValue, is } from '@grp/core/edge';
 import { checkPoint, checkThat } from './checks.ts';
 import { decodeLevelMark, levelMarkName, ContainerWriter, openContainer } from './container.ts';
 import { isUnreadable, storageError } from './errors.ts';
+import { isLost, unlessGone } from './lost-files.ts';
 import type { SnapshotInfo } from './types.ts';
 
 /** A snapshot that is being written, in pieces of any size. Make one call after the other. */
@@ -106,7 +107,16 @@ export class SnapshotStore implements Snapshots {
   /** Damaged snapshots no longer matter. */
   async forgetDamaged(): Promise<void> {
     this.#lostIndex = 0;
-    for (const file of this.#damaged.splice(0)) await this.#disk.remove(file);
+    for (const file of this.#damaged.splice(0)) await this.#disk.remove(file).catch(unlessGone);
+  }
+
+  /** Returns the file of the latest snapshot if it is lost. A snapshot with the same index then replaces it. */
+  async lostFile(): Promise<string | undefined> {
+    const held = this.#held;
+    if (held === undefined || !(await isLost(this.#disk, held.file, held.info.sizeBytes))) return undefined;
+    if (held !== this.#held || held.state === 'overwritten') return undefined;
+    held.state = 'unreadable';
+    return held.file;
   }
 
   create(label: { readonly index: number; readonly term: number; readonly metadata?: Uint8Array }): SnapshotWriter {
@@ -181,10 +191,10 @@ export class SnapshotStore implements Snapshots {
     // Two snapshots were written at the same time, and the newer one was finished first.
     if (before !== undefined && before.info.index >= next.info.index) return this.#disk.remove(next.file);
     this.#held = next;
-    if (before !== undefined && before.readerCount === 0) await this.#disk.remove(before.file);
+    if (before !== undefined && before.readerCount === 0) await this.#disk.remove(before.file).catch(unlessGone);
     const passed = this.#damaged.filter((file) => file < next.file);
     this.#damaged = this.#damaged.filter((file) => file > next.file);
-    for (const file of passed) await this.#disk.remove(file);
+    for (const file of passed) await this.#disk.remove(file).catch(unlessGone);
   }
 }
 

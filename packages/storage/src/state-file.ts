@@ -4,6 +4,7 @@ import { getUint53, numbers, viewOf } from './frame.ts';
 import { formatVersion, type HardStateCopy } from './segment.ts';
 import type { LogPoint } from './types.ts';
 import { storageError } from './errors.ts';
+import { isLost, unlessGone } from './lost-files.ts';
 
 const slotBytes = 4_096;
 const magic = 0x534c_4f47; // "GOLS"
@@ -33,6 +34,7 @@ export class StateFile {
   readonly #disk: Disk;
   readonly #file: string;
   #generation = 0;
+  #isLost = false;
 
   constructor(disk: Disk, folder: string) {
     this.#disk = disk;
@@ -51,6 +53,15 @@ export class StateFile {
     return { record: newest?.record, generation: this.#generation, isWhole: isWhole && newest !== undefined };
   }
 
+  /** Returns the name of the file if it is lost. The next `write` then creates it again. */
+  async lostFile(): Promise<string | undefined> {
+    const generation = this.#generation;
+    const isGone = this.#isLost || (await isLost(this.#disk, this.#file, 2 * slotBytes));
+    // An answer from before the last write may be outdated.
+    this.#isLost ||= isGone && generation === this.#generation;
+    return this.#isLost ? this.#file : undefined;
+  }
+
   /** Creates the file and reserves its space. */
   async create(): Promise<void> {
     await this.#disk.preallocate(this.#file, 2 * slotBytes);
@@ -63,9 +74,16 @@ export class StateFile {
    */
   async write(record: StateRecord): Promise<void> {
     const generation = this.#generation + 1;
+    const isNew = this.#isLost;
+    if (isNew) {
+      await this.#disk.remove(this.#file).catch(unlessGone);
+      await this.create();
+      await this.#disk.syncDirectory(this.#file.slice(0, this.#file.lastIndexOf('/')));
+    }
     await this.#disk.write(this.#file, (generation % 2) * slotBytes, encodeSlot(record, generation));
     await this.#disk.sync(this.#file);
     this.#generation = generation;
+    if (isNew) this.#isLost = false;
   }
 }
 

@@ -53,6 +53,16 @@ export interface DamageSites {
   readonly isEndLost: boolean;
 }
 
+/** Files of an open log that somebody else has removed, replaced or cut short, below the disk's root. */
+export interface LostFiles {
+  /** They may contain any entry that the log has now. They go when a compaction has removed these entries. */
+  readonly segments: readonly string[];
+  /** The latest snapshot. Write a new one, which may have the same index. */
+  readonly snapshot: string | undefined;
+  /** The log writes this file again by itself. */
+  readonly state: string | undefined;
+}
+
 /** The state of a log when it was opened. */
 export interface Recovered {
   /** The index of the first entry. If there are no entries, `lastIndex` is `firstIndex - 1`. */

@@ -7,6 +7,7 @@ import { bytes, done, entry, oneHost, readAll } from './world.ts';
 
 const config = { segmentBytes: 8_192, firstSegmentBytes: 8_192, entryBytesMax: 1_024, batchBytesMax: 1_024 };
 const entryCount = 12;
+const state = bytes('the state at entry 8');
 
 /** The disk, except that the call with this number fails. */
 function failingAt(disk: Disk, number: number, problem: string) {
@@ -40,6 +41,7 @@ async function run(number: number, problem: string) {
     });
     if (index !== 10) return;
     const writer = open.snapshots.create({ index: 8, term: 1 });
+    await done(world, writer.write(state));
     await done(world, writer.commit());
     open.compact(8);
   };
@@ -54,6 +56,9 @@ async function run(number: number, problem: string) {
   world.restart('a');
   const again = await done(world, openLog({ disk: world.host('a').disk, clock: world.host('a').clock, config }));
   const held = await readAll(world, again);
+  const reader = again.recovered.snapshot && (await done(world, again.snapshots.open()));
+  expect(reader && (await done(world, reader.read(0, 100))), `call ${number}`).toEqual(reader && state);
+  expect(again.recovered.damage?.snapshotLost, `call ${number}`).toBeUndefined();
   for (let index = (again.recovered.snapshot?.index ?? 0) + 1; index <= seen.acknowledged; index++)
     expect(held.get(index)?.payload.length, `call ${number}, entry ${index}`).toBe(1_000);
   expect([again.recovered.damage?.corrupt ?? [], again.damageSites?.isEndLost], `call ${number}`).toEqual([[], false]);

@@ -136,3 +136,25 @@ test.skipIf(process.platform !== 'linux')(
     disk.close();
   },
 );
+
+test('a log notices that its open files were replaced, and fails if its whole folder was', async () => {
+  const above = mkdtempSync(join(tmpdir(), 'grp-disk-'));
+  const folder = join(above, 'data');
+  const disk = nodeDisk(folder);
+  const log = await openLog({ disk, clock: systemClock(), exclusive: false });
+  onTestFinished(async () => {
+    await log.close();
+    disk.close();
+    rmSync(above, { recursive: true });
+  });
+  log.append(entries(1, 3));
+  expect(await log.checkFiles?.()).toEqual({ segments: [], snapshot: undefined, state: undefined });
+  const [segment, state] = ['log/000000000001.seg', 'log/state'];
+  for (const file of [segment, state]) {
+    fs.copyFileSync(join(folder, file), join(above, 'copy'));
+    fs.renameSync(join(above, 'copy'), join(folder, file));
+  }
+  expect(await log.checkFiles?.()).toEqual({ segments: [segment], snapshot: undefined, state });
+  fs.renameSync(folder, join(above, 'moved'));
+  await expect(log.checkFiles?.()).rejects.toMatchObject({ code: 'STORAGE_FAILED' });
+});

@@ -96,11 +96,9 @@ export function nodeDisk(path: string, options?: NodeDiskOptions): NodeDisk {
       }),
     remove: (file) =>
       does('remove', file, async () => {
-        await fs.promises.unlink(join(folder, file));
-        files.drop(file);
-        durable.drop(file);
+        await fs.promises.unlink(join(folder, file)).finally(() => [files, durable].forEach((one) => one.drop(file)));
       }),
-    size: (file) => does('size', file, async () => (await fs.promises.stat(join(folder, file))).size),
+    size: (file) => does('size', file, () => size(folder, file, [files, durable])),
     list: (prefix) => does('list', prefix, () => list(folder, prefix)),
     freeBytes: () =>
       does('freeBytes', '', async () => {
@@ -120,6 +118,17 @@ function checked(path: string, options: NodeDiskOptions | undefined): NodeDiskOp
 function check(file: string): void {
   const isInside = !file.startsWith('/') && !file.split('/').includes('..') && !file.includes('\0');
   invariant(isInside && !isLockFile(file), 'a file lies below the folder');
+}
+
+async function size(folder: string, file: string, caches: readonly OpenFiles[]): Promise<number> {
+  for (const opened of caches) {
+    const lost = await opened.lost(file);
+    if (lost === undefined) continue;
+    throw Object.assign(new Error(`${lost === 'file' ? file : folder} was removed or replaced`), {
+      code: lost === 'file' ? 'ENOENT' : 'ESTALE',
+    });
+  }
+  return (await fs.promises.stat(join(folder, file))).size;
 }
 
 async function read({ descriptor }: OpenFile, offset: number, lengthBytes: number): Promise<Uint8Array> {

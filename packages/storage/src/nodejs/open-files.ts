@@ -2,15 +2,18 @@ import { checkOptions, checkValue, is } from '@grp/core/edge';
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { systemErrorCode } from '@grp/core';
+import { systemErrorCode, unlessMissing } from '@grp/core';
 
 const open = promisify(fs.open);
+const fstat = promisify(fs.fstat);
 /** Most open files. If there are more, the oldest unused ones are closed. */
 const openMax = 64;
 
 /** An open file. */
 export interface OpenFile {
   readonly descriptor: number;
+  /** The inode that the root folder had when this file was opened. */
+  readonly rootInode: bigint | undefined;
   users: number;
   isDropped: boolean;
   /** Appends of one file follow each other. */
@@ -48,6 +51,19 @@ export class OpenFiles {
       if (opened.isDropped && opened.users === 0) close(opened);
       if (this.#open.size > openMax) this.#trim();
     }
+  }
+
+  /**
+   * What somebody else has removed or replaced since this file was opened. Reads and writes do not notice it, because they
+   * still reach the old file.
+   */
+  async lost(file: string): Promise<'file' | 'root' | undefined> {
+    if (!this.#open.has(file)) return undefined;
+    return this.use(file, false, async (opened) => {
+      const [own, named] = [await fstat(opened.descriptor, { bigint: true }), await inodeOf(join(this.#root, file))];
+      if (own.ino === named || opened.isDropped) return undefined;
+      return (await inodeOf(this.#root)) === opened.rootInode ? 'file' : 'root';
+    });
   }
 
   /** The name now belongs to another file, or to none. */
@@ -96,15 +112,21 @@ export class OpenFiles {
       await makeFolder(dirname(path));
       return open(path, flags | fs.constants.O_CREAT, 0o600);
     });
+    const rootInode = await inodeOf(this.#root).catch(() => undefined);
     const already = this.#open.get(file);
     if (already !== undefined) {
       fs.close(descriptor, () => {});
       return already;
     }
-    const opened = { descriptor, users: 0, isDropped: false, appending: Promise.resolve() };
+    const opened = { descriptor, rootInode, users: 0, isDropped: false, appending: Promise.resolve() };
     this.#open.set(file, opened);
     return opened;
   }
+}
+
+/** Undefined: nothing has this path. */
+async function inodeOf(path: string): Promise<bigint | undefined> {
+  return (await fs.promises.stat(path, { bigint: true }).catch(unlessMissing))?.ino;
 }
 
 /** Creates a folder and its parents for their owner alone, and syncs their names. */
