@@ -76,6 +76,36 @@ describe('a server', () => {
     expect(nextGroupId(stateOf({ groupId, peers: { b: { groupId: final, lineage: 'other' } } }))).toEqual(groupId);
   });
 
+  describe('that proposes an id', () => {
+    const [time, yearMs] = [1_800_000_000_000, 31_536_000_000];
+    const idAt = (first: string, ms: number): GroupId => ({
+      value: `${first}${ms.toString(16).padStart(11, '0')}00000000`,
+      state: 'founded',
+    });
+    const next = (own: number, ...others: readonly GroupId[]) => {
+      const peers = Object.fromEntries(others.map((groupId, at) => [at === 0 ? 'b' : 'c', { groupId }]));
+      return stateOf({ groupId: idAt('f', own), peers });
+    };
+
+    test.each([-yearMs, yearMs])('does not use a clock that is off by %i ms, its own or another', (offMs) => {
+      const [wrong, right] = [idAt('f', time + offMs), idAt('f', time)];
+      expect(nextGroupId(next(time + offMs, right))).toEqual(wrong);
+      expect(nextGroupId(next(time, wrong))).toEqual(right);
+      expect(nextGroupId(next(time + offMs, right, right))).toEqual(idAt('0', time));
+      expect(nextGroupId(next(time, wrong, right))).toEqual(idAt('0', time));
+    });
+
+    test('does not wait for a missing voter if the others agree, and otherwise only for a minute', () => {
+      expect(nextGroupId(next(time, idAt('f', time + 5_000)))).toEqual(idAt('0', time + 5_000));
+      const state = Object.assign(next(time - yearMs, idAt('f', time)), { now: 60_000 });
+      expect(nextGroupId(state)).toEqual(idAt('0', time));
+    });
+
+    test('takes the proposal of a server that compares no clocks', () => {
+      expect(nextGroupId(next(time, idAt('0', time + yearMs)))).toEqual(idAt('0', time + yearMs));
+    });
+  });
+
   test('starts over beside an existing group only while its log is empty', () => {
     const given: Given = { groupId: { value: 'y', state: 'founded' }, peers: { b: { groupId: final } } };
     expect([0, 1].map((lastIndex) => mustStartOver(stateOf({ ...given, lastIndex })))).toEqual([true, false]);

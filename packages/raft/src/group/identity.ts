@@ -2,6 +2,7 @@
 //
 // The id is not in the log, because older releases must be able to apply every entry. Instead, each voter proposes one,
 // and takes the smallest that it hears from another voter. When all voters have stored the same id, it is final.
+// An id never changes and tells the group's age, so a proposal starts as a mere reading of one clock, until it is compared.
 import { foundingPatienceMs, type Millis } from '@grp/core';
 import { allVoters, majority } from '../protocol/configurations.ts';
 import type { ServerId } from '../types.ts';
@@ -14,10 +15,37 @@ const listPatienceMs: Millis = 3_000;
 /** A group that has had no leader for this time counts as being without a quorum. Elections take less. */
 export const noQuorumMs: Millis = 10_000;
 
+/** Readings agree if they are this close. Servers start at different times, and each reads its clock then. */
+const agreeingMs: Millis = 3_600_000;
+/** After this time, a server no longer waits for the clocks of missing voters. */
+const clockPatienceMs: Millis = 60_000;
+
+/** A reading of this server's clock. Its first digit makes it greater than every proposal, so no release takes it over. */
 export function newGroupId({ random, now, wallOffsetMs }: GroupState, state: GroupId['state']): GroupId {
-  const time = Math.max(0, Math.floor(now + wallOffsetMs));
+  const time = Math.min(Math.max(0, Math.floor(now + wallOffsetMs)), 16 ** 11 - 1);
   const digits = (value: number, count: number): string => value.toString(16).padStart(count, '0');
-  return { value: `${digits(time, 12)}${digits(random.nextU32(), 8)}`, state };
+  return { value: `f${digits(time, 11)}${digits(random.nextU32(), 8)}`, state };
+}
+
+function isReading({ value }: GroupId): boolean {
+  return /^f[\da-f]{19}$/.test(value);
+}
+
+/**
+ * The proposal that follows from the median of the voters' readings; undefined: more of them are needed. Of two, the later
+ * one counts, because a group that seems older than it is could beat the real one.
+ */
+function comparedId({ now, startedAt }: GroupState, own: GroupId, others: readonly (GroupId | undefined)[]) {
+  const values = [own, ...others].flatMap((id) => (id !== undefined && isReading(id) ? id.value : [])).toSorted();
+  const median = values[values.length >> 1] as string;
+  const timeOf = (value: string): number => Number.parseInt(value.slice(1, 12), 16);
+  const agreeing = values.filter((value) => Math.abs(timeOf(value) - timeOf(median)) <= agreeingMs);
+  const isEnough =
+    values.length > others.length ||
+    agreeing.length >= majority(others.length + 1) ||
+    (values.length > 1 && now - startedAt >= clockPatienceMs);
+  if (!isEnough) return undefined;
+  return { value: `0${median.slice(1)}`, state: others.length === 0 ? 'final' : own.state } satisfies GroupId;
 }
 
 /** The group's id in the greeting of a stream; empty: this server has none. */
@@ -194,12 +222,14 @@ function agreedId(state: GroupState, own: GroupId): GroupId {
   if (final !== undefined) return final;
   const voters = status === undefined ? [] : allVoters(status.configuration).filter((id) => id !== status.id);
   const proposals = voters.map((id) => fellows.find(({ facts }) => facts.id === id)?.facts.view?.groupId);
-  if (hasServer(state, status?.id) && proposals.every((id) => id?.value === own.value))
+  if (!isReading(own) && hasServer(state, status?.id) && proposals.every((id) => id?.value === own.value))
     return { value: own.value, state: 'final' };
-  return proposals.reduce<GroupId>(
-    (least, id) => (id !== undefined && id.state !== 'final' && id.value < least.value ? id : least),
+  const least = proposals.reduce<GroupId>(
+    (best, id) => (id !== undefined && id.state !== 'final' && !isReading(id) && id.value < best.value ? id : best),
     own,
   );
+  const isVoter = status !== undefined && allVoters(status.configuration).includes(status.id);
+  return (isReading(least) && isVoter ? comparedId(state, own, proposals) : undefined) ?? least;
 }
 
 /**
