@@ -7,7 +7,7 @@ import { differing, LimitedState, limitsLevel, type LimitedParts, type Limits } 
 import type { Impaired, Unready } from './ports.ts';
 import { differenceWarning } from './raft/differences.ts';
 import type { HostedGroup } from './raft/hosted-group.ts';
-import { logFolder, readIdentity } from './raft/identity.ts';
+import { checksum, logFolder, readIdentity } from './raft/identity.ts';
 import type { RaftHost } from './raft/raft-host.ts';
 import type { RoleContext } from './role.ts';
 
@@ -166,12 +166,16 @@ export class AgreedLimits {
 
   async #keepFirst(limits: Limits): Promise<void> {
     await makeFolder(this.#folder);
-    await writeAtomically(join(this.#folder, firstFile), `${JSON.stringify({ schema, limits })}\n`);
+    await writeAtomically(
+      join(this.#folder, firstFile),
+      `${JSON.stringify({ schema, limits, checksum: checksum(JSON.stringify(limits)) })}\n`,
+    );
   }
 
   #firstIn(text: string): Limits {
     const document = parseRecord(text);
-    if (document?.['schema'] === schema) return this.#options.table.resolve(document['limits'] ?? {});
+    const isWhole = document?.['checksum'] === checksum(JSON.stringify(document?.['limits'] ?? {}));
+    if (document?.['schema'] === schema && isWhole) return this.#options.table.resolve(document['limits'] ?? {});
     const context = { folder: this.#folder, problem: `${firstFile} in it is damaged` };
     throw nodeError('NODE_DATA_DIR_UNUSABLE', { context, hint: 'Copy this file from another server.' });
   }

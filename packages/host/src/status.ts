@@ -163,7 +163,7 @@ export class ProcessWatch {
 
 function damageWarning(damage: string | undefined): Impaired | undefined {
   if (damage === undefined) return undefined;
-  return { code: 'damage', reason: `its log was damaged, and a new snapshot replaces that part: ${damage}` };
+  return { code: 'damage', reason: `its log was damaged, and it writes that part again: ${damage}` };
 }
 
 function cpuMicros(): number {

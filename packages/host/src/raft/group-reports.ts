@@ -71,7 +71,7 @@ export function recoverCommand(group: string, dataDir: string): string {
 }
 
 /** The command that moves a group's data out of the way. */
-function setAsideCommand(group: string, dataDir: string): string {
+export function setAsideCommand(group: string, dataDir: string): string {
   return `grp node set-aside --data-dir ${quoted(dataDir)} --group ${group}`;
 }
 

@@ -35,6 +35,7 @@ import { settlesWithin } from '../waiting.ts';
 import type { Contacts } from './contacts.ts';
 import { asideReason } from './differences.ts';
 import { openFounder, type GroupFounder } from './founder.ts';
+import { GroupFiles } from './group-files.ts';
 import {
   addCommand,
   aloneReason,
@@ -44,6 +45,7 @@ import {
   reasonNotReady,
   recoverCommand,
   roleNews,
+  setAsideCommand,
   strangerWatch,
 } from './group-reports.ts';
 import {
@@ -53,10 +55,8 @@ import {
   lineageToAdopt,
   logFolder,
   newcomer,
-  readGroupMemory,
   readIdentity,
   wireGroup,
-  writeGroupMemory,
   writeIdentity,
   type Beginning,
   type Identity,
@@ -132,6 +132,7 @@ export class HostedGroup {
   readonly #network: RaftNetwork;
   readonly #stateMachine: StateMachine;
   readonly #folder: string;
+  readonly #files: GroupFiles;
   /** The address for other servers. */
   readonly #address: Address;
   readonly #directory: ServerDirectory;
@@ -160,6 +161,7 @@ export class HostedGroup {
     this.name = name;
     this.#stateMachine = stateMachine;
     this.#folder = logFolder(dataDir.folder, name);
+    this.#files = new GroupFiles({ group: name, folder: this.#folder, clock, logger });
     this.#address = options.cluster.find(({ id }) => id === parts.name)?.peer ?? parts.network.self;
     this.#watchMajority = majorityWatch(name, dataDir.folder, logger);
     this.#watchStrangers = strangerWatch(name, dataDir.folder, logger);
@@ -318,7 +320,7 @@ export class HostedGroup {
 
   /** The damage that the running server has found on its disk within the last day. */
   get damage(): string | undefined {
-    return this.#status()?.damage;
+    return this.#status()?.damage ?? this.#files.damage;
   }
 
   /** The servers of the group with their addresses, the leader first. */
@@ -385,6 +387,7 @@ export class HostedGroup {
     this.#founder?.stop();
     await this.keeper.stop();
     await this.#opening.catch(() => {});
+    await this.#files.stop();
     this.#running.reject(nodeError('NODE_STOPPED'));
     const server = this.#server;
     if (server === undefined) return;
@@ -481,7 +484,7 @@ export class HostedGroup {
           const described = { ...question, from: from && this.#described(from) };
           return this.ask(to, { ask: 'server', group: this.wireName, ...described }, answerTimeoutMs);
         },
-        save: (memory) => writeGroupMemory(this.#folder, memory),
+        save: (memory) => this.#files.saveMemory(memory),
         learn: (id, address) => this.#directory.heard(id, address),
         startOver: () => this.#reopen(newcomer(name), 'new'),
         onLook: () => this.#look(),
@@ -518,7 +521,7 @@ export class HostedGroup {
     const server = this.#server;
     if (server === undefined || this.#isStopped) return;
     this.#server = undefined;
-    this.#opening = close(server).then(() => this.#open(identity, origin));
+    this.#opening = Promise.all([this.#files.stop(), close(server)]).then(() => this.#open(identity, origin));
     this.#opening.catch(this.#parts.fail);
   }
 
@@ -526,7 +529,8 @@ export class HostedGroup {
     const { clock, random, logger, options, cacheBytesMax } = this.#parts;
     const [folder, address] = [this.#folder, this.#address];
     if (this.#isStopped) return;
-    await this.keeper.identify(identity, origin, origin === 'stored' ? await readGroupMemory(folder, logger) : {});
+    const setAside = setAsideCommand(this.name, this.#parts.dataDir.folder);
+    await this.keeper.identify(identity, origin, origin === 'stored' ? await this.#files.readMemory(setAside) : {});
     await writeIdentity(folder, identity);
     if (this.#isStopped) return;
     this.#identity = identity;
@@ -570,6 +574,7 @@ export class HostedGroup {
     raft.on((event) => this.#heed(event));
     await raft.start();
     this.#server = { raft, log, disk, openedAt: clock.now(), wasEmpty: origin === 'new' };
+    this.#files.watch(identity, disk);
     if (this.isEmpty) logger.log('info', 'raft.waits', { group: this.name, id: identity.id, address });
     this.keeper.notice();
     this.#parts.noteReady();

@@ -124,14 +124,22 @@ export async function storedName(dataDir: string): Promise<string | undefined> {
   return undefined;
 }
 
-/** Writes the copies that are missing or different. */
-export async function writeIdentity(folder: string, identity: Identity): Promise<void> {
+/** Writes the copies that are missing or different, and returns their names. */
+export async function writeIdentity(folder: string, identity: Identity): Promise<readonly string[]> {
   const { id, bootstrap, lineage, former, formerLineage } = identity;
   const text = encode({ id, bootstrap, lineage, former, formerLineage });
-  for (const file of fileNames) {
+  return writeIfOther(folder, fileNames, text);
+}
+
+async function writeIfOther(folder: string, files: readonly string[], text: string): Promise<readonly string[]> {
+  const written: string[] = [];
+  for (const file of files) {
     const path = join(folder, file);
-    if ((await readOwnText(path, fileBytesMax)) !== text) await writeAtomically(path, text);
+    if ((await readOwnText(path, fileBytesMax)) === text) continue;
+    await writeAtomically(path, text);
+    written.push(file);
   }
+  return written;
 }
 
 /**
@@ -187,8 +195,9 @@ export async function readGroupMemory(folder: string, logger: Logger): Promise<G
   return {};
 }
 
-export function writeGroupMemory(folder: string, memory: GroupMemory): Promise<void> {
-  return writeAtomically(join(folder, groupFile), encode(memory));
+/** Writes the file unless it has this content, and returns its name then. */
+export function writeGroupMemory(folder: string, memory: GroupMemory): Promise<readonly string[]> {
+  return writeIfOther(folder, [groupFile], encode(memory));
 }
 
 function encode(value: object): string {
@@ -202,7 +211,8 @@ function decode(written: string | undefined): unknown {
   return sum === checksum(text) ? JSON.parse(text) : undefined;
 }
 
-function checksum(text: string): string {
+/** Shows whether the text of a small file has changed. */
+export function checksum(text: string): string {
   return createHash('sha256').update(text).digest('hex');
 }
 

@@ -1,6 +1,7 @@
 // To which server and which group the folder of `openRaft` belongs.
-import { causeText, parseRecord, systemRandom, type Clock, type Disk, type GrpError, type Logger } from '@grp/core';
+import { causeText, GrpError, parseRecord, systemRandom, type Clock, type Disk, type Logger } from '@grp/core';
 import { within } from '@grp/core/edge';
+import { crc32 } from '@grp/core/wire';
 import { newestLevel } from '@grp/storage';
 import { levelMark } from '@grp/storage/node';
 import type { Budget } from '../budget.ts';
@@ -27,9 +28,23 @@ interface Owner {
 
 const encode = (value: object): Uint8Array => new TextEncoder().encode(JSON.stringify(value));
 
-async function writeJson(disk: Disk, file: string, value: object): Promise<void> {
-  const draft = `${file}.new`;
+function checksumOf(value: object): number {
   const bytes = encode(value);
+  return crc32(bytes, 0, bytes.length);
+}
+
+/** Undefined: the file is damaged. Older releases write no checksum. */
+function decode(bytes: Uint8Array): Record<string, unknown> | undefined {
+  const record = parseRecord(bytes);
+  if (record === undefined) return undefined;
+  const { checksum, ...value } = record;
+  return checksum === undefined || checksum === checksumOf(value) ? value : undefined;
+}
+
+/** @param isComplete false: an older release may add to it, and would keep the checksum */
+async function writeJson(disk: Disk, file: string, value: object, isComplete = true): Promise<void> {
+  const draft = `${file}.new`;
+  const bytes = encode(isComplete ? { ...value, checksum: checksumOf(value) } : value);
   await disk.write(draft, 0, bytes);
   await disk.truncate(draft, bytes.length);
   await disk.sync(draft);
@@ -43,15 +58,20 @@ async function readFile(disk: Disk, file: string): Promise<Uint8Array | undefine
 
 /**
  * Stores in a folder to which server its log belongs. A server with the log of another one could vote twice.
- * @throws GrpError RAFT_FOLDER_TAKEN
+ * @throws GrpError RAFT_FOLDER_TAKEN, STORAGE_DAMAGED
  */
 export async function claimFolder(disk: Folder, { id, group }: Owner): Promise<Owner> {
   const bytes = await readFile(disk, ownerFile);
   if (bytes === undefined) {
-    await writeJson(disk, ownerFile, { id, group });
+    await writeJson(disk, ownerFile, { id, group }, false);
     return { id, group };
   }
-  const owner = JSON.parse(new TextDecoder().decode(bytes)) as Owner;
+  const owner = decode(bytes) as Owner | undefined;
+  if (owner === undefined) {
+    const message = `The file ${disk.folder}/${ownerFile} is damaged.`;
+    const hint = `If this is the folder of the server ${id}, delete the file. The server then writes it again.`;
+    throw new GrpError({ code: 'STORAGE_DAMAGED', kind: 'failure', message, hint });
+  }
   if (owner.id === id && owner.group === group) return owner;
   const context = { folder: disk.folder, owner: owner.id, ownerGroup: owner.group, id };
   throw raftError('RAFT_FOLDER_TAKEN', { context });
@@ -59,7 +79,7 @@ export async function claimFolder(disk: Folder, { id, group }: Owner): Promise<O
 
 /** A damaged file counts as none, because the other servers have the same data. */
 async function readGroupMemory(disk: Disk): Promise<GroupMemory> {
-  const memory = parseRecord((await readFile(disk, groupFile)) ?? '');
+  const memory = decode((await readFile(disk, groupFile)) ?? new Uint8Array(0));
   return isGroupMemory(memory) ? memory : {};
 }
 
