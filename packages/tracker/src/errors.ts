@@ -69,7 +69,8 @@ const table = {
   TRACKER_INVITE_ONLY: { kind: 'denied', message: '$group is for invited members.', hint: 'Ask to be invited.' },
   TRACKER_JOURNAL_CORRUPT: {
     kind: 'failure',
-    message: 'The journal is damaged at byte $offset, before records that were safely written.',
+    message:
+      'The journal is damaged at byte $offset, before records that were safely written. Its file is journal.jsonl.',
     hint: 'Restore the data folder from a copy, or start with an empty one.',
   },
   TRACKER_KEY_DAMAGED: {

@@ -90,6 +90,34 @@ describe('the journal', () => {
     await expect(open(world)).rejects.toMatchObject({ code: 'TRACKER_JOURNAL_CORRUPT', kind: 'failure' });
   });
 
+  test.each(['removed', 'cut', 'flipped'] as const)(
+    'that is %s is mended while it is open, and refused later',
+    async (how) => {
+      const world = desk(1);
+      const { disk } = world.node('a');
+      const harm = async (): Promise<void> => {
+        if (how === 'flipped') world.disk('a').rot(file, 20);
+        else await settled(world, how === 'cut' ? disk.truncate(file, 50) : disk.remove(file));
+      };
+      const { journal } = await open(world);
+      const keys = ['key1', 'key2', 'key3', 'key4'];
+      for (const [at, key] of keys.entries()) {
+        journal.put(at + 1, key, 'value');
+        await world.run(50);
+        if (at !== 1) continue;
+        await harm();
+        journal.check(how === 'flipped' ? 'content' : 'size');
+      }
+      await settled(world, journal.close());
+      expect([...(await open(world)).entries.keys()]).toEqual(keys);
+      await harm();
+      await expect(open(world)).rejects.toMatchObject({ message: expect.stringContaining(file) });
+      if (how === 'flipped') return;
+      await settled(world, disk.remove('journal.end'));
+      expect((await open(world)).entries.size).toBe(0);
+    },
+  );
+
   test('refuses a format that it does not know', async () => {
     const world = desk(1);
     const body = '{"f":2,"s":1,"e":[]}';

@@ -7,6 +7,8 @@ import { listOf, pair, text as textField, whole, type ValueIn } from '../wire/fi
 
 const file = 'journal.jsonl';
 const freshFile = 'journal.new';
+/** Says how long the journal is at least. Nothing else tells a file that was cut short or removed from a young one. */
+const endFile = 'journal.end';
 const format = 1;
 /** Approximate length of the lines in a compacted journal. */
 const dumpBytes = 65_536;
@@ -38,6 +40,13 @@ export class Journal {
   bytes = 0;
   #hash = '';
   #sequence = 0;
+  /** The hash of the first line. It tells this file from one that an older release has compacted since. */
+  #firstHash = '';
+  /** Where the last line begins. Damage in it looks like a power failure, so `endFile` does not count it. */
+  #lastStart = 0;
+  /** The text of `endFile`. */
+  #noted = '';
+  #wantedCheck: 'size' | 'content' | undefined;
   #waiting: { readonly record: number; readonly key: string; readonly json: string | undefined }[] = [];
   /** Resolves when all waiting values are synced. */
   #writing: Promise<void> | undefined;
@@ -61,9 +70,10 @@ export class Journal {
     const entries = new Map<string, unknown>();
     const names = await disk.list('');
     if (names.includes(freshFile)) await disk.remove(freshFile); // left by an interrupted compaction
-    if (!names.includes(file)) return entries;
-    const bytes = await disk.read(file, 0, await disk.size(file));
-    const end = this.#replay(bytes, entries);
+    const bytes = names.includes(file) ? await disk.read(file, 0, await disk.size(file)) : undefined;
+    const end = bytes === undefined ? 0 : this.#replay(bytes, entries);
+    if (names.includes(endFile)) await this.#refuseShort(bytes === undefined ? -1 : end);
+    if (bytes === undefined) return entries;
     if (end < bytes.length) {
       logger.log('warn', 'tracker.journal-torn', { bytes: bytes.length - end });
       await disk.truncate(file, end);
@@ -84,16 +94,83 @@ export class Journal {
     this.#writing ??= this.#write();
   }
 
+  /** Writes the file again from memory if it was removed, replaced or cut short; with `content`, also if a line is damaged. */
+  check(what: 'size' | 'content'): void {
+    if (this.#isClosed || this.bytes === 0) return;
+    if (this.#wantedCheck !== 'content') this.#wantedCheck = what;
+    this.#writing ??= this.#write();
+  }
+
   /** Resolves when all writes have ended. Later values are ignored. */
   async close(): Promise<void> {
     await this.#writing;
+    if (this.#isClosed) return;
     this.#isClosed = true;
+    await this.#noteEnd();
+  }
+
+  /** @param end of the valid lines; -1: there is no file */
+  async #refuseShort(end: number): Promise<void> {
+    const text = fromUtf8(await this.#options.disk.read(endFile, 0, 128)) ?? '';
+    const [firstHash = '', offset = ''] = text.split(' ');
+    if (text !== this.#endText(firstHash, Number(offset))) return; // it is damaged itself
+    if (end < Number(offset) && (end <= 0 || firstHash === this.#firstHash)) {
+      const hint = `Restore the data folder from a copy. To go on without these records, delete ${endFile} in it.`;
+      const { code, kind, message, context } = trackerError('TRACKER_JOURNAL_CORRUPT', { offset: Math.max(0, end) });
+      throw new GrpError({ code, kind, message, context, hint });
+    }
+    this.#noted = text;
+  }
+
+  /** Always of the same length, so that it can be overwritten in place. */
+  #endText(firstHash: string, offset: number): string {
+    const body = `${firstHash} ${String(offset).padStart(16, '0')}`;
+    return `${body} ${this.#digest(body)}\n`;
+  }
+
+  async #noteEnd(): Promise<void> {
+    const { disk } = this.#options;
+    const text = this.#endText(this.#firstHash, this.#lastStart);
+    if (this.bytes === 0 || text === this.#noted) return;
+    try {
+      await disk.write(endFile, 0, utf8(text));
+      await disk.sync(endFile);
+      if (this.#noted === '') await disk.syncDirectory('');
+      this.#noted = text;
+    } catch {
+      // The journal works without it, and the next check tries again.
+    }
+  }
+
+  async #check(what: 'size' | 'content'): Promise<void> {
+    const { disk, logger } = this.#options;
+    let isWhole: boolean;
+    try {
+      isWhole = (await disk.size(file)) === this.bytes;
+      if (isWhole && what === 'content')
+        isWhole = new Journal(this.#options).#replay(await disk.read(file, 0, this.bytes), new Map()) === this.bytes;
+    } catch (cause) {
+      // With ESTALE, the whole folder is gone, and may belong to another process by now.
+      if (!(cause instanceof GrpError) || cause.context['problem'] === 'ESTALE') throw cause;
+      if (cause.code !== 'DISK_NOT_FOUND' && cause.code !== 'TRACKER_JOURNAL_CORRUPT') return;
+      isWhole = false;
+    }
+    if (!isWhole) {
+      const hint = 'It was damaged, removed or replaced. The tracker writes it again. Check the disk for errors.';
+      logger.log('error', 'tracker.damage', { file, hint });
+      await this.#compact();
+    }
+    await this.#noteEnd();
   }
 
   async #write(): Promise<void> {
     await Promise.resolve(); // waits for further values of this event-loop turn
     try {
-      while (this.#waiting.length > 0 && !this.#isClosed) {
+      while ((this.#waiting.length > 0 || this.#wantedCheck !== undefined) && !this.#isClosed) {
+        const wanted = this.#wantedCheck;
+        this.#wantedCheck = undefined;
+        if (wanted !== undefined) await this.#check(wanted);
+        if (this.#waiting.length === 0) continue;
         const batch = this.#waiting;
         this.#waiting = [];
         await this.#append(batch.map(({ key, json }) => [key, json] as const));
@@ -116,6 +193,7 @@ export class Journal {
     await disk.append(file, line);
     await disk.sync(file);
     if (isNew) await disk.syncDirectory('');
+    this.#lastStart = this.bytes;
     this.bytes += line.length;
     for (const [key, json] of batch) this.#note(key, json);
   }
@@ -129,9 +207,11 @@ export class Journal {
     const flush = async (): Promise<void> => {
       const line = this.#line(batch);
       await disk.append(freshFile, line);
+      this.#lastStart = bytes;
       bytes += line.length;
       [batch, size] = [[], 0];
     };
+    await flush(); // older releases never begin with an empty line
     for (const [key, json] of this.#live) {
       batch.push([key, json]);
       size += key.length + json.length;
@@ -139,6 +219,11 @@ export class Journal {
     }
     await flush();
     await disk.sync(freshFile);
+    if ((await disk.list(endFile)).length > 0) {
+      await disk.remove(endFile);
+      await disk.syncDirectory('');
+    }
+    this.#noted = '';
     await disk.rename(freshFile, file);
     await disk.syncDirectory('');
     this.bytes = bytes;
@@ -149,11 +234,16 @@ export class Journal {
     const entries = batch.map(([key, json]) => `[${JSON.stringify(key)},${json ?? 'null'}]`).join();
     const body = `{"f":${format},"s":${++this.#sequence},"e":[${entries}]}`;
     this.#hash = this.#chain(body);
+    if (this.#sequence === 1) this.#firstHash = this.#hash;
     return utf8(`${this.#hash} ${body}\n`);
   }
 
   #chain(body: string): string {
-    return toBase64(this.#options.crypto.digest(utf8(`${this.#hash}\n${body}`)).subarray(0, 12));
+    return this.#digest(`${this.#hash}\n${body}`);
+  }
+
+  #digest(text: string): string {
+    return toBase64(this.#options.crypto.digest(utf8(text)).subarray(0, 12));
   }
 
   /** Reads the valid lines from the start, and returns the offset after them. */
@@ -170,6 +260,8 @@ export class Journal {
         if (value === null) entries.delete(key);
         else entries.set(key, value);
       }
+      if (start === 0) this.#firstHash = this.#hash;
+      this.#lastStart = start;
       start = end + 1;
     }
     return start;

@@ -42,11 +42,15 @@ import { faultError, trackerError } from '../errors.ts';
 import type { Body, Caller, Signer, TrackerCrypto } from '../ports.ts';
 import type { Command, GroupInfo } from '../wire/messages.ts';
 import { ConnectionEdge } from './connections.ts';
-import { storedSeed } from './stored-key.ts';
+import { restoreKeyFiles, storedSeed } from './stored-key.ts';
 import { Journal } from './journal.ts';
 import { TrackerMachine } from './machine.ts';
 import type { GroupMetrics, TrackerHealth } from './reports.ts';
 import type { Effect, Input } from './state.ts';
+
+/** How often the tracker looks for its files. It reads the whole journal every hour. */
+const lookMs = 10_000;
+const looksPerScrub = 360;
 
 /** The ports of a tracker. */
 export interface TrackerPorts {
@@ -155,6 +159,8 @@ class TrackerServer implements Tracker {
   #machine: TrackerMachine | undefined;
   #driver: Driver<Input> | undefined;
   #journal: Journal | undefined;
+  #cancelLook = (): void => {};
+  #looking: Promise<void> | undefined;
   readonly #edge: ConnectionEdge;
 
   constructor(ports: TrackerPorts, options: TrackerOptions) {
@@ -186,7 +192,8 @@ class TrackerServer implements Tracker {
     const { crypto, disk, streams } = this.#ports;
     const { adminToken, motd } = this.#options;
     const fresh = randomBytes(this.#random.fork('key'), 32);
-    const signer = crypto.signer(disk ? await storedSeed(disk, fresh, (seed) => crypto.signer(seed).publicKey) : fresh);
+    const seed = disk ? await storedSeed(disk, fresh, (one) => crypto.signer(one).publicKey) : fresh;
+    const signer = crypto.signer(seed);
     const onDurable = (record: number): void => this.#push({ type: 'durable', record });
     const onFailure = (error: GrpError): void => this.#fail(error);
     const journal = disk && new Journal({ disk, crypto, logger: this.#logger, onDurable, onFailure });
@@ -214,6 +221,7 @@ class TrackerServer implements Tracker {
     });
     this.#phase = 'running';
     this.#edge.start(streams);
+    if (disk !== undefined) this.#watchFiles(() => restoreKeyFiles(disk, seed, signer.publicKey));
     this.#logger.log('info', 'tracker.started', { address: this.address, key: toBase64(signer.publicKey) });
   }
 
@@ -296,6 +304,19 @@ class TrackerServer implements Tracker {
       this.#fail(trackerError('TRACKER_DISK', { problem: 'it has not answered for long' }));
   }
 
+  /** The tracker has everything in memory, so it can write a damaged file again as long as it runs. */
+  #watchFiles(restoreKeys: () => Promise<readonly string[]>, count = 1): void {
+    const look = async (): Promise<void> => {
+      this.#journal?.check(count % looksPerScrub === 0 ? 'content' : 'size');
+      const hint = 'It was damaged, removed or replaced. The tracker has written it again.';
+      // After an error, the next look tries again.
+      for (const file of await restoreKeys().catch(() => []))
+        this.#logger.log('error', 'tracker.damage', { file, hint });
+      if (!this.#isStopped()) this.#watchFiles(restoreKeys, count + 1);
+    };
+    this.#cancelLook = this.#clock.wakeAt(this.#clock.now() + lookMs, () => void (this.#looking = look()));
+  }
+
   #fail(error: Error): void {
     if (this.#phase === 'stopped') return;
     this.#logger.log('error', 'tracker.fault', { message: error.message });
@@ -314,10 +335,11 @@ class TrackerServer implements Tracker {
     return this.#ending.end(async () => {
       this.#phase = 'stopped';
       this.#driver?.stop();
+      this.#cancelLook();
       const disconnected = this.#edge.stop();
       for (const { reject } of this.#callers) reject(trackerError('TRACKER_STOPPED'));
       this.#callers.clear();
-      await Promise.all([this.#journal?.close(), disconnected]);
+      await Promise.all([this.#journal?.close(), this.#looking, disconnected]);
     }, error);
   }
 }

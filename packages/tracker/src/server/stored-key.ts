@@ -1,4 +1,4 @@
-import type { Disk } from '@grp/core';
+import { GrpError, type Disk } from '@grp/core';
 import { fromBase64, toBase64 } from '../encoding.ts';
 import { trackerError } from '../errors.ts';
 
@@ -25,6 +25,26 @@ export async function storedSeed(
   if (secret === undefined) await write(disk, keyFile, seed);
   if (known === undefined) await write(disk, publicFile, publicOf(seed));
   return seed;
+}
+
+/** Writes the files again that no longer have the keys of the running tracker, and returns their names. */
+export async function restoreKeyFiles(disk: Disk, seed: Uint8Array, publicKey: Uint8Array): Promise<readonly string[]> {
+  const restored: string[] = [];
+  for (const [file, key] of [
+    [keyFile, seed],
+    [publicFile, publicKey],
+  ] as const) {
+    const text = await disk
+      .size(file)
+      .then(async () => new TextDecoder().decode(await disk.read(file, 0, 64)).trim())
+      .catch((cause: unknown) => {
+        if (!(cause instanceof GrpError) || cause.code !== 'DISK_NOT_FOUND') throw cause;
+      });
+    if (text === toBase64(key)) continue;
+    await write(disk, file, key);
+    restored.push(file);
+  }
+  return restored;
 }
 
 async function write(disk: Disk, file: string, key: Uint8Array): Promise<void> {
