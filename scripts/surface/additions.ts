@@ -338,7 +338,16 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       before: 'type MetaRequest =',
       after: `type MetaRequest = { readonly kind: 'check-copies' } |`,
     },
-    ...values('dfs/src/nodejs/store/blob-store', 'export declare class BlobStore {', handle),
+    {
+      file: 'dfs/src/messages',
+      before: 'type MetaReply =',
+      after: `type MetaReply = { readonly kind: 'copies-checked'; readonly copies: number; readonly damaged: number; readonly lostFiles: number } |`,
+    },
+    ...values('dfs/src/nodejs/store/blob-store', 'export declare class BlobStore {', [
+      ...handle,
+      'checkFiles',
+      'removeUnnamed',
+    ]),
     ...values('dfs/src/nodejs/client/dfs-client', 'export declare class DfsClient {', [
       'closed',
       'on',

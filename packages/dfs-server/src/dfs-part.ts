@@ -146,7 +146,7 @@ export class DfsPart {
       streams,
       config: own.transfer ?? {},
       incarnation: () => this.registration.incarnation,
-      answer: (request) => (request.kind === 'check-copies' ? this.#checkCopies() : this.service.answer(request)),
+      answer: (request) => this.#answer(request),
       onDamaged: (blob) => this.registration.damaged(blob),
       logger,
       onError,
@@ -255,9 +255,11 @@ export class DfsPart {
     return decodeReply(await this.#transfers.at(address).meta(encodeRequest(request)));
   }
 
-  async #checkCopies(): Promise<MetaReply> {
-    this.scrubber.hurry();
-    return { kind: 'done' };
+  #answer(request: MetaRequest): Promise<MetaReply> {
+    if (request.kind !== 'check-copies') return this.service.answer(request);
+    if (request.check === undefined) this.scrubber.hurry();
+    const result = request.check === undefined ? undefined : this.scrubber.check(request.check);
+    return Promise.resolve(result === undefined ? { kind: 'done' } : { kind: 'copies-checked', ...result });
   }
 
   /** Asks a server to compute the SHA-256 of its stored copy. @throws GrpError */
@@ -386,7 +388,11 @@ export class DfsPart {
     const { config, clock, logger } = this.#context;
     const { dfsScrubIntervalMs: intervalMs, dfsScrubBytesPerSecond: bytesPerSecond } = config;
     const { store, registration } = this;
-    return createScrubber({ store, registration, intervalMs, bytesPerSecond, clock, logger });
+    const isComplete = (): boolean => {
+      const missing = missingCopies(this.meta.state, this.#context.name, registration.incarnation);
+      return missing?.versions === 0 && missing.lost === 0;
+    };
+    return createScrubber({ store, registration, isComplete, intervalMs, bytesPerSecond, clock, logger });
   }
 
   #leaderAddress(): string | undefined {

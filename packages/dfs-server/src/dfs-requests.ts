@@ -6,6 +6,7 @@ import { asDocument } from '@grp/host';
 import { isoTime } from '@grp/host/api';
 import { asked } from './asked.ts';
 import type { DfsPart } from './dfs-part.ts';
+import type { CheckResult } from './scrubber.ts';
 
 /** Answer to a file that was stored. */
 export type PutDocument = ReturnType<typeof putDocument>;
@@ -19,9 +20,13 @@ export type RepairDocument = Awaited<ReturnType<DfsRequests['repair']>>;
 /** Which file servers have begun to read their copies. */
 export interface CheckReach {
   readonly checking: readonly string[];
-  /** `silent`: it has not answered. `older`: its release, or that of the asked node, cannot pass a check on. */
-  readonly notAsked: readonly { readonly node: string; readonly problem: 'down' | 'silent' | 'older' }[];
+  readonly notAsked: readonly { readonly node: string; readonly problem: NotAsked }[];
+  /** Those of `checking` that have finished. Absent if the check has no id. */
+  readonly checked?: readonly ({ readonly node: string } & CheckResult)[];
 }
+
+/** `silent`: it has not answered. `older`: its release, or that of the asked node, cannot pass a check on. */
+type NotAsked = 'down' | 'silent' | 'older';
 
 /** The state of one copy: `live`, `down`, or after a check `missing` or `altered`. */
 export interface ReplicaState {
@@ -162,33 +167,40 @@ export class DfsRequests {
     });
   }
 
-  /** Begins the check of this node's copies; with `everywhere`, also of all other file servers that it knows. */
-  async checkAll(body: { readonly everywhere?: boolean } | null | undefined) {
-    const everywhere = body?.everywhere === true;
-    this.#part.scrubber.hurry();
-    return asDocument('dfs.repair-begun', { node: this.#node, ...(everywhere && (await this.#checkOthers())) });
+  /**
+   * Begins the check of this node's copies; with `everywhere`, also of all other file servers that it knows. If the id `check`
+   * is repeated, nothing begins again, and the answer has the results so far.
+   */
+  async checkAll(body: { readonly everywhere?: boolean; readonly check?: string | undefined } | null | undefined) {
+    const { meta, peers, scrubber } = this.#part;
+    const { everywhere = false, check } = body ?? {};
+    if (check === undefined) scrubber.hurry();
+    const others = everywhere ? [...meta.state.servers.keys(), ...peers.up()] : [];
+    const nodes = [...new Set([this.#node, ...others])].toSorted();
+    const reach = everywhere || check !== undefined ? await this.#checkOn(nodes, check) : undefined;
+    return asDocument('dfs.repair-begun', { node: this.#node, ...reach });
   }
 
-  async #checkOthers(): Promise<CheckReach> {
-    const { meta, peers } = this.#part;
-    const nodes = [...new Set([this.#node, ...meta.state.servers.keys(), ...peers.up()])].toSorted();
-    const problems = await Promise.all(nodes.map((node) => this.#checkAt(node)));
+  async #checkOn(nodes: readonly string[], check: string | undefined): Promise<CheckReach> {
+    const answers = await Promise.all(nodes.map(async (node) => ({ node, answer: await this.#checkAt(node, check) })));
+    const checked = answers.flatMap(({ node, answer }) => (typeof answer === 'object' ? { node, ...answer } : []));
     return {
-      checking: nodes.filter((_, index) => problems[index] === undefined),
-      notAsked: nodes.flatMap((node, index) => {
-        const problem = problems[index];
-        return problem === undefined ? [] : [{ node, problem }];
-      }),
+      checking: answers.flatMap(({ node, answer }) => (typeof answer === 'string' ? [] : node)),
+      notAsked: answers.flatMap(({ node, answer }) => (typeof answer === 'string' ? { node, problem: answer } : [])),
+      ...(check !== undefined && { checked }),
     };
   }
 
   /** Undefined: the server has begun its check. */
-  async #checkAt(node: string): Promise<CheckReach['notAsked'][number]['problem'] | undefined> {
-    if (node === this.#node) return undefined;
+  async #checkAt(node: string, check: string | undefined): Promise<CheckResult | NotAsked | undefined> {
+    if (node === this.#node) return check === undefined ? undefined : this.#part.scrubber.check(check);
     const address = this.#part.peers.address(node, 'dfs');
     if (address === undefined) return 'down';
     try {
-      return (await this.#part.askAt(address, { kind: 'check-copies' }))?.kind === 'done' ? undefined : 'older';
+      const reply = await this.#part.askAt(address, { kind: 'check-copies', ...defined({ check }) });
+      if (reply?.kind !== 'copies-checked') return reply?.kind === 'done' ? undefined : 'older';
+      const { copies, damaged, lostFiles, problem } = reply;
+      return { copies, damaged, lostFiles, ...defined({ problem }) };
     } catch {
       return 'silent';
     }

@@ -56,6 +56,7 @@ export class Registration {
   readonly #rotten = new Set<string>();
   /** All damaged copies since the start. The same one can be found several times until it is replaced. */
   readonly #damaged = new Set<string>();
+  #lostFiles = 0;
   #damagedAt: Millis = -Infinity;
   #incarnation = 0;
   #epoch = 0;
@@ -112,10 +113,20 @@ export class Registration {
     void this.#reportRot(blob).finally(() => this.#rotten.delete(blob));
   }
 
+  /** So many files were removed or replaced since the start. */
+  filesLost(count: number): void {
+    this.#lostFiles = count;
+    this.#damagedAt = this.#options.clock.now();
+  }
+
   /** Damage of the last day, because the disk may be about to fail. */
   warning(): Impaired | undefined {
     if (this.#options.clock.now() - this.#damagedAt > dayMs) return undefined;
     const { size } = this.#damaged;
+    if (size === 0) {
+      const reason = `somebody has removed or replaced ${plural(this.#lostFiles, 'file')} in its folder; it writes the content again`;
+      return { code: 'damage', reason };
+    }
     const found = `${plural(size, 'copy', 'copies')} ${size === 1 ? 'was' : 'were'}`;
     return { code: 'damage', reason: `${found} damaged on its disk; other servers replace them` };
   }

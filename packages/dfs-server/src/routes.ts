@@ -1,5 +1,5 @@
-import { sanitizeText } from '@grp/core';
-import { bytesText, get, optional, post, toggle, whole, type Field, type Terminal } from '@grp/host/api';
+import { plural, sanitizeText } from '@grp/core';
+import { bytesText, get, optional, post, text, toggle, whole, type Field, type Terminal } from '@grp/host/api';
 import type { CheckReach, DfsRequests, RepairDocument } from './dfs-requests.ts';
 
 /** The file store checks the name, and answers with its own error code. */
@@ -138,7 +138,10 @@ Removing a file also creates a version. To save several: grp dfs get-versions NA
   }),
   checkAll: post('/v1/dfs/repair', {
     summary: 'Let this node check all its copies now',
-    flags: { everywhere: toggle('also ask all other file servers') },
+    flags: {
+      everywhere: toggle('also ask all other file servers'),
+      check: optional(text('an id of your choice; repeat the request with it to get the results', 64, 'ID')),
+    },
     ignoresUnknown: true,
     answer: (dfs: DfsRequests, input) => dfs.checkAll(input),
   }),
@@ -162,12 +165,25 @@ const notAskedTexts = {
   older: 'a node has an older release. Run "grp dfs repair" on that host',
 };
 
-function reachLines({ checking, notAsked = [] }: Partial<CheckReach>): readonly string[] {
+function resultLine({ node, copies, damaged, lostFiles, problem }: NonNullable<CheckReach['checked']>[number]): string {
+  if (problem !== undefined)
+    return `NOT checked: ${sanitizeText(node)}, because of this error: ${sanitizeText(problem)}`;
+  const lost = lostFiles === 0 ? '' : `; ${plural(lostFiles, 'removed or replaced file')} written again`;
+  return `Checked ${sanitizeText(node)}: ${plural(copies, 'copy', 'copies')}, ${damaged} damaged${lost}.`;
+}
+
+function reachLines({ checking, notAsked = [], checked = [] }: Partial<CheckReach>): readonly string[] {
   if (checking === undefined) return [];
+  const running = checking.filter((one) => !checked.some(({ node }) => node === one));
   return [
-    `Now reading their copies: ${checking.map((node) => sanitizeText(node)).join(', ')}.`,
+    ...checked.map(resultLine),
+    ...(running.length === 0
+      ? []
+      : [`Now reading their copies: ${running.map((node) => sanitizeText(node)).join(', ')}.`]),
     ...notAsked.map(({ node, problem }) => `NOT checked: ${sanitizeText(node)}, because ${notAskedTexts[problem]}.`),
-    'The check has not ended. "grp dfs repair --status" shows what it finds. The state so far:',
+    ...(running.length === 0
+      ? []
+      : ['The check has not ended. "grp dfs repair --status" shows what it finds. The state so far:']),
   ];
 }
 

@@ -1,65 +1,126 @@
-import { causeText, sleep, type Clock, type Logger } from '@grp/core';
+import { causeText, sleep, type Clock, type Logger, type Millis } from '@grp/core';
 import { scrub, type BlobStore } from '@grp/dfs/node';
 import type { Registration } from './registration.ts';
 
 interface ScrubberOptions {
   readonly store: BlobStore;
   readonly registration: Registration;
+  /** Whether it is known that no stored file lacks a copy which this server could have. */
+  readonly isComplete?: () => boolean;
   readonly intervalMs: number;
   readonly bytesPerSecond: number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
+/** What one file server has found when it read all its copies. */
+export interface CheckResult {
+  readonly copies: number;
+  /** Copies that are altered, or whose file is missing. */
+  readonly damaged: number;
+  /** Files that were removed or replaced while they were open, since the last check. The server has written them again. */
+  readonly lostFiles: number;
+  /** Why it could not read everything. */
+  readonly problem?: string | undefined;
+}
+
+type Counts = Record<'passes' | 'errors' | 'bytes', number>;
+
 /** The speed of a check that a user has requested. */
 const askedBytesPerSecond = 1_073_741_824;
+/** New content in a removed file would be gone after a restart, so files are looked for much more often than they are read. */
+const lookMs: Millis = 10_000;
+/** So many requested checks are remembered. One that is forgotten begins again. */
+const checksMax = 64;
 
 /**
  * Regularly and slowly reads all content of a node, and reports it to the metadata, which then knows what is missing.
  */
-export function createScrubber({ store, registration, intervalMs, bytesPerSecond, clock, logger }: ScrubberOptions) {
-  const counts = { passes: 0, errors: 0, bytes: 0 };
+export function createScrubber(options: ScrubberOptions) {
+  const { store, registration, intervalMs, bytesPerSecond, clock, logger } = options;
+  const counts: Counts = { passes: 0, errors: 0, bytes: 0 };
   const stopping = new AbortController();
   let next = new AbortController();
-  let scrubbing: Promise<void> | undefined;
+  let running: Promise<unknown> | undefined;
+  /** Requested checks by id, the oldest first. Undefined: it has not ended. */
+  const checks = new Map<string, CheckResult | undefined>();
+  /** Lost files that a warning, and the result of a requested check, have told. */
+  const told = { warning: 0, result: 0 };
 
   async function run(): Promise<void> {
     while (!stopping.signal.aborted) {
       await sleep(clock, intervalMs, next.signal);
+      if (stopping.signal.aborted) return;
       const isAsked = next.signal.aborted;
       if (isAsked) next = new AbortController();
-      if (stopping.signal.aborted) return;
-      try {
-        await pass(isAsked ? askedBytesPerSecond : bytesPerSecond);
-      } catch (cause) {
-        logger.log('warn', 'dfs.scrub-failed', { problem: causeText(cause) });
-      }
+      const waiting = [...checks].flatMap(([id, result]) => (result === undefined ? id : []));
+      // A slow pass makes way for a requested one.
+      const signal = isAsked ? stopping.signal : next.signal;
+      const found = await pass(options, counts, isAsked ? askedBytesPerSecond : bytesPerSecond, signal).catch(
+        (cause: unknown) => {
+          logger.log('warn', 'dfs.scrub-failed', { problem: causeText(cause) });
+          return { copies: 0, damaged: 0, problem: causeText(cause) };
+        },
+      );
+      const lostFiles = noteLostFiles() - told.result;
+      if (waiting.length > 0) told.result += lostFiles;
+      for (const id of waiting) if (checks.has(id)) checks.set(id, { ...found, lostFiles });
     }
   }
 
-  async function pass(speed: number): Promise<void> {
-    const onDamaged = (blob: string): void => {
-      counts.errors++;
-      registration.damaged(blob);
-    };
-    const { signal } = stopping;
-    const { blobs, bytes, damaged } = await scrub(store, { bytesPerSecond: speed, onDamaged, signal });
-    counts.bytes += bytes;
-    if (signal.aborted) return;
-    await registration.report();
-    counts.passes++;
-    logger.log(damaged > 0 ? 'warn' : 'debug', 'dfs.scrubbed', { blobs, bytes, damaged });
+  async function watchFiles(): Promise<void> {
+    for (;;) {
+      await sleep(clock, lookMs, stopping.signal);
+      if (stopping.signal.aborted) return;
+      await store.checkFiles().catch(() => {}); // the store logs why, and the next look tries again
+      noteLostFiles();
+    }
+  }
+
+  function noteLostFiles(): number {
+    const { lostFiles = 0 } = store.status();
+    if (lostFiles > told.warning) registration.filesLost(lostFiles);
+    told.warning = lostFiles;
+    return lostFiles;
   }
 
   return {
     counts,
-    start: () => void (scrubbing ??= run()),
+    start: () => void (running ??= Promise.all([run(), watchFiles()])),
     /** Starts the next check now and at full speed. */
     hurry: () => next.abort(),
+    /** Like `hurry` if the id is new. Undefined: this check has not ended. */
+    check(id: string): CheckResult | undefined {
+      if (checks.has(id)) return checks.get(id);
+      checks.set(id, undefined);
+      if (checks.size > checksMax) checks.delete(checks.keys().next().value as string);
+      next.abort();
+      return undefined;
+    },
     async stop(): Promise<void> {
       stopping.abort();
       next.abort();
-      await scrubbing;
+      await running;
     },
   };
+}
+
+async function pass(
+  { store, registration, isComplete, logger }: ScrubberOptions,
+  counts: Counts,
+  speed: number,
+  signal: AbortSignal,
+) {
+  const onDamaged = (blob: string): void => {
+    counts.errors++;
+    registration.damaged(blob);
+  };
+  const { blobs, bytes, damaged } = await scrub(store, { bytesPerSecond: speed, onDamaged, signal });
+  counts.bytes += bytes;
+  if (signal.aborted) return { copies: blobs, damaged, problem: 'the node stops' };
+  await registration.report();
+  if (damaged === 0 && isComplete?.() === true) await store.removeUnnamed();
+  counts.passes++;
+  logger.log(damaged > 0 ? 'warn' : 'debug', 'dfs.scrubbed', { blobs, bytes, damaged });
+  return { copies: blobs, damaged };
 }

@@ -205,8 +205,11 @@ export const requestShape = union({
    * request of this reader, so one without blobs frees them.
    */
   'keep-blobs': [30, message({ reader: hex(1), blobs: hexes(2) })],
-  /** The file server that gets it begins to read all its copies, and reports the damaged ones. */
-  'check-copies': [31, nothing],
+  /**
+   * The file server that gets it begins to read all its copies, and reports the damaged ones.
+   * With the same `check` again, it only says whether it has finished.
+   */
+  'check-copies': [31, message({ check: optional(text(1)) })],
 });
 
 /** A request of a client or a file server to the metadata service. Any node accepts it. */
@@ -334,6 +337,14 @@ export const replyShape = union({
   /** The answer to a heartbeat. `epoch`: the last log index that the leader has applied. `retiring`: servers that are to get no new copies. */
   alive: [18, message({ epoch: uint(1), retiring: optional(nested(2, message({ ids: texts(1) }))) })],
   browsed: [19, message({ versions: list(1, manifestShape), prefixes: texts(2), more: bool(3) })],
+  /**
+   * The result of `check-copies`; until there is one, the answer is `done`. `lostFiles`: removed files that the server has written
+   * again. `problem`: why it could not read everything.
+   */
+  'copies-checked': [
+    20,
+    message({ copies: uint(1), damaged: uint(2), lostFiles: uint(3), problem: optional(text(4)) }),
+  ],
 });
 
 /** A reply of the metadata service. */

@@ -58,6 +58,7 @@ const fields: Readonly<Record<FieldOf<MetaRequest>, Holds>> = {
   blobs: listOf((item) => isString(item) || isHeld(item)),
   bytes: isCount,
   bytesHint: isCount,
+  check: isId,
   content: (value) => is.bytes.holds(value),
   delimiter: isString,
   epoch: isCount,

@@ -1,4 +1,6 @@
+import { randomUUID } from 'node:crypto';
 import { join, posix } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { fromUtf8 } from '@grp/core/wire';
 import { GrpError, plural, problemOf, sanitizeText, shellWord } from '@grp/core';
 import {
@@ -39,6 +41,10 @@ export function parseRange(text: string): string {
 /** A little longer than the store waits without progress, so that its own error arrives. */
 const transferTimeoutMs = 40_000;
 
+/** `dfs repair` asks this often. After `patientCount` times, a wait counts as long. */
+const checkPollMs = 100;
+const patientCount = 20;
+
 /** The base of the file commands. It chooses the nodes and shows the progress. */
 abstract class DfsCommand extends GrpCommand {
   /** The node that the flags name, otherwise all running nodes of the local cluster, so that one of them may fail. */
@@ -70,10 +76,23 @@ abstract class DfsCommand extends GrpCommand {
   }
 
   /** Lets all file servers read their copies. The result says which of them do, given the state of the store. */
-  async beginCheck(flags: GlobalFlags) {
-    const begun = await this.ask(flags, (client) => client.ask(dfsApi.checkAll, { everywhere: true }));
-    const { checking, notAsked } = begun;
-    if (checking !== undefined && notAsked !== undefined) return () => ({ checking, notAsked });
+  async check(flags: GlobalFlags, waits: boolean) {
+    const input = { everywhere: true, ...(waits && { check: randomUUID() }) };
+    const ask = () => this.ask(flags, (client) => client.ask(dfsApi.checkAll, input));
+    let begun = await ask();
+    for (let count = 0; (begun.checked?.length ?? Infinity) < (begun.checking?.length ?? 0); count++) {
+      if (count === patientCount) this.say('The nodes read their copies. After Ctrl-C, they go on.');
+      await pause(count < patientCount ? checkPollMs : 10 * checkPollMs);
+      begun = await ask();
+    }
+    const { checking, notAsked, checked } = begun;
+    if (checked !== undefined)
+      await this.#untilCopied(
+        flags,
+        checked.some(({ damaged }) => damaged > 0),
+      );
+    if (checking !== undefined && notAsked !== undefined)
+      return () => ({ checking, notAsked, ...(checked && { checked }) });
     // A node of 0.1.0 checks only itself.
     const clients = await this.clients(flags);
     const more =
@@ -85,6 +104,18 @@ abstract class DfsCommand extends GrpCommand {
         .filter(({ node }) => !asked.has(node))
         .map(({ node, up }) => ({ node, problem: up ? ('older' as const) : ('down' as const) })),
     });
+  }
+
+  /** Waits while copies are replaced. Some can never be, so it also ends when nothing has happened for a while. */
+  async #untilCopied(flags: GlobalFlags, isDamaged: boolean): Promise<void> {
+    for (let [before, stillCount] = ['', 0]; stillCount < patientCount; await pause(checkPollMs)) {
+      const { idle, copying, copiesDone, underReplicated, rotReported } = await this.request(dfsApi.repair, {}, flags);
+      // The master first has a reported copy read again, and is idle meanwhile.
+      if (idle && !isDamaged) return;
+      const now = [idle, copiesDone, underReplicated, rotReported].join(' ');
+      stillCount = copying === 0 && now === before ? stillCount + 1 : 0;
+      before = now;
+    }
   }
 
   /** Tells people that an answer comes from a single node. With --json, it has `local`. */
@@ -476,7 +507,7 @@ export const dfsCommands = {
   'dfs:repair': command(DfsCommand, {
     summary: 'Check all stored files, or show the state of the repair',
     description: `The nodes read every copy and replace damaged and missing ones. They also do this by themselves, when a node fails and in regular checks.
-The command names the nodes that have begun, and those that it could not ask. It does not wait for the end of the check.
+The command waits for the end. It shows what each node has found, and names those that it could not ask.
 With --status, the command only shows the state. Idle means that no copy is missing.`,
     examples: {
       'Show the state': 'grp dfs repair --status',
@@ -485,12 +516,13 @@ With --status, the command only shows the state. Idle means that no copy is miss
     },
     flags: {
       status: toggle('only show'),
+      'no-wait': toggle('only begin the check'),
       watch: toggle('update the output until Ctrl-C'),
       interval: duration('how often --watch updates (default: 500ms)'),
     },
     async run({ flags }) {
       const { terminal } = this;
-      const reach = flags.status ? undefined : await this.beginCheck(flags);
+      const reach = flags.status ? undefined : await this.check(flags, !flags['no-wait'] && !flags.watch);
       const fetch = async () => {
         const status = await this.request(dfsApi.repair, {}, flags);
         return { ...status, ...reach?.(status) };

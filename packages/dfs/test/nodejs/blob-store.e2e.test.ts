@@ -86,6 +86,16 @@ test.each(ways)(
   },
 );
 
+test('a finished large file whose record is lost stays until somebody says that nothing is missing', async () => {
+  await store(await open(), 5_000_000);
+  const copy = crashCopy('without records');
+  for (const path of logs(copy)) truncateSync(path);
+  const second = await open(copy);
+  expect([second.status().blobs, readdirSync(join(copy, 'large')).length]).toEqual([0, 1]);
+  await second.removeUnnamed();
+  expect(readdirSync(join(copy, 'large'))).toEqual([]);
+});
+
 test('a process that is killed loses nothing that was acknowledged, and shows nothing that was not', async () => {
   const first = await open();
   // Past the system's cache and through it, in the same segments.

@@ -18,8 +18,8 @@ const config = storeConfig.resolve({
 });
 
 /** Opens the real store on the disk of a simulated host. */
-export async function openSimulated(host: Host): Promise<BlobStore> {
-  const store = new BlobStore(new StoreState(simulatedFolder(host), config, silentLogger), async () => {});
+export async function openSimulated(host: Host, through = (folder: StoreFolder) => folder): Promise<BlobStore> {
+  const store = new BlobStore(new StoreState(through(simulatedFolder(host)), config, silentLogger), async () => {});
   await store.recover();
   return store;
 }

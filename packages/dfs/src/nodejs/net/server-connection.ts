@@ -1,6 +1,7 @@
 import { GrpError, type Millis } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { dfsError } from '../../errors.ts';
+import type { BlobReader } from '../store/blob-reader.ts';
 import { deepDigest } from '../store/scrub.ts';
 import { awaitPut, fetchBlob } from './fetch-blob.ts';
 import { bodies, itemsMax, joined, kinds, type WireFrame } from './frames.ts';
@@ -134,8 +135,11 @@ export class ServerConnection implements TransferLine {
     const order = bodies.digest.decode(body);
     if (order === undefined) return this.session.cut('malformed');
     const { store, onDamaged } = this.parts;
-    const reader = await store.open(order.blob);
+    let reader: BlobReader | undefined;
     try {
+      // A removed file can still be read while it is open, but is no copy.
+      if (order.deep) await store.checkFiles();
+      reader = await store.open(order.blob);
       const { bytes, epoch } = reader;
       const sha256 = order.deep ? await deepDigest(reader) : reader.sha256;
       this.session.send(kinds.digestReply, request, [bodies.content.encode({ bytes, sha256, epoch })]);
@@ -143,7 +147,7 @@ export class ServerConnection implements TransferLine {
       if (cause instanceof GrpError && cause.code === 'DFS_BLOB_DAMAGED') onDamaged(order.blob);
       throw cause;
     } finally {
-      reader.close();
+      reader?.close();
     }
   }
 

@@ -1,6 +1,14 @@
 import { access, constants } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { Events, GrpError, type Closable, type IterateOptions, type Listenable, type OpenOptions } from '@grp/core';
+import {
+  Events,
+  GrpError,
+  unlessMissing,
+  type Closable,
+  type IterateOptions,
+  type Listenable,
+  type OpenOptions,
+} from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import {
   callbackError,
@@ -27,6 +35,7 @@ import { systemFolder, type StoreFile } from './files.ts';
 import { KeptBlobs } from './kept-blobs.ts';
 import {
   decodeHeader,
+  formatSegmentName,
   headerBytesMax,
   largeFolder,
   largeName,
@@ -90,6 +99,8 @@ export interface StoreStatus {
   readonly writing: number;
   /** How many damaged places the last start has found. */
   readonly damagedAtStart: number;
+  /** How many files of segments were removed or replaced since the start. */
+  readonly lostFiles?: number;
   readonly failure: string | undefined;
 }
 
@@ -156,6 +167,11 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   #measuring: Promise<void> | undefined;
   #wiping: Promise<void> | undefined;
   #damagedAtStart = 0;
+  #lostFiles = 0;
+  #unnamed: readonly string[] = [];
+  /** The last `checkFiles`, and one that has not begun yet. */
+  #checking: Promise<void> = Promise.resolve();
+  #nextCheck: Promise<void> | undefined;
   /** Small blobs that were read last, the oldest first. */
   readonly #recent = new Map<string, { readonly sequence: number; readonly content: Uint8Array }>();
   #recentBytes = 0;
@@ -196,7 +212,13 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   async recover(): Promise<void> {
     const state = this.#state;
     if ((await state.folder.list()).includes(wipeMarker)) await this.#removeAll();
-    const { removals, damagedCount } = await recover(state);
+    const { removals, damagedCount, unnamed } = await recover(state);
+    this.#unnamed = unnamed;
+    if (unnamed.length > 0) {
+      const hint = 'A file *.log may be damaged or missing. These files stay until every stored file has its copies.';
+      const files = unnamed.slice(0, 10).join(' ');
+      state.logger.log('warn', 'dfs.content-unnamed', { folder: this.folder, count: unnamed.length, files, hint });
+    }
     this.#damagedAtStart = damagedCount;
     await this.#measure();
     await this.#openLanes();
@@ -215,6 +237,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
       compactions: this.#compaction.doneCount,
       writing: this.#writers.size,
       damagedAtStart: this.#damagedAtStart,
+      lostFiles: this.#lostFiles,
       failure: failure?.message,
     };
   }
@@ -359,6 +382,29 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     return index.page(after, limit).flatMap((blob) => this.find(blob) ?? []);
   }
 
+  /**
+   * Looks for open files that somebody has removed or replaced, and copies their records into new ones. Afterwards, everything
+   * that can be read survives a restart. If the whole folder was removed or replaced, the store fails.
+   * @throws GrpError DFS_DISK_FULL, DFS_BUSY, DFS_STORE_FAILED, DFS_STORE_CLOSED
+   */
+  checkFiles(): Promise<void> {
+    if (this.#nextCheck !== undefined) return this.#nextCheck;
+    const check = this.#checking.then(() => {
+      this.#nextCheck = undefined;
+      return this.#copyLost();
+    });
+    this.#nextCheck = check;
+    this.#checking = check.catch(() => {});
+    return check;
+  }
+
+  /** Deletes the files of large blobs whose record the start has not found. Call it when no content is missing. */
+  async removeUnnamed(): Promise<void> {
+    const files = this.#unnamed;
+    this.#unnamed = [];
+    for (const file of files) await this.#state.folder.remove(file).catch(() => {}); // the next start finds it again
+  }
+
   /** Removes all blobs, also unfinished ones. Resolves when none of them can return, even after a restart. */
   wipe(): Promise<void> {
     this.#wiping ??= this.#wipe().finally(() => {
@@ -386,12 +432,35 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     this.#ended.resolve(error);
   }
 
+  async #copyLost(): Promise<void> {
+    const state = this.#state;
+    const { small, bulk } = state.openLanes();
+    const { segments, logger, folder } = state;
+    if (this.#compaction.isStopped) return; // the store is being closed or wiped
+    try {
+      const files = (await segments.findLost()).map(({ name }) => formatSegmentName(name));
+      this.#lostFiles += files.length;
+      const hint = 'They were removed or replaced while they were open. The store writes their content again.';
+      if (files.length > 0)
+        logger.log('error', 'dfs.files-lost', { folder: folder.path, files: files.join(' '), hint });
+      if (!segments.all().some(({ isLost }) => isLost)) return;
+      await Promise.all([small.leaveLost(), bulk.leaveLost()]);
+    } catch (cause) {
+      throw state.told(cause);
+    }
+    this.#compaction.start();
+    await this.#compaction.idle();
+    state.openLanes();
+    if (segments.all().some(({ isLost }) => isLost)) throw this.#compaction.problem ?? dfsError('DFS_BUSY');
+  }
+
   async #close(): Promise<void> {
     const { lanes } = this.#state;
     if (lanes === undefined) return;
     await Promise.all([...this.#writers].map((writer) => writer.abort()));
     await this.#kept.clear();
     await this.#compaction.stop();
+    await this.#checking;
     this.#state.lanes = undefined;
     if (this.#state.failure === undefined) await Promise.all([lanes.small.close(), lanes.bulk.close()]);
     await this.#measuring;
@@ -427,6 +496,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     await Promise.all([...this.#writers].map((writer) => writer.abort()));
     await this.#kept.clear();
     await this.#compaction.stop();
+    await this.#checking;
     state.lanes = undefined;
     try {
       (await state.folder.open(wipeMarker, 'new')).release();
@@ -474,11 +544,13 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   }
 }
 
-/** Rewrites segments that are mostly deleted, one at a time. */
+/** Rewrites segments that are lost or mostly deleted, one at a time. */
 class Compaction {
   readonly #state: StoreState;
   #running: Promise<void> | undefined;
-  #isStopped = false;
+  isStopped = false;
+  /** Why the last attempt has failed. */
+  problem: Error | undefined;
   /** How many segments were rewritten so far. */
   doneCount = 0;
 
@@ -488,7 +560,7 @@ class Compaction {
 
   /** Looks for segments to rewrite, unless it does so already. */
   start(): void {
-    if (this.#isStopped || this.#running !== undefined) return;
+    if (this.isStopped || this.#running !== undefined) return;
     if (this.#next() === undefined) return;
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
@@ -502,12 +574,12 @@ class Compaction {
 
   /** Stops after the current segment. */
   async stop(): Promise<void> {
-    this.#isStopped = true;
+    this.isStopped = true;
     await this.idle();
   }
 
   resume(): void {
-    this.#isStopped = false;
+    this.isStopped = false;
   }
 
   #next(): Segment | undefined {
@@ -515,21 +587,26 @@ class Compaction {
     if (failure !== undefined) return undefined;
     const all = segments.all().filter(({ isSealed }) => isSealed);
     const oldest = Math.min(...segments.all().map(({ name }) => name.number));
-    return all.find((segment) => {
-      // Records that remove blobs of other segments are needed as long as older segments exist.
-      const needed = segment.name.number === oldest ? 0 : segment.removalBytes;
-      const garbage = segment.totalBytes - segment.liveBytes - needed;
-      return garbage > 0 && garbage * 100 >= segment.totalBytes * config.garbagePercent;
-    });
+    const lost = all.find(({ isLost }) => isLost);
+    return (
+      lost ??
+      all.find((segment) => {
+        // Records that remove blobs of other segments are needed as long as older segments exist.
+        const needed = segment.name.number === oldest ? 0 : segment.removalBytes;
+        const garbage = segment.totalBytes - segment.liveBytes - needed;
+        return garbage > 0 && garbage * 100 >= segment.totalBytes * config.garbagePercent;
+      })
+    );
   }
 
   async #run(): Promise<void> {
-    for (let segment = this.#next(); segment !== undefined && !this.#isStopped; segment = this.#next()) {
+    for (let segment = this.#next(); segment !== undefined && !this.isStopped; segment = this.#next()) {
       try {
         await this.#rewrite(segment);
         this.doneCount++;
       } catch (cause) {
         const error = this.#state.told(cause); // if the disk is full, the next removal starts another attempt
+        this.problem = error;
         this.#state.logger.log('warn', 'dfs.compaction-failed', { problem: error.message });
         return;
       }
@@ -540,19 +617,25 @@ class Compaction {
     const { segments, folder } = this.#state;
     const { number, salt } = segment.name;
     const moves: Promise<void>[] = [];
-    await segments.use(number, async (file) => {
-      for await (const found of recordsOf(file, salt)) {
+    // If the file is missing, its blobs count as damaged.
+    const file = await segments.retain(number).catch(unlessMissing);
+    try {
+      for await (const found of file === undefined ? [] : recordsOf(file, salt)) {
         const move = this.#move(segment, found);
         move.catch(() => {}); // it may fail before it is awaited
         moves.push(move);
         if (moves.length >= 64) await Promise.all(moves.splice(0));
       }
-    });
+    } finally {
+      file?.release();
+    }
     await Promise.all(moves);
-    if (this.#isStopped && segments.get(number) === undefined) return;
+    if (this.isStopped && segments.get(number) === undefined) return;
     if (segment.liveBytes > 0) {
       // Damaged blobs stay in the old segment. A client that reads them gets an error.
-      segment.totalBytes = segment.liveBytes + segment.removalBytes;
+      segment.totalBytes = segment.liveBytes;
+      segment.removalBytes = 0; // they were copied
+      segments.giveUp(segment);
       return;
     }
     await segments.remove(number);

@@ -1,8 +1,9 @@
 import { randomInt } from 'node:crypto';
 import fs from 'node:fs';
-import { readdir, statfs, unlink } from 'node:fs/promises';
+import { mkdir, readdir, stat, statfs, unlink } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { promisify } from 'node:util';
-import type { Millis } from '@grp/core';
+import { unlessMissing, type Millis } from '@grp/core';
 import { syncFolder } from '@grp/storage/node';
 import { codeOf } from './errors.ts';
 
@@ -29,6 +30,11 @@ export interface StoreFolder {
 /** A file of the store, for reading and writing at any offset. Throws the errors of the system. */
 export interface StoreFile {
   readonly path: string;
+  /**
+   * Whether somebody has removed or replaced it. It can still be read and written then, but is gone after a restart.
+   * @throws ESTALE if that has happened to the whole folder, which may now belong to another process
+   */
+  isLost?(): Promise<boolean>;
   /** Adds a user. The file stays open until each user has called `release`. */
   retain(): void;
   release(): void;
@@ -73,16 +79,34 @@ const pauseMaxMs = 1_000;
 export function systemFolder(path: string): StoreFolder {
   const pace: ReadPace = { pauseMs: pauseMinMs, waitsUntil: 0 };
   const { O_RDWR, O_WRONLY, O_CREAT, O_EXCL, O_DIRECT, O_DSYNC } = fs.constants;
+  const rootInode = inodeOf(path).catch(() => undefined);
+  const checkRoot = async (): Promise<void> => {
+    if ((await inodeOf(path)) !== (await rootInode))
+      throw Object.assign(new Error(`${path} was removed or replaced`), { code: 'ESTALE' });
+  };
+  const create = (file: string): Promise<number> =>
+    open(file, O_RDWR | O_CREAT | O_EXCL, 0o600).catch(async (cause: unknown) => {
+      if (codeOf(cause) !== 'ENOENT') throw cause;
+      await checkRoot();
+      await mkdir(dirname(file), { recursive: true, mode: 0o700 }); // somebody has removed the folder of large blobs
+      await syncFolder(path);
+      return open(file, O_RDWR | O_CREAT | O_EXCL, 0o600);
+    });
   return {
     path,
     async open(name, how) {
       const file = `${path}/${name}`;
-      const descriptor = await open(file, how === 'existing' ? O_RDWR : O_RDWR | O_CREAT | O_EXCL, 0o600);
+      const descriptor = await (how === 'existing' ? open(file, O_RDWR) : create(file));
       const isDirect = how.startsWith('direct') && O_DIRECT !== undefined && O_DSYNC !== undefined;
       const flags = O_WRONLY | O_DIRECT | (how === 'direct-synced' ? O_DSYNC : 0);
       // Some file systems, such as those in memory, refuse direct writes. Then all writes use the cache.
       const direct = isDirect ? await open(file, flags).catch(() => undefined) : undefined;
-      return systemFile(file, { descriptor, direct }, pace);
+      const isLost = async (): Promise<boolean> => {
+        if ((await fstat(descriptor, { bigint: true })).ino === (await inodeOf(file))) return false;
+        await checkRoot();
+        return true;
+      };
+      return Object.assign(systemFile(file, { descriptor, direct }, pace), { isLost });
     },
     list: (below = '') => readdir(`${path}/${below}`),
     remove: (name) => unlink(`${path}/${name}`),
@@ -95,6 +119,11 @@ export function systemFolder(path: string): StoreFolder {
     defer: (callback) => void setImmediate(callback),
     randomU32: () => randomInt(0, 2 ** 32),
   };
+}
+
+/** Undefined: nothing has this path. */
+async function inodeOf(path: string): Promise<bigint | undefined> {
+  return (await stat(path, { bigint: true }).catch(unlessMissing))?.ino;
 }
 
 /** Until when other threads read, and for how long after the next slow read. */

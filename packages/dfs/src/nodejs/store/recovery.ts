@@ -33,6 +33,8 @@ export interface Recovery {
   readonly removals: readonly { readonly blob: string; readonly epoch: number; readonly segment: number }[];
   /** How many damaged places with records after them the segments have. */
   readonly damagedCount: number;
+  /** Files of large blobs that look finished, although no record names them. A damaged segment may have lost it. */
+  readonly unnamed: readonly string[];
 }
 
 /** Builds the index from the segments, and removes files of large blobs that were never finished. */
@@ -41,6 +43,8 @@ export async function recover(state: StoreState): Promise<Recovery> {
   const found: Found = { removed: new Map(), outdated: [], largeFiles: new Map() };
   /** The blobs and segments that removal records name. */
   const ended = new Set<string>();
+  /** The files that records name, also those of removed blobs. */
+  const named = new Set<number>();
   let damagedCount = 0;
   const files = await folder.list();
   const doubtful = new Set(files.flatMap((name) => parseDoubt(name) ?? []));
@@ -59,6 +63,7 @@ export async function recover(state: StoreState): Promise<Recovery> {
       ended.add(`${entry.blob} ${entry.of}`);
       segments.account(segment, { removal: entry.recordBytes });
     }
+    if (entry.kind === recordKinds.large) named.add(entry.of);
     take(state, found, entry, segment);
   });
   const removals = found.outdated.flatMap(({ blob, segment }) => {
@@ -69,8 +74,8 @@ export async function recover(state: StoreState): Promise<Recovery> {
     return [];
   });
   for (const name of files) if (parseDoubt(name) !== undefined) await folder.remove(name);
-  await removeUnfinished(state, new Set(found.largeFiles.values()));
-  return { removals, damagedCount };
+  const unnamed = await removeUnfinished(state, new Set(found.largeFiles.values()), named);
+  return { removals, damagedCount, unnamed };
 }
 
 /** The records of a segment, encoded as the entries of a seal. */
@@ -173,13 +178,40 @@ async function writeAgain(file: StoreFile): Promise<void> {
   }
 }
 
-/** Removes files of large blobs that no record names. */
-async function removeUnfinished(state: StoreState, wanted: ReadonlySet<number>): Promise<void> {
+/** Removes files of large blobs that were removed or never finished. Returns the others that no record names. */
+async function removeUnfinished(state: StoreState, wanted: ReadonlySet<number>, named: ReadonlySet<number>) {
+  const unnamed: string[] = [];
   for (const name of await state.folder.list(largeFolder)) {
     const number = largeNumber(name);
     if (number === undefined) continue;
     state.number = Math.max(state.number, number);
-    if (!wanted.has(number)) await state.folder.remove(largeName(number));
+    if (wanted.has(number)) continue;
+    if (!named.has(number) && (await looksFinished(state, largeName(number)))) unnamed.push(largeName(number));
+    else await state.folder.remove(largeName(number));
+  }
+  return unnamed;
+}
+
+/**
+ * Whether a file ends with its table of CRCs. They depend on the id of the blob, which is unknown. But any other id changes
+ * those of all whole frames in the same bits, so two frames tell. A file without two of them counts as finished.
+ */
+async function looksFinished({ folder }: StoreState, name: string): Promise<boolean> {
+  const file = await folder.open(name, 'existing');
+  try {
+    const size = await file.size();
+    const bytes = size - 4 * Math.ceil(size / (frameBytes + 4));
+    if (bytes < 2 * frameBytes) return size % frameBytes !== 0;
+    const [table, frame] = [Buffer.alloc(8), Buffer.allocUnsafeSlow(frameBytes)];
+    await file.read(table, bytes);
+    const differences: number[] = [];
+    for (const index of [0, 1]) {
+      await file.read(frame, index * frameBytes);
+      differences.push(table.readUInt32LE(4 * index) ^ frameCrc('0'.repeat(32), index, [frame]));
+    }
+    return differences[0] === differences[1];
+  } finally {
+    file.release();
   }
 }
 

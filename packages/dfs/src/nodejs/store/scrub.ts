@@ -66,6 +66,7 @@ export async function scrub(store: BlobStore, given: ScrubOptions): Promise<Scru
     const dueMs = startedAt + (report.bytes / bytesPerSecond) * 1_000 - performance.now();
     if (dueMs > 1) await pause(Math.min(dueMs, pauseMsMax), undefined, { signal, ref: false }).catch(() => {});
   };
+  await store.checkFiles();
   for (let after = ''; ;) {
     const page = store.list(pageBlobs, after);
     for (const { blob } of page) {

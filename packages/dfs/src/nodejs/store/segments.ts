@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { invariant, type Logger } from '@grp/core';
+import { invariant, unlessMissing, type Logger } from '@grp/core';
 import { dfsError } from '../../errors.ts';
 import { BlobIndex, type Location } from './blob-index.ts';
 import { frameBytes, type StoreConfig } from './config.ts';
@@ -110,6 +110,8 @@ const openMax = 256;
 export interface Segment {
   readonly name: SegmentName;
   isSealed: boolean;
+  /** Its file is open, but no longer has its name. So its records must be copied. */
+  isLost?: boolean;
   /** The size of all records. */
   totalBytes: number;
   /** The size of the records of existing blobs. */
@@ -172,13 +174,33 @@ class Segments {
     });
   }
 
+  /** Marks the segments whose open file somebody has removed or replaced, and returns those that were not known. */
+  async findLost(): Promise<readonly Segment[]> {
+    const found: Segment[] = [];
+    for (const [number, opening] of new Map(this.#open)) {
+      const [segment, file] = [this.#known.get(number), await opening.catch(() => undefined)];
+      if (segment === undefined || segment.isLost === true || file === undefined || !this.#open.has(number)) continue;
+      const isLost = await this.use(number, async (used) => used.isLost?.());
+      if (isLost !== true || !this.#known.has(number)) continue;
+      segment.isLost = true;
+      found.push(segment);
+    }
+    return found;
+  }
+
+  /** From now on, readers of a lost segment get what is under its name. */
+  giveUp(segment: Segment): void {
+    if (segment.isLost === true) this.#close(segment.name.number);
+    segment.isLost = false;
+  }
+
   /** Deletes the file and forgets the segment. */
   async remove(number: number): Promise<void> {
     const segment = this.#known.get(number);
     if (segment === undefined) return;
     this.#known.delete(number);
     this.#close(number);
-    await this.#folder.remove(formatSegmentName(segment.name));
+    await this.#folder.remove(formatSegmentName(segment.name)).catch(unlessMissing);
   }
 
   closeAll(): void {
@@ -196,7 +218,8 @@ class Segments {
     this.#open.set(number, opening); // the last of the map is the one used last
     for (const old of this.#open.size > openMax ? this.#open.keys() : []) {
       if (this.#open.size <= openMax) break;
-      if (this.#known.get(old)?.isSealed !== false) this.#close(old);
+      const { isSealed = true, isLost = false } = this.#known.get(old) ?? {};
+      if (isSealed && !isLost) this.#close(old);
     }
     return opening;
   }
@@ -258,6 +281,19 @@ export class Lane {
     await Promise.all(this.#sealing);
   }
 
+  /** Continues in a new segment if its own are lost, and seals these. @throws the error of the system */
+  async leaveLost(): Promise<void> {
+    const isLost = (writer: SegmentWriter | undefined): boolean =>
+      writer !== undefined && this.#state.segments.get(writer.number)?.isLost === true;
+    // The prepared segment may be lost, too.
+    while (isLost(this.#current) || isLost(this.#ready)) {
+      this.#prepareNext();
+      const next = await this.#next;
+      if (next !== undefined && next === this.#ready) this.#goOnIn(next);
+    }
+    await Promise.all(this.#sealing);
+  }
+
   /** Rejects all waiting records. */
   fail(error: unknown): void {
     this.#current?.fail(error);
@@ -266,21 +302,21 @@ export class Lane {
   #writerFor(bytes: number): SegmentWriter {
     const { smallSegmentBytes, bulkSegmentBytes } = this.#state.config;
     const segmentBytes = this.#layout === 'packed' ? smallSegmentBytes : bulkSegmentBytes;
-    let writer = this.#current as SegmentWriter;
+    const writer = this.#current as SegmentWriter;
     const fullness = Math.max((writer.tail + bytes) / segmentBytes, writer.entries.count / recordsMax);
     if (fullness > 0.75) this.#prepareNext();
     // If the next segment is not ready, this one grows beyond its size, so that no writer has to wait.
-    if (fullness > 1 && this.#ready !== undefined) {
-      const full = writer;
-      writer = this.#ready;
-      this.#current = writer;
-      this.#ready = undefined;
-      this.#next = undefined;
-      const sealing = this.#seal(full);
-      this.#sealing.add(sealing);
-      void sealing.finally(() => this.#sealing.delete(sealing));
-    }
-    return writer;
+    if (fullness > 1 && this.#ready !== undefined) this.#goOnIn(this.#ready);
+    return this.#current as SegmentWriter;
+  }
+
+  #goOnIn(next: SegmentWriter): void {
+    const sealing = this.#seal(this.#current as SegmentWriter);
+    this.#current = next;
+    this.#ready = undefined;
+    this.#next = undefined;
+    this.#sealing.add(sealing);
+    void sealing.finally(() => this.#sealing.delete(sealing));
   }
 
   #prepareNext(): void {
@@ -314,7 +350,9 @@ export class Lane {
       this.#state.onSealed();
     } catch (cause) {
       // If the disk is full, the segment stays unsealed. The next start then reads all of it.
-      if (!isFull(cause)) this.#state.fail(cause);
+      if (!isFull(cause)) return void this.#state.fail(cause);
+      const segment = this.#state.segments.get(writer.number);
+      if (segment?.isLost === true) segment.isSealed = true; // no start will read it
     }
   }
 }
