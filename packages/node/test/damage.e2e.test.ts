@@ -1,0 +1,108 @@
+// A sample of `npm run soak -- damage`, and the ways on after damage.
+import { readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import type { Node } from '../src/node.ts';
+import { goOnFromSurvivor } from '../src/recovery.ts';
+import { DamagedCluster } from './support/damage-sweep.ts';
+import { ask } from './support/damaged-roles.ts';
+
+test.each([
+  ['kv', 1, /first-limits.json flipped at 83/, 'refused'],
+  ['kv', 1, /server.json cut to 0/, 'whole'],
+  ['raft', 1, /snapshot removed/, 'whole'],
+  ['raft', 3, /1.seg cut to [1-9]/, 'whole'],
+  ['tracker', 1, /journal.jsonl cut to [1-9]/, 'refused'],
+] as const)('%s on %i servers after %s: %s', async (role, count, wanted, outcome) => {
+  await using cluster = await DamagedCluster.open(role, count);
+  const harm = (await cluster.harms()).find(({ file, what }) => wanted.test(`${file} ${what}`));
+  expect(harm && (await cluster.outcomeOf(harm))).toBe(outcome);
+});
+
+test('a server whose whole log is gone does not begin again as if it were new', async () => {
+  await using cluster = await DamagedCluster.open('raft', 1);
+  const { file = '' } = (await cluster.harms()).find((harm) => harm.file.endsWith('log/state')) ?? {};
+  expect(await cluster.outcomeOf({ file: join(file, '..'), what: 'removed', bytes: undefined })).toBe('refused');
+});
+
+test('a check finds the removed files of a running file server, and ends when their content is on disk again', async () => {
+  await using cluster = await DamagedCluster.open('dfs', 1);
+  const segments = (await cluster.files()).filter((file) => file.endsWith('.log'));
+  for (const file of segments) await rm(join(cluster.folder, file));
+  const node = cluster.nodes[0] as Node;
+  await expect
+    .poll(async () => (await ask(node, '/v1/dfs/repair', { everywhere: true, check: 'one' }))['checked'])
+    .toEqual([{ node: 'n0', copies: 12, damaged: 0, lostFiles: segments.length }]);
+  expect(node.status().warnings).toContainEqual(expect.objectContaining({ code: 'damage' }));
+  await cluster.stop();
+  await cluster.start();
+  expect(await cluster.outcome()).toBe('whole');
+});
+
+test('a file server that starts without its segments deletes no content, so putting them back restores all files', async () => {
+  await using cluster = await DamagedCluster.open('dfs', 1);
+  await cluster.stop();
+  const paths = (await cluster.files())
+    .filter((file) => file.endsWith('.log'))
+    .map((file) => join(cluster.folder, file));
+  for (const path of paths) await rename(path, `${path}.away`);
+  await cluster.start();
+  await cluster.stop();
+  for (const path of paths) await rename(`${path}.away`, path);
+  await cluster.start();
+  await expect.poll(async () => (await ask(cluster.nodes[0] as Node, '/v1/dfs/repair'))['lost']).toBe(0);
+  expect(await cluster.outcome()).toBe('whole');
+});
+
+/** Flips a bit in the first entry with this text, and returns the file. */
+async function rot({ folder }: DamagedCluster, group: string, text: string): Promise<string> {
+  const log = join(folder, 'raft', group, 'log');
+  for (const file of (await readdir(log)).filter((name) => name.endsWith('.seg')).map((name) => join(log, name))) {
+    const bytes = await readFile(file);
+    const at = bytes.indexOf(text);
+    if (at < 0) continue;
+    await writeFile(file, bytes.with(at, (bytes[at] as number) ^ 1));
+    return file;
+  }
+  throw new Error(`no entry has ${text}`);
+}
+
+test('recover says which entries it gives up, waits for a yes, and keeps revisions growing', async () => {
+  await using cluster = await DamagedCluster.open('kv', 1);
+  const store = () => cluster.nodes[0]?.kv;
+  const before = (await store()?.put('last', 'x')) ?? Infinity;
+  await cluster.stop();
+  const file = await rot(cluster, 'kv', 'value-8-');
+  const refusal = { code: 'RAFT_DATA_LOST', hint: expect.stringContaining('grp raft recover') };
+  const calledOff = goOnFromSurvivor({ dataDir: cluster.folder, confirm: () => Promise.reject(new Error('no')) });
+  await expect(calledOff).rejects.toThrow('no');
+  await expect(cluster.start()).rejects.toMatchObject(refusal);
+  await cluster.stop();
+
+  const { lost, lastIndex } = await goOnFromSurvivor({ dataDir: cluster.folder, confirm: async () => {} });
+  // The items 8 to 11, and the last put.
+  expect(lost).toEqual({ entries: `the entries ${lastIndex + 1} to ${lastIndex + 5}`, files: [file] });
+  await cluster.start();
+  const found = await Promise.all(['item-0', 'item-7', 'item-8', 'last'].map(async (key) => store()?.get(key)));
+  expect(found.map((one) => one !== undefined)).toEqual([true, true, false, false]);
+  expect(await store()?.put('new', 'x')).toBeGreaterThan(before);
+});
+
+test('recover keeps the content of the files that it forgets, without copying it', async () => {
+  await using cluster = await DamagedCluster.open('dfs', 1);
+  await cluster.stop();
+  await rot(cluster, 'dfs-meta', 'item-8');
+  const content = (await cluster.files()).filter((file) => file.startsWith('dfs/'));
+  const { lost } = await goOnFromSurvivor({ dataDir: cluster.folder, confirm: async () => {} });
+  const inodes = (folder: string) =>
+    Promise.all(content.map(async (file) => (await stat(join(folder, file.slice('dfs/'.length)))).ino));
+  expect(await inodes(lost?.contentKeptIn ?? '')).toEqual(await inodes(join(cluster.folder, 'dfs')));
+
+  await cluster.start();
+  const { files } = await ask(cluster.nodes[0] as Node, '/v1/dfs/ls');
+  expect(files).toHaveLength(8);
+  await cluster.stop();
+  const large = content.filter((file) => file.endsWith('.blob')).toSorted();
+  const kept = await readFile(join(lost?.contentKeptIn ?? '', (large.at(-1) as string).slice('dfs/'.length)));
+  expect(kept.includes('value-11-')).toBe(true);
+});
