@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { unlessMissing, type Cancel, type Clock, type Disk, type Logger, type Millis } from '@grp/core';
+import { GrpError, unlessMissing, type Cancel, type Clock, type Disk, type Logger, type Millis } from '@grp/core';
 import type { GroupMemory } from '@grp/raft/protocol';
 import { nodeError } from '../errors.ts';
 import { readGroupMemory, writeGroupMemory, writeIdentity, type Identity } from './identity.ts';
@@ -74,7 +74,9 @@ export class GroupFiles {
   async #mend(identity: Identity, disk: Disk): Promise<void> {
     const { group, folder, clock, logger } = this.#parts;
     // This fails if the whole folder was replaced. Then it may belong to another process.
-    await disk.size('log/state');
+    await disk.size('log/state').catch((cause: unknown) => {
+      if (!(cause instanceof GrpError) || cause.code !== 'DISK_NOT_FOUND') throw cause;
+    });
     const files = [
       ...(await writeIdentity(folder, identity)),
       ...(this.#memory.groupId === undefined ? [] : await writeGroupMemory(folder, this.#memory)),
