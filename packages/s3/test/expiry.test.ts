@@ -1,4 +1,5 @@
 import { systemClock } from '@grp/core';
+import { constantFrom, sample } from 'fast-check';
 import { expect, test } from 'vitest';
 import { UploadExpiry } from '../src/expiry.ts';
 import { MemoryStore } from './memory-store.ts';
@@ -31,6 +32,17 @@ test('a clock that is a year ahead at some looks deletes nothing', async () => {
   const { survives } = await begun();
   for (const error of [52 * week, 0, 52 * week, 0]) expect(await survives(hour, error)).toBe(true);
 });
+
+test.each([1, 2, 3, 4, 5, 6])(
+  'a clock that jumps and comes back neither deletes nor keeps an upload (seed %i)',
+  async (seed) => {
+    const { survives } = await begun();
+    const errors = sample(constantFrom(-52 * week, -5 * hour, 5 * hour, 52 * week), { seed, numRuns: 80 });
+    for (const error of errors) expect([await survives(hour, error), await survives(hour)]).toEqual([true, true]);
+    for (const error of errors.slice(0, 6)) for (const one of [error, 0]) await survives(hour, one);
+    expect(await survives(0)).toBe(false);
+  },
+);
 
 test('an upload with a time in the future is deleted when the server has seen it for the whole time', async () => {
   const { survives } = await begun();
