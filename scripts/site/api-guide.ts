@@ -14,7 +14,7 @@ import {
 import { tiers } from './tiers.ts';
 
 /** As `docs/stability.md` has them. */
-const lowLevel = /\/(?:testing|protocol|wire|edge|compat|checkers|conformance|levels|runs|trace)$/;
+const lowLevel = /\/(?:protocol|wire|edge|compat|checkers|conformance|levels|runs|trace)$/;
 const internal = /\/(?:api|internal|host\/raft|host\/recovery|core\/cluster-file|core\/judgement)$/;
 
 /** Options that mean the same in every package, so that their sources need no comment. */
@@ -53,6 +53,21 @@ export function unexplainedEntries({ children = [] }: ProjectReflection): readon
       isStable(entry.name) ? mainNames(entry).length === 0 : !entry.comment && !internal.test(entry.name),
     )
     .map(({ name }) => `${name} needs a head comment with @module; a stable entry links to its main names there`);
+}
+
+/** The options of stable entries for which the reference would have no description. */
+export function undescribedOptions({ children = [] }: ProjectReflection): readonly string[] {
+  const hasComment = (option: DeclarationReflection): boolean =>
+    option.hasComment() || (borrowedSummary(option) ?? optionSummary(option)) !== undefined;
+  return children
+    .filter(({ name }) => isStable(name))
+    .flatMap(({ name: entry, children: exported = [] }) =>
+      exported
+        .filter((type) => type.name.endsWith('Options') && !type.isDeprecated())
+        .flatMap(({ name: type, children: options = [] }) =>
+          options.filter((one) => !hasComment(one)).map(({ name }) => `${entry}: ${type}.${name} has no docstring`),
+        ),
+    );
 }
 
 /** Groups the entries and their names, and shows the options of a function on the page of the function. */

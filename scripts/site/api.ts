@@ -14,7 +14,7 @@ import {
   OptionDefaults,
 } from 'typedoc';
 import { publicPackages } from '../packages.ts';
-import { compareEntries, guideReaders, unexplainedEntries } from './api-guide.ts';
+import { compareEntries, guideReaders, undescribedOptions, unexplainedEntries } from './api-guide.ts';
 import type { ApiName } from './browser/searched.ts';
 
 /** Source file → what users import. */
@@ -90,7 +90,7 @@ export async function checkApi(): Promise<void> {
   const app = await open();
   const project = await convert(app);
   app.validate(project);
-  for (const problem of [...undocumented(project), ...unexplainedEntries(project)]) app.logger.error(problem);
+  for (const problem of [...undocumented(project), ...unexplainedEntries(project), ...undescribedOptions(project)]) app.logger.error(problem);
   if (app.logger.hasErrors() || app.logger.hasWarnings()) throw new Error('The docstrings have the problems above.');
 }
 

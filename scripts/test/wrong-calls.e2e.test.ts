@@ -14,7 +14,7 @@ const root = join(import.meta.dirname, '..', '..');
 /** The stable entries in the record, such as `swim/node`, with all that they export today. */
 async function stableEntries(): Promise<ReadonlyMap<string, Readonly<Record<string, unknown>>>> {
   const record = readFileSync(join(root, 'scripts/surface/record.txt'), 'utf8');
-  const found = record.matchAll(/^export @grp\/([\w-]+(?:\/(?:node|etcd|socket\.io))?|chat\/cluster-file) value /gm);
+  const found = record.matchAll(/^export @grp\/([\w-]+(?:\/(?:node|etcd|socket\.io|testing))?|chat\/cluster-file) value /gm);
   const entries = new Map<string, Record<string, unknown>>();
   for (const entry of new Set(Array.from(found, ([, name = '']) => name))) {
     const [name = '', ...path] = entry.split('/');

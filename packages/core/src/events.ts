@@ -12,6 +12,7 @@ export interface IterateOptions {
    * Default: 1,024, and in addition up to 1,048,576 that arrive at once, before the reader had its turn.
    */
   readonly bufferMax?: number;
+  /** Gets the number of events that were dropped because the reader was too slow. */
   readonly onDropped?: (count: number) => void;
 }
 

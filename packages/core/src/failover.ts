@@ -46,7 +46,9 @@ export const failoverDefaults = {
 export interface FailoverTimings {
   /** If a server has not answered after this time, the next one is asked, too. Only for repeatable requests. */
   readonly hedgeMs: Millis;
+  /** The first pause after all servers have failed. Each further one is twice as long. */
   readonly backoffMinMs: Millis;
+  /** The longest of these pauses. */
   readonly backoffMaxMs: Millis;
 }
 
@@ -198,7 +200,9 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
 
 /** The shortest and longest pause between attempts. */
 export interface FailoverBackoffOptions {
+  /** The first pause. Each further one is twice as long. */
   readonly firstMs: Millis;
+  /** The longest pause. */
   readonly maxMs: Millis;
   /** Shortens each pause by a random part of up to a half, so that clients do not all return at the same time. */
   readonly random?: Random;
@@ -239,6 +243,7 @@ export interface FailoverCallOptions extends Omit<FailoverOptions, 'deadline'> {
   /** The timeout for all attempts together. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
+  /** Makes the error for a call that has given up. */
   readonly errorOf: (givenUp: GivenUp) => Error;
 }
 

@@ -27,6 +27,7 @@ export type GrpcMethods = ReadonlyMap<string, GrpcMethod>;
 export interface GrpcServerOptions {
   readonly clock: Clock;
   readonly tls?: GrpcServerTls | undefined;
+  /** The largest message that a client may send. */
   readonly requestBytesMax: number;
   /** The most open connections (default 10,000). Further ones are closed. */
   readonly connectionsMax?: number;

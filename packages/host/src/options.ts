@@ -70,8 +70,9 @@ export interface CommonOptions extends OpenOptions {
   readonly label?: string | undefined;
   /** Timing of the membership and of elections (default `lan`). */
   readonly preset?: 'local' | 'lan' | 'wan' | undefined;
-  /** Certificate and private key in PEM, together: the ports for clients then use TLS. */
+  /** A file with a certificate in PEM. With it and `tlsKey`, the ports for clients use TLS. */
   readonly tlsCert?: string | undefined;
+  /** The file with the private key of `tlsCert`, in PEM. */
   readonly tlsKey?: string | undefined;
   /** Clients must present a certificate that this authority has signed. */
   readonly tlsClientCa?: string | undefined;
@@ -86,9 +87,11 @@ export interface CommonOptions extends OpenOptions {
   readonly startCommand?: string | undefined;
   /** A bearer token that HTTP clients must send. Needed where HTTP is reachable from other hosts. */
   readonly tokenFile?: string | undefined;
-  /** Network faults for tests, from the start: probabilities from 0 to 1, and ms. */
+  /** For tests: the share of sent datagrams that are lost, from 0 to 1. */
   readonly loss?: number | undefined;
+  /** For tests: the delay of everything that the node sends to other nodes. */
   readonly delayMs?: number | undefined;
+  /** For tests: the share of datagrams that are sent twice, from 0 to 1. */
   readonly duplicate?: number | undefined;
   /** With the same seed and `name`, the same datagrams are lost or repeated (default: random). */
   readonly seed?: number | undefined;

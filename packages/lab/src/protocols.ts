@@ -11,7 +11,9 @@ import * as swim from './swim/scenarios.ts';
 
 /** Options of every scenario. */
 export interface ScenarioOptions {
+  /** The same seed gives the same run. */
   readonly seed: number;
+  /** The number of simulated nodes. */
   readonly nodeCount: number;
   /** Share of datagrams that are lost from the start, 0 … 1. */
   readonly loss?: number;

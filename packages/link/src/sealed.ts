@@ -9,6 +9,7 @@ const purpose = new TextEncoder().encode('grp datagram 1');
 
 /** Which datagrams are sealed, and with what keys. */
 export interface SealOptions {
+  /** Carries the encrypted datagrams. */
   readonly transport: Transport | RefusingTransport;
   readonly keyring: Keyring;
   /** Called for each datagram that no key opens. */

@@ -138,6 +138,7 @@ export interface MessengerMetrics {
 
 /** Options of `join`. */
 export interface JoinOptions extends RequestOptions {
+  /** The key of a group that has one. A new group gets it. */
   readonly key?: string | undefined;
   /** Creates the group if it does not exist (default true). */
   readonly create?: boolean | undefined;

@@ -72,6 +72,7 @@ export interface MessengerOptions extends Pick<OpenOptions, 'onError'> {
   readonly streams: Pick<Streams, 'dial'>;
   /** `host:port` of the tracker. */
   readonly tracker: string;
+  /** The name that other members see. */
   readonly nick: string;
   /** The address for other members (default: the address of the transport). */
   readonly address?: string | undefined;
@@ -80,7 +81,9 @@ export interface MessengerOptions extends Pick<OpenOptions, 'onError'> {
   readonly signer?: Signer | undefined;
   /** The public key of the tracker, 32 bytes. Trackers with another key are rejected. */
   readonly trackerKey?: Uint8Array | undefined;
+  /** The token from an earlier `reserve`. */
   readonly nickToken?: string | undefined;
+  /** Reserves the nick for this key, for 30 days after its last use. */
   readonly reserve?: boolean | undefined;
   /** True: if a connected member with the same key has the nick, this one is refused. Default: this one takes the nick. */
   readonly yields?: boolean | undefined;
@@ -92,6 +95,7 @@ export interface MessengerOptions extends Pick<OpenOptions, 'onError'> {
   /** Calls back at the end of this turn of the event loop: `setImmediate` in Node. */
   readonly defer?: ((callback: () => void) => void) | undefined;
   readonly config?: Partial<MessengerConfig> | undefined;
+  /** Settings of the connection to the tracker: `trackerClientConfig`. */
   readonly trackerConfig?: Partial<TrackerClientConfig> | undefined;
 }
 

@@ -30,6 +30,7 @@ export interface RoleOptions {
  * `console` are short names for some of `roleOptions`.
  */
 export interface NodeOptions extends Omit<HostOptions, 'roles' | 'config'> {
+  /** The roles of grp that this node runs. */
   readonly roles: readonly RoleName[];
   /** Roles of your own, from `defineRole` of `@grp/host`. With them, `roles` can be empty. */
   readonly extraRoles?: readonly Role[] | undefined;

@@ -13,8 +13,9 @@ export interface SeedOutcome {
 
 /** The options of `runSeeds`. */
 export interface SeedsOptions {
-  /** First and last seed, both included. */
+  /** The first seed. */
   readonly from: number;
+  /** The last seed, which runs, too. */
   readonly to: number;
   /** Makes a world from the seed, runs it, and checks it. If it throws, this seed has failed. */
   readonly run: (seed: number) => Promise<SeedOutcome> | SeedOutcome;

@@ -30,7 +30,9 @@ export interface WorldOptions<App> {
   readonly nodes?: readonly string[];
   /** Settings of all links at first; a heal does not change them. */
   readonly network?: Partial<LinkSettings> | undefined;
+  /** Settings of all simulated streams. */
   readonly streams?: Partial<StreamSettings>;
+  /** Settings of all simulated disks. */
   readonly disk?: Partial<DiskSettings>;
   readonly trace?: TraceOptions | undefined;
   /** Whether `Host.buggify` may return true (default false). */

@@ -66,9 +66,11 @@ export type SwimEvent =
 
 /** The options of a query. */
 export interface QueryOptions {
+  /** The bytes that the asked members get. */
   readonly payload?: Uint8Array;
-  /** Only members with these names, or whose tags match these patterns, are asked. */
+  /** Only members with these names are asked. */
   readonly names?: readonly string[];
+  /** Only members whose tags match these regular expressions are asked. */
   readonly tags?: Readonly<Record<string, string>>;
   /** How long to wait for answers. Default: 16 × ⌈log10(n + 1)⌉ gossip intervals, as in Serf. */
   readonly timeoutMs?: number;

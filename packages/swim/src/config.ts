@@ -132,6 +132,7 @@ export interface SwimPorts {
 export interface SwimOptions {
   /** Unique among running members, `[A-Za-z0-9.-]{1,63}`; default: the address with `-` for `:`. */
   readonly name?: string | undefined;
+  /** Pairs of strings that all members see, such as a role or a zone. */
   readonly tags?: Tags | undefined;
   /** Clusters with different labels never merge (1 … 255 bytes). */
   readonly label?: string | undefined;

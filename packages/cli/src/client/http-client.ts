@@ -71,6 +71,7 @@ const answerBytesMax = 64 * 1_024 * 1_024;
 
 /** The options of `NodeClient.open`. */
 export interface NodeClientOptions {
+  /** The URL of the node's HTTP API. */
   readonly url: string;
   readonly timeoutMs: number;
   /** The file with the token of the node's API. */

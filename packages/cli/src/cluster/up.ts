@@ -233,18 +233,23 @@ const host = '127.0.0.1';
 
 /** Options of `bringUp`. */
 export interface UpOptions {
+  /** The folder for the state, the logs and the data of the nodes. */
   readonly dir: string;
+  /** The number of nodes. Their names are `n1`, `n2`, and so on. */
   readonly count: number;
   /** The base port of the first node. 0: free ports. */
   readonly basePort: number;
+  /** The options of `createNode` that all nodes get. */
   readonly template: NodeTemplate;
   /** Roles that do not belong to grp. Each node imports them. */
   readonly ownRoles?: readonly OwnRoleSpec[] | undefined;
   /** Each node records its messages and decisions in the folder. Recordings of an earlier cluster are deleted. */
   readonly record?: boolean | undefined;
+  /** The format of the nodes' logs. */
   readonly logFormat: NodeSpec['logFormat'];
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
+  /** Called for each step of the start. */
   readonly onProgress?: (progress: UpProgress) => void;
 }
 

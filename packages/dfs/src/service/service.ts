@@ -70,6 +70,7 @@ export interface MetaServiceOptions extends OpenOptions {
   /** A bug: the node must stop. */
   readonly onFatal: (cause: unknown) => void;
   readonly config?: Partial<ServiceConfig>;
+  /** Settings of repair and rebalancing: `masterConfig`. */
   readonly master?: Partial<MasterConfig>;
   /** The servers that retire, from the answers to heartbeats. Then also a follower places no copies on them. */
   readonly retiring?: () => readonly ServerId[];

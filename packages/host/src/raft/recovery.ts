@@ -18,11 +18,13 @@ type OnProgress = (doneBytes: number, allBytes: number) => void;
 
 /** The options of `restoreGroup`. */
 export interface RestoreOptions {
+  /** The backup. */
   readonly file: string;
   /** The data folder of the new group's first node, which must not run. */
   readonly dataDir: string;
   /** The name that this node will have. */
   readonly name: string;
+  /** Gets the number of restored bytes, and that of all bytes. */
   readonly onProgress?: OnProgress;
 }
 

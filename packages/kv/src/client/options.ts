@@ -15,7 +15,9 @@ export interface KvReadOptions extends ReadOptions {
 
 /** The options of `list`. */
 export interface KvListOptions extends KvReadOptions {
+  /** The most entries to return (default: all). */
   readonly limit?: number | undefined;
+  /** Leaves the values out. */
   readonly keysOnly?: boolean | undefined;
 }
 

@@ -44,6 +44,7 @@ export interface EtcdClientOptions extends OpenOptions {
   readonly tls?: boolean | EtcdClientTls | undefined;
   /** The user to log in as. It needs `password`. */
   readonly user?: string | undefined;
+  /** The password of `user`. */
   readonly password?: string | undefined;
   /** For all attempts of one request (default 10 s). */
   readonly timeoutMs?: number | undefined;

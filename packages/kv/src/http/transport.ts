@@ -21,6 +21,7 @@ export interface KvTransport {
 
 /** The options of `httpTransport`. */
 export interface HttpTransportOptions {
+  /** The bearer token of the HTTP API. */
   readonly token?: string | undefined;
   /** True for https, or the certificates for it. */
   readonly tls?: boolean | Pick<SecureContextOptions, 'ca' | 'cert' | 'key'> | undefined;

@@ -37,6 +37,7 @@ export const maelstromWorkloads = Object.keys(makers) as readonly MaelstromWorkl
 
 /** Options of a node for Maelstrom. */
 export interface MaelstromNodeOptions {
+  /** The workload of Maelstrom that this node serves. */
   readonly workload: MaelstromWorkload;
   readonly clock: Clock;
   readonly random: Random;

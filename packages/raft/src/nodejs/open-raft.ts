@@ -79,6 +79,7 @@ export interface RaftServerOptions<Command, Answer, Query> extends OpenOptions, 
   readonly group?: string;
   /** Longest time for `propose` and `read`, including all attempts (default 5 s). */
   readonly timeoutMs?: Millis;
+  /** Of the servers that are up to date, the one with the highest priority leads (default 0). */
   readonly priority?: number;
   readonly preset?: RaftPreset;
   readonly config?: Partial<RaftConfig>;

@@ -49,6 +49,7 @@ export interface TlsClientOptions {
   readonly fingerprint256?: string | undefined;
   /** PEM, for servers that require client certificates. */
   readonly cert?: string | undefined;
+  /** PEM: the private key of `cert`. */
   readonly key?: string | undefined;
 }
 

@@ -40,6 +40,7 @@ export interface DfsClientOptions extends OpenOptions {
   /** Number of copies of files that are put without one (default: that of the nodes, `--dfs-replicas`, or 3). */
   readonly replicas?: number | undefined;
   readonly config?: Partial<ClientConfig>;
+  /** Settings of the connections: `transferConfig`. */
   readonly transfer?: Partial<TransferConfig>;
   readonly clock?: Clock;
   readonly random?: Random;
@@ -122,7 +123,9 @@ export interface VersionsOptions extends WaitOptions {
 
 /** Options of `remove`. */
 export interface RemoveFileOptions extends WaitOptions {
+  /** Removes the file only if this is its newest version. */
   readonly ifVersion?: number;
+  /** If you repeat a call with the same id, it is carried out once (default: a new one). */
   readonly requestId?: string;
   /** Of the deletion marker. With them, also a file that does not exist gets one. */
   readonly attributes?: string;

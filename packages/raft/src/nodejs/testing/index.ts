@@ -1,6 +1,8 @@
 /**
  * Tests a state machine on simulated servers, without sockets, in any test runner.
  *
+ * {@link checkStateMachine} runs a {@link MachineTest}.
+ *
  * @module
  */
 import { jsonCodec, type Codec } from '@grp/core';
