@@ -15,10 +15,12 @@ let mine = '';
 
 // 'local' finds a dead worker within two seconds. Between hosts use 'lan'.
 const swim = await openSwim({ name, bind, tags: { role: 'worker' }, preset: 'local' });
-swim.on((event) => {
-  if ('member' in event && event.member.name !== name) console.log(`${event.member.name}: ${event.type}`);
-  share();
-});
+for (const type of /** @type {const} */ (['join', 'update', 'suspect', 'alive', 'down', 'leave'])) {
+  swim.on(type, ({ member }) => {
+    if (member.name !== name) console.log(`${member.name}: ${type}`);
+    share();
+  });
+}
 await swim.join(others);
 console.log(`${name} listens on ${swim.self.address}`);
 share();
