@@ -36,11 +36,13 @@ export function sealTransport(options: SealOptions): RefusingTransport {
       if (!(payload instanceof Uint8Array)) checkValue('transport.send', 'the payload', payload, is.bytes);
       if (payload.length <= maxPayloadBytes) transport.send(to, keyring.seal(payload, purpose));
     },
-    onReceive: (listener) =>
-      transport.onReceive((from, sealed) => {
+    onReceive(listener) {
+      checkValue('transport.onReceive', 'the listener', listener, is.function);
+      return transport.onReceive((from, sealed) => {
         const payload = keyring.open(sealed, purpose);
         return payload === undefined ? onUnopened?.(from) : listener(from, payload);
-      }),
+      });
+    },
     // Reports closed ports, if the transport notices them.
     onRefused: (listener) => ('onRefused' in transport ? transport.onRefused(listener) : () => {}),
     close: () => transport.close(),

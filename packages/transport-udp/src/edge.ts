@@ -4,6 +4,7 @@ import {
   callNow,
   checkOptions,
   checkValue,
+  tagOf,
   guarded,
   is,
   keyBytes,
@@ -79,7 +80,7 @@ export function guardedListener<Args extends readonly unknown[]>(
   return guarded(reportUnlessBug, what, listener);
 }
 
-export const handlersCheck: Check = is.such(
+const handlersCheck: Check = is.such(
   'an object with handlers such as onData',
   (value) =>
     is.objectWith().holds(value) &&
@@ -87,6 +88,28 @@ export const handlersCheck: Check = is.such(
       ['undefined', 'function'].includes(typeof (value as Record<string, unknown>)[name]),
     ),
 );
+
+const dialChecks = { timeoutMs: is.number({ min: -Infinity, max: Infinity }) }; // below 0, it counts as 0
+
+/** @throws GrpError ARGUMENT_INVALID */
+export function checkDial(to: unknown, handlers: unknown, options: { readonly timeoutMs?: number } | undefined): void {
+  checkValue('dial', 'the address', to, is.string);
+  checkValue('dial', 'the handlers', handlers, handlersCheck);
+  checkOptions('dial', options, dialChecks);
+}
+
+const writtenCheck = is.such(
+  is.bytes.wanted,
+  (value) =>
+    typeof value === 'string' || Array.isArray(value) || ArrayBuffer.isView(value) || tagOf(value) === 'ArrayBuffer',
+);
+
+/** The argument of `write` as bytes. Text counts as UTF-8. @throws GrpError ARGUMENT_INVALID */
+export function writtenBytes(given: Uint8Array): Uint8Array {
+  if (given instanceof Uint8Array) return given;
+  checkValue('stream.write', 'the bytes', given, writtenCheck);
+  return Buffer.from(given);
+}
 
 /** If a handler fails, it may have lost bytes. So the stream is aborted. */
 export function guardedHandlers(report: Report, handlers: StreamHandlers, stream: { abort(): void }): StreamHandlers {

@@ -19,9 +19,9 @@ import {
   type Streams,
   type Transport,
 } from '@grp/core';
-import { checkOptions, checkValue, is } from '@grp/core/edge';
+import { callNow, checkOptions, checkValue, guarded, is, warn } from '@grp/core/edge';
 import { checkSend, type RefusingTransport } from './datagrams.ts';
-import { clockCheck } from './edge.ts';
+import { checkDial, clockCheck, writtenBytes } from './edge.ts';
 
 /** The settings of simulated faults. */
 export const faultConfig = defineConfig({
@@ -188,15 +188,19 @@ function faultTransport(inner: Transport | RefusingTransport, state: FaultState,
       drop('duplicate');
       depart(to, payload);
     },
-    onReceive: (listener) =>
-      inner.onReceive((from, payload) => {
+    onReceive(listener) {
+      checkValue('transport.onReceive', 'the listener', listener, is.function);
+      return inner.onReceive((from, payload) => {
         if (blocked.has(from)) return drop('blocked');
         if (chance(random, state.settings.lossIncoming)) return drop('loss-incoming');
         return listener(from, payload);
-      }),
+      });
+    },
     // Not called for blocked peers, because there are no answers in a partition.
-    onRefused: (listener) =>
-      'onRefused' in inner ? inner.onRefused((peer) => !blocked.has(peer) && listener(peer)) : () => {},
+    onRefused(listener) {
+      checkValue('transport.onRefused', 'the listener', listener, is.function);
+      return 'onRefused' in inner ? inner.onRefused((peer) => !blocked.has(peer) && listener(peer)) : () => {};
+    },
     close() {
       for (const cancel of pending) cancel();
       return inner.close();
@@ -227,7 +231,7 @@ function faultStreams(inner: Streams, state: FaultState, random: Random): Stream
     const stream = add(accepted.peer, accepted);
     let isRefused = false;
     stream.report(() => {
-      const handlers = accept?.(stream);
+      const handlers = callNow('The listener of onAccept', () => accept?.(stream));
       isRefused = handlers === undefined;
       if (handlers === undefined) stream.abort();
       else stream.attach(handlers);
@@ -239,6 +243,7 @@ function faultStreams(inner: Streams, state: FaultState, random: Random): Stream
   return {
     self: inner.self,
     dial(to, handlers, options) {
+      checkDial(to, handlers, options);
       const stream = add(to);
       stream.attach(handlers);
       if (isClosed) queueMicrotask(() => stream.finish('aborted'));
@@ -246,6 +251,7 @@ function faultStreams(inner: Streams, state: FaultState, random: Random): Stream
       return stream;
     },
     onAccept(listener) {
+      checkValue('onAccept', 'the listener', listener, is.function);
       accept = listener;
       const cancel = inner.onAccept(arrive);
       return () => {
@@ -266,6 +272,9 @@ function faultStreams(inner: Streams, state: FaultState, random: Random): Stream
     },
   };
 }
+
+/** Reports the rejection of a handler that no real stream has called. */
+const watch = guarded(warn, 'A handler of a stream', (result: unknown) => result);
 
 function hostOf(address: Address): string {
   return tryParseAddress(address)?.host ?? address;
@@ -331,7 +340,7 @@ class FaultStream implements ByteStream {
       onOpen: () =>
         this.report(() => {
           this.#cancelDialTimer();
-          this.#handlers.onOpen?.();
+          return this.#handlers.onOpen?.();
         }),
       onData: (bytes) => this.report(() => this.#handlers.onData?.(bytes)),
       onEnd: () => this.report(() => this.#handlers.onEnd?.()),
@@ -363,10 +372,14 @@ class FaultStream implements ByteStream {
     this.#pump();
   }
 
-  /** Reports an event to the owner now or after `unblock`, but not after the owner has aborted the stream. */
-  report(event: () => void): void {
-    if (this.#isStalled) this.#held.push(event);
-    else if (this.#isLive()) event();
+  /**
+   * Reports an event to the owner now or after `unblock`, but not after the owner has aborted the stream.
+   * @returns the result of the handler, so that the real stream reports a rejection
+   */
+  report(event: () => unknown): unknown {
+    if (!this.#isStalled) return this.#isLive() ? event() : undefined;
+    this.#held.push(event);
+    return undefined;
   }
 
   setStalled(isStalled: boolean): void {
@@ -379,14 +392,14 @@ class FaultStream implements ByteStream {
       this.#cancelStallTimer = clock.wakeAt(clock.now() + stallTimeoutMs, () => this.#fail('timeout'));
       return;
     }
-    for (const event of this.#held.splice(0)) this.report(event); // which may stall or abort it again
+    for (const event of this.#held.splice(0)) watch(this.report(event)); // which may stall or abort it again
     if (this.#isStalled || !this.#isLive()) return;
     if (!this.#isPaused) this.#inner?.resume();
     this.#pump();
   }
 
   write(bytes: Uint8Array): boolean {
-    return this.#send(bytes);
+    return this.#send(writtenBytes(bytes));
   }
 
   give(bytes: Uint8Array, onFree: () => void): boolean {
@@ -426,7 +439,7 @@ class FaultStream implements ByteStream {
     this.#cancelStallTimer();
     this.#clear();
     this.#parts.open.delete(this);
-    this.#handlers.onClose?.(reason);
+    watch(this.#handlers.onClose?.(reason));
     this.#handlers = {};
   }
 
@@ -497,7 +510,7 @@ class FaultStream implements ByteStream {
     this.#arm();
     if (!this.#owesDrain || this.#isFull || this.#queuedBytes > 0) return;
     this.#owesDrain = false;
-    if (this.#isLive()) this.#handlers.onDrain?.();
+    if (this.#isLive()) watch(this.#handlers.onDrain?.());
   }
 
   #mayDepart(): boolean {

@@ -1,4 +1,13 @@
 // For other packages of grp. These names can change in any release.
 export { helloOf } from './sealed/old-handshake.ts';
-export { checkHandshake, checkOpenOptions, keyringOf, keysCheck } from './edge.ts';
+export {
+  acceptedBy,
+  checkDial,
+  checkHandshake,
+  checkOpenOptions,
+  guardedHandlers,
+  keyringOf,
+  keysCheck,
+  writtenBytes,
+} from './edge.ts';
 export { runtimeWithoutTls } from './sealed/tls.ts';

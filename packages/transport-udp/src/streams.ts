@@ -14,7 +14,7 @@ import {
   type Streams,
 } from '@grp/core';
 import { checkOptions, checkValue, guardedLogger, is, openChecks, reporterOf, type Report } from '@grp/core/edge';
-import { acceptedBy, clockCheck, guardedHandlers, handlersCheck, meterCheck } from './edge.ts';
+import { acceptedBy, checkDial, clockCheck, guardedHandlers, meterCheck, writtenBytes } from './edge.ts';
 import { allowList, Endpoints, Origins, type Endpoint, type Family } from './endpoints.ts';
 import { systemCode } from './errors.ts';
 import { networkConfig, type NetworkOptions, type NetworkSettings } from './options.ts';
@@ -200,15 +200,6 @@ export function dialStreams(options: Pick<NetworkOptions, 'meter' | 'clock' | 'l
   return new TcpStreams({ ...nobody, self, meter, clock, logger, report, settings: networkConfig.defaults });
 }
 
-const dialChecks = { timeoutMs: is.number({ min: -Infinity, max: Infinity }) }; // below 0, it counts as 0
-
-/** @throws GrpError ARGUMENT_INVALID */
-export function checkDial(to: unknown, handlers: unknown, options: { readonly timeoutMs?: number }): void {
-  checkValue('dial', 'the address', to, is.string);
-  checkValue('dial', 'the handlers', handlers, handlersCheck);
-  checkOptions('dial', options, dialChecks);
-}
-
 /** A stream that could not be opened. The reason is reported after the current call. */
 function deadStream(report: Report, peer: Address, handlers: StreamHandlers, reason: StreamEnd): ByteStream {
   const nothing = (): void => {};
@@ -261,7 +252,8 @@ class SocketStream implements ByteStream {
     if (this.#alive()) this.#handlers.onData?.(bytes);
   }
 
-  write(bytes: Uint8Array): boolean {
+  write(given: Uint8Array): boolean {
+    const bytes = writtenBytes(given);
     if (!this.#takes(bytes)) return false;
     return this.#socket.write(Buffer.from(bytes)); // a copy: the caller may reuse its buffer
   }

@@ -21,9 +21,11 @@ import {
   is,
   required,
   secret,
+  warn,
   type Check,
   type OptionChecks,
 } from '@grp/core/edge';
+import { acceptedBy, checkDial, guardedHandlers, writtenBytes } from '@grp/transport-udp/internal';
 import { Duplex } from 'node:stream';
 import { commonChecks } from '../checks.ts';
 
@@ -146,7 +148,9 @@ class TlsStreams implements RenewableStreams {
     this.#context = contextOf(server);
   }
 
-  dial(to: Address, handlers: StreamHandlers, { timeoutMs = defaultMs }: { timeoutMs?: number } = {}): ByteStream {
+  dial(to: Address, handlers: StreamHandlers, options?: { timeoutMs?: number }): ByteStream {
+    checkDial(to, handlers, options);
+    const timeoutMs = options?.timeoutMs ?? defaultMs;
     const { client: { ca, servername, fingerprint256, cert, key } = {} } = this.#options;
     const below = new StreamDuplex();
     below.attach(this.#options.streams.dial(to, below.handlers, { timeoutMs }));
@@ -181,6 +185,7 @@ class TlsStreams implements RenewableStreams {
   }
 
   onAccept(accept: (stream: ByteStream) => StreamHandlers | undefined): Cancel {
+    checkValue('onAccept', 'the listener', accept, is.function);
     return this.#options.streams.onAccept((stream) => this.#accept(stream, accept));
   }
 
@@ -215,7 +220,7 @@ class TlsStreams implements RenewableStreams {
     socket.once('secure', () => {
       shaken();
       const isTrusted = !asksClient || socket.authorized || !this.#hasVerifyError(socket);
-      const handlers = isTrusted && !this.#isClosed ? accept(stream) : undefined;
+      const handlers = isTrusted && !this.#isClosed ? acceptedBy(warn, () => accept(stream)) : undefined;
       if (handlers === undefined) stream.abort();
       else stream.attach(handlers);
     });
@@ -265,7 +270,8 @@ class TlsStream implements ByteStream {
   }
 
   /** Sets the handlers of the owner. */
-  attach(handlers: StreamHandlers): void {
+  attach(given: StreamHandlers): void {
+    const handlers = guardedHandlers(warn, given, this);
     this.#handlers = handlers;
     const socket = this.#socket;
     socket.on('data', (chunk: Buffer) => {
@@ -280,7 +286,8 @@ class TlsStream implements ByteStream {
     if (this.#isAlive()) this.#handlers.onOpen?.();
   }
 
-  write(bytes: Uint8Array): boolean {
+  write(given: Uint8Array): boolean {
+    const bytes = writtenBytes(given);
     if (!this.#isWritable || !this.#isAlive()) return false;
     if (this.#socket.writableLength >= bufferBytesMax) {
       this.abort();

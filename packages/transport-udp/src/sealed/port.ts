@@ -26,9 +26,8 @@ import {
   type OptionChecks,
   type Report,
 } from '@grp/core/edge';
-import { acceptedBy, checkHandshake, clockCheck, guardedHandlers } from '../edge.ts';
+import { acceptedBy, checkDial, checkHandshake, clockCheck, guardedHandlers } from '../edge.ts';
 import { networkError } from '../errors.ts';
-import { checkDial } from '../streams.ts';
 import { HandshakeMeter } from './meter.ts';
 import { SealedStream, type SealingPort } from './stream.ts';
 import { runtimeWithoutTls, tlsContext } from './tls.ts';

@@ -1,5 +1,6 @@
 import type { SecureContext } from 'node:tls';
 import type { Address, ByteStream, Cancel, Clock, Keyring, Millis, StreamEnd, StreamHandlers } from '@grp/core';
+import { writtenBytes } from '../edge.ts';
 import { acceptOld, dialOld, oldMark } from './old-handshake.ts';
 import { noBytes, type Refusal, type Session, type SessionEvents } from './session.ts';
 import { acceptTls, dialTls, tlsMark } from './tls.ts';
@@ -122,7 +123,7 @@ export class SealedStream implements ByteStream {
   }
 
   write(bytes: Uint8Array): boolean {
-    return this.give(new Uint8Array(bytes), nothing); // `slice` of a Buffer would not copy
+    return this.give(new Uint8Array(writtenBytes(bytes)), nothing); // `slice` of a Buffer would not copy
   }
 
   give(bytes: Uint8Array, onFree: () => void): boolean {
