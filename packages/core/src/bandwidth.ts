@@ -1,3 +1,4 @@
+import { checkValue, is } from './edge/checks.ts';
 import type { Address, Clock } from './ports.ts';
 
 /** Received and sent bytes and packets. */
@@ -40,6 +41,7 @@ export class BandwidthMeter {
   readonly #dropped = new Map<string, number>();
 
   constructor(clock: Pick<Clock, 'wallMs'>) {
+    checkValue('new BandwidthMeter', 'clock', clock, is.objectWith('wallMs'));
     this.#clock = clock;
     this.#since = clock.wallMs();
   }

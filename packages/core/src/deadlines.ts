@@ -1,4 +1,7 @@
+import { checkValue, is } from './edge/checks.ts';
 import type { Millis, Clock } from './ports.ts';
+
+const clockCheck = is.objectWith('now', 'wakeAt');
 
 interface Entry<Key> {
   readonly key: Key;
@@ -103,6 +106,8 @@ function before<Key>(a: Entry<Key>, b: Entry<Key>): boolean {
 /** Resolves after `ms`, or at once when the signal aborts. Never rejects. */
 export function sleep(clock: Clock, ms: Millis, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
+    checkValue('sleep', 'clock', clock, clockCheck);
+    if (signal !== undefined && signal !== null) checkValue('sleep', 'signal', signal, is.signal);
     const end = (): void => {
       cancel();
       signal?.removeEventListener('abort', end);

@@ -1,5 +1,6 @@
 import { tryParseAddress } from './address.ts';
 import { drive, type Machine, type Wake } from './driver.ts';
+import { checkValue, is } from './edge/checks.ts';
 import type { Clock, Millis, Random } from './ports.ts';
 import { below, fraction } from './random.ts';
 
@@ -333,8 +334,13 @@ export class FailoverServers {
   #order: readonly string[];
   #leader: string | undefined;
 
-  constructor({ servers, random }: FailoverServersOptions) {
+  constructor(options: FailoverServersOptions) {
+    const call = 'new FailoverServers';
+    checkValue(call, 'options', options, is.recordOf(is.anything));
+    const { servers, random } = options;
+    checkValue(call, 'servers', servers instanceof Set ? [...servers] : (servers ?? []), is.listOf(is.string));
     this.#given = [...new Set(servers)];
+    if (this.#given.length > 0) checkValue(call, 'random', random, is.objectWith('nextU32'));
     // A random first server, so that clients that start together use different ones.
     const first = this.#given.length === 0 ? 0 : below(random, this.#given.length);
     this.#order = [...this.#given.slice(first), ...this.#given.slice(0, first)];

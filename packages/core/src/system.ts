@@ -1,10 +1,13 @@
 // The only file of core that uses the real clock and random numbers. It uses only functions that Node.js and browsers
 // have.
-import { checkOptions, is } from './edge/checks.ts';
+import { checkOptions, checkValue, is } from './edge/checks.ts';
+import { edgeError } from './edge/errors.ts';
+import { warn } from './edge/guard.ts';
 import type { Clock, Random } from './ports.ts';
 
 // setTimeout accepts at most 2³¹−1 ms, so a longer wait needs several timers.
 const timeoutMsMax = 2_147_483_647;
+const noTime = { call: 'clock.wakeAt', name: 'the time', wanted: 'a number of milliseconds', given: 'no number' };
 
 /**
  * The host's monotonic clock and timers.
@@ -17,6 +20,8 @@ export function systemClock(options: { readonly keepsAlive?: boolean } = {}): Cl
     now,
     wallMs: () => Date.now(),
     wakeAt(at, callback) {
+      if (typeof callback !== 'function') checkValue('clock.wakeAt', 'the callback', callback, is.function);
+      if (!(at >= -Infinity)) warn(edgeError('ARGUMENT_INVALID', { context: noTime }), 'The timer ends at once.');
       let timer: ReturnType<typeof setTimeout>;
       const arm = (): void => {
         // Timers can fire up to a millisecond early, which `Clock` does not allow.

@@ -4,6 +4,7 @@ import type { RequestListener, Server as HttpServer } from 'node:http';
 import { createServer, isIP, type AddressInfo, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
 import { parseAddress, type Address, type Cancel, type Clock, type Millis } from '@grp/core';
+import { checkOptions, checkValue, is, required, secret, type OptionChecks } from '@grp/core/edge';
 import { type CallHandlers, type CallOptions, GrpcCall } from './call.ts';
 import { type GrpcStatus, StatusError, status } from './status.ts';
 import { Http2Connection, outputBytes, turnMs } from './http2/connection.ts';
@@ -40,6 +41,24 @@ export interface GrpcServerOptions {
   readonly errorOf: (cause: unknown, path: string) => GrpcStatus;
 }
 
+const tlsCheck = secret(is.recordOf(is.anything));
+/** Programs take numbers from the environment as text. */
+const amountCheck = is.such(
+  'a number of 0 or more',
+  (value) => ['number', 'string'].includes(typeof value) && Number(value) >= 0,
+);
+
+const optionChecks: OptionChecks<GrpcServerOptions> = {
+  clock: required(is.objectWith('now', 'wakeAt')),
+  tls: tlsCheck,
+  requestBytesMax: amountCheck,
+  connectionsMax: amountCheck,
+  waitingBytesMax: amountCheck,
+  methods: required(is.objectWith('get')),
+  http1: is.function,
+  errorOf: is.function,
+};
+
 const connectionsMaxDefault = 10_000;
 const waitingBytesMaxDefault = 268_435_456;
 const handshakeMs: Millis = 10_000;
@@ -62,7 +81,8 @@ export class GrpcServer {
   #cancelLook: Cancel = () => {};
   #onEmpty: () => void = () => {};
 
-  constructor(options: GrpcServerOptions) {
+  constructor(given: GrpcServerOptions) {
+    const options = checkOptions('new GrpcServer', given, optionChecks);
     this.#options = options;
     this.#tls = options.tls;
     this.#turns = new Turns(() => options.clock.now(), setImmediate);
@@ -97,19 +117,21 @@ export class GrpcServer {
 
   /** Sets the certificate for new connections. Open ones stay. Only for a server with the option `tls`. */
   setTls(tls: GrpcServerTls): void {
+    checkValue('setTls', 'tls', tls, tlsCheck);
     this.#tls = tls;
     for (const server of this.#servers) if ('setSecureContext' in server) server.setSecureContext(contextOf(tls));
   }
 
   /** Waits up to `graceMs` for calls to end, then cancels them. */
   async close(graceMs: Millis): Promise<void> {
+    checkValue('close', 'graceMs', graceMs ?? 0, is.either(amountCheck, is.number()));
     this.#cancelLook();
     const { clock } = this.#options;
     const closed = this.#servers.map((server) => new Promise((resolve) => void server.close(resolve)));
     for (const connection of this.#connections) connection.shutDown();
     if (this.#connections.size > 0) {
       await new Promise<void>((resolve) => {
-        const cancel = clock.wakeAt(clock.now() + graceMs, resolve);
+        const cancel = clock.wakeAt(clock.now() + (graceMs ?? 0), resolve);
         this.#onEmpty = () => {
           cancel();
           resolve();

@@ -1,4 +1,5 @@
 import { invariant } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 import { blob, blobs, decodeShape, encodeShape, list, message, nested, optional, text, uint } from '@grp/core/wire';
 import { type GrpcCall, serveUnary } from './call.ts';
 import type { GrpcMethods } from './server.ts';
@@ -17,6 +18,7 @@ export class Health {
 
   /** @param services their full names */
   constructor(services: readonly string[]) {
+    checkValue('new Health', 'services', services instanceof Set ? [...services] : services, is.listOf(is.string));
     this.#services = ['', ...services]; // the empty name stands for the server
   }
 
@@ -29,6 +31,7 @@ export class Health {
   }
 
   set(isServing: boolean): void {
+    checkValue('health.set', 'isServing', isServing ?? false, is.flag);
     if (isServing === this.#isServing) return;
     this.#isServing = isServing;
     for (const tell of this.#watching) tell();
@@ -90,6 +93,7 @@ const descriptor = message({
  * @param descriptors each file as a `FileDescriptorProto`
  */
 export function reflection(descriptors: readonly Uint8Array[]): GrpcMethods {
+  checkValue('reflection', 'descriptors', descriptors, is.listOf(is.bytes));
   const files = descriptors.map(fileOf);
   const services = files.flatMap((file) => file.services.map((name) => ({ name })));
   const answer = (bytes: Uint8Array): Uint8Array => {

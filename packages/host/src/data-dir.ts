@@ -11,6 +11,7 @@ import {
   type Cancel,
   type Clock,
   type Logger,
+  isRecord,
 } from '@grp/core';
 import { checkOptions, checkValue, is, secret } from '@grp/core/edge';
 import type { HostConfig } from './config.ts';
@@ -175,8 +176,9 @@ async function ownerOf(folder: string): Promise<{ readonly uid: number; readonly
 export function forbiddenIn(folder: string | undefined, cause: unknown): GrpError | undefined {
   const user = process.geteuid?.();
   if (folder === undefined || user === undefined) return undefined;
-  for (let error = cause; error instanceof Error; error = error.cause) {
-    const { code, path } = error as NodeJS.ErrnoException;
+  // Under Jest, the errors of Node.js are no instances of `Error`.
+  for (let error = cause; isRecord(error); error = error['cause']) {
+    const { code, path } = error as Partial<NodeJS.ErrnoException>;
     if ((code !== 'EACCES' && code !== 'EPERM') || path === undefined) continue;
     const found = nearest(resolve(path));
     if (relative(resolve(folder), resolve(path)).startsWith('..') || found === undefined) continue;

@@ -43,6 +43,7 @@ export function etcdServer(context: RoleContext, { group, service }: EtcdServerP
     logger,
     tls: options.tls,
     token: context.token,
+    onError: context.report,
   });
 }
 

@@ -1,5 +1,5 @@
 import { type Cancel, Events } from '@grp/core';
-import type { SizedState } from '@grp/core/edge';
+import { checkValue, is, type SizedState } from '@grp/core/edge';
 import { ByteWriter, chunksOf, decodeShape, FrameReader } from '@grp/core/wire';
 import { bytesOf, keyOf } from './bytes.ts';
 import { applyClockCommand } from './clock-revisions.ts';
@@ -52,6 +52,7 @@ export class KvMachine {
   }
 
   apply(command: Uint8Array): Uint8Array {
+    if (!(command instanceof Uint8Array)) checkValue('KvMachine.apply', 'command', command, is.bytes);
     const { state, requests } = this.#whole;
     if (applyClockCommand(state.store, command)) return codec.encodeAnswer(state.store.revision, { case: undefined });
     const batch = codec.commandsOfBatch(command);
@@ -82,7 +83,10 @@ export class KvMachine {
    * Restores a snapshot from pieces of any size. The state changes only after the last piece.
    * @throws GrpError KV_SNAPSHOT_INVALID; the state is then as before
    */
-  restore(piece: Uint8Array, { isFirst, isLast }: { readonly isFirst: boolean; readonly isLast: boolean }): void {
+  restore(piece: Uint8Array, place: { readonly isFirst: boolean; readonly isLast: boolean }): void {
+    checkValue('KvMachine.restore', 'piece', piece, is.bytes);
+    checkValue('KvMachine.restore', 'place', place, is.recordOf(is.anything));
+    const { isFirst, isLast } = place;
     if (isFirst) this.#restorer = new SnapshotRestorer(this.#config);
     this.#restorer.push(piece);
     if (!isLast) return;

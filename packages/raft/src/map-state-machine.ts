@@ -163,7 +163,10 @@ export class MapStateMachine implements StateMachine {
     })();
   }
 
-  restore(piece: Uint8Array, { isFirst, isLast }: PiecePlace): void {
+  restore(piece: Uint8Array, place: PiecePlace): void {
+    checkValue('MapStateMachine.restore', 'piece', piece, is.bytes);
+    checkValue('MapStateMachine.restore', 'place', place, is.recordOf(is.anything));
+    const { isFirst, isLast } = place;
     if (isFirst) this.#restoring = { records: new RecordReader(), map: new Map(), left: undefined, bytes: 0 };
     const restoring = this.#restoring;
     invariant(restoring !== undefined, 'a snapshot begins with its first piece');

@@ -328,6 +328,7 @@ export class Access {
   /** Whether the bucket has no object; with `history`, also no older version of one. */
   async isEmpty(name: string, history: boolean): Promise<boolean> {
     checkValue('isEmpty', 'name', name, is.string);
+    checkValue('isEmpty', 'history', history ?? false, is.flag);
     const { versions } = await this.#store.browse({ prefix: `${name}/`, limit: 1, history });
     return versions.length === 0;
   }

@@ -98,6 +98,7 @@ const serverChecks: OptionChecks<S3ServerOptions> = {
   tls: isTls,
 };
 
+const isHost = is.such('a host name or an IP address', (host) => typeof host === 'string' && host.length <= 255);
 /** Programs take it from the environment as digits. */
 const isPort = is.such('a port from 0 to 65535', (value) => /^\d{1,5}$/.test(String(value)) && Number(value) <= 65_535);
 
@@ -200,7 +201,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
 
   /** Resolves with the port. */
   async listen(host: string, port: number): Promise<number> {
-    if (host !== undefined) checkValue('listen', 'host', host, is.string);
+    if (host !== undefined) checkValue('listen', 'host', host, isHost);
     checkValue('listen', 'port', port, isPort);
     await once(this.#server.listen({ host, port }), 'listening');
     // For example, the process has no descriptor for a new connection. The server goes on.

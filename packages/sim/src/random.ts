@@ -36,6 +36,7 @@ class Stream implements Random {
   }
 
   fork(label: string): Random {
+    if (typeof label !== 'string') checkValue('random.fork', 'label', label, is.string);
     return new Stream(mix(this.#key, label));
   }
 }

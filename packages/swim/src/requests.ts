@@ -108,7 +108,7 @@ export class Requests {
     const ticket = ++this.#ticket;
     const answer = withResolvers<unknown>();
     const onAbort = (): void =>
-      this.fail(ticket, signal?.reason instanceof Error ? signal.reason : new Error('aborted'));
+      this.fail(ticket, typeof signal?.reason?.message === 'string' ? signal.reason : new Error('aborted'));
     this.#waiting.set(ticket, answer);
     signal?.addEventListener('abort', onAbort, { once: true });
     if (signal?.aborted === true) onAbort();

@@ -101,7 +101,8 @@ const clientChecks: OptionChecks<ChatClientOptions> = {
   leaders: is.listOf(is.anything),
   tls: secret(is.options({ ca: secret(pemCheck), cert: secret(pemCheck), key: secret(pemCheck) })),
   credentials: secret(is.anything),
-  token: secret(is.string),
+  // Servers close the connection if the headers are longer.
+  token: secret(is.such('the token of a session', (token) => typeof token === 'string' && token.length <= 65_536)),
   clock: is.objectWith('now', 'wakeAt'),
   random: is.objectWith('nextU32'),
   config: is.anything,
@@ -156,6 +157,7 @@ export class ChatClient {
   /** @param shared another client whose servers and connections this one uses: see `as` */
   constructor(given: ChatClientOptions, shared?: ChatClient) {
     const options = checkOptions('new ChatClient', given, clientChecks);
+    if (shared !== undefined) checkValue('new ChatClient', 'shared', shared, is.objectWith('as'));
     const { cert, key } = options.tls ?? {};
     if (cert && !key) checkValue('new ChatClient', 'tls.key', undefined, pemCheck);
     if (key && !cert) checkValue('new ChatClient', 'tls.cert', undefined, pemCheck);

@@ -194,19 +194,23 @@ function operatorCalls(
 ): Pick<ChatServer, 'resetPassword' | 'closeAccount' | 'deleteRoom' | 'setRetention'> {
   return {
     async resetPassword(name, password, signal) {
+      checkOptions('ChatServer.resetPassword', { signal }, { signal: is.signal });
       checkValue('ChatServer.resetPassword', 'name', name, is.string);
       checkValue('ChatServer.resetPassword', 'password', password, secret(is.string));
       await operations.resetPassword(name, password, signal);
     },
     async closeAccount(name, signal) {
+      checkOptions('ChatServer.closeAccount', { signal }, { signal: is.signal });
       checkValue('ChatServer.closeAccount', 'name', name, is.string);
       await operations.closeAccount(name, signal);
     },
     async deleteRoom(room, signal) {
+      checkOptions('ChatServer.deleteRoom', { signal }, { signal: is.signal });
       checkValue('ChatServer.deleteRoom', 'room', room, is.string);
       await operations.purgeRoom(room, signal);
     },
     async setRetention(retention, signal) {
+      checkOptions('ChatServer.setRetention', { signal }, { signal: is.signal });
       // With a misspelt `room`, all rooms would lose their messages.
       const checks = { room: is.string, ageMs: required(is.whole()) };
       const { room, ageMs } = checkOptions('ChatServer.setRetention', retention, checks, { unknown: 'refuse' });

@@ -2,6 +2,7 @@ import type { IncomingMessage, ClientRequest } from 'node:http';
 import type { Readable } from 'node:stream';
 import type { NodeStatus } from '@grp/node';
 import { isRecord, failoverDefaults, GrpError, parseRecord } from '@grp/core';
+import { checkOptions, checkValue, is, required, secret, type OptionChecks } from '@grp/core/edge';
 import { createParser } from 'eventsource-parser';
 import { httpModule, readWhole, type Fields, type Given, type Route } from '@grp/node/api';
 import { cliError, errorFromAnswer } from '../frame/errors.ts';
@@ -84,10 +85,34 @@ export interface NodeClientOptions {
   readonly keyFile?: string | undefined;
 }
 
+const urlCheck = is.such('a URL', (url) => url instanceof URL || (typeof url === 'string' && url.length <= 2_048));
+const fileCheck = secret(is.such('a path', (file) => typeof file === 'string' || file instanceof URL));
+const timeoutCheck = is.number({ min: 0 });
+
+const openChecks: OptionChecks<NodeClientOptions> = {
+  url: required(urlCheck),
+  timeoutMs: required(timeoutCheck),
+  tokenFile: fileCheck,
+  caFile: fileCheck,
+  certFile: fileCheck,
+  keyFile: fileCheck,
+};
+
+const transferChecks = { headers: is.recordOf(is.anything), signal: is.signal };
+
+const callChecks: OptionChecks<CallOptions> = {
+  ...transferChecks,
+  method: is.anything,
+  path: required(is.string),
+  body: is.either(is.recordOf(is.anything), is.listOf(is.anything)),
+  source: is.objectWith('pipe'),
+  timeoutMs: timeoutCheck,
+};
+
 type FileFlags = TlsFiles & { readonly 'token-file'?: string | undefined };
 
 function asFlags(options: NodeClientOptions): [url: string, timeoutMs: number, files: FileFlags] {
-  const { url, timeoutMs, tokenFile, caFile, certFile, keyFile } = options;
+  const { url, timeoutMs, tokenFile, caFile, certFile, keyFile } = checkOptions('NodeClient.open', options, openChecks);
   return [url, timeoutMs, { 'token-file': tokenFile, 'tls-ca': caFile, 'tls-cert': certFile, 'tls-key': keyFile }];
 }
 
@@ -140,6 +165,7 @@ export class NodeClient {
 
   /** The same client for another node of the group, with a time limit for the connection. */
   at(url: string): NodeClient {
+    checkValue('NodeClient.at', 'url', url, urlCheck);
     return new NodeClient({ ...this.#connection, url, connectMs: failoverDefaults.connectMs });
   }
 
@@ -166,8 +192,9 @@ export class NodeClient {
   async upload<Document extends object>(
     path: string,
     source: Readable,
-    { headers, signal }: { readonly headers: Readonly<Record<string, string>>; readonly signal?: AbortSignal },
+    options: { readonly headers: Readonly<Record<string, string>>; readonly signal?: AbortSignal },
   ): Promise<Document> {
+    const { headers, signal } = checkOptions('NodeClient.upload', options, transferChecks);
     const call = { method: 'PUT', path, source, headers, signal } as const;
     return (await this.#call(call)) as Document;
   }
@@ -175,8 +202,9 @@ export class NodeClient {
   /** Resolves when the head of the answer has arrived. The caller reads the content. @throws GrpError as `get` */
   async download(
     path: string,
-    { headers, signal }: { readonly headers?: Readonly<Record<string, string>>; readonly signal?: AbortSignal } = {},
+    options: { readonly headers?: Readonly<Record<string, string>>; readonly signal?: AbortSignal } = {},
   ): Promise<IncomingMessage> {
+    const { headers, signal } = checkOptions('NodeClient.download', options, transferChecks);
     const answer = await this.#send({ method: 'GET', path, headers, signal });
     const status = answer.statusCode ?? 0;
     if (status < 200 || status > 299) throw await this.#refusal(answer);
@@ -215,7 +243,8 @@ export class NodeClient {
     readonly path?: string;
     readonly signal: AbortSignal;
   }): Promise<AsyncIterable<NodeEvent>> {
-    const { kinds = [], path = '/v1/events', signal } = options;
+    const checks = { kinds: is.listOf(is.string), path: is.string, signal: is.signal };
+    const { kinds = [], path = '/v1/events', signal } = checkOptions('NodeClient.events', options, checks);
     const query = kinds.length === 0 ? '' : `?kinds=${kinds.map(encodeURIComponent).join(',')}`;
     const answer = await this.#send({ method: 'GET', path: `${path}${query}`, signal });
     if (answer.statusCode !== 200) throw await this.#refusal(answer);
@@ -239,7 +268,14 @@ export class NodeClient {
   }
 
   #send(call: CallOptions): Promise<IncomingMessage> {
-    const { method, path, body, source, signal, timeoutMs = this.#connection.timeoutMs } = call;
+    const {
+      method,
+      path,
+      body,
+      source,
+      signal,
+      timeoutMs = this.#connection.timeoutMs,
+    } = checkOptions('NodeClient', call, callChecks);
     const { url, authorization, tls, connectMs } = this.#connection;
     const payload = body === undefined ? undefined : JSON.stringify(body);
     const headers: Record<string, string> = {

@@ -4,10 +4,12 @@ import { closeSync, openSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { defined, GrpError, type ErrorKind, exitCodes, isRecord, formatAddress, parseAddress } from '@grp/core';
+import { checkOptions, checkValue, is } from '@grp/core/edge';
 import type { MembersDocument } from '@grp/node/api';
 import { NodeClient, type NodeStatusDocument } from '../client/http-client.ts';
 import { document } from '../frame/output.ts';
 import { waitFor } from '../frame/wait.ts';
+import { downChecks, restartChecks } from './checks.ts';
 import {
   isAlive,
   lookUp,
@@ -185,7 +187,8 @@ export interface DownOptions {
  * Stops every node gracefully. Kills those that have not ended in time.
  * @throws GrpError CLUSTER_NONE
  */
-export async function bringDown({ dir, timeoutMs }: DownOptions): Promise<ClusterDocument> {
+export async function bringDown(options: DownOptions): Promise<ClusterDocument> {
+  const { dir, timeoutMs } = checkOptions('bringDown', options, downChecks);
   const state = await requireState(dir);
   const running = state.nodes.filter((node) => isAlive(node));
   const stopping = new Set((running.length > 0 ? running : state.nodes).map(({ id }) => id));
@@ -246,6 +249,7 @@ async function signalNode(
   signal: NodeJS.Signals,
   isDone: (node: ProcessMark) => boolean,
 ): Promise<ObservedNode> {
+  checkValue('The cluster', 'the id of a node', id, is.string);
   const node = requireNode(await requireState(dir), id);
   if (!isAlive(node)) {
     const { state } = await observe(dir, node);
@@ -273,11 +277,9 @@ export interface RestartOptions {
  * Restarts a node with the same name and the same ports. If it still runs, it leaves first.
  * @throws GrpError CLUSTER_NODE_UNKNOWN, CLUSTER_START_FAILED, CLUSTER_START_TIMEOUT
  */
-export async function restartNode(
-  dir: string,
-  id: string,
-  { empty, timeoutMs }: RestartOptions,
-): Promise<ObservedNode> {
+export async function restartNode(dir: string, id: string, options: RestartOptions): Promise<ObservedNode> {
+  checkValue('restartNode', 'id', id, is.string);
+  const { empty, timeoutMs } = checkOptions('restartNode', options, restartChecks);
   const state = await requireState(dir);
   const node = requireNode(state, id);
   if (isAlive(node)) {
@@ -312,6 +314,7 @@ export interface PartitionResult {
  * @throws GrpError CLUSTER_NODE_UNKNOWN, and errors of the nodes
  */
 export async function partition(dir: string, sides: readonly (readonly string[])[]): Promise<PartitionResult> {
+  checkValue('partition', 'sides', sides, is.listOf(is.listOf(is.string)));
   const state = await requireState(dir);
   const nodes = sides.map((side) => side.map((id) => requireNode(state, id)));
   const skipped = await block(state, (id) => {

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isRecord, formatAddress, parseAddress, parseRecord, unlessMissing } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
+import { checkValue, is } from '@grp/core/edge';
 import { cliError } from '../frame/errors.ts';
 import { parseNodeUrl } from '../frame/values.ts';
 
@@ -159,6 +160,7 @@ export function readStateNow(dir: string): ClusterState | undefined {
 
 /** Like `readState`. @throws GrpError as `readState`, and CLUSTER_NONE */
 export async function requireState(dir: string): Promise<ClusterState> {
+  checkValue('The cluster', 'dir', dir, is.string);
   const state = await readState(dir);
   if (state === undefined) throw cliError('CLUSTER_NONE', { context: { dir } });
   return state;

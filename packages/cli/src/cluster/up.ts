@@ -10,9 +10,11 @@ import {
   type ViewDocument,
 } from '@grp/node/api';
 import { formatAddress, GrpError, parseAddress, shellWord, shuffle, systemRandom } from '@grp/core';
+import { checkOptions, guarded, warn } from '@grp/core/edge';
 import { NodeClient } from '../client/http-client.ts';
 import { cliError } from '../frame/errors.ts';
 import { waitFor } from '../frame/wait.ts';
+import { upChecks } from './checks.ts';
 import {
   clearRecordings,
   clusterConfigFile,
@@ -264,7 +266,9 @@ export type UpProgress =
  * @throws GrpError CLUSTER_EXISTS, CLUSTER_PORT_IN_USE, CLUSTER_START_FAILED, CLUSTER_START_TIMEOUT,
  * CLUSTER_WAIT_TIMEOUT
  */
-export async function bringUp(options: UpOptions, tries = 3): Promise<ClusterDocument> {
+export async function bringUp(given: UpOptions, tries = 3): Promise<ClusterDocument> {
+  const { onProgress, ...checked } = checkOptions('bringUp', given, upChecks);
+  const options: UpOptions = { ...checked, ...(onProgress && { onProgress: guarded(warn, 'onProgress', onProgress) }) };
   const { dir, count } = options;
   const running = (await readState(dir))?.nodes ?? [];
   const alive = running.filter((node) => isAlive(node)).length;

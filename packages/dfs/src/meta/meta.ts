@@ -119,8 +119,10 @@ export class DfsMeta {
    * Restores a snapshot from pieces of any size. The state changes with the last one.
    * @throws GrpError DFS_SNAPSHOT_INVALID; the state is then as before
    */
-  restorePiece(piece: Uint8Array, { isFirst, isLast }: { readonly isFirst: boolean; readonly isLast: boolean }): void {
+  restorePiece(piece: Uint8Array, place: { readonly isFirst: boolean; readonly isLast: boolean }): void {
     checkValue('restore', 'the snapshot', piece, is.bytes);
+    checkValue('restorePiece', 'place', place, is.recordOf(is.anything));
+    const { isFirst, isLast } = place;
     const restorer = isFirst ? new SnapshotRestorer(new MetaState(this.#config, this.#rules)) : this.#restorer;
     this.#restorer = undefined; // after an invalid piece, the rest is of no use
     restorer?.push(piece);

@@ -1,5 +1,6 @@
 import { createReadStream } from 'node:fs';
 import { defineErrors, problemOf, systemErrorCode } from '@grp/core';
+import { checkValue, guarded, is, warn } from '@grp/core/edge';
 import { BackupDecoder, BackupEncoder, type BackupPart, type SnapshotReader } from '@grp/storage';
 import { nodeError } from '../errors.ts';
 
@@ -19,6 +20,22 @@ export interface RaftBackupFacts {
 }
 
 const readBytes = 262_144;
+
+const chunksCheck = is.such(
+  'a stream or a list of bytes',
+  (chunks) => Symbol.asyncIterator in Object(chunks) || Symbol.iterator in Object(chunks),
+);
+
+function decoderOf(call: string, chunks: unknown, file: string): BackupDecoder {
+  checkValue(call, 'chunks', chunks, chunksCheck);
+  checkValue(call, 'file', file ?? '', is.either(is.string, is.objectWith('toJSON')));
+  return new BackupDecoder(file);
+}
+
+/** Nobody waits for the promise of a callback, so its rejection becomes a warning. */
+function watchResult(what: string, result: unknown): void {
+  guarded(warn, what, () => result)();
+}
 
 /**
  * Returns the bytes of a backup, read piece by piece from a snapshot. Closes the snapshot.
@@ -54,12 +71,12 @@ export async function* raftBackup(
  * @throws GrpError NODE_FILE_UNREADABLE, STORAGE_NO_BACKUP, STORAGE_NEWER, STORAGE_BACKUP_INCOMPLETE, STORAGE_BACKUP_DAMAGED
  */
 export function readBackup(file: string): AsyncGenerator<BackupPart> {
-  return backupParts(chunksOf(file), file);
+  return backupParts(chunksOf(file), typeof file === 'string' ? file : String(file));
 }
 
 /** Like `readBackup`, for a backup from another source. `file` is its name in errors. */
 export async function* backupParts(chunks: AsyncIterable<Uint8Array>, file: string): AsyncGenerator<BackupPart> {
-  const decoder = new BackupDecoder(file);
+  const decoder = decoderOf('backupParts', chunks, file);
   let held: BackupPart | undefined;
   for await (const bytes of chunks)
     for (const part of decoder.push(bytes)) {
@@ -78,11 +95,12 @@ export async function* backupParts(chunks: AsyncIterable<Uint8Array>, file: stri
 export async function* checkedBackup(
   chunks: AsyncIterable<Uint8Array>,
   file: string,
-  onPart: (part: BackupPart) => void = () => {},
+  onPart: (part: BackupPart) => unknown = () => {},
 ): AsyncGenerator<Uint8Array> {
-  const decoder = new BackupDecoder(file);
+  const decoder = decoderOf('checkedBackup', chunks, file);
+  checkValue('checkedBackup', 'onPart', onPart, is.function);
   for await (const bytes of chunks) {
-    for (const part of decoder.push(bytes)) onPart(part);
+    for (const part of decoder.push(bytes)) watchResult('onPart', onPart(part));
     yield bytes;
   }
   decoder.finish();
@@ -109,13 +127,13 @@ export async function firstPart(parts: AsyncGenerator<BackupPart>): Promise<Back
 /** The content after the facts. `onProgress` gets the number of bytes that were passed on. */
 export async function* contentOf(
   parts: AsyncGenerator<BackupPart>,
-  onProgress: (doneBytes: number) => void = () => {},
+  onProgress: (doneBytes: number) => unknown = () => {},
 ): AsyncGenerator<Uint8Array> {
   let done = 0;
   for await (const part of parts) {
     if (part.type !== 'bytes') continue;
     yield part.bytes;
-    onProgress((done += part.bytes.length));
+    watchResult('onProgress', onProgress((done += part.bytes.length)));
   }
 }
 

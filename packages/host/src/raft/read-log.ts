@@ -1,5 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { checkValue, is } from '@grp/core/edge';
 import type { Payload } from '@grp/raft/protocol';
 import { inspectLog } from '@grp/storage';
 import { nodeError } from '../errors.ts';
@@ -24,6 +25,10 @@ export interface LoggedEntry {
 /** The contents of a raft log. */
 export type LoggedGroup = Awaited<ReturnType<typeof readRaftLog>>;
 
+const indexCheck = is.such(
+  'a number',
+  (index) => ['number', 'string'].includes(typeof index) && !Number.isNaN(Number(index)),
+);
 const pageBytes = 1_048_576;
 
 /**
@@ -51,6 +56,7 @@ export async function readRaftLog(dataDir: string, wanted: string | undefined, r
     /** The damage of the log; null: there is none. */
     damage: recovered.damage ?? null,
     async *entries(this: void, from: number, to: number): AsyncGenerator<LoggedEntry> {
+      for (const [name, index] of Object.entries({ from, to })) checkValue('entries', name, index, indexCheck);
       const last = Math.min(to, entries.lastIndex);
       for (let next = Math.max(from, entries.firstIndex); next <= last;) {
         const page = await entries.read(next, last, pageBytes);

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { defined, systemClock } from '@grp/core';
-import { checkOptions, is, required } from '@grp/core/edge';
+import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import type { SnapshotPieces } from '@grp/raft';
 import { openLog, type Log } from '@grp/storage';
 import { openDataDirAsOwner } from '../data-dir.ts';
@@ -35,6 +35,7 @@ export interface RestoredGroup extends RaftBackupFacts {
 
 /** Reads all of a backup and changes nothing. @throws GrpError as `readBackup` */
 export async function checkBackup(file: string, onProgress: OnProgress = () => {}): Promise<RaftBackupFacts> {
+  checkValue('checkBackup', 'onProgress', onProgress, is.function);
   const parts = readBackup(file);
   const facts = raftFactsOf(file, await firstPart(parts));
   for await (const _ of contentOf(parts, (done) => onProgress(done, facts.bytes)));

@@ -71,7 +71,7 @@ const byCode: Readonly<Record<string, GrpcStatus>> = {
 export function etcdStatusOf(cause: unknown): GrpcStatus {
   if (cause instanceof StatusError) return cause.status;
   if (!(cause instanceof GrpError)) {
-    const isAbort = cause instanceof Error && cause.name === 'AbortError';
+    const isAbort = (cause as Partial<Error> | null | undefined)?.name === 'AbortError';
     return isAbort ? etcdErrors.canceled : { code: status.INTERNAL, details: 'the server failed; its log says why' };
   }
   const { code, context, kind, message } = cause;

@@ -1,5 +1,17 @@
 import { GrpError, type Address, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
-import { checkOptions, guardedLogger, is, openChecks, required, secret, type OptionChecks } from '@grp/core/edge';
+import {
+  callbackError,
+  callNow,
+  checkOptions,
+  guardedLogger,
+  is,
+  openChecks,
+  reporterOf,
+  required,
+  type Report,
+  secret,
+  type OptionChecks,
+} from '@grp/core/edge';
 import {
   GrpcServer,
   Health,
@@ -38,6 +50,8 @@ export interface EtcdServerOptions {
   readonly tls?: EtcdServerTls | undefined;
   /** The password that clients need, with any user name (default: none). Asked for each call: it may change. */
   readonly token?: (() => string | undefined) | undefined;
+  /** Gets the errors of `token`. Default: a process warning. */
+  readonly onError?: ((error: GrpError) => void) | undefined;
 }
 
 const checks: OptionChecks<EtcdServerOptions> = {
@@ -48,6 +62,7 @@ const checks: OptionChecks<EtcdServerOptions> = {
   logger: openChecks.logger,
   tls: secret(is.recordOf(is.anything)),
   token: secret(is.function),
+  onError: openChecks.onError,
 };
 
 /** A request has a command, with some room for what stands around it. */
@@ -77,6 +92,20 @@ function isOpen(path: string): boolean {
   return openPaths.has(path);
 }
 
+/** If the program's function fails, the call is refused. */
+function tokenOf({ token }: EtcdServerOptions, report: Report): () => string | undefined {
+  if (token === undefined) return () => undefined;
+  return () => {
+    try {
+      return callNow('The function token', token);
+    } catch (cause) {
+      const error = callbackError('The function token', cause);
+      report(error);
+      throw error;
+    }
+  };
+}
+
 /** Serves the gRPC API of etcd's version 3 from the store, also as JSON over HTTP/1.1. */
 export class EtcdServer {
   readonly #options: EtcdServerOptions;
@@ -95,7 +124,8 @@ export class EtcdServer {
 
   constructor(given: EtcdServerOptions) {
     const options = checkOptions('new EtcdServer', given, checks);
-    const { service, cluster, clock, tls, token = () => undefined, logger } = options;
+    const { service, cluster, clock, tls, logger, onError } = options;
+    const token = tokenOf(options, reporterOf({ onError }));
     this.#options = options;
     this.#logger = guardedLogger(logger);
     const scheme = tls === undefined ? 'http' : 'https';

@@ -2,7 +2,7 @@
 import type * as Https from 'node:https';
 import type { SecureContextOptions } from 'node:tls';
 import { GrpError, httpStatuses, type ErrorKind } from '@grp/core';
-import { checkOptions, is, secret, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, checkValue, is, secret, type OptionChecks } from '@grp/core/edge';
 
 /** How long one request may take, and what ends it. */
 export interface TransportOptions {
@@ -38,13 +38,22 @@ export const transportChecks: OptionChecks<HttpTransportOptions> = {
   errorOf: is.function,
 };
 
+const serverCheck = is.such('host:port', (server) => typeof server === 'string' && server.length <= 2_048);
+const bodyCheck = is.recordOf(is.anything);
+/** A time that is over counts as 1 ms. */
+const requestChecks = { signal: is.signal, timeoutMs: is.number({ min: -Infinity, max: Infinity }) };
+
 /** Speaks to the HTTP API of nodes over connections that stay open. */
 export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
   const { token, tls = false, errorOf = refusalOf } = checkOptions('httpTransport', given, transportChecks);
   // An `import` of these modules would also load `fetch`, which slows each start.
   const builtIn = process.getBuiltinModule(tls === false ? 'node:http' : 'node:https') as typeof Https;
-  const send = (server: string, path: string, { signal, timeoutMs = Infinity }: TransportOptions, body?: object) =>
+  const send = (server: string, path: string, wait: TransportOptions, body?: object) =>
     new Promise<AsyncIterable<string>>((resolve, reject) => {
+      checkValue('httpTransport', 'the server', server, serverCheck);
+      checkValue('httpTransport', 'the path', path, is.string);
+      if (body !== undefined) checkValue('httpTransport', 'the body', body, bodyCheck);
+      const { signal, timeoutMs = Infinity } = checkOptions('httpTransport', wait, requestChecks);
       const url = `${tls === false ? 'http' : 'https'}://${server}${path}`;
       const headers = {
         ...(body !== undefined && { 'content-type': 'application/json' }),

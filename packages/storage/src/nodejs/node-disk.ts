@@ -2,7 +2,8 @@ import fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { GrpError, invariant, InvariantError, type Disk, unlessMissing } from '@grp/core';
-import { checkOptions, checkValue, is } from '@grp/core/edge';
+import { checkOptions, checkValue, is, type Check } from '@grp/core/edge';
+import { wholeCheck } from '../checks.ts';
 import { translated, isLockFile, lockFolder } from './folder-lock.ts';
 import { makeFolder, OpenFiles, syncFolder, type OpenFile } from './open-files.ts';
 
@@ -39,7 +40,25 @@ const writeSome = promisify(fs.write);
 
 /** Creates a `Disk` in a folder. The folder is created at the first write. Only the owner can read its files. */
 export function nodeDisk(path: string, options?: NodeDiskOptions): NodeDisk {
-  const { sync = 'background' } = checked(path, options);
+  const disk = diskIn(path, checked(path, options));
+  const writeDurably = disk.writeDurably?.bind(disk);
+  return {
+    ...disk,
+    read: (file, offset, length) =>
+      refusal('read', 'offset', offset, wholeCheck) ??
+      refusal('read', 'lengthBytes', length, sizeCheck) ??
+      disk.read(file, offset, length),
+    write: (file, offset, bytes) => refusalOfWrite(offset, bytes) ?? disk.write(file, offset, bytes),
+    ...(writeDurably && {
+      writeDurably: (file, offset, bytes) => refusalOfWrite(offset, bytes) ?? writeDurably(file, offset, bytes),
+    }),
+    append: (file, bytes) => refusal('append', 'bytes', bytes, is.bytes) ?? disk.append(file, bytes),
+    preallocate: (file, size) => refusal('preallocate', 'size', size, fileSizeCheck) ?? disk.preallocate(file, size),
+    truncate: (file, size) => refusal('truncate', 'size', size, wholeCheck) ?? disk.truncate(file, size),
+  };
+}
+
+function diskIn(path: string, { sync = 'background' }: NodeDiskOptions): NodeDisk {
   const folder = resolve(path);
   const files = new OpenFiles(folder);
   const durable = new OpenFiles(folder, fs.constants.O_DSYNC);
@@ -115,7 +134,22 @@ function checked(path: string, options: NodeDiskOptions | undefined): NodeDiskOp
   return checkOptions('nodeDisk', options, { sync: is.oneOf('background', 'inline') });
 }
 
+const digitsToo = (check: Check): Check =>
+  is.such(check.wanted, (value) => check.holds(typeof value === 'string' ? Number(value) : value));
+const sizeCheck = digitsToo(is.number({ min: -Infinity, max: Infinity }));
+const fileSizeCheck = digitsToo(wholeCheck);
+
+/** The rejection for a wrong argument, before a file is created. */
+function refusal(operation: string, name: string, value: unknown, wanted: Check): Promise<never> | undefined {
+  return wanted.holds(value) ? undefined : new Promise(() => checkValue(`disk.${operation}`, name, value, wanted));
+}
+
+function refusalOfWrite(offset: number, bytes: Uint8Array): Promise<never> | undefined {
+  return refusal('write', 'offset', offset, wholeCheck) ?? refusal('write', 'bytes', bytes, is.bytes);
+}
+
 function check(file: string): void {
+  checkValue('disk', 'the name of a file', file, is.string);
   const isInside = !file.startsWith('/') && !file.split('/').includes('..') && !file.includes('\0');
   invariant(isInside && !isLockFile(file), 'a file lies below the folder');
 }

@@ -363,7 +363,7 @@ class Client implements TrackerClient {
     const caller = { resolve, reject };
     const onAbort = (): void => {
       this.#driver.push({ type: 'cancel', caller });
-      reject(signal?.reason instanceof Error ? signal.reason : new Error('aborted'));
+      reject(typeof signal?.reason?.message === 'string' ? signal.reason : new Error('aborted'));
     };
     signal?.addEventListener('abort', onAbort, { once: true });
     this.#callers.add(caller);

@@ -1,5 +1,7 @@
-import { invariant } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 import { hexAt, wordsOf } from '../../meta/tables.ts';
+
+const isId = is.such('32 hex digits', (blob) => /^[\da-f]{32}$/i.test(blob as string));
 
 /** Where a record is. */
 export interface Location {
@@ -210,8 +212,8 @@ export class BlobIndex {
   }
 
   #idOf(blob: string): Words {
-    if (blob === this.#last?.blob) return this.#last.id;
-    invariant(/^[\da-f]{32}$/i.test(blob), 'a blob id is hex');
+    if (this.#last !== undefined && blob === this.#last.blob) return this.#last.id;
+    checkValue('The blob store', 'the id of a blob', blob, isId);
     this.#last = { blob, id: wordsOf(blob) };
     return this.#last.id;
   }

@@ -6,7 +6,7 @@
  * @module
  */
 import { jsonCodec, type Codec } from '@grp/core';
-import { checkOptions, is, required, type OptionChecks } from '@grp/core/edge';
+import { callNow, checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/edge';
 import { mix } from '@grp/core/wire';
 import { codecCheck } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
@@ -73,7 +73,10 @@ export async function checkStateMachine<Command>(test: MachineTest<Command>): Pr
   const { runs = backup === undefined ? 50 : 1 } = options;
   const bench: Bench = {
     async start({ isEmpty = false, isPrevious = false, isLater = false } = {}) {
-      const server = new Server((isPrevious && previous ? previous : machine)(), codec, isLater);
+      const [name, make] = isPrevious && previous ? ['previous', previous] : ['machine', machine];
+      const made = callNow<TestedMachine<unknown>>(`The function ${name}`, make);
+      checkValue('checkStateMachine', `the result of ${name}`, made, is.objectWith());
+      const server = new Server(made, codec, isLater);
       if (backup !== undefined && !isEmpty) await replay(server, backup);
       return server;
     },
@@ -84,7 +87,9 @@ export async function checkStateMachine<Command>(test: MachineTest<Command>): Pr
   let drawn = 0;
   const random = (): number => (mix(mix(seed, ++drawn), 0) >>> 0) / 2 ** 32;
   const draw = (): unknown =>
-    typeof commands === 'function' ? commands(random) : commands[Math.floor(random() * commands.length)];
+    typeof commands === 'function'
+      ? callNow('The function commands', () => commands(random))
+      : commands[Math.floor(random() * commands.length)];
   const hasVersions = (await bench.start({ isEmpty: true })).values.versioned.known > 1;
   for (let run = 1; run <= runs; run++) {
     // Short sequences come first.
