@@ -1,0 +1,191 @@
+// The effect of each option of the openers for datagrams, membership and groups.
+import { expect, onTestFinished, vi } from 'vitest';
+import { freeAddress } from '@grp/testkit/free-ports';
+import { BandwidthMeter, jsonCodec, Keyring, systemClock } from '../../../packages/core/src/index.ts';
+import { gmsConfig } from '../../../packages/gms/src/index.ts';
+import { openGroup } from '../../../packages/gms/src/nodejs/index.ts';
+import { orderingConfig } from '../../../packages/ordering/src/index.ts';
+import { openOrdering } from '../../../packages/ordering/src/nodejs/index.ts';
+import { swimConfig, swimPresets } from '../../../packages/swim/src/index.ts';
+import { openSwim } from '../../../packages/swim/src/nodejs/index.ts';
+import { faultConfig, networkConfig, type openUdp } from '../../../packages/transport-udp/src/index.ts';
+import { helloOf } from '../../../packages/transport-udp/src/internal.ts';
+import { drained, groupSubject, orderingSubject, swimSubject, udpSubject } from '../sweep/groups.ts';
+import { bind, bytes, next, type Opened, type Scene, type Subject } from '../sweep/subject.ts';
+import {
+  arrives,
+  called,
+  clock,
+  keys,
+  poke,
+  reporting,
+  settings,
+  shown,
+  signal,
+  soon,
+  type Effect,
+  type Effects,
+} from './effect.ts';
+import { unusualValues, type Values } from './settings.ts';
+
+/** The options of `openNetwork`, which these openers pass on. */
+export function ofNetwork<Handle>(addressOf: (handle: Handle) => string): Effects<Handle> {
+  const address: Effect<Handle> = async (use) => shown(await freeAddress(), addressOf)(use);
+  const setting: Effect<unknown> = (use) => {
+    const values = { [use.name]: unusualValues(networkConfig)[use.name] } as Values;
+    return arrives(networkConfig, values, values)(use);
+  };
+  return {
+    ...Object.fromEntries(Object.keys(networkConfig.table).map((name) => [name, setting])),
+    signal,
+    clock,
+    bind: address,
+    advertise: address,
+    async allow({ open }) {
+      const meter = new BandwidthMeter(systemClock());
+      void poke(addressOf(await open({ allow: ['127.0.0.9/32'], meter })));
+      await soon(() => Object.keys(meter.report().dropped).join()).toMatch(/not-allowed|stream.refused/);
+    },
+    async meter({ open }) {
+      const meter = new BandwidthMeter(systemClock());
+      void poke(addressOf(await open({ meter })));
+      await soon(() => meter.report().total.bytesIn + meter.report().streams.bytesIn).toBeGreaterThan(0);
+    },
+  };
+}
+
+/** Whatever arrives must be opened with the key. */
+function sealedBy<Handle>(addressOf: (handle: Handle) => string): Effect<Handle> {
+  return async ({ open }) => {
+    const spy = vi.spyOn(Keyring.prototype, 'open');
+    onTestFinished(() => spy.mockRestore());
+    void poke(addressOf(await open({ keys })));
+    await soon(() => (spy.mock.contexts[0] as Keyring | undefined)?.keys()).toEqual(keys);
+  };
+}
+
+/** The hello of a release without TLS is answered only by default. */
+export function oldHandshake<Handle>(addressOf: (handle: Handle) => string, more = {}): Effect<Handle> {
+  return async ({ open }) => {
+    const hello = helloOf(keys[0] as Uint8Array, 'dialer', new Uint8Array(16));
+    expect(await poke(addressOf(await open({ ...more, keys, oldHandshake: 'refuse' })), hello)).toBe(false);
+    expect(await poke(addressOf(await open({ ...more, keys })), hello)).toBe(true);
+  };
+}
+
+/** `logger` and `onError` of a handle whose `works` causes its event. */
+export function reportingOf({ event = '', ...subject }: Subject): Effects<unknown> {
+  return reporting(event, async (handle, scene) => subject.works?.(handle, await subject.start?.(handle, scene)));
+}
+
+const codec = called<unknown>(() => jsonCodec);
+const ownAddress = ({ self }: { readonly self: { readonly address: string } }): string => self.address;
+
+const ofUdp: Effects<Opened<typeof openUdp>> = {
+  ...ofNetwork(({ self }) => self),
+  ...reportingOf(udpSubject),
+  codec,
+  keys: sealedBy(({ self }) => self),
+  faults: settings(faultConfig),
+};
+
+const ofSwim: Effects<Opened<typeof openSwim>> = {
+  ...ofNetwork(ownAddress),
+  ...reportingOf(swimSubject),
+  name: shown('eve', ({ self }) => self.name),
+  tags: shown({ zone: 'a' }, ({ self }) => self.tags),
+  preset: arrives(swimConfig, { preset: 'wan', config: {} }, swimPresets.wan),
+  config: settings(swimConfig),
+  keys: async ({ open }) =>
+    expect((await (await open({ keys })).keys.list()).keys).toEqual({ [btoa('\x07'.repeat(32))]: 1 }),
+  async label({ open, scene }) {
+    const seeds = [ownAddress(await open({ label: 'tea' }))];
+    await scene.own(await openSwim({ bind, label: 'tea' })).join(seeds);
+    await expect(scene.own(await openSwim({ bind })).join(seeds, { timeoutMs: 200 })).rejects.toThrow(/./);
+  },
+};
+
+type Group = Opened<typeof openGroup>;
+
+async function joiner(scene: Scene, group: Group, options: object, timeoutMs = 20_000): Promise<Group> {
+  const peer = scene.own(await openGroup({ bind, ...options }));
+  await peer.join([group.self.address], { timeoutMs });
+  return peer;
+}
+
+/** Only a member with the same value can join. */
+function agreed(value: string): Effect<Group> {
+  return async ({ name, open, scene }) => {
+    const group = await open({ [name]: value });
+    await group.join();
+    await joiner(scene, group, { [name]: value });
+    await expect(joiner(scene, group, {}, 200)).rejects.toThrow(/./);
+  };
+}
+
+const ofGroup: Effects<Group> = {
+  ...ofNetwork(ownAddress),
+  ...reportingOf(groupSubject),
+  name: shown('eve', ({ self }) => self.name),
+  id: shown('eve#1', ({ self }) => self.id),
+  group: agreed('tea'),
+  delivery: agreed('safe'),
+  quorum: agreed('none'),
+  config: settings(gmsConfig),
+  keys: sealedBy(ownAddress),
+  oldHandshake: oldHandshake(ownAddress),
+  async codec({ open }) {
+    const group = await open({ codec: jsonCodec });
+    await group.join();
+    const [message] = await Promise.all([next(group, 'message'), group.multicast({ item: 'tea' } as never)]);
+    expect(message).toMatchObject({ payload: { item: 'tea' } });
+  },
+  async state({ open, scene }) {
+    const state = { capture: vi.fn<() => Uint8Array[]>(() => [bytes]), restore: drained };
+    const group = await open({ state });
+    await group.join();
+    await joiner(scene, group, { state: { capture: () => [], restore: drained } });
+    expect(state.capture).toHaveBeenCalled();
+  },
+  async hasUniqueNames({ open, scene }) {
+    const group = await open({ hasUniqueNames: true });
+    await group.join();
+    await joiner(scene, group, { name: 'cat' });
+    await joiner(scene, group, { name: 'bob', id: 'bob#1' });
+    await joiner(scene, group, { name: 'bob', id: 'bob#2' });
+    await soon(() => group.view?.members.filter(({ name }) => name === 'bob')).toMatchObject([{ id: 'bob#2' }]);
+  },
+};
+
+const ofOrdering: Effects<Opened<typeof openOrdering>> = {
+  ...ofNetwork(ownAddress),
+  ...reportingOf(orderingSubject),
+  codec,
+  id: shown('eve#1', ({ self }) => self.id),
+  order: shown('causal', ({ order }) => order),
+  config: settings(orderingConfig),
+  keys: sealedBy(ownAddress),
+  // Without streams, there is no handshake.
+  oldHandshake: oldHandshake(ownAddress, { streams: true }),
+  streams: oldHandshake(ownAddress, { streams: true }),
+  async members({ open }) {
+    const address = await freeAddress();
+    const member = await open({ bind: address, members: [address] });
+    await soon(() => member.view?.members).toMatchObject([{ address }]);
+  },
+  async sequencer({ open, scene }) {
+    const all = [await open({ sequencer: true }), scene.own(await openOrdering({ bind, sequencer: true }))];
+    for (const one of all) await one.setView({ number: 1, members: all.map(({ self }) => self) });
+    const heard = all.map((one) => next(one, 'message'));
+    for (const one of all) one.send('tea');
+    await Promise.all(heard);
+    expect(all.map((one) => one.statistics().numbers.proposed)).toEqual([0, 0]);
+  },
+};
+
+export const memberEffects: readonly (readonly [Subject, Effects<never>])[] = [
+  [udpSubject, ofUdp],
+  [swimSubject, ofSwim],
+  [groupSubject, ofGroup],
+  [orderingSubject, ofOrdering],
+] as never;
