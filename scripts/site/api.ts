@@ -90,7 +90,8 @@ export async function checkApi(): Promise<void> {
   const app = await open();
   const project = await convert(app);
   app.validate(project);
-  for (const problem of [...undocumented(project), ...unexplainedEntries(project), ...undescribedOptions(project)]) app.logger.error(problem);
+  for (const problem of [...undocumented(project), ...unexplainedEntries(project), ...undescribedOptions(project)])
+    app.logger.error(problem);
   if (app.logger.hasErrors() || app.logger.hasWarnings()) throw new Error('The docstrings have the problems above.');
 }
 

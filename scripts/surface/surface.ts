@@ -36,7 +36,8 @@ export async function surfaceOf(root: string): Promise<readonly string[]> {
 /** Sub-paths that are not named here are for other packages of grp, and a field whose type is not known promises nothing. */
 export function isLasting(entry: string): boolean {
   return (
-    !/^export @grp\/[\w-]+\/(?!(?:node|etcd|socket\.io|cluster-file|testing) )/.test(entry) && !entry.endsWith(' anything')
+    !/^export @grp\/[\w-]+\/(?!(?:node|etcd|socket\.io|cluster-file|testing) )/.test(entry) &&
+    !entry.endsWith(' anything')
   );
 }
 

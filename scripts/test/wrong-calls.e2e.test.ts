@@ -14,7 +14,9 @@ const root = join(import.meta.dirname, '..', '..');
 /** The stable entries in the record, such as `swim/node`, with all that they export today. */
 async function stableEntries(): Promise<ReadonlyMap<string, Readonly<Record<string, unknown>>>> {
   const record = readFileSync(join(root, 'scripts/surface/record.txt'), 'utf8');
-  const found = record.matchAll(/^export @grp\/([\w-]+(?:\/(?:node|etcd|socket\.io|testing))?|chat\/cluster-file) value /gm);
+  const found = record.matchAll(
+    /^export @grp\/([\w-]+(?:\/(?:node|etcd|socket\.io|testing))?|chat\/cluster-file) value /gm,
+  );
   const entries = new Map<string, Record<string, unknown>>();
   for (const entry of new Set(Array.from(found, ([, name = '']) => name))) {
     const [name = '', ...path] = entry.split('/');
@@ -27,7 +29,7 @@ async function stableEntries(): Promise<ReadonlyMap<string, Readonly<Record<stri
 
 test('each function and class of a stable entry has a table, is deprecated, or has a reason in unswept.ts', async () => {
   const entries = await stableEntries();
-  const swept = new Set<unknown>(subjects.map(({ entry }) => entry));
+  const swept = new Set<unknown>(subjects.map(({ entry, of = entry }) => of));
   const listed = Object.values(unswept)
     .flatMap((group) => Object.entries(group))
     .flatMap(([entry, names]) =>

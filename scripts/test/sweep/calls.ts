@@ -46,9 +46,20 @@ export function watchProcess(): Watch {
   return watch;
 }
 
-export function open({ entry }: Subject, args: Args): unknown {
+export function open({ entry, refusal }: Subject, args: Args): unknown {
+  if (refusal !== undefined) return refusedWith(refusal, Reflect.apply(entry, undefined, args) as Promise<unknown>);
   const isClass = Function.prototype.toString.call(entry).startsWith('class');
   return isClass ? Reflect.construct(entry, args) : Reflect.apply(entry, undefined, args);
+}
+
+async function refusedWith(code: string, call: Promise<unknown>): Promise<void> {
+  try {
+    await call;
+  } catch (error) {
+    if ((error as { code?: unknown }).code === code) return;
+    throw error;
+  }
+  throw new Error(`It does not fail with ${code}.`);
 }
 
 /** A handle that works, with its peer. */

@@ -1,9 +1,14 @@
 // Valid calls of the packages for datagrams, membership and groups.
 import { jsonCodec, Keyring, systemRandom } from '../../../packages/core/src/index.ts';
-import { createGroup, createHeartbeatDetector, valueState } from '../../../packages/gms/src/index.ts';
+import {
+  createGroup,
+  createHeartbeatDetector,
+  valueState,
+  type StateTransfer,
+} from '../../../packages/gms/src/index.ts';
 import { openGroup } from '../../../packages/gms/src/nodejs/index.ts';
 import { gmsAdapter } from '../../../packages/gms/src/nodejs/socket.io/index.ts';
-import { createLinks, sealTransport } from '../../../packages/link/src/index.ts';
+import { createLinks } from '../../../packages/link/src/index.ts';
 import { openLinks } from '../../../packages/link/src/nodejs/index.ts';
 import { createOrdering } from '../../../packages/ordering/src/index.ts';
 import { openOrdering } from '../../../packages/ordering/src/nodejs/index.ts';
@@ -17,6 +22,7 @@ import {
   next,
   nothing,
   opaque,
+  part,
   plain,
   subject,
   wait,
@@ -27,7 +33,7 @@ import {
 } from './subject.ts';
 
 export const codec = { ...jsonCodec };
-const keyring = (): Keyring =>
+export const keyring = (): Keyring =>
   new Keyring({ aead: udp.nodeAead(), random: systemRandom(), keys: [new Uint8Array(32)] });
 
 export async function network(scene: Scene): Promise<Pick<Opened<typeof udp.openNetwork>, 'transport' | 'streams'>> {
@@ -143,22 +149,47 @@ export function restOfNetwork(...names: readonly string[]): Record<string, strin
   return Object.fromEntries(names.map((name) => [`0.${name}`, 'It is not used.']));
 }
 
-const port = 'It returns a port, which only other packages of grp call.';
+const key = (fill: number): Uint8Array => new Uint8Array(16).fill(fill);
+
+async function swimKeys(scene: Scene): Promise<Opened<typeof openSwim>['keys']> {
+  const options = { bind, keys: [key(1)], config: { gossipIntervalMs: 10 } };
+  const [swim, peer] = [scene.own(await openSwim(options)), scene.own(await openSwim(options))];
+  await peer.join([swim.self.address]);
+  return peer.keys;
+}
+
+const ownState = { 0: 'The state is an object of the program.' };
+
+export async function drained(items: AsyncIterable<unknown>): Promise<void> {
+  for await (const _ of items);
+}
+
+/** `capture` runs in the member that is there, and `restore` in the one that joins. */
+function stateSubjects(name: string, valid: () => object, wrap: (state: never) => StateTransfer): readonly Subject[] {
+  const entry = async (state: unknown) => openGroup({ bind, state: wrap(state as never) });
+  return (['gives', 'takes'] as const).map((side) =>
+    subject<Opened<typeof openGroup>, Opened<typeof openGroup>>({
+      name: `the ${name} that a member of a group ${side}`,
+      entry,
+      args: () => [valid()],
+      async start(group, scene) {
+        const peer = scene.own(await entry(valid()));
+        const [first, second] = side === 'gives' ? [group, peer] : [peer, group];
+        await first.join();
+        await second.join([first.self.address]);
+        return peer;
+      },
+      works: (group, peer) => Promise.all([next(group, 'message'), peer.multicast(bytes)]),
+      methods: 'As openGroup.',
+      lenient: ownState,
+      skipped: name === 'state' ? { '0 missing': 'The members of a group all have a state, or none has.' } : {},
+    }),
+  );
+}
 
 export const groupSubjects: readonly Subject[] = [
   udpSubject,
   { entry: udp.openNetwork, args: () => [{ bind }], methods: without('close') },
-  { entry: udp.dialStreams, args: () => [{}], methods: port },
-  {
-    entry: udp.sealStreams,
-    args: async (scene) => [{ streams: (await network(scene)).streams, keyring: keyring() }],
-    methods: port,
-  },
-  {
-    entry: udp.injectFaults,
-    args: async (scene) => [opaque(scene.own(await udp.openNetwork({ bind }))), {}],
-    methods: port,
-  },
   plain(udp.resolveAddress, ['127.0.0.1:1', {}]),
   plain(udp.resolveSeeds, [['127.0.0.1:1'], { defaultPort: 1 }]),
   subject<Opened<typeof openLinks>, Opened<typeof openLinks>>({
@@ -184,12 +215,19 @@ export const groupSubjects: readonly Subject[] = [
     args: async (scene) => [{ transport: (await network(scene)).transport }],
     methods: 'As openLinks.',
   },
-  {
-    entry: sealTransport,
-    args: async (scene) => [{ transport: (await network(scene)).transport, keyring: keyring() }],
-    methods: port,
-  },
   swimSubject,
+  part('swim.keys', swimKeys, {
+    works: (keys) => keys.list(),
+    methods: {
+      list: [wait],
+      install: [key(2), wait],
+      use: [key(1), wait],
+      async remove(keys) {
+        await keys.install(key(3));
+        return [key(3), wait];
+      },
+    },
+  }),
   {
     entry: createSwim,
     args: async (scene) => [await network(scene), {}],
@@ -205,12 +243,22 @@ export const groupSubjects: readonly Subject[] = [
     },
     methods: 'As openGroup.',
   },
-  { entry: createHeartbeatDetector, args: async (scene) => [{ links: await links(scene), id: 'ann' }], methods: port },
+  {
+    entry: createHeartbeatDetector,
+    args: async (scene) => [{ links: await links(scene), id: 'ann' }],
+    methods: { watch: [[]], hint: ['bob'], onSuspect: [nothing], onTrust: [nothing], close: [] },
+  },
+  ...stateSubjects(
+    'state',
+    () => ({ capture: () => [bytes], restore: drained }),
+    (state) => state,
+  ),
+  ...stateSubjects('valueState', () => ({ capture: () => 1, restore: nothing }), valueState),
   {
     entry: valueState,
     args: () => [{ capture: () => 1, restore: nothing, codec }],
-    methods: port,
-    lenient: { 0: 'The state is an object of the program.' },
+    methods: 'A group calls them: see the subjects of its state.',
+    lenient: ownState,
   },
   plain(gmsAdapter, async (scene) => [opaque(scene.own(await openGroup({ bind }))), {}]),
   orderingSubject,

@@ -4,24 +4,16 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { chat } from '../../../packages/chat-server/src/index.ts';
-import { ChatClient } from '../../../packages/chat/src/index.ts';
 import { webConsole } from '../../../packages/console-server/src/index.ts';
 import { dfs, openDfs } from '../../../packages/dfs-server/src/index.ts';
-import { DfsClient, openBlobStore } from '../../../packages/dfs/src/nodejs/index.ts';
+import { DfsClient } from '../../../packages/dfs/src/nodejs/index.ts';
 import { gms } from '../../../packages/gms-server/src/index.ts';
 import { createHost, defineRole } from '../../../packages/host/src/index.ts';
 import { httpApi } from '../../../packages/http-server/src/index.ts';
 import * as jobs from '../../../packages/jobs/src/index.ts';
 import { kv, openKv } from '../../../packages/kv-server/src/index.ts';
 import { connectEtcd } from '../../../packages/kv/src/etcd-client/index.ts';
-import {
-  connectKv,
-  httpTransport,
-  type Kv,
-  type KvElection,
-  type KvLease,
-  type KvLock,
-} from '../../../packages/kv/src/index.ts';
+import { connectKv, type Kv, type KvElection, type KvLease, type KvLock } from '../../../packages/kv/src/index.ts';
 import * as node from '../../../packages/node/src/index.ts';
 import { raftMap } from '../../../packages/raft-server/src/index.ts';
 import { swim } from '../../../packages/swim-server/src/index.ts';
@@ -180,6 +172,17 @@ const sharedStore = async (scene: Scene): Promise<Kv> =>
   opaque(await scene.shared('kv', (own) => openKv({ bind, dataDir: own.folder() })));
 const cron = { cron: '0 0 1 1 *' };
 
+async function storeWithJob(scene: Scene): Promise<Kv> {
+  const store = await sharedStore(scene);
+  await scene.shared('job', async (own) => {
+    const all = own.own(jobs.openJobs(store));
+    all.schedule('report', cron, nothing);
+    await all.ready();
+    await all.close();
+  });
+  return store;
+}
+
 function secretFile(scene: Scene): string {
   const file = join(scene.folder(), 'secret');
   writeFileSync(file, Buffer.alloc(32, 1).toString('base64'), { mode: 0o600 });
@@ -231,7 +234,6 @@ export const hostSubjects: readonly Subject[] = [
     methods: { campaign: ['ann', wait], lead: leadOnce, leader: [wait], observe: [{}] },
     skipped: { 'lead 2 missing': 'Without a signal, it leads for ever.' },
   }),
-  { entry: httpTransport, args: () => [{}], methods: 'Only connectKv calls it.' },
   {
     entry: jobs.openJobs,
     args: async (scene) => [await sharedStore(scene), {}],
@@ -246,6 +248,8 @@ export const hostSubjects: readonly Subject[] = [
   { entry: jobs.Jobs, args: async (scene) => [await sharedStore(scene), {}], methods: 'As openJobs.' },
   plain(jobs.checkJob, ['report', cron]),
   plain(jobs.listJobs, async (scene) => [await sharedStore(scene), {}]),
+  plain(jobs.listRuns, async (scene) => [await storeWithJob(scene), 'report', {}]),
+  plain(jobs.changeJob, async (scene) => [await storeWithJob(scene), 'report', 'pause', {}]),
   {
     entry: jobs.parseSchedule,
     args: () => [cron],
@@ -254,11 +258,6 @@ export const hostSubjects: readonly Subject[] = [
   },
   dfsSubject,
   dfsClientSubject,
-  {
-    entry: openBlobStore,
-    args: (scene) => [{ dataDir: scene.folder() }],
-    methods: 'Only the file server calls it.',
-  },
   hostSubject,
   nodeSubject,
   {
@@ -283,11 +282,6 @@ export const hostSubjects: readonly Subject[] = [
     ...plain(entry, (scene) => [secretFile(scene)]),
     lenient: { 0: 'A wrong path is NODE_FILE_UNREADABLE, as in 0.1.0.' },
   })),
-  {
-    entry: ChatClient,
-    args: async () => [{ servers: [await freeAddress()] }],
-    methods: 'Its server checks each request: see the tests of chat.',
-  },
   plain(node.parseKey, ['key']),
   plain(node.keyFingerprint, ['key']),
 ];

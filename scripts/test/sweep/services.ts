@@ -5,8 +5,9 @@ import { jsonCodec, silentLogger, systemClock } from '../../../packages/core/src
 import { createMessenger, openMessenger } from '../../../packages/messenger/src/index.ts';
 import * as raft from '../../../packages/raft/src/index.ts';
 import { connectRaft, openRaft } from '../../../packages/raft/src/nodejs/index.ts';
-import { inspectLog, openLog } from '../../../packages/storage/src/index.ts';
-import { levelMark, lockFolder, makeFolder, nodeDisk, syncFolder } from '../../../packages/storage/src/nodejs/index.ts';
+import { checkStateMachine } from '../../../packages/raft/src/nodejs/testing/index.ts';
+import { openLog } from '../../../packages/storage/src/index.ts';
+import { nodeDisk } from '../../../packages/storage/src/nodejs/index.ts';
 import { createTracker, createTrackerClient, verifyTicket } from '../../../packages/tracker/src/index.ts';
 import * as tracker from '../../../packages/tracker/src/nodejs/index.ts';
 import { codec, network, restOfNetwork } from './groups.ts';
@@ -31,6 +32,7 @@ type Client = Opened<typeof tracker.openTrackerClient>;
 const clock = opaque(systemClock());
 const crypto = opaque(tracker.nodeCrypto());
 const fromPeer = 'A ticket comes from a peer. The result says what is wrong with it.';
+const unknownServer = 'It knows no address of such a server.';
 const own = 'It is an object of the program, which may have further members.';
 const noRates = { joinsBurst: 10_000, changesBurst: 10_000, readsBurst: 10_000, linesBurst: 100_000 };
 const trackerAddress = async (scene: Scene): Promise<string> =>
@@ -75,7 +77,7 @@ export const trackerClientSubject = subject<Client, void>({
   lenient: { 'verifyTicket 1': fromPeer },
 });
 
-function counter(): object {
+export function counter(): object {
   let count = 0;
   return {
     apply: () => ++count,
@@ -88,7 +90,7 @@ function counter(): object {
 /** The default of `onFault` ends the process. */
 const onFault = (error: Error): void => process.emitWarning(error.message);
 
-async function raftOptions(scene: Scene): Promise<Parameters<typeof openRaft>[0]> {
+export async function raftOptions(scene: Scene): Promise<Parameters<typeof openRaft>[0]> {
   const servers = { a: await freeAddress() };
   return { id: 'a', servers, dataDir: scene.folder(), stateMachine: counter() as never, codec, onFault };
 }
@@ -122,6 +124,10 @@ export const raftClientSubject = subject<Opened<typeof connectRaft>>({
 });
 
 const command = jsonCodec.encode('add');
+const mapCommand = raft.encodeMapCommand({ type: 'get', key: 'a' });
+
+/** The arguments of `restore`: the first piece of a snapshot, so that no call changes the state. */
+export const restoring = [new Uint8Array(0), opaque({ isFirst: true, isLast: false })];
 
 export const serviceSubjects: readonly Subject[] = [
   trackerSubject,
@@ -147,11 +153,6 @@ export const serviceSubjects: readonly Subject[] = [
     ]),
   },
   plain(tracker.storedSeed, (scene) => [scene.folder(), 'ann']),
-  {
-    entry: tracker.tlsStreams,
-    args: async (scene) => [{ streams: (await network(scene)).streams }],
-    methods: 'It returns a port, which only other packages of grp call.',
-  },
   {
     entry: openMessenger,
     args: async (scene) => [{ tracker: await trackerAddress(scene), nick: 'ann', bind }],
@@ -211,7 +212,10 @@ export const serviceSubjects: readonly Subject[] = [
       propose: [command, wait],
       openSession: [wait],
       read: [() => 1, wait],
-      change: 'It needs a second server: see the tests of raft.',
+      async change(server) {
+        await server.propose(command); // a new leader first commits an entry
+        return [[{ type: 'add-learner', id: fresh(), address: await freeAddress() }], wait];
+      },
       transfer: ['a', wait],
       ...without('start', 'close', 'stop', 'isLeased', 'snapshot', 'status'),
     },
@@ -224,7 +228,8 @@ export const serviceSubjects: readonly Subject[] = [
   {
     entry: raft.RaftNetwork,
     args: async (scene) => [{ streams: (await network(scene)).streams, clock, logger: opaque(silentLogger) }],
-    methods: 'Only createRaft calls it.',
+    methods: { learn: ['raft', 'a', []], addressOf: ['raft', 'a'], close: [], join: 'Only createRaft calls it.' },
+    lenient: { 'addressOf 0': unknownServer, 'addressOf 1': unknownServer },
   },
   {
     entry: raft.typedStateMachine,
@@ -232,28 +237,12 @@ export const serviceSubjects: readonly Subject[] = [
     lenient: { 0: own, 1: own },
     methods: 'Only createRaft calls it.',
   },
-  {
-    entry: openLog,
-    args: (scene) => [{ disk: disk(scene), clock }],
-    methods: 'Each call depends on the entries before it: see the tests of storage.',
-  },
-  {
-    ...plain(inspectLog, (scene) => [{ disk: disk(scene) }]),
-    lenient: { '0.clock': 'It takes the options of openLog, and does not use this one.' },
-  },
-  {
-    entry: nodeDisk,
-    args: (scene) => [scene.folder(), {}],
-    methods: 'It returns a port, which only other packages of grp call.',
-  },
-  { entry: levelMark, args: (scene) => [scene.folder()], methods: 'Only a log calls it.' },
-  {
-    entry: lockFolder,
-    args: (scene) => [scene.folder(), 'lock'],
-    start: (unlock, scene) => scene.own({ close: unlock }),
-    skipped: { '1 huge': 'The error is that of the system.' },
-    methods: 'It returns the function that unlocks.',
-  },
-  plain(makeFolder, (scene) => [scene.folder(), { isPlain: true }]),
-  plain(syncFolder, (scene) => [scene.folder()]),
+  subject<raft.MapStateMachine>({
+    entry: raft.MapStateMachine,
+    args: () => [],
+    works: (map) => map.apply(mapCommand),
+    methods: { apply: [mapCommand], query: [mapCommand], get: ['a'], snapshot: [], restore: restoring },
+    lenient: { 'get 0': 'It finds nothing, as a Map would.' },
+  }),
+  plain(checkStateMachine, [{ machine: counter, previous: counter, commands: () => 'add', runs: 1, commandsMax: 2 }]),
 ];

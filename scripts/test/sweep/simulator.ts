@@ -3,17 +3,35 @@ import * as core from '../../../packages/core/src/index.ts';
 import { labScenarios, measureLevel, runLevel, runLevelSync } from '../../../packages/lab/src/index.ts';
 import * as sim from '../../../packages/sim/src/index.ts';
 import { nodeAead } from '../../../packages/transport-udp/src/index.ts';
-import { bytes, fresh, nothing, opaque, plain, subject, without, type Subject } from './subject.ts';
+import { bytes, each, fresh, nothing, opaque, plain, subject, without, type Subject } from './subject.ts';
 
 const world = (): sim.World<number> => sim.createWorld({ seed: 1, nodes: ['a'], start: () => 1 });
 const key = (fill: number): Uint8Array => new Uint8Array(16).fill(fill);
 const plan = opaque(Object.values(labScenarios)[0]?.plan ?? {});
+const clock = opaque(core.systemClock());
+const perMessage = 'grp calls it for each message, with values that it has checked.';
 const ofTest = 'The function belongs to a test, which its error must fail.';
 const run = (): sim.SeedOutcome => ({ traceHash: 'same' });
 
 export const simulatorSubjects: readonly Subject[] = [
   plain(core.parseAddress, ['127.0.0.1:1']),
-  { entry: core.systemClock, args: () => [{}], methods: 'It returns a port, which only other packages of grp call.' },
+  {
+    entry: core.systemClock,
+    args: () => [{}],
+    methods: { wakeAt: [0, nothing], ...without('now', 'wallMs') },
+  },
+  { ...plain(core.sleep, [clock, 0, undefined]), skipped: { '1 huge': 'It sleeps for as long as it is told.' } },
+  {
+    entry: core.BandwidthMeter,
+    args: () => [clock],
+    methods: { ...without('report', 'reset'), ...each('datagram stream message drop droppedCount', perMessage) },
+  },
+  {
+    entry: core.FailoverServers,
+    args: () => [{ servers: ['127.0.0.1:1'], random: opaque(core.systemRandom()) }],
+    methods: perMessage,
+    lenient: { 0: 'Clients pass all their options.' },
+  },
   subject<core.Keyring>({
     entry: core.Keyring,
     args: () => [{ aead: opaque(nodeAead()), random: opaque(core.systemRandom()), keys: [key(1)] }],
@@ -68,7 +86,7 @@ export const simulatorSubjects: readonly Subject[] = [
     ),
   }),
   { entry: sim.chaos, args: () => [world(), {}], methods: without('report', 'stop') },
-  { entry: sim.seededRandom, args: () => [1], methods: 'It returns a port, which machines call.' },
+  { entry: sim.seededRandom, args: () => [1], methods: { nextU32: [], fork: ['label'] } },
   {
     ...plain(sim.runSeeds, [{ from: 1, to: 1, run }]),
     skipped: {

@@ -53,6 +53,10 @@ export interface Subject<Handle = unknown, Peer = unknown> {
   readonly entry: (abstract new (...args: never[]) => unknown) | ((...args: never[]) => unknown);
   /** `entry` is no export, but gets a handle from another one. Only the methods are swept. */
   readonly isPart?: boolean;
+  /** The exported class, if `entry` is one of its static methods. */
+  readonly of?: unknown;
+  /** The code with which the valid call fails, because its success would start or end processes. */
+  readonly refusal?: string;
   /** Valid arguments, with `{}` for options. Objects in them are swept name by name, unless they are `opaque`. */
   args(scene: Scene): Args | Promise<Args>;
   /** Makes the handle ready, and returns a peer that is connected to it. */
@@ -80,6 +84,20 @@ export function subject<Handle, Peer = undefined>(described: Subject<Handle, Pee
 /** An export that returns a value without methods, or nothing. */
 export function plain(entry: Subject['entry'], args: Args | Subject['args']): Subject {
   return { entry, args: typeof args === 'function' ? args : () => args };
+}
+
+/** A handle that is a member or a result of another one. */
+export function part<Handle, Peer = undefined>(
+  name: string,
+  open: (scene: Scene) => Handle | Promise<Handle>,
+  rest: Partial<Subject<Handle, Peer>>,
+): Subject {
+  return subject<Handle, Peer>({ name, entry: open, args: (scene) => [scene], isPart: true, ...rest });
+}
+
+/** The same arguments, or the same reason, for several methods. */
+export function each<Value>(names: string, value: Value): Record<string, Value> {
+  return Object.fromEntries(names.split(' ').map((name) => [name, value]));
 }
 
 const opaques = new WeakSet<object>();

@@ -40,8 +40,30 @@ interface Site {
 }
 
 /** Their defaults are fixed ports and folders, which belong to other programs. So they are never left out. */
-const placeNames = new Set(['bind', 'dataDir', 'http', 'address', 'servers', 'endpoints', 'tracker', 'host', 'port']);
-const endingMethods = new Set(['close', 'stop', 'leave', 'destroy', 'release', 'revoke', 'lose']);
+const placeNames = new Set([
+  'bind',
+  'dataDir',
+  'http',
+  'address',
+  'servers',
+  'endpoints',
+  'tracker',
+  'host',
+  'port',
+  'url',
+]);
+const endingMethods = new Set([
+  'close',
+  'stop',
+  'leave',
+  'destroy',
+  'release',
+  'revoke',
+  'lose',
+  'end',
+  'abort',
+  'commit',
+]);
 /** Longer than any name, host or path. */
 const hugeText = 'x'.repeat(2_000_000);
 
@@ -72,7 +94,8 @@ function openingSite(subject: Subject): Site {
         args: await subject.args(scene),
         async call(args) {
           handle = scene.own(await open(subject, args));
-          void (handle as { closed?: Promise<unknown> } | undefined)?.closed?.then((error) => (stopped = error));
+          const { closed } = Object(handle) as { closed?: unknown };
+          if (closed instanceof Promise) void closed.then((error) => (stopped = error));
           return begun(handle);
         },
         async works() {

@@ -17,7 +17,11 @@ export const unswept: Readonly<Record<string, Readonly<Record<string, string>>>>
     sim: 'checkEvents',
     storage: 'isUnreadable',
   },
-  'It takes no arguments.': { core: 'systemRandom', 'tracker/node': 'nodeCrypto', 'transport-udp': 'nodeAead' },
+  'It takes no arguments.': {
+    core: 'systemRandom',
+    'tracker/node': 'nodeCrypto',
+    'transport-udp': 'HandshakeMeter nodeAead',
+  },
   'It makes an error.': {
     chat: 'archiveError chatError',
     'chat/cluster-file': 'clusterFileError',
@@ -42,26 +46,12 @@ export const unswept: Readonly<Record<string, Readonly<Record<string, string>>>>
     core: 'defineConfig flag fractional setting',
     host: 'asDocument choice get optional pairs post serve text texts toggle whole',
   },
-  'It is a part from which grp builds a handle or a role. The sweep reaches it only through that.': {
-    chat: 'ChatMachine createChatServer createPasswordHasher LoginLimits',
-    core: 'BandwidthMeter callServers Deadlines drive FailoverBackoff FailoverMachine FailoverServers sleep',
-    dfs: 'createMetaService DfsMeta',
-    'dfs/node': 'createFileServer fileServerOrders InlineWriter Peers scrub',
-    grpc: 'GrpcServer Health reflection serveUnary',
-    kv: 'answerKvRequest EtcdServer Kv KvMachine KvService skipLostRevisions watchLines',
-    raft: 'MapStateMachine',
-    s3: 'Access S3Server',
-    'tracker/node': 'followName',
-    'transport-udp': 'HandshakeMeter',
+  'It runs for each request or message, with values that a swept handle has checked. Checks would slow all of them.': {
+    core: 'callServers Deadlines drive FailoverBackoff FailoverMachine',
+    grpc: 'serveUnary',
+    kv: 'answerKvRequest watchLines',
   },
-  'It needs a backup, a stopped node or a job that has run. The tests of its package make these.': {
-    'chat-server': 'chatLines importChat',
-    jobs: 'changeJob listRuns',
-    node: 'backupParts checkBackup checkedBackup forkGroups goOnFromSurvivor readBackup readRaftLog restoreGroup setAside',
-  },
-  'It is the command grp as a function, and starts or ends processes. The tests of the command cover it.': {
-    cli: 'bringDown bringUp heal killNode NodeClient partition pauseNode restartNode resumeNode runCli',
-  },
+  'It is the command grp as a function. The tests of the command give it wrong arguments.': { cli: 'runCli' },
   'It records or judges a simulated run, in which no member exists that it could harm.': {
     lab: 'MaelstromNode runGroupPlan',
     sim: 'Findings History OperationHistory TypedMessages',

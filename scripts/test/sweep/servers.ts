@@ -1,0 +1,339 @@
+// Valid calls of the parts from which the roles are built: the servers of S3, etcd, gRPC, the chat and the file store.
+import { equal } from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { cert, key } from '@grp/testkit/certificate';
+import * as chat from '../../../packages/chat/src/index.ts';
+import { LocalLog } from '../../../packages/chat/test/local-log.ts';
+import { schema } from '../../../packages/chat/src/gen/schema.ts';
+import { systemClock, systemRandom, type Address } from '../../../packages/core/src/index.ts';
+import { createMetaService, DfsMeta } from '../../../packages/dfs/src/index.ts';
+import { createFileServer, fileServerOrders, InlineWriter, Peers } from '../../../packages/dfs/src/nodejs/index.ts';
+import { GrpcServer, Health, reflection } from '../../../packages/grpc/src/index.ts';
+import { EtcdServer, Kv, KvMachine, KvService, skipLostRevisions } from '../../../packages/kv/src/index.ts';
+import { aloneInCluster, localService } from '../../../packages/kv/test/local-log.ts';
+import { Access, S3Server } from '../../../packages/s3/src/index.ts';
+import { MemoryStore } from '../../../packages/s3/test/memory-store.ts';
+import { blobStore } from './disks.ts';
+import { network } from './groups.ts';
+import { restoring } from './services.ts';
+import {
+  bind,
+  bytes,
+  each,
+  fresh,
+  nothing,
+  opaque,
+  plain,
+  subject,
+  wait,
+  without,
+  type Args,
+  type Scene,
+  type Subject,
+} from './subject.ts';
+
+const clock = opaque(systemClock());
+const tls = opaque({ cert, key });
+const perRequest = 'grp calls it for each request, with values that it has checked.';
+const startedOnce = 'The sweep starts it, and it has no arguments.';
+
+async function statusAt(port: number, path: string, init?: RequestInit): Promise<number> {
+  const answer = await fetch(`http://127.0.0.1:${port}${path}`, init);
+  await answer.arrayBuffer();
+  return answer.status;
+}
+
+const freshBucket = (): string => `bucket-${fresh()}`;
+
+async function newBucket(access: Access): Promise<string> {
+  const name = freshBucket();
+  await access.createBucket({ name, owner: 'ann' }, false);
+  return name;
+}
+
+const ofS3 = 'The error is the one that S3 clients get.';
+
+const s3Subjects: readonly Subject[] = [
+  subject<S3Server, number>({
+    entry: S3Server,
+    args: () => [{ store: new MemoryStore() }],
+    start: (server) => server.listen('127.0.0.1', 0),
+    works: async (_, port) => equal(await statusAt(port, '/photos/a'), 404),
+    event: 'request',
+    beforeStart: ['listen'],
+    methods: { listen: ['127.0.0.1', 0], setTls: [tls], status: [], close: [0] },
+    skipped: { 'listen 0 missing': 'It would listen on all addresses.' },
+  }),
+  subject<Access, string>({
+    entry: Access,
+    args: () => [new MemoryStore(), clock],
+    start: newBucket,
+    works: async (access, name) => equal((await access.bucket(name))?.name, name),
+    methods: {
+      createKey: ['ann', {}],
+      removeKey: async (access) => [(await access.createKey('ann')).id],
+      key: ['GRP1'],
+      ...each('bucket space', (_: Access, name: string) => [name]),
+      allows: (_, name) => ['bob', `${name}/a`, 'read', 1],
+      createBucket: () => [{ name: freshBucket(), owner: 'ann' }, false],
+      changeBucket: (_, name) => [name, () => ({})],
+      withinQuota: [opaque({ name: 'photos', owner: 'ann', quota: 100 }), { bytes: 1 }, async () => {}],
+      removeBucket: async (access) => [await newBucket(access)],
+      isEmpty: (_, name) => [name, true],
+      ...without('keys', 'buckets'),
+    },
+    skipped: { 'withinQuota 1 missing': ofS3, 'withinQuota 1.bytes missing': ofS3 },
+  }),
+];
+
+const service = (scene: Scene): KvService => scene.own(localService().service);
+
+const kvSubjects: readonly Subject[] = [
+  subject<EtcdServer, number>({
+    entry: EtcdServer,
+    args: (scene) => [{ bind, service: service(scene), cluster: opaque(aloneInCluster), clock }],
+    start: async (server) => (await server.start()).port,
+    // With a token, the request is refused. It is enough that the server answers.
+    works: (_, port) => statusAt(port, '/v3/kv/range', { method: 'POST', body: '{"key":"YQ=="}' }),
+    methods: { start: startedOnce, setTls: [tls], close: [0] },
+  }),
+  {
+    entry: KvService,
+    args() {
+      const machine = new KvMachine();
+      const log = opaque({ propose: async (command: Uint8Array) => machine.apply(command), serving: true });
+      return [{ machine, log, clock }];
+    },
+    methods: perRequest,
+  },
+  {
+    entry: Kv,
+    args: (scene) => [service(scene), {}],
+    methods: 'As openKv.',
+    lenient: { '1.ended': 'It is a promise.' },
+  },
+  {
+    entry: KvMachine,
+    args: () => [{}],
+    methods: {
+      apply: [bytes],
+      snapshot: [],
+      restore: restoring,
+      ...each('onApplied onRestored', 'Its listeners are parts of a server, whose errors must stop it.'),
+    },
+  },
+  plain(skipLostRevisions, () => [new KvMachine().state.store, 1]),
+];
+
+const grpcSubjects: readonly Subject[] = [
+  subject<GrpcServer, number>({
+    entry: GrpcServer,
+    args: () => [{ clock, requestBytesMax: 100, methods: new Map(), errorOf: () => ({ code: 13, details: '' }) }],
+    start: async (server) => (await server.start(bind as Address)).port,
+    async works(_, port) {
+      const socket = connect(port, '127.0.0.1');
+      await once(socket, 'connect').finally(() => socket.destroy());
+    },
+    beforeStart: ['start'],
+    methods: { start: [bind], setTls: [tls], close: [0] },
+  }),
+  { entry: Health, args: () => [['example.Echo']], methods: { set: [true] } },
+  { entry: reflection, args: () => [[opaque(schema)]], methods: 'It returns a Map.' },
+];
+
+const password = 'a long password';
+/** The real one takes a tenth of a second. */
+const hasher = opaque({
+  hash: async (text: string) => `hash of ${text}`,
+  verify: async (text: string, hash?: string) => hash === `hash of ${text}`,
+});
+
+function chatOptions(): chat.ChatServerOptions {
+  const machine = new chat.ChatMachine();
+  machine.raiseLevel(4);
+  const log = Object.assign(new LocalLog(machine), {
+    commandVersion: () => 2,
+    levels: { current: 4, raise: async () => undefined },
+  });
+  return { bind: bind as Address, machine, log, clock, hasher };
+}
+
+async function signedUp(client: chat.ChatClient, name = fresh()): Promise<string> {
+  await client.register(name, password);
+  await client.login(name, password);
+  return name;
+}
+
+async function ownRoom(client: chat.ChatClient): Promise<string> {
+  const room = fresh();
+  await client.createRoom(room);
+  return room;
+}
+
+const later = (): number => Date.now() + 60_000;
+const never = (): AbortSignal => new AbortController().signal;
+
+/** Gives the client an account of its own, because the call changes or ends it. */
+const withAccount = (args: Args) => async (client: chat.ChatClient) => {
+  await signedUp(client);
+  return args;
+};
+
+const chatSubjects: readonly Subject[] = [
+  subject<chat.ChatServer, chat.ChatClient>({
+    entry: chat.createChatServer,
+    args: () => [chatOptions()],
+    start: async (server, scene) =>
+      scene.own(new chat.ChatClient({ servers: [`127.0.0.1:${(await server.start()).port}`] })),
+    works: (_, client) => client.servers(),
+    methods: {
+      resetPassword: async (_, client) => [await signedUp(client), password, never()],
+      closeAccount: async (_, client) => [await signedUp(client), never()],
+      deleteRoom: async (_, client) => [await signedUp(client).then(() => ownRoom(client)), never()],
+      setRetention: [{ ageMs: 0 }, never()],
+      start: startedOnce,
+      noteServing: [],
+      setTls: [tls],
+      close: [0],
+    },
+  }),
+  subject<chat.ChatClient, string>({
+    entry: chat.ChatClient,
+    async args(scene) {
+      const { port } = await scene.shared('chat', (own) => own.own(chat.createChatServer(chatOptions())).start());
+      return [{ servers: [`127.0.0.1:${port}`] }, undefined];
+    },
+    async start(client) {
+      const other = await signedUp(client);
+      await signedUp(client);
+      return other;
+    },
+    async works(client) {
+      await client.whoAmI().catch(() => signedUp(client));
+      await client.send('general', 'tea?');
+    },
+    methods: {
+      as: ['token'],
+      register: () => [fresh(), password, wait],
+      login: async (client) => [await client.whoAmI(), password, wait],
+      changePassword: withAccount([password, password, wait]),
+      deleteAccount: withAccount([password, wait]),
+      ...each('logout rooms unread servers whoAmI', [wait]),
+      users: ['*', wait],
+      ...each('join history', ['general', wait]),
+      createRoom: () => [fresh(), wait],
+      ...each('deleteRoom describeRoom leave', async (client: chat.ChatClient) => [await ownRoom(client), wait]),
+      ...each('addMember removeMember', async (client: chat.ChatClient, other: string) => [
+        await ownRoom(client),
+        other,
+        wait,
+      ]),
+      invite: async (client) => [await ownRoom(client), later(), wait],
+      findInvitation: async (client) => [await client.invite(await ownRoom(client), later()), wait],
+      uninvite: async (client) => [
+        (await client.findInvitation(await client.invite(await ownRoom(client), later()))).id,
+        wait,
+      ],
+      search: ['tea', wait],
+      send: ['general', 'tea?', wait],
+      ...each('deleteMessage markRead', async (client: chat.ChatClient) => [
+        'general',
+        (await client.send('general', 'milk?')).sequence,
+        wait,
+      ]),
+      watch: ['general', {}],
+      close: [],
+    },
+  }),
+  {
+    entry: chat.ChatMachine,
+    args: () => [{}],
+    methods: {
+      apply: (machine) => [bytes, (machine as chat.ChatMachine).view.appliedIndex + 1],
+      raiseLevel: [1],
+      snapshot: [],
+      restore: restoring,
+      follow: ['general', nothing],
+      ...each('onMessage onRestored', [nothing]),
+    },
+  },
+  { entry: chat.createPasswordHasher, args: () => [{}], methods: perRequest },
+  {
+    entry: chat.LoginLimits,
+    args: () => [{ failuresMax: 1, failuresTotalMax: 1, windowMs: 1, now: () => 0 }],
+    methods: perRequest,
+  },
+];
+
+const peersOptions = async (scene: Scene) => ({ streams: (await network(scene)).streams, config: opaque({}) });
+const peers = async (scene: Scene): Promise<Peers> => scene.own(new Peers((await peersOptions(scene)) as never));
+const refusesInReply = { 'answer 0': 'It answers a wrong request with a refusal.' };
+const status = opaque({ kind: 'repair-status' });
+
+const dfsSubjects: readonly Subject[] = [
+  subject<ReturnType<typeof createMetaService>>({
+    entry: createMetaService,
+    async args(scene) {
+      const meta = new DfsMeta();
+      let index = 0;
+      const log = opaque({
+        propose: async (command: Uint8Array) => meta.apply(command, ++index),
+        readBarrier: async () => {},
+        leader: nothing,
+        leading: true,
+        serving: true,
+      });
+      const membership = opaque({ up: () => [], onChange: () => nothing });
+      const orders = opaque(fileServerOrders(await peers(scene)));
+      return [{ log, meta, membership, orders, clock, random: opaque(systemRandom()) }];
+    },
+    works: (own) => own.answer({ kind: 'repair-status' }),
+    methods: { answer: [status], ...without('leadershipChanged', 'standingChanged', 'close', 'stop') },
+    lenient: refusesInReply,
+    skipped: {
+      '0.defer rejects': 'It is the scheduler, without which nothing runs.',
+      '0.defer stays pending': 'The same.',
+    },
+  }),
+  {
+    entry: DfsMeta,
+    args: () => [{}, opaque({})],
+    methods: {
+      apply: [bytes, 1],
+      raiseLevel: [1],
+      restore: () => [new DfsMeta().snapshot()],
+      restorePiece: restoring,
+      onApplied: [nothing],
+      ...without('snapshot', 'snapshotPieces'),
+    },
+  },
+  {
+    entry: createFileServer,
+    async args(scene) {
+      const [store, { streams }] = [await blobStore(scene), await network(scene)];
+      const answer = async () => ({ kind: 'failed', code: 'DFS_META_UNREACHABLE', message: 'alone' });
+      return [{ node: 'a', store, streams, incarnation: () => 1, answer }];
+    },
+    event: 'damaged',
+    methods: { answer: [status], ...without('status', 'close') },
+    lenient: refusesInReply,
+  },
+  { entry: Peers, args: async (scene) => [await peersOptions(scene)], methods: { at: ['127.0.0.1:1'], close: [] } },
+  { entry: fileServerOrders, args: async (scene) => [await peers(scene)], methods: perRequest },
+  {
+    entry: InlineWriter,
+    args: async (scene) => [
+      { node: 'a', meta: new DfsMeta(), store: await blobStore(scene), incarnation: () => 1, ask: nothing, clock },
+    ],
+    methods: without('close', 'stop'),
+  },
+];
+
+export const serverSubjects: readonly Subject[] = [
+  ...s3Subjects,
+  ...kvSubjects,
+  ...grpcSubjects,
+  ...chatSubjects,
+  ...dfsSubjects,
+];
