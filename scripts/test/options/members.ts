@@ -11,7 +11,7 @@ import { openSwim } from '../../../packages/swim/src/nodejs/index.ts';
 import { faultConfig, networkConfig, type openUdp } from '../../../packages/transport-udp/src/index.ts';
 import { helloOf } from '../../../packages/transport-udp/src/internal.ts';
 import { drained, groupSubject, orderingSubject, swimSubject, udpSubject } from '../sweep/groups.ts';
-import { bind, bytes, next, type Opened, type Scene, type Subject } from '../sweep/subject.ts';
+import { bind, bytes, next, nothing, type Opened, type Scene, type Subject } from '../sweep/subject.ts';
 import {
   arrives,
   called,
@@ -26,7 +26,7 @@ import {
   type Effect,
   type Effects,
 } from './effect.ts';
-import { unusualValues, type Values } from './settings.ts';
+import { arrivalsAt, unusualValues, type Values } from './settings.ts';
 
 /** The options of `openNetwork`, which these openers pass on. */
 export function ofNetwork<Handle>(addressOf: (handle: Handle) => string): Effects<Handle> {
@@ -37,6 +37,12 @@ export function ofNetwork<Handle>(addressOf: (handle: Handle) => string): Effect
   };
   return {
     ...Object.fromEntries(Object.keys(networkConfig.table).map((name) => [name, setting])),
+    // Some openers have their own default.
+    async connect(use) {
+      const arrivals = arrivalsAt(networkConfig as never);
+      for (const connect of [true, false]) await use.open({ connect });
+      expect(arrivals.map(({ config }) => config['connect'])).toEqual([true, false]);
+    },
     signal,
     clock,
     bind: address,
@@ -48,7 +54,7 @@ export function ofNetwork<Handle>(addressOf: (handle: Handle) => string): Effect
     },
     async meter({ open }) {
       const meter = new BandwidthMeter(systemClock());
-      void poke(addressOf(await open({ meter })));
+      void poke(addressOf(await open({ meter, onError: nothing })));
       await soon(() => meter.report().total.bytesIn + meter.report().streams.bytesIn).toBeGreaterThan(0);
     },
   };
@@ -130,7 +136,14 @@ const ofGroup: Effects<Group> = {
   id: shown('eve#1', ({ self }) => self.id),
   group: agreed('tea'),
   delivery: agreed('safe'),
-  quorum: agreed('none'),
+  async quorum({ open, scene }) {
+    const first = scene.own(await openGroup({ bind, quorum: 'none' }));
+    await first.join();
+    const second = await open({ quorum: 'none' });
+    await second.join([first.self.address]);
+    await first.close();
+    await soon(() => second.view?.members).toHaveLength(1);
+  },
   config: settings(gmsConfig),
   keys: sealedBy(ownAddress),
   oldHandshake: oldHandshake(ownAddress),
