@@ -177,6 +177,10 @@ const ofRaft: Effects<RaftServer> = {
   stateMachine: called(valid.counter),
   config: settings(raftConfig),
   preset: arrives(raftConfig, { preset: 'wan' }, raftPresets.wan),
+  memory: ({ open }) =>
+    open({ memory: { usedBytes: () => Number.MAX_SAFE_INTEGER, grows: () => true } }).then((server) =>
+      expect(server.propose('add', patient)).rejects.toMatchObject({ code: 'RAFT_FULL' }),
+    ),
   group: servesClient('tea'),
   keys: servesClient(keys),
   key: servesClient(keys[0], { keys }),

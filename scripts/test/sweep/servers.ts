@@ -118,6 +118,7 @@ const kvSubjects: readonly Subject[] = [
     args: () => [{}],
     methods: {
       apply: [bytes],
+      setLimits: [{}],
       snapshot: [],
       restore: restoring,
       ...each('onApplied onRestored', 'Its listeners are parts of a server, whose errors must stop it.'),
@@ -252,6 +253,7 @@ const chatSubjects: readonly Subject[] = [
     methods: {
       apply: (machine) => [bytes, (machine as chat.ChatMachine).view.appliedIndex + 1],
       raiseLevel: [1],
+      setLimits: [{}],
       snapshot: [],
       restore: restoring,
       follow: ['general', nothing],
@@ -302,6 +304,7 @@ const dfsSubjects: readonly Subject[] = [
     methods: {
       apply: [bytes, 1],
       raiseLevel: [1],
+      setLimits: [{}],
       restore: () => [new DfsMeta().snapshot()],
       restorePiece: restoring,
       onApplied: [nothing],
