@@ -150,7 +150,7 @@ const ofGroup: Effects<Group> = {
   async codec({ open }) {
     const group = await open({ codec: jsonCodec });
     await group.join();
-    const [message] = await Promise.all([next(group, 'message'), group.multicast({ item: 'tea' } as never)]);
+    const [message] = await Promise.all([next(group, 'message'), group.multicast({ item: 'tea' })]);
     expect(message).toMatchObject({ payload: { item: 'tea' } });
   },
   async state({ open, scene }) {
