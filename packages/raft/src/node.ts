@@ -55,7 +55,7 @@ import { lossOf, lossText } from './loss.ts';
 import type { GroupGreeting, RaftNetwork } from './network.ts';
 import { commandHeadBytesMax, PayloadCodec } from './payload.ts';
 import { RaftMachine, type RaftStatus } from './protocol/machine.ts';
-import { Replica, type Ended, type ReadEnded } from './replica.ts';
+import { Replica, type ReadEnded } from './replica.ts';
 import { Scrubber } from './scrubber.ts';
 import { serveClient, type Serving } from './serve-client.ts';
 import { SessionedStateMachine, type StateMachine } from './state-machine.ts';
