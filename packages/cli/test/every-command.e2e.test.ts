@@ -167,7 +167,7 @@ grp cluster kill n2
 grp cluster restart n2
 grp node retire n2 --cancel # again
 grp cluster wait --for leader
-grp node forget n3 || test $? = 7 # 7 if the leader of a group must be asked
+grp node forget n3 # again
 grp swim leave --node n2
 grp node stop --node n1
 grp cluster down

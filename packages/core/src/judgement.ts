@@ -26,9 +26,12 @@ export interface ServerReport {
   /** The id of the leader that it follows or is. */
   readonly leader?: string | undefined;
   readonly term?: number | undefined;
-  /** The servers according to its log, and the index of that entry. */
+  /** The servers according to its log. */
   readonly servers?: GroupServers | undefined;
+  /** The index of their entry, or of a later snapshot. So it can differ between servers that agree. */
   readonly serversIndex?: number | undefined;
+  /** Up to this index, its log equals that of every leader. */
+  readonly commitIndex?: number | undefined;
   readonly isCaughtUp?: boolean | undefined;
   /** It stops or retires. */
   readonly isLeaving?: boolean | undefined;
@@ -205,7 +208,8 @@ function doubtOf(
     if (missing.length === 0) return { reason: what, advice: wait };
     return { reason: `${what}: ${listText(missing.map(textOf))}`, advice: missing.map(adviceOn) };
   }
-  if (leader !== undefined && (leader.serversIndex ?? 0) > (witness.serversIndex ?? Infinity))
+  const knownIndex = Math.max(witness.serversIndex ?? Infinity, witness.commitIndex ?? 0);
+  if (leader !== undefined && (leader.serversIndex ?? 0) > knownIndex)
     return ask(`${witness.node} does not know its newest voters`, leader.node);
   return undefined;
 }

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import type { GroupFacts, GroupId } from '../src/group/facts.ts';
 import { admits, mustStartOver, nextGroupId, rivalOf, strangersOf } from '../src/group/identity.ts';
 import { nextSteps } from '../src/group/leader.ts';
-import { GroupMachine, viewOf } from '../src/group/machine.ts';
+import { GroupMachine, verdictOn, viewOf } from '../src/group/machine.ts';
 import type { RaftStatus } from '../src/index.ts';
 
 const final: GroupId = { value: 'x', state: 'final' };
@@ -109,6 +109,13 @@ describe('a server', () => {
   test('starts over beside an existing group only while its log is empty', () => {
     const given: Given = { groupId: { value: 'y', state: 'founded' }, peers: { b: { groupId: final } } };
     expect([0, 1].map((lastIndex) => mustStartOver(stateOf({ ...given, lastIndex })))).toEqual([true, false]);
+  });
+
+  test('tells a server of its removal also if that has a snapshot from after the removal', () => {
+    const state = stateOf({});
+    Object.assign(state.status, { committedConfiguration: { index: 3, configuration: state.status.configuration } });
+    const verdicts = [4, 6].map((configurationIndex) => verdictOn(state, { id: 'd', configurationIndex }));
+    expect(verdicts.map(({ hasRemovedYou }) => hasRemovedYou)).toEqual([true, false]);
   });
 
   test('judges another group by its servers that answer, not by the last facts of one that has stopped', () => {

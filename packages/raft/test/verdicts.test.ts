@@ -42,3 +42,21 @@ test
   expect(await checkersWith(planted)).toContain(checker);
   expect(await checkersWith({})).toEqual([]);
 });
+
+test('a follower knows the voters of a leader that has started from a snapshot', async () => {
+  const operator = new Operator(1);
+  const { platform, world } = operator;
+  await operator.found('expect');
+  await operator.untilWritten();
+  const statusOf = (name: string) => platform.host(name).status();
+  platform.host('n2').raft?.snapshot();
+  await operator.until('a snapshot', () => (statusOf('n2')?.snapshotIndex ?? 0) > 0);
+  platform.start('n2');
+  await operator.untilReady();
+  const leader = operator.nodes.find((name) => statusOf(name)?.role === 'leader') ?? '';
+  if (leader !== 'n2') void platform.host(leader).raft?.transfer('n2');
+  await world.run(2_000);
+  expect(statusOf('n1')).toMatchObject({ leader: 'n2', configurationIndex: 0 });
+  expect(statusOf('n2')?.configurationIndex).toBeGreaterThan(0);
+  expect(await operator.judgementOf('n1')).toMatchObject({ doubt: undefined });
+});

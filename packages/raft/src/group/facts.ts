@@ -54,7 +54,7 @@ export interface GroupFacts extends GroupMemory {
   /** Its log has another address for it. */
   readonly isMoved?: boolean | undefined;
   readonly isCaughtUp: boolean;
-  /** The index of its newest configuration. Release 0.1.0 does not send this and the next two. */
+  /** The index of its newest configuration, or of a later snapshot. Release 0.1.0 does not send this and the next two. */
   readonly configurationIndex?: LogIndex | undefined;
   readonly isRecovering?: boolean | undefined;
   /** Its disk is full or fails. */

@@ -509,8 +509,9 @@ function hasRemoved(state: GroupState, id: ServerId, question: PeerQuestion): bo
   const { status, memory, options, forgotten } = state;
   if (status === undefined || question.configurationIndex === undefined) return false;
   const { index, configuration } = status.committedConfiguration;
-  // A leader that has removed itself knows this configuration. Index 0 is the first configuration of the group.
-  if (index === 0 || index < question.configurationIndex || allServers(configuration).includes(id)) return false;
+  // The index in the question may be that of a snapshot. Index 0 is the first configuration of the group.
+  const isOutdated = index === 0 || status.commitIndex < question.configurationIndex;
+  if (isOutdated || allServers(configuration).includes(id)) return false;
   const view = question.from?.view;
   // A new server may have been added by the time that it gets this answer.
   if (view !== undefined && view.phase !== 'member') return false;

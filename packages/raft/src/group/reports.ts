@@ -27,7 +27,8 @@ function ownReport(state: GroupState): ServerReport {
   if (conflictOf(state) !== undefined) return { ...own, state: 'apart' };
   if (isRemoved) return { ...own, state: 'empty' };
   const isUnsure = own.state === 'member' && (isChecking(state) || isCheckingMove(state));
-  return isUnsure ? { ...own, state: 'starting' } : { ...own, term: status?.term, servers: status?.configuration };
+  if (isUnsure) return { ...own, state: 'starting' };
+  return { ...own, term: status?.term, servers: status?.configuration, commitIndex: status?.commitIndex };
 }
 
 function peerReport(state: GroupState, { facts, reach, heardAt }: KnownPeer): ServerReport {
