@@ -18,13 +18,11 @@ export function completed(command: string, { rows, files }: ClusterModel): strin
   const asksNode = /^grp (?:dfs|gms|job|node|raft|top)\b(?!.* --(?:help|data-dir)\b)/.test(command);
   const isUsual = port === '7953' && protocol === 'http:' && host.startsWith('127.0.0.1:');
   const isOpen = asksNode && !/^grp node | --node /.test(command) && host !== '';
-  const isCurl = command.startsWith('curl ');
   return [
     command,
     isOpen && !isUsual && `--node ${protocol === 'http:' ? host : own}`,
     asksNode && files.token !== undefined && `--token-file ${quoted(files.token)}`,
     isDoctor && files.key !== undefined && `--key-file ${quoted(files.key)}`,
-    isCurl && files.token !== undefined && `-H "authorization: Bearer $(cat ${quoted(files.token)})"`,
   ]
     .filter(Boolean)
     .join(' ');

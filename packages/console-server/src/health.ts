@@ -633,9 +633,7 @@ function smallFindings(rows: Rows): readonly Finding[] {
     what: `Somebody causes network faults on ${name} on purpose`,
     why: faults.join(', '),
     todo: http === undefined ? `On ${name}, end them:` : 'End them:',
-    commands: [
-      `curl -X POST ${http ?? 'http://127.0.0.1:7953'}/v1/node/faults -H 'content-type: application/json' -d '{"loss":0,"lossIncoming":0,"duplicate":0,"delayMs":0,"delayJitterMs":0,"block":[]}'`,
-    ],
+    commands: [`grp node faults --clear${http === undefined ? '' : ` --node ${http.replace(/^http:\/\//, '')}`}`],
   }));
   if (denied.length > 0) {
     const what = `${listText(denied)} ${denied.length === 1 ? 'has' : 'have'} another token for HTTP`;

@@ -522,3 +522,9 @@ test('a retirement is shown at once, with what it waits for', () => {
     expect.stringMatching(/^n10 is to be removed: it is retiring: kv: start one\..*\n {2}grp node retire --cancel$/),
   ]);
 });
+
+test('faults on purpose are ended with a command of grp', () => {
+  expect(texts(withThird({ faults: { loss: 0.1 } }, ['kv', 'chat'])).at(-1)).toMatch(
+    /network faults on n10.*\n {2}grp node faults --clear --node 127\.0\.0\.1:7953$/,
+  );
+});
