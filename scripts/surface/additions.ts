@@ -362,11 +362,12 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     ...values('raft/src/group/keeper', 'export declare class GroupKeeper {', [
       'conflict',
       'permanentLearners',
+      'runningStrangers',
       'serversMeant',
       'withIds',
     ]),
     { file: 'raft/src/group/keeper', before: 'readonly groupId: {', after: 'readonly groupId: { label: any;' },
-    ...values('host/src/raft/hosted-group', 'export declare class HostedGroup {', ['label']),
+    ...values('host/src/raft/hosted-group', 'export declare class HostedGroup {', ['label', 'strangerWarning']),
     ...values('host/src/raft/api', 'export declare const raftApi: {', ['demote']),
     {
       file: 'host/src/errors',

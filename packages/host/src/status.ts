@@ -83,7 +83,11 @@ interface ReadinessParts {
   readonly roles: ReadonlyMap<string, Pick<RunningRole, 'ready' | 'notReady' | 'warning'>>;
   readonly capacities?: () => readonly RoleCapacity[];
   /** The raft groups of the roles. */
-  readonly groups?: () => readonly { readonly name: string; readonly damage: string | undefined }[];
+  readonly groups?: () => readonly {
+    readonly name: string;
+    readonly damage: string | undefined;
+    readonly strangerWarning?: Impaired | undefined;
+  }[];
   /** The data disk, if there is one. */
   readonly disk: Pick<DataDisk, 'problem' | 'warning'> | undefined;
   /** The certificate that clients see now, if there is one. */
@@ -213,7 +217,10 @@ export class Readiness {
         found: isAwaited?.(role) ? awaited(role) : running.warning?.(),
       })),
       { role: 'node', found: retirement?.() } as const,
-      ...(this.#parts.groups?.() ?? []).map(({ name, damage }) => ({ role: name, found: damageWarning(damage) })),
+      ...(this.#parts.groups?.() ?? []).flatMap(({ name: role, damage, strangerWarning }) => [
+        { role, found: damageWarning(damage) },
+        { role, found: strangerWarning },
+      ]),
       ...(this.#parts.capacities?.() ?? []).map((one) => ({ role: one.role, found: capacityWarning(one) })),
       { role: 'disk', found: disk?.warning() } as const,
       { role: 'node', found: this.process.warning() } as const,

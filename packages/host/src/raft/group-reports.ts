@@ -1,8 +1,8 @@
 // What a raft group tells its operator: why a server is not ready, and which events are worth a line in the log.
-import { nodeOfServer, type Logger, type Millis } from '@grp/core';
+import { listText, nodeOfServer, type Logger, type Millis } from '@grp/core';
 import type { RaftStatus, RoleName as RaftRole, ServerId, Term } from '@grp/raft';
 import type { GroupAdvice, GroupConflict, PeerFacts } from '@grp/raft/protocol';
-import type { Unready } from '../ports.ts';
+import type { Impaired, Unready } from '../ports.ts';
 
 /** The data that decide whether a server is ready. */
 interface ServerSituation {
@@ -109,6 +109,14 @@ export function conflictReason(
   }[advice.action];
   const code = cause === 'superseded' ? cause : 'other-group';
   return { code, reason: `${finding}; ${todo}`, cause, advice, ...(command !== undefined && { command }) };
+}
+
+/** For a server that goes on although these nodes have another group. Undefined: there are none. */
+export function strangerWarning(group: string, nodes: readonly string[]): Impaired | undefined {
+  if (nodes.length === 0) return undefined;
+  const todo = `correct --join, or stop the nodes of one side and run there: ${setAsideCommand(group, 'DIR')}`;
+  const have = nodes.length === 1 ? 'has' : 'have';
+  return { code: 'other-group', reason: `${listText(nodes)} ${have} another group ${group} than this node; ${todo}` };
 }
 
 /** Returns a function to call regularly. It logs each server of another group once. */

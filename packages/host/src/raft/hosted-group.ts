@@ -30,7 +30,7 @@ import type { DataDir } from '../data-dir.ts';
 import { nodeError } from '../errors.ts';
 import { Histogram } from '../metrics.ts';
 import type { RaftContext } from '../options.ts';
-import type { RoleStop, Unready } from '../ports.ts';
+import type { Impaired, RoleStop, Unready } from '../ports.ts';
 import { settlesWithin } from '../waiting.ts';
 import type { Contacts } from './contacts.ts';
 import { asideReason } from './differences.ts';
@@ -46,6 +46,7 @@ import {
   recoverCommand,
   roleNews,
   setAsideCommand,
+  strangerWarning,
   strangerWatch,
 } from './group-reports.ts';
 import {
@@ -321,6 +322,11 @@ export class HostedGroup {
   /** The damage that the running server has found on its disk within the last day. */
   get damage(): string | undefined {
     return this.#status()?.damage ?? this.#files.damage;
+  }
+
+  /** Names the running nodes with another group, while this server goes on. */
+  get strangerWarning(): Impaired | undefined {
+    return this.#refusal === undefined ? strangerWarning(this.name, this.keeper.runningStrangers()) : undefined;
   }
 
   /** The servers of the group with their addresses, the leader first. */

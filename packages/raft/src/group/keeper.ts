@@ -166,6 +166,11 @@ export class GroupKeeper {
     return strangersOf(this.#state).map(({ facts }) => facts);
   }
 
+  /** The nodes of those `strangers` that answer. */
+  runningStrangers(): readonly string[] {
+    return strangersOf(this.#state).flatMap(({ reach, facts }) => (reach === 'answers' ? facts.node : []));
+  }
+
   /** A server of the other group to which this one gives way. Then this server must not serve. */
   rival(): PeerFacts | undefined {
     return strangersOf(this.#state).length === 0 ? undefined : rivalOf(this.#state, viewOf(this.#state))?.facts;
