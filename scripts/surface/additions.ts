@@ -26,6 +26,7 @@ const roomEnds = [
 const messageEvent = `{ readonly type: 'message'; readonly group: string; readonly from: import("@grp/core").NodeId; readonly payload: any } |`;
 const annotate = `{ readonly kind: 'annotate'; readonly name: any; readonly version: any; readonly attributes: any } |`;
 const newRequests = `${annotate} { readonly kind: 'browse'; readonly prefix: any; readonly limit: any } |`;
+const forgetServer = `{ readonly kind: 'forget-server'; readonly node: any } |`;
 const keepBlobs = `{ readonly kind: 'keep-blobs'; readonly reader: any; readonly blobs: any } |`;
 const newReplies = `{ readonly kind: 'browsed'; readonly versions: any; readonly prefixes: any; readonly more: any } |`;
 
@@ -276,7 +277,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
   ],
   ceb86d0: [
     ...values('raft/src/group/keeper', 'export declare class GroupKeeper {', ['reports', 'awaitsOthers']),
-    ...values('host/src/raft/departure', 'export declare class Departure {', ['forget', 'warning', 'close']),
+    ...values('host/src/raft/departure', 'export declare class Departure {', ['forget', 'forgetIn', 'warning', 'close']),
     ...values('http-server/src/host-api', 'export declare const hostApi: {', ['forget']),
     ...values('node/src/api/node', 'export declare const nodeApi: {', ['forget']),
     {
@@ -336,7 +337,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     {
       file: 'dfs/src/messages',
       before: 'type MetaRequest =',
-      after: `type MetaRequest = { readonly kind: 'check-copies' } |`,
+      after: `type MetaRequest = { readonly kind: 'check-copies' } | ${forgetServer}`,
     },
     {
       file: 'dfs/src/messages',
@@ -348,6 +349,8 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       'checkFiles',
       'removeUnnamed',
     ]),
+    { file: 'dfs/src/meta/commands', before: 'type Command =', after: `type Command = ${forgetServer}` },
+    ...values('dfs/src/meta/state', 'export declare class MetaState {', ['forgetServer']),
     ...values('dfs/src/nodejs/client/dfs-client', 'export declare class DfsClient {', [
       'closed',
       'on',

@@ -1,4 +1,6 @@
 // Nodes that come and go, as an operator sees it: `--join`, `node check-stop`, `node retire` and `node set-aside`.
+import { randomBytes } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
@@ -96,13 +98,14 @@ test('a node that was tried alone is refused with a command that lets it join, a
   expect(await old.kv?.get('whose')).toMatchObject({ value: 'trial' });
 });
 
-test('a node without the role judges from the facts of the others, and a dead node is forgotten', async () => {
+test('a node without the roles judges from the facts of the others, and has them forget a dead node', async () => {
   const [folder, binds] = await Promise.all([temporaryFolder(), addresses(4)]);
+  const keys = [randomBytes(32)];
   const nodes = await Promise.all(
     binds.map(async (bind, index) => {
       const own = index === 3 ? {} : { expect: 3, dataDir: join(folder, `${index}`) };
-      const roles = index === 3 ? (['swim'] as const) : (['swim', 'kv'] as const);
-      const node = await createNode({ name: `n${index}`, roles, bind, join: binds, ...own });
+      const roles = index === 3 ? (['swim'] as const) : (['swim', 'kv', 'dfs'] as const);
+      const node = await createNode({ name: `n${index}`, roles, bind, join: binds, keys, ...own });
       onTestFinished(() => node.stop({ leave: false }));
       await node.start();
       return node;
@@ -111,7 +114,7 @@ test('a node without the role judges from the facts of the others, and a dead no
   const [first, second, dead, bare] = nodes as [Node, Node, Node, Node];
   const ask = (node: Node, ...words: string[]) => grp('node', ...words, '--node', node.http);
   await untilReady(...nodes);
-  expect(await ask(bare, 'check-stop', 'n0', '--disk', '--wait')).toMatchObject({ code: 0 });
+  expect(await ask(bare, 'check-stop', 'n0', '--disk', '--wait', '--ignore', 'dfs-meta')).toMatchObject({ code: 0 });
   expect(await ask(first, 'forget', 'n2')).toMatchObject({ code: 6 });
 
   await dead.stop();
@@ -119,13 +122,15 @@ test('a node without the role judges from the facts of the others, and a dead no
     code: 7,
     stdout: expect.stringContaining('n2 does not run'),
   });
-  expect(await ask(bare, 'check-stop', 'n0', '--ignore', 'kv')).toMatchObject({ code: 0 });
-  await expect
-    .poll(() => ask(bare, 'forget', 'n2'))
-    .toMatchObject({ code: 7, stdout: expect.stringContaining('kv: run the') });
-  await expect
-    .poll(() => ask(first, 'forget', 'n2'))
-    .toMatchObject({ code: 0, stdout: expect.stringContaining('from kv') });
+  expect(await ask(bare, 'check-stop', 'n0', '--ignore', 'kv,dfs-meta')).toMatchObject({ code: 0 });
+  const keyFile = join(folder, 'old.key');
+  await writeFile(keyFile, randomBytes(32).toString('base64'), { mode: 0o600 });
+  const removal = await grp('swim', 'keys', 'remove', '--key-file', keyFile, '--node', bare.http);
+  expect(removal.stdout.match(/^.* has a vote but does not run/gm)).toEqual(['n2 has a vote but does not run']);
+
+  await expect.poll(() => ask(bare, 'forget', 'n2')).toMatchObject({ code: 0 });
+  const { servers } = JSON.parse((await grp('dfs', 'repair', '--status', '--json', '--node', first.http)).stdout);
+  expect(servers.map(({ node }: { node: string }) => node).toSorted()).toEqual(['n0', 'n1']);
   for (const node of [first, second, bare])
     await expect.poll(() => ask(node, 'check-stop', 'n2')).toMatchObject({ code: 3 });
 });

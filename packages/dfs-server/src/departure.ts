@@ -1,9 +1,10 @@
 // What the role dfs says about a node that is to stop, lose its disk or retire. The master of the store decides.
 import { plural, sanitizeText } from '@grp/core';
+import type { DfsMeta } from '@grp/dfs';
 import type { DfsClient } from '@grp/dfs/node';
 import type { Departure, Intent } from '@grp/dfs/protocol';
 import { bytesText } from '@grp/host/api';
-import type { Obstacle, RetireProgress } from '@grp/host/internal';
+import type { Forgetting, Obstacle, RetireProgress } from '@grp/host/internal';
 import type { Registration } from './registration.ts';
 
 type Client = Pick<DfsClient, 'request'>;
@@ -38,6 +39,15 @@ export async function obstaclesTo(
   const reason = `without ${name}, ${parts.join(', and ')} (${bytesText(bytes)}, such as ${examples})`;
   if (waitMs !== undefined) return [{ reason, waitMs }];
   return [{ reason: `${reason}; start the servers that are down, add one, or retire this node` }];
+}
+
+/** See `RunningRole`. The record of a file server stays also after the group has removed its node. */
+export async function forget(client: Client, { state }: DfsMeta, node: string): Promise<Forgetting> {
+  if (!state.servers.has(node)) return { isRemoved: false };
+  const reply = await client.request({ kind: 'forget-server', node });
+  if (reply?.kind === 'done') return { isRemoved: true };
+  const why = reply?.kind === 'failed' ? reply.message : silentLeader;
+  return { isRemoved: false, obstacle: `the list of file servers still has ${node}: ${why}` };
 }
 
 /** See `RunningRole`. */

@@ -9,7 +9,7 @@ import { hasRight, type Access } from '@grp/s3';
 import { swim } from '@grp/swim-server';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { dfsServerConfig } from './config.ts';
-import { obstaclesTo, retire } from './departure.ts';
+import { forget, obstaclesTo, retire } from './departure.ts';
 import { DfsPart, type DfsContext } from './dfs-part.ts';
 import { DfsRequests, type ListDocument } from './dfs-requests.ts';
 import { fileIn, fileRoutes, Transfers } from './file-routes.ts';
@@ -60,6 +60,7 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
     obstacles: (name, intent) => obstaclesTo(part.client, name, intent),
     retire: (name, how) =>
       retire({ client: part.client, registration: part.registration, node: context.name }, name, how),
+    forget: (name) => forget(part.client, part.meta, name),
     routes(router) {
       dfsRoutes(fastifyOf(router), part, context);
       serve(router, s3Api, part.access, context.clock);

@@ -210,6 +210,8 @@ export const requestShape = union({
    * With the same `check` again, it only says whether it has finished.
    */
   'check-copies': [31, message({ check: optional(text(1)) })],
+  /** Removes a server that is lost for good from the list of servers. If it still runs, it joins again. */
+  'forget-server': [18, message({ node: text(1) })],
 });
 
 /** A request of a client or a file server to the metadata service. Any node accepts it. */

@@ -115,6 +115,7 @@ const needed: { readonly [Request in MetaRequest as Request['kind']]: readonly F
   annotate: ['name', 'version', 'attributes'],
   'keep-blobs': ['reader', 'blobs'],
   'check-copies': [],
+  'forget-server': ['node'],
 };
 
 const holdsByField: ReadonlyMap<string, Holds> = new Map(Object.entries(fields));

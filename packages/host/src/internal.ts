@@ -25,7 +25,7 @@ export { digestOf, Recorder, type RecordedMark, type RecordedMessage, type Recor
 export { arrangeRoles, isReplicated, listedRoles, withDefault } from './role-list.ts';
 export type { OfflineState } from './role.ts';
 export { checkSettings, checksOf, optionsOfSection, tablesOf, type DeclaredOptions } from './role-options.ts';
-export type { Endpoints, Obstacle, Peer, RetireProgress } from './running-role.ts';
+export type { Endpoints, Forgetting, Obstacle, Peer, RetireProgress } from './running-role.ts';
 export { keyFingerprint, parseKey, readKeyFile, readTokenFile, type TlsFiles } from './secrets.ts';
 export type { NodeState } from './status.ts';
 export { settlesWithin } from './waiting.ts';

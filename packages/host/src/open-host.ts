@@ -14,7 +14,7 @@ import { EventHub, type NodeEventBody } from './http/events.ts';
 import { Lifecycle } from './lifecycle.ts';
 import type { Membership } from './membership.ts';
 import { Registry } from './metrics.ts';
-import type { Networks } from './networks.ts';
+import { encrypted, type Networks } from './networks.ts';
 import type { HostContext, ResolvedOptions } from './options.ts';
 import type { HostParts, RoleStop } from './ports.ts';
 import { processCapacities, processLimits } from './process-limits.ts';
@@ -250,6 +250,7 @@ export class OpenHost {
       ...this.#context(),
       network,
       isDiskFull: () => this.#resources.disk?.problem() !== undefined,
+      forget: async (group, node) => (await this.#openDeparture()).forgetIn(group, node),
     });
     this.#raft.metrics(this.#registry);
     return this.#raft;
@@ -372,7 +373,8 @@ export class OpenHost {
   }
 
   async #openDeparture(): Promise<Departure> {
-    const { name, parts, dataDir } = this.#resources;
+    const { name, parts, dataDir, networks } = this.#resources;
+    const network = Object.keys(networks.ports).flatMap((role) => networks.of(role) ?? [])[0];
     const [{ Departure: Requests }, { groupsIn }] = await Promise.all([
       import('./raft/departure.ts'),
       import('./raft/identity.ts'),
@@ -385,6 +387,7 @@ export class OpenHost {
       roles: this.#roles,
       membership: this.#membership,
       members: () => this.#membership?.members().map((member) => member.name) ?? [],
+      streams: network && (() => encrypted(this.#context(), network.streams)),
       clock: parts.clock,
       report: onceEach(this.#report),
     });

@@ -189,4 +189,6 @@ export interface RaftContext extends HostContext {
   readonly network: Network;
   /** Whether the data disk is full or fails. */
   readonly isDiskFull?: () => boolean;
+  /** Removes a dead node from a group of this node, for a node that lacks the group. */
+  readonly forget?: (group: string, node: string) => Promise<object>;
 }

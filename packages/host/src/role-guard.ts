@@ -104,6 +104,7 @@ const guards: Readonly<Record<Hook, 'called' | 'added' | 'told' | 'ending' | Fin
   obstacles: 'called',
   groupReports: 'called',
   retire: 'called',
+  forget: 'called',
 };
 
 /** The same role as a plain object, with these guards. @throws GrpError NODE_ROLE_INVALID */

@@ -29,6 +29,14 @@ export interface RetireProgress {
   readonly obstacle?: string;
 }
 
+/** What has become of the attempt to forget a dead node. */
+export interface Forgetting {
+  /** Something was removed. */
+  readonly isRemoved: boolean;
+  /** Why something may be left. */
+  readonly obstacle?: string;
+}
+
 /** A further port of a role. */
 interface Endpoint {
   readonly port: number;
@@ -95,6 +103,8 @@ export interface RunningRole<Service = unknown> {
   groupReports?(): Promise<readonly GroupReports[]>;
   /** Begins or continues to move the data of this node away, or ends that. It is called each second. */
   retire?(name: string, how: { readonly isCancelled: boolean }): Promise<RetireProgress>;
+  /** Removes a dead node from the replicated state. It is called on one node, when the role's group no longer has it. */
+  forget?(name: string): Promise<Forgetting>;
 }
 
 /** Whether an open role can work. */

@@ -241,6 +241,9 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   #watch(): void {
     const { now, config, state, up: running } = this.#context;
     if (running === undefined) return;
+    // A forgotten server has no record.
+    for (const known of [this.#absentSince, this.#context.retiring])
+      for (const id of known.keys()) if (!state.servers.has(id)) known.delete(id);
     for (const { id, up, incarnation } of state.servers.values()) {
       if (!up) this.#context.retiring.delete(id);
       if (!up || running.has(id)) {

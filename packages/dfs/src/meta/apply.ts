@@ -26,6 +26,9 @@ export function applyCommand(state: MetaState, command: Command): Result {
       return applyJoin(state, command);
     case 'down':
       return applyDown(state, command);
+    case 'forget-server':
+      state.forgetServer(command.node);
+      return done;
     case 'annotate':
       return applyAnnotate(state, command);
     default:

@@ -93,6 +93,8 @@ const commandShape = union({
   /** Deletes a file with all its versions, if its newest one is this deletion marker; otherwise versions beyond the limit. */
   purge: [9, message({ name: text(1), version: uint(2) })],
   annotate: [10, message({ name: text(1), version: uint(2), attributes: text(3) })],
+  /** As `down`, and the server leaves the list. Needs format level 4. */
+  'forget-server': [11, message({ node: text(1) })],
 });
 
 /** A command in the metadata log. An entry has one or more of them. */
@@ -182,6 +184,8 @@ function sentence(command: Command, result: Result | undefined): string {
       return `attributes of ${command.name}`;
     case 'purge':
       return `${command.name} forgotten`;
+    case 'forget-server':
+      return `server ${command.node} forgotten`;
     default:
       return `${command.node} down`;
   }

@@ -272,6 +272,13 @@ export class MetaState {
     for (const { blob } of this.inline.entries()) this.inline.settle(this.blobs.copiesOf(blob) as BlobCopies);
   }
 
+  /** Ends the incarnation of a server, and deletes its record. */
+  forgetServer(node: ServerId): void {
+    const server = this.servers.get(node);
+    if (server?.up === true) this.endLife(server);
+    if (this.servers.delete(node)) this.serversChangedAt = this.position;
+  }
+
   /** Counts the bytes of a copy that a server has stored, or with a negative number, lost. */
   #count(node: ServerId, bytes: number): void {
     const server = this.servers.get(node);

@@ -337,6 +337,7 @@ function commandOf(request: MetaRequest, replicasDefault: number, wallMs: number
     case 'add-holders':
     case 'join':
     case 'annotate':
+    case 'forget-server':
       return request;
     default:
       return undefined;

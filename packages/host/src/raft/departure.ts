@@ -1,14 +1,14 @@
 // What happens before and after a node goes: whether it may, the handover of its votes and data, and forgetting it.
-import { nodeOfServer, systemClock, type Clock } from '@grp/core';
+import { nodeOfServer, systemClock } from '@grp/core';
 import type { Report } from '@grp/core/edge';
-import { reportAgeMaxMs, stopVerdict, type StopObstacle, type StopVerdict } from '@grp/core/judgement';
+import { stopVerdict, type StopObstacle, type StopVerdict } from '@grp/core/judgement';
 import { asDocument } from '../api/documents.ts';
 import { nodeError } from '../errors.ts';
-import { livingMembers } from '../membership.ts';
 import type { Impaired } from '../ports.ts';
-import { RaftRequests } from './raft-requests.ts';
+import type { Forgetting } from '../running-role.ts';
+import { forgetEverywhere, forgetHere, isRunning, type ForgettingParts } from './forgetting.ts';
 import { isRetired, Retirement } from './retirement.ts';
-import { groupObstacles, roleObstacles, serversOf, survey, type Survey, type Witnesses } from './stop-check.ts';
+import { groupObstacles, groupsOf, roleObstacles, serversOf, survey, type Survey } from './stop-check.ts';
 
 export type { StopObstacle };
 
@@ -26,15 +26,12 @@ interface Verdicts {
   readonly checked?: readonly string[];
 }
 
-interface DepartureParts extends Witnesses {
+interface DepartureParts extends ForgettingParts {
   /** The names of the other nodes, as far as the membership knows them. */
   readonly members: () => readonly string[];
-  readonly clock?: Clock;
   /** Gets the errors of a retirement that no request waits for. */
   readonly report?: Report;
 }
-
-const groupsOf = ({ own, others = [] }: Survey): Survey['own'] => [...own, ...others];
 
 /** The requests of the HTTP API about a node that is to go. */
 export class Departure {
@@ -91,33 +88,31 @@ export class Departure {
   }
 
   /**
-   * Removes a node that does not run from the groups of this node, and from the lists of all members.
-   * @throws GrpError NODE_UNKNOWN, NODE_STILL_RUNS, and as a change of a group's servers
+   * Removes a node that does not run from all groups of the cluster, and from the lists of all members.
+   * @throws GrpError NODE_UNKNOWN, NODE_STILL_RUNS
    */
   async forget(name: string) {
-    const { name: self, groups, membership } = this.#parts;
-    const seen = await survey(this.#parts);
-    this.#requireKnown(name, seen);
-    const heard = groupsOf(seen).flatMap(({ reports }) => reports.filter(({ ageMs }) => ageMs <= reportAgeMaxMs));
-    const living = membership === undefined ? [] : livingMembers(membership).map((member) => member.name);
-    if ([self, ...heard.map(({ node }) => node), ...living].includes(name))
-      throw nodeError('NODE_STILL_RUNS', { context: { name } });
-    const removed: string[] = [];
-    const left: { readonly group: string; readonly reason: string }[] = [];
-    for (const group of groupsOf(seen)) {
-      const steps = serversOf(group, name).map((id) => ({ type: 'remove', id }) as const);
-      const server = group.reports.find(({ state }) => state === 'member')?.node;
-      if (group.doubt !== undefined) left.push({ group: group.name, reason: group.doubt.reason });
-      else if (steps.length === 0) continue;
-      else if (!seen.own.includes(group)) left.push({ group: group.name, reason: `run the command on ${server}` });
-      else {
-        await new RaftRequests(groups).change(group.name, { steps });
-        removed.push(group.name);
-      }
-    }
+    const parts = this.#parts;
+    const seen = await survey(parts);
+    if (isRunning(parts, seen, name)) throw nodeError('NODE_STILL_RUNS', { context: { name } });
+    const outcomes = await forgetEverywhere(parts, seen, name);
+    const removed = outcomes.flatMap(({ group, isRemoved }) => (isRemoved ? group : []));
+    const left = outcomes.flatMap(({ group, obstacle }) => (obstacle === undefined ? [] : { group, reason: obstacle }));
+    // A role may know a node that all groups and members have dropped long ago.
+    if (removed.length + left.length === 0) this.#requireKnown(name, seen);
     // While a group still has the node, operators must go on seeing it.
-    if (left.length === 0) membership?.forget?.(name);
+    if (left.length === 0) parts.membership?.forget?.(name);
     return asDocument('node.forget', { name, removed, left });
+  }
+
+  /** The part of `forget` in one group of this node, for a node that lacks the group. */
+  async forgetIn(group: string, name: string): Promise<Forgetting> {
+    const parts = this.#parts;
+    const seen = await survey(parts);
+    const own = seen.own.find((one) => one.name === group);
+    if (own === undefined) return { isRemoved: false, obstacle: `${parts.name} does not have this group` };
+    if (isRunning(parts, seen, name)) return { isRemoved: false, obstacle: `${name} still answers ${parts.name}` };
+    return forgetHere(parts, own, name);
   }
 
   /** Says that this node retires. */

@@ -13,6 +13,7 @@ import {
   type PeerRequests,
   type Verdict,
 } from '@grp/raft/protocol';
+import type { Forgetting } from '../running-role.ts';
 
 /** The questions between nodes on the port of raft. `group` is the name with the lineage. */
 export type NodeQuestion =
@@ -27,6 +28,8 @@ export type NodeQuestion =
     }
   /** Hands over the leadership; for the leader. Release 0.1.0 does not know it. */
   | { readonly ask: 'transfer'; readonly group: string; readonly to?: string | undefined }
+  /** Forgets a dead node, for a node that lacks the group. Release 0.1.0 closes the stream. */
+  | { readonly ask: 'forget'; readonly group: string; readonly node: string }
   | { readonly ask: 'founding'; readonly group: string; readonly question: FoundingQuestion };
 
 /** The facts that a server sends about itself. */
@@ -55,6 +58,7 @@ export interface Answers {
   readonly server: ServerFacts;
   readonly change: ChangeAnswer;
   readonly transfer: ChangeAnswer;
+  readonly forget: Forgetting;
   readonly founding: FoundingAnswer;
 }
 
@@ -97,6 +101,7 @@ export function decodeQuestion(bytes: Uint8Array): NodeQuestion | undefined {
   if (ask === 'change' && isOptional(value['timeoutMs'], isWhole) && isListOf(value['steps'], isStep))
     return value as unknown as NodeQuestion;
   if (ask === 'transfer' && isOptional(value['to'], isText)) return value as unknown as NodeQuestion;
+  if (ask === 'forget' && isText(value['node'])) return value as unknown as NodeQuestion;
   if (ask === 'founding' && isFoundingQuestion(value['question'])) return value as unknown as NodeQuestion;
   return undefined;
 }
@@ -124,6 +129,8 @@ const isAnswer: Readonly<Record<NodeQuestion['ask'], (answer: Record<string, unk
     isPeerFacts(facts),
   change: isChangeAnswer,
   transfer: isChangeAnswer,
+  forget: ({ isRemoved, obstacle }) =>
+    typeof isRemoved === 'boolean' && isOptional(obstacle, (text) => typeof text === 'string'),
   founding: ({ kind }) => typeof kind === 'string',
 };
 

@@ -37,6 +37,11 @@ export async function survey({ groups, roles }: Witnesses): Promise<Survey> {
   return { own, others: told?.filter(({ name }) => !own.some((group) => group.name === name)).map(judged) };
 }
 
+/** All groups that a survey has found. */
+export function groupsOf({ own, others = [] }: Survey): readonly JudgedGroup[] {
+  return [...own, ...others];
+}
+
 /** The servers that a node has in a group. An old one may be left from a disk that it has lost. */
 export function serversOf({ servers, reports }: JudgedGroup, node: string): readonly string[] {
   const ids = new Set([...servers.voters, ...servers.outgoing, ...servers.learners]);
@@ -45,7 +50,7 @@ export function serversOf({ servers, reports }: JudgedGroup, node: string): read
 
 /** Why the raft groups need a node or its disk, or why this is not known. */
 export async function groupObstacles(parts: Witnesses, seen: Survey, node: string): Promise<readonly StopObstacle[]> {
-  const all = [...seen.own, ...(seen.others ?? [])];
+  const all = groupsOf(seen);
   const stored = node === parts.name ? ((await parts.storedGroups?.()) ?? []) : [];
   const idle = stored.filter(
     (name) => !seen.own.some((one) => one.name === name) && !all.some((one) => one.name === name && !one.doubt),
@@ -78,7 +83,7 @@ function unseenFiles({ name, reports, hasContentElsewhere, doubt }: JudgedGroup,
 }
 
 /** Without facts of the other nodes, only the membership shows that a node has roles that this one lacks. */
-function unseenRoles(membership: Membership | undefined, node: string): StopObstacle[] {
+export function unseenRoles(membership: Membership | undefined, node: string): StopObstacle[] {
   const portsOf = (member: ClusterMember | undefined): readonly string[] =>
     member?.tags['ports']?.split(',').map((entry) => entry.replace(/:.*/, '')) ?? [];
   const theirs = portsOf(membership?.members().find(({ name }) => name === node));
