@@ -9,7 +9,7 @@ import { freeBasePorts } from '../src/cluster/up.ts';
 import { runGrp } from './support/process.ts';
 import { grp } from './support/run.ts';
 
-async function start(options: Omit<NodeOptions, 'roles'>): Promise<Node> {
+async function start(options: Partial<NodeOptions>): Promise<Node> {
   const node = await createNode({ roles: ['kv'], ...options });
   onTestFinished(() => node.stop({ leave: false }));
   await node.start();
@@ -133,4 +133,29 @@ test('a node without the roles judges from the facts of the others, and has them
   expect(servers.map(({ node }: { node: string }) => node).toSorted()).toEqual(['n0', 'n1']);
   for (const node of [first, second, bare])
     await expect.poll(() => ask(node, 'check-stop', 'n2')).toMatchObject({ code: 3 });
+});
+
+test('a role is added and removed by the rolling restarts of the manual', async () => {
+  const [folder, binds] = await Promise.all([temporaryFolder(), addresses(3)]);
+  const nodeAt = (index: number, roles: NodeOptions['roles']): Promise<Node> =>
+    start({ name: `n${index}`, roles, bind: binds[index], join: binds, expect: 3, dataDir: join(folder, `${index}`) });
+  const nodes = await Promise.all(binds.map((_, index) => nodeAt(index, ['kv'])));
+  const roll = async (roles: NodeOptions['roles'], ...ignored: string[]): Promise<void> => {
+    for (const [index, old] of nodes.entries()) {
+      const check = await grp('node', 'check-stop', '--wait', '--timeout', '60s', ...ignored, '--node', old.http);
+      expect(check).toMatchObject({ code: 0 });
+      await old.stop();
+      const node = (nodes[index] = await nodeAt(index, roles));
+      await untilReady(node);
+      await node.kv?.put(`${roles}/${index}`, '');
+    }
+    await untilReady(...nodes);
+  };
+  await untilReady(...nodes);
+  await roll(['kv', 'chat']);
+  const chatStatus = () => grp('raft', 'status', '--group', 'chat', '--json', '--node', nodes[0]?.http ?? '');
+  await expect.poll(async () => JSON.parse((await chatStatus()).stdout).voters).toHaveLength(3);
+  await roll(['kv'], '--ignore', 'chat');
+  expect(await nodes[0]?.kv?.list({ prefix: 'kv' })).toHaveLength(6);
+  expect(await grp('node', 'check-stop', '--node', nodes[0]?.http ?? '')).toMatchObject({ code: 0 });
 });

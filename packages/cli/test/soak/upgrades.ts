@@ -68,6 +68,7 @@ async function ask(name: Name, path: string, body?: object): Promise<Record<stri
 class Cluster {
   readonly folder = mkdtempSync(join(tmpdir(), 'grp-upgrades-'));
   readonly #children = new Map<Name, ChildProcess>();
+  readonly #levels = new Map<Name, number>();
   /** Commit ea23c49 needs a cluster file to create a group. */
   readonly #founding: readonly string[] = ['--expect', '3'];
 
@@ -88,6 +89,7 @@ class Cluster {
     const child = spawn(program, args, { cwd: this.folder, stdio: ['ignore', log, log] });
     closeSync(log);
     this.#children.set(name, child);
+    this.#levels.set(name, level);
     return child;
   }
 
@@ -108,10 +110,21 @@ class Cluster {
   /** Starts these nodes again with a release, one after the other. */
   async roll(names: readonly Name[], release: Release): Promise<void> {
     for (const name of names) {
+      await this.#untilMayStop(name);
       await this.stop(name);
       this.launch(name, release);
       await this.ready(name);
     }
+  }
+
+  /** Every node must allow the stop, whichever release it has. Previews cannot be asked. */
+  async #untilMayStop(name: Name): Promise<void> {
+    if (this.#children.get(name)?.exitCode !== null || Math.min(...this.#levels.values()) < 3) return;
+    for (const asked of nodes)
+      await eventually(async () => {
+        const { mayStop, obstacles } = await ask(asked, `/v1/node/check-stop?name=${name}`);
+        if (mayStop !== true) throw new Error(`${asked} forbids to stop ${name}: ${JSON.stringify(obstacles)}`);
+      });
   }
 
   /** Starts a node with a release that must refuse its folder. */
