@@ -158,6 +158,11 @@ export const raftError = defineErrors({
     message: 'The folder $folder has another group $group than the server $other.',
     hint: 'To join that group, stop this server, move its folder away, start it with a new id, and add it with raft.change. Nothing was deleted.',
   },
+  RAFT_FOLDER_COPIED: {
+    kind: 'conflict',
+    message: 'The server $id of the group $group runs twice, so the one with the folder $folder has stopped.',
+    hint: 'To add a server, start it with an empty folder and a new id. To move one, stop it first. Nothing was deleted.',
+  },
   RAFT_STOPPED: {
     kind: 'failure',
     message: '$id has stopped: $reason.',

@@ -1,6 +1,6 @@
 // Servers and clients as a program uses them: one call each, values instead of bytes, real sockets and disks.
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -238,4 +238,27 @@ test('with the option memory, a state that the heap cannot hold takes only comma
   usedBytes = server.budget?.maxBytes ?? 0;
   await expect(server.propose({ name: 'tea', add: 1 })).rejects.toMatchObject({ code: 'RAFT_FULL' });
   expect(await server.propose({ name: 'tea', add: -1 })).toBe(1);
+});
+
+test('a copy of a folder stops beside its original, and counts as moved without it', async () => {
+  const { copy: address = '', ...addresses } = await freeAddresses(['copy', 'a', 'b', 'c']);
+  const [a, , c] = await Promise.all([open('a', addresses), open('b', addresses), open('c', addresses)]);
+  await a.propose({ name: 'visits', add: 1 });
+  await expect.poll(() => readFileSync(join(folder, 'c/group.json'), 'utf8')).toContain('final');
+  await c.close();
+  const copied = { folder: join(folder, 'copy'), onFault: () => {} };
+  cpSync(join(folder, 'c'), copied.folder, { recursive: true });
+  const original = await open('c', addresses);
+  expect(await original.propose({ name: 'visits', add: 1 })).toBe(2);
+  await expect.poll(() => original.raft.status().isCaughtUp).toBe(true);
+
+  const copy = await open('c', { ...addresses, c: address }, copied);
+  const leaders: unknown[] = [];
+  copy.on('role', ({ leader }) => void leaders.push(...(leader === undefined ? [] : [leader])));
+  expect(await copy.closed).toMatchObject({ code: 'RAFT_FOLDER_COPIED' });
+  expect([leaders, await original.propose({ name: 'visits', add: 1 })]).toEqual([[], 3]);
+
+  await original.close();
+  const moved = await open('c', { ...addresses, c: address }, copied);
+  await expect.poll(() => moved.read({ name: 'visits' }, { isStale: true })).toBe(3);
 });

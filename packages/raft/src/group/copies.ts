@@ -1,9 +1,10 @@
 // What happens when a data folder was copied, so that two servers have the same id.
 //
 // A server that starts at a new address cannot know whether it was moved or copied. So it first asks its old address and
-// the other servers, and takes no part in raft meanwhile. If two servers with one id ever meet, one stops for good.
+// the other servers, and takes no part in raft meanwhile. A server of `openRaft` asks at each start, because its log need
+// not have its address. If two servers with one id ever meet, one stops for good.
 import { foundingPatienceMs, nodeOfServer } from '@grp/core';
-import { allVoters } from '../protocol/configurations.ts';
+import { allServers, allVoters } from '../protocol/configurations.ts';
 import type { ServerId } from '../types.ts';
 import type { GroupFacts, PeerFacts } from './facts.ts';
 import { isMoved, knownPeers, type GroupState, type KnownPeer } from './state.ts';
@@ -28,14 +29,21 @@ type Twin = PeerFacts & { readonly view: GroupFacts };
 const claims: readonly ((a: Twin, b: Twin) => boolean)[] = [
   // A single voter has acknowledged commands that nobody else has.
   ({ view }, b) => view.voters.length === 1 && view.isMoved !== true && (view.commandIndex ?? 0) > b.view.lastIndex,
+  // Of two servers of `openRaft`, the later one has taken no part yet.
+  (a, b) => (a.view.startedAt ?? 0) < (b.view.startedAt ?? 0),
   ({ id, node }) => nodeOfServer(id ?? '') === node,
   ({ view }) => view.isMoved !== true,
   (a, b) => `${a.peer} ${a.node}` < `${b.peer} ${b.node}`,
 ];
 
+/** Whether a server of `openRaft` is the whole group. A program may open a copy of its folder, for example to read it. */
+function isAloneInProgram({ options, status }: GroupState): boolean {
+  return options.voters === undefined && status !== undefined && allServers(status.configuration).length <= 1;
+}
+
 /** The server with this one's id that goes on instead of it; undefined: there is none. */
 export function originalOf(state: GroupState, own: () => PeerFacts): PeerFacts | undefined {
-  if (state.status === undefined || state.options.voters === undefined) return undefined;
+  if (state.status === undefined || isAloneInProgram(state)) return undefined;
   const beats = (a: Twin, b: Twin): boolean => claims.find((has) => has(a, b) !== has(b, a))?.(a, b) === true;
   return serversWithId(state, state.status.id).find(({ facts }) => beats(facts as Twin, own() as Twin))?.facts;
 }
@@ -72,15 +80,23 @@ export function addressesOfOriginal(state: GroupState): readonly string[] {
   return [...logged, ...reportedTwins(state)].filter((address) => address !== state.options.address);
 }
 
+/** Whether a server of the group has a leader and has answered. Its `twinAt` then says whether the original runs. */
+function hasSeenNoTwin({ verdict, facts }: KnownPeer): boolean {
+  return verdict?.hasYou === true && facts.view?.leader !== undefined;
+}
+
 /** Whether this server must still take no part in raft, because its folder may also run elsewhere. */
 export function isCheckingMove(state: GroupState): boolean {
   const { hasCheckedMove, status, peers, now, openedAt = now } = state;
   if (hasCheckedMove) return false;
   if (status === undefined) return true;
-  if (!isMoved(state)) return false;
+  const isInProgram = state.options.voters === undefined;
+  if (isInProgram ? isAloneInProgram(state) : !isMoved(state)) return false;
   // This also holds if only the others reach the original.
   if (reportedTwins(state).length > 0) return true;
   if (now - openedAt >= foundingPatienceMs) return false;
+  // One server that has seen no twin is enough, so that a restart does not wait for a host that is down.
+  if (isInProgram && knownPeers(state).some(hasSeenNoTwin)) return false;
   const old = peers.get(status.configuration.addresses[status.id] ?? '');
   if (old?.reach === 'answers' && old.facts?.view?.phase === 'starting') return true;
   return addressesOfOriginal(state).some((address) => (peers.get(address)?.checkedAt ?? -Infinity) === -Infinity);

@@ -53,6 +53,8 @@ export interface GroupFacts extends GroupMemory {
   readonly leaderlessMs?: number | undefined;
   /** Its log has another address for it. */
   readonly isMoved?: boolean | undefined;
+  /** The start of a server of `openRaft`, in Unix ms. Nodes and release 0.1.0 do not send this. */
+  readonly startedAt?: number | undefined;
   readonly isCaughtUp: boolean;
   /** The index of its newest configuration, or of a later snapshot. Release 0.1.0 does not send this and the next two. */
   readonly configurationIndex?: LogIndex | undefined;
@@ -157,7 +159,7 @@ function isGroupFacts(value: unknown): boolean {
     phases.includes(phase) &&
     typeof label === 'string' &&
     [lineage, value['leader']].every((text) => isOptional(text, isText)) &&
-    [value['commandIndex'], value['leaderlessMs'], value['configurationIndex']].every((count) =>
+    [value['commandIndex'], value['leaderlessMs'], value['configurationIndex'], value['startedAt']].every((count) =>
       isOptional(count, isWhole),
     ) &&
     [lastIndex, votersMin, runningCount].every(isWhole) &&

@@ -230,7 +230,7 @@ export class GroupKeeper {
     // A group that an operator has created again is known to be the one that should serve.
     const hasChecked =
       origin !== 'stored' || identity.lineage !== undefined || this.#state.options.voters === undefined;
-    const mayBeCopy = origin === 'stored' && this.#state.options.voters !== undefined;
+    const mayBeCopy = origin === 'stored' && (this.#state.options.voters !== undefined || stored.groupId !== undefined);
     this.#push({ type: 'identified', identity, memory, hasChecked, mayBeCopy });
   }
 

@@ -465,6 +465,7 @@ export function viewOf(state: GroupState): GroupFacts {
     leader,
     leaderlessMs: leader === undefined ? Math.ceil(state.now - state.ledAt) : 0,
     isMoved: isMoved(state),
+    startedAt: options.voters === undefined ? Math.max(0, Math.floor(state.startedAt + state.wallOffsetMs)) : undefined,
     configurationIndex: status?.configurationIndex,
     isRecovering: status?.isRecovering,
     isFull: isFull(state),

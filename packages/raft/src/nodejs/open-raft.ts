@@ -85,7 +85,7 @@ export interface RaftServerOptions<Command, Answer, Query> extends OpenOptions, 
   readonly config?: Partial<RaftConfig>;
   /**
    * Called when this server has stopped for a reason that the others may not have: a failed disk, a lack of memory, a
-   * failed `restore`, or a bug. The server then closes itself. Default: the error ends the process.
+   * failed `restore`, a copy of its folder that runs already, or a bug. The server then closes itself. Default: the error ends the process.
    */
   readonly onFault?: (error: GrpError) => void;
 }

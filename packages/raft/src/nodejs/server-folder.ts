@@ -201,6 +201,7 @@ export function openKeeper({
   const contacts = Object.entries(servers).flatMap(([name, address]) => (name === id ? [] : address));
   let members: readonly string[] = [];
   const told = new Set<string>();
+  let isCopy = false;
   const keeper: GroupKeeper = new GroupKeeper(
     {
       clock,
@@ -217,6 +218,10 @@ export function openKeeper({
       startOver: () => {}, // only servers whose origin is `founded` do
       onLook() {
         budget?.look(keeper);
+        if (!isCopy && keeper.conflict()?.cause === 'copy') {
+          isCopy = true;
+          onFault(raftError('RAFT_FOLDER_COPIED', { context: { id, group, folder: disk.folder } }));
+        }
         members = keeper.servers().flatMap((server) => (server === id ? [] : (network.addressOf(group, server) ?? [])));
         for (const { node } of keeper.strangers().filter((one) => !told.has(one.node))) {
           told.add(node);
