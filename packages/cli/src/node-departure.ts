@@ -14,6 +14,8 @@ import { TransferProgress } from './frame/transfer.ts';
 const pollMs = 500;
 /** For one request. `--timeout` limits the whole command. */
 const answerMs = 15_000;
+/** Without `--timeout`, a retirement is watched for this long while the answer is unknown. Elections take less. */
+const unknownMs = 15_000;
 const nameArgument = Args.string({
   description: 'name of the node (default: the one that is asked)',
   ignoreStdin: true,
@@ -109,7 +111,8 @@ function leftText({ votesLeft, filesLeft, waitsFor }: RetireDocument): string {
 const NodeRetire = command(GrpCommand, {
   summary: nodeApi.retire.summary,
   description: `Ends when the cluster no longer needs the node or its disk. Then stop the node. It gets no new votes and files until it restarts.
-If the cluster has no other node for them, the command waits until you start one. After Ctrl-C or --timeout (default: no limit; exit code 7), the node continues to retire.`,
+If the cluster has no other node for them, the command waits until you start one. After Ctrl-C or exit code 7, the node continues to retire.
+Exit code 7: --timeout has passed. Without that flag: it has been unknown for 15 s whether the node can go, as without a leader.`,
   examples: {
     'Before this host is given up': 'grp node retire',
     'The third node of the local cluster': 'grp node retire n3',
@@ -119,6 +122,7 @@ If the cluster has no other node for them, the command waits until you start one
   flags: { cancel: toggle('let the node take votes and files again') },
   async run({ args, flags }) {
     const deadline = performance.now() + (flags.timeout || Infinity);
+    let knownAt = performance.now();
     const input = { name: args.name, cancel: flags.cancel };
     const first = await askRetiring(this, flags, input);
     let { answer } = first;
@@ -129,6 +133,8 @@ If the cluster has no other node for them, the command waits until you start one
     let said = '';
     try {
       while (answer.state === 'retiring' && performance.now() < deadline) {
+        if (answer.isUnknown !== true || flags.timeout !== undefined) knownAt = performance.now();
+        else if (performance.now() - knownAt >= unknownMs) break;
         drawn.show([bar.total === 0 ? name : bar.text(), leftText(answer)].join('\n'));
         const waitsFor = safe(answer.waitsFor.join('; '));
         if (waitsFor !== said && waitsFor !== '') drawn.note(`Waiting: ${waitsFor}`);

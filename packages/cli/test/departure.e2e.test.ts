@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
+import { isLong } from '@grp/testkit/long';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePorts } from '../src/cluster/up.ts';
@@ -63,6 +64,12 @@ test('nodes without swim join a first one, say who may stop, and take the vote o
   await untilReady(third, fourth);
   await fourth.kv?.put('after', '1');
   expect(await fourth.kv?.get('limit')).toMatchObject({ value: '100' });
+
+  await third.stop({ leave: false });
+  const retire = (...flags: string[]) => grp('node', 'retire', '--json', '--node', fourth.http, ...flags);
+  const unknown = { code: 7, stdout: expect.stringContaining('"isUnknown":true') };
+  await expect.poll(() => retire('--timeout', '1ms')).toMatchObject(unknown);
+  if (isLong) expect(await retire()).toMatchObject(unknown);
 });
 
 test('a node that was tried alone is refused with a command that lets it join, and keeps its old data', async () => {

@@ -81,7 +81,8 @@ export class Departure {
     if (!cancel && isRetired(left)) {
       // Its disk may have data that no vote stands for.
       const obstacles = await groupObstacles(parts, await survey(parts), name);
-      left = { ...left, waitsFor: obstacles.map(({ of, reason }) => `${of}: ${reason}`) };
+      const waitsFor = obstacles.map(({ of, reason }) => `${of}: ${reason}`);
+      left = { ...left, waitsFor, ...(stopVerdict(obstacles, 'discard-disk') === 'unknown' && { isUnknown: true }) };
     }
     const state = cancel ? 'cancelled' : isRetired(left) ? 'retired' : 'retiring';
     return asDocument('node.retire', { name, state, ...left } as const);

@@ -14,6 +14,8 @@ export interface Remainder {
   readonly bytesLeft: number;
   /** Why it cannot finish without help. */
   readonly waitsFor: string[];
+  /** The facts do not say whether it can finish. Absent: they do. */
+  readonly isUnknown?: boolean;
 }
 
 const stepMs = 1_000;
@@ -93,16 +95,17 @@ export class Retirement {
     const moves = await Promise.all(Array.from(roles.values(), async (role) => role.retire?.(name, { isCancelled })));
     const sum = (field: 'filesLeft' | 'bytesLeft'): number => moves.reduce((all, one) => all + (one?.[field] ?? 0), 0);
     const voting = groups().filter((group) => hasVote(group));
+    const judged = voting.map(({ keeper }) => judgeGroup(keeper.reports()));
     const waitsFor = [
-      ...voting.flatMap(({ name: group, keeper }) => {
-        const needed = judgeGroup(keeper.reports()).successorNeeded(name);
+      ...judged.flatMap(({ name: group, successorNeeded }) => {
+        const needed = successorNeeded(name);
         return needed === undefined ? [] : `${group}: ${needed.reason}`;
       }),
       ...moves.flatMap((one) => one?.obstacle ?? []),
     ];
     const left = { votesLeft: voting.length, filesLeft: sum('filesLeft'), bytesLeft: sum('bytesLeft'), waitsFor };
     this.#left = isCancelled ? undefined : left;
-    return left;
+    return judged.some(({ doubt }) => doubt !== undefined) ? { ...left, isUnknown: true } : left;
   }
 }
 
