@@ -27,6 +27,7 @@ const messageEvent = `{ readonly type: 'message'; readonly group: string; readon
 const annotate = `{ readonly kind: 'annotate'; readonly name: any; readonly version: any; readonly attributes: any } |`;
 const newRequests = `${annotate} { readonly kind: 'browse'; readonly prefix: any; readonly limit: any } |`;
 const forgetServer = `{ readonly kind: 'forget-server'; readonly node: any } |`;
+const laterWarnings = "'certificate', 'replicas', 'other-group', 'unfounded', 'retiring'";
 const keepBlobs = `{ readonly kind: 'keep-blobs'; readonly reader: any; readonly blobs: any } |`;
 const newReplies = `{ readonly kind: 'browsed'; readonly versions: any; readonly prefixes: any; readonly more: any } |`;
 
@@ -253,7 +254,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     { file: 'node/src/raft/raft-requests', before: 'undefined): HostedGroup', after: 'undefined): any' },
     { file: 'node/src/api/node', before: 'interface NodeHandle {', after: 'interface NodeHandle { departure: any;' },
     { file: 'node/src/ports', before: "'no-store'", after: "'no-store', 'other-group', 'differs'" },
-    { file: 'node/src/ports', before: "'certificate'", after: "'certificate', 'replicas'" },
+    { file: 'node/src/ports', before: "'certificate'", after: laterWarnings },
     ...values('node/src/raft/raft-requests', 'export declare class RaftRequests {', ['verify']),
     ...values('chat/src/model', 'export declare class MessageList {', ['deletedCount']),
     ...values('s3/src/access', 'export declare class Access {', ['withinQuota']),
@@ -277,7 +278,12 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
   ],
   ceb86d0: [
     ...values('raft/src/group/keeper', 'export declare class GroupKeeper {', ['reports', 'awaitsOthers']),
-    ...values('host/src/raft/departure', 'export declare class Departure {', ['forget', 'forgetIn', 'warning', 'close']),
+    ...values('host/src/raft/departure', 'export declare class Departure {', [
+      'forget',
+      'forgetIn',
+      'warning',
+      'close',
+    ]),
     ...values('http-server/src/host-api', 'export declare const hostApi: {', ['forget']),
     ...values('node/src/api/node', 'export declare const nodeApi: {', ['forget']),
     {
@@ -322,7 +328,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       after: `type RaftEvent = { readonly type: 'differ'; readonly difference: any; readonly isAside: boolean } | { readonly type: 'agree' } |`,
     },
     { file: 'host/src/ports', before: "'other-group'", after: "'other-group', 'differs'" },
-    { file: 'host/src/ports', before: "'certificate'", after: "'certificate', 'replicas'" },
+    { file: 'host/src/ports', before: "'certificate'", after: laterWarnings },
     ...values('chat/src/state', 'export interface ChatView {', roomEnds),
     ...values('chat/src/model', 'export declare class MessageList {', ['forgotten', 'textBytes', 'forget']),
     ...values('chat/src/model', 'export declare class MessagePage {', ['isFull', 'drop']),

@@ -69,7 +69,8 @@ test('nodes without swim join a first one, say who may stop, and take the vote o
   const retire = (...flags: string[]) => grp('node', 'retire', '--json', '--node', fourth.http, ...flags);
   const unknown = { code: 7, stdout: expect.stringContaining('"isUnknown":true') };
   await expect.poll(() => retire('--timeout', '1ms')).toMatchObject(unknown);
-  if (isLong) expect(await retire()).toMatchObject(unknown);
+  // Without the flag, it takes 15 s.
+  expect(await retire(...(isLong ? [] : ['--timeout', '1s']))).toMatchObject(unknown);
 });
 
 test('a node that was tried alone is refused with a command that lets it join, and keeps its old data', async () => {
@@ -154,7 +155,7 @@ test('a role is added and removed by the rolling restarts of the manual', async 
       await old.stop();
       const node = (nodes[index] = await nodeAt(index, roles));
       await untilReady(node);
-      await node.kv?.put(`${roles}/${index}`, '');
+      await node.kv?.put(`${roles?.join()}/${index}`, '');
     }
     await untilReady(...nodes);
   };

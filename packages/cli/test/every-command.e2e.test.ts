@@ -4,13 +4,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { COMMANDS } from '../src/commands.ts';
 import { foreignOutput, installed, type Installed, type InstalledProcess } from './support/installed.ts';
 
 /**
  * Lines of the shell, in order. After `#`, `until: TEXT` says that a command goes on, and what it prints first; it is
- * then ended, unless the line ends with `&`. `again` allows for an election or a slow peer.
+ * then ended, unless the line ends with `&`. `again` allows for an election or a slow peer. The paragraphs between two
+ * lines `---` run at the same time. The first one needs no cluster, and has a folder of its own.
  */
 const script = String.raw`
 grp --help
@@ -33,7 +34,7 @@ grp node start --name alone --bind 127.0.0.1:0 --http 127.0.0.1:0 # until: is re
 
 node -e 'console.log(crypto.randomBytes(32).toString("base64"))' > cluster.key && chmod 600 cluster.key
 grp cluster up -n 3 --role swim,gms,raft,chat,dfs,kv,tracker --key-file cluster.key --detach --timeout 2m
-grp cluster status
+grp cluster status --json > cluster.json
 grp cluster logs n1
 grp doctor --bind 127.0.0.1:0 # again
 grp top --once # again
@@ -43,7 +44,7 @@ grp node api
 grp node faults --clear
 grp node check-stop n3 # again
 grp node events --duration 100ms
-
+---
 grp swim members
 grp swim events --duration 100ms
 grp swim tags --set rack=a
@@ -55,14 +56,12 @@ grp swim bandwidth
 grp swim reset
 grp swim reset_time
 grp swim keys # again
-grp swim join 127.0.0.1:$(field nodes.1.ports.swim) --node n1
-
+grp swim join 127.0.0.1:$(field 'nodes[1].ports.swim') --node n1
 grp gms view
 grp gms mcast hello
 grp gms tail --duration 100ms
 grp gms workers --duration 1s
-
-grp messenger --tracker 127.0.0.1:$(field nodes.0.ports.tracker) --nick eve --group tea & # until: tea
+grp messenger --tracker 127.0.0.1:$(field 'nodes[0].ports.tracker') --nick eve --group tea & # until: tea
 grp tracker groups --node n1
 grp tracker members tea --node n1 # again
 grp tracker policy tea --moderated --node n1
@@ -144,7 +143,7 @@ grp job pause report
 grp job resume report
 grp job run report
 grp job rm report
-
+---
 grp raft status --group raft
 grp raft map put colour blue # again
 grp raft log --group raft
@@ -157,7 +156,6 @@ grp raft demote n3 --group raft # again
 grp raft remove n3 --group raft # again
 grp raft add n3 --group raft # again
 grp raft promote n3 --group raft # again
-
 grp cluster pause n3
 grp cluster resume n3
 grp cluster partition n1,n2/n3
@@ -178,12 +176,10 @@ grp raft fork --data-dir .grp/nodes/n3/data --label staging
 `;
 
 /** Prints a field of the cluster's state. */
-const field = `field() { grp cluster status --json | node -p 'process.argv[1].split(".").reduce((value, name) => value[name], JSON.parse(fs.readFileSync(0)))' "$1"; }`;
+const field = `field() { node -p "require('./cluster.json').$1"; }`;
 
-const steps = script
-  .split('\n')
-  .filter((text) => text !== '')
-  .map((text) => {
+function stepsOf(paragraph: string) {
+  return paragraph.split('\n').map((text) => {
     const [command = '', comment = ''] = text.split(' # ');
     return {
       line: command.replace(/ &$/, ''),
@@ -192,34 +188,44 @@ const steps = script
       isRepeated: comment === 'again',
     };
   });
+}
 
-const cwd = mkdtempSync(join(tmpdir(), 'grp-every-'));
+type Step = ReturnType<typeof stepsOf>[number];
+
+const stages = script
+  .trim()
+  .split('\n---\n')
+  .map((stage) => stage.split('\n\n').map(stepsOf));
+const [alone, cluster] = ['alone', 'cluster'].map((name) => mkdtempSync(join(tmpdir(), `grp-every-${name}-`))) as [
+  string,
+  string,
+];
 const staying: InstalledProcess[] = [];
 let grp: Installed;
 
 beforeAll(async () => void (grp = await installed()), 600_000);
 afterAll(async () => {
   for (const { child } of staying) child.kill('SIGKILL');
-  await start('grp cluster down').ended;
-  rmSync(cwd, { recursive: true, force: true, maxRetries: 3 });
+  await start('grp cluster down', cluster).ended;
+  for (const cwd of [alone, cluster]) rmSync(cwd, { recursive: true, force: true, maxRetries: 3 });
 });
 
-function start(line: string): InstalledProcess {
+function start(line: string, cwd: string): InstalledProcess {
   return grp.start(`${field}; ${line}`, { cwd, env: { GRP_TIMEOUT: '60s' } });
 }
 
-async function runToEnd(line: string): Promise<object> {
-  const { child, ended } = start(line);
+async function runToEnd(line: string, cwd: string): Promise<object> {
+  const { child, ended } = start(line, cwd);
   child.stdin.end();
   const { code, stdout, stderr } = await ended;
   return { code, problem: code !== 0 || foreignOutput.test(stderr) ? stdout + stderr : '' };
 }
 
-async function runUntil(line: string, text: string, stays: boolean): Promise<object> {
-  const running = start(`exec ${line}`);
+async function runUntil(line: string, cwd: string, text: string, stays: boolean): Promise<object> {
+  const running = start(`exec ${line}`, cwd);
   const { child, printed, ended } = running;
   staying.push(running);
-  await expect.poll(() => printed.stdout + printed.stderr).toContain(text);
+  await vi.waitFor(() => expect(printed.stdout + printed.stderr).toContain(text), { timeout: 60_000 });
   if (!stays) child.kill('SIGINT');
   const code = stays ? 0 : (await ended).code;
   // A command that is interrupted before its work is done says so with 130.
@@ -231,12 +237,22 @@ test('the script has every command', () => {
   expect(names.filter((name) => !new RegExp(`grp ${name}(?: |$)`, 'm').test(script))).toEqual([]);
 });
 
-test.each(steps)('$line', { retry: 0, timeout: 180_000 }, async ({ line, until, stays, isRepeated }) => {
-  const run = () => (until === undefined ? runToEnd(line) : runUntil(line, until, stays));
-  const success = { code: 0, problem: '' };
+const success = { code: 0, problem: '' };
+
+async function runStep({ line, until, stays, isRepeated }: Step, cwd: string): Promise<object> {
+  const run = () => (until === undefined ? runToEnd(line, cwd) : runUntil(line, cwd, until, stays));
   const deadline = performance.now() + (isRepeated ? 60_000 : 0);
   let result = await run();
   while (!isDeepStrictEqual(result, success) && performance.now() < deadline) result = await sleep(500).then(run);
-  expect(result).toEqual(success);
-  expect(grp.warnings()).toBe('');
+  return result;
+}
+
+describe.each(stages.map((paragraphs) => ({ paragraphs })))('stage %$', ({ paragraphs }) => {
+  describe.concurrent.each(paragraphs.map((steps) => ({ steps })))('paragraph %$', ({ steps }) => {
+    const cwd = steps === stages[0]?.[0] ? alone : cluster;
+    test.each(steps)('$line', { concurrent: false, retry: 0, timeout: 180_000 }, async (step) => {
+      expect(await runStep(step, cwd)).toEqual(success);
+      expect(grp.warnings()).toBe('');
+    });
+  });
 });

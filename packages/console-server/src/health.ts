@@ -507,13 +507,15 @@ function retirementFindings(rows: Rows): readonly Finding[] {
 
 /** What a warning says, and what helps, by its code. */
 const warningRules: Readonly<
-  Record<(typeof warningCodes)[number], readonly [what: (name: string) => string, todo: string, command: string]>
+  Record<Exclude<(typeof warningCodes)[number], 'retiring'>, readonly [what: (name: string) => string, todo: string, command: string]>
 > = {
   slow: [(name) => `The host of ${name} is too slow`, 'find what uses the processor:', 'top -b -n 1 | head -20'],
   'disk-low': [(name) => `The disk of ${name} is almost full`, '', ''],
   'disk-slow': [(name) => `The disk of ${name} is slow`, 'find what uses the disk:', 'iostat -x 5 2'],
   damage: [(name) => `${name} has damaged files`, 'check the disk for errors:', 'sudo dmesg | grep -i "i/o error"'],
   replicas: [(name) => `${name} has found replicas that differ`, 'compare them:', 'grp raft verify'],
+  'other-group': [(name) => `${name} has met another group`, 'see its state:', 'grp node status'],
+  unfounded: [(name) => `A new role of ${name} does not work yet`, 'see its state:', 'grp node status'],
   certificate: [
     (name) => `${name} needs a new certificate`,
     'replace the files of --tls-cert and --tls-key, and let the node read them:',

@@ -114,6 +114,11 @@ export const warningCodes = [
   'certificate',
   /** The servers of a group have different states or outcomes. */
   'replicas',
+  /** A running node of the cluster has another group with the same name. */
+  'other-group',
+  /** A new role waits until enough nodes have it. */
+  'unfounded',
+  'retiring',
 ] as const;
 
 /** A problem of a role that still works. */

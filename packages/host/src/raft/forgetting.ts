@@ -82,5 +82,9 @@ async function forgetElsewhere(parts: ForgettingParts, group: JudgedGroup, node:
 /** The port of raft of another node. */
 function addressOf({ membership, groups }: Witnesses, node: string): string | undefined {
   const servers = groups().flatMap((group) => group.servers());
-  return addressesOfRole(membership, 'raft').get(node) ?? servers.find(({ id }) => nodeOfServer(id) === node)?.peer ?? undefined;
+  return (
+    addressesOfRole(membership, 'raft').get(node) ??
+    servers.find(({ id }) => nodeOfServer(id) === node)?.peer ??
+    undefined
+  );
 }

@@ -153,7 +153,8 @@ export class RaftHost {
   async #answer(bytes: Uint8Array): Promise<Uint8Array> {
     const question = decodeQuestion(bytes);
     if (question === undefined) throw new Error('that is no question of this version');
-    if (question.ask === 'forget') return encodeAnswer((await this.#parts.forget?.(question.group, question.node)) ?? {});
+    if (question.ask === 'forget')
+      return encodeAnswer((await this.#parts.forget?.(question.group, question.node)) ?? {});
     // A node that looks for its group does not know its lineage yet. One that sends its facts compares lineages itself.
     const isForAny = question.ask === 'founding' || (question.ask === 'server' && question.from !== undefined);
     const group = isForAny ? this.#groups.get(question.group.replace(/\+.*$/, '')) : this.#find(question.group);
