@@ -246,7 +246,7 @@ function faultStreams(inner: Streams, state: FaultState, random: Random): Stream
       checkDial(to, handlers, options);
       const stream = add(to);
       stream.attach(handlers);
-      if (isClosed) queueMicrotask(() => stream.finish('aborted'));
+      if (isClosed) stream.abort();
       else stream.dial(inner, options?.timeoutMs ?? 10_000);
       return stream;
     },

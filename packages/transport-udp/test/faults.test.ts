@@ -387,6 +387,7 @@ describe('streams', () => {
     await closing;
     expect([waiting.closed, open.heard.closed]).toEqual(['aborted', 'aborted']);
     const late = dialled(built).heard;
+    expect(late.stream?.write(bytesOf('x'))).toBe(false);
     await flush();
     expect([late.closed, built.clock.timerCount]).toEqual(['aborted', 0]);
   });
