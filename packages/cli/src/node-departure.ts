@@ -12,8 +12,9 @@ import { document, openProgress } from './frame/output.ts';
 import { TransferProgress } from './frame/transfer.ts';
 
 const pollMs = 500;
-/** For one request. `--timeout` limits the whole command. */
-const answerMs = 15_000;
+/** The least time for one request. `--timeout` limits the whole command, and one slow answer must not end it earlier. */
+const answerMsMin = 15_000;
+const answerMsOf = ({ timeout }: GlobalFlags): number => Math.max(answerMsMin, timeout ?? 0);
 /** Without `--timeout`, a retirement is watched for this long while the answer is unknown. Elections take less. */
 const unknownMs = 15_000;
 const nameArgument = Args.string({
@@ -75,7 +76,7 @@ The answer holds for one node at a time. In a rolling upgrade, ask again before 
     ignore: list('groups and roles that you are removing, named as in the answer', 'NAME'),
   },
   async run({ args, flags }) {
-    const client = await this.client({ ...flags, timeout: undefined }, answerMs);
+    const client = await this.client({ ...flags, timeout: undefined }, answerMsOf(flags));
     const deadline = flags.wait ? performance.now() + (flags.timeout || Infinity) : 0;
     for (;;) {
       const answer = ignoring(await client.ask(nodeApi.checkStop, { name: args.name }), flags.ignore);
@@ -91,14 +92,14 @@ The answer holds for one node at a time. In a rolling upgrade, ask again before 
 
 /** The client of the node that is to retire, and its first answer. Only that node accepts the request. */
 async function askRetiring(grp: GrpCommand, flags: GlobalFlags, input: { name: string | undefined; cancel: boolean }) {
-  const client = await grp.client({ ...flags, timeout: undefined }, answerMs);
+  const client = await grp.client({ ...flags, timeout: undefined }, answerMsOf(flags));
   try {
     return { client, answer: await client.ask(nodeApi.retire, input) };
   } catch (cause) {
     if (!(cause instanceof GrpError) || cause.code !== 'NODE_NOT_THIS_ONE') throw cause;
     const { http } = await client.ask(nodeApi.checkStop, { name: input.name });
     if (http === null) throw cause;
-    const other = await NodeClient.open(`${new URL(client.url).protocol}//${http}`, answerMs, flags);
+    const other = await NodeClient.open(`${new URL(client.url).protocol}//${http}`, answerMsOf(flags), flags);
     return { client: other, answer: await other.ask(nodeApi.retire, input) };
   }
 }
