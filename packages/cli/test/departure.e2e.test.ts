@@ -1,6 +1,4 @@
 // Nodes that come and go, as an operator sees it: `--join`, `node check-stop`, `node retire` and `node set-aside`.
-import { randomBytes } from 'node:crypto';
-import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { isLong } from '@grp/testkit/long';
@@ -108,12 +106,11 @@ test('a node that was tried alone is refused with a command that lets it join, a
 
 test('a node without the roles judges from the facts of the others, and has them forget a dead node', async () => {
   const [folder, binds] = await Promise.all([temporaryFolder(), addresses(4)]);
-  const keys = [randomBytes(32)];
   const nodes = await Promise.all(
     binds.map(async (bind, index) => {
       const own = index === 3 ? {} : { expect: 3, dataDir: join(folder, `${index}`) };
       const roles = index === 3 ? (['swim'] as const) : (['swim', 'kv', 'dfs'] as const);
-      const node = await createNode({ name: `n${index}`, roles, bind, join: binds, keys, ...own });
+      const node = await createNode({ name: `n${index}`, roles, bind, join: binds, ...own });
       onTestFinished(() => node.stop({ leave: false }));
       await node.start();
       return node;
@@ -131,11 +128,6 @@ test('a node without the roles judges from the facts of the others, and has them
     stdout: expect.stringContaining('n2 does not run'),
   });
   expect(await ask(bare, 'check-stop', 'n0', '--ignore', 'kv,dfs-meta')).toMatchObject({ code: 0 });
-  const keyFile = join(folder, 'old.key');
-  await writeFile(keyFile, randomBytes(32).toString('base64'), { mode: 0o600 });
-  const removal = await grp('swim', 'keys', 'remove', '--key-file', keyFile, '--node', bare.http);
-  expect(removal.stdout.match(/^.* has a vote but does not run/gm)).toEqual(['n2 has a vote but does not run']);
-
   await expect.poll(() => ask(bare, 'forget', 'n2')).toMatchObject({ code: 0 });
   const { servers } = JSON.parse((await grp('dfs', 'repair', '--status', '--json', '--node', first.http)).stdout);
   expect(servers.map(({ node }: { node: string }) => node).toSorted()).toEqual(['n0', 'n1']);
@@ -143,7 +135,7 @@ test('a node without the roles judges from the facts of the others, and has them
     await expect.poll(() => ask(node, 'check-stop', 'n2')).toMatchObject({ code: 3 });
 });
 
-test('a role is added and removed by the rolling restarts of the manual', async () => {
+test.runIf(isLong)('a role is added and removed by the rolling restarts of the manual', async () => {
   const [folder, binds] = await Promise.all([temporaryFolder(), addresses(3)]);
   const nodeAt = (index: number, roles: NodeOptions['roles']): Promise<Node> =>
     start({ name: `n${index}`, roles, bind: binds[index], join: binds, expect: 3, dataDir: join(folder, `${index}`) });

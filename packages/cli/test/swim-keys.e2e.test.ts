@@ -1,4 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { fakeNode } from './support/fake-node.ts';
 import { grp } from './support/run.ts';
@@ -15,4 +18,23 @@ test.each([[['--json']], [[]]])('keys of a node of an older version are shown as
   expect(stdout).toContain(fingerprint);
   expect(stdout).toContain('aaaabbbbccccdddd');
   expect(stdout).not.toContain(key.toString('base64').slice(0, 6));
+});
+
+test('the removal of a key names the voters that do not run, and no learner', async () => {
+  const node = await fakeNode();
+  onTestFinished(() => node.close());
+  const keyFile = join(await temporaryFolder(), 'old.key');
+  await writeFile(keyFile, randomBytes(32).toString('base64'), { mode: 0o600 });
+  const seats = Object.entries({ a: 'leader', b: 'voter', c: 'voter', d: 'learner' }).map(([name, part]) => ({
+    node: name,
+    part,
+  }));
+  const nodes = Object.entries({ a: 'alive', b: 'alive', c: 'left', d: 'down' }).map(([name, state]) => ({
+    name,
+    state,
+  }));
+  node.answer('POST /v1/swim/keys', { status: 200, body: { answered: 2, members: 2, keys: {}, errors: {} } });
+  node.answer('GET /v1/cluster/overview', { status: 200, body: { services: [{ seats }, { seats }], nodes } });
+  const { code, stdout } = await grp('swim', 'keys', 'remove', '--key-file', keyFile, '--node', node.url);
+  expect([code, stdout.match(/^.* has a vote but does not run/gm)]).toEqual([0, ['c has a vote but does not run']]);
 });

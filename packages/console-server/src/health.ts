@@ -507,7 +507,10 @@ function retirementFindings(rows: Rows): readonly Finding[] {
 
 /** What a warning says, and what helps, by its code. */
 const warningRules: Readonly<
-  Record<Exclude<(typeof warningCodes)[number], 'retiring'>, readonly [what: (name: string) => string, todo: string, command: string]>
+  Record<
+    Exclude<(typeof warningCodes)[number], 'retiring'>,
+    readonly [what: (name: string) => string, todo: string, command: string]
+  >
 > = {
   slow: [(name) => `The host of ${name} is too slow`, 'find what uses the processor:', 'top -b -n 1 | head -20'],
   'disk-low': [(name) => `The disk of ${name} is almost full`, '', ''],
