@@ -39,10 +39,12 @@ test('nodes without swim join a first one, say who may stop, and take the vote o
   };
   await untilReady(first);
   await first.kv?.put('limit', '100');
-  expect(await ask('check-stop')).toMatchObject({
-    code: 7,
-    stdout: 'Do not stop n0 now.\n  kv: writes need 1 of 1 voters, and 0 would be left: start another node first\n',
-  });
+  await expect
+    .poll(() => ask('check-stop'))
+    .toMatchObject({
+      code: 7,
+      stdout: 'Do not stop n0 now.\n  kv: writes need 1 of 1 voters, and 0 would be left: start another node first\n',
+    });
 
   const [second, third] = await Promise.all([nodeAt(1), nodeAt(2)]);
   const voters = async () => (await runGrp('raft', 'status', '--node', third.http)).documents[0]?.['voters'];
