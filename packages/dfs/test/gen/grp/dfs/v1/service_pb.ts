@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file grp/dfs/v1/service.proto.
  */
 export const file_grp_dfs_v1_service: GenFile = /*@__PURE__*/
-  fileDesc("ChhncnAvZGZzL3YxL3NlcnZpY2UucHJvdG8SCmdycC5kZnMudjEiuQYKB1JlcXVlc3QSJwoIb3Blbl9wdXQYASABKAsyEy5ncnAuZGZzLnYxLk9wZW5QdXRIABIrCgpjb21taXRfcHV0GAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXRQdXRIABItCgthYmFuZG9uX3B1dBgDIAEoCzIWLmdycC5kZnMudjEuQWJhbmRvblB1dEgAEi0KC2FkZF9ob2xkZXJzGAQgASgLMhYuZ3JwLmRmcy52MS5BZGRIb2xkZXJzSAASJAoGbG9va3VwGAUgASgLMhIuZ3JwLmRmcy52MS5Mb29rdXBIABIgCgRsaXN0GAYgASgLMhAuZ3JwLmRmcy52MS5MaXN0SAASKAoIdmVyc2lvbnMYByABKAsyFC5ncnAuZGZzLnYxLlZlcnNpb25zSAASJAoGcmVtb3ZlGAggASgLMhIuZ3JwLmRmcy52MS5SZW1vdmVIABIgCgRzdGF0GAkgASgLMhAuZ3JwLmRmcy52MS5TdGF0SAASJgoHc2VydmVycxgKIAEoCzITLmdycC5kZnMudjEuU2VydmVyc0gAEjgKDXJlcGFpcl9zdGF0dXMYCyABKAsyHy5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcXVlc3RIABItCgtob2xkX3JlcG9ydBgMIAEoCzIWLmdycC5kZnMudjEuSG9sZFJlcG9ydEgAEisKCnJvdF9yZXBvcnQYDSABKAsyFS5ncnAuZGZzLnYxLlJvdFJlcG9ydEgAEiAKBGpvaW4YDiABKAsyEC5ncnAuZGZzLnYxLkpvaW5IABIqCgloZWFydGJlYXQYDyABKAsyFS5ncnAuZGZzLnYxLkhlYXJ0YmVhdEgAEiQKBmJyb3dzZRgQIAEoCzISLmdycC5kZnMudjEuQnJvd3NlSAASKAoIYW5ub3RhdGUYESABKAsyFC5ncnAuZGZzLnYxLkFubm90YXRlSAASKwoKa2VlcF9ibG9icxgeIAEoCzIVLmdycC5kZnMudjEuS2VlcEJsb2JzSAASLwoMY2hlY2tfY29waWVzGB8gASgLMhcuZ3JwLmRmcy52MS5DaGVja0NvcGllc0gAQgYKBGtpbmQi/QYKBVJlcGx5EioKCXBsYWNlbWVudBgBIAEoCzIVLmdycC5kZnMudjEuUGxhY2VtZW50SAASKgoJY29tbWl0dGVkGAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXR0ZWRIABIoCghjb25mbGljdBgDIAEoCzIULmdycC5kZnMudjEuQ29uZmxpY3RIABItCgtzdGFsZV9lcG9jaBgEIAEoCzIWLmdycC5kZnMudjEuU3RhbGVFcG9jaEgAEiwKCnRvbWJzdG9uZWQYBSABKAsyFi5ncnAuZGZzLnYxLlRvbWJzdG9uZWRIABIrCgpub3RfbGVhZGVyGAYgASgLMhUuZ3JwLmRmcy52MS5Ob3RMZWFkZXJIABIkCgZmYWlsZWQYByABKAsyEi5ncnAuZGZzLnYxLkZhaWxlZEgAEiIKBWZvdW5kGAggASgLMhEuZ3JwLmRmcy52MS5Gb3VuZEgAEikKCW5vdF9mb3VuZBgJIAEoCzIULmdycC5kZnMudjEuTm90Rm91bmRIABIkCgZsaXN0ZWQYCiABKAsyEi5ncnAuZGZzLnYxLkxpc3RlZEgAEjUKD3ZlcnNpb25zX2xpc3RlZBgLIAEoCzIaLmdycC5kZnMudjEuVmVyc2lvbnNMaXN0ZWRIABIzCg5zZXJ2ZXJzX2xpc3RlZBgMIAEoCzIZLmdycC5kZnMudjEuU2VydmVyc0xpc3RlZEgAEjwKE3JlcGFpcl9zdGF0dXNfcmVwbHkYDSABKAsyHS5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcGx5SAASIAoEZG9uZRgOIAEoCzIQLmdycC5kZnMudjEuRG9uZUgAEigKCHVud2FudGVkGA8gASgLMhQuZ3JwLmRmcy52MS5VbndhbnRlZEgAEiQKBmpvaW5lZBgQIAEoCzISLmdycC5kZnMudjEuSm9pbmVkSAASKAoIZXhwZWxsZWQYESABKAsyFC5ncnAuZGZzLnYxLkV4cGVsbGVkSAASIgoFYWxpdmUYEiABKAsyES5ncnAuZGZzLnYxLkFsaXZlSAASJgoHYnJvd3NlZBgTIAEoCzITLmdycC5kZnMudjEuQnJvd3NlZEgAEjMKDmNvcGllc19jaGVja2VkGBQgASgLMhkuZ3JwLmRmcy52MS5Db3BpZXNDaGVja2VkSABCBgoEa2luZCI3CgNBY2sSDAoEbm9kZRgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBINCgVlcG9jaBgDIAEoBCJsCgpGaWxlU2VydmVyEgoKAmlkGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg8KB2FkZHJlc3MYAyABKAkSDAoEem9uZRgEIAEoCRISCgpmcmVlX2J5dGVzGAUgASgEEgoKAnVwGAYgASgIIngKClNlcnZlclZpZXcSDQoFZXBvY2gYASABKAQSJwoHc2VydmVycxgCIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIdChByZXBsaWNhc19kZWZhdWx0GAMgASgESACIAQFCEwoRX3JlcGxpY2FzX2RlZmF1bHQiJgoFUGFydHMSDgoGcHJlZml4GAEgASgJEg0KBWJ5dGVzGAIgASgEIowCCghNYW5pZmVzdBIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSEQoEYmxvYhgDIAEoDEgAiAEBEg0KBWJ5dGVzGAQgASgEEg4KBnNoYTI1NhgFIAEoDBIPCgdob2xkZXJzGAYgAygJEhAKCHJlcGxpY2FzGAcgASgEEgoKAmF0GAggASgEEhMKBmF1dGhvchgJIAEoCUgBiAEBEhcKCmF0dHJpYnV0ZXMYCiABKAlIAogBARIlCgVwYXJ0cxgLIAEoCzIRLmdycC5kZnMudjEuUGFydHNIA4gBAUIHCgVfYmxvYkIJCgdfYXV0aG9yQg0KC19hdHRyaWJ1dGVzQggKBl9wYXJ0cyLwAQoHT3BlblB1dBIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSFQoIcmVwbGljYXMYAyABKARIAIgBARIRCgRrZWVwGAQgASgESAGIAQESFwoKYnl0ZXNfaGludBgFIAEoBEgCiAEBEg0KBWF2b2lkGAYgAygJEhcKCmlmX3ZlcnNpb24YByABKARIA4gBARIWCglpZl9hYnNlbnQYCCABKAhIBIgBAUILCglfcmVwbGljYXNCBwoFX2tlZXBCDQoLX2J5dGVzX2hpbnRCDQoLX2lmX3ZlcnNpb25CDAoKX2lmX2Fic2VudCKRBAoJQ29tbWl0UHV0EgwKBG5hbWUYASABKAkSEgoKcmVxdWVzdF9pZBgCIAEoCRIMCgRibG9iGAMgASgMEg0KBWVwb2NoGAQgASgEEg0KBWJ5dGVzGAUgASgEEg4KBnNoYTI1NhgGIAEoDBIdCgRhY2tzGAcgAygLMg8uZ3JwLmRmcy52MS5BY2sSFQoIcmVwbGljYXMYCCABKARIAIgBARIRCgRrZWVwGAkgASgESAGIAQESFwoKaWZfdmVyc2lvbhgKIAEoBEgCiAEBEhYKCWlmX2Fic2VudBgLIAEoCEgDiAEBEhQKB2NvbnRlbnQYDCABKAxIBIgBARITCgZhdXRob3IYDSABKAlIBYgBARIXCgphdHRyaWJ1dGVzGA4gASgJSAaIAQESJQoFcGFydHMYDyABKAsyES5ncnAuZGZzLnYxLlBhcnRzSAeIAQESFQoIcGFydHNfb2YYECABKAlICIgBARIVCghwYXJ0c19hdBgRIAEoBEgJiAEBEg8KAmF0GBIgASgESAqIAQFCCwoJX3JlcGxpY2FzQgcKBV9rZWVwQg0KC19pZl92ZXJzaW9uQgwKCl9pZl9hYnNlbnRCCgoIX2NvbnRlbnRCCQoHX2F1dGhvckINCgtfYXR0cmlidXRlc0IICgZfcGFydHNCCwoJX3BhcnRzX29mQgsKCV9wYXJ0c19hdEIFCgNfYXQiKwoKQWJhbmRvblB1dBIMCgRibG9iGAEgASgMEg8KB2hvbGRlcnMYAiADKAkiNQoHSG9sZGluZxIMCgRibG9iGAEgASgMEhwKA2FjaxgCIAEoCzIPLmdycC5kZnMudjEuQWNrIjAKCkFkZEhvbGRlcnMSIgoFaXRlbXMYASADKAsyEy5ncnAuZGZzLnYxLkhvbGRpbmciigEKBkxvb2t1cBIMCgRuYW1lGAEgASgJEhQKB3ZlcnNpb24YAiABKARIAIgBARIXCgppbmxpbmVfbWF4GAMgASgESAGIAQESGAoLcmVhZHNfcGFydHMYBCABKAhIAogBAUIKCghfdmVyc2lvbkINCgtfaW5saW5lX21heEIOCgxfcmVhZHNfcGFydHMiQwoETGlzdBIOCgZwcmVmaXgYASABKAkSEgoFYWZ0ZXIYAiABKAlIAIgBARINCgVsaW1pdBgDIAEoBEIICgZfYWZ0ZXIiPQoIQW5ub3RhdGUSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEhIKCmF0dHJpYnV0ZXMYAyABKAkiKgoJS2VlcEJsb2JzEg4KBnJlYWRlchgBIAEoDBINCgVibG9icxgCIAMoDCIrCgtDaGVja0NvcGllcxISCgVjaGVjaxgBIAEoCUgAiAEBQggKBl9jaGVjayJmCg1Db3BpZXNDaGVja2VkEg4KBmNvcGllcxgBIAEoBBIPCgdkYW1hZ2VkGAIgASgEEhIKCmxvc3RfZmlsZXMYAyABKAQSFAoHcHJvYmxlbRgEIAEoCUgAiAEBQgoKCF9wcm9ibGVtIrsBCgZCcm93c2USDgoGcHJlZml4GAEgASgJEhIKBWFmdGVyGAIgASgJSACIAQESGgoNYWZ0ZXJfdmVyc2lvbhgDIAEoBEgBiAEBEhYKCWRlbGltaXRlchgEIAEoCUgCiAEBEg0KBWxpbWl0GAUgASgEEhQKB2hpc3RvcnkYBiABKAhIA4gBAUIICgZfYWZ0ZXJCEAoOX2FmdGVyX3ZlcnNpb25CDAoKX2RlbGltaXRlckIKCghfaGlzdG9yeSJHCghWZXJzaW9ucxIMCgRuYW1lGAEgASgJEg0KBWxpbWl0GAIgASgEEhMKBmJlZm9yZRgDIAEoBEgAiAEBQgkKB19iZWZvcmUizAEKBlJlbW92ZRIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSFwoKaWZfdmVyc2lvbhgDIAEoBEgAiAEBEhcKCmF0dHJpYnV0ZXMYBCABKAlIAYgBARIRCgRrZWVwGAUgASgESAKIAQESEgoFZXJhc2UYBiABKARIA4gBARIPCgJhdBgHIAEoBEgEiAEBQg0KC19pZl92ZXJzaW9uQg0KC19hdHRyaWJ1dGVzQgcKBV9rZWVwQggKBl9lcmFzZUIFCgNfYXQiFAoEU3RhdBIMCgRuYW1lGAEgASgJIgkKB1NlcnZlcnMiUQoTUmVwYWlyU3RhdHVzUmVxdWVzdBIRCgRub2RlGAEgASgJSACIAQESEwoGaW50ZW50GAIgASgJSAGIAQFCBwoFX25vZGVCCQoHX2ludGVudCJGCghIZWxkQmxvYhIMCgRibG9iGAEgASgMEg0KBWVwb2NoGAIgASgEEg0KBWJ5dGVzGAMgASgEEg4KBnNoYTI1NhgEIAEoDCKjAQoKSG9sZFJlcG9ydBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg0KBWFzX29mGAMgASgEEhIKBWFmdGVyGAQgASgMSACIAQESFAoHdGhyb3VnaBgFIAEoDEgBiAEBEiMKBWJsb2JzGAYgAygLMhQuZ3JwLmRmcy52MS5IZWxkQmxvYkIICgZfYWZ0ZXJCCgoIX3Rocm91Z2giPAoJUm90UmVwb3J0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDAoEYmxvYhgDIAEoDCJVCgRKb2luEgwKBG5vZGUYASABKAkSDAoEbGlmZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBCLuAQoJSGVhcnRiZWF0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSEgoKZnJlZV9ieXRlcxgDIAEoBBIaCg1zdG9yZXNfaW5saW5lGAQgASgISACIAQESGgoNa2VlcHNfZGV0YWlscxgFIAEoCEgBiAEBEhgKC2lzX3JldGlyaW5nGAYgASgISAKIAQESFgoJaXNfY2xvc2VkGAcgASgISAOIAQFCEAoOX3N0b3Jlc19pbmxpbmVCEAoOX2tlZXBzX2RldGFpbHNCDgoMX2lzX3JldGlyaW5nQgwKCl9pc19jbG9zZWQiZwoJUGxhY2VtZW50EgwKBGJsb2IYASABKAwSDQoFZXBvY2gYAiABKAQSJwoHdGFyZ2V0cxgDIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIUCgx3cml0ZV9xdW9ydW0YBCABKAQiSQoJQ29tbWl0dGVkEg8KB3ZlcnNpb24YASABKAQSDwoHaG9sZGVycxgCIAMoCRIaChJzZXJ2ZXJzX2NoYW5nZWRfYXQYAyABKAQiLAoIQ29uZmxpY3QSDwoHdmVyc2lvbhgBIAEoBBIPCgdkZWxldGVkGAIgASgIIkEKClN0YWxlRXBvY2gSJAoEdmlldxgBIAEoCzIWLmdycC5kZnMudjEuU2VydmVyVmlldxINCgV2YWxpZBgCIAMoCSIMCgpUb21ic3RvbmVkIisKCU5vdExlYWRlchITCgZsZWFkZXIYASABKAlIAIgBAUIJCgdfbGVhZGVyIkAKBkZhaWxlZBIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSFwoPb3V0Y29tZV91bmtub3duGAMgASgIInoKBUZvdW5kEiYKCG1hbmlmZXN0GAEgASgLMhQuZ3JwLmRmcy52MS5NYW5pZmVzdBInCgdob2xkZXJzGAIgAygLMhYuZ3JwLmRmcy52MS5GaWxlU2VydmVyEhQKB2NvbnRlbnQYAyABKAxIAIgBAUIKCghfY29udGVudCIyCghOb3RGb3VuZBIXCgpkZWxldGVkX2F0GAEgASgESACIAQFCDQoLX2RlbGV0ZWRfYXQiWAoLRmlsZVN1bW1hcnkSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEg0KBWJ5dGVzGAMgASgEEgoKAmF0GAQgASgEEg8KB2hvbGRlcnMYBSADKAkiPgoGTGlzdGVkEiYKBWZpbGVzGAEgAygLMhcuZ3JwLmRmcy52MS5GaWxlU3VtbWFyeRIMCgRtb3JlGAIgASgIIlEKB0Jyb3dzZWQSJgoIdmVyc2lvbnMYASADKAsyFC5ncnAuZGZzLnYxLk1hbmlmZXN0EhAKCHByZWZpeGVzGAIgAygJEgwKBG1vcmUYAyABKAgiOAoOVmVyc2lvbnNMaXN0ZWQSJgoIdmVyc2lvbnMYASADKAsyFC5ncnAuZGZzLnYxLk1hbmlmZXN0IlUKDVNlcnZlcnNMaXN0ZWQSJAoEdmlldxgBIAEoCzIWLmdycC5kZnMudjEuU2VydmVyVmlldxITCgZsZWFkZXIYAiABKAlIAIgBAUIJCgdfbGVhZGVyIo0CCgxSZXBhaXJTdGF0dXMSDAoEaWRsZRgBIAEoCBINCgVmaWxlcxgCIAEoBBIQCgh2ZXJzaW9ucxgDIAEoBBINCgVibG9icxgEIAEoBBIYChB1bmRlcl9yZXBsaWNhdGVkGAUgASgEEgwKBGxvc3QYBiABKAQSDwoHY29weWluZxgHIAEoBBITCgtjb3BpZXNfZG9uZRgIIAEoBBIXCg9jb3B5X2J5dGVzX2RvbmUYCSABKAQSGQoRZGVsZXRpb25zX3BlbmRpbmcYCiABKAQSFAoMcm90X3JlcG9ydGVkGAsgASgEEicKB3NlcnZlcnMYDCADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXIingEKCURlcGFydHVyZRIQCgh2ZXJzaW9ucxgBIAEoBBITCgtsYXN0X2NvcGllcxgCIAEoBBINCgVieXRlcxgDIAEoBBINCgVuYW1lcxgEIAMoCRIUCgd3YWl0X21zGAUgASgESACIAQESFwoPc2VydmVyc19taXNzaW5nGAYgASgEEhEKCWlzX2Nsb3NlZBgHIAEoCEIKCghfd2FpdF9tcyJ6ChFSZXBhaXJTdGF0dXNSZXBseRIoCgZzdGF0dXMYASABKAsyGC5ncnAuZGZzLnYxLlJlcGFpclN0YXR1cxItCglkZXBhcnR1cmUYAiABKAsyFS5ncnAuZGZzLnYxLkRlcGFydHVyZUgAiAEBQgwKCl9kZXBhcnR1cmUiBgoERG9uZSIoCghVbndhbnRlZBINCgVlcG9jaBgBIAEoBBINCgVibG9icxgCIAMoDCIdCgZKb2luZWQSEwoLaW5jYXJuYXRpb24YASABKAQiCgoIRXhwZWxsZWQiGAoJU2VydmVySWRzEgsKA2lkcxgBIAMoCSJRCgVBbGl2ZRINCgVlcG9jaBgBIAEoBBIsCghyZXRpcmluZxgCIAEoCzIVLmdycC5kZnMudjEuU2VydmVySWRzSACIAQFCCwoJX3JldGlyaW5nYgZwcm90bzM");
+  fileDesc("ChhncnAvZGZzL3YxL3NlcnZpY2UucHJvdG8SCmdycC5kZnMudjEi7AYKB1JlcXVlc3QSJwoIb3Blbl9wdXQYASABKAsyEy5ncnAuZGZzLnYxLk9wZW5QdXRIABIrCgpjb21taXRfcHV0GAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXRQdXRIABItCgthYmFuZG9uX3B1dBgDIAEoCzIWLmdycC5kZnMudjEuQWJhbmRvblB1dEgAEi0KC2FkZF9ob2xkZXJzGAQgASgLMhYuZ3JwLmRmcy52MS5BZGRIb2xkZXJzSAASJAoGbG9va3VwGAUgASgLMhIuZ3JwLmRmcy52MS5Mb29rdXBIABIgCgRsaXN0GAYgASgLMhAuZ3JwLmRmcy52MS5MaXN0SAASKAoIdmVyc2lvbnMYByABKAsyFC5ncnAuZGZzLnYxLlZlcnNpb25zSAASJAoGcmVtb3ZlGAggASgLMhIuZ3JwLmRmcy52MS5SZW1vdmVIABIgCgRzdGF0GAkgASgLMhAuZ3JwLmRmcy52MS5TdGF0SAASJgoHc2VydmVycxgKIAEoCzITLmdycC5kZnMudjEuU2VydmVyc0gAEjgKDXJlcGFpcl9zdGF0dXMYCyABKAsyHy5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcXVlc3RIABItCgtob2xkX3JlcG9ydBgMIAEoCzIWLmdycC5kZnMudjEuSG9sZFJlcG9ydEgAEisKCnJvdF9yZXBvcnQYDSABKAsyFS5ncnAuZGZzLnYxLlJvdFJlcG9ydEgAEiAKBGpvaW4YDiABKAsyEC5ncnAuZGZzLnYxLkpvaW5IABIqCgloZWFydGJlYXQYDyABKAsyFS5ncnAuZGZzLnYxLkhlYXJ0YmVhdEgAEiQKBmJyb3dzZRgQIAEoCzISLmdycC5kZnMudjEuQnJvd3NlSAASKAoIYW5ub3RhdGUYESABKAsyFC5ncnAuZGZzLnYxLkFubm90YXRlSAASMQoNZm9yZ2V0X3NlcnZlchgSIAEoCzIYLmdycC5kZnMudjEuRm9yZ2V0U2VydmVySAASKwoKa2VlcF9ibG9icxgeIAEoCzIVLmdycC5kZnMudjEuS2VlcEJsb2JzSAASLwoMY2hlY2tfY29waWVzGB8gASgLMhcuZ3JwLmRmcy52MS5DaGVja0NvcGllc0gAQgYKBGtpbmQi/QYKBVJlcGx5EioKCXBsYWNlbWVudBgBIAEoCzIVLmdycC5kZnMudjEuUGxhY2VtZW50SAASKgoJY29tbWl0dGVkGAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXR0ZWRIABIoCghjb25mbGljdBgDIAEoCzIULmdycC5kZnMudjEuQ29uZmxpY3RIABItCgtzdGFsZV9lcG9jaBgEIAEoCzIWLmdycC5kZnMudjEuU3RhbGVFcG9jaEgAEiwKCnRvbWJzdG9uZWQYBSABKAsyFi5ncnAuZGZzLnYxLlRvbWJzdG9uZWRIABIrCgpub3RfbGVhZGVyGAYgASgLMhUuZ3JwLmRmcy52MS5Ob3RMZWFkZXJIABIkCgZmYWlsZWQYByABKAsyEi5ncnAuZGZzLnYxLkZhaWxlZEgAEiIKBWZvdW5kGAggASgLMhEuZ3JwLmRmcy52MS5Gb3VuZEgAEikKCW5vdF9mb3VuZBgJIAEoCzIULmdycC5kZnMudjEuTm90Rm91bmRIABIkCgZsaXN0ZWQYCiABKAsyEi5ncnAuZGZzLnYxLkxpc3RlZEgAEjUKD3ZlcnNpb25zX2xpc3RlZBgLIAEoCzIaLmdycC5kZnMudjEuVmVyc2lvbnNMaXN0ZWRIABIzCg5zZXJ2ZXJzX2xpc3RlZBgMIAEoCzIZLmdycC5kZnMudjEuU2VydmVyc0xpc3RlZEgAEjwKE3JlcGFpcl9zdGF0dXNfcmVwbHkYDSABKAsyHS5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcGx5SAASIAoEZG9uZRgOIAEoCzIQLmdycC5kZnMudjEuRG9uZUgAEigKCHVud2FudGVkGA8gASgLMhQuZ3JwLmRmcy52MS5VbndhbnRlZEgAEiQKBmpvaW5lZBgQIAEoCzISLmdycC5kZnMudjEuSm9pbmVkSAASKAoIZXhwZWxsZWQYESABKAsyFC5ncnAuZGZzLnYxLkV4cGVsbGVkSAASIgoFYWxpdmUYEiABKAsyES5ncnAuZGZzLnYxLkFsaXZlSAASJgoHYnJvd3NlZBgTIAEoCzITLmdycC5kZnMudjEuQnJvd3NlZEgAEjMKDmNvcGllc19jaGVja2VkGBQgASgLMhkuZ3JwLmRmcy52MS5Db3BpZXNDaGVja2VkSABCBgoEa2luZCI3CgNBY2sSDAoEbm9kZRgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBINCgVlcG9jaBgDIAEoBCJsCgpGaWxlU2VydmVyEgoKAmlkGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg8KB2FkZHJlc3MYAyABKAkSDAoEem9uZRgEIAEoCRISCgpmcmVlX2J5dGVzGAUgASgEEgoKAnVwGAYgASgIIngKClNlcnZlclZpZXcSDQoFZXBvY2gYASABKAQSJwoHc2VydmVycxgCIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIdChByZXBsaWNhc19kZWZhdWx0GAMgASgESACIAQFCEwoRX3JlcGxpY2FzX2RlZmF1bHQiJgoFUGFydHMSDgoGcHJlZml4GAEgASgJEg0KBWJ5dGVzGAIgASgEIowCCghNYW5pZmVzdBIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSEQoEYmxvYhgDIAEoDEgAiAEBEg0KBWJ5dGVzGAQgASgEEg4KBnNoYTI1NhgFIAEoDBIPCgdob2xkZXJzGAYgAygJEhAKCHJlcGxpY2FzGAcgASgEEgoKAmF0GAggASgEEhMKBmF1dGhvchgJIAEoCUgBiAEBEhcKCmF0dHJpYnV0ZXMYCiABKAlIAogBARIlCgVwYXJ0cxgLIAEoCzIRLmdycC5kZnMudjEuUGFydHNIA4gBAUIHCgVfYmxvYkIJCgdfYXV0aG9yQg0KC19hdHRyaWJ1dGVzQggKBl9wYXJ0cyLwAQoHT3BlblB1dBIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSFQoIcmVwbGljYXMYAyABKARIAIgBARIRCgRrZWVwGAQgASgESAGIAQESFwoKYnl0ZXNfaGludBgFIAEoBEgCiAEBEg0KBWF2b2lkGAYgAygJEhcKCmlmX3ZlcnNpb24YByABKARIA4gBARIWCglpZl9hYnNlbnQYCCABKAhIBIgBAUILCglfcmVwbGljYXNCBwoFX2tlZXBCDQoLX2J5dGVzX2hpbnRCDQoLX2lmX3ZlcnNpb25CDAoKX2lmX2Fic2VudCKRBAoJQ29tbWl0UHV0EgwKBG5hbWUYASABKAkSEgoKcmVxdWVzdF9pZBgCIAEoCRIMCgRibG9iGAMgASgMEg0KBWVwb2NoGAQgASgEEg0KBWJ5dGVzGAUgASgEEg4KBnNoYTI1NhgGIAEoDBIdCgRhY2tzGAcgAygLMg8uZ3JwLmRmcy52MS5BY2sSFQoIcmVwbGljYXMYCCABKARIAIgBARIRCgRrZWVwGAkgASgESAGIAQESFwoKaWZfdmVyc2lvbhgKIAEoBEgCiAEBEhYKCWlmX2Fic2VudBgLIAEoCEgDiAEBEhQKB2NvbnRlbnQYDCABKAxIBIgBARITCgZhdXRob3IYDSABKAlIBYgBARIXCgphdHRyaWJ1dGVzGA4gASgJSAaIAQESJQoFcGFydHMYDyABKAsyES5ncnAuZGZzLnYxLlBhcnRzSAeIAQESFQoIcGFydHNfb2YYECABKAlICIgBARIVCghwYXJ0c19hdBgRIAEoBEgJiAEBEg8KAmF0GBIgASgESAqIAQFCCwoJX3JlcGxpY2FzQgcKBV9rZWVwQg0KC19pZl92ZXJzaW9uQgwKCl9pZl9hYnNlbnRCCgoIX2NvbnRlbnRCCQoHX2F1dGhvckINCgtfYXR0cmlidXRlc0IICgZfcGFydHNCCwoJX3BhcnRzX29mQgsKCV9wYXJ0c19hdEIFCgNfYXQiKwoKQWJhbmRvblB1dBIMCgRibG9iGAEgASgMEg8KB2hvbGRlcnMYAiADKAkiNQoHSG9sZGluZxIMCgRibG9iGAEgASgMEhwKA2FjaxgCIAEoCzIPLmdycC5kZnMudjEuQWNrIjAKCkFkZEhvbGRlcnMSIgoFaXRlbXMYASADKAsyEy5ncnAuZGZzLnYxLkhvbGRpbmciigEKBkxvb2t1cBIMCgRuYW1lGAEgASgJEhQKB3ZlcnNpb24YAiABKARIAIgBARIXCgppbmxpbmVfbWF4GAMgASgESAGIAQESGAoLcmVhZHNfcGFydHMYBCABKAhIAogBAUIKCghfdmVyc2lvbkINCgtfaW5saW5lX21heEIOCgxfcmVhZHNfcGFydHMiQwoETGlzdBIOCgZwcmVmaXgYASABKAkSEgoFYWZ0ZXIYAiABKAlIAIgBARINCgVsaW1pdBgDIAEoBEIICgZfYWZ0ZXIiPQoIQW5ub3RhdGUSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEhIKCmF0dHJpYnV0ZXMYAyABKAkiKgoJS2VlcEJsb2JzEg4KBnJlYWRlchgBIAEoDBINCgVibG9icxgCIAMoDCIrCgtDaGVja0NvcGllcxISCgVjaGVjaxgBIAEoCUgAiAEBQggKBl9jaGVjayJmCg1Db3BpZXNDaGVja2VkEg4KBmNvcGllcxgBIAEoBBIPCgdkYW1hZ2VkGAIgASgEEhIKCmxvc3RfZmlsZXMYAyABKAQSFAoHcHJvYmxlbRgEIAEoCUgAiAEBQgoKCF9wcm9ibGVtIhwKDEZvcmdldFNlcnZlchIMCgRub2RlGAEgASgJIrsBCgZCcm93c2USDgoGcHJlZml4GAEgASgJEhIKBWFmdGVyGAIgASgJSACIAQESGgoNYWZ0ZXJfdmVyc2lvbhgDIAEoBEgBiAEBEhYKCWRlbGltaXRlchgEIAEoCUgCiAEBEg0KBWxpbWl0GAUgASgEEhQKB2hpc3RvcnkYBiABKAhIA4gBAUIICgZfYWZ0ZXJCEAoOX2FmdGVyX3ZlcnNpb25CDAoKX2RlbGltaXRlckIKCghfaGlzdG9yeSJHCghWZXJzaW9ucxIMCgRuYW1lGAEgASgJEg0KBWxpbWl0GAIgASgEEhMKBmJlZm9yZRgDIAEoBEgAiAEBQgkKB19iZWZvcmUizAEKBlJlbW92ZRIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSFwoKaWZfdmVyc2lvbhgDIAEoBEgAiAEBEhcKCmF0dHJpYnV0ZXMYBCABKAlIAYgBARIRCgRrZWVwGAUgASgESAKIAQESEgoFZXJhc2UYBiABKARIA4gBARIPCgJhdBgHIAEoBEgEiAEBQg0KC19pZl92ZXJzaW9uQg0KC19hdHRyaWJ1dGVzQgcKBV9rZWVwQggKBl9lcmFzZUIFCgNfYXQiFAoEU3RhdBIMCgRuYW1lGAEgASgJIgkKB1NlcnZlcnMiUQoTUmVwYWlyU3RhdHVzUmVxdWVzdBIRCgRub2RlGAEgASgJSACIAQESEwoGaW50ZW50GAIgASgJSAGIAQFCBwoFX25vZGVCCQoHX2ludGVudCJGCghIZWxkQmxvYhIMCgRibG9iGAEgASgMEg0KBWVwb2NoGAIgASgEEg0KBWJ5dGVzGAMgASgEEg4KBnNoYTI1NhgEIAEoDCKjAQoKSG9sZFJlcG9ydBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg0KBWFzX29mGAMgASgEEhIKBWFmdGVyGAQgASgMSACIAQESFAoHdGhyb3VnaBgFIAEoDEgBiAEBEiMKBWJsb2JzGAYgAygLMhQuZ3JwLmRmcy52MS5IZWxkQmxvYkIICgZfYWZ0ZXJCCgoIX3Rocm91Z2giPAoJUm90UmVwb3J0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDAoEYmxvYhgDIAEoDCJVCgRKb2luEgwKBG5vZGUYASABKAkSDAoEbGlmZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBCLuAQoJSGVhcnRiZWF0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSEgoKZnJlZV9ieXRlcxgDIAEoBBIaCg1zdG9yZXNfaW5saW5lGAQgASgISACIAQESGgoNa2VlcHNfZGV0YWlscxgFIAEoCEgBiAEBEhgKC2lzX3JldGlyaW5nGAYgASgISAKIAQESFgoJaXNfY2xvc2VkGAcgASgISAOIAQFCEAoOX3N0b3Jlc19pbmxpbmVCEAoOX2tlZXBzX2RldGFpbHNCDgoMX2lzX3JldGlyaW5nQgwKCl9pc19jbG9zZWQiZwoJUGxhY2VtZW50EgwKBGJsb2IYASABKAwSDQoFZXBvY2gYAiABKAQSJwoHdGFyZ2V0cxgDIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIUCgx3cml0ZV9xdW9ydW0YBCABKAQiSQoJQ29tbWl0dGVkEg8KB3ZlcnNpb24YASABKAQSDwoHaG9sZGVycxgCIAMoCRIaChJzZXJ2ZXJzX2NoYW5nZWRfYXQYAyABKAQiLAoIQ29uZmxpY3QSDwoHdmVyc2lvbhgBIAEoBBIPCgdkZWxldGVkGAIgASgIIkEKClN0YWxlRXBvY2gSJAoEdmlldxgBIAEoCzIWLmdycC5kZnMudjEuU2VydmVyVmlldxINCgV2YWxpZBgCIAMoCSIMCgpUb21ic3RvbmVkIisKCU5vdExlYWRlchITCgZsZWFkZXIYASABKAlIAIgBAUIJCgdfbGVhZGVyIkAKBkZhaWxlZBIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSFwoPb3V0Y29tZV91bmtub3duGAMgASgIInoKBUZvdW5kEiYKCG1hbmlmZXN0GAEgASgLMhQuZ3JwLmRmcy52MS5NYW5pZmVzdBInCgdob2xkZXJzGAIgAygLMhYuZ3JwLmRmcy52MS5GaWxlU2VydmVyEhQKB2NvbnRlbnQYAyABKAxIAIgBAUIKCghfY29udGVudCIyCghOb3RGb3VuZBIXCgpkZWxldGVkX2F0GAEgASgESACIAQFCDQoLX2RlbGV0ZWRfYXQiWAoLRmlsZVN1bW1hcnkSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEg0KBWJ5dGVzGAMgASgEEgoKAmF0GAQgASgEEg8KB2hvbGRlcnMYBSADKAkiPgoGTGlzdGVkEiYKBWZpbGVzGAEgAygLMhcuZ3JwLmRmcy52MS5GaWxlU3VtbWFyeRIMCgRtb3JlGAIgASgIIlEKB0Jyb3dzZWQSJgoIdmVyc2lvbnMYASADKAsyFC5ncnAuZGZzLnYxLk1hbmlmZXN0EhAKCHByZWZpeGVzGAIgAygJEgwKBG1vcmUYAyABKAgiOAoOVmVyc2lvbnNMaXN0ZWQSJgoIdmVyc2lvbnMYASADKAsyFC5ncnAuZGZzLnYxLk1hbmlmZXN0IlUKDVNlcnZlcnNMaXN0ZWQSJAoEdmlldxgBIAEoCzIWLmdycC5kZnMudjEuU2VydmVyVmlldxITCgZsZWFkZXIYAiABKAlIAIgBAUIJCgdfbGVhZGVyIo0CCgxSZXBhaXJTdGF0dXMSDAoEaWRsZRgBIAEoCBINCgVmaWxlcxgCIAEoBBIQCgh2ZXJzaW9ucxgDIAEoBBINCgVibG9icxgEIAEoBBIYChB1bmRlcl9yZXBsaWNhdGVkGAUgASgEEgwKBGxvc3QYBiABKAQSDwoHY29weWluZxgHIAEoBBITCgtjb3BpZXNfZG9uZRgIIAEoBBIXCg9jb3B5X2J5dGVzX2RvbmUYCSABKAQSGQoRZGVsZXRpb25zX3BlbmRpbmcYCiABKAQSFAoMcm90X3JlcG9ydGVkGAsgASgEEicKB3NlcnZlcnMYDCADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXIingEKCURlcGFydHVyZRIQCgh2ZXJzaW9ucxgBIAEoBBITCgtsYXN0X2NvcGllcxgCIAEoBBINCgVieXRlcxgDIAEoBBINCgVuYW1lcxgEIAMoCRIUCgd3YWl0X21zGAUgASgESACIAQESFwoPc2VydmVyc19taXNzaW5nGAYgASgEEhEKCWlzX2Nsb3NlZBgHIAEoCEIKCghfd2FpdF9tcyJ6ChFSZXBhaXJTdGF0dXNSZXBseRIoCgZzdGF0dXMYASABKAsyGC5ncnAuZGZzLnYxLlJlcGFpclN0YXR1cxItCglkZXBhcnR1cmUYAiABKAsyFS5ncnAuZGZzLnYxLkRlcGFydHVyZUgAiAEBQgwKCl9kZXBhcnR1cmUiBgoERG9uZSIoCghVbndhbnRlZBINCgVlcG9jaBgBIAEoBBINCgVibG9icxgCIAMoDCIdCgZKb2luZWQSEwoLaW5jYXJuYXRpb24YASABKAQiCgoIRXhwZWxsZWQiGAoJU2VydmVySWRzEgsKA2lkcxgBIAMoCSJRCgVBbGl2ZRINCgVlcG9jaBgBIAEoBBIsCghyZXRpcmluZxgCIAEoCzIVLmdycC5kZnMudjEuU2VydmVySWRzSACIAQFCCwoJX3JldGlyaW5nYgZwcm90bzM");
 
 /**
  * @generated from message grp.dfs.v1.Request
@@ -126,6 +126,12 @@ export type Request = Message<"grp.dfs.v1.Request"> & {
      */
     value: Annotate;
     case: "annotate";
+  } | {
+    /**
+     * @generated from field: grp.dfs.v1.ForgetServer forget_server = 18;
+     */
+    value: ForgetServer;
+    case: "forgetServer";
   } | {
     /**
      * @generated from field: grp.dfs.v1.KeepBlobs keep_blobs = 30;
@@ -885,6 +891,25 @@ export const CopiesCheckedSchema: GenMessage<CopiesChecked> = /*@__PURE__*/
   messageDesc(file_grp_dfs_v1_service, 17);
 
 /**
+ * Removes a server that is lost for good from the list of servers. Needs format level 4.
+ *
+ * @generated from message grp.dfs.v1.ForgetServer
+ */
+export type ForgetServer = Message<"grp.dfs.v1.ForgetServer"> & {
+  /**
+   * @generated from field: string node = 1;
+   */
+  node: string;
+};
+
+/**
+ * Describes the message grp.dfs.v1.ForgetServer.
+ * Use `create(ForgetServerSchema)` to create a new message.
+ */
+export const ForgetServerSchema: GenMessage<ForgetServer> = /*@__PURE__*/
+  messageDesc(file_grp_dfs_v1_service, 18);
+
+/**
  * @generated from message grp.dfs.v1.Browse
  */
 export type Browse = Message<"grp.dfs.v1.Browse"> & {
@@ -924,7 +949,7 @@ export type Browse = Message<"grp.dfs.v1.Browse"> & {
  * Use `create(BrowseSchema)` to create a new message.
  */
 export const BrowseSchema: GenMessage<Browse> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 18);
+  messageDesc(file_grp_dfs_v1_service, 19);
 
 /**
  * @generated from message grp.dfs.v1.Versions
@@ -953,7 +978,7 @@ export type Versions = Message<"grp.dfs.v1.Versions"> & {
  * Use `create(VersionsSchema)` to create a new message.
  */
 export const VersionsSchema: GenMessage<Versions> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 19);
+  messageDesc(file_grp_dfs_v1_service, 20);
 
 /**
  * @generated from message grp.dfs.v1.Remove
@@ -1006,7 +1031,7 @@ export type Remove = Message<"grp.dfs.v1.Remove"> & {
  * Use `create(RemoveSchema)` to create a new message.
  */
 export const RemoveSchema: GenMessage<Remove> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 20);
+  messageDesc(file_grp_dfs_v1_service, 21);
 
 /**
  * @generated from message grp.dfs.v1.Stat
@@ -1023,7 +1048,7 @@ export type Stat = Message<"grp.dfs.v1.Stat"> & {
  * Use `create(StatSchema)` to create a new message.
  */
 export const StatSchema: GenMessage<Stat> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 21);
+  messageDesc(file_grp_dfs_v1_service, 22);
 
 /**
  * @generated from message grp.dfs.v1.Servers
@@ -1036,7 +1061,7 @@ export type Servers = Message<"grp.dfs.v1.Servers"> & {
  * Use `create(ServersSchema)` to create a new message.
  */
 export const ServersSchema: GenMessage<Servers> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 22);
+  messageDesc(file_grp_dfs_v1_service, 23);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatusRequest
@@ -1062,7 +1087,7 @@ export type RepairStatusRequest = Message<"grp.dfs.v1.RepairStatusRequest"> & {
  * Use `create(RepairStatusRequestSchema)` to create a new message.
  */
 export const RepairStatusRequestSchema: GenMessage<RepairStatusRequest> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 23);
+  messageDesc(file_grp_dfs_v1_service, 24);
 
 /**
  * @generated from message grp.dfs.v1.HeldBlob
@@ -1094,7 +1119,7 @@ export type HeldBlob = Message<"grp.dfs.v1.HeldBlob"> & {
  * Use `create(HeldBlobSchema)` to create a new message.
  */
 export const HeldBlobSchema: GenMessage<HeldBlob> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 24);
+  messageDesc(file_grp_dfs_v1_service, 25);
 
 /**
  * @generated from message grp.dfs.v1.HoldReport
@@ -1136,7 +1161,7 @@ export type HoldReport = Message<"grp.dfs.v1.HoldReport"> & {
  * Use `create(HoldReportSchema)` to create a new message.
  */
 export const HoldReportSchema: GenMessage<HoldReport> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 25);
+  messageDesc(file_grp_dfs_v1_service, 26);
 
 /**
  * @generated from message grp.dfs.v1.RotReport
@@ -1163,7 +1188,7 @@ export type RotReport = Message<"grp.dfs.v1.RotReport"> & {
  * Use `create(RotReportSchema)` to create a new message.
  */
 export const RotReportSchema: GenMessage<RotReport> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 26);
+  messageDesc(file_grp_dfs_v1_service, 27);
 
 /**
  * @generated from message grp.dfs.v1.Join
@@ -1200,7 +1225,7 @@ export type Join = Message<"grp.dfs.v1.Join"> & {
  * Use `create(JoinSchema)` to create a new message.
  */
 export const JoinSchema: GenMessage<Join> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 27);
+  messageDesc(file_grp_dfs_v1_service, 28);
 
 /**
  * @generated from message grp.dfs.v1.Heartbeat
@@ -1255,7 +1280,7 @@ export type Heartbeat = Message<"grp.dfs.v1.Heartbeat"> & {
  * Use `create(HeartbeatSchema)` to create a new message.
  */
 export const HeartbeatSchema: GenMessage<Heartbeat> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 28);
+  messageDesc(file_grp_dfs_v1_service, 29);
 
 /**
  * @generated from message grp.dfs.v1.Placement
@@ -1287,7 +1312,7 @@ export type Placement = Message<"grp.dfs.v1.Placement"> & {
  * Use `create(PlacementSchema)` to create a new message.
  */
 export const PlacementSchema: GenMessage<Placement> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 29);
+  messageDesc(file_grp_dfs_v1_service, 30);
 
 /**
  * @generated from message grp.dfs.v1.Committed
@@ -1314,7 +1339,7 @@ export type Committed = Message<"grp.dfs.v1.Committed"> & {
  * Use `create(CommittedSchema)` to create a new message.
  */
 export const CommittedSchema: GenMessage<Committed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 30);
+  messageDesc(file_grp_dfs_v1_service, 31);
 
 /**
  * @generated from message grp.dfs.v1.Conflict
@@ -1336,7 +1361,7 @@ export type Conflict = Message<"grp.dfs.v1.Conflict"> & {
  * Use `create(ConflictSchema)` to create a new message.
  */
 export const ConflictSchema: GenMessage<Conflict> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 31);
+  messageDesc(file_grp_dfs_v1_service, 32);
 
 /**
  * @generated from message grp.dfs.v1.StaleEpoch
@@ -1358,7 +1383,7 @@ export type StaleEpoch = Message<"grp.dfs.v1.StaleEpoch"> & {
  * Use `create(StaleEpochSchema)` to create a new message.
  */
 export const StaleEpochSchema: GenMessage<StaleEpoch> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 32);
+  messageDesc(file_grp_dfs_v1_service, 33);
 
 /**
  * @generated from message grp.dfs.v1.Tombstoned
@@ -1371,7 +1396,7 @@ export type Tombstoned = Message<"grp.dfs.v1.Tombstoned"> & {
  * Use `create(TombstonedSchema)` to create a new message.
  */
 export const TombstonedSchema: GenMessage<Tombstoned> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 33);
+  messageDesc(file_grp_dfs_v1_service, 34);
 
 /**
  * @generated from message grp.dfs.v1.NotLeader
@@ -1388,7 +1413,7 @@ export type NotLeader = Message<"grp.dfs.v1.NotLeader"> & {
  * Use `create(NotLeaderSchema)` to create a new message.
  */
 export const NotLeaderSchema: GenMessage<NotLeader> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 34);
+  messageDesc(file_grp_dfs_v1_service, 35);
 
 /**
  * @generated from message grp.dfs.v1.Failed
@@ -1415,7 +1440,7 @@ export type Failed = Message<"grp.dfs.v1.Failed"> & {
  * Use `create(FailedSchema)` to create a new message.
  */
 export const FailedSchema: GenMessage<Failed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 35);
+  messageDesc(file_grp_dfs_v1_service, 36);
 
 /**
  * @generated from message grp.dfs.v1.Found
@@ -1444,7 +1469,7 @@ export type Found = Message<"grp.dfs.v1.Found"> & {
  * Use `create(FoundSchema)` to create a new message.
  */
 export const FoundSchema: GenMessage<Found> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 36);
+  messageDesc(file_grp_dfs_v1_service, 37);
 
 /**
  * @generated from message grp.dfs.v1.NotFound
@@ -1461,7 +1486,7 @@ export type NotFound = Message<"grp.dfs.v1.NotFound"> & {
  * Use `create(NotFoundSchema)` to create a new message.
  */
 export const NotFoundSchema: GenMessage<NotFound> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 37);
+  messageDesc(file_grp_dfs_v1_service, 38);
 
 /**
  * @generated from message grp.dfs.v1.FileSummary
@@ -1498,7 +1523,7 @@ export type FileSummary = Message<"grp.dfs.v1.FileSummary"> & {
  * Use `create(FileSummarySchema)` to create a new message.
  */
 export const FileSummarySchema: GenMessage<FileSummary> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 38);
+  messageDesc(file_grp_dfs_v1_service, 39);
 
 /**
  * @generated from message grp.dfs.v1.Listed
@@ -1520,7 +1545,7 @@ export type Listed = Message<"grp.dfs.v1.Listed"> & {
  * Use `create(ListedSchema)` to create a new message.
  */
 export const ListedSchema: GenMessage<Listed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 39);
+  messageDesc(file_grp_dfs_v1_service, 40);
 
 /**
  * @generated from message grp.dfs.v1.Browsed
@@ -1547,7 +1572,7 @@ export type Browsed = Message<"grp.dfs.v1.Browsed"> & {
  * Use `create(BrowsedSchema)` to create a new message.
  */
 export const BrowsedSchema: GenMessage<Browsed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 40);
+  messageDesc(file_grp_dfs_v1_service, 41);
 
 /**
  * @generated from message grp.dfs.v1.VersionsListed
@@ -1564,7 +1589,7 @@ export type VersionsListed = Message<"grp.dfs.v1.VersionsListed"> & {
  * Use `create(VersionsListedSchema)` to create a new message.
  */
 export const VersionsListedSchema: GenMessage<VersionsListed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 41);
+  messageDesc(file_grp_dfs_v1_service, 42);
 
 /**
  * @generated from message grp.dfs.v1.ServersListed
@@ -1588,7 +1613,7 @@ export type ServersListed = Message<"grp.dfs.v1.ServersListed"> & {
  * Use `create(ServersListedSchema)` to create a new message.
  */
 export const ServersListedSchema: GenMessage<ServersListed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 42);
+  messageDesc(file_grp_dfs_v1_service, 43);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatus
@@ -1660,7 +1685,7 @@ export type RepairStatus = Message<"grp.dfs.v1.RepairStatus"> & {
  * Use `create(RepairStatusSchema)` to create a new message.
  */
 export const RepairStatusSchema: GenMessage<RepairStatus> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 43);
+  messageDesc(file_grp_dfs_v1_service, 44);
 
 /**
  * The versions that would have too few copies without one server.
@@ -1713,7 +1738,7 @@ export type Departure = Message<"grp.dfs.v1.Departure"> & {
  * Use `create(DepartureSchema)` to create a new message.
  */
 export const DepartureSchema: GenMessage<Departure> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 44);
+  messageDesc(file_grp_dfs_v1_service, 45);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatusReply
@@ -1735,7 +1760,7 @@ export type RepairStatusReply = Message<"grp.dfs.v1.RepairStatusReply"> & {
  * Use `create(RepairStatusReplySchema)` to create a new message.
  */
 export const RepairStatusReplySchema: GenMessage<RepairStatusReply> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 45);
+  messageDesc(file_grp_dfs_v1_service, 46);
 
 /**
  * @generated from message grp.dfs.v1.Done
@@ -1748,7 +1773,7 @@ export type Done = Message<"grp.dfs.v1.Done"> & {
  * Use `create(DoneSchema)` to create a new message.
  */
 export const DoneSchema: GenMessage<Done> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 46);
+  messageDesc(file_grp_dfs_v1_service, 47);
 
 /**
  * @generated from message grp.dfs.v1.Unwanted
@@ -1770,7 +1795,7 @@ export type Unwanted = Message<"grp.dfs.v1.Unwanted"> & {
  * Use `create(UnwantedSchema)` to create a new message.
  */
 export const UnwantedSchema: GenMessage<Unwanted> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 47);
+  messageDesc(file_grp_dfs_v1_service, 48);
 
 /**
  * @generated from message grp.dfs.v1.Joined
@@ -1787,7 +1812,7 @@ export type Joined = Message<"grp.dfs.v1.Joined"> & {
  * Use `create(JoinedSchema)` to create a new message.
  */
 export const JoinedSchema: GenMessage<Joined> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 48);
+  messageDesc(file_grp_dfs_v1_service, 49);
 
 /**
  * @generated from message grp.dfs.v1.Expelled
@@ -1800,7 +1825,7 @@ export type Expelled = Message<"grp.dfs.v1.Expelled"> & {
  * Use `create(ExpelledSchema)` to create a new message.
  */
 export const ExpelledSchema: GenMessage<Expelled> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 49);
+  messageDesc(file_grp_dfs_v1_service, 50);
 
 /**
  * @generated from message grp.dfs.v1.ServerIds
@@ -1817,7 +1842,7 @@ export type ServerIds = Message<"grp.dfs.v1.ServerIds"> & {
  * Use `create(ServerIdsSchema)` to create a new message.
  */
 export const ServerIdsSchema: GenMessage<ServerIds> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 50);
+  messageDesc(file_grp_dfs_v1_service, 51);
 
 /**
  * @generated from message grp.dfs.v1.Alive
@@ -1841,5 +1866,5 @@ export type Alive = Message<"grp.dfs.v1.Alive"> & {
  * Use `create(AliveSchema)` to create a new message.
  */
 export const AliveSchema: GenMessage<Alive> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 51);
+  messageDesc(file_grp_dfs_v1_service, 52);
 
