@@ -55,15 +55,21 @@ export function unexplainedEntries({ children = [] }: ProjectReflection): readon
     .map(({ name }) => `${name} needs a head comment with @module; a stable entry links to its main names there`);
 }
 
-/** The options of stable entries for which the reference would have no description. */
-export function undescribedOptions({ children = [] }: ProjectReflection): readonly string[] {
+/**
+ * The options of stable entries for which the reference would have no description.
+ * @param isLeftOut whether the entry exports this name only as deprecated
+ */
+export function undescribedOptions(
+  { children = [] }: ProjectReflection,
+  isLeftOut: (entry: string, name: string) => boolean,
+): readonly string[] {
   const hasComment = (option: DeclarationReflection): boolean =>
     option.hasComment() || (borrowedSummary(option) ?? optionSummary(option)) !== undefined;
   return children
     .filter(({ name }) => isStable(name))
     .flatMap(({ name: entry, children: exported = [] }) =>
       exported
-        .filter((type) => type.name.endsWith('Options') && !type.isDeprecated())
+        .filter((type) => type.name.endsWith('Options') && !type.isDeprecated() && !isLeftOut(entry, type.name))
         .flatMap(({ name: type, children: options = [] }) =>
           options.filter((one) => !hasComment(one)).map(({ name }) => `${entry}: ${type}.${name} has no docstring`),
         ),

@@ -1,5 +1,6 @@
 // The API reference: one module for each entry point of each published package.
 // What is exported without a docstring, and what a docstring gets wrong, is an error.
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   Application,
@@ -90,7 +91,11 @@ export async function checkApi(): Promise<void> {
   const app = await open();
   const project = await convert(app);
   app.validate(project);
-  for (const problem of [...undocumented(project), ...unexplainedEntries(project), ...undescribedOptions(project)])
+  for (const problem of [
+    ...undocumented(project),
+    ...unexplainedEntries(project),
+    ...undescribedOptions(project, isDeprecatedIn),
+  ])
     app.logger.error(problem);
   if (app.logger.hasErrors() || app.logger.hasWarnings()) throw new Error('The docstrings have the problems above.');
 }
@@ -98,6 +103,12 @@ export async function checkApi(): Promise<void> {
 /** A name in a list of exports, or a whole list, with a comment that deprecates it. */
 const deprecatedExport =
   /\/\*\*(?:(?!\*\/)[^])*@deprecated(?:(?!\*\/)[^])*\*\/\s*(?:(?:type )?\w+(?: as \w+)?,|export (?:type )?\{[^}]*\}(?: from '[^']+')?;)/g;
+
+function isDeprecatedIn(entry: string, name: string): boolean {
+  const [file = ''] = [...entryPoints()].find(([, one]) => one === entry) ?? [];
+  const lists = readFileSync(file, 'utf8').match(deprecatedExport) ?? [];
+  return lists.some((list) => list.slice(list.indexOf('*/')).split(/\W+/).includes(name));
+}
 
 /**
  * typedoc describes a name in the first entry that exports it, and the other entries refer to that one. So it must not
