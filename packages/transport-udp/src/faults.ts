@@ -471,7 +471,9 @@ class FaultStream implements ByteStream {
       return false;
     }
     const at = this.#arrivalOf(bytes.length);
-    if (this.#queue.length === 0 && !this.#isStalled && !this.#isFull && at <= this.#parts.state.clock.now()) {
+    // A stream that is dialled after the network has closed never gets a real one.
+    const isFree = this.#inner !== undefined && this.#queue.length === 0 && this.#mayDepart();
+    if (isFree && at <= this.#parts.state.clock.now()) {
       this.#forward(bytes, onFree);
     } else {
       const copy = new Uint8Array(bytes); // `slice` of a Buffer would not copy

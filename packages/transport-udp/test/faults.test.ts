@@ -376,6 +376,15 @@ describe('streams', () => {
     expect(built.ends.arrive(address('10.0.0.3:40002'))).toBeUndefined();
   });
 
+  test('that are dialled after the network has closed take a write, and end', async () => {
+    const built = rig();
+    await built.network.close();
+    const { heard } = dialled(built);
+    heard.stream?.write(bytesOf('x'));
+    await flush();
+    expect([heard.closed, built.clock.timerCount]).toEqual(['aborted', 0]);
+  });
+
   test('all end when the network closes, whatever state they are in', async () => {
     const built = rig({ delayMs: 10 });
     const waiting = dialled(built).heard;
