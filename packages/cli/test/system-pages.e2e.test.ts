@@ -25,9 +25,10 @@ interface Running {
   said: string;
 }
 
-function start(machines: Machines, host: number, line: string, hasInput: boolean): Running {
+function start(machines: Machines, host: number, line: string, hasInput: boolean, env = {}): Running {
   const child = machines.run(host, `sh -c '${line.replaceAll("'", String.raw`'\''`)}'`, {
     stdio: [hasInput ? 'pipe' : 'ignore', 'pipe', 'pipe'],
+    env,
   });
   const running = { child, said: '' };
   for (const stream of [child.stdout, child.stderr])
@@ -42,8 +43,10 @@ async function untilStarted(nodes: readonly Running[]): Promise<void> {
 /** A reader repeats a command while the nodes elect a leader or notice a crash. */
 async function runUntilRight(machines: Machines, host: number, { line, exitCode, prints }: Step): Promise<void> {
   const said: string[] = [];
+  // On a busy machine, a change could time out and still take effect. Its repetition would then be refused.
+  const env = exitCode === 0 ? { GRP_TIMEOUT: '60s' } : {};
   const attempt = async (): Promise<object> => {
-    const running = start(machines, host, line, false);
+    const running = start(machines, host, line, false, env);
     const [code] = (await once(running.child, 'close')) as [number | null];
     said.push(running.said);
     return { code, said: running.said };
