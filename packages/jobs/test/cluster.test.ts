@@ -48,7 +48,7 @@ function simulate({ job, years, seed, workMs = 60_000, mistake, faults = 0.3, aw
       if (kind === 0) cluster.crash(host);
       else if (kind === 1) cluster.disturb(host, 'paused', longMs);
       else if (kind === 2) cluster.disturb(host, 'cut', longMs);
-      else if (kind === 3) cluster.setClock(host, cluster.between(-2, 2) * 24 * hourMs);
+      else if (kind === 3) cluster.setClock(host, cluster.between(-2, 2) * (longMs < 60_000 ? 24 * hourMs : yearMs));
       else for (const one of cluster.hosts) cluster.crash(one);
       // Sometimes all hosts are away for more than two periods.
       const awayMs = kind === 4 ? cluster.between(0, awayMaxMs) : longMs;

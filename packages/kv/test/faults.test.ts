@@ -117,8 +117,11 @@ async function run({ seed, mistakes = {}, fastLeader = 1, resumesBehind = 1 }: R
     } else if (trouble === 3 && world.state(name) === 'running') {
       world.restart(name);
       count('restarts');
-    } else if (trouble === 4) world.setClock(name, { jumpMs: (below(random, 3) - 1) * 3_600_000 });
-    else group.elect();
+    } else if (trouble === 4) {
+      const jumpMs = ([-8_760, -5, 5, 8_760][below(random, 4)] as number) * 3_600_000;
+      world.setClock(name, { jumpMs });
+      world.at(world.now + 2_000, () => world.setClock(name, { jumpMs: -jumpMs }));
+    } else group.elect();
     for (const one of group.names) world.setClock(one, { rate: one === group.leader ? fastLeader : 1 });
   }
   group.heal();

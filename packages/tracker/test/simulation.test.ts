@@ -106,8 +106,15 @@ async function run(seed: number): Promise<SeedOutcome> {
     'cpu',
   ] as const;
   const storm = chaos(world, { kinds, durationMs: 60_000, everyMs: 3_000, lastsMs: 4_000, downMax: 2 });
+  const clocks = world.random.fork('clocks');
   for (let turn = 0; turn < 40; turn++) {
     await world.run(1_500);
+    if (turn % 10 === 3) {
+      const jumpMs = (pick(clocks, [-8_760, -5, 5, 8_760]) as number) * 3_600_000;
+      const name = chance(clocks, 0.5) ? 'tracker' : (pick(clocks, names) as string);
+      world.setClock(name, { jumpMs });
+      world.at(world.now + 6_000, () => world.setClock(name, { jumpMs: -jumpMs }));
+    }
     act(weather, pick(world.random, names) ?? '');
   }
   const counts = { ...storm.report() };

@@ -5,6 +5,8 @@ import { stopClocks, strainLeases } from '../raft/lease-faults.ts';
 import { DfsNode } from './node.ts';
 import { DfsRun, type DfsRunOptions, type DfsRunReport } from './run.ts';
 
+const jumpHours = [-8_760, -5, 5, 8_760];
+
 const faults = {
   crash: (run, name) => run.crash(name, chance(run.random, 0.5) ? 'host' : 'process'),
   wipe,
@@ -17,8 +19,13 @@ const faults = {
     if (world.state(name) === 'paused') world.resume(name);
     else if (world.state(name) === 'running') world.pause(name);
   },
-  // Leases allow for clocks that differ in speed by a tenth.
-  skew: ({ world, random }, name) => world.setClock(name, { rate: 0.95 + below(random, 11) / 100 }),
+  // Leases allow for clocks that differ in speed by a tenth. The time of day may be anything for a while.
+  skew({ world, random }, name) {
+    const step = below(random, 11);
+    const jumpMs = (jumpHours[step % jumpHours.length] as number) * 3_600_000;
+    world.setClock(name, { rate: 0.95 + step / 100, jumpMs });
+    world.at(world.now + 1_000, () => world.setClock(name, { jumpMs: -jumpMs }));
+  },
   partition: partition(0.4),
   loss: ({ world: { network }, random }) =>
     network.set({ loss: below(random, 3) / 10, duplication: below(random, 3) / 10, reorder: below(random, 4) / 10 }),
