@@ -39,7 +39,7 @@ export function ofNetwork<Handle>(addressOf: (handle: Handle) => string): Effect
     ...Object.fromEntries(Object.keys(networkConfig.table).map((name) => [name, setting])),
     // Some openers have their own default.
     async connect(use) {
-      const arrivals = arrivalsAt(networkConfig as never);
+      const arrivals = arrivalsAt(networkConfig);
       for (const connect of [true, false]) await use.open({ connect });
       expect(arrivals.map(({ config }) => config['connect'])).toEqual([true, false]);
     },

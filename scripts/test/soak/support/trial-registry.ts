@@ -34,12 +34,13 @@ export async function openTrialRegistry(): Promise<TrialRegistry> {
     const answer = (status: number): unknown =>
       response.writeHead(status, { 'content-type': 'application/json' }).end('{}');
     if (request.method !== 'PUT') answer(404);
-    else void text(request)
-      .then(receive)
-      .then(
-        () => answer(201),
-        () => answer(400),
-      );
+    else
+      void text(request)
+        .then(receive)
+        .then(
+          () => answer(201),
+          () => answer(400),
+        );
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
