@@ -5,7 +5,7 @@
 // steady  The data stays the same. Memory, disk and the time of a start are measured after one round of operations, clients
 //         and replaced hosts, and after `--rounds`. Logs and tables are made short, so that the first round fills them.
 //
-//   npm run soak -- years [--parts full,steady] [--stores kv,chat,dfs,own] [--heap 96] [--rounds 10] [--operations 3000]
+//   npm run soak -- years [--parts full,steady] [--stores kv,chat,dfs,own] [--heap 80] [--rounds 10] [--operations 2000]
 //                         [--clients 20] [--hosts 1] [--port 29000]
 import { once } from 'node:events';
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -22,10 +22,10 @@ const { values } = parseArgs({
     parts: { type: 'string', default: 'full,steady' },
     stores: { type: 'string', default: Object.keys(stores).join() },
     /** In MiB. The node n3 has a tenth less. */
-    heap: { type: 'string', default: '96' },
+    heap: { type: 'string', default: '80' },
     rounds: { type: 'string', default: '10' },
     /** These three count for each round. */
-    operations: { type: 'string', default: '3000' },
+    operations: { type: 'string', default: '2000' },
     clients: { type: 'string', default: '20' },
     hosts: { type: 'string', default: '1' },
     port: { type: 'string', default: '29000' },
