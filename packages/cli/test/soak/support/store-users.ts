@@ -1,4 +1,6 @@
 // The stores of grp and a state machine of a user behind one interface, as their clients use them.
+import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { ChatClient } from '@grp/chat';
 import { DfsClient } from '@grp/dfs/node';
@@ -47,13 +49,16 @@ export async function forEach(from: number, to: number, act: (number: number) =>
   if (failures.length > 0) throw failures[0];
 }
 
-/** @throws the error in the answer */
+/** Repeats the request while the group has no leader, as the other clients do. @throws the error in the answer */
 export async function request(host: Host, method: string, path: string, body?: object): Promise<unknown> {
   const content = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-  const response = await fetch(`${httpOf(host)}${path}`, { method, ...content });
-  const answer = (await response.json()) as { readonly error?: { readonly message: string } };
-  if (!response.ok) throw Object.assign(new Error(answer.error?.message), answer.error);
-  return answer;
+  for (const deadline = performance.now() + timeoutMs; ; await sleep(100)) {
+    const response = await fetch(`${httpOf(host)}${path}`, { method, ...content });
+    const answer = (await response.json()) as { readonly error?: { readonly message: string } };
+    if (response.ok) return answer;
+    if (response.status < 502 || performance.now() > deadline)
+      throw Object.assign(new Error(answer.error?.message), answer.error);
+  }
 }
 
 const addressesOf = (hosts: readonly Host[], offset: number): string[] =>
@@ -129,7 +134,11 @@ export const stores: Readonly<Record<string, Store>> = {
       const client = open();
       const nameOf = (number: number): string => `${'folder/'.repeat(100)}${number}`;
       const erase = (number: number) =>
-        request(hosts[0] as Host, 'DELETE', `/v1/dfs/files/${encodeURIComponent(nameOf(number))}?erase=true`);
+        request(
+          hosts[0] as Host,
+          'DELETE',
+          `/v1/dfs/files/${encodeURIComponent(nameOf(number))}?erase=true&request-id=${randomUUID()}`,
+        );
       return {
         write: (number) => client.put(nameOf(number), Buffer.from(textOf(number, 100)), { keep: 1 }),
         remove: (from, to) => forEach(from, to, erase),
