@@ -1,10 +1,12 @@
 // Single rules about the identity of a group, on the state of one server.
+import { judgeGroup } from '@grp/core/judgement';
 import { createWorld } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 import type { GroupFacts, GroupId } from '../src/group/facts.ts';
 import { admits, mustStartOver, nextGroupId, rivalOf, strangersOf } from '../src/group/identity.ts';
 import { nextSteps } from '../src/group/leader.ts';
 import { GroupMachine, verdictOn, viewOf } from '../src/group/machine.ts';
+import { reportsOf } from '../src/group/reports.ts';
 import type { RaftStatus } from '../src/index.ts';
 
 const final: GroupId = { value: 'x', state: 'final' };
@@ -116,6 +118,15 @@ describe('a server', () => {
     Object.assign(state.status, { committedConfiguration: { index: 3, configuration: state.status.configuration } });
     const verdicts = [4, 6].map((configurationIndex) => verdictOn(state, { id: 'd', configurationIndex }));
     expect(verdicts.map(({ hasRemovedYou }) => hasRemovedYou)).toEqual([true, false]);
+  });
+
+  test('believes its log that a server of release 0.1.0 leads, which does not say so itself', () => {
+    const doubts = [undefined, 1].map((leaderlessMs) => {
+      const state = stateOf({ peers: { b: { leader: undefined, leaderlessMs }, c: {} } });
+      Object.assign(state.status, { role: 'follower', leader: 'b' });
+      return judgeGroup({ name: 'kv', reports: reportsOf(state) }).doubt?.reason;
+    });
+    expect(doubts).toEqual([undefined, 'it has no leader']);
   });
 
   test('judges another group by its servers that answer, not by the last facts of one that has stopped', () => {

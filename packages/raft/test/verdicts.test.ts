@@ -60,3 +60,20 @@ test('a follower knows the voters of a leader that has started from a snapshot',
   expect(statusOf('n2')?.configurationIndex).toBeGreaterThan(0);
   expect(await operator.judgementOf('n1')).toMatchObject({ doubt: undefined });
 });
+
+test('a learner that retires may go although the leader has dropped it while it was cut off', async () => {
+  const operator = new Operator(1);
+  await operator.found('expect');
+  const name = operator.add();
+  await operator.untilReady();
+  await troubles['interrupted retire'](operator, name);
+  await operator.world.run(1_000);
+  await troubles['cut off'](operator, name);
+  await operator.until('it is dropped', () => operator.configuration?.learners.length === 0);
+  await operator.world.run(3_000);
+  const obstacle = async () => (await operator.judgementOf(name))?.obstacleTo(name);
+  expect(await obstacle()).toMatchObject({ isUnknown: true });
+  operator.world.network.heal();
+  await operator.world.run(3_000);
+  expect([operator.platform.host(name).status()?.leader, await obstacle()]).toEqual([undefined, undefined]);
+});

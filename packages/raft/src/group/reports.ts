@@ -21,11 +21,24 @@ function factsIn(view: GroupFacts) {
   return { state: stateIn(view), leader, serversIndex, isCaughtUp, isLeaving, isFull, votersMin };
 }
 
+/** The leader drops a server that wants to leave as soon as it is silent, and sends it no more entries. */
+function isDropped(state: GroupState): boolean {
+  const { status, leavingSince, memory } = state;
+  if (leavingSince === undefined || status?.leader !== undefined || memory.groupId === undefined) return false;
+  const strangers = strangersOf(state);
+  return knownPeers(state).some((peer) => {
+    const { reach, verdict, facts } = peer;
+    const isOwn = facts.view?.groupId?.value === memory.groupId?.value && !strangers.includes(peer);
+    // Only a leader without a pending change says `mayLeave`.
+    return isOwn && reach === 'answers' && verdict?.hasYou === false && verdict.mayLeave === true;
+  });
+}
+
 function ownReport(state: GroupState): ServerReport {
   const { options, identity, status, isRemoved } = state;
   const own = { node: options.name, id: identity?.id ?? null, ageMs: 0, ...factsIn(viewOf(state)) };
   if (conflictOf(state) !== undefined) return { ...own, state: 'apart' };
-  if (isRemoved) return { ...own, state: 'empty' };
+  if (isRemoved || isDropped(state)) return { ...own, state: 'empty' };
   const isUnsure = own.state === 'member' && (isChecking(state) || isCheckingMove(state));
   if (isUnsure) return { ...own, state: 'starting' };
   return { ...own, term: status?.term, servers: status?.configuration, commitIndex: status?.commitIndex };
@@ -34,7 +47,11 @@ function ownReport(state: GroupState): ServerReport {
 function peerReport(state: GroupState, { facts, reach, heardAt }: KnownPeer): ServerReport {
   const { node, id, view, wantsIn } = facts;
   const ageMs = reach === 'answers' ? state.now - heardAt : Infinity;
-  if (view !== undefined) return { node, id, ageMs, ...factsIn(view) };
+  if (view !== undefined) {
+    // Release 0.1.0 does not say whom it follows.
+    const leader = view.leaderlessMs === undefined ? state.status?.leader : view.leader;
+    return { node, id, ageMs, ...factsIn(view), leader };
+  }
   // A preview tells no more than its id.
   return {
     node,
