@@ -59,7 +59,12 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     ...values('dfs/src/meta/meta', 'export declare class DfsMeta {', ['snapshotPieces', 'restorePiece']),
     ...values('dfs/src/meta/state', 'export declare class MetaState {', ['heldBy', 'addServer', 'inline']),
     ...values('dfs/src/meta/records', 'export interface MetaRules {', ['keepsInline']),
-    ...values('dfs/src/node/store/blob-store', 'export declare class BlobStore {', ['has', 'readSmall']),
+    ...values('dfs/src/node/store/blob-store', 'export declare class BlobStore {', [
+      'has',
+      'readSmall',
+      'checkFiles',
+      'removeUnnamed',
+    ]),
     // Comes only to a program that asks for it with `takesContent`.
     {
       file: 'dfs/src/client/get-types',

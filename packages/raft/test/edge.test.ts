@@ -165,6 +165,7 @@ test('an answer that does not fit into a frame is not sent', () => {
   const replica = { propose: (_: unknown, done: (ended: object) => void) => done({ type: 'done', index: 1, answer }) };
   const server = {
     replica,
+    proposer: replica,
     stateMachine: { query: () => answer },
     clients: true,
     mayServe: () => true,
