@@ -194,6 +194,28 @@ describe('when two groups meet', () => {
     expect(conflictsOf(operator)).toEqual(['other-group: set-aside n1', undefined, undefined]);
   });
 
+  test('a second restore on the same node is another group than a survivor of the first', async () => {
+    const operator = await lone();
+    const { platform, world } = operator;
+    const backup = [...operator.acknowledged];
+    operator.isWriting = false;
+    await platform.restore('n1', backup);
+    platform.start('n1', operator.flags);
+    await operator.untilReady([operator.add(), operator.add()]);
+    await operator.until('three voters', () => operator.voters.length === 3);
+    await world.run(500);
+    world.crash('n2');
+    operator.nodes = ['n1', 'n3'];
+    await platform.restore('n1', backup);
+    platform.start('n1');
+    operator.add();
+    await world.run(3_000);
+    expect(platform.host('n1').keeper.finalId).not.toBe(platform.host('n3').keeper.finalId);
+    await operator.followAdvice();
+    operator.isWriting = true;
+    expect(await findingsOf(operator)).toEqual([]);
+  });
+
   test('of two recovered servers one goes on, and a server of the former group stops', async () => {
     const operator = await three();
     for (const name of operator.nodes) operator.world.crash(name);

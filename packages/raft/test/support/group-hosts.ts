@@ -112,6 +112,7 @@ export class Platform {
   readonly mistakes: Mistakes;
   readonly #hosts = new Map<string, GroupHost>();
   readonly #fullDisks = new Set<string>();
+  #lineageCount = 0;
 
   /** What the next process does instead of running a node. */
   #task: ((host: Host) => unknown) | undefined;
@@ -159,11 +160,16 @@ export class Platform {
     return this.#offline(name, write, 'empty');
   }
 
+  /** The real commands draw a random one, so no two restores or recoveries share it, not even on one node. */
+  #newLineage(): string {
+    return (++this.#lineageCount).toString(16).padStart(8, '0');
+  }
+
   /** As `grp raft restore`. */
   restore(name: string, commands: readonly string[]): Promise<void> {
     const begin = async (host: Host): Promise<void> => {
       const { disk, clock, random } = host;
-      await save(host, 'server.json', { id: name, lineage: `restored-${name}` });
+      await save(host, 'server.json', { id: name, lineage: this.#newLineage() });
       const log = await openLog({ disk, clock, exclusive: false });
       const content = new SessionedStateMachine(machineOf({ commands: [...commands] })).snapshot();
       await beginFromSnapshot(log, { id: name, position: { index: commands.length + 1, term: 1 }, content, random });
@@ -180,7 +186,7 @@ export class Platform {
       const log = await openLog({ disk, clock, exclusive: false });
       const { configuration } = await goOnAlone(log, { id, stateMachine: machineOf({ commands: [] }), random });
       const former = Object.keys((configuration ?? bootstrap)?.addresses ?? {}).filter((other) => other !== id);
-      await save(host, 'server.json', { id, lineage: `recovered-${name}`, former, formerLineage: lineage });
+      await save(host, 'server.json', { id, lineage: this.#newLineage(), former, formerLineage: lineage });
       await save(host, 'group.json', {});
       await log.close();
     });
