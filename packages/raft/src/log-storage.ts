@@ -70,7 +70,8 @@ export async function openRaftStorage(log: Log, ports: StoragePorts): Promise<Op
   const restored: Restored | undefined = isNew
     ? undefined
     : { ...stored, log: found, configurations, snapshot: info, commit, damage: damageOf(log, stored.damage) };
-  const storage = new LogStorage(log, { ...ports, shown: found, restored });
+  const hasGap = base.index !== log.entries.firstIndex - 1;
+  const storage = new LogStorage(log, { ...ports, shown: found, restored, hasGap });
   return { storage, restored, snapshot: info && piecesOf(log, info.id) };
 }
 
@@ -104,6 +105,8 @@ export class LogStorage implements RaftStorage {
    * The part of the log that the machine knows. Other entries are damaged, and are removed before new ones are added.
    */
   #shown: { readonly base: LogPosition; readonly last: LogIndex } | undefined;
+  /** Whether the log begins after a lost snapshot. Only the start can tell, because a compaction moves the beginning, too. */
+  readonly #hasGap: boolean;
   #hardState: HardState;
   /** Stored with the hard state until the server has recovered, because the log forgets damage in entries that it removes. */
   #damage: Damage | undefined;
@@ -128,6 +131,7 @@ export class LogStorage implements RaftStorage {
     options: StoragePorts & {
       readonly shown: { readonly base: LogPosition; readonly last: LogIndex };
       readonly restored?: Restored | undefined;
+      readonly hasGap?: boolean;
     },
   ) {
     const { hardState = noHardState, damage } = options.restored ?? {};
@@ -138,6 +142,7 @@ export class LogStorage implements RaftStorage {
     this.#random = options.random;
     this.#clock = options.clock;
     this.#shown = options.shown;
+    this.#hasGap = options.hasGap ?? false;
     this.#cancel = log.on((event) => {
       if (event.type === 'durable') {
         while ((this.#unsynced[0]?.ticket ?? Infinity) <= event.ticket) this.#unsynced.shift()?.done();
@@ -313,7 +318,7 @@ export class LogStorage implements RaftStorage {
     const { entries } = this.#log;
     if (shown === undefined) return;
     this.#noteDamage();
-    if (shown.base.index !== entries.firstIndex - 1) this.#log.reset(shown.base);
+    if (this.#hasGap) this.#log.reset(shown.base);
     else if (entries.lastIndex > shown.last) this.#log.truncate(shown.last + 1);
     this.#shown = undefined; // not before, because a full disk can refuse both
   }

@@ -220,6 +220,22 @@ describe('a server that runs alone', () => {
 });
 
 describe('of three servers', () => {
+  test('one that compacts its log after a start, before its first write, keeps the entries after its snapshot', async () => {
+    const cluster = await new Cluster(['a', 'b', 'c'], { config: { trailingEntries: 0 } }).fill();
+    for (const id of ['a', 'b', 'c']) cluster.cut(id);
+    const { raft } = await cluster.start('a');
+    await cluster.world.run(50);
+    const { firstIndex, lastIndex } = raft.status();
+    raft.snapshot();
+    await cluster.world.run(200);
+    expect(raft.status().firstIndex).toBeGreaterThan(firstIndex);
+    await cluster.start('b');
+    await cluster.write(['new']);
+    await cluster.world.run(200);
+    expect(raft.status().durableIndex).toBeGreaterThan(lastIndex);
+    expect(cluster.missing('a')).toEqual([]);
+  });
+
   test('one gets all its data back after any damage', async () => {
     const original = await new Cluster(['a', 'b', 'c']).fill();
     for (const { what, files } of damaged(original.files('a'), 4_001)) {
