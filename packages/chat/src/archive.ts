@@ -143,7 +143,7 @@ export class ArchiveReader {
       held = piece;
     }
     machine.restore(held ?? new Uint8Array(0), { isFirst, isLast: true });
-    return { machine, index: this.#index };
+    return { machine, index: Math.max(1, this.#index) }; // an empty chat has no entry, but its snapshot needs one
   }
 
   #head(fields: Fields): void {
@@ -153,7 +153,7 @@ export class ArchiveReader {
     );
     if (Number.isNaN(version)) throw this.#invalid(`it has no "schema": "${archiveSchema}"`);
     if (!versions.includes(version)) throw archiveError('CHAT_ARCHIVE_NEWER', { context: { version } });
-    this.#index = this.#whole(fields, 'index', 1);
+    this.#index = this.#whole(fields, 'index', 0);
     this.#state.restoreHead(this.#index, this.#time(fields, 'at'), version);
   }
 

@@ -57,6 +57,12 @@ describe('an export of the chat', () => {
     expect(before.find((line) => line.includes('good bye'))).toContain('"accountDeleted":true');
   });
 
+  test('can be imported if the chat is empty', () => {
+    const before = linesOf(new ChatState());
+    const { machine, index } = imported(before);
+    expect([linesOf(machine.view), index]).toEqual([before, 1]);
+  });
+
   test('goes on after an import where the old chat ended', () => {
     const { machine, index } = imported(linesOf(story()));
     const script = new Script(new ChatState());
