@@ -272,6 +272,8 @@ class RaftNode implements Raft {
   #parts: RunningParts | undefined;
   #endedFor: string | undefined;
   #asideFor: GrpError | undefined;
+  /** From the first call of the state machine's `restore` until the snapshot is restored. */
+  #isRestoring = false;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
   /** The index that a snapshot must reach for the last call of `snapshot`. */
@@ -316,9 +318,10 @@ class RaftNode implements Raft {
       clock,
       random: random.fork('snapshots'),
     });
-    const sessioned = new SessionedStateMachine(stateMachine);
+    const sessioned = this.#sessioned(stateMachine);
     try {
       if (snapshot !== undefined) await sessioned.restore(snapshot);
+      this.#isRestoring = false;
       this.#checkNotEnded();
     } catch (cause) {
       storage.close();
@@ -358,6 +361,7 @@ class RaftNode implements Raft {
           this.#events.emit({ type: 'applied', index: effect.entries.at(-1)?.index ?? 0 });
         else if (effect.type === 'stopped') this.#fault(effect.reason);
       },
+      onRestored: () => void (this.#isRestoring = false),
       onSnapshotFailed: (cause) => this.#snapshotFailed(cause),
       onFatal: (cause) => this.#fault(causeText(cause), cause),
       ...(defer && { defer }),
@@ -367,6 +371,21 @@ class RaftNode implements Raft {
     this.#parts = { replica, storage, scrubber: this.#watchDamage(replica, storage), peers };
     storage.onSpace = (isLow) => replica.setLowOnSpace(isLow);
     storage.onUnsaved = (error) => this.#snapshotFailed(error);
+    this.#attachOverseer(replica);
+    replica.start();
+  }
+
+  #sessioned(stateMachine: StateMachine): SessionedStateMachine {
+    return new SessionedStateMachine({
+      ...stateMachine,
+      restore: (piece, position) => {
+        this.#isRestoring = true;
+        return stateMachine.restore(piece, position);
+      },
+    });
+  }
+
+  #attachOverseer(replica: Replica): void {
     this.#options.overseer?.attach({
       standAside: (why) => {
         this.#asideFor = why;
@@ -374,7 +393,6 @@ class RaftNode implements Raft {
       },
       emit: (event) => this.#events.emit(event),
     });
-    replica.start();
   }
 
   #watchDamage(replica: Replica, storage: LogStorage): Scrubber {
@@ -536,7 +554,7 @@ class RaftNode implements Raft {
     budget?.attach({ id, replica, isSettled: (command) => sessioned.isSettled(command) });
     const mayServe = (): boolean => this.#endedFor === undefined && groupId?.mayServe() !== false;
     const { logger } = this.#ports;
-    const mayRead = (): boolean => this.#asideFor === undefined;
+    const mayRead = (): boolean => this.#asideFor === undefined && !this.#isRestoring;
     const admit = this.#options.overseer?.admit;
     return {
       id,

@@ -19,7 +19,7 @@ export interface Serving {
   /** The option `clients`. */
   readonly clients: boolean;
   readonly mayServe: () => boolean;
-  /** False: its state differs from that of the majority. */
+  /** False: its state differs from that of the majority, or is being restored. */
   readonly mayRead?: () => boolean;
   /** Why a command must not be stored; undefined: it may be, at once. */
   readonly admit?: ((command: Uint8Array) => Promise<string | undefined> | undefined) | undefined;

@@ -34,7 +34,7 @@ export interface StateMachine {
   snapshot(): Uint8Array | SnapshotPieces;
   /**
    * Replaces the state by a snapshot. With `inPieces`, this is called for each piece; the pieces can have other sizes
-   * than those of `snapshot`. Between the first and the last piece, no command is applied and no linearizable read is
+   * than those of `snapshot`. Between the first and the last piece, no command is applied and no read is
    * answered. Another first piece starts again. If it returns a promise, the server waits for it.
    */
   restore(piece: Uint8Array, position: PiecePlace): void;

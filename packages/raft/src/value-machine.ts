@@ -70,8 +70,10 @@ export interface ValueMachine<Answer = unknown, Query = unknown> {
   readonly checked: CheckedState;
   /** Calls `query` of the machine. */
   readonly query: (query: Query) => Answer | undefined;
-  /** Resolves when the state is whole again; undefined: it is. */
+  /** Resolves when the state is whole again, or at `stopWaiting`; undefined: it is whole. */
   readonly restoring: () => Promise<void> | undefined;
+  /** Call it when the server has stopped, because a restore may then never end. */
+  readonly stopWaiting: () => void;
 }
 
 const versionCheck = is.whole({ min: 1, max: versionMax });
@@ -112,7 +114,6 @@ export function valueMachine<Command, Answer, Query>(
     },
     ...(machine.query && {
       query(bytes: Uint8Array) {
-        if (snapshots.restoring !== undefined) throw new Error('the server restores a snapshot');
         return answers.done(
           callNow('query', () => query(decoded(bytes, codec) as Query)),
           encode,
@@ -141,6 +142,7 @@ export function valueMachine<Command, Answer, Query>(
     },
     query,
     restoring: () => snapshots.restoring,
+    stopWaiting: () => snapshots.stopWaiting(),
   };
 }
 

@@ -48,9 +48,14 @@ export class ValueSnapshots {
     this.#readsOneByOne = tagOf(machine.restore) === 'AsyncFunction';
   }
 
-  /** Resolves when `restore` has read all parts; undefined: it does not read any. */
+  /** Undefined: the state is whole. It is not while `restore` runs, and after it has failed. */
   get restoring(): Promise<void> | undefined {
     return this.#restoring?.promise;
+  }
+
+  /** Resolves `restoring`, although the state is not whole. */
+  stopWaiting(): void {
+    this.#restoring?.resolve();
   }
 
   /** @param state the result of the program's `snapshot` */
@@ -76,12 +81,14 @@ export class ValueSnapshots {
   /** Takes a piece of a snapshot. Wait for the result before the next one. */
   read(piece: Uint8Array, position: PiecePlace): PromiseLike<unknown> | undefined {
     const failed = (thrown: unknown): never => {
-      this.#finish();
+      this.#restoring ??= withResolvers();
       throw failureOf('The restore of the state machine', thrown);
     };
     try {
       const reading = this.#read(piece, position);
-      return isThenable(reading) ? reading.then(() => position.isLast && this.#finish(), failed) : undefined;
+      if (!isThenable(reading)) return void (position.isLast && this.#finish());
+      this.#restoring ??= withResolvers();
+      return reading.then(() => position.isLast && this.#finish(), failed);
     } catch (thrown) {
       return failed(thrown);
     }
@@ -102,7 +109,6 @@ export class ValueSnapshots {
     const isFed = header.isInParts && this.#readsOneByOne;
     if (isFed || isLast) Object.assign(this.#numbers, { level: extendedLevel, version: header.version });
     if (isFed) {
-      this.#restoring ??= withResolvers();
       this.#feed ??= new PartsFeed(restore, decode);
       return this.#feed.give(values, isLast);
     }

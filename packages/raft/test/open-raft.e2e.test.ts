@@ -5,6 +5,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemClock } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { openNetwork } from '@grp/transport-udp';
@@ -136,6 +137,35 @@ test('without a majority only stale reads are answered, and waiting can be ended
   const asked = { code: 'RAFT_NO_LEADER', message: expect.stringContaining(addresses['a'] as string) };
   await expect(hasty.propose(1)).rejects.toMatchObject(asked);
   await hasty.close();
+});
+
+test('a stale read that waits for a restore fails when the restore does', async () => {
+  const addresses = await freeAddresses(['a', 'b', 'c']);
+  const config = { snapshotEntries: 2, trailingEntries: 0 };
+  const others = await Promise.all(['a', 'b', 'c'].map((id) => open(id, addresses, { config })));
+  const [first, second, third] = others as [Server, Server, Server];
+  await first.propose({ name: 'n', add: 1 });
+  await third.close();
+  const needed = Math.max(first.raft.status().lastIndex, second.raft.status().lastIndex) + 1;
+  while ([first, second].some(({ raft }) => raft.status().firstIndex <= needed))
+    await first.propose({ name: 'n', add: 1 });
+  await second.close();
+  await first.close();
+  const restoring = withResolvers<void>();
+  const reached = withResolvers<void>();
+  let isStarted = false;
+  const restore = async (): Promise<void> => {
+    if (!isStarted) return;
+    reached.resolve();
+    await restoring.promise;
+  };
+  const server = await open('c', addresses, { stateMachine: { ...counters(), restore }, onFault() {} });
+  isStarted = true;
+  await Promise.all(['a', 'b'].map((id) => open(id, addresses)));
+  await reached.promise;
+  const read = server.read({ name: 'n' }, { isStale: true });
+  restoring.reject(new Error('half'));
+  await expect(read).rejects.toMatchObject({ code: 'RAFT_STOPPED' });
 });
 
 test('servers with a key serve only those who have it', async () => {

@@ -48,7 +48,7 @@ export interface ReplicatedMachine<State, Command, Answer> extends Omit<
 
 /** A state of which every node with the role has a copy. */
 export interface Replicated<State, Command, Answer> {
-  /** This node's copy, which may lack the newest commands. Do not change it. */
+  /** This node's copy, which may lack the newest commands; until `restore` has succeeded, all of them. Do not change it. */
   readonly local: State;
   /** The version of the group's state machine. */
   readonly versions: Versions;

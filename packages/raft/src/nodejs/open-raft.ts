@@ -137,8 +137,8 @@ export interface RaftServer<Command, Answer, Query> extends Listenable<RaftEvent
   /**
    * Asks the state machine's `query`. The answer contains everything that was acknowledged before the call. With
    * `isStale`, this server answers from its own copy, which needs no majority but may lack the newest commands.
-   * @throws GrpError RAFT_NO_LEADER, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED; with `isStale`, the error of `query`, or
-   * RAFT_REPLICAS_DIFFER
+   * @throws GrpError RAFT_NO_LEADER, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED; with `isStale`, the error of `query`,
+   * RAFT_REPLICAS_DIFFER or RAFT_STOPPED
    */
   read(query: Query, options?: ClientReadOptions): Promise<Answer>;
   /** Hands over the leadership, stops, and releases the port and the folder. Further calls do nothing. */
@@ -299,6 +299,7 @@ async function openParts<Command, Answer, Query>(
   );
   raft.on('fault', ({ error }) => fault(error));
   raft.on('role', () => keeper.notice());
+  void raft.closed.then(values.stopWaiting);
   ends.push(() => raft.close());
   await untilAborted(signal, clock, () => raft.start());
   opened = raft;
@@ -363,7 +364,10 @@ function requestsOf<Command, Answer, Query>(
       if (how.isStale !== true) return client.read(query, how);
       how.signal?.throwIfAborted();
       if (overseer.check.isAside) throw overseer.problem;
-      const result = (): Answer => copyOfResult(values.query(query) as Answer);
+      const result = (): Answer => {
+        if (values.restoring() === undefined) return copyOfResult(values.query(query) as Answer);
+        throw raftError('RAFT_STOPPED', { context: { id, reason: 'it has not restored its snapshot' } });
+      };
       return resultWithin(
         (values.restoring()?.then(result) ?? result()) as Answer,
         { ...how, timeoutMs: how.timeoutMs ?? timeoutMs },
