@@ -9,7 +9,7 @@ import { command, GrpCommand, dirOf } from './frame/base.ts';
 import { argument, optionalArgument, text, toggle, whole } from './frame/flags.ts';
 import { transfer, openBackupTarget, TransferProgress } from './frame/transfer.ts';
 import { document, openProgress } from './frame/output.ts';
-import { groupFlag, RaftCommand, type RaftFlagValues, routeCommands } from './frame/route-command.ts';
+import { commandOf, groupFlag, RaftCommand, type RaftFlagValues, routeCommands } from './frame/route-command.ts';
 import { nodeFiles, requireNode, requireState } from './cluster/state.ts';
 import { isBuiltInRole } from './roles/names.ts';
 
@@ -321,6 +321,9 @@ const shownDefault = 100;
 
 export const raftCommands = {
   ...routeCommands(raftApi),
+  'raft:verify': commandOf(raftApi.verify, undefined, ({ isEqual }: { readonly isEqual: boolean }) =>
+    isEqual ? undefined : exitCodes['no-quorum'],
+  ),
   'raft:backup': RaftBackup,
   'raft:fork': RaftFork,
   'raft:map': RaftMap,

@@ -148,7 +148,7 @@ grp raft status --group raft
 grp raft map put colour blue # again
 grp raft log --group raft
 grp raft snapshot --group raft
-grp raft verify --group raft
+grp raft verify --group raft # again
 grp raft transfer --group raft # again
 grp raft backup raft.backup --group raft
 grp raft restore raft.backup --data-dir restored --name server1

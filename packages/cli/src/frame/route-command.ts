@@ -100,8 +100,15 @@ export function routeCommands(
   );
 }
 
-/** `/v1/raft/promote` as `grp raft promote`: sends the request and prints the answer. */
-function commandOf(route: AnyRoute, Base: typeof GrpCommand): Command.Class {
+/**
+ * `/v1/raft/promote` as `grp raft promote`: sends the request and prints the answer.
+ * @param exitCodeOf undefined: success
+ */
+export function commandOf(
+  route: AnyRoute,
+  Base: typeof GrpCommand = GrpCommand,
+  exitCodeOf?: (answer: never) => number | undefined,
+): Command.Class {
   const { summary, description = '', examples = {}, args = {}, flags = {}, text = () => '' } = route;
   return command(route.asks === 'leader' ? RaftCommand : Base, {
     summary,
@@ -113,6 +120,8 @@ function commandOf(route: AnyRoute, Base: typeof GrpCommand): Command.Class {
       const values: Readonly<Record<string, unknown>> = { ...given.args, ...given.flags };
       const input = typed({ ...args, ...flags }).map(([name, field, key]) => [key, valueOf(field, values[name])]);
       const answer: object = await this.request(route, Object.fromEntries(input), given.flags);
+      const exitCode = exitCodeOf?.(answer as never);
+      if (exitCode !== undefined) process.exitCode = exitCode;
       return this.show(answer, () => text(answer, this.terminal));
     },
   });

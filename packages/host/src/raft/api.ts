@@ -100,7 +100,7 @@ export const raftApi = {
   verify: post('/v1/raft/verify', {
     summary: 'Compare the whole state of all servers of a raft group',
     description:
-      'Each server calculates a digest of its state after the same entry, while it goes on working. Exit code 1: the replicas differ. Servers also do this by themselves every 10 minutes.',
+      'Each server calculates a digest of its state after the same entry, while it goes on working. Exit code 0: all servers were compared, and are equal. 1: the replicas differ, or the comparison has failed. 7: not all servers were compared. Servers also do this by themselves every 10 minutes.',
     examples: {
       'The first group of the first local node': 'grp raft verify',
       'The key-value store, for a script': 'grp raft verify --group kv --json',
@@ -114,7 +114,9 @@ export const raftApi = {
           ([server, digest]) =>
             `${sanitizeText(server)}  ${digest ?? 'not compared: down, behind, or of another release or version'}`,
         ),
-        `${isEqual ? 'All' : 'The compared'} replicas of ${sanitizeText(name)} are equal after entry ${index}.`,
+        isEqual
+          ? `All replicas of ${sanitizeText(name)} are equal after entry ${index}.`
+          : `It is not known whether the replicas of ${sanitizeText(name)} are equal. Try again when all servers run the same code and have caught up.`,
       ].join('\n'),
   }),
   snapshot: post('/v1/raft/snapshot', {
