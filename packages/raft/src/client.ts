@@ -51,7 +51,7 @@ import {
   type WaitOptions,
 } from './checks.ts';
 import { ClientSession, waitingMax, type Patience } from './client-session.ts';
-import { answerLost, raftError, sessionRefused } from './errors.ts';
+import { answerLost, raftError, readUnanswered, sessionRefused } from './errors.ts';
 import { dialer, type Dial, type ResolveAddress } from './dial.ts';
 import type { LogIndex } from './types.ts';
 import { bytesOf, valueOf } from './value-machine.ts';
@@ -272,7 +272,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       this.#cancelSweep?.();
       for (const connection of [this.#current, ...this.#old]) connection?.close();
       this.#old.clear();
-      for (const asked of this.#waiting.splice(0)) asked.fail(raftError('RAFT_OUTCOME_UNKNOWN'));
+      for (const asked of this.#waiting.splice(0)) asked.fail(unanswered(asked));
       this.#events.close();
       return this.#ports.ownsStreams === true ? this.#ports.streams.close() : undefined;
     });
@@ -316,7 +316,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   #send(asked: Asked): void {
-    if (this.#isClosed) return asked.fail(raftError('RAFT_OUTCOME_UNKNOWN'));
+    if (this.#isClosed) return asked.fail(unanswered(asked));
     if (this.#cancelPause === undefined) return this.#connection().ask(asked);
     if (this.#waiting.length >= waitingMax)
       return asked.fail(raftError('RAFT_OVERLOADED', { context: { id: 'client' } }));
@@ -373,7 +373,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     if (response.type === 'session-refused') return asked.fail(sessionError(response.reason, asked));
     if (response.type === 'unknown') {
       asked.isUncertain = true;
-      return isRepeatable(asked) ? this.#again(asked) : asked.fail(raftError('RAFT_OUTCOME_UNKNOWN'));
+      return isRepeatable(asked) ? this.#again(asked) : asked.fail(unanswered(asked));
     }
     const { leader, reason } = response;
     if (reason === 'query-failed') {
@@ -392,7 +392,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    * Sends a request again: at once to the leader that a server has named, otherwise to another server after a pause.
    */
   #again(asked: Asked, leader?: Address): void {
-    if (this.#isClosed) return asked.fail(raftError('RAFT_OUTCOME_UNKNOWN'));
+    if (this.#isClosed) return asked.fail(unanswered(asked));
     if (leader !== undefined && this.#cancelPause === undefined && leader !== this.#current?.address)
       return this.#connection(leader).ask(asked);
     const { clock } = this.#ports;
@@ -437,6 +437,10 @@ const finalRefusals: Partial<Record<ClientRefusal, Parameters<typeof raftError>[
   'no-clients': 'RAFT_CLIENTS_REFUSED',
   'no-queries': 'RAFT_QUERIES_REFUSED',
 };
+
+function unanswered({ payload }: Asked): GrpError {
+  return payload.type === 'query' ? readUnanswered() : raftError('RAFT_OUTCOME_UNKNOWN');
+}
 
 /** Released programs know `propose` of a closed client by this code, and repeat the command with another client. */
 function withReleasedCode(cause: GrpError): GrpError {

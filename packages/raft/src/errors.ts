@@ -1,4 +1,4 @@
-import { causeText, defineErrors, type GrpError, type LogFields } from '@grp/core';
+import { causeText, defineErrors, GrpError, type LogFields } from '@grp/core';
 import { pinnedMax } from './group/facts.ts';
 
 /** Makes an error of this package. */
@@ -36,7 +36,7 @@ export const raftError = defineErrors({
   RAFT_OUTCOME_UNKNOWN: {
     kind: 'unreachable',
     message: 'It is not known whether the proposal was carried out.',
-    hint: 'With a session, you can repeat the command. Without one, check the state first.',
+    hint: 'Check the state first: a new call may carry it out twice, unless it has the same session and sequence number.',
   },
   RAFT_OVERWRITTEN: {
     kind: 'conflict',
@@ -92,6 +92,11 @@ export const raftError = defineErrors({
     kind: 'conflict',
     message: 'The group has version $version of the state machine, but this code knows only version $known.',
     hint: 'Start this server with the new code. Its data is unchanged.',
+  },
+  RAFT_MIGRATION_FAILED: {
+    kind: 'failure',
+    message: 'The migration of the state to version $version has failed: $reason.',
+    hint: 'Correct migrate, and start this server with that code. Its data is unchanged, but older code cannot run on it.',
   },
   RAFT_REPLICAS_DIFFER: {
     kind: 'failure',
@@ -179,6 +184,27 @@ export const raftError = defineErrors({
 /** The error for a command that was applied, and whose answer does not reach the caller. */
 export function answerLost(cause: unknown): GrpError {
   return raftError('RAFT_ANSWER_LOST', { context: { reason: causeText(cause) }, cause });
+}
+
+/** The error for a read without an answer. Released programs know it by this code. */
+export function readUnanswered(): GrpError {
+  return new GrpError({
+    code: 'RAFT_OUTCOME_UNKNOWN',
+    kind: 'unreachable',
+    message: 'The read has got no answer.',
+    hint: 'Nothing was changed. Read again when this server or client runs and reaches a majority.',
+  });
+}
+
+/** Whether a server has stopped for a reason that only other code mends. Such an error says what to do. */
+export function needsOtherCode(cause: unknown): cause is GrpError {
+  return cause instanceof GrpError && (cause.code === 'RAFT_VERSION_NEWER' || cause.code === 'RAFT_MIGRATION_FAILED');
+}
+
+/** The error for a call to a server that has stopped. */
+export function stopped(id: string, reason: string, cause?: unknown): GrpError {
+  const hint = needsOtherCode(cause) ? cause.hint : undefined;
+  return raftError('RAFT_STOPPED', { context: { id, reason }, cause, hint });
 }
 
 /** Why a change of the servers is refused, and what to do. Programs compare the key, which is the context's `reason`. */

@@ -49,7 +49,15 @@ import {
 } from './checks.ts';
 import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from './config.ts';
 import type { MembershipStep } from './effects.ts';
-import { answerLost, changeRefused, raftError, sessionRefused } from './errors.ts';
+import {
+  answerLost,
+  changeRefused,
+  needsOtherCode,
+  raftError,
+  readUnanswered,
+  sessionRefused,
+  stopped,
+} from './errors.ts';
 import { openRaftStorage, type LogStorage } from './log-storage.ts';
 import { lossOf, lossText } from './loss.ts';
 import type { GroupGreeting, RaftNetwork } from './network.ts';
@@ -271,6 +279,7 @@ class RaftNode implements Raft {
   readonly #commandBytesMax: number;
   #parts: RunningParts | undefined;
   #endedFor: string | undefined;
+  #faultCause: unknown;
   #asideFor: GrpError | undefined;
   /** From the first call of the state machine's `restore` until the snapshot is restored. */
   #isRestoring = false;
@@ -452,15 +461,22 @@ class RaftNode implements Raft {
     checkValue('raft.change', 'steps', steps, stepsCheck);
     const wait = checkOptions('raft.change', options, waitChecks);
     const copies = steps.map((step) => ({ ...step }));
-    await this.#ended(wait, (replica, done) => replica.change(copies, done));
+    const hint = 'The status of the group says which servers it has now.';
+    await this.#ended(
+      wait,
+      (replica, done) => replica.change(copies, done),
+      () => raftError('RAFT_OUTCOME_UNKNOWN', { hint }),
+    );
   }
 
   async read<Value>(query: () => Value, options?: ReadOptions): Promise<Value> {
     checkValue('raft.read', 'query', query, is.function);
     const { mode = 'read-index', ...wait } = checkOptions('raft.read', options, readChecks);
     if (this.#asideFor !== undefined) throw this.#asideFor;
-    const ended = await this.#ended<ReadEnded>(wait, (replica, done) =>
-      replica.read(mode, (answer) => answer(attempt(query)), done),
+    const ended = await this.#ended<ReadEnded>(
+      wait,
+      (replica, done) => replica.read(mode, (answer) => answer(attempt(query)), done),
+      readUnanswered,
     );
     const result = ended.value as Attempt<Value>;
     if ('error' in result) throw result.error;
@@ -475,7 +491,8 @@ class RaftNode implements Raft {
     if (to !== undefined) checkValue('raft.transfer', 'to', to, is.string);
     const wait = checkOptions('raft.transfer', options, waitChecks);
     const { replica } = this.#running();
-    const limits = { clock: this.#ports.clock, timedOut: () => raftError('RAFT_OUTCOME_UNKNOWN') };
+    const hint = 'The status of the group says who leads now.';
+    const limits = { clock: this.#ports.clock, timedOut: () => raftError('RAFT_OUTCOME_UNKNOWN', { hint }) };
     return within(wait, limits, () => new Promise((resolve) => replica.transfer(to, resolve)));
   }
 
@@ -524,10 +541,11 @@ class RaftNode implements Raft {
     const { id } = this.#options;
     this.#ports.logger.log('error', 'raft.fault', { id, reason });
     this.#endedFor = reason;
+    this.#faultCause = cause;
     // First, the last messages of the machine are sent, such as the one to the next leader.
     queueMicrotask(() => {
       this.#end(reason);
-      const error = raftError('RAFT_STOPPED', { context: { id, reason }, cause });
+      const error = needsOtherCode(cause) ? cause : stopped(id, reason, cause);
       if (this.#events.listenerCount === 0) this.#report(error);
       this.#events.emit({ type: 'fault', error });
       void this.#ending.end(() => this.#events.close(), error);
@@ -572,7 +590,7 @@ class RaftNode implements Raft {
 
   #checkNotEnded(): void {
     const { id } = this.#options;
-    if (this.#endedFor !== undefined) throw raftError('RAFT_STOPPED', { context: { id, reason: this.#endedFor } });
+    if (this.#endedFor !== undefined) throw stopped(id, this.#endedFor, this.#faultCause);
   }
 
   #running(): RunningParts {
@@ -586,18 +604,19 @@ class RaftNode implements Raft {
   async #ended<Result extends Proposed | ReadEnded = Proposed>(
     { timeoutMs = answerTimeoutMs, signal }: WaitOptions,
     ask: (replica: Replica, done: (ended: Result) => void) => void,
+    unknown: () => GrpError = outcomeUnknown,
   ): Promise<Extract<Result, { type: 'done' }>> {
     const { clock } = this.#ports;
     const { replica } = this.#running();
     signal?.throwIfAborted();
     const { promise, resolve, reject } = withResolvers<Result>();
     const abort = (): void => reject(signal?.reason);
-    const cancel = clock.wakeAt(clock.now() + timeoutMs, () => reject(raftError('RAFT_OUTCOME_UNKNOWN')));
+    const cancel = clock.wakeAt(clock.now() + timeoutMs, () => reject(unknown()));
     signal?.addEventListener('abort', abort, { once: true });
     try {
       ask(replica, resolve);
       const ended = await promise;
-      if (ended.type !== 'done') throw this.#failure(ended);
+      if (ended.type !== 'done') throw this.#failure(ended, unknown);
       return ended as Extract<Result, { type: 'done' }>;
     } finally {
       cancel();
@@ -605,18 +624,21 @@ class RaftNode implements Raft {
     }
   }
 
-  #failure(ended: Exclude<Proposed, { type: 'done' }>): GrpError {
+  #failure(ended: Exclude<Proposed, { type: 'done' }>, unknown: () => GrpError): GrpError {
     const { id } = this.#options;
     if (ended.type === 'full') return raftError('RAFT_FULL', { context: { problem: ended.problem } });
-    if (ended.type === 'unknown') return raftError('RAFT_OUTCOME_UNKNOWN');
+    if (ended.type === 'unknown') return unknown();
     if (ended.type === 'refused') return sessionRefused(ended.reason);
     const { reason, leader } = ended;
-    if (reason === 'stopped')
-      return raftError('RAFT_STOPPED', { context: { id, reason: this.#endedFor ?? 'its disk failed' } });
+    if (reason === 'stopped') return stopped(id, this.#endedFor ?? 'its disk failed', this.#faultCause);
     if (reason === 'not-leader' && leader !== undefined && leader !== id)
       return raftError('RAFT_NOT_LEADER', { context: { id, leader } });
     return hasOwnCode(reason) ? raftError(refusals[reason], { context: { id } }) : changeRefused(reason);
   }
+}
+
+function outcomeUnknown(): GrpError {
+  return raftError('RAFT_OUTCOME_UNKNOWN');
 }
 
 type Attempt<Value> = { readonly value: Value } | { readonly error: GrpError };

@@ -1,6 +1,6 @@
 // State machines for values. The same code runs them for `openRaft` and for roles.
 import { causeText, InvariantError, jsonCodec, type Codec, type GrpError } from '@grp/core';
-import { callNow, checkValue, is, isThenable, warn, type Report } from '@grp/core/edge';
+import { callNow, checkValue, is, isThenable, required, warn, type Report } from '@grp/core/edge';
 import { digestOf } from '@grp/core/wire';
 import {
   decoded,
@@ -220,12 +220,13 @@ function commandsOf<Command, Answer, Query>(
 function migrateTo(version: number, machine: Pick<VersionedStateMachine, 'migrate'>, numbers: Numbers): void {
   checkKnown(version, numbers);
   while (numbers.version < version) {
-    const next = ++numbers.version;
+    const next = numbers.version + 1;
     try {
       callNow('migrate', () => machine.migrate?.(next));
-    } catch (thrown) {
-      throw failureOf(`The migration to version ${next}`, thrown);
+    } catch (cause) {
+      throw raftError('RAFT_MIGRATION_FAILED', { context: { version: next, reason: causeText(cause) }, cause });
     }
+    numbers.version = next;
   }
 }
 
@@ -246,6 +247,14 @@ async function* digestsOf(state: unknown, codec: Codec): AsyncGenerator<number> 
   } finally {
     await parts.end();
   }
+}
+
+/** Without a version, `versionOf` and `migrate` would never be called. @throws GrpError ARGUMENT_INVALID */
+export function checkVersioned(call: string, machine: object): void {
+  const given = machine as Readonly<Record<string, unknown>>;
+  const name = ['versionOf', 'migrate'].find((one) => typeof given[one] === 'function');
+  if (name !== undefined)
+    checkValue(call, `version of a state machine with ${name}`, given['version'], required(versionCheck));
 }
 
 /** A released program may have a field `version` for another purpose, so a wrong one is only reported. */

@@ -2,6 +2,7 @@ import { decodeState, digestOf, encodeState } from '@grp/core/wire';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { Outcomes, outcomesMax } from '../src/check/outcomes.ts';
+import { differenceText } from '../src/check/rules.ts';
 import { Deployment, names, type Code } from './support/deployment.ts';
 import { guests } from './support/guests.ts';
 
@@ -189,6 +190,7 @@ test('a digest depends on the content of a state, not on its order or on a resto
     bytes: Buffer.of(1),
     list: [undefined, new Point()],
     big: 1n,
+    none: [NaN, -Infinity],
     map: new Map([
       ['a', new Set([1, 2])],
       ['b', undefined],
@@ -212,6 +214,9 @@ test('a digest depends on the content of a state, not on its order or on a resto
     1,
     1n,
     1.5,
+    NaN,
+    Infinity,
+    -Infinity,
     null,
     [],
     {},
@@ -221,6 +226,9 @@ test('a digest depends on the content of a state, not on its order or on a resto
     false,
   ];
   expect(new Set(others.map((value) => digestOf(value, true))).size).toBe(others.length);
+  for (const value of others)
+    expect(digestOf(decodeState(encodeState(value).bytes).state, true)).toBe(digestOf(value, true));
+  expect(digestOf(NaN, false)).toBe(digestOf(null, false));
   const ring: unknown[] = [];
   ring.push(ring, ring);
   expect(() => digestOf(ring, true)).toThrow('levels');
@@ -234,4 +242,10 @@ test('only the newest outcomes are kept, and their digest does not depend on the
   expect(early.span).toEqual({ after: 101, through: last });
   expect(early.within(late.span)).toEqual(late.within(early.span));
   expect(early.within({ after: 0, through: 101 })).toBeUndefined();
+});
+
+test('the alarm names each side', () => {
+  expect(differenceText({ kind: 'state', since: 1, index: 6, sides: [['a'], ['b'], ['c']], odd: [] })).toBe(
+    'the state has become different between the entries 1 and 6 (one result on a, another on b, another on c), and no majority agrees',
+  );
 });

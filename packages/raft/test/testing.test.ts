@@ -91,3 +91,26 @@ test('a member of a group may restore chunk by chunk, and cut its state anywhere
   };
   expect(await findingOf({ machine, commands, runs: 5, commandsMax: 6 })).toBeUndefined();
 });
+
+test('a restore that changes the order of the parts is found', async () => {
+  const machine = () => {
+    let queue: Command[] = [];
+    return {
+      apply: (command: Command) => void queue.push(command),
+      snapshot: () => [...queue].values(),
+      restore: (parts: Command[]) => void (queue = parts.toReversed()),
+    };
+  };
+  expect(await findingOf({ machine, commands })).toEqual(['snapshot', 2]);
+});
+
+test('a machine that refuses every command has not passed', async () => {
+  const refused = { machine: guests(), commands: [{ clear: true } as const], runs: 3, commandsMax: 3 };
+  await expect(checkStateMachine(refused)).rejects.toThrow(/throws for every command/);
+});
+
+test('previous code that applies a command of a newer version is found', async () => {
+  const previous = () => ({ ...guests('no versionOf', 2)(), version: 1 });
+  const found = await findingOf({ machine: guests('', 2), previous, commands: [...commands, { clear: true }] });
+  expect(found).toEqual(['versions', 1]);
+});

@@ -1,5 +1,7 @@
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
+import { openRaft } from '../src/nodejs/index.ts';
+import { checkStateMachine } from '../src/nodejs/testing/index.ts';
 import { counters, Deployment, names, rollOut, type Code } from './support/deployment.ts';
 
 test('a version rises at the first command that needs it, when all servers have the code', async () => {
@@ -89,4 +91,44 @@ test.each(['async', 'plain'])('a state in parts reaches a server that was away, 
   expect(group.world.node('a').raft?.status().snapshotIndex).toBeGreaterThan(90);
   expect(await group.outcome(group.world.node('a').overseer.check.verify())).toMatchObject({ isEqual: true });
   expect(group.errors).toEqual([]);
+});
+
+test('a failed migration fails raise, and the server says what to do', async () => {
+  const migrate = (): void => {
+    throw new Error('a bug');
+  };
+  const group = new Deployment(5, (host) => ({ ...counters(2)(host), migrate }));
+  await group.propose({ add: 'tea' });
+  await group.world.run(5_000); // c leads
+  const { overseer } = group.world.node('c');
+  const failed = { code: 'RAFT_MIGRATION_FAILED', cause: { message: 'a bug' } };
+  const hint = expect.stringContaining('Correct migrate');
+  expect(await group.outcome(overseer.versions.raise(2))).toMatchObject({ code: 'RAFT_STOPPED', hint, cause: failed });
+  expect([overseer.versions.current, group.world.node('c').fault]).toMatchObject([1, failed]);
+  for (const name of names) group.deploy(name, counters(2));
+  await group.world.run(5_000);
+  expect(group.world.node('c').machine.snapshot(2)).toEqual({ tea: 100 });
+});
+
+test.each(['versionOf', 'migrate'])('%s without a version is refused', async (name) => {
+  const machine = () => ({ apply: () => 1, snapshot: () => 1, restore() {}, [name]: () => 1 });
+  const refusal = { code: 'ARGUMENT_INVALID', message: expect.stringContaining(`state machine with ${name}`) };
+  const options = { id: 'a', servers: { a: '127.0.0.1:0' }, dataDir: 'never-made', signal: AbortSignal.abort() };
+  await expect(openRaft({ ...options, stateMachine: machine() })).rejects.toMatchObject(refusal);
+  await expect(checkStateMachine({ machine, commands: [1] })).rejects.toMatchObject(refusal);
+});
+
+test('a read without an answer does not speak of a command', async () => {
+  const group = new Deployment(6, counters(1));
+  await group.propose({ add: 'tea' });
+  await group.world.run(5_000);
+  for (const name of ['a', 'b']) group.world.crash(name);
+  const reads = [group.world.node('c').raft?.read(() => 1, { timeoutMs: 20 }), group.client.read('tea')];
+  const proposed = group.client.propose({ add: 'tea' });
+  const ended = Promise.allSettled([...reads, proposed]);
+  await group.world.run(30);
+  await group.client.close();
+  const read = { reason: { code: 'RAFT_OUTCOME_UNKNOWN', message: 'The read has got no answer.' } };
+  const command = { reason: { code: 'RAFT_OUTCOME_UNKNOWN', hint: expect.stringContaining('Check the state first') } };
+  expect(await group.outcome(ended)).toMatchObject([read, read, command]);
 });

@@ -21,7 +21,7 @@ export function mix(first: number, second: number): number {
 /**
  * The digest of a value. It is the same before and after a trip through JSON, and for each order of the keys of objects
  * and maps, and of the items of sets.
- * @param isExtended as in a snapshot, a `Map` and a `Set` have content
+ * @param isExtended as in a snapshot, a `Map` and a `Set` have content, and `NaN` and `Infinity` are not `null`
  * @throws RangeError if the value is nested too deeply, or has a cycle
  */
 export function digestOf(given: unknown, isExtended: boolean, depth = 0): number {
@@ -31,6 +31,7 @@ export function digestOf(given: unknown, isExtended: boolean, depth = 0): number
     float.setFloat64(0, value + 0); // -0 becomes 0
     return mix(mix(seeds.number, float.getInt32(0)), float.getInt32(4));
   }
+  if (typeof value === 'number' && isExtended) return mix(seeds.number, fnv1a(String(value)));
   if (typeof value === 'boolean') return seeds.truth + Number(value);
   if (typeof value === 'bigint') return mix(seeds.big, fnv1a(String(value)));
   if (typeof value !== 'object' || value === null) return seeds.nothing;

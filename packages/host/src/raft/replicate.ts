@@ -4,6 +4,7 @@ import { RaftClient, type StateMachine, type Versions, type WaitOptions } from '
 import {
   answerLost,
   checkApply,
+  checkVersioned,
   copyOfResult,
   describeThrown,
   errorOfThrown,
@@ -122,6 +123,7 @@ export function replicate<State, Command, Answer>(
     machineChecks,
   );
   checkApply('replicate', 'apply', apply);
+  checkVersioned('replicate', machine);
   const kept = machineOfState(machine);
   const levels = (): GroupLevel => group.overseer.level;
   const { clock, random, network, report } = context;

@@ -38,7 +38,7 @@ export interface ReplicaDifference {
 export interface Verification {
   /** The states after this entry were compared. */
   readonly index: LogIndex;
-  /** True: all servers were compared, and are equal. */
+  /** True: all servers were compared, and are equal. False: they differ, or a digest is null, so that it is not known. */
   readonly isEqual: boolean;
   /** The digest of each server; null: it does not answer, is behind, or has another release or version. */
   readonly digests: Readonly<Record<ServerId, string | null>>;
@@ -115,7 +115,8 @@ export function differenceText({ kind, index, since, sides, odd }: ReplicaDiffer
       ? `the command at entry ${index} had different outcomes`
       : `the state has become different between the entries ${since} and ${index}`;
   const verdict = odd.length === 0 ? 'no majority agrees' : `the majority disagrees with ${odd.join(', ')}`;
-  return `${what} on ${sides.map((side) => side.join(' and ')).join(' than on ')}, and ${verdict}`;
+  const results = sides.map((side) => side.join(' and ')).join(', another on ');
+  return `${what} (one result on ${results}), and ${verdict}`;
 }
 
 const isWhole = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;

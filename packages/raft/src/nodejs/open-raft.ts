@@ -43,14 +43,14 @@ import {
 } from '../checks.ts';
 import { clientChecks, RaftClient, type ClientReadOptions, type RaftClientOptions } from '../client.ts';
 import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from '../config.ts';
-import { raftError } from '../errors.ts';
+import { needsOtherCode, raftError, stopped } from '../errors.ts';
 import type { Versions } from '../level/group-version.ts';
 import { JoiningNetwork } from '../level/joining-network.ts';
 import { refuseLoss } from '../lone-server.ts';
 import { createRaft, type Raft, type RaftEvent } from '../node.ts';
 import type { Overseer } from '../overseer.ts';
 import type { TypedStateMachine, VersionedStateMachine } from '../state-machine.ts';
-import { bytesOf, valueMachine, type ValueMachine } from '../value-machine.ts';
+import { bytesOf, checkVersioned, valueMachine, type ValueMachine } from '../value-machine.ts';
 import { keyChecks, protection, type KeyOptions } from './keys.ts';
 import { claimFolder, identify, openKeeper, openOverseer, otherGroupError, untilAborted } from './server-folder.ts';
 
@@ -85,7 +85,7 @@ export interface RaftServerOptions<Command, Answer, Query> extends OpenOptions, 
   readonly config?: Partial<RaftConfig>;
   /**
    * Called when this server has stopped for a reason that the others may not have: a failed disk, a lack of memory, a
-   * failed `restore`, a copy of its folder that runs already, or a bug. The server then closes itself. Default: the error ends the process.
+   * failed `restore` or `migrate`, code that is too old, a copy of its folder that runs already, or a bug. The server then closes itself. Default: the error ends the process.
    */
   readonly onFault?: (error: GrpError) => void;
 }
@@ -172,6 +172,11 @@ export async function openRaft<Command, Answer, Query = Command>(
   const checked = checkedOptions(options as AnyOptions<Command, Answer, Query>);
   const logger = guardedLogger(checked.logger);
   const report = reporterOf({ onError: checked.onError, logger }, 'raft.error');
+  try {
+    checkVersioned('openRaft', checked.stateMachine);
+  } catch (error) {
+    report(error as GrpError); // only with `folder`
+  }
   const onFault = guarded(report, 'onFault', checked.onFault ?? endProcess);
   const ends: (() => void | Promise<void>)[] = [];
   const ending = new Ending();
@@ -179,7 +184,16 @@ export async function openRaft<Command, Answer, Query = Command>(
     ending.end(async () => {
       for (const end of ends.splice(0).toReversed()) await end();
     }, error);
+  let faultError: GrpError | undefined;
+  const stoppedError = (): GrpError | undefined => {
+    if (!ending.isBegun) return undefined;
+    const { id } = checked;
+    if (needsOtherCode(faultError)) return stopped(id, faultError.message, faultError);
+    const hint = 'Nothing was sent. Open the server again.';
+    return raftError('RAFT_STOPPED', { context: { id, reason: 'it is closed' }, hint, cause: faultError });
+  };
   const fault = (error: GrpError): void => {
+    faultError ??= error;
     close(error).catch(() => {}); // `error` says why
     onFault(error);
   };
@@ -195,7 +209,7 @@ export async function openRaft<Command, Answer, Query = Command>(
         return parts.budget?.status;
       },
       verify: (how) => overseer.check.verify(how),
-      ...requestsOf(checked, { ...parts, clock, ending }),
+      ...requestsOf(checked, { ...parts, clock, stoppedError }),
       on: raft.on.bind(raft),
       events: (how) => raft.events(how),
       close: () => close(),
@@ -224,6 +238,8 @@ function checkedOptions<Command, Answer, Query>(
   checkValue('openRaft', 'dataDir', dataDir, is.string);
   if (folder !== undefined) checkValue('openRaft', 'folder, the older name of dataDir,', folder, is.oneOf(dataDir));
   checkMachine('openRaft', 'stateMachine', stateMachine);
+  // Released programs pass `folder`, and may have functions with these names for another purpose.
+  if (options.dataDir !== undefined) checkVersioned('openRaft', stateMachine);
   raftConfig.resolve({ ...raftPresets[preset], ...config });
   signal?.throwIfAborted();
   return { ...options, dataDir, servers: { ...servers }, config: { ...config } };
@@ -322,7 +338,6 @@ function openBudget<Command, Answer, Query>(
 /** `propose` and `read` of a server. */
 function requestsOf<Command, Answer, Query>(
   {
-    id,
     group = 'raft',
     stateMachine,
     codec = jsonCodec,
@@ -334,16 +349,10 @@ function requestsOf<Command, Answer, Query>(
     values,
     otherGroup,
     clock,
-    ending,
-  }: Parts<Command, Answer, Query> & { readonly clock: Clock; readonly ending: Ending },
+    stoppedError,
+  }: Parts<Command, Answer, Query> & { readonly clock: Clock; readonly stoppedError: () => GrpError | undefined },
 ): Pick<RaftServer<Command, Answer, Query>, 'propose' | 'read'> {
-  const refusal = (): GrpError | undefined =>
-    ending.isBegun
-      ? raftError('RAFT_STOPPED', {
-          context: { id, reason: 'it is closed' },
-          hint: 'Nothing was sent. Open the server again.',
-        })
-      : otherGroup();
+  const refusal = (): GrpError | undefined => stoppedError() ?? otherGroup();
   return {
     propose(command, given) {
       const error = refusal();
@@ -353,6 +362,8 @@ function requestsOf<Command, Answer, Query>(
         const [bytes, how] = [bytesOf(command, codec), checkOptions('raft.propose', given, clientProposeChecks)];
         if (values.versioned.neededBy(bytes) <= overseer.versions.current) return client.propose(command, given);
         await overseer.versions.prepare(bytes, { timeoutMs, ...how });
+        const late = refusal();
+        if (late !== undefined) throw late;
         return client.propose(codec.decode(bytes) as Command, given); // the caller may have changed its object
       })();
     },

@@ -47,7 +47,7 @@ export { answerLost, raftError } from '../errors.ts';
 export { differenceText, type CheckedState } from '../check/rules.ts';
 export { Overseer, type OverseenState } from '../overseer.ts';
 export { machineOfState, type StateFunctions } from '../state-functions.ts';
-export { valueMachine, type AnswerFormat } from '../value-machine.ts';
+export { checkVersioned, valueMachine, type AnswerFormat } from '../value-machine.ts';
 export { digestsOfMap, sizedMap } from '../map-state-machine.ts';
 export { refuseLoss } from '../lone-server.ts';
 export { lossText, type Loss } from '../loss.ts';

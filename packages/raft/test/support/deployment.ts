@@ -143,7 +143,7 @@ export class Deployment {
         { log, network, clock, random },
         { ...options, bootstrap: { voters: names, addresses } },
       );
-      server.raft.on('fault', ({ error }) => (server.fault = error.cause));
+      server.raft.on('fault', ({ error }) => (server.fault = error));
       await server.raft.start();
     };
     open().catch((cause: unknown) => (server.fault = cause));

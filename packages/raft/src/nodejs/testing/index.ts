@@ -10,8 +10,9 @@ import { callNow, checkOptions, checkValue, is, required, type OptionChecks } fr
 import { mix } from '@grp/core/wire';
 import { codecCheck } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
+import { checkVersioned } from '../../value-machine.ts';
 import { readBackup, replay } from './backup.ts';
-import { probe, shortest, type Bench } from './probes.ts';
+import { allRefused, probe, shortest, type Bench, type Finding } from './probes.ts';
 import { raise, Server, show, type TestedMachine } from './server.ts';
 
 export type { GroupMember, TestedMachine } from './server.ts';
@@ -76,6 +77,7 @@ export async function checkStateMachine<Command>(test: MachineTest<Command>): Pr
       const [name, make] = isPrevious && previous ? ['previous', previous] : ['machine', machine];
       const made = callNow<TestedMachine<unknown>>(`The function ${name}`, make);
       checkValue('checkStateMachine', `the result of ${name}`, made, is.objectWith());
+      if (name === 'machine' && !('deliver' in made)) checkVersioned('checkStateMachine', made);
       const server = new Server(made, codec, isLater);
       if (backup !== undefined && !isEmpty) await replay(server, backup);
       return server;
@@ -91,14 +93,19 @@ export async function checkStateMachine<Command>(test: MachineTest<Command>): Pr
       ? callNow('The function commands', () => commands(random))
       : commands[Math.floor(random() * commands.length)];
   const hasVersions = (await bench.start({ isEmpty: true })).values.versioned.known > 1;
+  let refused: Finding | undefined;
   for (let run = 1; run <= runs; run++) {
     // Short sequences come first.
     const steps = Array.from({ length: Math.ceil((commandsMax * run) / runs) }, draw);
     if (hasVersions) steps.splice(Math.floor(random() * (steps.length + 1)), 0, raise);
     const found = await probe(bench, steps);
-    if (found === undefined) continue;
-    const { mistake, problem, steps: needed, cause } = await shortest(bench, found);
-    const sequence = needed.map((step, at) => `  ${at + 1}. ${show(step)}`).join('\n') || '  (no command)';
-    throw raftError('RAFT_MACHINE_FAULTY', { context: { mistake, finding: problem, seed, sequence }, cause });
+    if (found !== undefined) throw faulty(await shortest(bench, found), seed);
+    if (run === 1 || refused !== undefined) refused = await allRefused(bench, steps);
   }
+  if (refused !== undefined) throw faulty(refused, seed);
+}
+
+function faulty({ mistake, problem, steps, cause }: Finding, seed: number): Error {
+  const sequence = steps.map((step, at) => `  ${at + 1}. ${show(step)}`).join('\n') || '  (no command)';
+  return raftError('RAFT_MACHINE_FAULTY', { context: { mistake, finding: problem, seed, sequence }, cause });
 }

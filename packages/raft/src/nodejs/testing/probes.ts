@@ -1,6 +1,6 @@
 // Each probe plays one sequence of steps on some servers, and looks for one kind of mistake.
 import { causeText } from '@grp/core';
-import { show, type Seen, type Server } from './server.ts';
+import { raise, show, type Seen, type Server } from './server.ts';
 
 /** The kinds of mistakes that the kit finds. */
 export type Mistake = 'not-deterministic' | 'changes-before-throw' | 'query-writes' | 'snapshot' | 'versions' | 'fails';
@@ -89,6 +89,8 @@ const snapshot: Probe = async (bench, steps) => {
       const says = `snapshot or restore forgets something, or the snapshot shows later commands. It was taken after step ${cut}, and restored on a server that had ${behind} steps`;
       const found = difference([...one, await from.state()], [...other, await to.state()], says);
       if (found !== undefined) return found;
+      if ((await from.order()) !== (await to.order()))
+        return `After a restore of the snapshot of step ${cut}, snapshot yields the parts in another order. Let restore keep their order, or let snapshot sort them if it has no meaning.`;
     }
   return undefined;
 };
@@ -120,6 +122,23 @@ const versions: Probe = async (bench, all) => {
   return undefined;
 };
 
+/** A leader with the previous code stores each command, and the new code refuses those that need a newer version. */
+const previousRefuses: Probe = async (bench, steps) => {
+  if (!bench.hasPrevious) return undefined;
+  const [old, next] = [await bench.start({ isPrevious: true }), await bench.start({ isEmpty: true })];
+  for (const step of steps) {
+    const version = next.neededBy(step);
+    if (version <= old.values.versioned.known) old.apply(step);
+    else if (step !== raise) {
+      old.prepare(step);
+      const before = await old.state();
+      if (!old.apply(step).isRefused || (await old.state()).digest !== before.digest)
+        return `The previous code does not refuse ${show(step)}, which needs version ${version}. If a leader with that code stores it, the replicas differ. Give the command a form for which the previous apply throws before it changes anything.`;
+    }
+  }
+  return undefined;
+};
+
 /** In this order, because an earlier mistake would also show in the later probes. */
 const probes: readonly (readonly [Mistake, Probe])[] = [
   ['not-deterministic', notDeterministic],
@@ -127,6 +146,7 @@ const probes: readonly (readonly [Mistake, Probe])[] = [
   ['query-writes', queryWrites],
   ['snapshot', snapshot],
   ['versions', versions],
+  ['versions', previousRefuses],
 ];
 
 /** A mistake, and the steps that show it. */
@@ -148,6 +168,23 @@ export async function probe(bench: Bench, steps: Steps): Promise<Finding | undef
   } catch (cause) {
     return { mistake: 'fails', problem: `A server would fail: ${causeText(cause)}`, steps, cause };
   }
+}
+
+/** The finding for a test whose commands are all refused, as these are. Undefined: `apply` accepts one of them. */
+export async function allRefused(bench: Bench, steps: Steps): Promise<Finding | undefined> {
+  const server = await bench.start();
+  let finding: Finding | undefined;
+  for (const step of steps) {
+    const { isRefused, shown } = server.apply(step);
+    if (step === raise) continue;
+    if (!isRefused) return undefined;
+    finding ??= {
+      mistake: 'fails',
+      problem: `apply throws for every command, so nothing was tested. ${shown()}`,
+      steps: [step],
+    };
+  }
+  return finding;
 }
 
 /** Leaves out steps until each one that is left is needed. */

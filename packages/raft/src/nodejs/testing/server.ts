@@ -1,6 +1,6 @@
 // One simulated server of the test kit. Raft gives all servers the same log, so the kit hands it over directly.
 import { causeText, type Codec } from '@grp/core';
-import { crc32, digestOf, joined, stateDigest } from '@grp/core/wire';
+import { crc32, digestOf, joined, mix, stateDigest } from '@grp/core/wire';
 import { inspect } from 'node:util';
 import { versionEntry } from '../../level/rules.ts';
 import { machineOfState, type StateFunctions } from '../../state-functions.ts';
@@ -148,6 +148,14 @@ export class Server {
     if (this.#member !== undefined) digest = await digestOfMember(this.#member);
     else for await (const part of this.values.checked.digests?.() ?? []) digest = (digest + part) | 0;
     return { what: 'the state', digest, shown: () => `the digest ${(digest >>> 0).toString(16)}` };
+  }
+
+  /** A digest in which the order of the parts counts. A running cluster cannot know whether it has a meaning. */
+  async order(): Promise<number> {
+    let digest = 0;
+    if (this.#member === undefined)
+      for await (const part of this.values.checked.digests?.() ?? []) digest = mix(digest, part);
+    return digest;
   }
 
   /** Begins a snapshot. The returned function reads it, perhaps after later commands. */
