@@ -37,6 +37,8 @@ export interface ServerReport {
   readonly isLeaving?: boolean | undefined;
   /** Its disk takes no more entries. */
   readonly isFull?: boolean | undefined;
+  /** Its state differs from that of the majority, so it answers no reads and does not lead. */
+  readonly isAside?: boolean | undefined;
   /** It is a learner that gets no vote by itself. */
   readonly isBarred?: boolean | undefined;
   /** It does not let the group shrink below this number of voters. */
@@ -49,12 +51,27 @@ export interface GroupReports {
   readonly reports: readonly ServerReport[];
   /** The log only describes files, so these facts do not say whether a node has a needed copy. */
   readonly hasContentElsewhere?: boolean;
+  /** The nodes that do not run, and had the role according to the membership. */
+  readonly awayNodes?: readonly string[];
 }
 
 /** What an operator can do. No action deletes data. */
 export interface NodeAdvice {
-  /** `ask`: put the question to that node. `add-role`: start it with the role again. */
-  readonly action: 'start' | 'add-node' | 'add-role' | 'free-space' | 'end-retirement' | 'set-aside' | 'ask' | 'wait';
+  /**
+   * `ask`: put the question to that node. `add-role`: start it with the role again. `move-data`: take what is set aside
+   * to another disk. `refill`: let its server fetch the state of the others.
+   */
+  readonly action:
+    | 'start'
+    | 'add-node'
+    | 'add-role'
+    | 'free-space'
+    | 'end-retirement'
+    | 'set-aside'
+    | 'move-data'
+    | 'refill'
+    | 'ask'
+    | 'wait';
   /** The node on which to do it; null: none in particular. */
   readonly node: string | null;
 }
@@ -85,6 +102,7 @@ const causes = {
   foreign: ['has another group in its data folder', 'ask'],
   starting: ['is starting', 'wait'],
   full: ['has a full or failing disk', 'free-space'],
+  differs: ['differs from the other replicas', 'refill'],
   leaving: ['is stopping or retiring', 'end-retirement'],
   behind: ['has not caught up yet', 'wait'],
 } as const;
@@ -123,8 +141,8 @@ const noServers: GroupServers = { voters: [], outgoing: [], learners: [] };
 const majorityOf = (count: number): number => Math.floor(count / 2) + 1;
 const textOf = ({ node, cause }: Weakness): string => `${node} ${causes[cause][0]}`;
 const adviceOn = ({ node, cause }: Weakness): NodeAdvice => ({ action: causes[cause][1], node });
-/** A server that leaves or is behind still acknowledges entries. */
-const isMissing = ({ cause }: Weakness): boolean => cause !== 'leaving' && cause !== 'behind';
+/** A server that leaves, differs or is behind still acknowledges entries. */
+const isMissing = ({ cause }: Weakness): boolean => cause !== 'leaving' && cause !== 'differs' && cause !== 'behind';
 
 /** The parts of a judgement from which its verdicts follow. */
 interface Situation extends Pick<GroupJudgement, 'name' | 'servers' | 'weaknesses' | 'tolerance' | 'doubt'> {
@@ -182,6 +200,7 @@ function causeOf(fresh: readonly ServerReport[], id: string): Weakness['cause'] 
   if (state !== 'member' && state !== 'empty') return state;
   if (own === undefined) return 'replaced';
   if (own.isFull === true) return 'full';
+  if (own.isAside === true) return 'differs';
   if (own.isLeaving === true) return 'leaving';
   return own.isCaughtUp === true ? undefined : 'behind';
 }

@@ -8,6 +8,7 @@ const facts: Readonly<Record<string, Partial<ServerReport>>> = {
   behind: { isCaughtUp: false },
   leaving: { isLeaving: true },
   full: { isFull: true },
+  differs: { isAside: true },
   barred: { isBarred: true },
   five: { votersMin: 5 },
   alone: { leader: undefined },
@@ -50,6 +51,9 @@ test.each<[servers: string, node: string, stop: string, disk: string, advice?: s
   ['a b c:starting', 'a', 'no', 'no', 'wait c'],
   ['a b c:leaving', 'a', 'no', 'no', 'end-retirement c'],
   ['a b c:full', 'a', 'no', 'no', 'free-space c'],
+  ['a b c:differs', 'a', 'no', 'no', 'refill c'],
+  ['a b c:differs', 'c', 'yes', 'yes'],
+  ['a | c:differs', 'a', 'no', 'no', 'add-node'],
   ['a b c:absent', 'a', 'no', 'no', 'add-role c'],
   ['a:leaving b c:silent', 'c', 'yes', 'no', 'end-retirement a'],
   ['a b c:apart', 'c', 'yes', 'no', 'set-aside c'],
@@ -89,6 +93,7 @@ test.each([
   ['a:leaving b c', /^no other node can take its vote; start one$/],
   ['a:leaving b c | d:leaving', /^no other node/],
   ['a:leaving b c:silent | d', /\(c does not run\)/],
+  ['a:leaving b c:differs | d', /\(c differs from the other replicas\)/],
   ['a:leaving b c d e:five', /e keeps 5 voters because of --expect/],
 ])('with the servers %s, the retirement of a waits for: %s', (servers, reason) => {
   expect(judged(servers).successorNeeded('a')?.reason ?? 'nothing').toMatch(reason);

@@ -77,3 +77,12 @@ test('a learner that retires may go although the leader has dropped it while it 
   await operator.world.run(3_000);
   expect([operator.platform.host(name).status()?.leader, await obstacle()]).toEqual([undefined, undefined]);
 });
+
+test('no server relies on a replica that differs', async () => {
+  const operator = new Operator(1);
+  await operator.found('expect');
+  operator.platform.differing.add('n3');
+  await operator.world.run(2_000);
+  for (const name of operator.nodes)
+    expect((await operator.judgementOf(name))?.obstacleTo('n1')?.advice).toEqual([{ action: 'refill', node: 'n3' }]);
+});

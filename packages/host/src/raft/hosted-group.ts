@@ -485,6 +485,7 @@ export class HostedGroup {
           members: this.#directory.addresses(),
           announced: announced?.() ?? [],
           isDiskFull: this.#parts.isDiskFull?.(),
+          isAside: this.overseer.check.isAside,
         }),
         ask: (to, { from, ...question }) => {
           const described = { ...question, from: from && this.#described(from) };
@@ -707,6 +708,7 @@ export class HostedGroup {
       noteReady();
     } else if (event.type === 'differ' || event.type === 'agree') {
       publish({ noun: 'raft', group, ...event });
+      this.keeper.notice();
       noteReady();
       const status = this.#status(); // the role learns in this way whether it may answer reads
       if (status !== undefined)

@@ -61,6 +61,8 @@ export interface GroupFacts extends GroupMemory {
   readonly isRecovering?: boolean | undefined;
   /** Its disk is full or fails. */
   readonly isFull?: boolean | undefined;
+  /** Its state differs from that of the majority. Release 0.1.0 does not compare states. */
+  readonly isAside?: boolean | undefined;
   /** It stops or retires, and wants to give up its vote. */
   readonly isLeaving: boolean;
   /** Its node was told never to vote. Release 0.1.0 does not send this, and knows no pinned learners. */

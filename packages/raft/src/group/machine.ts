@@ -469,6 +469,7 @@ export function viewOf(state: GroupState): GroupFacts {
     configurationIndex: status?.configurationIndex,
     isRecovering: status?.isRecovering,
     isFull: isFull(state),
+    isAside: state.surroundings.isAside,
     // A leader of release 0.1.0 promotes each learner that has caught up.
     isCaughtUp: status?.isCaughtUp === true && !status.isRecovering && options.neverVotes !== true,
     neverVotes: options.neverVotes === true,

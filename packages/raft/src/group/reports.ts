@@ -17,8 +17,8 @@ function stateIn({ phase, lastIndex, isRecovering }: GroupFacts): ServerReport['
 }
 
 function factsIn(view: GroupFacts) {
-  const { leader, configurationIndex: serversIndex, isCaughtUp, isLeaving, isFull, votersMin } = view;
-  return { state: stateIn(view), leader, serversIndex, isCaughtUp, isLeaving, isFull, votersMin };
+  const { leader, configurationIndex: serversIndex, isCaughtUp, isLeaving, isFull, isAside, votersMin } = view;
+  return { state: stateIn(view), leader, serversIndex, isCaughtUp, isLeaving, isFull, isAside, votersMin };
 }
 
 /** The leader drops a server that wants to leave as soon as it is silent, and sends it no more entries. */

@@ -42,6 +42,8 @@ export interface Surroundings {
   readonly announced: readonly RunningServer[];
   /** The host has found its disk full or failing. The log may not have noticed that yet. */
   readonly isDiskFull?: boolean | undefined;
+  /** The state of this server differs from that of the majority. */
+  readonly isAside?: boolean | undefined;
 }
 
 /** Who this server is, according to its folder. */

@@ -112,6 +112,8 @@ export class Platform {
   readonly mistakes: Mistakes;
   readonly #hosts = new Map<string, GroupHost>();
   readonly #fullDisks = new Set<string>();
+  /** The hosts whose state differs from that of the majority. */
+  readonly differing = new Set<string>();
   #lineageCount = 0;
 
   /** What the next process does instead of running a node. */
@@ -318,6 +320,7 @@ export class Platform {
           ),
           announced: [],
           isDiskFull: this.#fullDisks.has(name),
+          isAside: this.differing.has(name),
         }),
         ask,
         save: (memory) => save(host, 'group.json', memory),
