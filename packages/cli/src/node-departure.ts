@@ -11,10 +11,15 @@ import { Args } from './frame/oclif.ts';
 import { document, openProgress } from './frame/output.ts';
 import { TransferProgress } from './frame/transfer.ts';
 
+type RetireInput = { readonly name: string | undefined; readonly cancel: boolean };
+
 const pollMs = 500;
 /** The least time for one request. `--timeout` limits the whole command, and one slow answer must not end it earlier. */
 const answerMsMin = 15_000;
 const answerMsOf = ({ timeout }: GlobalFlags): number => Math.max(answerMsMin, timeout ?? 0);
+/** The request for a retirement has its own limit, which would replace that of the client. */
+const askToRetire = (client: NodeClient, input: RetireInput, leftMs: number): Promise<RetireDocument> =>
+  client.ask(nodeApi.retire, input, { timeoutMs: Math.max(answerMsMin, Math.ceil(leftMs)) });
 /** Without `--timeout`, a retirement is watched for this long while the answer is unknown. Elections take less. */
 const unknownMs = 15_000;
 const nameArgument = Args.string({
@@ -52,13 +57,20 @@ function ignoring(answer: StopCheckDocument, names: readonly string[] = []): Sto
   };
 }
 
+/** For a yes: what is lost with the disk. */
+function asideLines({ setAside = [] }: Pick<StopCheckDocument, 'setAside'>): readonly string[] {
+  return setAside.map((folder) => safe(`  The data that was set aside in ${folder} goes with the disk.`));
+}
+
 function checkText(answer: StopCheckDocument): string {
   const { mayStop, obstacles } = answer;
   const shown = obstacles.filter(({ against }) => mayStop || against === 'stop');
   const reasons = shown.map(
     ({ of, reason, waitMs }) => `  ${of}: ${reason}${waitMs === null ? '' : ` (about ${timeText(waitMs)})`}`,
   );
-  return [verdictText(answer), ...reasons].map(safe).join('\n');
+  return [...[verdictText(answer), ...reasons].map(safe), ...(answer.mayDiscardDisk ? asideLines(answer) : [])].join(
+    '\n',
+  );
 }
 
 const NodeCheckStop = command(GrpCommand, {
@@ -91,16 +103,16 @@ The answer holds for one node at a time. In a rolling upgrade, ask again before 
 });
 
 /** The client of the node that is to retire, and its first answer. Only that node accepts the request. */
-async function askRetiring(grp: GrpCommand, flags: GlobalFlags, input: { name: string | undefined; cancel: boolean }) {
+async function askRetiring(grp: GrpCommand, flags: GlobalFlags, input: RetireInput) {
   const client = await grp.client({ ...flags, timeout: undefined }, answerMsOf(flags));
   try {
-    return { client, answer: await client.ask(nodeApi.retire, input) };
+    return { client, answer: await askToRetire(client, input, answerMsOf(flags)) };
   } catch (cause) {
     if (!(cause instanceof GrpError) || cause.code !== 'NODE_NOT_THIS_ONE') throw cause;
     const { http } = await client.ask(nodeApi.checkStop, { name: input.name });
     if (http === null) throw cause;
     const other = await NodeClient.open(`${new URL(client.url).protocol}//${http}`, answerMsOf(flags), flags);
-    return { client: other, answer: await other.ask(nodeApi.retire, input) };
+    return { client: other, answer: await askToRetire(other, input, answerMsOf(flags)) };
   }
 }
 
@@ -142,7 +154,7 @@ Exit code 7: --timeout has passed. Without that flag: it has been unknown for 15
         said = waitsFor;
         await sleep(pollMs);
         const before = answer.bytesLeft;
-        answer = await first.client.ask(nodeApi.retire, input);
+        answer = await askToRetire(first.client, input, Math.min(deadline - performance.now(), answerMsOf(flags)));
         const bytes = Math.max(0, before - answer.bytesLeft);
         movedBytes += bytes;
         bar.total = movedBytes + answer.bytesLeft;
@@ -153,7 +165,7 @@ Exit code 7: --timeout has passed. Without that flag: it has been unknown for 15
     }
     if (answer.state === 'retiring') process.exitCode = exitCodes['no-quorum'];
     const texts = {
-      retired: `${name} has retired. You can stop it, and give up its disk.`,
+      retired: [`${name} has retired. You can stop it, and give up its disk.`, ...asideLines(answer)].join('\n'),
       retiring: `${name} has not retired yet: ${leftText(answer)}.`,
       cancelled: `${name} takes votes and files again.`,
     };

@@ -38,11 +38,10 @@ export function startAdvice(rows: Rows, away: Rows, needed = away.length): Advic
   const template = (rows.find(({ isSelf }) => isSelf) ?? rows[0])?.startCommand;
   const choice = needed < names.length ? `${needed === 1 ? 'one' : needed} of ${listText(names)}` : listText(names);
   if (template === undefined) {
-    const { commands } = networkAdvice(rows, names.slice(0, needed));
-    return {
-      todo: `Start ${choice} with the usual command. To see whether the host answers:`,
-      ...(commands && { commands }),
-    };
+    const todo = `Start ${choice} with the usual command.`;
+    const asked = namesOf(away.filter(({ address }) => address !== '')).slice(0, needed);
+    if (asked.length === 0) return { todo };
+    return { ...networkAdvice(rows, asked), todo: `${todo} To see whether the host answers:` };
   }
   if (!template.includes('{name}')) return { todo: `Start ${choice}; there, run:`, commands: [template] };
   const commands = names.slice(0, Math.min(needed, commandsMax)).map((name) => template.replaceAll('{name}', name));

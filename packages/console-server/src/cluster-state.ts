@@ -323,6 +323,8 @@ export function isUnseen({ reach, http }: Pick<NodeRow, 'reach' | 'http'>): bool
 const startMs = 15_000;
 /** An election or a change of the view is over sooner. A host that is busy for a moment is not slow. */
 const briefMs = { notReady: 3_000, warnings: 20_000 };
+/** These do not pass by themselves, so they are told at once. */
+const lastingCodes: ReadonlySet<string> = new Set(['damage', 'retiring', 'superseded', 'differs']);
 
 function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): readonly Reason[] {
   const uptimeMs = number(status['uptimeMs'], startMs);
@@ -335,7 +337,7 @@ function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): reado
     const since = told && (Math.abs(aheadMs) < 5_000 ? told : told - aheadMs);
     const words = text(one['reason'], 'it is not ready');
     const command = text(one['command']) || commandOfOlderNode(code, words, one);
-    const isBrief = isNew && role !== 'disk' && code !== 'damage' && code !== 'retiring';
+    const isBrief = isNew && role !== 'disk' && !lastingCodes.has(code);
     return { role, code, words, since, isBrief, ...defined({ command }) };
   });
 }

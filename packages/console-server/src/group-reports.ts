@@ -1,7 +1,9 @@
 // What the documents of all nodes say about each raft group, in the form that the judgement takes.
 import { nodeOfServer } from '@grp/core';
 import type { GroupReports, ServerReport } from '@grp/core/judgement';
+import type { DiskContents } from '@grp/host/internal';
 import { isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import { record, records, text, texts } from './read.ts';
 
 /** What the replicated logs are for, by the name of their group. */
 export const logs: Readonly<Record<string, { readonly role: string; readonly name: string }>> = {
@@ -33,7 +35,8 @@ export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, n
   const reportOf = (row: NodeRow): readonly ServerReport[] => {
     const own = row.raft.find((server) => server.group === name);
     const isFull = row.notReady.some(({ code }) => code === 'disk');
-    const common = { node: row.name, ageMs: row.ageMs ?? 0, isFull };
+    const isAside = row.notReady.some((one) => one.role === role && one.code === 'differs');
+    const common = { node: row.name, ageMs: row.ageMs ?? 0, isFull, isAside };
     if (own?.facts !== undefined) return [{ ...common, ...own.facts, isFull: isFull || own.facts.isFull }];
     const code = row.notReady.find((one) => one.role === role)?.code ?? '';
     const isAwaited = row.warnings.some((one) => one.role === role && one.code === 'unfounded');
@@ -45,7 +48,8 @@ export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, n
     if (id === undefined) return [];
     return [{ ...common, id, state: 'member', leader: group?.leader === row.name ? id : undefined }];
   };
-  return { name, reports: rows.filter(isThere).flatMap(reportOf), hasContentElsewhere: role === 'dfs' };
+  const awayNodes = rows.flatMap((row) => (!isThere(row) && row.roles.includes(role) ? row.name : []));
+  return { name, reports: rows.filter(isThere).flatMap(reportOf), hasContentElsewhere: role === 'dfs', awayNodes };
 }
 
 /** The facts about all groups of the cluster, also about those whose servers cannot tell their status. */
@@ -55,4 +59,11 @@ export function groupReports(model: Pick<ClusterModel, 'rows' | 'raft'>): readon
     model.rows.some((row) => row.roles.includes(roleOfGroup(name)) && (name !== 'raft' || row.version !== '')),
   );
   return [...new Set([...model.raft.map(({ name }) => name), ...announced])].map((name) => reportsOn(model, name));
+}
+
+/** Reads the document `node.disk` of another node, which can contain anything. */
+export function diskIn(document: unknown): DiskContents {
+  const { groups, setAside } = record(document);
+  const folders = records(setAside).map((one) => ({ folder: text(one['folder'], '?'), copyOf: texts(one['copyOf']) }));
+  return { groups: texts(groups), setAside: folders };
 }

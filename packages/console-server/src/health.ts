@@ -493,13 +493,16 @@ function fileFindings(model: ClusterModel): readonly Finding[] {
   return found;
 }
 
+const retiredReason = 'it has retired';
+
 /** A retirement lasts until it is cancelled or its node restarts, so somebody else may have begun it long ago. */
 function retirementFindings(rows: Rows): readonly Finding[] {
   return rows.filter(isThere).flatMap(({ name, warnings }) =>
     warnings
       .filter(({ code }) => code === 'retiring')
       .map(({ words: why, since }): Finding => {
-        const advice = { todo: `To keep ${name} after all, run there:`, commands: ['grp node retire --cancel'] };
+        const todo = why === retiredReason ? `Stop ${name}. To keep it` : `To keep ${name}`;
+        const advice = { todo: `${todo} after all, run there:`, commands: ['grp node retire --cancel'] };
         return { level: 'notice', what: `${name} is to be removed`, since, why, ...advice };
       }),
   );

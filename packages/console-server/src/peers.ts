@@ -14,7 +14,7 @@ import { checkValue, is, secret } from '@grp/core/edge';
 import type { ClusterMember } from '@grp/host';
 import { httpModule, portOfRole, readWhole } from '@grp/host/api';
 import { httpOffset, raftPort, type Peer } from '@grp/host/internal';
-import type { ServerAddresses } from '@grp/host/raft';
+import type { HostedGroup, ServerAddresses } from '@grp/host/raft';
 
 /** Another node, and the expected address of its HTTP API. */
 export interface PeerAddress {
@@ -46,6 +46,14 @@ export function peerOfServer({
     port: port ?? own.port - raftPort.offset + httpOffset,
     address: peer as Address,
   };
+}
+
+/** The other servers of a group, by the names of their nodes. A server keeps its id if its disk moves to another node. */
+export function peersOfGroup(group: HostedGroup): readonly PeerAddress[] {
+  return group.servers().flatMap((server) => {
+    const peer = server.id === group.raft.status().id ? undefined : peerOfServer(server);
+    return peer === undefined ? [] : { ...peer, name: group.keeper.peer(server.id)?.facts.node ?? peer.name };
+  });
 }
 
 /** The same for a node that a role knows at its port with this offset. */

@@ -1,16 +1,17 @@
 import { resolve } from 'node:path';
 import { defined, invariant } from '@grp/core';
 import type { RoleContext, RunningRole } from '@grp/host';
+import { diskContents } from '@grp/host/internal';
 import { httpApi } from '@grp/http-server';
 import { PageFiles, pageRoutes } from '@grp/http-server/api';
 import { clusterModel } from './cluster-state.ts';
 import { askedMax, ClusterEvents, ClusterView } from './cluster.ts';
 import { readFigures } from './figures.ts';
-import { groupReports } from './group-reports.ts';
+import { diskIn, groupReports } from './group-reports.ts';
 import type { ConsoleOptions } from './options.ts';
 import { overviewRoutes } from './overview.ts';
 import { openPeerChannel } from './peer-channel.ts';
-import { peerClient, peerListener, peerOfMember, peerOfRole, peerOfServer, urlOf, type PeerAddress } from './peers.ts';
+import { peerClient, peerListener, peerOfMember, peerOfRole, peersOfGroup, urlOf, type PeerAddress } from './peers.ts';
 import { clusterEventRoutes, clusterRoutes, localDocuments, peerAdmission, tokenOf } from './routes.ts';
 
 /** Opens the console of a node: its page, and the routes with data of the whole cluster. */
@@ -49,7 +50,8 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
   history.sample(() => readFigures(host.registry));
   return {
     routes() {
-      clusterRoutes(app, { cluster, clock, token, name, groups, hub, eventClientsMax, recording: given.record });
+      const disk = () => diskContents(context.dataDir?.folder);
+      clusterRoutes(app, { cluster, clock, token, name, groups, disk, hub, eventClientsMax, recording: given.record });
       clusterEventRoutes(app, events, eventClientsMax);
       const admits = peerAdmission({ token, name, clock });
       overviewRoutes(app, {
@@ -64,6 +66,8 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
       if (page !== undefined) pageRoutes(app, new PageFiles(page), { others });
     },
     groupReports: async () => groupReports(clusterModel({ nodes: await cluster.nodes(token()) }, clock.wallMs())),
+    diskOf: async (node) =>
+      diskIn((await cluster.nodes(token())).find((one) => one.name === node)?.documents['node.disk']),
     close() {
       events.close();
       client.close();
@@ -73,7 +77,7 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
 
 /** The other nodes that this one knows from the membership, or else from its roles, and the servers of its raft groups. */
 function peersOf({ name: self, membership, options, host }: RoleContext): readonly PeerAddress[] {
-  const servers = host.groups().flatMap((group) => group.servers().flatMap((server) => peerOfServer(server) ?? []));
+  const servers = host.groups().flatMap((group) => peersOfGroup(group));
   const members = membership
     ?.members()
     .flatMap((member) => (member.id === membership.self.id ? [] : peerOfMember(member)));

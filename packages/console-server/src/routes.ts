@@ -34,12 +34,14 @@ interface LocalOptions {
   readonly shared?: boolean;
   /** The raft groups of this node, among them those of other roles than grp's. */
   readonly groups?: readonly string[];
+  /** Reads what its data folder has. */
+  readonly disk?: (() => Promise<object>) | undefined;
 }
 
 /** Collects this node's documents from its own routes. Documents that take longer than half a second are left out. */
 export async function localDocuments(
   app: FastifyInstance,
-  { clock, token, members = true, shared = true, groups = [] }: LocalOptions,
+  { clock, token, members = true, shared = true, groups = [], disk }: LocalOptions,
 ): Promise<Readonly<Record<string, unknown>>> {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   const documents: Record<string, unknown> = {};
@@ -52,11 +54,13 @@ export async function localDocuments(
     const answer = await app.inject({ method: 'GET', url, headers });
     if (answer.statusCode === 200) documents[name] = answer.json<unknown>();
   };
-  await Promise.all(wanted.map((one) => settlesWithin(clock, ask(one), { ms: documentMs })));
+  const read = disk?.().then((contents) => void (documents['node.disk'] = contents));
+  const asked = [...wanted.map(ask), ...(read === undefined ? [] : [read])];
+  await Promise.all(asked.map((one) => settlesWithin(clock, one, { ms: documentMs })));
   return { ...documents }; // a copy, because late documents are still added to the object
 }
 
-interface RouteParts {
+interface RouteParts extends Pick<LocalOptions, 'disk'> {
   readonly cluster: ClusterView;
   readonly clock: Clock;
   readonly token: () => string | undefined;
@@ -140,6 +144,7 @@ export function clusterRoutes(app: FastifyInstance, parts: RouteParts): void {
       members: query.members === 'true',
       shared: false,
       groups: parts.groups?.() ?? [],
+      disk: parts.disk,
     });
     return asDocument('cluster.self', { documents });
   });

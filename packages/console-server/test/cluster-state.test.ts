@@ -1,8 +1,10 @@
 import { notReadyCodes } from '@grp/host/api';
 import { expect, test } from 'vitest';
+import { startAdvice } from '../src/advice.ts';
 import { Answers, clusterModel as modelAt, type ClusterModel, type NodeRow } from '../src/cluster-state.ts';
+import { reportsOn } from '../src/group-reports.ts';
 import { findingText, healthOf, problemsFirst, reasonRules, shownState, summarize } from '../src/health.ts';
-import { servicesOf } from '../src/services.ts';
+import { judgementOf, servicesOf } from '../src/services.ts';
 
 const now = Date.parse('2026-01-02T03:10:00.000Z');
 const clusterModel = (document: unknown): ClusterModel => modelAt(document, now);
@@ -527,4 +529,27 @@ test('faults on purpose are ended with a command of grp', () => {
   expect(texts(withThird({ faults: { loss: 0.1 } }, ['kv', 'chat'])).at(-1)).toMatch(
     /network faults on n10.*\n {2}grp node faults --clear --node 127\.0\.0\.1:7953$/,
   );
+});
+
+test('a node that has retired is to be stopped', () => {
+  const warnings = [{ role: 'node', code: 'retiring', reason: 'it has retired' }];
+  expect(texts(withThird({ warnings }, ['kv', 'chat']))[0]).toContain('it has retired. Stop n10. To keep it after all');
+});
+
+test('a replica that differs is told at once, and no stop relies on it', () => {
+  const notReady = [{ role: 'kv', code: 'differs', reason: 'it differs' }];
+  const model = withThird({ uptimeMs: 10, notReady }, ['kv', 'chat']);
+  expect(texts(model)[0]).toMatch(/^n10 is different/);
+  expect(judgementOf(model, 'kv').weaknesses).toContainEqual({ id: 'n10', node: 'n10', cause: 'differs' });
+});
+
+test('for a node without a known address, no command is offered that asks another one', () => {
+  const { rows } = clusterModel({ nodes: [node('n1'), { name: 'n7', reach: 'refused' }] });
+  const away = rows.filter(({ name }) => name === 'n7');
+  expect(startAdvice(rows, away)).toEqual({ todo: 'Start n7 with the usual command.' });
+});
+
+test('a group names the nodes with its role that do not run', () => {
+  const model = clusterModel({ nodes: [node('n1', {}, { 'swim.members': members({ n2: 'down' }) }), node('n10')] });
+  expect(['raft', 'kv'].map((group) => reportsOn(model, group).awayNodes)).toEqual([['n2'], []]);
 });

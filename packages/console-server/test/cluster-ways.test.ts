@@ -1,8 +1,9 @@
 // How a node reaches the others for their status: over HTTP, or over the port of a role.
 import { systemClock, type Address } from '@grp/core';
+import type { HostedGroup } from '@grp/host/raft';
 import { expect, test } from 'vitest';
 import { ClusterView } from '../src/cluster.ts';
-import { answerOf, type PeerAnswer } from '../src/peers.ts';
+import { answerOf, peersOfGroup, type PeerAnswer } from '../src/peers.ts';
 
 const ok: PeerAnswer = { reach: 'ok', document: { documents: { 'node.status': { name: 'bob' } } } };
 const failure = (reach: Exclude<PeerAnswer['reach'], 'ok'>, reason = ''): PeerAnswer => ({ reach, reason });
@@ -50,4 +51,13 @@ test('an older release that cannot send its documents together is asked for each
   const http = (path: string) => (path === '/v1/node/status' ? status : answerOf(500, ''));
   const { bob } = view({ http, channel: () => failure('unseen') });
   expect(await bob()).toMatchObject({ reach: 'ok', documents: { 'node.status': { name: 'bob' } } });
+});
+
+test('a server whose disk has moved is asked under the name of its new node', () => {
+  const group = {
+    servers: () => ['n1', 'n2', 'n3'].map((id, index) => ({ id, peer: `10.0.0.${index + 1}:7950`, http: null })),
+    raft: { status: () => ({ id: 'n1' }) },
+    keeper: { peer: (id: string) => (id === 'n3' ? { facts: { node: 'n4' } } : undefined) },
+  };
+  expect(peersOfGroup(group as unknown as HostedGroup).map(({ name }) => name)).toEqual(['n2', 'n4']);
 });

@@ -1,5 +1,6 @@
 // For other packages of grp. These names can change in any release.
 export { readOwnText, writeAtomically, openDataDir } from './data-dir.ts';
+export { diskContents, type DiskContents } from './disk-contents.ts';
 export { History, type HistoryKind } from './history.ts';
 export { commonChecks, commonRules, hostSettings, isRoleList, isWaitMs, picked, splitOptions } from './host-options.ts';
 export {

@@ -375,15 +375,12 @@ export class OpenHost {
   async #openDeparture(): Promise<Departure> {
     const { name, parts, dataDir, networks } = this.#resources;
     const network = Object.keys(networks.ports).flatMap((role) => networks.of(role) ?? [])[0];
-    const [{ Departure: Requests }, { groupsIn }] = await Promise.all([
-      import('./raft/departure.ts'),
-      import('./raft/identity.ts'),
-    ]);
+    const { Departure: Requests } = await import('./raft/departure.ts');
     this.#departure ??= new Requests({
       name,
       groups: () => this.#groups(),
       groupOf: (role) => this.#groupOf(role),
-      storedGroups: async () => (dataDir === undefined ? [] : groupsIn(dataDir.folder)),
+      dataDir: dataDir?.folder,
       roles: this.#roles,
       membership: this.#membership,
       members: () => this.#membership?.members().map((member) => member.name) ?? [],

@@ -1,6 +1,7 @@
 import type { Address } from '@grp/core';
 import type { GroupReports } from '@grp/core/judgement';
 import type { Capacity } from './capacity.ts';
+import type { DiskContents } from './disk-contents.ts';
 import type { HttpRequest, Router } from './http/router.ts';
 import type { Registry } from './metrics.ts';
 import type { Impaired, RoleStop, Unready } from './ports.ts';
@@ -101,6 +102,8 @@ export interface RunningRole<Service = unknown> {
   obstacles?(name: string, intent: 'stop' | 'discard-disk'): Promise<readonly Obstacle[]>;
   /** The facts of all nodes about their raft groups. The console has this, so that a node can judge roles that it lacks. */
   groupReports?(): Promise<readonly GroupReports[]>;
+  /** What another node says about its data folder; undefined: it does not tell. The console has this. */
+  diskOf?(name: string): Promise<DiskContents | undefined>;
   /** Begins or continues to move the data of this node away, or ends that. It is called each second. */
   retire?(name: string, how: { readonly isCancelled: boolean }): Promise<RetireProgress>;
   /** Removes a dead node from the replicated state. It is called on one node, when the role's group no longer has it. */

@@ -3,12 +3,13 @@ import { nodeOfServer, systemClock } from '@grp/core';
 import type { Report } from '@grp/core/edge';
 import { stopVerdict, type StopObstacle, type StopVerdict } from '@grp/core/judgement';
 import { asDocument } from '../api/documents.ts';
+import type { DiskContents } from '../disk-contents.ts';
 import { nodeError } from '../errors.ts';
 import type { Impaired } from '../ports.ts';
 import type { Forgetting } from '../running-role.ts';
 import { forgetEverywhere, forgetHere, isRunning, type ForgettingParts } from './forgetting.ts';
 import { isRetired, Retirement } from './retirement.ts';
-import { groupObstacles, groupsOf, roleObstacles, serversOf, survey, type Survey } from './stop-check.ts';
+import { diskOf, groupObstacles, groupsOf, roleObstacles, serversOf, survey, type Survey } from './stop-check.ts';
 
 export type { StopObstacle };
 
@@ -24,6 +25,11 @@ interface Verdicts {
   readonly discardDisk?: StopVerdict;
   /** The raft groups that the check has looked at. */
   readonly checked?: readonly string[];
+}
+
+/** The folders with data that is set aside on the node's disk. Absent: it tells of none. */
+function namedIn({ setAside }: DiskContents): { readonly setAside?: readonly string[] } {
+  return setAside.length === 0 ? {} : { setAside: setAside.map(({ folder }) => folder) };
 }
 
 interface DepartureParts extends ForgettingParts {
@@ -47,9 +53,9 @@ export class Departure {
   /** Whether a node of this cluster may be stopped now, and its disk be given up. @throws GrpError NODE_UNKNOWN */
   async check(name: string = this.#parts.name) {
     const parts = this.#parts;
-    const seen = await survey(parts);
+    const [seen, disk] = await Promise.all([survey(parts), diskOf(parts, name)]);
     this.#requireKnown(name, seen);
-    const obstacles = [...(await groupObstacles(parts, seen, name)), ...(await roleObstacles(parts, seen, name))];
+    const obstacles = [...groupObstacles(parts, seen, name, disk), ...(await roleObstacles(parts, seen, name))];
     const ids = seen.own.flatMap((group) => serversOf(group, name));
     const servers = parts.groups().flatMap((group) => group.servers().filter(({ id }) => ids.includes(id)));
     // The address of its HTTP API, if this host can reach it.
@@ -57,7 +63,7 @@ export class Departure {
     const [stop, discardDisk] = [stopVerdict(obstacles, 'stop'), stopVerdict(obstacles, 'discard-disk')];
     const verdicts: Verdicts = { stop, discardDisk, checked: groupsOf(seen).map((group) => group.name) };
     const allowed = { mayStop: stop === 'yes', mayDiscardDisk: discardDisk === 'yes' };
-    return asDocument('node.check-stop', { name, http, ...allowed, ...verdicts, obstacles });
+    return asDocument('node.check-stop', { name, http, ...allowed, ...verdicts, obstacles, ...namedIn(disk) });
   }
 
   /**
@@ -78,14 +84,15 @@ export class Departure {
       throw nodeError('NODE_NOT_THIS_ONE', { context: { name, self: parts.name } });
     }
     let left = await this.#retirement.want(!cancel);
+    const disk = await diskOf(parts, name);
     if (!cancel && isRetired(left)) {
       // Its disk may have data that no vote stands for.
-      const obstacles = await groupObstacles(parts, await survey(parts), name);
+      const obstacles = groupObstacles(parts, await survey(parts), name, disk);
       const waitsFor = obstacles.map(({ of, reason }) => `${of}: ${reason}`);
       left = { ...left, waitsFor, ...(stopVerdict(obstacles, 'discard-disk') === 'unknown' && { isUnknown: true }) };
     }
     const state = cancel ? 'cancelled' : isRetired(left) ? 'retired' : 'retiring';
-    return asDocument('node.retire', { name, state, ...left } as const);
+    return asDocument('node.retire', { name, state, ...left, ...namedIn(disk) } as const);
   }
 
   /**

@@ -42,7 +42,7 @@ export async function forgetEverywhere(
 
 /** For a group of this node: removes the node's servers, and then what the role stores about it. */
 export async function forgetHere(parts: Witnesses, group: JudgedGroup, node: string): Promise<Forgetting> {
-  if (group.doubt !== undefined) return { isRemoved: false, obstacle: group.doubt.reason };
+  if (group.doubt !== undefined) return inDoubt(group, group.doubt.reason);
   const steps = serversOf(group, node).map((id) => ({ type: 'remove', id }) as const);
   try {
     if (steps.length > 0) await new RaftRequests(parts.groups).change(group.name, { steps });
@@ -55,11 +55,20 @@ export async function forgetHere(parts: Witnesses, group: JudgedGroup, node: str
   return { ...stored, isRemoved: steps.length > 0 || stored?.isRemoved === true };
 }
 
+/** A group without its majority cannot remove a server, and a recovery is the only way on if the others stay away. */
+function inDoubt({ tolerance, missing }: JudgedGroup, reason: string): Forgetting {
+  const isLost = tolerance < 0 && missing.some(({ cause }) => cause === 'silent' || cause === 'replaced');
+  const hint = '; start a majority, or if their disks are lost for good, see "grp raft recover --help"';
+  return { isRemoved: false, obstacle: isLost ? `${reason}${hint}` : reason };
+}
+
 async function forgetElsewhere(parts: ForgettingParts, group: JudgedGroup, node: string): Promise<Forgetting> {
   const { name, reports, doubt, hasContentElsewhere } = group;
-  // No running node has the role, so none asks for this one.
-  if (reports.every(({ state }) => state === 'absent')) return { isRemoved: false };
-  if (doubt !== undefined) return { isRemoved: false, obstacle: doubt.reason };
+  if (reports.every(({ state }) => state === 'absent')) {
+    const obstacle = `${node} has this group, and no running node does; start a node with its role`;
+    return { isRemoved: false, ...(group.awayNodes?.includes(node) === true && { obstacle }) };
+  }
+  if (doubt !== undefined) return inDoubt(group, doubt.reason);
   const { streams, clock = systemClock() } = parts;
   const servers = reports.flatMap((report) => (report.state === 'member' ? report.node : []));
   let obstacle = `run the command on ${servers[0]}`;

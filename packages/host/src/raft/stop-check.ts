@@ -1,6 +1,7 @@
 // Collects the facts of all nodes for the judgement, and asks the roles, when a node is to stop or lose its disk.
 import { listText, nodeOfServer } from '@grp/core';
 import { judgeGroup, type GroupJudgement, type GroupReports, type StopObstacle } from '@grp/core/judgement';
+import { diskContents, type DiskContents } from '../disk-contents.ts';
 import type { ClusterMember, Membership } from '../membership.ts';
 import type { RunningRole } from '../running-role.ts';
 import type { HostedGroup } from './hosted-group.ts';
@@ -13,8 +14,7 @@ export interface Witnesses {
   readonly roles: ReadonlyMap<string, RunningRole>;
   readonly groupOf?: (role: string) => HostedGroup | undefined;
   readonly membership?: Membership | undefined;
-  /** The groups in the data folder, also those of roles that do not run. */
-  readonly storedGroups?: () => Promise<readonly string[]>;
+  readonly dataDir?: string | undefined;
 }
 
 /** The facts about one group, and what follows from them. */
@@ -37,6 +37,13 @@ export async function survey({ groups, roles }: Witnesses): Promise<Survey> {
   return { own, others: told?.filter(({ name }) => !own.some((group) => group.name === name)).map(judged) };
 }
 
+/** What a node has in its data folder. A node that is silent, or has release 0.1.0, tells nothing. */
+export async function diskOf({ name, dataDir, roles }: Witnesses, node: string): Promise<DiskContents> {
+  if (node === name) return diskContents(dataDir);
+  const reporter = [...roles.values()].find((role) => role.diskOf !== undefined);
+  return (await reporter?.diskOf?.(node)) ?? { groups: [], setAside: [] };
+}
+
 /** All groups that a survey has found. */
 export function groupsOf({ own, others = [] }: Survey): readonly JudgedGroup[] {
   return [...own, ...others];
@@ -49,12 +56,18 @@ export function serversOf({ servers, reports }: JudgedGroup, node: string): read
 }
 
 /** Why the raft groups need a node or its disk, or why this is not known. */
-export async function groupObstacles(parts: Witnesses, seen: Survey, node: string): Promise<readonly StopObstacle[]> {
+export function groupObstacles(
+  parts: Witnesses,
+  seen: Survey,
+  node: string,
+  disk: DiskContents,
+): readonly StopObstacle[] {
   const all = groupsOf(seen);
-  const stored = node === parts.name ? ((await parts.storedGroups?.()) ?? []) : [];
-  const idle = stored.filter(
-    (name) => !seen.own.some((one) => one.name === name) && !all.some((one) => one.name === name && !one.doubt),
-  );
+  const works = (name: string): boolean => all.some((one) => one.name === name && !one.doubt);
+  // The obstacles of these groups already cover what the node has of them.
+  const covered = node === parts.name ? seen.own : all;
+  const idle = disk.groups.filter((name) => !covered.some((one) => one.name === name) && !works(name));
+  const needed = disk.setAside.filter(({ copyOf }) => copyOf.length === 0 || !copyOf.every(works));
   return [
     ...all.flatMap((group) => group.obstacleTo(node) ?? []),
     ...(seen.others?.flatMap((group) => unseenFiles(group, node)) ?? unseenRoles(parts.membership, node)),
@@ -65,6 +78,13 @@ export async function groupObstacles(parts: Witnesses, seen: Survey, node: strin
       waitMs: null,
       isUnknown: true,
       advice: [{ action: 'set-aside', node }],
+    })),
+    ...needed.map(({ folder }): StopObstacle => ({
+      of: 'set-aside',
+      against: 'discard-disk',
+      reason: `${folder} on ${node} may be the only copy of its data; move it to another disk, or delete it if nobody needs it`,
+      waitMs: null,
+      advice: [{ action: 'move-data', node }],
     })),
   ];
 }

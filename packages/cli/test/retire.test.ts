@@ -1,0 +1,18 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { fakeNode } from './support/fake-node.ts';
+import { grp } from './support/run.ts';
+
+test('retire waits for each answer as long as --timeout allows, and names what is set aside', async () => {
+  const node = await fakeNode();
+  onTestFinished(() => node.close());
+  const limits: number[] = [];
+  node.answer('POST /v1/node/retire', (response) => {
+    const state = limits.push(Number(response.req.headers['grp-timeout-ms'])) === 1 ? 'retiring' : 'retired';
+    const left = { votesLeft: 0, filesLeft: 0, bytesLeft: 0, waitsFor: [] };
+    response.end(JSON.stringify({ schema: 'grp.node.retire/1', name: 'n1', state, ...left, setAside: ['/d/old'] }));
+  });
+  const outcome = await grp('node', 'retire', '--timeout', '10m', '--node', node.url);
+  expect(outcome).toMatchObject({ code: 0, stdout: expect.stringMatching(/has retired.*\n.*set aside in \/d\/old/) });
+  expect(limits).toHaveLength(2);
+  expect(Math.min(...limits)).toBeGreaterThan(500_000);
+});

@@ -1,0 +1,81 @@
+// What a node without a raft group of its own says about disks and dead nodes.
+import { mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { GroupReports, ServerReport } from '@grp/core/judgement';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { expect, onTestFinished, test } from 'vitest';
+import { asideFoldersMax, diskContents } from '../src/disk-contents.ts';
+import { Departure } from '../src/raft/departure.ts';
+import { logFolder, writeGroupMemory, writeIdentity } from '../src/raft/identity.ts';
+import type { RunningRole } from '../src/running-role.ts';
+
+const absent: ServerReport = { node: 'a', id: null, ageMs: 0, state: 'absent' };
+
+function kv(voters: readonly string[], leader?: string): GroupReports {
+  const servers = { voters, outgoing: [], learners: [] };
+  return { name: 'kv', reports: [absent, { node: 'b', id: 'b', ageMs: 0, state: 'member', leader, servers }] };
+}
+
+/** The node a. The node d tells of the same folder. */
+function nodeWith(groups: readonly GroupReports[], dataDir?: string): Departure {
+  const role = { groupReports: async () => groups, diskOf: () => diskContents(dataDir) } as unknown as RunningRole;
+  const roles = new Map([['console', role]]);
+  const departure = new Departure({ name: 'a', groups: () => [], roles, members: () => ['c', 'd'], dataDir });
+  onTestFinished(() => departure.close());
+  return departure;
+}
+
+async function store(dataDir: string, value: string, lineage?: string): Promise<void> {
+  const folder = logFolder(dataDir, 'kv');
+  await mkdir(folder, { recursive: true });
+  await writeIdentity(folder, { id: 'a', bootstrap: undefined, lineage });
+  await writeGroupMemory(folder, { groupId: { value, state: 'final' } });
+}
+
+test('a disk is needed until the only copy that is set aside on it is gone', async () => {
+  const dataDir = await temporaryFolder();
+  const folder = join(dataDir, 'set-aside', 'then');
+  await store(folder, 'old');
+  const node = nodeWith([], dataDir);
+  const obstacles = [{ reason: expect.stringContaining(folder), advice: [{ action: 'move-data' }] }];
+  for (const name of ['a', 'd'])
+    expect(await node.check(name)).toMatchObject({ stop: 'yes', discardDisk: 'no', obstacles });
+  expect(await node.retire({})).toMatchObject({ state: 'retiring', waitsFor: [expect.stringContaining(folder)] });
+  await rm(folder, { recursive: true });
+  expect(await node.retire({})).toMatchObject({ state: 'retired' });
+});
+
+test.each([
+  ['an earlier log of the group that works', 'yes', {}],
+  ['an earlier log of a group without a leader', 'no', { isLed: false }],
+  ['another group', 'no', { id: 'other' }],
+  ['the group before a recovery', 'no', { lineage: 'abc' }],
+  ['stored files', 'no', { hasFiles: true }],
+])('with %s set aside, the verdict on the disk names it and is %s', async (_, discardDisk, given) => {
+  const usual = { id: 'own', lineage: undefined as string | undefined, isLed: true, hasFiles: false };
+  const { id, lineage, isLed, hasFiles } = { ...usual, ...given };
+  const dataDir = await temporaryFolder();
+  const folder = join(dataDir, 'set-aside', 'then');
+  await Promise.all([store(dataDir, 'own', lineage), store(folder, id)]);
+  if (hasFiles) await mkdir(join(folder, 'dfs'));
+  const node = nodeWith([kv(['b'], isLed ? 'b' : undefined)], dataDir);
+  expect(await node.check()).toMatchObject({ discardDisk, setAside: [folder] });
+});
+
+test('too many folders that are set aside count as one', async () => {
+  const dataDir = await temporaryFolder();
+  const folder = join(dataDir, 'set-aside');
+  for (let index = 0; index <= asideFoldersMax; index++) await mkdir(join(folder, `${index}`), { recursive: true });
+  expect((await diskContents(dataDir)).setAside).toEqual([{ folder, copyOf: [] }]);
+});
+
+test('the last server of a group is not forgotten, but a node without its role is', async () => {
+  const node = nodeWith([{ name: 'kv', reports: [absent], awayNodes: ['c'] }]);
+  expect((await node.forget('c')).left).toEqual([{ group: 'kv', reason: expect.stringContaining('start a node') }]);
+  expect((await node.forget('d')).left).toEqual([]);
+});
+
+test('without a majority, forget points to the recovery', async () => {
+  const { left } = await nodeWith([kv(['b', 'c', 'd'])]).forget('c');
+  expect(left).toEqual([{ group: 'kv', reason: expect.stringMatching(/no leader.*grp raft recover/) }]);
+});
