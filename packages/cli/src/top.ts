@@ -1,5 +1,5 @@
-import { GrpError, sanitizeText } from '@grp/core';
-import { anySignal } from '@grp/core/compat';
+import { GrpError, listText, sanitizeText } from '@grp/core';
+import { anySignal, groupBy } from '@grp/core/compat';
 import {
   Answers,
   bytesText,
@@ -28,6 +28,8 @@ export interface TopNode {
   /** The same as in `cluster status`, or `unreachable` if the node does not answer. */
   readonly state: string;
   readonly ready: boolean;
+  /** Its first reason for not being ready. */
+  readonly whyNotReady?: string;
   readonly http: string;
   readonly roles: readonly string[];
   /** By role, a few words about its state. Only some roles have them. */
@@ -105,6 +107,7 @@ function topNodeOf(documents: NodeDocuments, status: NodeStatusDocument, http: s
     name: status.name,
     state: status.state,
     ready: status.ready,
+    ...(!status.ready && whyNotReady(status)),
     http,
     roles: status.roles,
     ...(status.summaries && { summaries: status.summaries }),
@@ -353,6 +356,7 @@ export function topText(sample: TopSample, { colours, width, before, log = [] }:
   return [
     headline(sample, colours),
     ...findingLines(sample, colours, width),
+    ...reasonLines(sample, colours, width),
     '',
     table(rows, columns(rows, width, colours), { colours, width }),
     ...(happened.length === 0 ? [] : ['', colours.dim('LATELY'), ...happened]),
@@ -373,6 +377,24 @@ function findingLines({ findings = [] }: TopSample, { green, yellow, red }: Colo
         .map(paints[finding.level]),
       ...commands.map((one) => sanitizeText(one)),
     ];
+  });
+}
+
+function whyNotReady({
+  notReady: [first] = [],
+}: Partial<Pick<NodeStatusDocument, 'notReady'>>): Pick<TopNode, 'whyNotReady'> {
+  return first === undefined ? {} : { whyNotReady: `${first.role}: ${first.reason}` };
+}
+
+/** The reasons of nodes that no finding on the screen names, for example because they have just started. */
+function reasonLines({ nodes, findings = [] }: TopSample, { yellow }: Colours, width = 100): readonly string[] {
+  const named = new Set(findings.slice(0, findingsMax).flatMap(({ what }) => what.split(/,? /)));
+  const untold = nodes.filter((node) => node.whyNotReady !== undefined && !named.has(node.name));
+  return [...groupBy(untold, (node) => node.whyNotReady)].slice(0, findingsMax).flatMap(([why, same]) => {
+    const who = `${listText(same.map(({ name }) => name))} ${same.length === 1 ? 'is' : 'are'}`;
+    return wrap(sanitizeText(`${who} not ready: ${why}`), width - 1)
+      .split('\n')
+      .map((line) => yellow(line));
   });
 }
 

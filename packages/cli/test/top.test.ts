@@ -145,3 +145,10 @@ test.each([
   [3_720_000, '1h02m'],
   [200_000_000, '2d'],
 ])('%i ms is %s', (ms, text) => expect(shortTime(ms)).toBe(text));
+
+test('a node that is not ready has its reason on the screen once', () => {
+  const nodes = ['n1', 'n2', 'n3'].map((name) => node(name, { ready: false, whyNotReady: 'kv: it reads its log' }));
+  const findings = [{ level: 'notice', what: 'n1 cannot write yet' }] as const;
+  const text = topText({ ...sample(1, ...nodes), findings }, { colours, width: 80 });
+  expect(text).toContain('n1 cannot write yet.\nn2 and n3 are not ready: kv: it reads its log\n');
+});
