@@ -48,3 +48,17 @@ test.each<[cause: GroupConflict['cause'], action: GroupAdvice['action'], end: st
   const found = conflictReason({ cause, other: 'b', isFinal: true, advice }, place);
   expect([found.advice, found.reason.slice(-end.length)]).toEqual([advice, end]);
 });
+
+test.each(['superseded', 'other-group'] as const)(
+  'a replaced server (%s) names the way back, and its writes',
+  (cause) => {
+    const place = { group: 'kv', dataDir: '/data', label: '', hasFiles: false };
+    const conflict = { cause, other: 'b', advice: { action: 'set-aside', node: 'a' } } as const;
+    const told = (isFinal: boolean): string => conflictReason({ ...conflict, isFinal }, place).reason;
+    expect(told(true)).toMatch(
+      /if b and its group are gone for good, .*"grp raft recover --data-dir \/data --group kv"/,
+    );
+    expect(told(false)).not.toContain('recover');
+    for (const isFinal of [true, false]) expect(told(isFinal)).toContain('may hold writes that the other side lacks');
+  },
+);

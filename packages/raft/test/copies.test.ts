@@ -227,3 +227,108 @@ describe('when two groups meet', () => {
     expect(conflictsOf(operator)).toEqual([undefined, 'other-group: set-aside n2', 'superseded: set-aside n3']);
   });
 });
+
+describe('a group that was replaced', () => {
+  const readyOf = ({ platform }: Operator) => platform.running.filter((name) => platform.host(name).isReady());
+
+  /** n1 is recovered and takes writes. Then these servers of the old group meet it, and all nodes stop. */
+  async function recovered(...returning: readonly string[]): Promise<Operator> {
+    const operator = await three();
+    const { platform, world } = operator;
+    for (const name of operator.nodes) world.crash(name);
+    await platform.recover('n1');
+    platform.start('n1');
+    await operator.untilWritten();
+    operator.isWriting = false;
+    for (const name of returning) platform.start(name);
+    await world.run(2_000);
+    for (const name of platform.running) world.crash(name, 'host');
+    operator.isWriting = true;
+    return operator;
+  }
+
+  /** n4 has a backup, and is refused beside the working group. */
+  async function restoredBeside(): Promise<Operator> {
+    const operator = await three();
+    operator.isWriting = false;
+    await operator.platform.restore('n4', operator.acknowledged);
+    operator.nodes.push('n4');
+    operator.platform.start('n4', operator.flags);
+    await operator.world.run(3_000);
+    expect(readyOf(operator)).toEqual(['n1', 'n2', 'n3']);
+    operator.isWriting = true;
+    return operator;
+  }
+
+  test.each([[['n2', 'n3']], [['n2']]])(
+    'serves nothing after a restart, if %j had met the recovered one',
+    async (met) => {
+      const operator = await recovered(...met);
+      const count = operator.acknowledged.length;
+      operator.nodes = ['n2', 'n3'];
+      for (const name of operator.nodes) operator.platform.start(name);
+      await operator.world.run(5_000);
+      expect(conflictsOf(operator)).toEqual(['superseded: set-aside n2', 'superseded: set-aside n3']);
+      expect([readyOf(operator), operator.acknowledged.length]).toEqual([[], count]);
+      expect((await operator.judgementOf('n2'))?.obstacleTo('n1')).toMatchObject({ isUnknown: true });
+    },
+  );
+
+  test('goes on by a recovery of its own, if the recovered server is gone for good', async () => {
+    const operator = await recovered('n2', 'n3');
+    const { platform } = operator;
+    operator.nodes = ['n2', 'n3'];
+    await platform.recover('n2');
+    operator.acknowledged.length = 0;
+    for (const name of operator.nodes) platform.start(name);
+    await operator.followAdvice();
+    operator.add();
+    expect(await findingsOf(operator)).toEqual([]);
+  });
+
+  test('serves again as a fork', async () => {
+    const { platform, world } = await recovered('n2', 'n3');
+    for (const name of ['n2', 'n3']) platform.flags.set(name, { cluster: 'fork', label: 'fork', join: true });
+    for (const name of ['n2', 'n3']) await platform.fork(name);
+    for (const name of ['n2', 'n3']) platform.start(name);
+    await world.run(5_000);
+    expect(['n2', 'n3'].map((name) => platform.host(name).isReady())).toEqual([true, true]);
+  });
+
+  test.each(['n1', 'n4'])(
+    'by a restored one does not win again with its majority, if only %s says so',
+    async (witness) => {
+      const operator = await restoredBeside();
+      const { platform, world } = operator;
+      for (const name of ['n2', 'n3']) world.crash(name);
+      await operator.untilReady(['n4']);
+      operator.acknowledged.length = 0;
+      await operator.untilWritten();
+      expect((await operator.judgementOf('n4'))?.obstacleTo('n1')).toMatchObject({ against: 'discard-disk' });
+      for (const name of ['n1', 'n4']) world.crash(name, 'host');
+      for (const name of [witness, 'n2', 'n3']) platform.start(name);
+      await world.run(5_000);
+      expect(readyOf(operator)).toEqual(witness === 'n4' ? ['n4'] : []);
+      platform.start(witness === 'n4' ? 'n1' : 'n4');
+      await world.run(2_000);
+      expect(conflictsOf(operator)).toEqual([...[1, 2, 3].map((at) => `other-group: set-aside n${at}`), undefined]);
+      await operator.followAdvice();
+      expect(await findingsOf(operator)).toEqual([]);
+    },
+  );
+
+  test.each(['n4', 'n1'])('is not one that works while %s is cut off from its majority', async (name) => {
+    const operator = await restoredBeside();
+    const { world } = operator;
+    for (const other of ['n1', 'n2', 'n3'].filter((one) => one !== name)) {
+      world.network.cut({ from: name, to: other });
+      world.network.cut({ from: other, to: name });
+    }
+    await world.run(15_000);
+    expect(readyOf(operator)).not.toContain('n4');
+    world.network.heal();
+    await operator.untilReady(['n1', 'n2', 'n3']);
+    await operator.followAdvice();
+    expect(await findingsOf(operator)).toEqual([]);
+  });
+});

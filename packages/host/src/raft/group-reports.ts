@@ -75,6 +75,8 @@ export function setAsideCommand(group: string, dataDir: string): string {
   return `grp node set-aside --data-dir ${quoted(dataDir)} --group ${group}`;
 }
 
+const mayHoldWrites = 'may hold writes that the other side lacks';
+
 /** Where a group runs. */
 interface GroupPlace {
   readonly group: string;
@@ -86,7 +88,7 @@ interface GroupPlace {
 
 /** The reason for a server whose folder does not fit the other servers. It has the advice also as data. */
 export function conflictReason(
-  { cause, other, advice }: GroupConflict,
+  { cause, other, advice, isFinal, isSilent }: GroupConflict,
   { group, dataDir, label, hasFiles }: GroupPlace,
 ): Unready & { readonly cause: GroupConflict['cause']; readonly advice: GroupAdvice } {
   const finding = {
@@ -102,10 +104,17 @@ export function conflictReason(
     fork: `grp raft fork --data-dir ${quoted(dataDir)} --label ${quoted(label)}`,
     wait: undefined,
   }[advice.action];
+  const isReplaced = isFinal && (cause === 'superseded' || cause === 'other-group');
+  const wayBack = isReplaced
+    ? `this server stays stopped, also after a restart; if ${other} and its group are gone for good, stop this node and go on from its data with "${recoverCommand(group, dataDir)}"; `
+    : '';
   const todo = {
-    'set-aside': `to join that group, stop this node, run this command, which deletes nothing, and start the node with --join: ${command}`,
+    'set-aside': `${wayBack}this folder ${mayHoldWrites}; to join that group, stop this node, run this command, which deletes nothing, and start the node with --join: ${command}`,
     fork: `to make a cluster of its own, stop each node with such a copy, run this command there, and start it again: ${command}`,
-    wait: `wait: this group goes on if that of ${other} stays without a leader`,
+    wait:
+      isSilent === true
+        ? `wait: ${other} does not answer, and its group may still take writes; if that group is gone for good, restart this node`
+        : `wait: this group goes on if that of ${other} stays without a leader`,
   }[advice.action];
   const code = cause === 'superseded' ? cause : 'other-group';
   return { code, reason: `${finding}; ${todo}`, cause, advice, ...(command !== undefined && { command }) };
@@ -114,7 +123,7 @@ export function conflictReason(
 /** For a server that goes on although these nodes have another group. Undefined: there are none. */
 export function strangerWarning(group: string, nodes: readonly string[]): Impaired | undefined {
   if (nodes.length === 0) return undefined;
-  const todo = `correct --join, or stop the nodes of one side and run there: ${setAsideCommand(group, 'DIR')}`;
+  const todo = `correct --join, or stop the nodes of one side, which ${mayHoldWrites}, and run there: ${setAsideCommand(group, 'DIR')}`;
   const have = nodes.length === 1 ? 'has' : 'have';
   return { code: 'other-group', reason: `${listText(nodes)} ${have} another group ${group} than this node; ${todo}` };
 }
@@ -128,7 +137,7 @@ export function strangerWatch(group: string, dataDir: string, logger: Logger) {
     for (const stranger of strangers.filter((one) => !told.has(keyOf(one)))) {
       const hint =
         refusal ??
-        `Its data folder has another group ${group} than ${dataDir}, so it is refused. To let it join, stop it, and run there: ${setAsideCommand(group, 'DIR')}`;
+        `Its data folder has another group ${group} than ${dataDir}, so it is refused. It ${mayHoldWrites}. To let it join, stop it, and run there: ${setAsideCommand(group, 'DIR')}`;
       logger.log(refusal === undefined ? 'warn' : 'error', 'raft.other-group', { group, node: stranger.node, hint });
     }
     told = new Set(strangers.map(keyOf));

@@ -676,7 +676,8 @@ export class HostedGroup {
   #heedConflict({ cause, isFinal }: GroupConflict, isNews: boolean): void {
     const { logger, fail } = this.#parts;
     const fields = { group: this.name, reason: this.#refusal?.reason ?? '' };
-    if (isNews && cause === 'superseded') logger.log('error', 'raft.superseded', fields);
+    const isReplaced = cause === 'superseded' || (cause === 'other-group' && isFinal);
+    if (isNews && isReplaced) logger.log('error', 'raft.superseded', fields);
     else if (isNews && cause !== 'other-group') logger.log('error', 'raft.copy', fields);
     if (!isFinal || this.#isRefused || this.#server === undefined) return;
     this.#isRefused = true;

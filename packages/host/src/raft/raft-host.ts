@@ -160,7 +160,9 @@ export class RaftHost {
     const group = isForAny ? this.#groups.get(question.group.replace(/\+.*$/, '')) : this.#find(question.group);
     if (question.ask === 'server') {
       const [name = ''] = question.group.split('+');
-      const isSuperseded = this.#groups.get(name)?.formerServers.includes(question.id ?? '') === true;
+      // A server that sends its facts stores the verdict for good, so only the keeper, which compares them, gives it.
+      const isSuperseded =
+        question.from === undefined && this.#groups.get(name)?.formerServers.includes(question.id ?? '') === true;
       const nobody = { id: null, client: null, http: null, wantsIn: false, hasRemovedYou: false, isSuperseded };
       const own = { node: this.#parts.name, peer: this.#parts.network.self };
       const overseen = group?.overseer.answer(question);

@@ -104,5 +104,5 @@ export function isCheckingMove(state: GroupState): boolean {
 
 /** Whether this server neither sends nor accepts the messages of raft. */
 export function isIsolated(state: GroupState): boolean {
-  return state.original !== undefined || isCheckingMove(state);
+  return state.original !== undefined || state.gaveWay !== undefined || isCheckingMove(state);
 }

@@ -20,6 +20,16 @@ export interface LeaderList {
   readonly ids: readonly ServerId[];
 }
 
+/** A restored or recovered group goes on instead of a server's own. */
+export interface Replacement {
+  /** `superseded`: it was recovered from a server of this group. `other-group`: it took over while this one had no quorum. */
+  readonly cause: 'superseded' | 'other-group';
+  /** One of its nodes. */
+  readonly node: string;
+  /** The lineage that has given way. A fork of the folder has another one, and serves again. */
+  readonly lineage?: string | undefined;
+}
+
 /** What a server stores about its group, next to its log. */
 export interface GroupMemory {
   readonly groupId?: GroupId | undefined;
@@ -29,6 +39,10 @@ export interface GroupMemory {
   readonly pinned?: LeaderList | undefined;
   /** This server's folder comes from a preview, to which an operator may take it back. */
   readonly isFromPreview?: boolean | undefined;
+  /** This server never serves again. Release 0.1.0 ignores this and the next. */
+  readonly gaveWay?: Replacement | undefined;
+  /** The groups from which this one has taken over, as `groupKey` names them. */
+  readonly replaced?: readonly string[] | undefined;
 }
 
 /**
@@ -122,6 +136,8 @@ export type PeerAnswer = PeerFacts & Verdict;
 export const removalsMax = 64;
 /** Pinned learners of a group. An operator's change that would pin more is refused. */
 export const pinnedMax = 64;
+/** Replaced groups that a group remembers. Of more, the oldest is forgotten. */
+export const replacedMax = 16;
 /** Addresses of voters in the facts. */
 export const referralsMax = 16;
 const textMax = 300;
@@ -146,9 +162,11 @@ export function isPeerQuestion(value: unknown): value is PeerQuestion {
 /** Whether a value from the disk or the network has the fields of `GroupMemory`. */
 export function isGroupMemory(value: unknown): value is GroupMemory {
   if (!isRecord(value)) return false;
-  const { groupId, removals, pinned } = value;
+  const { groupId, removals, pinned, gaveWay, replaced } = value;
   return (
     isOptional(groupId, isGroupId) &&
+    isOptional(gaveWay, isReplacement) &&
+    isOptional(replaced, (keys) => isTexts(keys, replacedMax)) &&
     isOptional(removals, (list) => isLeaderList(list, removalsMax)) &&
     isOptional(pinned, (list) => isLeaderList(list, pinnedMax))
   );
@@ -172,6 +190,12 @@ function isGroupFacts(value: unknown): boolean {
 
 function isGroupId(value: unknown): boolean {
   return isRecord(value) && isText(value['value']) && idStates.includes(value['state']);
+}
+
+function isReplacement(value: unknown): boolean {
+  if (!isRecord(value)) return false;
+  const { cause, node, lineage } = value;
+  return (cause === 'superseded' || cause === 'other-group') && isText(node) && isOptional(lineage, isText);
 }
 
 function isLeaderList(value: unknown, countMax: number): boolean {

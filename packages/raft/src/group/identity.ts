@@ -99,13 +99,19 @@ export function peerOf(state: GroupState, id: ServerId): KnownPeer | undefined {
   return best;
 }
 
-/** Whether a server belongs to the group that this one has left by `grp raft recover`. It must stop. */
+/** Tells a group from all others, also from its forks. Undefined: it has no id yet. */
+export function groupKey({ groupId, lineage }: Pick<GroupFacts, 'groupId' | 'lineage'>): string | undefined {
+  return groupId && `${groupId.value}+${lineage ?? ''}`;
+}
+
+/** Whether a server's group is the one that this one has left by `grp raft recover`, or has replaced. It must stop. */
 export function supersedes(
-  { identity, options }: GroupState,
+  { identity, options, memory }: GroupState,
   id: ServerId,
   { view }: Pick<PeerFacts, 'view'>,
 ): boolean {
   if (view === undefined || view.label !== options.label || view.lineage === identity?.lineage) return false;
+  if (view.phase === 'member' && memory.replaced?.includes(groupKey(view) ?? '') === true) return true;
   // A server with a third lineage was recovered or restored, too. Neither of the two replaces the other.
   const isOfFormerGroup = view.lineage === undefined || view.lineage === identity?.formerLineage;
   return isOfFormerGroup && identity?.former?.includes(id) === true;
@@ -114,7 +120,11 @@ export function supersedes(
 /** The servers of other groups that claim to belong to this cluster. */
 export function strangersOf(state: GroupState): readonly KnownPeer[] {
   return knownPeers(state).filter(
-    (peer) => peer.isInvited && isOfOtherGroup(state, peer) && !supersedes(state, peer.facts.id ?? '', peer.facts),
+    (peer) =>
+      peer.isInvited &&
+      isOfOtherGroup(state, peer) &&
+      peer.facts.view?.gaveWay === undefined &&
+      !supersedes(state, peer.facts.id ?? '', peer.facts),
   );
 }
 
@@ -122,7 +132,7 @@ function hasData({ commandIndex = 0 }: GroupFacts): boolean {
   return commandIndex > 0;
 }
 
-function hasQuorum({ leaderlessMs = 0 }: GroupFacts): boolean {
+export function hasQuorum({ leaderlessMs = 0 }: GroupFacts): boolean {
   return leaderlessMs < noQuorumMs;
 }
 
@@ -148,7 +158,7 @@ const merits: readonly ((a: GroupFacts, b: GroupFacts) => boolean)[] = [
  * `merits`, the group with more running servers wins, then the one with more voters, then the one that was joined, then
  * the older one.
  */
-function compareGroups(a: GroupFacts, b: GroupFacts): number {
+export function compareGroups(a: GroupFacts, b: GroupFacts): number {
   const one = a.groupId?.value ?? '';
   const other = b.groupId?.value ?? '';
   // Both sides must reach the same result, and release 0.1.0 knows no merits.

@@ -148,7 +148,7 @@ export class GroupKeeper {
 
   /** Whether an operator has replaced this server's group by a new one. */
   get isSuperseded(): boolean {
-    return this.#state.supersededBy !== undefined;
+    return this.#state.gaveWay !== undefined;
   }
 
   /** Whether this server must not serve yet, because other nodes may have another group, or its own folder. */
@@ -391,10 +391,10 @@ export class GroupKeeper {
           .catch((cause: unknown) => (wasConnected(cause) ? ('refused' as const) : ('silent' as const)))
           .then((answer) => this.#report({ type: 'answered', from: effect.to, answer }));
       case 'save':
-        return void this.#save(effect.memory).then(
-          () => this.#report({ type: 'saved', memory: effect.memory }),
-          onFatal,
-        );
+        return void this.#save(effect.memory).then(() => {
+          this.#report({ type: 'saved', memory: effect.memory });
+          if (effect.memory.gaveWay !== undefined) this.notice();
+        }, onFatal);
       case 'change':
         return void this.#change(effect.steps).then(() => this.#report({ type: 'changed' }));
       case 'learn':

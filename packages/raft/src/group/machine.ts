@@ -37,6 +37,7 @@ import {
   type ServerIdentity,
   type Surroundings,
 } from './state.ts';
+import { addressesOfWitnesses, nextReplaced, replacementIn } from './takeover.ts';
 
 /** An input of `GroupMachine`. */
 export type GroupInput =
@@ -124,7 +125,7 @@ export class GroupMachine implements Machine<GroupInput, GroupEffect> {
       hasCheckedMove: true,
       original: undefined,
       isRemoved: false,
-      supersededBy: undefined,
+      gaveWay: undefined,
       effects: [],
     };
   }
@@ -157,7 +158,8 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       break;
     case 'identified':
       state.identity = input.identity;
-      state.memory = input.memory;
+      state.gaveWay = input.memory.gaveWay?.lineage === input.identity.lineage ? input.memory.gaveWay : undefined;
+      state.memory = { ...input.memory, gaveWay: state.gaveWay };
       state.hasChecked = input.hasChecked;
       state.hasCheckedMove = input.mayBeCopy !== true;
       state.openedAt = undefined;
@@ -267,6 +269,7 @@ function hear(state: GroupState, peer: Peer, facts: PeerFacts): void {
   peer.heardAt = state.now;
   peer.reach = 'answers';
   peer.refusals = 0;
+  state.gaveWay ??= replacementIn(state, facts);
   const { id } = facts;
   // The server may have moved. Its old address must not count as running any longer than it does.
   if (id !== null && before?.id !== id) for (const twin of serversWithId(state, id)) twin.hasNews ||= twin !== peer;
@@ -300,7 +303,9 @@ function onAnswer(state: GroupState, from: string, answer: PeerAnswer | 'silent'
   hear(state, peer, answer);
   peer.verdict = answer;
   if (phaseOf(state) !== 'member') return;
-  if (answer.isSuperseded === true) state.supersededBy ??= answer.node;
+  // A first voter that has stored nothing joins as a new server instead.
+  if (answer.isSuperseded === true && !mustStartOver(state))
+    state.gaveWay ??= { cause: 'superseded', node: answer.node, lineage: state.identity?.lineage };
   const isFellow =
     answer.id !== null && peerOf(state, answer.id) === peer && (peer.isInvited || hasServer(state, answer.id));
   state.isRemoved ||= answer.hasRemovedYou && isFellow;
@@ -311,7 +316,8 @@ function decide(state: GroupState, isLook: boolean): void {
   if (status !== undefined && !isChecking(state)) state.hasChecked = true;
   if (isLook) findPeers(state);
   lookForOriginal(state);
-  if (state.supersededBy === undefined) askPeers(state);
+  if (state.gaveWay !== undefined) return rememberGivingWay(state);
+  askPeers(state);
   if (status === undefined || state.isSaving || state.original !== undefined) return;
   if (mustStartOver(state)) {
     state.status = undefined;
@@ -331,6 +337,12 @@ function decide(state: GroupState, isLook: boolean): void {
   if (steps.length === 0) return;
   state.isChanging = true;
   effects.push({ type: 'change', steps });
+}
+
+function rememberGivingWay(state: GroupState): void {
+  const { memory, gaveWay, isSaving, options } = state;
+  // `grp raft recover`, which is the way back, does not open the folder of a program.
+  if (memory.gaveWay === undefined && !isSaving && options.voters !== undefined) save(state, { ...memory, gaveWay });
 }
 
 function lookForOriginal(state: GroupState): void {
@@ -353,7 +365,7 @@ function findPeers(state: GroupState): void {
   const referrals = knownPeers(state).flatMap(({ address, facts }) =>
     isOutside && surroundings.contacts.includes(address) ? (facts.view?.voters ?? []) : [],
   );
-  for (const address of surroundings.members) want(state, address);
+  for (const address of [...surroundings.members, ...addressesOfWitnesses(state)]) want(state, address);
   for (const address of [...surroundings.contacts, ...referrals]) {
     const peer = want(state, address);
     if (peer !== undefined) peer.isInvited = true;
@@ -407,25 +419,28 @@ function isUnsettled({ status, memory, now, startedAt, ledAt }: GroupState): boo
 
 function isBusy(state: GroupState): boolean {
   const { status, leavingSince, now, isChanging, changeAt, hasChecked } = state;
-  if (state.original !== undefined) return false;
+  if (state.original !== undefined || state.memory.gaveWay !== undefined) return false;
   if (status?.isCaughtUp !== true || !hasChecked || isUnsettled(state)) return true;
   return isChanging || now - changeAt < quietMs || (leavingSince !== undefined && now - leavingSince < hurryMs);
 }
 
-/** Stores a new id of the group, or newer lists of the leader. */
+/** Stores a new id of the group, newer lists of the leader, or that the group has replaced another one. */
 function remember(state: GroupState): void {
   const { memory } = state;
   const groupId = nextGroupId(state);
   const views = knownPeers(state).flatMap(({ facts: { view } }) =>
     groupId !== undefined && view?.groupId?.value === groupId.value ? view : [],
   );
-  const own = phaseOf(state) === 'new' && groupId?.value !== memory.groupId?.value ? {} : memory;
+  const own: GroupMemory = phaseOf(state) === 'new' && groupId?.value !== memory.groupId?.value ? {} : memory;
   const newest = (name: 'removals' | 'pinned'): LeaderList | undefined =>
     views.reduce((best, { [name]: list }) => ((list?.index ?? -1) > (best?.index ?? -1) ? list : best), own[name]);
   const [removals, pinned] = [newest('removals'), newest('pinned')];
   const isSame = groupId?.value === memory.groupId?.value && groupId?.state === memory.groupId?.state;
-  if (isSame && removals === memory.removals && pinned === memory.pinned) return;
-  save(state, { groupId, removals, pinned, isFromPreview: isFromPreview(state, views) || undefined });
+  const replaced =
+    nextReplaced(state, () => viewOf(state)) ??
+    views.reduce((best, { replaced: keys = [] }) => (keys.length > (best?.length ?? 0) ? keys : best), own.replaced);
+  if (isSame && removals === memory.removals && pinned === memory.pinned && replaced === memory.replaced) return;
+  save(state, { groupId, removals, pinned, replaced, isFromPreview: isFromPreview(state, views) || undefined });
 }
 
 /** A log without an id of its group comes from a preview, unless the others show that only the id was lost. */
@@ -529,8 +544,7 @@ function hasRemoved(state: GroupState, id: ServerId, question: PeerQuestion): bo
 export function hasLeft(state: GroupState): boolean {
   const { status, leavingSince, now, ledAt, options } = state;
   if (status === undefined || leavingSince === undefined || options.voters === undefined) return true;
-  if (state.isRemoved || state.supersededBy !== undefined || isIsolated(state) || !hasServer(state, status.id))
-    return true;
+  if (state.isRemoved || isIsolated(state) || !hasServer(state, status.id)) return true;
   const running = runningServers(state);
   const voters = allVoters(status.configuration);
   const isHeard = (id: ServerId): boolean => running.includes(id) || status.followers[id]?.mode === 'replicate';

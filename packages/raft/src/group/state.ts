@@ -4,7 +4,7 @@ import type { MembershipStep } from '../effects.ts';
 import { allServers } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { ServerId } from '../types.ts';
-import type { GroupMemory, PeerFacts, PeerQuestion, Phase, Verdict } from './facts.ts';
+import type { GroupMemory, PeerFacts, PeerQuestion, Phase, Replacement, Verdict } from './facts.ts';
 
 /** The settings of one server for its group. */
 export interface GroupOptions {
@@ -143,8 +143,8 @@ export interface GroupState {
   /** Set if this server's folder is a copy of one that runs. It lasts until the process ends. */
   original: { readonly node: string; readonly hasOtherLabel: boolean } | undefined;
   isRemoved: boolean;
-  /** The node that has said that an operator has replaced this server's group. */
-  supersededBy: string | undefined;
+  /** Set as soon as this server knows that its group was replaced. `memory` has it when it is on disk. */
+  gaveWay: Replacement | undefined;
   effects: GroupEffect[];
 }
 
