@@ -54,7 +54,7 @@ test('a name that is no member name leaves no socket open', async () => {
 });
 
 test('each option of openSwim takes effect', async () => {
-  const [key, next] = [new Uint8Array(32).fill(7), new Uint8Array(16).fill(8)];
+  const [key, next] = [new Uint8Array(32).fill(7), new Uint8Array(32).fill(8)];
   const [logged, errors]: [string[], unknown[]] = [[], []];
   const common = { bind: '127.0.0.1:0', label: 'blue', preset: 'local', config: { streamTimeoutMs: 5_000 } } as const;
   await using ann = await openSwim({
