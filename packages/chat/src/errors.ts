@@ -126,6 +126,17 @@ export function knownError(code: string): ErrorText | undefined {
   return Object.hasOwn(texts, code) ? (texts as Readonly<Record<string, ErrorText>>)[code] : undefined;
 }
 
+/**
+ * The way out of a limit that deleting messages does not help with. It is found by the setting in the error's text,
+ * because gRPC carries no hint.
+ */
+export function specialHint(code: string, text: string): string | undefined {
+  if (code !== 'CHAT_FULL') return undefined;
+  if (text.includes('accountsMax'))
+    return 'Raise chat.limits.accountsMax on all servers. A closed account keeps its name, and so it still counts.';
+  return text.includes('roomsMax') ? 'Delete rooms, or raise chat.limits.roomsMax on all servers.' : undefined;
+}
+
 /** The error codes for clients, by outcome of a command. */
 export const outcomeCodes = {
   'name-invalid': 'CHAT_NAME_INVALID',

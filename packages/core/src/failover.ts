@@ -23,6 +23,8 @@ export interface Setback {
    * the client gives up.
    */
   readonly isLasting?: boolean | undefined;
+  /** The leader has said why it refuses. This is the reason for giving up, whatever the other servers say. */
+  readonly isCause?: boolean | undefined;
   /** The server asks for a pause of this length. */
   readonly retryAfterMs?: Millis | undefined;
 }
@@ -101,6 +103,8 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   #isOver = false;
   #isMinority = false;
   #problem: string | undefined;
+  /** The server that has named the cause, until it refuses for another reason or is gone. */
+  #causeFrom: string | undefined;
   #now: Millis = 0;
   #effects: FailoverEffect[] = [];
 
@@ -135,13 +139,20 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     }
   }
 
-  #take(server: string, setback: Setback): void {
-    if (!this.#silent.delete(server)) return;
-    const { servers, isRepeatable } = this.#options;
-    const { outcome, leader, noQuorum = false, retryAfterMs = 0, problem } = setback;
+  #noteProblem(server: string, { outcome, problem, noQuorum = false, isCause = false }: Setback): void {
+    if (isCause) [this.#causeFrom, this.#problem, this.#isMinority] = [server, problem, false];
+    else if (this.#causeFrom === server && outcome !== 'unknown') this.#causeFrom = undefined;
+    if (this.#causeFrom !== undefined) return;
     // The answer of a server is a better reason than the silence of others.
     if (noQuorum || !this.#isMinority) this.#problem = problem;
     this.#isMinority ||= noQuorum;
+  }
+
+  #take(server: string, setback: Setback): void {
+    if (!this.#silent.delete(server)) return;
+    const { servers, isRepeatable } = this.#options;
+    const { outcome, leader, retryAfterMs = 0 } = setback;
+    this.#noteProblem(server, setback);
     if (outcome === 'refused') servers.lead(leader === server ? undefined : leader);
     else servers.failed(server);
     if (outcome === 'unknown' && !isRepeatable) return this.#giveUp('unknown');

@@ -177,6 +177,23 @@ describe('the failover policy', () => {
     expect(effects).toEqual([['ask', 'ask', 'ask'], ['give-up']]);
   });
 
+  test.each([
+    { last: setback('unknown'), reason: 'unreachable', problem: 'too old' },
+    { last: setback('refused', { noQuorum: true }), reason: 'no-quorum', problem: 'refused' },
+  ])('the cause that a leader names counts until it says something else: $problem', ({ last, reason, problem }) => {
+    const servers = new FailoverServers({ servers: given, random });
+    const machine = new FailoverMachine({ servers, random, ...timings, deadline: 5_000, isRepeatable: true });
+    const answer = (server: string, one: Setback) => machine.step([{ type: 'setback', server, setback: one }], 1);
+    machine.step([{ type: 'start' }], 0);
+    answer(a, setback('refused', { noQuorum: true, leader: b }));
+    answer(b, setback('refused', { isCause: true, problem: 'too old', leader: c }));
+    answer(c, setback('refused', { noQuorum: true }));
+    servers.lead(b);
+    machine.step([wake], 100);
+    machine.step([{ type: 'setback', server: b, setback: last }], 101);
+    expect(machine.step([wake], 5_000)).toEqual([{ type: 'give-up', reason, problem }]);
+  });
+
   test('the pause between two rounds never exceeds its bound', () => {
     const servers = new FailoverServers({ servers: [a], random });
     const machine = new FailoverMachine({ servers, random, ...timings, deadline: 600_000, isRepeatable: true });

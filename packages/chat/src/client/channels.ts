@@ -19,7 +19,7 @@ import {
   type ResponseOf,
 } from '../messages.ts';
 import { connect } from 'node:net';
-import { knownError } from '../errors.ts';
+import { knownError, specialHint } from '../errors.ts';
 import { trailers } from '../server/status.ts';
 
 /** A stream to a server, in both directions. */
@@ -281,7 +281,7 @@ function isFromServer(error: ServiceError): boolean {
 }
 
 /** Converts a gRPC error: into a setback if another server may succeed, otherwise into an error for the caller. */
-function setbackOrError(error: ServiceError, server: string): Setback | GrpError {
+export function setbackOrError(error: ServiceError, server: string): Setback | GrpError {
   const code = textOf(error, trailers.code);
   const problem = `${server}: ${error.details.replaceAll(/\s+/g, ' ').trim()}`;
   const retryAfterMs = textOf(error, trailers.retryAfterMs);
@@ -294,7 +294,8 @@ function setbackOrError(error: ServiceError, server: string): Setback | GrpError
     return { type: 'setback', outcome: 'refused', problem: `${server} has an older release that does not know this` };
   if (retryable.includes(error.code)) {
     const noQuorum = noQuorumCodes.includes(code ?? '');
-    return { type: 'setback', outcome: 'refused', problem, leader: textOf(error, trailers.leader), noQuorum };
+    const isCause = code === 'CHAT_UPGRADE_NEEDED';
+    return { type: 'setback', outcome: 'refused', problem, leader: textOf(error, trailers.leader), noQuorum, isCause };
   }
   if (code === 'CHAT_BUSY' || retryAfterMs !== undefined) {
     const pauseMs = Math.min(Number(retryAfterMs ?? 1_000) || 1_000, 10_000);
@@ -305,7 +306,7 @@ function setbackOrError(error: ServiceError, server: string): Setback | GrpError
     code: code ?? 'CHAT_INTERNAL',
     kind: known?.kind ?? kindOfStatus[error.code] ?? 'failure',
     message: error.details,
-    hint: known?.hint,
+    hint: specialHint(code ?? '', error.details) ?? known?.hint,
   });
 }
 

@@ -441,15 +441,22 @@ export class ChatClient {
     const attemptMs = Math.min(this.#shared.config.attemptMs * factor, timeoutMs);
     const parts = this.#parts();
     const hedgeMs = parts.timings.hedgeMs * factor;
+    let lackOfUpgrade: string | undefined;
+    // The older calls keep the codes that they have had in a release.
+    const errorOf = (givenUp: GivenUp): Error =>
+      method === 'deleteRoom' && givenUp.problem === lackOfUpgrade
+        ? chatError('CHAT_UPGRADE_NEEDED', { context: { problem: lackOfUpgrade } })
+        : errorAfter(timeoutMs)(givenUp);
     return callServers<ResponseOf<Name>>(
       async (server, over) => {
         const question = { server, method, request, token };
         const answer = await this.#shared.channels.unary(question, { timeoutMs: attemptMs, signal: over });
         if (!isSetback(answer) || answer.outcome === 'refused') this.#shared.directory.reached(server);
+        if (isSetback(answer) && answer.isCause === true) lackOfUpgrade = answer.problem;
         return answer;
       },
       // Each request has an id, so that the servers carry it out once.
-      { ...parts, ...parts.timings, hedgeMs, timeoutMs, signal, isRepeatable: true, errorOf: errorAfter(timeoutMs) },
+      { ...parts, ...parts.timings, hedgeMs, timeoutMs, signal, isRepeatable: true, errorOf },
     );
   }
 
