@@ -81,6 +81,7 @@ function* linesOf(view: ChatView, passwords: boolean): Generator<object> {
   }
   for (const [room, ageMs] of view.retention.ages)
     yield { type: 'retention', ...(room !== allRooms && { room }), ageMs, at: isoTime(view.retention.nowMs) };
+  for (const { index, atMs } of view.retention.floors) yield { type: 'retention-floor', index, at: isoTime(atMs) };
   yield { type: 'end', ...counts };
 }
 
@@ -122,10 +123,14 @@ export class ArchiveReader {
         return this.#deletedRoom(fields);
       case 'retention':
         return this.#retention(fields);
+      case 'retention-floor':
+        return this.#retentionFloor(fields);
       case 'end':
         return this.#end(fields);
       default:
-        throw this.#invalid('its type must be account, room, member, message, deleted-room, retention or end');
+        throw this.#invalid(
+          'its type must be account, room, member, message, deleted-room, retention, retention-floor or end',
+        );
     }
   }
 
@@ -199,6 +204,13 @@ export class ArchiveReader {
     this.#state.raise(newestVersion);
     retention.set(fields['room'] === undefined ? allRooms : this.#roomOf(fields).name, this.#whole(fields, 'ageMs', 1));
     retention.nowMs = this.#time(fields, 'at');
+  }
+
+  #retentionFloor(fields: Fields): void {
+    const { retention } = this.#state;
+    this.#state.raise(newestVersion);
+    const index = this.#whole(fields, 'index', (retention.floors.at(-1)?.index ?? 0) + 1, this.#index);
+    retention.addFloor({ index, atMs: this.#time(fields, 'at') });
   }
 
   #member(fields: Fields): void {

@@ -54,7 +54,7 @@ export const Command = message({
     uninvite: nested(16, message({ tokenHash, invitation: blob(2) })),
     deleteRoom: nested(17, message({ tokenHash, room })),
     purgeRoom: nested(18, message({ room: text(1), ifAbandoned: bool(2) })),
-    setRetention: nested(19, message({ room: text(1), ageMs: uint(2) })),
+    setRetention: nested(19, message({ room: text(1), ageMs: uint(2), startMs: uint(3) })),
     upkeep: nested(20, message({ elapsedMs: uint(1), sessionsEndMs: uint(2), dropsDeleted: bool(3) })),
   }),
 });
@@ -98,6 +98,7 @@ export const SnapshotRecord = message({
     forgotten: nested(10, message({ room: text(1), sequence: uint(2) })),
     retention: nested(11, message({ room: text(1), ageMs: uint(2) })),
     retentionTime: nested(12, message({ atMs: uint(1) })),
+    retentionFloor: nested(13, message({ index: uint(1), atMs: uint(2) })),
   }),
 });
 

@@ -8,10 +8,24 @@ export const allRooms = '';
 const catchUpFactor = 10;
 /** Messages that one log entry forgets. It then takes about 50 ms. */
 export const forgottenAtOnceMax = 50_000;
+/** Beyond this number of floors, the two nearest become one. Their messages then stay a little longer. */
+export const floorsMax = 64;
+
+/** Messages from this log index on count as sent at this time at the earliest. */
+interface Floor {
+  readonly index: number;
+  readonly atMs: number;
+}
+
+/** Moves a time towards the reading of a clock, but never back and never in a jump. */
+export function followClock(timeMs: number, clockMs: number, elapsedMs: number): number {
+  return Math.max(timeMs, Math.min(clockMs, timeMs + catchUpFactor * elapsedMs));
+}
 
 /** How long messages stay, as a part of the replicated state. */
 export class Retention {
   readonly #ages = new Map<string, number>();
+  readonly #floors: Floor[] = [];
   /**
    * The time by which messages age. It follows the time of the log but never jumps, so that a clock that is a year
    * ahead for a moment does not delete the messages of a year.
@@ -23,6 +37,24 @@ export class Retention {
     return this.#ages;
   }
 
+  /** In the order of the log. They keep a message from being old at once because its clock was behind. */
+  get floors(): readonly Floor[] {
+    return this.#floors;
+  }
+
+  noteMessage(index: number, atMs: number): void {
+    if (atMs < this.nowMs && this.#floors.at(-1)?.atMs !== this.nowMs) this.addFloor({ index, atMs: this.nowMs });
+  }
+
+  addFloor(floor: Floor): void {
+    const floors = this.#floors;
+    if (floors.push(floor) <= floorsMax) return;
+    const gaps = floors.slice(1).map(({ atMs }, at) => atMs - (floors[at] as Floor).atMs);
+    const nearest = gaps.indexOf(Math.min(...gaps));
+    const [earlier, later] = floors.slice(nearest) as [Floor, Floor];
+    floors.splice(nearest, 2, { index: earlier.index, atMs: later.atMs });
+  }
+
   /** @param ageMs 0: messages stay */
   set(room: string, ageMs: number): void {
     if (ageMs === 0) this.#ages.delete(room);
@@ -30,7 +62,7 @@ export class Retention {
   }
 
   advance(logMs: number, elapsedMs: number): void {
-    this.nowMs = Math.max(this.nowMs, Math.min(logMs, this.nowMs + catchUpFactor * elapsedMs));
+    this.nowMs = followClock(this.nowMs, logMs, elapsedMs);
   }
 
   /**
@@ -48,7 +80,8 @@ export class Retention {
       for (let sequence = upTo + 1; upTo - messages.forgotten < left; sequence++) {
         const message = messages.record(sequence);
         if (message === undefined) break;
-        if (message.atMs < oldMs || (dropsDeleted && message.deleted && sequence === upTo + 1)) upTo = sequence;
+        const sentMs = Math.max(message.atMs, this.#floors.findLast(({ index }) => index <= message.index)?.atMs ?? 0);
+        if (sentMs < oldMs || (dropsDeleted && message.deleted && sequence === upTo + 1)) upTo = sequence;
         // A time in the future is wrong. Such a message goes with the next one that is old.
         else if (ageMs === Infinity || message.atMs <= Math.max(this.nowMs, logMs) + clockErrorMaxMs) break;
       }

@@ -60,6 +60,7 @@ function recordsOf(state: ChatState, before: Before): Iterable<Uint8Array> {
   const invitations = [...state.invitations()];
   const deletedRooms = [...state.deletedRooms()];
   const [ages, retentionMs] = [[...state.retention.ages], state.retention.nowMs];
+  const floors = [...state.retention.floors];
   for (const room of state.rooms()) {
     const { messages } = room;
     before.rooms.set(room, { length: messages.length, forgotten: messages.forgotten, pages: messages.capture() });
@@ -80,6 +81,7 @@ function recordsOf(state: ChatState, before: Before): Iterable<Uint8Array> {
     for (const value of deletedRooms) yield framed({ case: 'deletedRoom', value });
     for (const [room, ageMs] of ages) yield framed({ case: 'retention', value: { room, ageMs } });
     if (retentionMs > 0) yield framed({ case: 'retentionTime', value: { atMs: retentionMs } });
+    for (const value of floors) yield framed({ case: 'retentionFloor', value });
     for (const [room, { length, forgotten, pages }] of before.rooms) {
       const { name, createdAtMs, invitedOnly } = room;
       yield framed({ case: 'room', value: { name, lastSequence: length, createdAtMs, invitedOnly } });
@@ -158,6 +160,8 @@ export class StateRestorer {
         return this.#state.retention.set(record.value.room, record.value.ageMs);
       case 'retentionTime':
         return void (this.#state.retention.nowMs = record.value.atMs);
+      case 'retentionFloor':
+        return this.#state.retention.addFloor(record.value);
       case 'membership':
         return this.#membership(record.value);
       case 'message':

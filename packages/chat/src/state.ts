@@ -374,6 +374,7 @@ export class ChatState implements ChatView {
     const sequence = messages.length + 1;
     const atMs = this.nowMs;
     this.#addMessage(room, { sequence, index, id, from: utf8(account.name), text, atMs, deleted: false });
+    this.retention.noteMessage(index, atMs);
     // The sender joins the room. If it had read all earlier messages, its own message also counts as read.
     const read = members.get(account.index) ?? sequence - 1;
     this.#membersOf(room).set(account.index, read === sequence - 1 ? sequence : read);
@@ -473,11 +474,13 @@ export class ChatState implements ChatView {
     return this.#done(index);
   }
 
-  #setRetention(index: number, { room: wanted, ageMs }: ChangeOf<'setRetention'>): Outcome {
+  #setRetention(index: number, { room: wanted, ageMs, startMs }: ChangeOf<'setRetention'>): Outcome {
     const room = wanted === allRooms ? { name: allRooms } : this.#namedRoom(wanted);
     if ('error' in room) return failed(room.error);
-    this.retention.set(room.name, ageMs);
-    this.retention.nowMs = this.nowMs;
+    const { retention } = this;
+    // Without a retention, its time stands still.
+    if (retention.ages.size === 0) retention.nowMs = Math.max(retention.nowMs, Math.min(this.nowMs, startMs));
+    retention.set(room.name, ageMs);
     return this.#done(index);
   }
 

@@ -24,7 +24,7 @@ export interface ChatView {
   /** Whether nobody can enter a room any more: it is for invited people, and has no member and no invitation. */
   isAbandoned(room: Room, nowMs: number): boolean;
   /** How long messages stay. */
-  readonly retention: Pick<Retention, 'ages' | 'nowMs' | 'due'>;
+  readonly retention: Pick<Retention, 'ages' | 'nowMs' | 'floors' | 'due'>;
   /** How many deleted messages still have their place in a room. */
   readonly deletedMessages: number;
   /** The size that counts towards `stateBytesMax`. */

@@ -7,7 +7,11 @@ export const names = ['ann', 'bob', 'eve'];
 export const change = fc.oneof(
   fc.record({
     case: fc.constant('setRetention' as const),
-    value: fc.record({ room: fc.constantFrom('', 'general'), ageMs: fc.constantFrom(0, 5, 20) }),
+    value: fc.record({
+      room: fc.constantFrom('', 'general'),
+      ageMs: fc.constantFrom(0, 5, 20),
+      startMs: fc.constantFrom(0, 500_000),
+    }),
   }),
   fc.record({
     case: fc.constant('upkeep' as const),

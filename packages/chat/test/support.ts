@@ -88,7 +88,7 @@ export function factsOf(state: ChatState): unknown {
     })),
     invitations: [...state.invitations()],
     deleted: [state.deletedMessages, ...state.deletedRooms()],
-    retention: [state.retention.nowMs, ...state.retention.ages],
+    retention: [state.retention.nowMs, ...state.retention.ages, ...state.retention.floors],
     requests: [...state.requests()],
   };
 }

@@ -6,12 +6,12 @@ import { describe, expect, test } from 'vitest';
 import { archiveLines, ArchiveReader } from '../src/archive.ts';
 import { ChatMachine } from '../src/chat-machine.ts';
 import { serverConfig, type StateConfig } from '../src/config.ts';
-import { forgottenAtOnceMax } from '../src/retention.ts';
+import { floorsMax, forgottenAtOnceMax, Retention } from '../src/retention.ts';
 import { ChatOperations, type Caller } from '../src/server/operations.ts';
 import { Upkeep } from '../src/server/upkeep.ts';
 import { ChatState } from '../src/state.ts';
 import { LocalLog } from './local-log.ts';
-import { requestId, Script } from './support.ts';
+import { factsOf, requestId, restoreState, Script } from './support.ts';
 
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
 const yearMs = 365 * dayMs;
@@ -78,6 +78,51 @@ describe('a wrong clock', () => {
       expect(expiresAtMs).toBeLessThanOrEqual(clock.wallMs() + 30 * dayMs);
   });
 
+  test.each([0, 30])(
+    'that is ahead deletes nothing when a retention is set, with one of %i days before',
+    async (days) => {
+      const { world, chat, id, login, pass, texts } = open();
+      await chat.setRetention(undefined, days * dayMs, signal);
+      for (const room of ['general', 'alerts']) await chat.send(id(), room, 'today', await login('ann'));
+      await pass(hourMs);
+      world.aheadMs = yearMs;
+      const ann = await login('ann');
+      await chat.send(id(), 'other', 'meanwhile', ann);
+      await chat.setRetention('alerts', 7 * hourMs, signal);
+      await pass(2 * minuteMs);
+      expect([await texts('general', ann), await texts('alerts', ann)]).toEqual([['today'], ['today']]);
+    },
+  );
+
+  test('that is behind does not make a message old, also after a snapshot or an export', async () => {
+    const { world, machine, view, chat, id, login, pass, texts } = open();
+    const ann = await login('ann');
+    await chat.setRetention(undefined, hourMs, signal);
+    world.aheadMs = -yearMs;
+    await chat.send(id(), 'new', 'behind', ann);
+    world.aheadMs = 0;
+    await pass(hourMs - minuteMs);
+    expect(await texts('new', ann)).toEqual(['behind']);
+    expect(factsOf(restoreState(machine.snapshot()))).toEqual(factsOf(view() as ChatState));
+    const reader = new ArchiveReader();
+    for (const line of archiveLines(view())) reader.push(JSON.stringify(line));
+    expect(reader.finish().machine.view.retention.floors).toEqual(view().retention.floors);
+    await pass(3 * minuteMs);
+    expect(await texts('new', ann)).toEqual([]);
+  });
+
+  test('that is often behind needs a limited number of floors, and no message gets older by that', () => {
+    const retention = new Retention();
+    const times = Array.from({ length: 3 * floorsMax }, (_, index) => (index + 1) ** 2);
+    for (const [index, atMs] of times.entries()) {
+      retention.nowMs = atMs;
+      retention.noteMessage(index, 0);
+    }
+    expect(retention.floors).toHaveLength(floorsMax);
+    for (const [at, atMs] of times.entries())
+      expect(retention.floors.findLast(({ index }) => index <= at)?.atMs).toBeGreaterThanOrEqual(atMs);
+  });
+
   test.each([1, 2, 3, 4, 5, 6])(
     'that jumps and comes back costs no session and no young message (seed %i)',
     async (seed) => {
@@ -131,7 +176,7 @@ describe('retention', () => {
     const script = new Script(new ChatState());
     script.arrive('ann');
     for (let count = 0; count < forgottenAtOnceMax + 5; count++) script.send('ann', 'general', 'x');
-    script.do({ case: 'setRetention', value: { room: '', ageMs: 1 } });
+    script.do({ case: 'setRetention', value: { room: '', ageMs: 1, startMs: yearMs } });
     script.do({ case: 'upkeep', value: { elapsedMs: 1, sessionsEndMs: 0, dropsDeleted: false } });
     expect(script.texts('general')).toHaveLength(5);
   });
@@ -240,7 +285,10 @@ describe('a refusal of a full chat', () => {
     const { machine, chat, id, login } = open({ accountsMax: 1, roomsMax: 1, stateBytesMax: 1_024 });
     const ann = await login('ann');
     await chat.send(id(), 'general', 'one', ann);
-    await expect(login('bob')).rejects.toMatchObject(full('accountsMax is 1'));
+    await expect(login('bob')).rejects.toMatchObject({
+      ...full('accountsMax is 1'),
+      hint: expect.stringMatching(/^Raise chat.limits.accountsMax/),
+    });
     await expect(chat.send(id(), 'other', 'two', ann)).rejects.toMatchObject(full('roomsMax is 1'));
     await expect(chat.send(id(), 'general', 'x'.repeat(900), ann)).rejects.toMatchObject(full('stateBytesMax is 1024'));
     machine.setLimits({});

@@ -2,7 +2,7 @@ import { GrpError, isGranted } from '@grp/core';
 import { encodeShape } from '@grp/core/wire';
 import { createHash, randomBytes } from 'node:crypto';
 import { deletedHash, foldName, isDeleted, matchesPattern, nameProblem, parseRoom } from '../names.ts';
-import { chatError, outcomeCodes } from '../errors.ts';
+import { chatError, outcomeCodes, specialHint } from '../errors.ts';
 import { ByteRange, keyOf, textOf, utf8 } from '../fields.ts';
 import { limitReached } from '../fullness.ts';
 import { AskedSend, encodeSend } from '../hot-codec.ts';
@@ -224,7 +224,11 @@ export class ChatOperations {
     const { log, view, upkeep } = this.#options;
     const caller = { token: undefined, signal };
     await log.readBarrier(caller);
-    const value = { room: room === undefined ? allRooms : this.#namedRoom(room).name, ageMs };
+    const value = {
+      room: room === undefined ? allRooms : this.#namedRoom(room).name,
+      ageMs,
+      startMs: upkeep.steadyMs(),
+    };
     if (ageMs === 0 && !view().retention.ages.has(value.room)) return;
     await this.#raise(newestVersion, 'A retention cannot be set');
     await this.#propose(randomBytes(16), { case: 'setRetention', value }, caller);
@@ -602,6 +606,7 @@ export class ChatOperations {
   /** A command that succeeds needs only one promise. @throws GrpError with the reason if the state has refused it */
   #submit<Result>(command: Uint8Array, atMs: number, caller: Caller, take: (done: Success) => Result): Promise<Result> {
     const { log, upkeep } = this.#options;
+    upkeep.beginSteadyTime();
     const proposed = upkeep.isTimeStuck(atMs)
       ? upkeep.mendTime().then(() => log.propose(command, caller))
       : log.propose(command, caller);
@@ -626,7 +631,8 @@ export class ChatOperations {
       outcome.error === 'full'
         ? (outcome.problem ?? limitReached(view(), command))
         : 'the server did not understand what it proposed itself';
-    throw chatError(outcomeCodes[outcome.error], { context: { max: config.textBytesMax, problem } });
+    const code = outcomeCodes[outcome.error];
+    throw chatError(code, { context: { max: config.textBytesMax, problem }, hint: specialHint(code, problem) });
   }
 }
 

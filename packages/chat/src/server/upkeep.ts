@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { Command, type ChangeOf } from '../log-messages.ts';
 import { parseRoom } from '../names.ts';
 import type { ReplicatedLog } from '../ports.ts';
-import { clockErrorMaxMs } from '../retention.ts';
+import { clockErrorMaxMs, followClock } from '../retention.ts';
 import { newestVersion } from '../state.ts';
 import type { ChatView } from '../view.ts';
 
@@ -33,6 +33,7 @@ export class Upkeep {
   /** The deleted messages that were left when space was last freed. */
   #deletedLeft = 0;
   #sessions = { lookedAt: -Infinity, wereTooLong: false };
+  #steady: { readonly timeMs: number; readonly readAt: number } | undefined;
 
   constructor(options: UpkeepOptions) {
     this.#options = options;
@@ -62,6 +63,23 @@ export class Upkeep {
   has(version: number): boolean {
     const { log, view } = this.#options;
     return Math.max(view().version, log.levels?.current ?? log.commandVersion?.() ?? newestVersion) >= version;
+  }
+
+  /** Call it before each proposal: the steady time must begin before this server's clock has written to the log. */
+  beginSteadyTime(): void {
+    if (this.#steady !== undefined) return;
+    const { log, view, clock } = this.#options;
+    if (log.serving) this.#steady = { timeMs: view().nowMs || clock.wallMs(), readAt: clock.now() };
+  }
+
+  /** The time at which a first retention begins. It starts at that of the log, and follows this clock without jumps. */
+  steadyMs(): number {
+    const { view, clock } = this.#options;
+    this.beginSteadyTime();
+    if (this.#steady === undefined) return view().nowMs;
+    const readAt = clock.now();
+    this.#steady = { timeMs: followClock(this.#steady.timeMs, clock.wallMs(), readAt - this.#steady.readAt), readAt };
+    return Math.floor(this.#steady.timeMs);
   }
 
   /** Whether the time of the log is far ahead of this clock, and cannot go back by itself. */
@@ -116,6 +134,7 @@ export class Upkeep {
 
   async #round(): Promise<void> {
     const { log, view } = this.#options;
+    this.steadyMs(); // otherwise it could save up for a jump
     if (!log.serving || view().version < newestVersion) return;
     const sessionsEndMs = this.#sessionsEnd();
     if (view().retention.ages.size === 0 && sessionsEndMs === 0) return;

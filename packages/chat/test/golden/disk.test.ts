@@ -32,7 +32,7 @@ function scripted(version: number): Script {
   script.do({ case: 'deleteRoom', value: { tokenHash, room: 'gone' } });
   script.do({ case: 'purgeRoom', value: { room: 'purged', ifAbandoned: false } });
   script.send('ann', 'gone', 'back again');
-  script.do({ case: 'setRetention', value: { room: 'gone', ageMs: 500 } });
+  script.do({ case: 'setRetention', value: { room: 'gone', ageMs: 500, startMs: 1_010 } });
   script.do({ case: 'upkeep', value: { elapsedMs: 1, sessionsEndMs: 900_000, dropsDeleted: true } });
   return script;
 }
