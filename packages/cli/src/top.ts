@@ -369,7 +369,7 @@ const findingsMax = 3;
 function findingLines({ findings = [] }: TopSample, { green, yellow, red }: Colours, width = 100): readonly string[] {
   const paints = { well: green, notice: yellow, trouble: red };
   const timeOf = (ms: number): string => new Date(ms).toISOString().slice(11, 19);
-  return findings.slice(0, findingsMax).flatMap((finding) => {
+  const lines = findings.slice(0, findingsMax).flatMap((finding) => {
     const [sentence = '', ...commands] = findingText(finding, timeOf).split('\n');
     return [
       ...wrap(sanitizeText(sentence), width - 1)
@@ -378,6 +378,8 @@ function findingLines({ findings = [] }: TopSample, { green, yellow, red }: Colo
       ...commands.map((one) => sanitizeText(one)),
     ];
   });
+  const more = findings.length - findingsMax;
+  return more > 0 ? [...lines, yellow(`And ${more} more. See all with: grp doctor`)] : lines;
 }
 
 function whyNotReady({

@@ -152,3 +152,11 @@ test('a node that is not ready has its reason on the screen once', () => {
   const text = topText({ ...sample(1, ...nodes), findings }, { colours, width: 80 });
   expect(text).toContain('n1 cannot write yet.\nn2 and n3 are not ready: kv: it reads its log\n');
 });
+
+test('findings that do not fit are counted', () => {
+  const findings = ['a', 'b', 'c', 'd', 'e'].map((what) => ({ level: 'notice', what }) as const);
+  const text = (count: number) =>
+    topText({ ...sample(1, node('n1')), findings: findings.slice(0, count) }, { colours, width: 80 });
+  expect(text(5)).toContain('c.\nAnd 2 more. See all with: grp doctor\n');
+  expect(text(3)).not.toContain('more');
+});

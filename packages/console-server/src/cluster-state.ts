@@ -337,7 +337,9 @@ function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): reado
     const since = told && (Math.abs(aheadMs) < 5_000 ? told : told - aheadMs);
     const words = text(one['reason'], 'it is not ready');
     const command = text(one['command']) || commandOfOlderNode(code, words, one);
-    const isBrief = isNew && role !== 'disk' && !lastingCodes.has(code);
+    // A store does not get emptier by itself, as the heap does.
+    const isFilling = role !== 'node' && code.endsWith('-limit');
+    const isBrief = isNew && role !== 'disk' && !lastingCodes.has(code) && !isFilling;
     return { role, code, words, since, isBrief, ...defined({ command }) };
   });
 }

@@ -342,6 +342,16 @@ test('a problem with which a node still works is a notice, unless it is over in 
   expect(texts(warned('of a later version', 1))[0]).toMatch(/^n1 has a problem since/);
 });
 
+test('a store near its limit is told at once, but not a heap', () => {
+  const warnings = [
+    { role: 'node', code: 'heap-limit', reason: 'the reason' },
+    { role: 'dfs', code: 'quota-limit', reason: 'the reason' },
+  ];
+  expect(texts(withThird({ uptimeMs: 10, warnings }, ['kv', 'chat']))).toEqual([
+    expect.stringMatching(/^n10 is running out of room for quota/),
+  ]);
+});
+
 test('a node of another host whose HTTP is not open is alive, and what to do is said', () => {
   const row = { ...node('n2', { reach: 'refused', http: 'http://10.0.0.2:7953' }), documents: {} };
   const [finding] = healthOf(clusterModel({ nodes: [node('n1'), row] }));

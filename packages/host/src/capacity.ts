@@ -1,4 +1,5 @@
 // What can fill up in a node, and the warning that comes before it does.
+import type { Logger, Millis } from '@grp/core';
 import type { BudgetStatus } from '@grp/core/edge';
 import { bytesText } from './api/text.ts';
 import type { Impaired } from './ports.ts';
@@ -46,4 +47,29 @@ export function capacityWarning({ name, used, max, unit, wayOut }: Capacity): Im
     code: `${name}-limit`,
     reason: `it is ${state} its limit for ${name}, with ${text(used)} of ${text(max)}; ${wayOut}`,
   };
+}
+
+/** A use that goes up and down around a mark, as the heap does, is logged again only after this time below it. */
+const quietMs = 600_000;
+
+/** Logs once that a limit is near, and once that it is reached. */
+export class CapacityLog {
+  readonly #logger: Logger;
+  readonly #seenAt = new Map<string, Millis>();
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  note(capacities: readonly RoleCapacity[], now: Millis): void {
+    for (const [key, at] of this.#seenAt) if (now > at + quietMs) this.#seenAt.delete(key);
+    for (const capacity of capacities) {
+      const { role, name: limit, used, max } = capacity;
+      const reason = capacityWarning(capacity)?.reason;
+      if (reason === undefined) continue;
+      const key = `${role} ${limit} ${used < max}`;
+      if (!this.#seenAt.has(key)) this.#logger.log('warn', 'node.limit', { role, limit, reason });
+      this.#seenAt.set(key, now);
+    }
+  }
 }

@@ -77,7 +77,11 @@ export class OpenHost {
   readonly #connections =
     processLimits.descriptors === undefined
       ? undefined
-      : new ConnectionGuard(processLimits.descriptors, () => this.#allPorts());
+      : new ConnectionGuard(
+          processLimits.descriptors,
+          () => this.#allPorts(),
+          () => ({ clock: this.#resources.parts.clock, logger: this.#resources.options.logger }),
+        );
   #endpoints: Endpoints = {};
   #membership: Membership | undefined;
   /** Undefined: no role is replicated. */

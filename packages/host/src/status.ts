@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import type { Cancel, Clock, Logger, Millis, NodeId } from '@grp/core';
 import type { HandshakeReport } from '@grp/transport-udp';
-import { capacityWarning, type RoleCapacity } from './capacity.ts';
+import { CapacityLog, capacityWarning, type RoleCapacity } from './capacity.ts';
 import type { DataDisk, DiskStatus } from './data-dir.ts';
 import type { NodeEventBody } from './http/events.ts';
 import type { NodeFaults } from './networks.ts';
@@ -195,9 +195,11 @@ export class Readiness {
   /** For each problem: since when, in ISO 8601. */
   readonly #since = { missing: new Map<string, string>(), warnings: new Map<string, string>() };
   #cancel: Cancel = () => {};
+  readonly #capacityLog: CapacityLog;
   readonly process: ProcessWatch;
 
   constructor(parts: ReadinessParts) {
+    this.#capacityLog = new CapacityLog(parts.logger);
     this.#parts = parts;
     this.process = new ProcessWatch(parts.clock);
   }
@@ -211,6 +213,8 @@ export class Readiness {
   warnings(): readonly NodeWarning[] {
     const { roles, disk, clock, isAwaited, retirement } = this.#parts;
     const tls = this.#parts.tls?.();
+    const capacities = this.#parts.capacities?.() ?? [];
+    this.#capacityLog.note(capacities, clock.now());
     const all = [
       ...[...roles].map(([role, running]) => ({
         role,
@@ -221,7 +225,7 @@ export class Readiness {
         { role, found: damageWarning(damage) },
         { role, found: strangerWarning },
       ]),
-      ...(this.#parts.capacities?.() ?? []).map((one) => ({ role: one.role, found: capacityWarning(one) })),
+      ...capacities.map((one) => ({ role: one.role, found: capacityWarning(one) })),
       { role: 'disk', found: disk?.warning() } as const,
       { role: 'node', found: this.process.warning() } as const,
       { role: 'node', found: tls && certificateWarning(tls, clock.wallMs()) } as const,
