@@ -87,7 +87,7 @@ const texts = {
   CHAT_FULL: {
     kind: 'failure',
     message: 'The chat accepts no more data: $problem. Nothing was lost.',
-    hint: 'Delete messages or rooms, forget old messages with "grp chat retention --days N", or raise that limit: a setting on all servers, or the memory of that server.',
+    hint: 'Delete messages or rooms, forget old messages with "grp chat retention --days N", or raise that limit: chat.limits.stateBytesMax on all servers, or the memory of that server.',
   },
   CHAT_REQUEST_INVALID: {
     kind: 'usage',
