@@ -381,7 +381,11 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       'withIds',
     ]),
     { file: 'raft/src/group/keeper', before: 'readonly groupId: {', after: 'readonly groupId: { label: any;' },
-    ...values('host/src/raft/hosted-group', 'export declare class HostedGroup {', ['label', 'strangerWarning']),
+    ...values('host/src/raft/hosted-group', 'export declare class HostedGroup {', [
+      'label',
+      'strangerWarning',
+      'isStoppedByDisk',
+    ]),
     ...values('host/src/raft/api', 'export declare const raftApi: {', ['demote']),
     {
       file: 'host/src/errors',

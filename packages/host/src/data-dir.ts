@@ -118,9 +118,17 @@ export async function openDataDir(path: string): Promise<DataDir> {
   } catch (cause) {
     if (cause instanceof GrpError && cause.code === 'DISK_LOCKED')
       throw nodeError('NODE_DATA_DIR_LOCKED', { context: cause.context, hint: cause.hint, cause });
-    const problem = problemOf(cause instanceof GrpError ? (cause.cause ?? cause) : cause);
-    throw forbiddenIn(folder, cause) ?? nodeError('NODE_DATA_DIR_UNUSABLE', { context: { folder, problem }, cause });
+    const first = cause instanceof GrpError ? (cause.cause ?? cause) : cause;
+    const context = { folder, problem: problemOf(first) };
+    const hint = isFull(first) ? fullHint : undefined;
+    throw forbiddenIn(folder, cause) ?? nodeError('NODE_DATA_DIR_UNUSABLE', { context, cause, hint });
   }
+}
+
+const fullHint = 'Free some space on this disk, or enlarge it, and start again. Delete none of the files of the node.';
+
+function isFull(cause: unknown): boolean {
+  return ['ENOSPC', 'EDQUOT'].includes(systemErrorCode(cause) ?? '');
 }
 
 /**
@@ -320,8 +328,7 @@ export class DataDisk {
     const silentMs = this.#checkingSince === undefined ? 0 : clock.now() - this.#checkingSince;
     if (silentMs >= config.diskCheckMs)
       return { state: 'failing', problem: `${dataDir.folder} has not answered for ${Math.round(silentMs / 1_000)} s` };
-    const code = systemErrorCode(this.#failure);
-    if (code === 'ENOSPC' || code === 'EDQUOT')
+    if (isFull(this.#failure))
       return { state: 'full', problem: `${dataDir.folder} cannot store more data: ${problemOf(this.#failure)}` };
     if (this.#failure !== undefined)
       return { state: 'failing', problem: `${dataDir.folder} cannot be written: ${problemOf(this.#failure)}` };

@@ -28,19 +28,50 @@ interface KvRouteOptions {
 const share = 0.8;
 const timeoutMsMax = 60_000;
 const removedHint = 'Ask a server that belongs to the store. An unanswered write may still take effect.';
+const fullHint = 'Free some space on its disk, or enlarge it. An unanswered write may still take effect.';
+/** A request that has waited for this time ends if a full disk has stopped the only server. */
+const diskLookMs = 1_000;
 /** Enough for keys and values in base64. */
 const bodyLimit = 2_000_000;
+
+/** Its signal follows `given`, and also aborts when a full disk has stopped the group. */
+function watchDisk(group: HostedGroup, clock: Clock, given: AbortSignal) {
+  const ending = new AbortController();
+  const follow = (): void => ending.abort(given.reason);
+  const look = (): void => {
+    if (group.isStoppedByDisk) ending.abort();
+    else cancel = clock.wakeAt(clock.now() + diskLookMs, look);
+  };
+  let cancel = clock.wakeAt(clock.now() + diskLookMs, look);
+  if (given.aborted) follow();
+  else given.addEventListener('abort', follow);
+  return {
+    signal: ending.signal,
+    hasEnded: (): boolean => ending.signal.aborted && !given.aborted,
+    stop(): void {
+      cancel();
+      given.removeEventListener('abort', follow);
+    },
+  };
+}
 
 /** `/v1/kv/…`: every server accepts all requests. */
 export function kvRoutes(app: Router, { service, log, machine, group, clock }: KvRouteOptions): void {
   for (const name of kvRequestNames) {
     app.post<{ Body: JsonObject | null }>(`/v1/kv/${name}`, { bodyLimit }, async (request, reply) => {
       const { signal, ranOut, ms } = patienceOf(request, reply, clock);
-      const options = { signal, timeoutMs: Math.min(ms * share, timeoutMsMax) };
+      const disk = watchDisk(group, clock, signal);
+      const options = { signal: disk.signal, timeoutMs: Math.min(ms * share, timeoutMsMax) };
       try {
         return asDocument(`kv.${name}`, await answerKvRequest(service, { name, body: request.body ?? {} }, options));
       } catch (cause) {
         const isUnavailable = cause instanceof GrpError ? cause.code === 'KV_UNAVAILABLE' : ranOut();
+        if (disk.hasEnded() || (isUnavailable && group.isStoppedByDisk))
+          throw kvError('KV_UNAVAILABLE', {
+            context: { problem: 'the disk of its only server is full' },
+            cause,
+            hint: fullHint,
+          });
         if (!isUnavailable || (cause instanceof GrpError && !group.isRemoved)) throw cause;
         const problem = group.notReady()?.reason ?? 'no majority of the servers answered in time';
         throw kvError('KV_UNAVAILABLE', {
@@ -48,6 +79,8 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
           cause,
           hint: group.isRemoved ? removedHint : undefined,
         });
+      } finally {
+        disk.stop();
       }
     });
   }

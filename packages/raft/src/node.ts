@@ -633,9 +633,19 @@ class RaftNode implements Raft {
     if (reason === 'stopped') return stopped(id, this.#endedFor ?? 'its disk failed', this.#faultCause);
     if (reason === 'not-leader' && leader !== undefined && leader !== id)
       return raftError('RAFT_NOT_LEADER', { context: { id, leader } });
+    if (reason === 'not-leader' && this.#isOnlyVoterFull())
+      return raftError('RAFT_NO_LEADER', { context: { id }, hint: fullDiskHint });
     return hasOwnCode(reason) ? raftError(refusals[reason], { context: { id } }) : changeRefused(reason);
   }
+
+  #isOnlyVoterFull(): boolean {
+    const status = this.#parts?.replica.status();
+    return status?.isLowOnSpace === true && status.configuration.voters.length === 1;
+  }
 }
+
+const fullDiskHint =
+  'Nothing was changed. Its disk is full, so it cannot lead. Free some space, and it goes on by itself.';
 
 function outcomeUnknown(): GrpError {
   return raftError('RAFT_OUTCOME_UNKNOWN');

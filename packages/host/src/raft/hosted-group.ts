@@ -262,6 +262,11 @@ export class HostedGroup {
     return voterCount ?? Math.max(votersMin, options.given.expect ?? 0, options.cluster.length);
   }
 
+  /** Whether this server is the only voter, and cannot lead because its disk is full. Then no election helps. */
+  get isStoppedByDisk(): boolean {
+    return this.#status()?.configuration.voters.length === 1 && this.notReady()?.code === 'disk';
+  }
+
   /** Whether an operator has removed this server from the group. */
   get isRemoved(): boolean {
     return this.keeper.isRemoved;

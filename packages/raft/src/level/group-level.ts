@@ -1,4 +1,4 @@
-import { causeText, defined, sleep, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
+import { causeText, defined, problemOf, sleep, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
 import { newestLevel } from '@grp/storage';
 import type { RaftNetwork } from '../network.ts';
 import type { Raft } from '../node.ts';
@@ -70,7 +70,8 @@ export class GroupLevel {
   #gate: LevelGate | undefined;
   readonly #raising = new Map<number, Promise<LevelRefusal | undefined>>();
   #cancelLook: Cancel = () => {};
-  #hasWarned = false;
+  /** Why the mark could not be written the last time. */
+  #markProblem: string | undefined;
 
   constructor(ports: GroupLevelPorts) {
     this.#ports = ports;
@@ -122,7 +123,7 @@ export class GroupLevel {
       if (this.#applied < level) await sleep(clock, lookMs);
     }
     if (this.#applied < level) return { problem, isFinal: false };
-    return this.follow(level) ? undefined : { problem: 'this server cannot write to its data folder', isFinal: false };
+    return this.follow(level) ? undefined : { problem: this.#cannotWrite('this server'), isFinal: false };
   }
 
   /** Acts on the question of a peer. False: as `follow`. */
@@ -216,8 +217,7 @@ export class GroupLevel {
     // A follower asks, too, because its leader may be the older server.
     const refusal = await this.#refusalOfPeers(level);
     if (refusal !== undefined) return refusal;
-    if (role === 'leader' && !this.#reach(level))
-      return { problem: `${self} cannot write to its data folder; its log says why`, isFinal: false };
+    if (role === 'leader' && !this.#reach(level)) return { problem: this.#cannotWrite(self), isFinal: false };
     // A follower's proposal fails with the name of the leader. If it has just become the leader, level 1 changes nothing.
     await raft.propose(levelEntry(role === 'leader' ? level : 1));
     return undefined;
@@ -266,6 +266,10 @@ export class GroupLevel {
     return this.#keepMark();
   }
 
+  #cannotWrite(who: string): string {
+    return `${who} cannot write to its data folder: ${this.#markProblem ?? 'its log says why'}`;
+  }
+
   /** Writes or removes the mark, and looks again as long as this may change. False: the disk has refused. */
   #keepMark(): boolean {
     const { mark, group, clock, logger } = this.#ports;
@@ -275,9 +279,9 @@ export class GroupLevel {
       else if (wanted < this.#marked) mark.remove();
       this.#marked = wanted;
     } catch (cause) {
-      if (!this.#hasWarned)
+      if (this.#markProblem === undefined)
         logger.log('warn', 'raft.level-not-marked', { group: group().name, problem: causeText(cause) });
-      this.#hasWarned = true;
+      this.#markProblem = problemOf(cause);
     }
     this.#cancelLook();
     if (this.#marked !== markFor(this.#level, this.#state.level) || this.#marked !== wanted)
