@@ -469,7 +469,9 @@ function fileServersMissing({ rows, raft, dfsReplicas }: ClusterModel) {
 
 function fileFindings(model: ClusterModel): readonly Finding[] {
   const { repair } = model;
-  const [lost, short] = [number(repair['lost']), number(repair['underReplicated'])];
+  const lost = number(repair['lost']);
+  const gone = Array.isArray(repair['gone']) ? repair['gone'].length : 0;
+  const short = number(repair['underReplicated']) - (gone > 0 ? lost : 0);
   const found: Finding[] = [];
   const lack = fileServersMissing(model);
   if (lack !== undefined)
@@ -480,7 +482,15 @@ function fileFindings(model: ClusterModel): readonly Finding[] {
       ...(lack.isTooSmall && { todo: 'Start more nodes with the role dfs, or start this one with --dfs-replicas 1.' }),
     });
   const advice = { todo: 'See the state of the copies:', commands: ['grp dfs repair'] };
-  if (lost > 0)
+  if (gone > 0)
+    found.push({
+      level: 'trouble',
+      what: `The content of ${lost > gone ? 'at least ' : ''}${plural(gone, 'file')} is gone`,
+      why: 'all file servers run, and none has it',
+      todo: 'Put each file again, from its source or a backup, or give it up with "grp dfs rm --erase". See the names:',
+      commands: ['grp dfs repair --status'],
+    });
+  else if (lost > 0)
     found.push({
       level: 'trouble',
       what: `${plural(lost, 'file')} cannot be read until a server comes back`,

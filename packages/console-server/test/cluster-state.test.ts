@@ -410,6 +410,14 @@ test('files that lack copies are told', () => {
   ]);
 });
 
+test('content that no running server has is said to be gone', () => {
+  const repair = { idle: false, files: 3, lost: 1, underReplicated: 1, gone: [{ name: 'a', version: 4 }] };
+  const model = clusterModel({ nodes: [node('n1', {}, { 'dfs.repair': repair })] });
+  expect(healthOf(model)).toMatchObject([
+    { what: 'The content of 1 file is gone', todo: expect.stringContaining('backup') },
+  ]);
+});
+
 const hostile: readonly unknown[] = [
   undefined,
   null,

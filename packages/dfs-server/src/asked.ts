@@ -6,6 +6,10 @@ import type { HostedGroup } from '@grp/host/raft';
 const askTimeoutMs = 10_000;
 const askPauseMs = 50;
 
+/** For a request that the metadata cannot store. */
+export const fullDiskHint =
+  'The disk of the node is full, and even a removal needs some room. Delete something else on it, or enlarge it; then try again.';
+
 /** The source of metadata: the file store, or this node's own copy. */
 export interface DfsSource {
   readonly client: DfsClient;
@@ -30,7 +34,7 @@ export async function asked<Kind extends MetaReply['kind']>(
     }
     const waitedMs = clock.now() - begun;
     if (waitedMs > askTimeoutMs || signal?.aborted === true) {
-      if (!hasLeader(group)) throw dfsError('DFS_META_NO_QUORUM');
+      if (!hasLeader(group)) throw noQuorum(group);
       const problem = reply?.kind === 'failed' ? reply.message : 'no answer';
       throw dfsError('DFS_META_UNREACHABLE', { context: { timeoutMs: Math.round(waitedMs), problem } });
     }
@@ -46,6 +50,11 @@ export async function orUndefined<Value>(result: Promise<Value>): Promise<Value 
     if (cause instanceof GrpError && cause.code === 'DFS_NOT_FOUND') return undefined;
     throw cause;
   }
+}
+
+/** The error for metadata without a leader. */
+export function noQuorum(group: HostedGroup, cause?: unknown): GrpError {
+  return dfsError('DFS_META_NO_QUORUM', { cause, hint: group.isStoppedByDisk ? fullDiskHint : undefined });
 }
 
 /** Whether this node knows a leader of the metadata. */

@@ -55,6 +55,7 @@ import { Registration } from './registration.ts';
 import type { S3Summary } from './s3-routes.ts';
 import { createScrubber } from './scrubber.ts';
 import { checkedMeta, limitedMeta } from './state.ts';
+import { UnnamedContent } from './unnamed-content.ts';
 
 /** The context of the role, with its port and its own options. */
 export interface DfsContext extends Omit<RoleContext, 'network'> {
@@ -90,6 +91,7 @@ export class DfsPart {
   readonly server: FileServer;
   readonly store: BlobStore;
   readonly registration: Registration;
+  readonly unnamed: UnnamedContent;
   readonly scrubber: ReturnType<typeof createScrubber>;
   /** The keys and buckets of S3 clients. */
   readonly access: Access;
@@ -110,8 +112,13 @@ export class DfsPart {
   /** It may still wait for other nodes. */
   hasStarted = false;
 
-  /** @param newDiskFile exists while the store's disk is new: see `markNewDisk` */
-  constructor(context: DfsContext, swim: Swim, store: BlobStore, newDiskFile: string) {
+  /** @param marks the files of `NewDisk` and `UnnamedContent` */
+  constructor(
+    context: DfsContext,
+    swim: Swim,
+    store: BlobStore,
+    marks: Readonly<Record<'newDisk' | 'unnamed', string>>,
+  ) {
     const { name, clock, random, logger, options, own, recorder, report: onError } = context;
     this.#context = context;
     const streams = encrypted(context, context.network.streams);
@@ -161,20 +168,12 @@ export class DfsPart {
     // The S3 server at once knows the changes that are made here.
     this.access = this.s3?.access ?? new Access(objects, clock);
     this.#local = { client: this.#openLocalClient(), group: this.group };
+    this.unnamed = new UnnamedContent({ file: marks.unnamed, store, meta: this.meta, logger });
     this.registration = this.#openRegistration();
     this.scrubber = this.#openScrubber();
-    this.#inline = new InlineWriter({
-      node: name,
-      meta: this.meta,
-      store,
-      clock,
-      logger,
-      onError,
-      incarnation: () => this.registration.incarnation,
-      ask: (request) => this.client.request(request, this.#stopping.signal),
-    });
+    this.#inline = this.#openInlineWriter();
     this.#newDisk = new NewDisk({
-      file: newDiskFile,
+      file: marks.newDisk,
       missing: () => missingCopies(this.meta.state, name, this.registration.incarnation),
       onFilled: context.noteReady,
       clock,
@@ -262,9 +261,9 @@ export class DfsPart {
     return Promise.resolve(result === undefined ? { kind: 'done' } : { kind: 'copies-checked', ...result });
   }
 
-  /** Asks a server to compute the SHA-256 of its stored copy. @throws GrpError */
-  async digest(address: string, blob: string): Promise<string> {
-    return (await this.#transfers.at(address).digest(blob, true)).sha256;
+  /** Asks a server for the SHA-256 of its copy. @param isRead the server computes it again. @throws GrpError */
+  async digest(address: string, blob: string, isRead = true): Promise<string> {
+    return (await this.#transfers.at(address).digest(blob, isRead)).sha256;
   }
 
   /**
@@ -380,7 +379,22 @@ export class DfsPart {
       clock,
       random: random.fork('dfs-life'),
       logger,
+      unnamed: this.unnamed,
       onJoined: () => void this.#joined(),
+    });
+  }
+
+  #openInlineWriter(): InlineWriter {
+    const { name, clock, logger, report: onError } = this.#context;
+    return new InlineWriter({
+      node: name,
+      meta: this.meta,
+      store: this.store,
+      clock,
+      logger,
+      onError,
+      incarnation: () => this.registration.incarnation,
+      ask: (request) => this.client.request(request, this.#stopping.signal),
     });
   }
 

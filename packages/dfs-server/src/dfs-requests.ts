@@ -6,6 +6,7 @@ import { asDocument } from '@grp/host';
 import { isoTime } from '@grp/host/api';
 import { asked } from './asked.ts';
 import type { DfsPart } from './dfs-part.ts';
+import { goneVersions } from './gone.ts';
 import type { CheckResult } from './scrubber.ts';
 
 /** Answer to a file that was stored. */
@@ -156,8 +157,10 @@ export class DfsRequests {
 
   async repair(asking: Asking) {
     const { status } = await this.#ask({ kind: 'repair-status' }, 'repair-status-reply', asking);
+    const gone = status.lost > 0 && !asking.local ? await goneVersions(this.#part, this.#clock) : [];
     return asDocument('dfs.repair', {
       ...status,
+      ...(gone.length > 0 && { gone }),
       servers: status.servers.map(({ id, up, incarnation, address, zone, freeBytes }) => {
         // The value is infinite until the server has reported its free space.
         const known = freeBytes < Number.MAX_SAFE_INTEGER ? freeBytes : null;

@@ -18,9 +18,10 @@ import {
   type Recorder,
 } from '@grp/host/internal';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { asked, hasLeader, orUndefined, type DfsSource } from './asked.ts';
+import { asked, fullDiskHint, hasLeader, noQuorum, orUndefined, type DfsSource } from './asked.ts';
 import type { DfsPart } from './dfs-part.ts';
 import { putDocument } from './dfs-requests.ts';
+import { goneHint, isGone } from './gone.ts';
 import {
   evaluate,
   hasConditions,
@@ -327,6 +328,7 @@ async function getFile(ask: Ask<'get'>): Promise<unknown> {
       return reply.code(304).send();
     }
     if (manifest.parts !== undefined && isChecked && !ask.takesObjects) throw hasParts(name);
+    await refuseGone(ask, known);
     const range = rangeWanted(conditionalOf(request, clock), manifest, reply);
     const verify = isChecked && manifest.parts === undefined ? 'frames' : 'whole';
     const { stream, found } = source.client.get(name, { known, range, verify, signal });
@@ -349,6 +351,19 @@ async function getFile(ask: Ask<'get'>): Promise<unknown> {
     if (source !== part) reply.header('grp-local', 'true');
     return reply.send(stream);
   }
+}
+
+/** Without this, a get would wait for a server that has the content. @throws GrpError DFS_UNREADABLE */
+async function refuseGone(
+  { part, request, name, clock }: Ask<'get'>,
+  { manifest, holders }: FoundReply,
+): Promise<void> {
+  const { blob, version, bytes, parts } = manifest;
+  // If no copy counts, a lookup names all running servers.
+  const hasNoCopy = manifest.holders.length === 0 && holders.length > 0 && bytes > 0 && parts === undefined;
+  if (!hasNoCopy || blob === undefined || request.query.local === true || !(await isGone(part, blob, clock))) return;
+  const problem = 'its content is gone: all file servers run, and none has it';
+  throw dfsError('DFS_UNREADABLE', { context: { name, version, problem }, hint: goneHint });
 }
 
 /** Node.js accepts 16 KiB of headers. */
@@ -430,10 +445,13 @@ function isLate(cause: unknown, { ranOut }: Patience): boolean {
   return cause instanceof GrpError && cause.code === 'DFS_ABORTED' && ranOut();
 }
 
-/** If the metadata has no leader, returns this as the reason for the missing answer. */
+/** If the metadata has no leader, or no room on its disk, returns this as the reason for the missing answer. */
 function noQuorumOr({ group }: DfsPart, cause: unknown): unknown {
-  const isSilent = cause instanceof GrpError && cause.code === 'DFS_META_UNREACHABLE';
-  return isSilent && !hasLeader(group) ? dfsError('DFS_META_NO_QUORUM', { cause }) : cause;
+  if (!(cause instanceof GrpError) || cause.code !== 'DFS_META_UNREACHABLE') return cause;
+  if (!hasLeader(group)) return noQuorum(group, cause);
+  const { context } = cause;
+  const isFull = String(context['problem']).endsWith('the disk is full');
+  return isFull ? dfsError('DFS_META_UNREACHABLE', { context, cause, hint: fullDiskHint }) : cause;
 }
 
 /** The data with which the conditions of a request are evaluated. */

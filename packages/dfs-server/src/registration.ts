@@ -4,6 +4,7 @@ import type { MetaReply, MetaRequest } from '@grp/dfs';
 import type { BlobStore, StoredBlob } from '@grp/dfs/node';
 import { blobIdFrom } from '@grp/dfs/protocol';
 import type { Impaired } from '@grp/host';
+import type { UnnamedContent } from './unnamed-content.ts';
 
 interface RegistrationOptions {
   /** The node's name: that of the file server in the metadata. */
@@ -20,6 +21,7 @@ interface RegistrationOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly onJoined: () => void;
+  readonly unnamed?: Pick<UnnamedContent, 'joined' | 'reportable'>;
 }
 
 /** What servers of older releases cannot do. */
@@ -144,7 +146,7 @@ export class Registration {
       const page = store.list(pageBlobs, after);
       const last = page.at(-1)?.blob;
       const isLast = page.length < pageBlobs;
-      const blobs = await this.#described(page, asOf === incarnation);
+      const blobs = await this.#described(await this.#reportable(page, asOf), asOf === incarnation);
       const range = { ...(after !== '' && { after }), ...(!isLast && last !== undefined && { through: last }) };
       if (!(await this.#reportPage({ incarnation, asOf, ...range, blobs }))) return;
       reported += blobs.length;
@@ -153,6 +155,18 @@ export class Registration {
     }
     this.#reportedIn = incarnation;
     logger.log('debug', 'dfs.reported', { blobs: reported });
+  }
+
+  async #reportable(page: readonly StoredBlob[], asOf: number): Promise<readonly StoredBlob[]> {
+    const { unnamed, clock } = this.#options;
+    const { signal } = this.#stop;
+    if (unnamed === undefined) return page;
+    for (;;) {
+      const blobs = unnamed.reportable(page, asOf);
+      // After a stop, no page is sent.
+      if (blobs !== undefined || signal.aborted) return blobs ?? [];
+      await sleep(clock, retryMs, signal);
+    }
   }
 
   /** Repeated until the master has answered: copies that it does not know do not count. False: the incarnation is over. */
@@ -177,6 +191,7 @@ export class Registration {
     while (!signal.aborted) {
       const incarnation = await this.#join();
       if (incarnation === undefined) return;
+      await this.#options.unnamed?.joined(incarnation);
       this.#epoch = incarnation;
       this.#incarnation = incarnation;
       this.joinCount++;

@@ -41,7 +41,7 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
   });
   const newDiskFile = dataDir.file('dfs-new-disk');
   if (store.status().blobs === 0) await markNewDisk(newDiskFile);
-  const part = new DfsPart(context, member, store, newDiskFile);
+  const part = new DfsPart(context, member, store, { newDisk: newDiskFile, unnamed: dataDir.file('dfs-names-lost') });
   const s3 = await part.checkS3();
   return {
     service: part.client,
@@ -51,7 +51,7 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
     reload: (tls) => part.s3?.setTls(tls),
     started: () => part.hasStarted,
     notReady: () => part.notReady(),
-    warning: () => part.registration.warning() ?? part.limits.warning(),
+    warning: () => part.unnamed.warning() ?? part.registration.warning() ?? part.limits.warning(),
     capacities() {
       const { bytes, freeBytes } = store.status();
       const reserveBytes = own.service?.reserveBytes ?? serviceConfig.defaults.reserveBytes;

@@ -1,6 +1,7 @@
 import { plural, sanitizeText } from '@grp/core';
 import { bytesText, get, optional, post, text, toggle, whole, type Field, type Terminal } from '@grp/host/api';
 import type { CheckReach, DfsRequests, RepairDocument } from './dfs-requests.ts';
+import { goneHint } from './gone.ts';
 
 /** The file store checks the name, and answers with its own error code. */
 function anyText(help: string, shown = 'NAME'): Field<string> {
@@ -187,12 +188,22 @@ function reachLines({ checking, notAsked = [], checked = [] }: Partial<CheckReac
   ];
 }
 
+function stateLines({ idle, lost, gone = [] }: RepairDocument): readonly string[] {
+  if (gone.length === 0) return [idle ? 'Idle: every replica that is wanted is there.' : 'At work.'];
+  return [
+    'All file servers run, and none has the content of these versions:',
+    ...gone.map(({ name, version }) => `GONE ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}`),
+    ...(lost > gone.length ? [`No copy is known of ${plural(lost - gone.length, 'more version')}.`] : []),
+    goneHint,
+  ];
+}
+
 /** How many copies of files are still missing, and which servers were asked to check theirs. */
 export function repairText(status: RepairDocument & Partial<CheckReach>, { table }: Terminal): string {
-  const { idle, underReplicated, lost, copying, copiesDone, copyBytesDone, deletionsPending, rotReported } = status;
+  const { underReplicated, lost, copying, copiesDone, copyBytesDone, deletionsPending, rotReported } = status;
   return [
     ...reachLines(status),
-    idle ? 'Idle: every replica that is wanted is there.' : 'At work.',
+    ...stateLines(status),
     `files ${status.files}, versions ${status.versions}, under-replicated ${underReplicated}, lost ${lost}`,
     `copying ${copying}; copied ${copiesDone} (${bytesText(copyBytesDone)}); to delete ${deletionsPending}; rot found ${rotReported}`,
     table(status.servers, [

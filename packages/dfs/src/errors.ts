@@ -40,7 +40,7 @@ const errorOf = defineErrors({
   DFS_UNREADABLE: {
     kind: 'unreachable',
     message: 'Cannot read version $version of $file from any server that has it: $problem.',
-    hint: 'The file can be read again when one of these servers returns. You can read an older version with --version.',
+    hint: 'Start the file servers that are down. If all run, the content may be gone: "grp dfs repair" shows that, and what to do. You can read an older version with --version.',
   },
   DFS_CORRUPT: {
     kind: 'violated',
@@ -61,7 +61,7 @@ const errorOf = defineErrors({
   DFS_FULL: {
     kind: 'failure',
     message: 'The store has reached a limit: $problem.',
-    hint: 'Remove files; "grp dfs rm --erase" frees their room at once. Or raise that limit: dfs.limits.filesMax, objectsMax or quotaBytes on all nodes, or the memory of that node.',
+    hint: 'Older versions take room, too, and a removed file keeps its room for a time, by default an hour. "grp dfs rm --erase NAME" frees it at once, also for a removed file; "grp dfs store" shows the names. Or raise that limit: dfs.limits.filesMax, objectsMax or quotaBytes on all nodes, or the memory of that node.',
   },
   DFS_DISK_FULL: {
     kind: 'failure',

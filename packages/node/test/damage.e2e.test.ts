@@ -39,6 +39,23 @@ test('a check finds the removed files of a running file server, and ends when th
   expect(await cluster.outcome()).toBe('whole');
 });
 
+test('a file server that has lost the list of files warns, and keeps the content until the list is back', async () => {
+  await using cluster = await DamagedCluster.open('dfs', 1);
+  const warnings = () => ((cluster.nodes[0] as Node).status().warnings ?? []).filter(({ code }) => code === 'damage');
+  await cluster.stop();
+  const list = join(cluster.folder, 'raft/dfs-meta');
+  await rename(list, `${cluster.folder}.list`);
+  for (let starts = 0; starts < 2; starts++) {
+    await cluster.start();
+    expect(warnings()).toMatchObject([{ reason: expect.stringMatching(/list was lost.*backup.*dfs-names-lost$/) }]);
+    await cluster.stop();
+  }
+  await rm(list, { recursive: true });
+  await rename(`${cluster.folder}.list`, list);
+  await cluster.start();
+  expect([await cluster.outcome(), warnings()]).toEqual(['whole', []]);
+});
+
 test('a file server that starts without its segments deletes no content, so putting them back restores all files', async () => {
   await using cluster = await DamagedCluster.open('dfs', 1);
   await cluster.stop();

@@ -507,7 +507,7 @@ export const dfsCommands = {
   'dfs:repair': command(DfsCommand, {
     summary: 'Check all stored files, or show the state of the repair',
     description: `The nodes read every copy and replace damaged and missing ones. They also do this by themselves, when a node fails and in regular checks.
-The command waits for the end. It shows what each node has found, and names those that it could not ask.
+The command waits for the end. It shows what each node has found, and names those that it could not ask. If the content of a file is gone, the exit code is 1.
 With --status, the command only shows the state. Idle means that no copy is missing.`,
     examples: {
       'Show the state': 'grp dfs repair --status',
@@ -522,9 +522,11 @@ With --status, the command only shows the state. Idle means that no copy is miss
     },
     async run({ flags }) {
       const { terminal } = this;
-      const reach = flags.status ? undefined : await this.check(flags, !flags['no-wait'] && !flags.watch);
+      const waits = !flags.status && !flags['no-wait'] && !flags.watch;
+      const reach = flags.status ? undefined : await this.check(flags, waits);
       const fetch = async () => {
         const status = await this.request(dfsApi.repair, {}, flags);
+        if (waits && status.gone !== undefined) process.exitCode = 1;
         return { ...status, ...reach?.(status) };
       };
       const draw = (status: RepairDocument): string => repairText(status, terminal);

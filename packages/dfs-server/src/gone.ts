@@ -1,0 +1,62 @@
+// A version without a counted copy may be on a server that is down, or that has not reported it yet. Only the servers can say
+// that it is gone.
+import { GrpError, sleep, type Clock } from '@grp/core';
+import type { DfsPart } from './dfs-part.ts';
+
+/** A version whose content no file server has, although all of them run. */
+export interface GoneVersion {
+  readonly name: string;
+  readonly version: number;
+}
+
+type Store = Pick<DfsPart, 'meta' | 'peers' | 'digest'>;
+
+/** What helps when content is gone. */
+export const goneHint =
+  'Put the file again, from its source or a backup. Or give it up: "grp dfs rm --erase NAME" deletes all its versions.';
+
+const goneListedMax = 20;
+const answerMs = 1_000;
+const lackingCodes: readonly string[] = ['DFS_BLOB_NOT_FOUND', 'DFS_BLOB_DAMAGED'];
+
+/** Whether every file server says that it has no good copy. Silence counts as no. */
+export async function isGone(store: Store, blob: string, clock: Clock): Promise<boolean> {
+  const { meta, peers } = store;
+  const { servers } = meta.state;
+  const running = peers.up();
+  if (servers.size === 0 || running.some((id) => !servers.has(id))) return false;
+  if ([...servers.values()].some(({ id, up }) => !up || !running.includes(id))) return false;
+  const answers = [...servers.values()].map(({ address }) =>
+    store.digest(address, blob, false).then(
+      () => false,
+      (cause: unknown) => cause instanceof GrpError && lackingCodes.includes(cause.code),
+    ),
+  );
+  const answered = new AbortController();
+  const lacking = await Promise.race([
+    Promise.all(answers),
+    sleep(clock, answerMs, answered.signal).then(() => [false]),
+  ]);
+  answered.abort();
+  return lacking.every(Boolean);
+}
+
+/** Those of the first 20 versions without a counted copy that are gone. */
+export async function goneVersions(store: Store, clock: Clock): Promise<readonly GoneVersion[]> {
+  const found = await Promise.all(
+    withoutCopy(store).map(async ({ blob, name, version }) =>
+      (await isGone(store, blob, clock)) ? [{ name, version }] : [],
+    ),
+  );
+  return found.flat();
+}
+
+function withoutCopy({ meta: { state } }: Store): readonly (GoneVersion & { readonly blob: string })[] {
+  const found = [];
+  for (const group of state.blobs.groups().filter(({ holders }) => holders.length === 0))
+    for (const { blob } of state.blobs.blobsOf(group)) {
+      const record = state.inline.get(blob) === undefined ? state.blobs.get(blob) : undefined;
+      if (record !== undefined && found.push(record) === goneListedMax) return found;
+    }
+  return found;
+}
