@@ -27,9 +27,11 @@ test('a server whose whole log is gone does not begin again as if it were new', 
 
 test('a check finds the removed files of a running file server, and ends when their content is on disk again', async () => {
   await using cluster = await DamagedCluster.open('dfs', 1);
+  const node = cluster.nodes[0] as Node;
+  // Small files come in log entries, and reach the segments a moment after their put has ended.
+  await expect.poll(async () => (await ask(node, '/v1/dfs/store'))['blobs']).toBe(12);
   const segments = (await cluster.files()).filter((file) => file.endsWith('.log'));
   for (const file of segments) await rm(join(cluster.folder, file));
-  const node = cluster.nodes[0] as Node;
   await expect
     .poll(async () => (await ask(node, '/v1/dfs/repair', { everywhere: true, check: 'one' }))['checked'])
     .toEqual([{ node: 'n0', copies: 12, damaged: 0, lostFiles: segments.length }]);
