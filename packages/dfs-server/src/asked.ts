@@ -61,3 +61,21 @@ export function noQuorum(group: HostedGroup, cause?: unknown): GrpError {
 export function hasLeader(group: HostedGroup): boolean {
   return group.serving && group.raft.status().leader !== undefined;
 }
+
+/**
+ * Reads this node's copy of the metadata when it has all changes. Like `asked`, it waits for a new leader.
+ * @throws GrpError RAFT_NO_LEADER, DFS_META_UNREACHABLE, and as `raft.read`
+ */
+export async function readCurrent<Value>(group: HostedGroup, clock: Clock, query: () => Value): Promise<Value> {
+  for (const begun = clock.now(); ; await sleep(clock, askPauseMs)) {
+    try {
+      return await group.raft.read(query);
+    } catch (cause) {
+      if (!(cause instanceof GrpError) || (cause.kind !== 'conflict' && cause.kind !== 'no-quorum')) throw cause;
+      if (clock.now() - begun <= askTimeoutMs) continue;
+      if (cause.kind === 'no-quorum') throw cause;
+      // Callers would take a conflict for a change of their file.
+      throw dfsError('DFS_META_UNREACHABLE', { cause, context: { timeoutMs: askTimeoutMs, problem: cause.message } });
+    }
+  }
+}

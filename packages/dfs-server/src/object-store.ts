@@ -4,7 +4,7 @@ import type { DfsMeta, Manifest, MetaRequest } from '@grp/dfs';
 import type { DfsClient, GetFileOptions } from '@grp/dfs/node';
 import { answerLocally, inlineBytesMax, keepsAll, type FoundReply } from '@grp/dfs/protocol';
 import type { ByteRange, ObjectStore, StoredVersion } from '@grp/s3';
-import { asked, orUndefined, type DfsSource } from './asked.ts';
+import { asked, orUndefined, readCurrent, type DfsSource } from './asked.ts';
 
 /** Versions in one request. */
 const pageVersions = 1_000;
@@ -67,7 +67,7 @@ export function objectStore(options: StoreOptions): ObjectStore {
     read: (found, range, signal) => read(client, found, { known: answers.get(found), range, signal }),
     put: (name, content, { keepsAll: isAll, length, ...put }) =>
       client.put(name, content, { ...put, keep: isAll === true ? keepsAll : 1, bytesHint: length, freesPieces: true }),
-    bytesIn: (folder) => options.group.raft.read(() => options.meta.state.bytesIn(folder)),
+    bytesIn: (folder) => readCurrent(options.group, clock, () => options.meta.state.bytesIn(folder)),
     async annotate({ name, version }, attributes) {
       const request = { kind: 'annotate', name, version, attributes } as const;
       await asked(options, { request, kind: 'committed', clock });
