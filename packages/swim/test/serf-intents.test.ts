@@ -71,6 +71,21 @@ describe('join and leave intents', () => {
     for (const { swim } of cluster.nodes) expect([...swim.claims.pruned].map(({ name }) => name)).toEqual(['n3']);
   });
 
+  test('a member that has left is forgotten by everyone, however often the others have exchanged their lists', () => {
+    const cluster = new SerfCluster({ count: 3 });
+    for (const node of cluster.nodes) {
+      appear(node, 'n3');
+      depart(node, 'n3');
+    }
+    for (let round = 0; round < 3; round++) cluster.pushPull(cluster.node(1), cluster.node(2));
+    sendPruneIntent(cluster.node(0).swim, 'n3');
+    cluster.run(1_000);
+    for (const node of cluster.nodes) {
+      expect([...node.swim.claims.pruned].map(({ name }) => name)).toEqual(['n3']);
+      expect(node.gossiped).toHaveLength(1);
+    }
+  });
+
   test('a leave intent marks a member as leaving until it is gone', () => {
     const [a] = new SerfCluster({ count: 2 }).nodes as [TestNode];
     hear(a, join(5, 'n1'), leave(6, 'n1'));

@@ -1,5 +1,5 @@
 import { encodeSerf, type SerfMessage } from '@grp/memberlist-wire';
-import { listedMembers, noteLeaveIntent } from '../departure.ts';
+import { isListed, listedMembers, noteLeaveIntent, pruneMember } from '../departure.ts';
 import type { SwimState } from '../state.ts';
 import { isLamportTime } from './lamport.ts';
 import { intentNameLengthMax, passOnBytesMax, recentIntentMs, recentIntentsMax } from './limits.ts';
@@ -99,9 +99,15 @@ function takeLeave(swim: SwimState, { time, node, prune }: Leave): boolean {
     if (!swim.leaving && time > (swim.intents.statuses.get(node)?.time ?? 0)) sendJoinIntent(swim);
     return false;
   }
-  if (swim.list.get(node) === undefined) return keepEarly(swim, node, { time, leaving: true });
+  const member = swim.list.get(node);
+  if (member === undefined) return keepEarly(swim, node, { time, leaving: true });
   const status = swim.intents.statuses.get(node);
-  if (time <= (status?.time ?? 0)) return false;
+  if (time <= (status?.time ?? 0)) {
+    // Each exchange of lists raises the time of a member that has left, so the sender cannot know the newest one.
+    if (!prune || member.status !== 'left' || !isListed(swim, member)) return false;
+    pruneMember(swim, member);
+    return true;
+  }
   // Stores the new time for any status. Otherwise, members would forward two successive leave intents forever.
   swim.intents.statuses.set(node, { time, leaving: true });
   noteLeaveIntent(swim, node, prune);
