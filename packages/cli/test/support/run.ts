@@ -31,7 +31,7 @@ export async function grp(...argv: readonly string[]): Promise<Outcome> {
     err.restore();
   }
   const stdout = out.text();
-  return {
+  const outcome = {
     code,
     stdout,
     stderr: err.text(),
@@ -42,6 +42,8 @@ export async function grp(...argv: readonly string[]): Promise<Outcome> {
         .map((line) => JSON.parse(line) as Record<string, unknown>);
     },
   };
+  // A failed match reads all enumerable fields, and would report text that is not JSON instead of the difference.
+  return Object.defineProperty(outcome, 'lines', { enumerable: false });
 }
 
 function capture(stream: NodeJS.WriteStream): { text: () => string; restore: () => void } {
