@@ -112,11 +112,12 @@ All but swim need a clone of the repository, where npm run bench -- NAME has mor
     const node = [process.execPath, '--conditions=@grp/source', '--disable-warning=ExperimentalWarning', file];
     const command = [...node, ...given, ...(isJson && !hasNoTables ? ['--json'] : [])];
     const stdio = ['ignore', isJson ? 'pipe' : 'inherit', 'inherit'] as const;
+    const { signal } = this.armSignals();
     const { child, exitCode } = startGuarded(command, { env: {}, keepsTerminal: true, stdio });
     let output = '';
     child.stdout?.setEncoding('utf8').on('data', (part: string) => (output += part));
     // The benchmark itself ends all its processes, and may print the figures so far.
-    this.armSignals().signal.addEventListener('abort', () => void child.kill('SIGTERM'), { once: true });
+    signal.addEventListener('abort', () => void child.kill('SIGTERM'), { once: true });
     const code = await exitCode;
     if (code !== 0 && code !== 8) throw cliError('BENCH_FAILED', { context: { code } });
     process.exitCode = code;

@@ -231,6 +231,24 @@ describe('events', () => {
     expect(node.seen.at(-1)?.url).toBe('/v1/events?kinds=user-event,join');
   });
 
+  test('count --duration from the connection', async () => {
+    node.answer('GET /v1/events', (response) => void setTimeout(stream(), 200, response));
+    expect(await grp('swim', 'events', '--node', node.url, '--duration', '10ms')).toMatchObject({ code: 0 });
+    node.answer('GET /v1/events', () => {});
+    const silent = await grp(
+      'swim',
+      'events',
+      '--node',
+      node.url,
+      '--duration',
+      '10ms',
+      '--timeout',
+      '100ms',
+      '--json',
+    );
+    expect(silent.lines).toMatchObject([{ error: { code: 'CLI_NODE_TIMEOUT' } }]);
+  });
+
   test('that the node ends are an error', async () => {
     node.answer('GET /v1/events', (response) => response.writeHead(200, { 'content-type': 'text/event-stream' }).end());
     const { code } = await grp('node', 'events', '--node', node.url, '--json');

@@ -352,9 +352,9 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
         if (!this.jsonEnabled()) this.print(sanitizeText(line, { lengthMax: 10_000 }));
         else this.emit(document('grp.cluster.log/1', entry === undefined ? { id, line } : { id, entry }));
       };
+      const interruption = flags.follow ? this.armSignals() : undefined;
       for (const line of lines) write(line);
-      if (!flags.follow) return;
-      await followLog(file, end, this.armSignals().signal, write);
+      if (interruption !== undefined) await followLog(file, end, interruption.signal, write);
     },
   }),
   'cluster:wait': command(GrpCommand, {

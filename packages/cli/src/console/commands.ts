@@ -127,13 +127,14 @@ If the nodes have a token, name its file in --token-file.`,
     const token = await secretOf(flags['token-file']);
     const page = `${(relay?.url ?? url).replace(/\/$/, '')}/#${token === undefined ? '/' : `token=${encodeURIComponent(token)}`}`;
     const body = { url: page, node: status.name, readOnly: token === undefined };
+    const interruption = this.armSignals();
     if (!flags['no-open'] && !this.jsonEnabled()) openBrowser(page);
     const told = document('grp.console.open/1', body);
     if (relay === undefined) return this.show(told, () => page);
     if (this.jsonEnabled()) this.emit(told);
     this.print(page);
     this.say('Ctrl-C ends.');
-    await this.armSignals().wait();
+    await interruption.wait();
     await relay.close();
     return undefined;
   },

@@ -216,7 +216,7 @@ export abstract class GrpCommand extends Command {
   }
 
   /**
-   * Prints a node's events until a signal, the count or the duration.
+   * Prints a node's events until a signal, the count or the duration, which counts from the connection.
    * @throws GrpError CLI_NODE_UNREACHABLE when the node ends the stream first
    */
   async follow(
@@ -226,13 +226,22 @@ export abstract class GrpCommand extends Command {
       this.jsonEnabled() ? this.emit(event) : this.print(eventText(event, this.colours)),
   ): Promise<void> {
     const client = await this.client(flags);
-    const ends = flags.duration === undefined ? [] : [AbortSignal.timeout(flags.duration)];
-    const signal = anySignal([this.armSignals().signal, ...ends]);
+    const elapsed = new AbortController();
+    const signal = anySignal([this.armSignals().signal, elapsed.signal]);
+    const events = await client.events({ kinds, signal }).catch((cause: unknown) => {
+      if (signal.aborted) return [];
+      throw cause;
+    });
+    const timer = flags.duration === undefined ? undefined : setTimeout(() => elapsed.abort(), flags.duration);
     let seen = 0;
-    for await (const event of await client.events({ kinds, signal })) {
-      write(event);
-      seen++;
-      if (seen === flags.count) return;
+    try {
+      for await (const event of events) {
+        write(event);
+        seen++;
+        if (seen === flags.count) return;
+      }
+    } finally {
+      clearTimeout(timer);
     }
     if (signal.aborted) return;
     throw cliError('CLI_NODE_UNREACHABLE', { context: { url: client.url, reason: 'it has ended the stream' } });
