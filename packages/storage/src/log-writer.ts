@@ -30,6 +30,15 @@ const startFrameBytesMax = 1_280;
 /** Bytes of a segment besides its added frames: header, start frame, seal and terminator. */
 const startedBytes = segmentHeaderBytes + startFrameBytesMax + 2 * frameHeaderBytes;
 const noPayload = new Uint8Array(0);
+/** The state file learns how far the log is synced after this time. So it costs one sync in this time, not one for each batch. */
+const noteDelayMs = 1_000;
+/** The frames that change entries. The loss of another frame at the end of the log loses no data. */
+const entryChanges: ReadonlySet<number> = new Set([
+  frameTypes.entry,
+  frameTypes.repair,
+  frameTypes.truncate,
+  frameTypes.reset,
+]);
 
 /**
  * Writes frames in batches, one after the other. Each batch is one write and one sync. Frames that arrive meanwhile are
@@ -54,6 +63,11 @@ export class LogWriter {
   #durableId = 0;
   /** The segment that the state file names. Without this name, a missing newest segment would go unnoticed. */
   #savedId = 0;
+  /** The end of the last synced change of entries in that segment; 0: it has none. */
+  #syncedEnd = 0;
+  /** The end that the state file names. Without it, zeros in place of the newest batches would look like the end of the log. */
+  #savedEnd = 0;
+  #cancelNote: Cancel | undefined;
   #cancelRetry: Cancel = () => {};
   #isStopped = false;
   /** Whether the disk is full, so that a batch waits and is tried again regularly. */
@@ -106,6 +120,7 @@ export class LogWriter {
     await disk.write(segment.file, batch.start, batch.finish());
     await disk.sync(segment.file);
     this.#durableId = segment.id;
+    this.#syncedEnd = batch.changesEnd;
     this.queuedBytes = 0;
     await this.saveState();
   }
@@ -114,9 +129,15 @@ export class LogWriter {
   async saveState(): Promise<void> {
     const { image, state } = this.#parts;
     const { compacted, hardState } = image;
-    const activeId = this.#durableId;
-    await state.write({ activeId, compacted, hardState });
+    const [activeId, syncedEnd] = [this.#durableId, this.#syncedEnd];
+    await state.write({ activeId, syncedEnd, compacted, hardState });
     this.#savedId = activeId;
+    this.#savedEnd = syncedEnd;
+  }
+
+  /** After `stop`: notes in the state file how far the log is synced, unless a write has not ended. */
+  async noteEnd(): Promise<void> {
+    if (this.#inFlight === undefined && (await this.#needsNote())) await this.saveState();
   }
 
   /** Adds a frame to the log, which must have enough space. `commit` writes it. */
@@ -161,7 +182,7 @@ export class LogWriter {
     return this.#ticket;
   }
 
-  /** Resolves when no write is running or waiting. */
+  /** Resolves when no write is running or waiting, or the disk turns out to be full. */
   async idle(): Promise<void> {
     if (this.#isStopped || (this.#inFlight === undefined && this.#open === undefined)) return;
     await new Promise<void>((resolve) => (this.#onIdle = resolve));
@@ -171,7 +192,35 @@ export class LogWriter {
   stop(): void {
     this.#isStopped = true;
     this.#cancelRetry();
+    this.#cancelNote?.();
     this.#onIdle?.();
+  }
+
+  get #isNoted(): boolean {
+    return this.#savedId === this.#durableId && this.#savedEnd === this.#syncedEnd;
+  }
+
+  // A write would hide that the state file is lost. `checkFiles` reports that, and a replaced folder, too.
+  async #needsNote(): Promise<boolean> {
+    if (this.#isNoted) return false;
+    return this.#parts.state.lostFile().then(
+      (lost) => lost === undefined,
+      () => false,
+    );
+  }
+
+  #noteLater(): void {
+    if (this.#cancelNote !== undefined || this.#isNoted) return;
+    const { clock } = this.#parts;
+    this.#cancelNote = clock.wakeAt(clock.now() + noteDelayMs, () => void this.#note());
+  }
+
+  async #note(): Promise<void> {
+    const isNeeded = await this.#needsNote();
+    this.#cancelNote = undefined;
+    if (!isNeeded) return;
+    this.touchState();
+    this.#kick();
   }
 
   // Entries above this index are replaced, so those in unfinished batches no longer count.
@@ -217,6 +266,7 @@ export class LogWriter {
     this.#chain = batch.add({ type, epoch: this.#epoch, index, term, previous: this.#chain, payload });
     const position = { segment: segment.id, offset: this.#offset, bytes };
     this.#offset += bytes;
+    if (entryChanges.has(type)) batch.changesEnd = this.#offset;
     this.queuedBytes += bytes;
     return position;
   }
@@ -276,6 +326,7 @@ export class LogWriter {
     const { clock, config } = this.#parts;
     this.#cancelRetry = clock.wakeAt(clock.now() + config.fullRetryMs, () => void this.#flush(batch));
     this.#setStalled(true);
+    this.#onIdle?.();
   }
 
   #setStalled(isStalled: boolean): void {
@@ -286,7 +337,9 @@ export class LogWriter {
 
   #finish(batch: Batch): void {
     this.#inFlight = undefined;
+    if (batch.changesEnd > 0 || batch.segment.id !== this.#durableId) this.#syncedEnd = batch.changesEnd;
     this.#durableId = batch.segment.id;
+    this.#noteLater();
     this.queuedBytes -= batch.usedBytes;
     const { ticket, lastIndex, buffer } = batch;
     // The next write starts before listeners are called.
@@ -321,6 +374,8 @@ class Batch {
   buffer: Uint8Array;
   #view: DataView;
   usedBytes = 0;
+  /** The offset in the segment after its last change of entries; 0: it has none. */
+  changesEnd = 0;
   /** The newest change in it. */
   ticket: Ticket = 0;
   /** The last entry in the log after this batch. */

@@ -510,8 +510,15 @@ class OpenLog implements Log, LogOwner {
       // Does not wait for a full disk. The waiting entries were never acknowledged.
       if (!writer.isStalled) await writer.idle();
     }
-    if (this.#state === 'open') this.#state = 'closed';
+    const isSound = this.#state === 'open';
+    if (isSound) this.#state = 'closed';
     writer.stop();
+    const { folder, logger } = this.#ground;
+    // All entries are synced, so an older note is still true.
+    if (isSound)
+      await writer
+        .noteEnd()
+        .catch((cause: unknown) => logger.log('warn', 'storage.state-unsaved', { folder, problem: causeText(cause) }));
     await this.#pool.close();
     await this.#dropping;
     await this.snapshots.close();

@@ -103,11 +103,12 @@ export async function recover(options: RecoverOptions): Promise<RecoveredLog> {
     if (end !== undefined) ends.set(segment.id, end);
   }
   if (!ends.has(scan.tail.segment)) ends.set(scan.tail.segment, scan.tail.end + frameHeaderBytes);
-  const isUncertain = scan.isUncertain || lacksSuccessor({ used, unused, isSealed: scan.isSealed, found });
+  const isShort = endsEarly(scan.tail, used, found);
+  const isUncertain = isShort || scan.isUncertain || lacksSuccessor({ used, unused, isSealed: scan.isSealed, found });
   judge(image, { found, snapshot, isUncertain });
   const { damageCount } = scan;
   const isEndMarked = files.includes(lostEndFile(folder));
-  const sites = sitesOf(options, { scan, image, used, activeId: found.record?.activeId ?? 0, isEndMarked });
+  const sites = sitesOf(options, { scan, image, used, activeId: found.record?.activeId ?? 0, isShort, isEndMarked });
   if (damageCount > 0 || isUncertain)
     logger.log('warn', 'storage.damage', { folder, damageCount, isUncertain, files: sites.files.join(' ') });
   const idMax = Math.max(0, found.record?.activeId ?? 0, ...candidates.map(({ id }) => id));
@@ -125,23 +126,25 @@ interface Traces {
   readonly used: readonly Candidate[];
   /** The newest segment with a synced batch, as far as the state file knows. */
   readonly activeId: number;
+  /** Whether synced frames are missing at the end of that segment. */
+  readonly isShort: boolean;
   readonly isEndMarked: boolean;
 }
 
 function sitesOf(
   { folder, snapshot }: RecoverOptions,
-  { scan, image, used, activeId, isEndMarked }: Traces,
+  { scan, image, used, activeId, isShort, isEndMarked }: Traces,
 ): DamageSites {
   const { index, unsettled } = image;
   const isActiveMissing = activeId > (used.at(-1)?.id ?? 0);
   const ids = [...scan.damagedIds];
-  if (isActiveMissing) ids.push(activeId);
+  if (isActiveMissing || (isShort && !ids.includes(activeId))) ids.push(activeId);
   const firstId = used[0]?.start?.previousId ?? 0;
   if (firstId > 0 && ids.length === 0 && index.holeCount > 0) ids.push(firstId);
   const files = [...ids.map((id) => segmentName(folder, id)), ...snapshot.damaged];
   if ((unsettled?.snapshotLost ?? 0) > 0 && snapshot.damaged.length === 0) files.push(`${folder}/*.snapshot`);
   const isUncertain = (unsettled?.uncertainFrom ?? 0) > 0;
-  return { files, isEndLost: isUncertain && (isActiveMissing || scan.isCut || isEndMarked) };
+  return { files, isEndLost: isUncertain && (isActiveMissing || isShort || scan.isCut || isEndMarked) };
 }
 
 // The last batch is written again in the next segment. If a segment contains nothing else, it is not needed.
@@ -229,6 +232,13 @@ function sortOut(candidates: readonly Candidate[], activeId: number): { used: Ca
   const isUsed = ({ id, isBegun }: Candidate): boolean => (isBegun || named.has(id)) && !isPassedOver(id);
   const used = candidates.filter((candidate) => isUsed(candidate));
   return { used, unused: candidates.filter((candidate) => !isUsed(candidate)) };
+}
+
+// Whether the newest segment ends before the place up to which it was synced. A note about an older segment says nothing,
+// because the next start, perhaps of an older release, has decided where that one ends.
+function endsEarly(tail: ScanTail, used: readonly Candidate[], { record }: StateFound): boolean {
+  if (record === undefined || record.activeId !== used.at(-1)?.id) return false;
+  return (tail.segment === record.activeId ? tail.end : 0) < record.syncedEnd;
 }
 
 interface Ending {

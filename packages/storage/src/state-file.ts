@@ -14,6 +14,8 @@ const bodyBytes = 64;
 export interface StateRecord {
   /** The active segment. */
   readonly activeId: number;
+  /** The frames of the active segment were synced up to this offset. 0: unknown, as older releases write it. */
+  readonly syncedEnd: number;
   readonly compacted: LogPoint;
   readonly hardState: HardStateCopy | undefined;
 }
@@ -87,13 +89,14 @@ export class StateFile {
   }
 }
 
-function encodeSlot({ activeId, compacted, hardState }: StateRecord, generation: number): Uint8Array {
+function encodeSlot({ activeId, syncedEnd, compacted, hardState }: StateRecord, generation: number): Uint8Array {
   const bytes = new Uint8Array(slotBytes);
   const view = viewOf(bytes);
   view.setUint32(0, magic, true);
   view.setUint32(4, formatVersion, true);
   bytes.set(numbers(generation, activeId, compacted.index, compacted.term, hardState?.sequence ?? 0), 8);
   view.setUint32(48, hardState?.bytes.length ?? 0, true);
+  view.setUint32(52, syncedEnd, true);
   if (hardState !== undefined) bytes.set(hardState.bytes, bodyBytes);
   view.setUint32(slotBytes - 4, crc32(bytes, 0, slotBytes - 4), true);
   return bytes;
@@ -116,6 +119,7 @@ function decodeSlot(
     generation: getUint53(view, 8),
     record: {
       activeId: getUint53(view, 16),
+      syncedEnd: view.getUint32(52, true),
       compacted: { index: getUint53(view, 24), term: getUint53(view, 32) },
       hardState: sequence === 0 ? undefined : { sequence, bytes: bytes.slice(bodyBytes, end) },
     },

@@ -49,7 +49,7 @@ export interface Damage {
 export interface DamageSites {
   /** The damaged or missing files, below the disk's root. */
   readonly files: readonly string[];
-  /** The newest file is missing or too short. No power cut does this, so more than the last write may be lost. */
+  /** The newest file is missing or too short, or lacks writes that were synced. No power cut does this. */
   readonly isEndLost: boolean;
 }
 

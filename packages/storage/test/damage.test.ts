@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { inspectLog, openLog, type Entry, type Recovered } from '../src/index.ts';
 import { copyOf, memoryDisk } from './memory-disk.ts';
 import { silentLosses, type Expected } from './model.ts';
-import { bytes, done, durable, entries, entry, oneHost, open, text } from './world.ts';
+import { bytes, done, durable, entries, entry, oneHost, open, smallConfig, text } from './world.ts';
 
 type Files = Map<string, Uint8Array>;
 
@@ -281,6 +281,85 @@ test('a gap in the last batch is a torn end, a gap before another batch is damag
     corrupt: [{ from: 104, to: 104 }],
     uncertainFrom: undefined,
   });
+});
+
+describe('zeros up to the end of the newest segment', () => {
+  const segment = 'log/000000000001.seg';
+
+  /** Twenty writes, one after the other. */
+  async function written(ending: 'close' | 'wait' | 'crash'): Promise<Files> {
+    const world = oneHost();
+    const log = await open(world);
+    for (let index = 1; index <= 20; index++) await durable(world, log, log.append([entry(index)]));
+    log.hintCommit(20);
+    if (ending === 'close') await done(world, log.close());
+    if (ending === 'wait') await world.run(1_100);
+    const disk = world.disk('a');
+    return new Map(disk.files().map((file) => [file, disk.peek(file)]));
+  }
+
+  function zeroed(whole: Files, from: number): Files {
+    const damaged = copyOf(whole);
+    damaged.get(segment)?.fill(0, from);
+    return damaged;
+  }
+
+  const sitesOf = async (damaged: Files) => (await inspectLog({ disk: memoryDisk(damaged) })).damageSites;
+  const clock = { now: () => 0, wallMs: () => 0, wakeAt: () => () => {} };
+
+  test.each(['close', 'wait'] as const)('are a lost end after a %s, wherever they begin', async (ending) => {
+    const whole = await written(ending);
+    const last = frameAt(whole.get(segment) as Uint8Array, 2, 20);
+    for (let from = 0; from <= last + 48; from += 8)
+      expect(await sitesOf(zeroed(whole, from)), `from ${from}`).toEqual({ files: [segment], isEndLost: true });
+    expect(await sitesOf(whole)).toEqual({ files: [], isEndLost: false });
+  });
+
+  test('stay a lost end over restarts', async () => {
+    const whole = await written('close');
+    const damaged = zeroed(whole, frameAt(whole.get(segment) as Uint8Array, 2, 15));
+    for (let run = 0; run < 3; run++) {
+      await using log = await openLog({ disk: memoryDisk(damaged), clock, config: smallConfig });
+      expect([log.recovered.damage?.uncertainFrom, log.damageSites?.isEndLost]).toEqual([15, true]);
+    }
+  });
+
+  test('are no loss in a last write before a crash, or behind the last entry', async () => {
+    const [crashed, closed] = [await written('crash'), await written('close')];
+    const torn = zeroed(crashed, frameAt(crashed.get(segment) as Uint8Array, 2, 20) + 48);
+    expect(await sitesOf(torn)).toEqual({ files: [segment], isEndLost: false });
+    const mark = frameAt(closed.get(segment) as Uint8Array, 6);
+    expect(await sitesOf(zeroed(closed, mark))).toEqual({ files: [], isEndLost: false });
+  });
+
+  test('are not assumed if a start that knows no synced end has shortened the log', async () => {
+    const held = await written('close');
+    const state = (held.get('log/state') as Uint8Array).slice();
+    const log = await openLog({ disk: memoryDisk(held), clock, config: smallConfig });
+    log.truncate(5);
+    await log.close();
+    held.set('log/state', state);
+    const { recovered } = await inspectLog({ disk: memoryDisk(held) });
+    expect(recovered).toMatchObject({ lastIndex: 4, damage: undefined });
+  });
+});
+
+test('the synced end costs one write of the state file in a second, and none while the log is idle', async () => {
+  const world = oneHost();
+  const log = await open(world);
+  const writeCount = (): number => {
+    const state = Buffer.from(world.disk('a').peek('log/state'));
+    return Math.max(state.readUint32LE(8), state.readUint32LE(4_096 + 8));
+  };
+  const [before, from] = [writeCount(), world.now];
+  for (let index = 1; index <= 60; index++) {
+    log.append([entry(index)]);
+    await world.run(50);
+  }
+  const seconds = Math.ceil((world.now - from) / 1_000);
+  await world.run(60_000);
+  expect(writeCount() - before).toBeGreaterThanOrEqual(seconds - 1);
+  expect(writeCount() - before).toBeLessThanOrEqual(seconds + 1);
 });
 
 test('when a truncation is lost, what it had removed is not taken for the log', async () => {
