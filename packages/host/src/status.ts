@@ -167,7 +167,7 @@ export class ProcessWatch {
 
 function damageWarning(damage: string | undefined): Impaired | undefined {
   if (damage === undefined) return undefined;
-  return { code: 'damage', reason: `its log was damaged, and it writes that part again: ${damage}` };
+  return { code: 'damage', reason: `it has found damage in its log, and goes on: ${damage}` };
 }
 
 function cpuMicros(): number {

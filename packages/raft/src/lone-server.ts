@@ -39,7 +39,7 @@ export async function refuseLoss(found: LogInspection, server: LogUser): Promise
     recoverCommand === undefined || loss.isSnapshotLost
       ? ''
       : ` Or go on without these entries; this command shows what is lost, and asks first: ${recoverCommand}`;
-  const hint = `Nothing was changed. Put back a copy of the folder, or move it away and restore a backup.${giveUp}`;
+  const hint = `Nothing was changed. Move the folder away and restore a backup.${giveUp}`;
   throw lossError('RAFT_DATA_LOST', { context: { files, entries: lossText(loss) }, hint });
 }
 

@@ -406,7 +406,8 @@ class RaftNode implements Raft {
 
   #watchDamage(replica: Replica, storage: LogStorage): Scrubber {
     const { log, clock, logger } = this.#ports;
-    const { group = 'raft' } = this.#options;
+    const { id, group = 'raft' } = this.#options;
+    const { voters } = replica.status().configuration;
     const scrubber = new Scrubber({ log, replica, clock, logger, group });
     storage.onDamage = (error, index) => {
       // The state machine lacks such an entry. The next start fetches it from another server.
@@ -418,7 +419,7 @@ class RaftNode implements Raft {
     if (loss !== undefined) {
       const hint = 'This server waits until another one gives them back. If none has them, restore a backup.';
       logger.log('warn', 'raft.entries-lost', { group, lost: lossText(loss), files: loss.files.join(' '), hint });
-    }
+    } else if (voters.length === 1 && voters[0] === id) scrubber.reportStart();
     return scrubber;
   }
 

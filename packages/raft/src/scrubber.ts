@@ -79,9 +79,22 @@ export class Scrubber {
     this.#parts.replica.mend(index);
   }
 
-  #report(problem: string): void {
+  /** Reports the damage with which the only voter has started. No other server can say what it has dropped. */
+  reportStart(): void {
+    const { recovered, damageSites } = this.#parts.log;
+    if (recovered.damage === undefined) return;
+    const { uncertainFrom } = recovered.damage;
+    const files = damageSites?.files.join(', ') || 'log';
+    if (uncertainFrom === undefined)
+      return this.#report(`Its start found damage in ${files}.`, 'No entry is lost. Check the disk for errors.');
+    this.#report(
+      `Its start found an incomplete end in ${files}, and dropped any entries from ${uncertainFrom} on.`,
+      'After a power cut, this is a write that was never acknowledged. Otherwise, check the disk and your last writes.',
+    );
+  }
+
+  #report(problem: string, hint = 'This server replaces it by a new snapshot. Check the disk for errors.'): void {
     const { clock, logger, group } = this.#parts;
-    const hint = 'This server replaces it by a new snapshot. Check the disk for errors.';
     if (problem !== this.damage) logger.log('error', 'raft.damage', { group, problem, hint });
     this.#found = { problem, at: clock.now() };
   }

@@ -115,7 +115,7 @@ class Cluster {
   }
 }
 
-/** Each file with a flipped bit in each region, cut short, and removed. */
+/** Each file with a flipped bit in each region, zeros from each region to its end, cut short, and removed. */
 function* damaged(files: Files, regionBytes: number): Generator<{ what: string; file: string; files: Files }> {
   for (const [file, bytes] of files) {
     const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
@@ -123,6 +123,8 @@ function* damaged(files: Files, regionBytes: number): Generator<{ what: string; 
     const withBytes = (what: string, other: Uint8Array) => ({ what, file, files: new Map([...others, [file, other]]) });
     for (let at = 3; at < used; at += at < 130 ? 40 : regionBytes)
       yield withBytes(`${file}: byte ${at}`, bytes.with(at, (bytes[at] as number) ^ 4));
+    for (let at = 0; at < used; at += at === 0 ? 64 : 2 * regionBytes)
+      yield withBytes(`${file}: zeros from ${at}`, bytes.slice().fill(0, at));
     for (const size of [0, used >> 1]) yield withBytes(`${file}: cut to ${size}`, bytes.slice(0, size));
     yield { what: `${file}: removed`, file, files: new Map(others) };
   }
@@ -136,7 +138,9 @@ const refusalOf = (starting: Promise<unknown>): Promise<GrpError | undefined> =>
 
 describe('a server that runs alone', () => {
   test('has all its data after any damage, or names the file and changes nothing', async () => {
-    const whole = (await new Cluster(['a']).fill()).files('a');
+    const original = await new Cluster(['a']).fill();
+    await original.world.run(1_100); // the state file learns where the log ends
+    const whole = original.files('a');
     expect([...whole.keys()].filter((file) => file.endsWith('.seg')).length).toBeGreaterThan(3);
     const outcomes = new Set<string>();
     const wrong: string[] = [];
@@ -148,8 +152,7 @@ describe('a server that runs alone', () => {
       if (refusal === undefined) {
         await cluster.leader();
         await cluster.world.run(100);
-        // Damage in the last write looks like a power cut.
-        if (cluster.missing('a').some((key) => key !== keys.at(-1))) wrong.push(`${what}: keys are missing`);
+        if (cluster.missing('a').length > 0) wrong.push(`${what}: keys are missing`);
         continue;
       }
       const named = files.has(file) ? file : file.replace(/[\d-]+\.snapshot/, '*.snapshot');
@@ -180,6 +183,19 @@ describe('a server that runs alone', () => {
         cluster.cut('a');
       }
     }
+  });
+
+  test('reports a last write that it drops because it looks torn', async () => {
+    const cluster = await new Cluster(['a']).fill();
+    await cluster.write(['torn']);
+    cluster.cut('a');
+    const file = cluster.rot('a', 'torn', '.seg');
+    const { raft, map } = await cluster.start('a');
+    await cluster.write(['new']);
+    expect([cluster.missing('a'), map.get('torn')]).toEqual([[], undefined]);
+    expect(raft.status().damage).toContain(`incomplete end in ${file}`);
+    cluster.cut('a');
+    expect((await cluster.start('a')).raft.status().damage).toBeUndefined();
   });
 
   test('does not lead with a loss even if its program has opened the log', async () => {

@@ -2,6 +2,8 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GrpError, unlessMissing, type Cancel, type Clock, type Disk, type Logger, type Millis } from '@grp/core';
 import type { GroupMemory } from '@grp/raft/protocol';
+import { inspectLog } from '@grp/storage';
+import { nodeDisk } from '@grp/storage/node';
 import { nodeError } from '../errors.ts';
 import { readGroupMemory, writeGroupMemory, writeIdentity, type Identity } from './identity.ts';
 
@@ -44,10 +46,24 @@ export class GroupFiles {
     this.#memory = await readGroupMemory(folder, logger);
     // An id becomes final only while the log is open.
     const hadLog = this.#memory.groupId?.state === 'final';
-    if (!hadLog || ((await readdir(join(folder, 'log')).catch(unlessMissing)) ?? []).length > 0) return this.#memory;
-    const hint = `Put back a copy of the folder. To begin as a new server, or to restore a backup, first run: ${setAside}`;
+    if (!hadLog || (await this.#logFiles()).length > 0) return this.#memory;
+    const hint = `If the files were only moved, move them back; never use an older copy. To begin as a new server, or to restore a backup, first run: ${setAside}`;
     const context = { folder, problem: 'the files of its folder log are missing' };
     throw nodeError('NODE_DATA_DIR_UNUSABLE', { context, hint });
+  }
+
+  /** For a folder that names no server: whether its log has data all the same. That is reported as damage. */
+  async findOrphanedLog(): Promise<boolean> {
+    const { group, folder, clock, logger } = this.#parts;
+    if ((await this.#logFiles()).length === 0) return false;
+    const disk = nodeDisk(folder);
+    const { recovered } = await inspectLog({ disk }).finally(() => disk.close());
+    if (recovered.lastIndex === 0 && recovered.snapshot === undefined) return false;
+    const problem = `The folder ${folder} has a log, but the files that name its server are missing.`;
+    const hint = 'This server keeps the log, and writes these files anew. Check who has removed them.';
+    this.#found = { problem, at: clock.now() };
+    logger.log('error', 'raft.damage', { group, problem, hint });
+    return true;
   }
 
   saveMemory(memory: GroupMemory): Promise<void> {
@@ -85,6 +101,10 @@ export class GroupFiles {
     const problem = `These files were removed or changed: ${files.join(', ')}.`;
     this.#found = { problem, at: clock.now() };
     logger.log('error', 'raft.damage', { group, problem, hint: 'This server has written them again.' });
+  }
+
+  async #logFiles(): Promise<readonly string[]> {
+    return (await readdir(join(this.#parts.folder, 'log')).catch(unlessMissing)) ?? [];
   }
 
   #inTurn(write: () => Promise<void>): Promise<void> {

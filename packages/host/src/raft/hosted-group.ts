@@ -324,7 +324,13 @@ export class HostedGroup {
     return clockDoubt(aheadMs);
   }
 
-  /** The damage that the running server has found on its disk within the last day. */
+  /** Whether this server, as the only voter, has dropped an incomplete end of its log at its start. */
+  get hasDroppedWrites(): boolean {
+    // Only that voter has the damage of its start in its status.
+    return this.#server?.log.recovered.damage?.uncertainFrom !== undefined && this.#status()?.damage !== undefined;
+  }
+
+  /** The damage that the server has found on its disk within the last day. */
   get damage(): string | undefined {
     return this.#status()?.damage ?? this.#files.damage;
   }
@@ -372,6 +378,7 @@ export class HostedGroup {
     await contacts.look();
     const stored = await readIdentity(folder);
     if (stored !== undefined) return this.#begin(stored, 'stored');
+    const hasData = await this.#files.findOrphanedLog();
     const self = { name, address: this.#address };
     const given = await begin?.(self);
     if (this.#isStopped) return;
@@ -380,12 +387,12 @@ export class HostedGroup {
       const listedCount = wanted.bootstrap?.voters.length ?? 0;
       const isLate = listedCount > 1 && !(await keeper.mayBeFirstVoter(listedCount));
       const isBarred = listedCount === 1 && options.given.neverVote === true;
-      return this.#beginEmpty(isLate || isBarred ? newcomer(name) : wanted);
+      return this.#beginEmpty(isLate || isBarred ? newcomer(name) : wanted, hasData);
     }
     keeper.look();
     founder
       .found(self)
-      .then((kept) => this.#beginEmpty(kept))
+      .then((kept) => this.#beginEmpty(kept, hasData))
       .catch((cause: unknown) => {
         if (!this.#isStopped) this.#parts.fail(cause);
       });
@@ -515,11 +522,12 @@ export class HostedGroup {
     );
   }
 
-  #beginEmpty(identity: Identity): Promise<void> {
+  #beginEmpty(identity: Identity, hasData: boolean): Promise<void> {
     const { logger, dataDir } = this.#parts;
     if (identity.bootstrap === undefined) return this.#begin(identity, 'new');
     const hint = 'This is a new group without data. If you expected data, check the data folder and --join.';
-    if (!this.#isStopped) logger.log('info', 'raft.begins-empty', { group: this.name, folder: dataDir.folder, hint });
+    if (!this.#isStopped && !hasData)
+      logger.log('info', 'raft.begins-empty', { group: this.name, folder: dataDir.folder, hint });
     return this.#begin(identity, 'founded');
   }
 

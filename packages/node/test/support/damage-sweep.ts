@@ -103,9 +103,9 @@ export class DamagedCluster {
     }
   }
 
-  /** Stops the nodes and keeps their folders. Returns each file of the first one with flipped bits, cut short, and removed. */
+  /** Stops the nodes and keeps their folders. Returns each file of the first one with flipped bits, zeros up to its end, cut short, and removed. */
   async harms(): Promise<readonly Harm[]> {
-    // Damage in the last write looks like a power cut, so nobody asks for it.
+    // Outside the log of raft, damage in the last write looks like a power cut, so nobody asks for it.
     await this.write(1);
     this.#written--;
     await this.stop();
@@ -117,6 +117,8 @@ export class DamagedCluster {
       const places = [3, 43, 83, ...[0.2, 0.4, 0.6, 0.8].map((share) => Math.floor(share * used)), used - 2];
       for (const at of new Set(places.filter((one) => one >= 0 && one < used)))
         harms.push({ file, what: `flipped at ${at}`, bytes: bytes.with(at, (bytes[at] as number) ^ 1) });
+      for (const at of new Set(used === 0 ? [] : [0, used >> 1]))
+        harms.push({ file, what: `zeros from ${at}`, bytes: Uint8Array.from(bytes).fill(0, at) });
       for (const size of new Set(bytes.length === 0 ? [] : [0, used >> 1]))
         harms.push({ file, what: `cut to ${size}`, bytes: bytes.subarray(0, size) });
       harms.push({ file, what: 'removed', bytes: undefined });

@@ -43,7 +43,7 @@ export interface RaftStatus {
   readonly isRecovering: boolean;
   /** True while its disk is full. Then it does not lead. */
   readonly isLowOnSpace?: boolean;
-  /** The damage that it has found on its disk within the last day, while it was running. */
+  /** The damage that it has found on its disk within the last day: while it was running, or as the only voter at its start. */
   readonly damage?: string;
   readonly stoppedFor: string | undefined;
   /** Only on the leader: the progress of each follower. */
