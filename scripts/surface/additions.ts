@@ -310,6 +310,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       'damage',
       'budget',
       'clockDoubt',
+      'hasDroppedWrites',
     ]),
     ...values('kv/src/store', 'export declare class Store {', ['live', 'oldestWithin']),
     ...values('kv/src/kv-machine', 'export declare class KvMachine {', ['sized', 'setLimits']),

@@ -67,6 +67,10 @@ export class KvLog implements ReplicatedLog {
     return this.#options.group.clockDoubt();
   }
 
+  hasDroppedWrites(): boolean {
+    return this.#options.group.hasDroppedWrites;
+  }
+
   freeBytes(): number {
     const { usedBytes = 0, maxBytes = Infinity } = this.#options.group.budget?.status ?? {};
     return maxBytes - usedBytes;

@@ -127,6 +127,8 @@ export interface ReplicatedLog {
   raiseLevel?(level: number): Promise<string | undefined>;
   /** Why the time of this server must not become a revision. Undefined: the other servers have about the same. */
   clockDoubt?(): string | undefined;
+  /** Whether the start has dropped last writes that may have been acknowledged. It is known once the log is `serving`. */
+  hasDroppedWrites?(): boolean;
   /** By how many bytes the store may grow until the memory of a server is full. */
   freeBytes?(): number;
   /** The servers that have this log. */

@@ -79,3 +79,42 @@ export class ClockStart {
     return refusal === undefined;
   }
 }
+
+/** A start drops the writes of a second at most. */
+const droppedRevisionsMax = 1e6;
+
+/** Skips the revisions of the writes that the start of this server may have dropped. */
+export class DroppedRevisions {
+  readonly #log: ReplicatedLog;
+  readonly #store: () => Store;
+  #isOver = false;
+
+  constructor(log: ReplicatedLog, store: () => Store) {
+    this.#log = log;
+    this.#store = store;
+  }
+
+  /** Why commands must wait. */
+  get obstacle(): string | undefined {
+    const isDue = !this.#isOver && this.#log.hasDroppedWrites?.() === true;
+    return isDue ? 'this server skips the revisions of writes that it has dropped' : undefined;
+  }
+
+  async run(clock: Clock, signal: AbortSignal): Promise<void> {
+    while (this.#log.hasDroppedWrites !== undefined && !signal.aborted) {
+      if (this.#log.serving && (await this.#skip(signal).catch(() => false))) break;
+      await sleep(clock, lookMs, signal);
+    }
+    this.#isOver = true;
+  }
+
+  async #skip(signal: AbortSignal): Promise<boolean> {
+    if (this.obstacle === undefined) return true;
+    await this.#log.readBarrier({ signal });
+    const revision = this.#store().revision + droppedRevisionsMax;
+    // The command does not move revisions from the clock. And a power cut must need nobody, so no learner is waited for.
+    if (revision >= clockRevisionMin || (await this.#log.raiseLevel?.(formatLevel)) !== undefined) return true;
+    await this.#log.propose(encodeShape(ClockCommand, { revision }), { signal });
+    return true;
+  }
+}

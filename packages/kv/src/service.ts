@@ -17,7 +17,7 @@ import type {
 import { Batcher, carriedOf, hasLongAnswer, isReadOnly, operationsOf } from './batcher.ts';
 import { bytesOf, eventTypes } from './bytes.ts';
 import { clockCheck, randomCheck } from './client/options.ts';
-import { ClockStart } from './clock-revisions.ts';
+import { ClockStart, DroppedRevisions } from './clock-revisions.ts';
 import * as codec from './codec.ts';
 import type { CommandRequest, EncodedKind } from './codec.ts';
 import { kvError } from './errors.ts';
@@ -76,6 +76,7 @@ export class KvService implements KvBackend {
   readonly #watchers: Watchers;
   readonly #batcher: Batcher;
   readonly #clockStart: ClockStart | undefined;
+  readonly #dropped: DroppedRevisions;
   readonly #over = sharedAbortController();
   /** A barrier that has not begun. */
   #nextBarrier: Promise<void> | undefined;
@@ -98,6 +99,8 @@ export class KvService implements KvBackend {
     });
     this.#clockStart = clockRevisions === true ? new ClockStart(log, () => this.store) : undefined;
     void this.#clockStart?.run(clock, this.#over.signal);
+    this.#dropped = new DroppedRevisions(log, () => this.store);
+    void this.#dropped.run(clock, this.#over.signal);
     this.#watchers = new Watchers(machine, this.#config.watchersMax, () => {
       if (log.differs?.() === true) throw this.#unavailable();
     });
@@ -317,7 +320,7 @@ export class KvService implements KvBackend {
       throw kvError('KV_REQUEST_TOO_LARGE', { context: { bytes: command.length, max: commandBytesMax } });
     const options = signal === undefined ? {} : { signal };
     const propose = (leftMs: Millis): Promise<Uint8Array> => {
-      const problem = this.#clockStart?.obstacle;
+      const problem = this.#clockStart?.obstacle ?? this.#dropped.obstacle;
       if (problem !== undefined) throw new GrpError({ code: 'KV_UNAVAILABLE', kind: 'no-quorum', message: problem });
       return this.#log.propose(command, { ...options, timeoutMs: leftMs });
     };

@@ -54,8 +54,8 @@ test('a command of the log that reads a lost revision takes effect, as on a serv
   expect(apply(machine, command).revision).toBe(today * 1_000 + 1);
 });
 
-/** One server with the option, whose clock shows `wallMs` at first. */
-function open(wallMs: number, machine = new KvMachine()) {
+/** One server with the option, or one that has dropped writes. Its clock shows `wallMs` at first. */
+function open(wallMs: number, machine = new KvMachine(), { hasDropped = false } = {}) {
   const group: { leading: boolean; refusal: string | undefined } = { leading: true, refusal: undefined };
   const world = createWorld<Kv>({
     seed: 1,
@@ -73,8 +73,9 @@ function open(wallMs: number, machine = new KvMachine()) {
           return group.leading;
         },
         serving: true,
+        hasDroppedWrites: () => hasDropped,
       };
-      return new Kv(new KvService({ machine, log, clock, random, clockRevisions: true }), { clock });
+      return new Kv(new KvService({ machine, log, clock, random, clockRevisions: !hasDropped }), { clock });
     },
   });
   world.addNode('a');
@@ -104,6 +105,16 @@ test('a new store takes no write before that, and says why', async () => {
   group.refusal = undefined;
   expect(await put()).toBeGreaterThan(today * 1_000);
   expect(await open(0).put()).toMatch(/clock is not set/);
+});
+
+test('a server that has dropped its last writes skips their revisions once, and waits for no other server', async () => {
+  const machine = new KvMachine();
+  apply(machine, put('a', ''));
+  const server = open(today, machine, { hasDropped: true });
+  expect([await server.put(), await server.put()]).toEqual([1_000_003, 1_000_004]);
+  const refused = open(today, new KvMachine(), { hasDropped: true });
+  refused.group.refusal = 'b does not answer';
+  expect(await refused.put()).toBe(2);
 });
 
 test('a store that has counted from 1 goes on while its servers get the option', async () => {

@@ -107,6 +107,29 @@ test('recover says which entries it gives up, waits for a yes, and keeps revisio
   expect(await store()?.put('new', 'x')).toBeGreaterThan(before);
 });
 
+test('a lone server warns of a torn write and skips its revisions, and warns if the files that name it are gone', async () => {
+  await using cluster = await DamagedCluster.open('kv', 1);
+  const node = () => cluster.nodes[0] as Node;
+  const warning = (text: string) => expect.objectContaining({ code: 'damage', reason: expect.stringContaining(text) });
+  const before = (await node().kv?.put('last', 'the last value')) ?? Infinity;
+  await cluster.stop();
+  const paths = (await cluster.files()).map((file) => join(cluster.folder, file));
+  for (const path of paths.filter((one) => one.endsWith('.seg'))) {
+    const bytes = await readFile(path);
+    const end = bytes.findLastIndex((byte) => byte !== 0) + 8;
+    if (bytes.includes('the last value')) await writeFile(path, bytes.fill(0xee, end, end + 100));
+  }
+  await cluster.start();
+  expect(node().status().warnings).toContainEqual(warning('incomplete end'));
+  expect(await node().kv?.put('new', 'x')).toBeGreaterThan(before + 1_000_000);
+  await cluster.stop();
+
+  for (const path of paths.filter((one) => /raft.kv.[^/]+\.json$/.test(one))) await rm(path, { force: true });
+  await cluster.start();
+  expect(node().status().warnings).toContainEqual(warning('name its server'));
+  expect(await cluster.outcome()).toBe('whole');
+});
+
 test('recover keeps the content of the files that it forgets, without copying it', async () => {
   await using cluster = await DamagedCluster.open('dfs', 1);
   await cluster.stop();
