@@ -103,6 +103,7 @@ const guards: Readonly<Record<Hook, 'called' | 'added' | 'told' | 'ending' | Fin
   peers: [peersIn, () => []],
   obstacles: 'called',
   groupReports: 'called',
+  diskOf: 'called',
   retire: 'called',
   forget: 'called',
 };

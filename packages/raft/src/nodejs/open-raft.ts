@@ -338,6 +338,7 @@ function openBudget<Command, Answer, Query>(
 /** `propose` and `read` of a server. */
 function requestsOf<Command, Answer, Query>(
   {
+    id,
     group = 'raft',
     stateMachine,
     codec = jsonCodec,
