@@ -424,6 +424,12 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       'const commandShapes: {': 'const commandShapes: { uninvite: { group: Field<string>; nick: Field<string> };',
     }).map(([before, after]) => ({ file: 'tracker/src/wire/messages', before, after })),
     { file: 'lab/src/protocols', before: 'GmsScenario = keyof', after: "GmsScenario = 'path' | keyof" },
+    // An optional field. TypeScript infers another answer unless both types of a setback are the same.
+    {
+      file: 'core/src/failover',
+      before: 'interface Setback {',
+      after: 'interface Setback { readonly isCause?: boolean | undefined;',
+    },
     // TypeScript cannot compare these types with themselves.
     { file: 'kv/src/backend', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
     { file: 'kv/src/service', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
