@@ -546,7 +546,7 @@ export class HostedGroup {
   }
 
   async #open(identity: Identity, origin: Origin): Promise<void> {
-    const { clock, random, logger, options, cacheBytesMax } = this.#parts;
+    const { clock, logger, options, cacheBytesMax } = this.#parts;
     const [folder, address] = [this.#folder, this.#address];
     if (this.#isStopped) return;
     const setAside = setAsideCommand(this.name, this.#parts.dataDir.folder);
@@ -555,8 +555,7 @@ export class HostedGroup {
     if (this.#isStopped) return;
     this.#identity = identity;
     const disk = timedDisk(nodeDisk(folder), clock, this.syncs);
-    const cache = defined({ cacheBytesMax });
-    const config = { ...cache, ...defined(options.given.raftLog ?? {}) };
+    const config = { ...defined({ cacheBytesMax }), ...defined(options.given.raftLog ?? {}) };
     const user = {
       id: identity.id,
       folder,
@@ -573,6 +572,21 @@ export class HostedGroup {
       config,
       onDamage: (found) => refuseLoss(found, user),
     });
+    const raft = await this.#startRaft(log, identity).catch(async (cause: unknown) => {
+      // Nothing may write into the folder of a node that has not started.
+      await log.close().catch(() => {}); // the first error says more
+      disk.close();
+      throw cause;
+    });
+    this.#server = { raft, log, disk, openedAt: clock.now(), wasEmpty: origin === 'new' };
+    this.#files.watch(identity, disk);
+    if (this.isEmpty) logger.log('info', 'raft.waits', { group: this.name, id: identity.id, address });
+    this.keeper.notice();
+    this.#parts.noteReady();
+  }
+
+  async #startRaft(log: Log, identity: Identity): Promise<Raft> {
+    const { clock, random, logger, options, cacheBytesMax } = this.#parts;
     const raft = createRaft(
       { log, network: this.#network, clock, random: random.fork(`raft-${this.name}`), logger, defer: setImmediate },
       {
@@ -583,9 +597,9 @@ export class HostedGroup {
         overseer: this.overseer,
         budget: this.budget,
         onError: options.given.onError, // the server logs the error itself
-        address,
+        address: this.#address,
         priority: options.given.priority ?? 0,
-        config: { ...cache, applyBytesMax, ...defined(options.given.raft ?? {}) },
+        config: { ...defined({ cacheBytesMax }), applyBytesMax, ...defined(options.given.raft ?? {}) },
         clients: this.#parts.servesClients === true,
         ...(options.given.preset === 'wan' ? { preset: 'wan' } : {}),
         ...(identity.bootstrap && { bootstrap: identity.bootstrap }),
@@ -593,11 +607,7 @@ export class HostedGroup {
     );
     raft.on((event) => this.#heed(event));
     await raft.start();
-    this.#server = { raft, log, disk, openedAt: clock.now(), wasEmpty: origin === 'new' };
-    this.#files.watch(identity, disk);
-    if (this.isEmpty) logger.log('info', 'raft.waits', { group: this.name, id: identity.id, address });
-    this.keeper.notice();
-    this.#parts.noteReady();
+    return raft;
   }
 
   /** Follows the keeper's findings, and tells the node and the operator what has changed. */
