@@ -252,9 +252,11 @@ async function* digestsOf(state: unknown, codec: Codec): AsyncGenerator<number> 
 /** Without a version, `versionOf` and `migrate` would never be called. @throws GrpError ARGUMENT_INVALID */
 export function checkVersioned(call: string, machine: object): void {
   const given = machine as Readonly<Record<string, unknown>>;
-  const name = ['versionOf', 'migrate'].find((one) => typeof given[one] === 'function');
-  if (name !== undefined)
+  for (const name of ['versionOf', 'migrate']) {
+    if (given[name] === undefined || given[name] === null) continue;
+    checkValue(call, `${name} of the state machine`, given[name], is.function);
     checkValue(call, `version of a state machine with ${name}`, given['version'], required(versionCheck));
+  }
 }
 
 /** A released program may have a field `version` for another purpose, so a wrong one is only reported. */
