@@ -38,7 +38,7 @@ grp cluster status --json > cluster.json
 grp cluster logs n1
 grp doctor --bind 127.0.0.1:0 # again
 grp top --once # again
-grp console --no-open # until: http://
+grp console --no-open
 grp node status
 grp node api
 grp node faults --clear
