@@ -20,7 +20,7 @@ const navigation: Readonly<Record<string, readonly string[]>> = {
   Lab: ['docs/lab/{gms,studies,*}.md'],
   Reference: [
     'docs/reference/{settings,commands,routes,metrics,errors}.md',
-    'docs/{s3-compatibility,speed,compatibility,stability,formats,GLOSSARY}.md',
+    'docs/{s3-compatibility,speed,compatibility,stability,formats,previews,GLOSSARY}.md',
   ],
   ...Object.fromEntries(tiers.map(({ title, folders }) => [title, [`packages/{${folders.join(',')}}/README.md`]])),
   Examples: ['examples/*/README.md'],

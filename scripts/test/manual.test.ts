@@ -58,7 +58,7 @@ test('the guide to roles shows the example as it is', () => {
   expect(read('docs/roles.md')).toContain(read('examples/own-role/seats.js'));
 });
 
-test('no guide but that to upgrading speaks of the previews', () => {
+test('no guide but their own page speaks of the previews', () => {
   const guides = [
     'README.md',
     ...find('docs/{,concepts/,packages/,systems/,tutorials/}*.md'),
@@ -66,7 +66,7 @@ test('no guide but that to upgrading speaks of the previews', () => {
   ];
   expect(guides.filter((page) => /\bpreview(?:s| \d)/i.test(read(page)))).toEqual([
     'docs/formats.md',
-    'docs/upgrading.md',
+    'docs/previews.md',
   ]);
 });
 

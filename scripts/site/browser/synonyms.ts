@@ -9,6 +9,7 @@ export const synonyms: readonly (readonly [typed: string, manual: string])[] = [
   ['master, primary, coordinator, boss', 'leader'],
   ['slave, standby, secondary, read replica, observer, non voter, witness', 'follower, learner'],
   ['majority', 'quorum'],
+  ['two of three, two out of, three of five, 2 of 3, 3 of 5, most nodes, most servers', 'quorum loss, majority'],
   ['app, application, code, script', 'program'],
   ['embed, in process, library', 'inside your program, inside your process, embed'],
   ['directory, dir, volume', 'folder, disk'],

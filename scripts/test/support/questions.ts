@@ -88,6 +88,8 @@ export const everydayQuestions: typeof questions = [
   ['is it production ready', 'docs/stability', 'docs/operations', 'docs/comparison', 'docs/questions'],
   ['getting started', 'docs/index', 'docs/tutorials/operator', 'docs/tutorials/developer'],
   ['does it need NTP', 'docs/concepts/guarantees', 'docs/operations'],
+  ['lost two of three servers, how to recover', 'docs/backup'],
+  ['put a password on the dashboard', 'docs/monitoring', 'docs/security'],
   ['master keeps switching', 'docs/troubleshooting'],
   ['writes are sluggish', 'docs/troubleshooting'],
   ['put it behind nginx', 'docs/web-page', 'docs/packages/chat'],
