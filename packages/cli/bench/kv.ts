@@ -24,7 +24,7 @@ import {
   type Loads,
 } from '@grp/testkit/bench/measuring';
 import { hasNats, startNats } from '@grp/testkit/bench/nats';
-import { figureOf, ratioOf, turnOptions, type Figure } from '@grp/testkit/bench/turns';
+import { figureOf, ratioOf, steadinessOf, turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { freeBasePorts, portStep } from '../src/cluster/up.ts';
 
 const { values } = parseArgs({
@@ -147,5 +147,7 @@ await report({ name: 'kv', version: 3, isJson: values.json, dir: values.dir, pla
       atLeast(`${figure.what}: times ${peer}`, 1, ratioOf(figure, theirs)),
     ),
   );
+  const many = table.findIndex(({ what }) => what.endsWith(': put, 64 clients'));
+  if (many >= 0) table.splice(many + 1, 0, steadinessOf(table[many] as Figure));
   return { rows, promises, table };
 });

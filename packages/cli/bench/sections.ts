@@ -22,6 +22,7 @@ export const sections: readonly Section[] = [
   { name: 'crash', of: 'cli' },
   { name: 'raft', of: 'raft', args: shortTurns },
   { name: 'kv', of: 'cli', args: shortTurns },
+  { name: 'embedded', of: 'kv-server' },
   { name: 'chat', of: 'chat', args: shortTurns },
   { name: 'dfs', of: 'dfs' },
   { name: 'metadata', of: 'dfs', largeArgs: ['--files', '1000000'] },
@@ -34,6 +35,7 @@ export const sections: readonly Section[] = [
   },
   { name: 'sim-swim', of: 'lab', args: ['1000', '20', '0'], isOneTurn: true },
   { name: 'node', of: 'cli', largeArgs: ['--keys', '1000000', '--files', '0'] },
+  { name: 'million', of: 'kv-server', isLong: true },
   { name: 'restart', of: 'cli', isLong: true },
   { name: 'refill', of: 'dfs', isLong: true },
   // The table has no row about false alarms, for which that benchmark waits ten minutes.

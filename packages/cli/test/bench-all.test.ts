@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { figureOf, inTurns, ratioOf, tableText } from '@grp/testkit/bench/turns';
+import { delaysOf } from '@grp/testkit/bench/timing';
+import { figureOf, inTurns, ratioOf, steadinessOf, tableText } from '@grp/testkit/bench/turns';
 import { changesText, joined, pageWith, sections } from '../bench/sections.ts';
 
 const cellsOf = (table: string): string[][] =>
@@ -42,10 +43,19 @@ test('the table shows median and range, a line for each peer, and nothing that w
     { what: 'Start', unit: 's', grp: [0.5] },
   ];
   expect(cellsOf(tableText(figures))).toEqual([
-    ['Put', '2,000 /s (1,230–3,000)', 'etcd: 1,000 /s (1,000–1,000)', '2.00'],
-    ['', '', 'NATS: 4,000 /s (4,000–4,000)', '0.50'],
-    ['Start', '0.5 s (0.5–0.5)', '', ''],
+    ['Put', '2,000 /s (1,230–3,000)', 'etcd: 1,000 /s', '2.00'],
+    ['', '', 'NATS: 4,000 /s', '0.50'],
+    ['Start', '0.5 s', '', ''],
   ]);
+});
+
+test('the slowest turn of each side is a part of its own median', () => {
+  const figure = { what: 'Put', unit: '/s', grp: [100, 25, 200], peers: { etcd: [8, 10, 12] } };
+  expect(steadinessOf(figure)).toMatchObject({ grp: [0.25], peers: { etcd: [0.8] } });
+});
+
+test('the period of the timer is no delay of the event loop, and a stall counts for all its length', () => {
+  expect([0.5, 1, 1.25, 4].map(delaysOf)).toEqual([[0], [0], [0.25], [3, 2, 1, 0]]);
 });
 
 test('the runs of a section that measures one turn become one row', () => {

@@ -60,6 +60,20 @@ export class BenchProcess<Answers extends object> {
   }
 }
 
+/** The other side of a `BenchProcess`: says that it is ready, and answers each message with the function of its type. */
+export function answerWith(answers: Readonly<Record<string, (fields: never) => object | Promise<object>>>): void {
+  const answer = async ({ type, ...fields }: { readonly type: string }): Promise<void> => {
+    if (type === 'end') process.exit(0); // a profiler writes its file then
+    const of = answers[type];
+    if (of === undefined) throw new Error(`this process cannot answer "${type}"`);
+    const result = await of(fields as never);
+    process.send?.({ ...result, type });
+  };
+  process.on('message', (message: { readonly type: string }) => void answer(message));
+  process.on('disconnect', () => process.exit(0));
+  process.send?.({ type: 'ready' });
+}
+
 /** Ends a process, after three seconds by force. */
 export async function over(child: ChildProcess, end: () => void): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;

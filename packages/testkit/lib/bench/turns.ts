@@ -55,6 +55,13 @@ export function median(values: readonly number[]): number {
   return percentile(values, 0.5);
 }
 
+/** The slowest turn of each side of a throughput, as part of its median. */
+export function steadinessOf({ what, grp, peers = {} }: Figure): Figure {
+  const shareOf = (values: readonly number[]): readonly number[] => [Math.min(...values) / median(values)];
+  const theirs = Object.fromEntries(Object.entries(peers).map(([peer, values]) => [peer, shareOf(values)]));
+  return { what: `${what}, slowest turn as part of the median`, unit: '×', grp: shareOf(grp), peers: theirs };
+}
+
 /** The turn whose value is the median. */
 export function medianTurn<Result>(results: readonly Result[], valueOf: (turn: Result) => number): Result {
   const middle = median(results.map(valueOf));
@@ -96,5 +103,5 @@ export function valuesText(values: readonly number[], unit: string): string {
   const [middle, least, most] = [median(values), Math.min(...values), Math.max(...values)].map((value) =>
     value.toLocaleString('en-US', { maximumSignificantDigits: 3 }),
   );
-  return `${middle} ${unit} (${least}–${most})`;
+  return values.length === 1 ? `${middle} ${unit}` : `${middle} ${unit} (${least}–${most})`;
 }

@@ -1,0 +1,96 @@
+// Three programs, each in a process of its own, and each with one server of a group inside.
+import { join } from 'node:path';
+import { BenchProcess, freePorts, until } from '@grp/testkit/bench/measuring';
+import type { Durations } from '@grp/testkit/bench/timing';
+
+export interface ProgramPlan {
+  readonly opener: 'openKv' | 'openRaft';
+  readonly name: string;
+  /** By name. */
+  readonly addresses: Readonly<Record<string, string>>;
+  readonly dataDir: string;
+  /** It joins a running store, and gets no vote. */
+  readonly isNew?: boolean;
+  readonly snapshotBytes?: number | undefined;
+}
+
+interface Status {
+  readonly id: string;
+  readonly leads: boolean;
+  readonly term: number;
+  readonly commitIndex: number;
+  readonly appliedIndex: number;
+  readonly snapshotIndex: number;
+}
+
+export interface Answers {
+  readonly ready: object;
+  readonly status: Status;
+  /** One call after the other, for a while. */
+  readonly calls: Durations;
+  /** Writes at a fixed rate and watches the event loop, until `stop`. */
+  readonly start: object;
+  readonly stop: { readonly delay: Durations; readonly writes: Durations };
+  /** Starts one. */
+  readonly snapshot: Status;
+  /** One whole pass. */
+  readonly scrub: Status;
+  readonly verify: { readonly isEqual: boolean; readonly index: number };
+  readonly remove: object;
+}
+
+export type Program = BenchProcess<Answers>;
+
+/** What each write stores. */
+export const value = 'v'.repeat(256);
+const busyKeyCount = 10_000;
+/** The ports of a node. */
+const portCount = 10;
+const etcdPortOffset = 8;
+
+/** The keys that a large store is filled with. */
+export function keyOf(number: number): string {
+  return `key/${Math.floor(number / 100)}/${number % 100}`;
+}
+
+/** The key of a write. The writes go to keys all over the store, but to few of them, so that it keeps its size. */
+export function busyKey(write: number, keyCount: number): string {
+  return keyOf(((write % busyKeyCount) * 7_919) % keyCount);
+}
+
+export type EmbeddingGroup = Awaited<ReturnType<typeof startGroup>>;
+
+export async function startGroup(folder: string, shared: Pick<ProgramPlan, 'opener' | 'snapshotBytes'>) {
+  const ports = await freePorts(3, portCount);
+  const addresses = Object.fromEntries(ports.map((port, index) => [`n${index + 1}`, `127.0.0.1:${port}`]));
+  const start = async (name: string, own: Partial<ProgramPlan> = {}): Promise<Program> => {
+    const plan: ProgramPlan = { ...shared, name, addresses, dataDir: join(folder, `${shared.opener}-${name}`), ...own };
+    const program: Program = new BenchProcess(new URL('./embedding-program.ts', import.meta.url), plan);
+    await program.answer('ready');
+    return program;
+  };
+  const all = await Promise.all(Object.keys(addresses).map((name) => start(name)));
+  const [, follower, leader] = all as [Program, Program, Program];
+  // The greatest id takes over once all are in good order.
+  const { term } = await until('the last server leads', 60, async () => {
+    const status = await leader.ask('status');
+    return status.leads ? status : undefined;
+  });
+  return {
+    all,
+    leader,
+    follower,
+    /** Where the leader of a store serves etcd's API. */
+    endpoint: `127.0.0.1:${(ports[2] as number) + etcdPortOffset}`,
+    /** Resolves when the new server's store answers. */
+    async add(name: string): Promise<Program> {
+      const [port] = await freePorts(1, portCount);
+      return start(name, { addresses: { ...addresses, [name]: `127.0.0.1:${port}` }, isNew: true });
+    },
+    /** Rows about the leader and a follower are wrong after an election. */
+    async checkLeader(): Promise<void> {
+      if ((await leader.ask('status')).term !== term) throw new Error('there was an election during the measurement');
+    },
+    [Symbol.asyncDispose]: async (): Promise<void> => void (await Promise.all(all.map((one) => one.end()))),
+  };
+}

@@ -1,0 +1,241 @@
+// The slowest moments of three programs with `openKv` and a million keys:
+// `npm run bench -- million [--parts loop,rate] [--keys 1000000] [--turns 5] [--alone] [--json]`
+//   loop  The delay of their event loops at 2,000 writes a second, half from the leader and half from a follower. In each
+//         turn, all servers write a snapshot and scrub their disk, a new server catches up, and the replicas are compared.
+//         `--events snapshot,scrub,join,verify` chooses among these; `--events none --seconds 5` only writes.
+//   rate  The latency of puts at half of etcd's maximum, or at `--rate COUNT` a second, beside etcd. A turn lasts until each
+//         server of grp has written a snapshot by itself, and etcd's turn is as long. So that this takes seconds and not
+//         minutes, a snapshot is due after `--snapshot-mib 24` of entries, if these have half of its size.
+// It fails if one of these events did not happen, a request failed, or there was an election.
+// Exit code 8: the p99.9 of an event loop is above 20 ms.
+import { tmpdir } from 'node:os';
+import { parseArgs } from 'node:util';
+import { ByteWriter } from '@grp/core/wire';
+import { connectAll, Http2Client, putRequest } from '@grp/testkit/bench/http2-client';
+import {
+  atMost,
+  isInstalled,
+  measureLoads,
+  pause,
+  report,
+  round,
+  startEtcd,
+  throughputOf,
+  until,
+  type Cluster,
+} from '@grp/testkit/bench/measuring';
+import { writesTo } from '@grp/testkit/bench/raft-cluster';
+import { sendAtRate, type Durations } from '@grp/testkit/bench/timing';
+import { figureOf, inTurns, median, turnOptions, type Figure } from '@grp/testkit/bench/turns';
+import { busyKey, keyOf, startGroup, value, type EmbeddingGroup, type Program } from './embedding-group.ts';
+
+const [allParts, allEvents] = [
+  ['loop', 'rate'],
+  ['snapshot', 'scrub', 'join', 'verify'],
+];
+const { values } = parseArgs({
+  options: {
+    ...turnOptions,
+    parts: { type: 'string', default: allParts.join(',') },
+    events: { type: 'string', default: allEvents.join(',') },
+    keys: { type: 'string', default: '1000000' },
+    /** The shortest turn. */
+    seconds: { type: 'string', default: '1' },
+    rate: { type: 'string' },
+    'snapshot-mib': { type: 'string', default: '24' },
+    dir: { type: 'string', default: tmpdir() },
+  },
+});
+const plan = {
+  parts: chosen('parts', allParts),
+  events: chosen('events', allEvents),
+  keyCount: Number(values.keys),
+  turns: Number(values.turns),
+  shortestMs: Number(values.seconds) * 1_000,
+  snapshotBytes: Number(values['snapshot-mib']) * 1_048_576,
+};
+const { keyCount } = plan;
+const size = `${keyCount.toLocaleString('en-US')} keys`;
+const loopWritesPerSecond = 2_000;
+const delayMsMax = 20;
+/** Without etcd. */
+const defaultRate = 5_000;
+const keysPerTxn = 100;
+const pollMs = 100;
+
+function chosen(option: 'parts' | 'events', known: readonly string[]): readonly string[] {
+  const names = values[option] === 'none' ? [] : values[option].split(',');
+  if (names.every((name) => known.includes(name))) return names;
+  throw new Error(`--${option} takes ${known.join(', ')}, not ${values[option]}`);
+}
+
+async function ask(client: Http2Client, method: string, request: Uint8Array): Promise<void> {
+  if ((await client.ask(`/etcdserverpb.KV/${method}`, request)) === undefined) throw new Error(`a ${method} failed`);
+}
+
+/** Writes the keys with small values, in transactions. */
+async function fill(endpoint: string): Promise<void> {
+  const client = new Http2Client(endpoint);
+  const nested = (tag: number, message: Uint8Array): Uint8Array =>
+    Buffer.concat([new ByteWriter().varint(tag).varint(message.length).finish(), message]);
+  const firsts = Array.from({ length: Math.ceil(keyCount / keysPerTxn) }, (_, txn) => txn * keysPerTxn).values();
+  const write = async (): Promise<void> => {
+    for (const first of firsts) {
+      const length = Math.min(keysPerTxn, keyCount - first);
+      const puts = Array.from({ length }, (_, index) => putRequest(keyOf(first + index), 5));
+      // `TxnRequest { repeated RequestOp success = 2; }` and `RequestOp { PutRequest request_put = 2; }`
+      await ask(client, 'Txn', Buffer.concat(puts.map((put) => nested(18, nested(18, put)))));
+    }
+  };
+  await Promise.all(Array.from({ length: 64 }, write));
+  client.close();
+}
+
+/** Resolves when the server has a snapshot with this entry. */
+async function snapshotWith(program: Program, index: number): Promise<void> {
+  await until(`a snapshot with entry ${index}`, 180, async () => {
+    await pause(pollMs);
+    return (await program.ask('status')).snapshotIndex >= index ? true : undefined;
+  });
+}
+
+async function takeSnapshot(program: Program): Promise<void> {
+  await snapshotWith(program, (await program.ask('snapshot')).appliedIndex);
+}
+
+async function scrub(program: Program): Promise<void> {
+  const { snapshotIndex } = await program.ask('status');
+  if (snapshotIndex === 0 || (await program.ask('scrub')).snapshotIndex !== snapshotIndex)
+    throw new Error('a newer snapshot has cut a scrub short; raise --snapshot-mib');
+}
+
+/** Adds a server, and removes it when it has caught up. */
+async function joinAndLeave(group: EmbeddingGroup, name: string): Promise<void> {
+  const { commitIndex } = await group.leader.ask('status');
+  const program = await group.add(name);
+  const { id, appliedIndex } = await program.ask('status');
+  if (appliedIndex < commitIndex) throw new Error(`the new server has entry ${appliedIndex} of ${commitIndex}`);
+  await program.end();
+  await group.leader.ask('remove', { id });
+}
+
+async function compareReplicas({ leader }: EmbeddingGroup): Promise<void> {
+  const { commitIndex } = await leader.ask('status');
+  const found = await leader.ask('verify');
+  if (!found.isEqual || found.index < commitIndex)
+    throw new Error(`the replicas were not found equal after entry ${commitIndex}: ${JSON.stringify(found)}`);
+}
+
+/** The delays of both event loops, and the seconds that each event took. */
+async function loopTurn(group: EmbeddingGroup, turn: number) {
+  const seconds: Record<string, number> = {};
+  const during = async (event: string, run: () => Promise<unknown>): Promise<void> => {
+    if (!plan.events.includes(event)) return;
+    const from = performance.now();
+    await run();
+    seconds[event] = round((performance.now() - from) / 1_000, 1);
+  };
+  const writers = [group.leader, group.follower];
+  await Promise.all(writers.map((one) => one.ask('start', { perSecond: loopWritesPerSecond / 2, keyCount })));
+  const shortest = pause(plan.shortestMs);
+  // One after the other, as if each had a host of its own.
+  await during('snapshot', async () => {
+    for (const program of group.all) await takeSnapshot(program);
+  });
+  // A scrub mostly pauses, so the rest happens meanwhile.
+  await Promise.all([
+    shortest,
+    during('scrub', () => Promise.all(group.all.map(scrub))),
+    during('join', () => joinAndLeave(group, `a${turn}`)).then(() => during('verify', () => compareReplicas(group))),
+  ]);
+  const [leader, follower] = await Promise.all([group.leader.ask('stop'), group.follower.ask('stop')]);
+  await group.checkLeader();
+  return { leader, follower, seconds };
+}
+
+async function measureLoop(group: EmbeddingGroup) {
+  const writers = [group.leader, group.follower];
+  await Promise.all(writers.map((one) => one.ask('calls', { call: 'put', forMs: 2_000 })));
+  const turns = await inTurns(plan.turns, { grp: (turn) => loopTurn(group, turn) });
+  const figure = (place: 'leader' | 'follower', name: string, field: keyof Durations): Figure => {
+    const what = `In the process: delay of the ${place}'s event loop, ${size}, ${name}`;
+    return figureOf({ what, unit: 'ms', isLessBetter: true }, turns, (turn) => turn[place].delay[field]);
+  };
+  const places = ['leader', 'follower'] as const;
+  const tails = places.map((place) => figure(place, 'p99.9', 'p999Ms'));
+  return {
+    loop: turns['grp']?.flatMap(({ seconds, ...sides }) =>
+      places.map((place) => ({ place, ...sides[place].delay, writes: sides[place].writes.count, ...seconds })),
+    ),
+    promises: tails.flatMap(({ what, grp }) => atMost(what, delayMsMax, median(grp))),
+    table: [...tails, ...places.map((place) => figure(place, 'longest', 'longestMs'))],
+  };
+}
+
+/** Half of what etcd does for 1,000 clients. */
+async function halfOfMaximum(etcd: Cluster): Promise<number> {
+  const turns = await measureLoads({ turns: plan.turns, seconds: 0.7 }, { etcd: await writesTo(etcd, 'etcd', 1_000) });
+  return Math.round(median((turns['etcd'] ?? []).map(throughputOf)) / 2);
+}
+
+/** Puts at this rate for as long as `last` takes. */
+async function putsAt(endpoint: string, perSecond: number, last: () => Promise<unknown>) {
+  const connections = 8;
+  const clientOf = connectAll(endpoint, connections);
+  const from = performance.now();
+  const stop = sendAtRate(perSecond, (number) =>
+    ask(clientOf(number), 'Put', putRequest(busyKey(number, keyCount), value.length)),
+  );
+  await last();
+  const seconds = round((performance.now() - from) / 1_000, 1);
+  const latency = await stop();
+  for (let index = 0; index < connections; index++) clientOf(index).close();
+  return { ...latency, seconds };
+}
+
+async function measureRate(group: EmbeddingGroup, folder: string) {
+  await using stack = new AsyncDisposableStack();
+  const hasEtcd = !values.alone && isInstalled('etcd');
+  const etcd = hasEtcd ? stack.adopt(await startEtcd(3, folder), (cluster) => cluster.stop()) : undefined;
+  const endpointOf = async ({ endpoints, leader }: Cluster): Promise<string> => endpoints[await leader()] as string;
+  if (etcd !== undefined) await fill(await endpointOf(etcd));
+  const perSecond = Number(values.rate ?? (etcd === undefined ? defaultRate : await halfOfMaximum(etcd)));
+  await putsAt(group.endpoint, perSecond, () => pause(2_000));
+  let lastMs = 0;
+  const ownTurn = async () => {
+    const { commitIndex } = await group.leader.ask('status');
+    const turn = await putsAt(group.endpoint, perSecond, () =>
+      Promise.all([pause(plan.shortestMs), ...group.all.map((program) => snapshotWith(program, commitIndex + 1))]),
+    );
+    await group.checkLeader();
+    lastMs = turn.seconds * 1_000;
+    return turn;
+  };
+  const turns = await inTurns(plan.turns, {
+    grp: ownTurn,
+    etcd: etcd && (async () => putsAt(await endpointOf(etcd), perSecond, () => pause(lastMs))),
+  });
+  const title = `Key-value store: put at a fixed rate, ${size}`;
+  const latency = (name: string, field: keyof Durations): Figure =>
+    figureOf({ what: `${title}, ${name} latency`, unit: 'ms', isLessBetter: true }, turns, (turn) => turn[field]);
+  const own = turns['grp'] ?? [];
+  return {
+    rate: Object.entries(turns).flatMap(([side, all]) => all.map((turn) => ({ side, perSecond, ...turn }))),
+    table: [
+      latency('p99', 'p99Ms'),
+      latency('p99.9', 'p999Ms'),
+      { what: `${title}, the rate`, unit: '/s', grp: [perSecond] },
+      { what: `${title}, snapshots of each server`, unit: 'or more', grp: [own.length] },
+    ],
+  };
+}
+
+await report({ name: 'million', isJson: values.json, dir: values.dir, plan }, async (folder) => {
+  await using group = await startGroup(folder, { opener: 'openKv', snapshotBytes: plan.snapshotBytes });
+  await fill(group.endpoint);
+  // Now all servers have the same snapshot, so the next one is due at the same entry, as in a cluster that nobody disturbs.
+  await Promise.all(group.all.map(takeSnapshot));
+  const rate = plan.parts.includes('rate') ? await measureRate(group, folder) : undefined;
+  const loop = plan.parts.includes('loop') ? await measureLoop(group) : undefined;
+  return { promises: [], ...rate, ...loop, table: [...(rate?.table ?? []), ...(loop?.table ?? [])] };
+});

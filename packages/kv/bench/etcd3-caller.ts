@@ -1,0 +1,18 @@
+// A program that uses etcd through the npm package `etcd3`, one call at a time; forked by `kv-server/bench/embedded.ts`.
+import { Etcd3 } from 'etcd3';
+import { answerWith } from '@grp/testkit/bench/measuring';
+import { timeCalls } from '@grp/testkit/bench/timing';
+
+const { target, value } = JSON.parse(process.argv[2] ?? '{}') as { readonly target: string; readonly value: string };
+const client = new Etcd3({ hosts: `http://${target}` });
+const key = `key-${process.pid}`;
+const calls = {
+  put: () => client.put(key).value(value).exec(),
+  get: () => client.get(key).string(),
+  lock: async () => (await client.lock(`lock-${process.pid}`).acquire()).release(),
+};
+await calls.put();
+answerWith({
+  calls: ({ call, forMs }: { readonly call: keyof typeof calls; readonly forMs: number }) =>
+    timeCalls(calls[call], forMs),
+});
