@@ -1,24 +1,25 @@
 // The table of `docs/speed.md`: every headline figure beside the peers that are installed.
 // `npm run bench -- all [SECTION…] [--long] [--turns 5] [--alone] [--json] [--page FILE] [--save FILE] [--compare FILE]`
 //   SECTION    a name from `sections.ts`; without one, all but the long sections run, in at most 20 minutes
-//   --long     also the long sections: restarts with much data, a refill, and a network, which needs root
+//   --long     also the long sections: a million keys under load, restarts with much data, a refill, and a network, which needs root
 //   --alone    measures no peer
 //   --page     also writes the table between the two markers of this page
 //   --save     also writes the JSON document, which has the value of every turn, to this file
 //   --compare  also prints how grp's figures differ from those in a file of --save
 // `npm run bench -- large` does the same with the sections that can measure ten times the size.
-// Exit code 1 if a section fails.
+// It prints its progress, and the output of a section only if that fails. Then the exit code is 1.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { text } from 'node:stream/consumers';
+import { finished } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { causeText } from '@grp/core';
 import { load, machineOf, round } from '@grp/testkit/bench/measuring';
-import { tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
-import { changesText, joined, pageWith, runText, sections, type Run, type Section } from './sections.ts';
+import { turnOptions, type Figure } from '@grp/testkit/bench/turns';
+import { changesText, joined, notesIn, pageWith, runText, sections, type Run, type Section } from './sections.ts';
 
 /** Peer → the arguments with which its command tells its version. */
 const peers = {
@@ -49,8 +50,10 @@ async function runOnce({ name, of, isLong }: Section, args: readonly string[]): 
   const path = fileURLToPath(new URL(`../../${of}/bench/${name}.ts`, import.meta.url));
   const child = spawn(process.execPath, [...process.execArgv, path, ...args], {
     env,
-    stdio: ['ignore', 'pipe', 'inherit'],
+    stdio: ['ignore', 'pipe', 'pipe'],
   });
+  let said = '';
+  child.stderr.setEncoding('utf8').on('data', (more: string) => (said += more));
   const stop = (): void => void child.kill('SIGTERM');
   // A section that takes so long hangs.
   const timer = setTimeout(stop, Math.max(turns, 5) * (values.large || isLong === true ? 4 : 2) * 60_000);
@@ -58,8 +61,16 @@ async function runOnce({ name, of, isLong }: Section, args: readonly string[]): 
   const [output, [code, signal]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
   process.off('exit', stop);
   clearTimeout(timer);
-  if (!output.includes('{')) throw new Error(`it ended with ${signal ?? `exit code ${code}`}`);
-  return (JSON.parse(output.slice(output.indexOf('{'))) as Pick<Run, 'table'>).table;
+  // A server that the section has left behind would keep this stream open for ever.
+  await finished(child.stderr, { signal: AbortSignal.timeout(1_000) }).catch(() => child.stderr.destroy());
+  try {
+    const { table: figures } = JSON.parse(output.slice(output.indexOf('{'))) as Pick<Run, 'table'>;
+    for (const note of notesIn(said)) process.stderr.write(`  ${note}\n`);
+    return figures;
+  } catch (cause) {
+    process.stderr.write(`${said}${output}`);
+    throw new Error(`it ended with ${signal ?? `exit code ${code}`}`, { cause });
+  }
 }
 
 async function runSection(section: Section): Promise<readonly Figure[]> {
@@ -98,16 +109,16 @@ const table: Figure[] = [];
 const failed: Run['failed'][number][] = [];
 const isWanted = ({ name, isLong }: Section): boolean =>
   positionals.length > 0 ? positionals.includes(name) : values.long || isLong !== true;
-for (const section of known.filter(isWanted)) {
+const wanted = known.filter(isWanted);
+for (const [index, section] of wanted.entries()) {
   const from = Date.now();
-  process.stderr.write(`${section.name} …\n`);
+  const took = (): string => `${Math.round((Date.now() - from) / 1_000)} s`;
+  process.stderr.write(`[${index + 1}/${wanted.length}] ${section.name} …\n`);
   try {
-    const figures = await runSection(section);
-    table.push(...figures);
-    process.stderr.write(
-      `${tableText(figures)}\n${section.name} took ${Math.round((Date.now() - from) / 1_000)} s\n\n`,
-    );
+    table.push(...(await runSection(section)));
+    process.stderr.write(`  ${section.name} took ${took()}\n`);
   } catch (cause) {
+    process.stderr.write(`  ${section.name} failed after ${took()}\n`);
     failed.push({ section: section.name, reason: causeText(cause) });
   }
 }

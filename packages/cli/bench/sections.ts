@@ -72,6 +72,11 @@ export function joined(figures: readonly Figure[]): readonly Figure[] {
   }));
 }
 
+/** The lines of a section's output that a reader of its figures must know: a peer is missing, or requests went wrong. */
+export function notesIn(output: string): readonly string[] {
+  return output.split('\n').filter((line) => line.startsWith('Fault: ') || line.includes(' is not measured: '));
+}
+
 /** The machine and the table, in Markdown. */
 export function runText({ startedAt, minutes, machine, table, missing, failed }: Run): string {
   const { cores, processor, memoryGiB, system, node, loadBefore, stealPercent, peers } = machine;

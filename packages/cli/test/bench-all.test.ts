@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { delaysOf } from '@grp/testkit/bench/timing';
 import { figureOf, inTurns, ratioOf, steadinessOf, tableText } from '@grp/testkit/bench/turns';
-import { changesText, joined, pageWith, sections } from '../bench/sections.ts';
+import { changesText, joined, notesIn, pageWith, sections } from '../bench/sections.ts';
 
 const cellsOf = (table: string): string[][] =>
   table
@@ -61,6 +61,11 @@ test('the period of the timer is no delay of the event loop, and a stall counts 
 test('the runs of a section that measures one turn become one row', () => {
   const row = (what: string, ...grp: number[]) => ({ what, unit: 's', grp });
   expect(joined([row('a', 1), row('b', 2), row('a', 3), row('b', 4)])).toEqual([row('a', 1, 3), row('b', 2, 4)]);
+});
+
+test('of what a section prints, only missing peers and faults are shown', () => {
+  const notes = ['Ceph is not measured: it is not installed', 'Fault: 3 requests to etcd failed'];
+  expect(notesIn(['after 1 s: 5 entries in all lists', ...notes, ''].join('\n'))).toEqual(notes);
 });
 
 test('a row has changed only if its range has left the earlier one', () => {

@@ -32,7 +32,7 @@ const plan = {
 };
 const peers = values.alone ? [] : (values.against ?? (values.table ? 'corosync,nats' : 'none')).split(',');
 const whyNoCorosync = peers.includes('corosync') ? corosyncMissing() : undefined;
-if (whyNoCorosync !== undefined) progress(`corosync is skipped: ${whyNoCorosync}`);
+if (whyNoCorosync !== undefined) progress(`corosync is not measured: ${whyNoCorosync}`);
 
 /** All members send as much as they can, and one sends one message at a time. */
 const loads = [100, 1_000].flatMap((payloadBytes) =>
@@ -87,7 +87,7 @@ function note(
   if (safe.length > 0) own.push({ ...middleOf(safe), delivery: 'safe' });
   if (ring.length > 0) corosync.push(middleOf(ring));
   faults.push(...[agreed, safe, key].flat().flatMap((turn) => turn.faults));
-  for (const fault of [ring, NATS].flat().flatMap((turn) => turn.faults)) progress(`a peer: ${fault}`);
+  for (const fault of [ring, NATS].flat().flatMap((turn) => turn.faults)) progress(`Fault: of a peer: ${fault}`);
 
   const row = (level: string, detail: string, turns: Turns<CellFigures>, field?: 'perCpuSecond'): void => {
     const what = `Group of ${cell.members}: ${level} message of ${cell.payloadBytes.toLocaleString('en-US')} bytes${detail}`;
@@ -112,7 +112,7 @@ function judge(failover: { readonly p99Ms: number; readonly faults: readonly str
     return safe && agreed && Math.round((safe / agreed) * 100);
   };
   faults.push(...failover.faults);
-  for (const fault of faults) progress(fault);
+  for (const fault of faults) progress(`Fault: ${fault}`);
   return [
     ...atMost('rows that differ, own messages lost or out of turn', 0, faults.length),
     ...atLeast('100 B: multicasts per CPU-second', 180_000, rate(100, 'agreed')),

@@ -248,7 +248,7 @@ export async function measureLoads(
     const sides = [...opened].map(([name, clients]) => {
       const turn = async (): Promise<CellFigures> => {
         const figures = await clients.turn(seconds * 1_000);
-        if (figures.failures > 0) process.stderr.write(`${name}: ${figures.failures} requests of a turn failed\n`);
+        if (figures.failures > 0) process.stderr.write(`Fault: ${figures.failures} requests to ${name} failed\n`);
         return figures;
       };
       return [name, turn] as const;
