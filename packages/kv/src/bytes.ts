@@ -27,6 +27,15 @@ export type Content = string | Uint8Array;
 /** An array needs 200 bytes more than its content, so smaller values are kept like keys. */
 const textBytesMax = 256;
 
+const scratch = Buffer.alloc(textBytesMax);
+const scratchViews = Array.from({ length: textBytesMax + 1 }, (_, length) => scratch.subarray(0, length));
+
+/** The bytes of a key or a value, valid only until the next call. New memory would cost more than all work on them. */
+export function borrowedBytes(content: Content): Uint8Array {
+  if (typeof content !== 'string') return content;
+  return content.length > textBytesMax ? bytesOf(content) : (scratchViews[scratch.write(content, 'latin1')] as Buffer);
+}
+
 /** Copies a value out of a larger buffer, which would otherwise stay in memory. */
 export function contentAt(bytes: Buffer, from: number, to: number): Content {
   return to - from <= textBytesMax ? bytes.toString('latin1', from, to) : new Uint8Array(bytes.subarray(from, to));

@@ -1,6 +1,6 @@
 import { invariant, type GrpError } from '@grp/core';
 import { ByteReader, ByteWriter, decodeShape, encodeShape } from '@grp/core/wire';
-import { contentAt, type Content } from './bytes.ts';
+import { borrowedBytes, contentAt, type Content } from './bytes.ts';
 import type { PlainPut, StoredVersion } from './store.ts';
 import { isKvErrorCode, kvError } from './errors.ts';
 import { Answer, Command } from './log-messages.ts';
@@ -183,6 +183,19 @@ function eachPlainPut(
     found(keyAt, keyBytes, valueAt, valueBytes);
   }
   return !reader.isBroken;
+}
+
+/** Writes a version as a `SnapshotRecord`. The general encoder takes several times as long. */
+export function writeVersion(writer: ByteWriter, stored: StoredVersion): void {
+  const { key, createdRevision, revision, version, content, lease } = stored;
+  writer.u8(snapshotRecordTags.version).nested(() => {
+    writer.u8(keyValueTags.key).varint(key.length).raw(borrowedBytes(key));
+    if (createdRevision !== 0) writer.u8(keyValueTags.createRevision).varint(createdRevision);
+    if (revision !== 0) writer.u8(keyValueTags.modRevision).varint(revision);
+    if (version !== 0) writer.u8(keyValueTags.version).varint(version);
+    if (content.length > 0) writer.u8(keyValueTags.value).bytes(borrowedBytes(content));
+    if (lease !== 0n) writer.u8(keyValueTags.lease).varint64(lease);
+  });
 }
 
 /** Reads a version of a snapshot. Undefined: it is another record. The general decoder takes several times as long. */

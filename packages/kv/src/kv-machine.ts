@@ -8,9 +8,8 @@ import { kvConfig, type KvConfig } from './config.ts';
 import { kvError } from './errors.ts';
 import { type Command, SnapshotRecord } from './log-messages.ts';
 import { sizedStore } from './memory.ts';
-import { keyValueOf } from './reads.ts';
 import { type AnswerBody, KvState } from './state.ts';
-import type { Version } from './store.ts';
+import { StoredVersion, type Version } from './store.ts';
 
 /** The effects of an applied command. */
 export interface AppliedCommand {
@@ -168,7 +167,7 @@ function captureSnapshot(whole: Whole): Iterable<Uint8Array> {
   return chunksOf(framed(recordsOf(whole, versions)), release);
 }
 
-function recordsOf({ state, requests }: Whole, versions: Iterable<Parameters<typeof keyValueOf>[0]>) {
+function recordsOf({ state, requests }: Whole, versions: Iterable<StoredVersion>) {
   const { revision, compactedRevision } = state.store;
   const head: Content = {
     case: 'head',
@@ -176,21 +175,22 @@ function recordsOf({ state, requests }: Whole, versions: Iterable<Parameters<typ
   };
   const leases = state.leases.all().map(({ id, ttl, renewals }) => ({ id, ttl, renewals }));
   const answered = requests.all();
-  return (function* (): Generator<Content, void, void> {
+  return (function* (): Generator<Content | StoredVersion, void, void> {
     yield head;
     for (const { id, ttl, renewals } of leases)
       yield { case: 'lease', value: { ID: id, TTL: BigInt(ttl), renewals: BigInt(renewals) } };
-    for (const one of versions) yield { case: 'version', value: keyValueOf(one) };
+    yield* versions;
     for (const [id, answer] of answered) yield { case: 'request', value: { requestId: bytesOf(id), answer } };
   })();
 }
 
 /** Each record after its length. Many share a piece, because new memory costs more than encoding a record. */
-function* framed(records: Iterable<Content>): Generator<Uint8Array, void, void> {
+function* framed(records: Iterable<Content | StoredVersion>): Generator<Uint8Array, void, void> {
   let writer = new ByteWriter(pieceBytes);
   for (const record of records) {
     const from = writer.u32(0).length;
-    SnapshotRecord.write(writer, { record });
+    if (record instanceof StoredVersion) codec.writeVersion(writer, record);
+    else SnapshotRecord.write(writer, { record });
     writer.setU32(from - 4, writer.length - from);
     if (writer.length < 0.75 * pieceBytes) continue;
     yield writer.finish();

@@ -1,7 +1,11 @@
+import { ByteWriter, encodeShape } from '@grp/core/wire';
 import { expect, test } from 'vitest';
 import { textOf, compareResults, compareTargets, sortOrders, sortTargets } from '../src/bytes.ts';
+import { writeVersion } from '../src/codec.ts';
 import { KvMachine } from '../src/index.ts';
-import { readRange } from '../src/reads.ts';
+import { SnapshotRecord } from '../src/log-messages.ts';
+import { keyValueOf, readRange } from '../src/reads.ts';
+import { StoredVersion } from '../src/store.ts';
 import { apply, clone, compact, del, grant, keepAlive, op, put, range, revoke, snapshotBytes, txn } from './support.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -326,4 +330,22 @@ test('a lease ends exactly the keys that have it', () => {
   apply(machine, put('kept', '2', { ignoreLease: true }));
   apply(machine, revoke(7n));
   expect(keys(machine)).toEqual(['again=2']);
+});
+
+test('the fast writer of versions gives the bytes of the general encoder', () => {
+  const contents = ['', 'a\u00ff\u0000', 'v'.repeat(256), new Uint8Array(20_000).fill(7)];
+  for (const key of ['k', '\u00e9'.repeat(256), 'k'.repeat(257)])
+    for (const content of contents)
+      for (const [number, lease] of [
+        [0, 0n],
+        [1, -1n],
+        [2 ** 52, 2n ** 62n],
+      ] as const) {
+        const fields = { key, content, lease, revision: number, createdRevision: number, version: number };
+        const stored = new StoredVersion(fields, undefined);
+        const writer = new ByteWriter(8);
+        writeVersion(writer, stored);
+        const general = encodeShape(SnapshotRecord, { record: { case: 'version', value: keyValueOf(stored) } });
+        expect(Buffer.compare(writer.finish(), general)).toBe(0);
+      }
 });
