@@ -16,7 +16,7 @@ const chunkBytes = 262_144;
  * The file is synced each time this much was written, so that the last sync is short and does not delay those of the
  * log.
  */
-const syncBytes = 8_388_608;
+const syncBytes = 1_048_576;
 const magic = 0x4e4f_4347; // "GCON"
 const footerMagic = 0x444e_4547; // "GEND"
 const headerBytes = 48;

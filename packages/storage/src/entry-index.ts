@@ -82,8 +82,13 @@ export class EntryIndex {
   dropTo(to: number): void {
     if (to < this.first) return;
     if (to >= this.last) return this.reset(to);
-    for (let index = this.first; index <= to; index++) this.#countLive(this.position(index).segment, -1);
     const dropped = to + 1 - this.first;
+    const [segments, end] = [this.#segments, this.#start + dropped];
+    for (let from = this.#start, at = from + 1; from < end; at++) {
+      if (at < end && segments[at] === segments[from]) continue;
+      this.#countLive(segments[from] as number, from - at);
+      from = at;
+    }
     this.#start += dropped;
     this.#count -= dropped;
     this.first = to + 1;

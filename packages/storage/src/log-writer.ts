@@ -241,6 +241,7 @@ export class LogWriter {
 
   #makeRoom(bytes: number): void {
     if (bytes > this.#room()) this.endSegment();
+    else if (this.#offset > this.#room()) this.#parts.pool.hurry(); // half of the active segment is used
   }
 
   /** Continues in the next segment, which must be ready. */

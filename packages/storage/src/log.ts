@@ -89,7 +89,8 @@ export interface Log extends Listenable<LogEvent>, Closable {
   readonly entryBytesMax?: number;
   /**
    * Adds entries after the last one, and stores hard state before them. Both are optional. It accepts everything or
-   * nothing. With `copy: false`, the log keeps the payloads themselves, so they must never change.
+   * nothing. With `copy: false`, the log keeps the payloads themselves, so they must never change. With
+   * `cache: false`, it keeps only a few entries in memory after they are synced.
    * @throws GrpError STORAGE_FULL (hard state alone is still accepted), STORAGE_BUSY, STORAGE_TOO_LONG, STORAGE_FAILED,
    * STORAGE_CLOSED
    */
@@ -130,9 +131,11 @@ export interface Log extends Listenable<LogEvent>, Closable {
 interface AppendOptions {
   /** Default true. */
   readonly copy?: boolean;
+  /** Default true. */
+  readonly cache?: boolean;
 }
 
-const appendChecks: OptionChecks<AppendOptions> = { copy: is.boolean };
+const appendChecks: OptionChecks<AppendOptions> = { copy: is.boolean, cache: is.boolean };
 const eventNames: readonly LogEvent['type'][] = ['durable', 'failed', 'full', 'room'];
 const noPayload = new Uint8Array(0);
 /** The size of a mark and of hard state. */
@@ -232,7 +235,7 @@ class OpenLog implements Log, LogOwner {
     this.#check();
     checkEntries('log.append', entries);
     if (hardState !== undefined) checkValue('log.append', 'hardState', hardState, is.bytes);
-    const { copy = true } = checkOptions('log.append', options, appendChecks);
+    const { copy = true, cache = true } = checkOptions('log.append', options, appendChecks);
     const writer = this.#writer;
     let { last } = this.#image.index;
     for (const { index } of entries)
@@ -242,6 +245,7 @@ class OpenLog implements Log, LogOwner {
     if (entries.length > 0 || hardState === undefined) this.#admitEntries(entries);
     this.#mark();
     if (hardState !== undefined) this.#saveHardState(hardState);
+    if (entries.length > 0) this.#cache.isSmall = !cache;
     for (const entry of entries) {
       const { index, term, payload } = entry;
       writer.add({ type: frameTypes.entry, index, term, payload });

@@ -1,4 +1,4 @@
-import { GrpError, type Cancel, type Clock, type Disk, type Logger } from '@grp/core';
+import { GrpError, sleep, type Cancel, type Clock, type Disk, type Logger } from '@grp/core';
 import type { LogConfig } from './config.ts';
 import { isLost, unlessGone } from './lost-files.ts';
 import { encodeSegmentHeader, segmentName, type SegmentFile } from './segment.ts';
@@ -29,6 +29,13 @@ export interface LogOwner {
 /** Segments that are kept for reuse. More would only use space. */
 const rawMax = 1;
 const reserveCount = 2;
+/** A large segment is filled with zeros in steps of this size, because the log's own sync waits for each one. */
+const stepBytes = 524_288;
+/** A segment up to this size is filled at once. */
+const unpacedBytesMax = 4_194_304;
+/** After a step, the disk is left to the log for so many times as long, up to `restMsMax`. */
+const restFactor = 4;
+const restMsMax = 20;
 
 /**
  * Prepares the next segment before it is needed: it is filled with zeros, named and synced, so that the log can
@@ -51,6 +58,8 @@ export class SegmentPool {
    */
   readonly #reserve: SegmentFile[] = [];
   #making: Promise<void> | undefined;
+  /** Whether the next segment is needed soon. */
+  #isHurried = false;
   isFull = false;
   #isClosed = false;
   #cancelRetry: Cancel = () => {};
@@ -67,13 +76,20 @@ export class SegmentPool {
   take(): SegmentFile | undefined {
     const taken = this.next;
     this.next = undefined;
+    this.#isHurried = false;
     this.#sizeBytes = Math.min(this.#ground.config.segmentBytes, this.#sizeBytes * 4);
     this.prepare();
     return taken;
   }
 
+  /** Prepares the next segment at full speed. */
+  hurry(): void {
+    this.#isHurried = true;
+  }
+
   /** Replaces the prepared segment if it is smaller than this. The owner learns when the larger one is ready. */
   enlarge(bytesMin: number): void {
+    this.hurry();
     const neededBytes = Math.min(this.#ground.config.segmentBytes, bytesMin);
     const isKnown = neededBytes <= this.#neededBytes; // it is being prepared, or waits for a full disk
     if (this.next === undefined || isKnown) return;
@@ -84,6 +100,7 @@ export class SegmentPool {
 
   /** Creates the first segment of this process, with at least `bytesMin` bytes. @throws errors of the disk */
   async makeFirst(bytesMin: number): Promise<SegmentFile> {
+    this.hurry();
     const usable = [this.#raw, this.#reserve].find((spares) => (spares.at(-1)?.sizeBytes ?? 0) >= bytesMin);
     this.#sizeBytes = Math.max(this.#sizeBytes, bytesMin);
     return this.#make(usable?.pop());
@@ -151,7 +168,9 @@ export class SegmentPool {
       await disk.remove(file.file).catch(unlessGone);
     }
     if (!this.isFull) this.prepare();
-    if (this.next === undefined) await this.#making;
+    if (this.next !== undefined) return;
+    this.hurry();
+    await this.#making;
   }
 
   async #dropIfLost({ file, sizeBytes }: SegmentFile): Promise<boolean> {
@@ -181,6 +200,7 @@ export class SegmentPool {
   /** Resolves when no operation is running. */
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.hurry();
     this.#cancelRetry();
     await this.#making;
   }
@@ -205,8 +225,15 @@ export class SegmentPool {
   }
 
   async #allocate(file: string, sizeBytes: number): Promise<void> {
-    const { disk } = this.#ground;
+    const { disk, clock } = this.#ground;
     try {
+      for (let size = stepBytes; sizeBytes > unpacedBytesMax && size < sizeBytes && !this.#isHurried; size += stepBytes) {
+        const from = clock.now();
+        await disk.preallocate(file, size);
+        await disk.sync(file);
+        const restMs = Math.min(restFactor * (clock.now() - from), restMsMax);
+        if (restMs > 0 && !this.#isHurried) await sleep(clock, restMs);
+      }
       await disk.preallocate(file, sizeBytes);
     } catch (cause) {
       // The unfinished file would only use space.

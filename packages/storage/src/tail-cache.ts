@@ -1,11 +1,15 @@
 import type { Entry } from './types.ts';
 
+const smallBytesMax = 131_072;
+
 /** The newest entries without gaps, as many as fit. Unwritten entries are never removed. */
 export class TailCache {
   readonly #bytesMax: number;
   readonly #entries = new Map<number, Entry>();
   #oldest = 0;
   bytes = 0;
+  /** Whether it keeps only a few written entries, because the log's user has a cache of its own. */
+  isSmall = false;
   /** Entries elsewhere in the log that are not written yet. */
   readonly #pinned = new Map<number, Entry>();
 
@@ -20,7 +24,8 @@ export class TailCache {
 
   /** Removes the oldest entries up to `writtenTo` until the rest fits. */
   trim(writtenTo: number): void {
-    while (this.bytes > this.#bytesMax && this.#oldest <= writtenTo) this.#set(this.#oldest++, undefined);
+    const bytesMax = this.isSmall ? Math.min(this.#bytesMax, smallBytesMax) : this.#bytesMax;
+    while (this.bytes > bytesMax && this.#oldest <= writtenTo) this.#set(this.#oldest++, undefined);
   }
 
   truncate(from: number): void {

@@ -1,3 +1,4 @@
+import { sleep } from '@grp/core';
 import { describe, expect, test } from 'vitest';
 import {
   bytes,
@@ -278,4 +279,43 @@ test('entries that need more room than the next segment has are accepted when a 
   await durable(world, log, log.append(many));
   await done(world, log.close());
   expect((await readAll(world, await open(world))).size).toBe(1_500);
+});
+
+test('without a cache, only the newest synced entries stay in memory, and the others are read from the disk', async () => {
+  const world = oneHost();
+  const log = await open(world, {});
+  await durable(world, log, log.append(entries(1, 2_000), undefined, { cache: false }));
+  expect(log.entries.peek(1, 1, 1_000)).toBeUndefined();
+  expect(log.entries.peek(2_000, 2_000, 1_000)).toEqual([entry(2_000)]);
+  expect((await readAll(world, log)).size).toBe(2_000);
+});
+
+test('a large segment is filled in small steps, and at once when half of the active one is used', async () => {
+  const mebibyte = 1_048_576;
+  const world = oneHost();
+  const { disk, clock } = world.host('a');
+  const sizes: number[] = [];
+  const preallocate = async (file: string, size: number): Promise<void> => {
+    sizes.push(size / mebibyte);
+    await sleep(clock, 2);
+    return disk.preallocate(file, size);
+  };
+  const slow = new Proxy(disk, {
+    get: (target, name) => (name === 'preallocate' ? preallocate : Reflect.get(target, name)?.bind?.(target)),
+  });
+  const log = await open(world, {}, slow);
+  let index = 0;
+  const append = async (count: number): Promise<void> => {
+    for (let left = count; left > 0; left--)
+      await durable(world, log, log.append([{ index: ++index, term: 1, payload: new Uint8Array(1_000_000) }]));
+  };
+  await world.run(1_000);
+  sizes.length = 0;
+  await append(5); // the second segment begins
+  await world.run(50);
+  expect(sizes.slice(0, 3)).toEqual([0.5, 1, 1.5]);
+  await append(3);
+  await world.run(50);
+  expect(sizes.at(-1)).toBe(16);
+  expect(sizes.at(-2)).toBeLessThan(12);
 });
