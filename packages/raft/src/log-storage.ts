@@ -6,11 +6,12 @@ import {
   type SnapshotReader,
   type SnapshotWriter,
 } from '@grp/storage';
-import { GrpError, sleep, type Clock, type Random } from '@grp/core';
+import { GrpError, type Clock, type Random } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { Done, LogRange, PersistWrite, RaftStorage, SnapshotPosition, SnapshotRange } from './effects.ts';
 import { lossOf } from './loss.ts';
+import { busyRhythm, idleRhythm, Pace, type Rhythm } from './pace.ts';
 import type { ConfigurationEntry } from './protocol/configurations.ts';
 import type { TermRun } from './protocol/log.ts';
 import type { Damage, Restored } from './protocol/state.ts';
@@ -26,8 +27,8 @@ import {
 } from './types.ts';
 import { readConfiguration, writeConfiguration, type PayloadCodec } from './payload.ts';
 
-/** Nothing changes an encoded payload, so the log needs no copy. */
-const handedOver = { copy: false } as const;
+/** Nothing changes an encoded payload, so the log needs no copy. The machine has its own cache. */
+const handedOver = { copy: false, cache: false } as const;
 const readBytes = 1_048_576;
 /** Bytes of a snapshot that the state machine restores at once. More would cause longer garbage collections. */
 const restoredBytes = 65_536;
@@ -36,10 +37,9 @@ const frameBytes = 48;
 /** Entries that are kept in memory after a start, and their bytes. */
 const tailEntriesMax = 4_096;
 const tailBytesMax = 4_194_304;
-/** When a server has worked on a snapshot for this time, it rests for as long as it has worked. */
-const workMs = 2;
-/** Limits the rest after a piece that was slow because the whole process was paused. */
-const restMsMax = 50;
+const snapshotRhythm = busyRhythm(1 / 8);
+/** While a snapshot is written, the log may grow by this much more than the snapshot. Then the snapshot gets half of the time. */
+const leadBytesMax = 4_194_304;
 
 interface StoragePorts {
   readonly payloads: PayloadCodec;
@@ -119,6 +119,8 @@ export class LogStorage implements RaftStorage {
   readonly #cancel: () => void;
   /** Whether `hurry` was called since the last snapshot began. */
   #isHurried = false;
+  /** The size of all entries that this object was asked to store. */
+  #loggedBytes = 0;
   /** Called when the disk is nearly full, and when there is space again. */
   onSpace: (isLow: boolean) => void = () => {};
   /** Called when a snapshot could not be saved for a reason that is no bug, such as a full disk. */
@@ -161,6 +163,7 @@ export class LogStorage implements RaftStorage {
     const log = this.#log;
     let pieces: readonly (readonly StoredEntry[])[] | undefined;
     let ticket = 0;
+    for (const entry of entries) this.#loggedBytes += entryBytes(entry);
     /** A refused change goes on with this piece. */
     let next = 0;
     this.#change(() => {
@@ -218,8 +221,7 @@ export class LogStorage implements RaftStorage {
     const writer = this.#createSnapshot({ id, index, term, configuration });
     const clock = this.#isHurried ? undefined : this.#clock;
     this.#isHurried = false;
-    const isPaced = clock !== undefined && !(Symbol.asyncIterator in pieces);
-    writeAll(writer, isPaced ? withRests(pieces, clock, () => this.#isHurried) : pieces).then(
+    writeAll(writer, clock === undefined ? pieces : withRests(pieces, clock, this.#paceOf(writer, clock))).then(
       // A newer snapshot may have arrived from the leader meanwhile.
       () =>
         done(latestId(this.#log) === id ? { id, index, term, configuration, sizeBytes: writer.sizeBytes } : undefined),
@@ -268,6 +270,17 @@ export class LogStorage implements RaftStorage {
     this.#reader = undefined;
     this.#unsynced.length = 0;
     this.#blocked.length = 0;
+  }
+
+  #paceOf(writer: SnapshotWriter, clock: Clock): Pace {
+    const loggedBefore = this.#loggedBytes;
+    const rhythm = (isBusy: boolean): Rhythm | undefined => {
+      if (this.#isHurried) return undefined;
+      // Only a finished snapshot shortens the log, so it must grow faster than the log.
+      const isBehind = this.#loggedBytes - loggedBefore > writer.sizeBytes + leadBytesMax;
+      return isBusy && !isBehind ? snapshotRhythm : idleRhythm;
+    };
+    return new Pace(clock, () => this.#loggedBytes, rhythm);
   }
 
   #createSnapshot({ id, index, term, configuration }: Omit<SnapshotInfo, 'sizeBytes'>): SnapshotWriter {
@@ -458,24 +471,14 @@ async function writeAll(writer: SnapshotWriter, pieces: SnapshotPieces): Promise
   await writer.commit();
 }
 
-/**
- * Leaves half of the time to requests. All servers take their snapshots at the same entry, so a request would otherwise wait for a
- * piece at each of its steps.
- */
-async function* withRests(
-  pieces: Iterable<Uint8Array>,
-  clock: Clock,
-  isHurried: () => boolean,
-): AsyncGenerator<Uint8Array, void, void> {
-  let workedMs = 0;
+async function* withRests(pieces: SnapshotPieces, clock: Clock, pace: Pace): AsyncGenerator<Uint8Array, void, void> {
+  // The time for a piece that comes by a promise may be spent waiting, which needs no rest.
+  const workMsMax = Symbol.asyncIterator in pieces ? idleRhythm.workMs : Infinity;
   let from = clock.now();
-  for (const piece of pieces) {
-    workedMs += clock.now() - from;
+  for await (const piece of pieces) {
+    const workedMs = Math.min(clock.now() - from, workMsMax);
     yield piece;
-    if (workedMs >= workMs && !isHurried()) {
-      await sleep(clock, Math.min(workedMs, restMsMax));
-      workedMs = 0;
-    }
+    await pace.after(workedMs);
     from = clock.now();
   }
 }

@@ -355,7 +355,7 @@ export class ReplicaCheck {
     if (state.digests === undefined || status === undefined || status.commitIndex - index > lagMax) return;
     if (!status.isCaughtUp) return;
     this.#digest?.cancel();
-    this.#digest = new StateDigest(index, state.digests, clock);
+    this.#digest = new StateDigest(index, state.digests, clock, () => this.#outcomes.span.through);
     this.#mark = { index, at: clock.now(), isJudged: false };
   }
 

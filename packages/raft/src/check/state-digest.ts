@@ -1,10 +1,11 @@
-import { sleep, type Clock, type Millis } from '@grp/core';
+import { type Clock, type Millis } from '@grp/core';
 import { isThenable } from '@grp/core/edge';
+import { busyRhythm, idleRhythm, Pace } from '../pace.ts';
 import type { LogIndex } from '../types.ts';
 import type { CheckedState } from './rules.ts';
 
-/** After this much work, the server rests as long, so that requests and heartbeats are not delayed. */
-const workMs: Millis = 2;
+/** A larger share than that of a snapshot, because `verify` waits for the result. */
+const rhythm = busyRhythm(1 / 4);
 
 /** Calculates the digest of a state in the background. */
 export class StateDigest {
@@ -16,9 +17,11 @@ export class StateDigest {
   cause: unknown;
   tookMs: Millis = 0;
 
-  constructor(index: LogIndex, digests: NonNullable<CheckedState['digests']>, clock: Clock) {
+  /** @param applied the last entry that was applied */
+  constructor(index: LogIndex, digests: NonNullable<CheckedState['digests']>, clock: Clock, applied: () => LogIndex) {
     this.index = index;
-    this.#calculate(digests, clock).catch((cause: unknown) => {
+    const pace = new Pace(clock, applied, (isBusy) => (isBusy ? rhythm : idleRhythm));
+    this.#calculate(digests, clock, pace).catch((cause: unknown) => {
       this.value = undefined;
       this.cause = cause;
     });
@@ -28,21 +31,22 @@ export class StateDigest {
     if (this.value === 'pending') this.value = undefined;
   }
 
-  async #calculate(digests: NonNullable<CheckedState['digests']>, clock: Clock): Promise<void> {
+  async #calculate(digests: NonNullable<CheckedState['digests']>, clock: Clock, pace: Pace): Promise<void> {
     const begunAt = clock.now();
     const given = digests();
     const iterator = Symbol.asyncIterator in given ? given[Symbol.asyncIterator]() : given[Symbol.iterator]();
-    let [sum, restedAt] = [0, begunAt];
+    let [sum, from] = [0, begunAt];
     try {
       while (this.value === 'pending') {
         const coming = iterator.next();
         const next = isThenable(coming) ? await coming : coming;
         if (next.done !== true) sum = (sum + next.value) | 0;
         else if (this.value === 'pending') this.value = sum;
-        this.tookMs = clock.now() - begunAt;
-        if (clock.now() - restedAt < workMs) continue;
-        await sleep(clock, workMs);
-        restedAt = clock.now();
+        const now = clock.now();
+        this.tookMs = now - begunAt;
+        const rest = pace.after(now - from);
+        if (rest !== undefined) await rest;
+        from = rest === undefined ? now : clock.now();
       }
     } finally {
       await iterator.return?.();

@@ -9,6 +9,10 @@ import { emit, type RaftState } from './state.ts';
 
 /** Pause after a failed snapshot, for example because the disk is full. */
 const retryMs = 5_000;
+/** Servers take turns only after so many bytes of entries. With fewer, an early snapshot costs more than it saves. */
+const turnBytesMin = 1_048_576;
+/** Memory for entries that no server is known to need. More would outlive the young heap, and lengthen its collections. */
+const spareCacheBytes = 131_072;
 
 export function applyCommitted(state: RaftState): void {
   const { config, log, applier, commit, installing } = state;
@@ -71,6 +75,19 @@ export function forgetOpen({ applier }: RaftState): void {
   applier.reading = undefined;
   applier.open = [];
   applier.openBytes = 0;
+  applier.bytesSince = 0;
+  applier.hasTurn = false;
+}
+
+/** Frees the memory of entries that are applied and on disk. */
+export function evictEntries({ log, applying, config, leading, now }: RaftState): void {
+  if (log.cacheBytes > spareCacheBytes) {
+    let through = applying;
+    for (const { heardAt, match } of leading.followers.values())
+      if (now - heardAt <= config.quorumTimeoutMs) through = Math.min(through, match);
+    log.evict(through, spareCacheBytes);
+  }
+  log.evict(applying, config.cacheBytesMax);
 }
 
 export function wantSnapshot({ applier, snapshot }: RaftState, damaged: LogIndex | 'snapshot' | undefined): void {
@@ -96,10 +113,11 @@ export function considerSnapshot(state: RaftState): void {
   const isMending = mend(state) && now >= applier.noSnapshotBefore;
   applier.isSnapshotWanted ||= isMending;
   const count = Math.max(applied - (snapshot?.index ?? 0), Number(isMending));
+  const share = shareOfPeriod(state);
   // A large state is not written again because of a few entries. The entries must have at least half of the
   // snapshot's size.
-  const isWorthIt = applier.bytesSince * 2 >= (snapshot?.sizeBytes ?? 0);
-  const isMuch = count >= config.snapshotEntries || applier.bytesSince >= config.snapshotBytes;
+  const isWorthIt = applier.bytesSince * 2 >= share * (snapshot?.sizeBytes ?? 0);
+  const isMuch = count >= share * config.snapshotEntries || applier.bytesSince >= share * config.snapshotBytes;
   if (count < 1 || !(applier.isSnapshotWanted || (isMuch && isWorthIt && now >= applier.noSnapshotBefore))) return;
   // A snapshot must not contain entries that a crash of this server could remove.
   const term = log.term(applied);
@@ -108,8 +126,20 @@ export function considerSnapshot(state: RaftState): void {
   applier.isSnapshotWanted = false;
   applier.bytesTaken = applier.bytesSince;
   applier.bytesSince = 0;
+  applier.hasTurn = isMuch && isWorthIt;
   const { configuration } = state.configurations.entryAt(applied);
   emit(state, { type: 'take-snapshot', index: applied, term, configuration });
+}
+
+/**
+ * Servers take turns: the first period of the k-th of n voters is k/n as long as the later ones. So their snapshots are
+ * evenly spread, and stay so. A snapshot that was requested or received begins a first period again.
+ */
+function shareOfPeriod({ applier, configuration: { voters }, id }: RaftState): number {
+  if (applier.hasTurn || applier.bytesSince < turnBytesMin || !voters.includes(id)) return 1;
+  let rank = 0;
+  for (const voter of voters) if (voter <= id) rank++;
+  return rank / voters.length;
 }
 
 export function onSnapshotTaken(state: RaftState, snapshot: SnapshotInfo | undefined): void {

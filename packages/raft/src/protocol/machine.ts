@@ -280,7 +280,7 @@ function runDeadlines(state: RaftState): void {
 
 /** Sends, writes and applies what has changed in this step. */
 function endStep(state: RaftState): void {
-  const { disk, log } = state;
+  const { disk } = state;
   if (state.role === 'leader') {
     reads.prepareReads(state);
     leader.continueHandover(state);
@@ -293,7 +293,7 @@ function endStep(state: RaftState): void {
   applier.applyCommitted(state);
   applier.considerSnapshot(state);
   reads.releaseReads(state);
-  log.evict(Math.min(state.applying, log.durable), state.config.cacheBytesMax);
+  applier.evictEntries(state);
   checkInvariants(state);
   // Messages come first, because the peers must write to their disks and answer. This server's own write follows,
   // before entries are applied.

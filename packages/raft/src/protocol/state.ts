@@ -77,6 +77,7 @@ export class RaftState {
     const log = restored?.log ?? { base: { index: 0, term: 0 }, runs: [], last: 0 };
     this.log = new LogView(log, this.rules);
     this.disk = new DiskQueue(this.log);
+    this.applier.hasTurn = snapshot !== undefined;
     this.configurations = new Configurations(
       { index: snapshot?.index ?? 0, configuration: snapshot?.configuration ?? bootstrap ?? emptyConfiguration },
       restored?.configurations,
@@ -273,6 +274,8 @@ class ApplierState {
   isTakingSnapshot = false;
   /** A snapshot was requested. */
   isSnapshotWanted = false;
+  /** Whether its snapshots are already shifted against those of the other servers: see `shareOfPeriod`. */
+  hasTurn = false;
   /** Bytes of entries handed to the state machine since the last snapshot. */
   bytesSince = 0;
   /** The same value at the start of the current snapshot. */
