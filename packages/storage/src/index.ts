@@ -8,7 +8,8 @@
  */
 export { BackupDecoder, BackupEncoder, backupPartBytesMax, backupVersion, type BackupPart } from './backup-file.ts';
 export { hardStateBytesMax, logConfig, type LogConfig } from './config.ts';
-export { type Log, type LogEntries, inspectLog, openLog, type LogInspection, type OpenLogOptions } from './log.ts';
+export type { Log, LogEntries } from './log.ts';
+export { inspectLog, openLog, type LogInspection, type OpenLogOptions } from './open-log.ts';
 export type { SnapshotReader, Snapshots, SnapshotWriter } from './snapshots.ts';
 export type {
   Damage,

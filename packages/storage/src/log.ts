@@ -3,54 +3,30 @@ import {
   Events,
   invariant,
   type Cancel,
-  type Clock,
   type Closable,
   type Disk,
   type GrpError,
   type IterateOptions,
   type Listenable,
-  type Logger,
-  type OpenOptions,
 } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
-import {
-  callbackError,
-  checkOptions,
-  checkValue,
-  guardedLogger,
-  is,
-  openChecks,
-  opening,
-  reporterOf,
-  required,
-  type OptionChecks,
-  type Report,
-} from '@grp/core/edge';
-import {
-  checkEntries,
-  checkPoint,
-  checkThat,
-  copyOfEntry,
-  diskCheck,
-  folderCheck,
-  limitCheck,
-  wholeCheck,
-} from './checks.ts';
-import { hardStateBytesMax, type LogConfig, logConfig } from './config.ts';
+import { callbackError, checkOptions, checkValue, is, type OptionChecks, type Report } from '@grp/core/edge';
+import { checkEntries, checkPoint, checkThat, copyOfEntry, limitCheck, wholeCheck } from './checks.ts';
+import { hardStateBytesMax } from './config.ts';
 import { storageError } from './errors.ts';
 import { frameBytes, frameTypes, numbers, type FrameContent } from './frame.ts';
 import type { LogImage } from './log-image.ts';
 import { LogReader } from './log-reader.ts';
 import { LogWriter, openingBytesOf } from './log-writer.ts';
 import { isLost } from './lost-files.ts';
-import { PatientDisk } from './patient-disk.ts';
+import type { PatientDisk } from './patient-disk.ts';
 import type { SegmentFile } from './segment.ts';
 import { SegmentPool, type LogGround, type LogOwner } from './segment-pool.ts';
-import { type Snapshots, SnapshotStore } from './snapshots.ts';
+import type { Snapshots, SnapshotStore } from './snapshots.ts';
 import { TailCache } from './tail-cache.ts';
 import type { DamageSites, Entry, LogEvent, LogPoint, LostFiles, Recovered, Ticket } from './types.ts';
-import { describe, lostEndFile, recover, type RecoveredLog } from './recovery.ts';
-import { StateFile } from './state-file.ts';
+import { describe, lostEndFile, type RecoveredLog } from './recovery.ts';
+import type { StateFile } from './state-file.ts';
 
 export { TailCache };
 
@@ -142,7 +118,7 @@ const noPayload = new Uint8Array(0);
 const sideBytes = 2 * frameBytes(8 + hardStateBytesMax);
 
 /** The implementation of `Log`; see `openLog`. */
-class OpenLog implements Log, LogOwner {
+export class OpenLog implements Log, LogOwner {
   readonly recovered: Recovered;
   readonly damageSites: DamageSites;
   readonly entries: LogEntries;
@@ -530,7 +506,8 @@ class OpenLog implements Log, LogOwner {
   }
 }
 
-function entriesOf(image: LogImage, cache: TailCache, reader: LogReader, check: () => void): LogEntries {
+/** The entries of an open or inspected log. `check` throws if it can no longer be read. */
+export function entriesOf(image: LogImage, cache: TailCache, reader: LogReader, check: () => void): LogEntries {
   const peek = (from: number, to: number, bytesMax: number): readonly Entry[] | undefined => {
     const found: Entry[] = [];
     let bytes = 0;
@@ -586,70 +563,6 @@ function tooLong(what: string, bytes: number, bytesMax: number): GrpError {
 /** An old segment is shortened only if it has more unused bytes than this. */
 const unusedBytesMax = 65_536;
 
-/** The options of `openLog`. */
-export interface OpenLogOptions extends OpenOptions {
-  readonly disk: Disk;
-  readonly clock: Clock;
-  /** The folder below the disk's root (default `log`). Several logs can share a disk in different folders. */
-  readonly folder?: string;
-  readonly config?: Partial<LogConfig>;
-  /** Locks the disk, so that no other process opens it (default true). Use false if the caller has the lock. */
-  readonly exclusive?: boolean;
-  /** Called if the log has damage, before anything on the disk changes. If it throws, `openLog` throws that error. */
-  readonly onDamage?: (found: LogInspection) => void | Promise<void>;
-}
-
-const optionChecks: OptionChecks<OpenLogOptions> = {
-  ...openChecks,
-  disk: diskCheck,
-  clock: required(is.objectWith('now', 'wakeAt')),
-  folder: folderCheck,
-  config: is.recordOf(is.anything),
-  exclusive: is.flag,
-  onDamage: is.function,
-};
-
-/**
- * Opens or creates a log. `recovered` contains its state. If it has `damage`, nothing was repaired or removed. Resolves
- * when the newest entries were synced again in a new segment, because after a failed sync the system may return bytes
- * that are not on disk (Rebello et al. 2020).
- * @throws GrpError DISK_LOCKED, DISK_FULL, DISK_IO, STORAGE_NEWER, CONFIG_INVALID
- */
-export async function openLog(options: OpenLogOptions): Promise<Log> {
-  const checked = checkOptions('openLog', options, optionChecks);
-  return opening(checked.signal, () => open(checked));
-}
-
-async function open(options: OpenLogOptions): Promise<Log> {
-  const { clock, folder = 'log', exclusive = true, onError, onDamage } = options;
-  const logger = guardedLogger(options.logger);
-  const patience = new PatientDisk(options.disk, clock, logger);
-  const { disk } = patience;
-  const report = reporterOf({ onError, logger }, 'storage.listener-threw');
-  const config = logConfig.resolve(options.config);
-  const unlock = exclusive ? await disk.lock() : async (): Promise<void> => {};
-  try {
-    const finding = await find(disk, folder, logger);
-    const inspection = inspectionOf(disk, folder, finding);
-    if (inspection.recovered.damage !== undefined) await onDamage?.(inspection);
-    await markEnd(disk, folder, finding.found);
-    await finding.snapshots.tidy(await disk.list(`${folder}/`));
-    await finding.state.create();
-    const log = new OpenLog({ disk, clock, logger, folder, config }, { ...finding, patience }, unlock, report);
-    await log.begin(finding.found);
-    return log;
-  } catch (cause) {
-    await unlock();
-    throw cause;
-  }
-}
-
-async function markEnd(disk: Disk, folder: string, { sites, isEndMarked }: RecoveredLog): Promise<void> {
-  if (sites.isEndLost === isEndMarked) return;
-  await (isEndMarked ? disk.remove(lostEndFile(folder)) : disk.append(lostEndFile(folder), noPayload));
-  await disk.syncDirectory(folder);
-}
-
 // Segments of earlier starts are not continued, so their unused bytes are released. Otherwise, each restart of an idle
 // program would need some further MiB.
 async function shortened(
@@ -667,41 +580,11 @@ async function shortened(
   );
 }
 
-/** The contents of a log on disk. */
-export interface LogInspection extends Pick<Log, 'entries' | 'recovered' | 'damageSites'> {
-  readonly snapshots: Pick<SnapshotStore, 'latest' | 'open'>;
-}
-
-/**
- * Reads a log without locking or changing it, even while another process writes. Then its end may look incomplete.
- * @throws GrpError DISK_IO, STORAGE_NEWER
- */
-export async function inspectLog(options: Pick<OpenLogOptions, 'disk' | 'logger' | 'folder'>): Promise<LogInspection> {
-  // The options of `openLog` can be passed as they are.
-  const checks = { ...optionChecks, clock: is.anything };
-  const { disk, folder = 'log', logger } = checkOptions('inspectLog', options, checks);
-  return inspectionOf(disk, folder, await find(disk, folder, guardedLogger(logger)));
-}
-
-function inspectionOf(disk: Disk, folder: string, { found, snapshots }: Finding): LogInspection {
-  const { image, sites } = found;
-  const entries = entriesOf(image, new TailCache(0), new LogReader(disk, folder, image), () => {});
-  return { recovered: describe(image, snapshots.latest), damageSites: sites, snapshots, entries };
-}
-
-interface Finding {
+/** What is on the disk when a log is opened. */
+export interface Finding {
   readonly found: RecoveredLog;
   readonly snapshots: SnapshotStore;
   readonly state: StateFile;
-}
-
-async function find(disk: Disk, folder: string, logger: Logger): Promise<Finding> {
-  const snapshots = new SnapshotStore(disk, folder);
-  await snapshots.load(await disk.list(`${folder}/`), logger);
-  const state = new StateFile(disk, folder);
-  const snapshot = { info: snapshots.latest, lost: snapshots.lostIndex, damaged: snapshots.damagedFiles };
-  const found = await recover({ disk, folder, logger, state, snapshot });
-  return { found, snapshots, state };
 }
 
 // Reads the entries of the last batch. Its sync may have failed, so they may be only in memory.
