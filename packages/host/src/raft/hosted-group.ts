@@ -1,17 +1,8 @@
 import { defined, sleep, type Address, type Millis } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
-import {
-  createRaft,
-  type MembershipStep,
-  type Raft,
-  type RaftEvent,
-  type RaftNetwork,
-  type RaftStatus,
-  type StateMachine,
-} from '@grp/raft';
+import type { MembershipStep, Raft, RaftEvent, RaftNetwork, RaftStatus, StateMachine } from '@grp/raft';
 import {
   GroupKeeper,
-  refuseLoss,
   votersMax,
   votersMin,
   type Budget,
@@ -21,18 +12,14 @@ import {
   type Overseer,
   type PeerFacts,
   type PeerQuestion,
-  type RunningServer,
 } from '@grp/raft/protocol';
-import { openLog, type Log, type SnapshotReader } from '@grp/storage';
-import { makeFolder, nodeDisk, type NodeDisk } from '@grp/storage/node';
+import type { SnapshotReader } from '@grp/storage';
+import { makeFolder } from '@grp/storage/node';
 import { clockDoubt } from '../clock-vote.ts';
-import type { DataDir } from '../data-dir.ts';
 import { nodeError } from '../errors.ts';
 import { Histogram } from '../metrics.ts';
-import type { RaftContext } from '../options.ts';
 import type { Impaired, RoleStop, Unready } from '../ports.ts';
 import { settlesWithin } from '../waiting.ts';
-import type { Contacts } from './contacts.ts';
 import { asideReason } from './differences.ts';
 import { openFounder, type GroupFounder } from './founder.ts';
 import { GroupFiles } from './group-files.ts';
@@ -43,12 +30,12 @@ import {
   conflictReason,
   majorityWatch,
   reasonNotReady,
-  recoverCommand,
   roleNews,
   setAsideCommand,
   strangerWarning,
   strangerWatch,
 } from './group-reports.ts';
+import { closeServer, openServer, type GroupParts, type OpenServer } from './group-server.ts';
 import {
   beginSealed,
   firstIdentity,
@@ -59,66 +46,17 @@ import {
   readIdentity,
   wireGroup,
   writeIdentity,
-  type Beginning,
   type Identity,
 } from './identity.ts';
 import { askNode, type NodeQuestion, type ServerFacts } from './questions.ts';
 import { httpAddress, ownClientAddress, ServerDirectory, type ServerAddresses } from './server-directory.ts';
-import { timedDisk } from './timed-disk.ts';
-
-/** How a role runs its raft group. */
-export interface OpenOptions {
-  /** Decides the server's identity if its folder is empty (default: from the cluster file and the seeds). */
-  readonly begin?: Beginning | undefined;
-  /** Describes an applied entry for recordings. */
-  readonly describe?: ((command: Uint8Array, answer: Uint8Array) => readonly string[]) | undefined;
-  /** Memory for the newest entries, for followers that are slightly behind (default: that of storage and raft). */
-  readonly cacheBytesMax?: number | undefined;
-  /** The role whose port the clients of this group use (default: there are no clients). */
-  readonly clientRole?: string | undefined;
-  /** What this server tells servers of commit 508310f0, which know no format levels (default 1). */
-  readonly commandVersion?: number | undefined;
-  /** Whether nodes can send commands over the port of raft (default false). */
-  readonly servesClients?: boolean | undefined;
-  /** The log only describes content that is stored outside it, so it is no backup (default false). */
-  readonly hasContentElsewhere?: boolean | undefined;
-  /** The number of voters, if an operator has set it (default: it follows the number of hosts). */
-  readonly voterCount?: number | undefined;
-  /** Servers of older releases that ask to be added in a way of their role. */
-  readonly announced?: (() => readonly RunningServer[]) | undefined;
-}
-
-interface GroupParts extends RaftContext, OpenOptions {
-  readonly dataDir: DataDir;
-  readonly contacts: Contacts;
-  readonly overseer: Overseer;
-  readonly budget: Budget | undefined;
-}
 
 const answerTimeoutMs: Millis = 1_000;
 const pollMs: Millis = 20;
 /** A backup waits this long for a leader. */
 const electionMs: Millis = 2_000;
-/** Committed entries that are applied at once. Then the node does other things, such as answering the leader. */
-const applyBytesMax = 65_536;
 /** A new server that has found its group counts as started when it is ready, or after this time. */
 const addedMs: Millis = 3_000;
-
-/** A server with its open log. */
-interface OpenServer {
-  readonly raft: Raft;
-  readonly log: Log;
-  readonly disk: NodeDisk;
-  readonly openedAt: Millis;
-  /** Whether it was opened as a new server. */
-  readonly wasEmpty: boolean;
-}
-
-async function close({ raft, log, disk }: OpenServer): Promise<void> {
-  await raft.stop();
-  await log.close();
-  disk.close();
-}
 
 /**
  * One raft group on this node: its log, its server and its status. The decisions about the group's identity, its
@@ -414,7 +352,7 @@ export class HostedGroup {
       const left = await settlesWithin(clock, this.handOver(), { ms: timeoutMs, signal });
       if (!left) logger.log('warn', 'raft.handover-cut-short', { group: this.name });
     }
-    await close(server);
+    await closeServer(server);
   }
 
   /**
@@ -541,12 +479,12 @@ export class HostedGroup {
     const server = this.#server;
     if (server === undefined || this.#isStopped) return;
     this.#server = undefined;
-    this.#opening = Promise.all([this.#files.stop(), close(server)]).then(() => this.#open(identity, origin));
+    this.#opening = Promise.all([this.#files.stop(), closeServer(server)]).then(() => this.#open(identity, origin));
     this.#opening.catch(this.#parts.fail);
   }
 
   async #open(identity: Identity, origin: Origin): Promise<void> {
-    const { clock, logger, options, cacheBytesMax } = this.#parts;
+    const { logger } = this.#parts;
     const [folder, address] = [this.#folder, this.#address];
     if (this.#isStopped) return;
     const setAside = setAsideCommand(this.name, this.#parts.dataDir.folder);
@@ -554,60 +492,22 @@ export class HostedGroup {
     await writeIdentity(folder, identity);
     if (this.#isStopped) return;
     this.#identity = identity;
-    const disk = timedDisk(nodeDisk(folder), clock, this.syncs);
-    const config = { ...defined({ cacheBytesMax }), ...defined(options.given.raftLog ?? {}) };
-    const user = {
-      id: identity.id,
+    this.#server = await openServer(this.#parts, {
+      group: this.name,
       folder,
-      firstVoters: identity.bootstrap?.voters,
-      hasPeers: options.seeds.length > 0 || this.#parts.contacts.addresses().length > 0,
-      recoverCommand: recoverCommand(this.name, this.#parts.dataDir.folder),
-    };
-    // The data folder is locked already.
-    const log = await openLog({
-      disk,
-      clock,
-      logger,
-      exclusive: false,
-      config,
-      onDamage: (found) => refuseLoss(found, user),
+      identity,
+      wasEmpty: origin === 'new',
+      address,
+      network: this.#network,
+      stateMachine: this.#stateMachine,
+      groupId: this.keeper.groupId,
+      syncs: this.syncs,
+      onEvent: (event) => this.#heed(event),
     });
-    const raft = await this.#startRaft(log, identity).catch(async (cause: unknown) => {
-      // Nothing may write into the folder of a node that has not started.
-      await log.close().catch(() => {}); // the first error says more
-      disk.close();
-      throw cause;
-    });
-    this.#server = { raft, log, disk, openedAt: clock.now(), wasEmpty: origin === 'new' };
-    this.#files.watch(identity, disk);
+    this.#files.watch(identity, this.#server.disk);
     if (this.isEmpty) logger.log('info', 'raft.waits', { group: this.name, id: identity.id, address });
     this.keeper.notice();
     this.#parts.noteReady();
-  }
-
-  async #startRaft(log: Log, identity: Identity): Promise<Raft> {
-    const { clock, random, logger, options, cacheBytesMax } = this.#parts;
-    const raft = createRaft(
-      { log, network: this.#network, clock, random: random.fork(`raft-${this.name}`), logger, defer: setImmediate },
-      {
-        id: identity.id,
-        group: this.wireName,
-        groupId: this.keeper.groupId,
-        stateMachine: this.#stateMachine,
-        overseer: this.overseer,
-        budget: this.budget,
-        onError: options.given.onError, // the server logs the error itself
-        address: this.#address,
-        priority: options.given.priority ?? 0,
-        config: { ...defined({ cacheBytesMax }), applyBytesMax, ...defined(options.given.raft ?? {}) },
-        clients: this.#parts.servesClients === true,
-        ...(options.given.preset === 'wan' ? { preset: 'wan' } : {}),
-        ...(identity.bootstrap && { bootstrap: identity.bootstrap }),
-      },
-    );
-    raft.on((event) => this.#heed(event));
-    await raft.start();
-    return raft;
   }
 
   /** Follows the keeper's findings, and tells the node and the operator what has changed. */
