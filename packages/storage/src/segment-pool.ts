@@ -225,20 +225,26 @@ export class SegmentPool {
   }
 
   async #allocate(file: string, sizeBytes: number): Promise<void> {
-    const { disk, clock } = this.#ground;
+    const { disk } = this.#ground;
     try {
-      for (let size = stepBytes; sizeBytes > unpacedBytesMax && size < sizeBytes && !this.#isHurried; size += stepBytes) {
-        const from = clock.now();
-        await disk.preallocate(file, size);
-        await disk.sync(file);
-        const restMs = Math.min(restFactor * (clock.now() - from), restMsMax);
-        if (restMs > 0 && !this.#isHurried) await sleep(clock, restMs);
-      }
+      if (sizeBytes > unpacedBytesMax) await this.#fillSlowly(file, sizeBytes);
       await disk.preallocate(file, sizeBytes);
     } catch (cause) {
       // The unfinished file would only use space.
       await disk.remove(file).catch(() => {});
       throw cause;
+    }
+  }
+
+  /** Fills the file up to its last step, or until it is needed soon. */
+  async #fillSlowly(file: string, sizeBytes: number): Promise<void> {
+    const { disk, clock } = this.#ground;
+    for (let size = stepBytes; size < sizeBytes && !this.#isHurried; size += stepBytes) {
+      const from = clock.now();
+      await disk.preallocate(file, size);
+      await disk.sync(file);
+      const restMs = Math.min(restFactor * (clock.now() - from), restMsMax);
+      if (restMs > 0 && !this.#isHurried) await sleep(clock, restMs);
     }
   }
 
