@@ -1,7 +1,10 @@
 // Copied disks, rollbacks, and groups that meet after a disaster, on simulated hosts. The operator follows the advice.
 import { describe, expect, test } from 'vitest';
 import { RaftClient } from '../src/index.ts';
+import type { Image } from './support/group-hosts.ts';
 import { Operator, playOperator } from './support/operator.ts';
+
+const staging = { cluster: 'staging', label: 'staging', join: true } as const;
 
 async function three(flags: object = {}): Promise<Operator> {
   const operator = new Operator(1);
@@ -113,6 +116,57 @@ describe('a copy of a folder', () => {
     const clustersIn = (name: string) => new Set(platform.host(name).commands.map((one) => one.split(' ')[0]));
     expect([clustersIn('n1'), clustersIn('n4')]).toEqual([new Set(['main']), new Set(['main', 'staging'])]);
     expect([...operator.violations, ...platform.faults]).toEqual([]);
+  });
+
+  test('of a learner joins its fork, also after the voters have agreed on their id', async () => {
+    const operator = await three();
+    const { platform, world } = operator;
+    await operator.untilReady([operator.add()]);
+    await world.run(2_000);
+    const [learner = ''] = operator.nodes.filter(
+      (name) => platform.host(name).status()?.id === operator.configuration?.learners[0],
+    );
+    const voters = operator.nodes.filter((name) => name !== learner);
+    const before = platform.host('n1').keeper.finalId;
+    for (const name of operator.nodes) world.crash(name);
+    for (const name of operator.nodes) platform.flags.set(name, staging);
+    for (const name of operator.nodes) await platform.fork(name);
+    for (const name of voters) platform.start(name);
+    await operator.until('a final id', () => voters.every((name) => platform.host(name).keeper.finalId !== undefined));
+    platform.start(learner);
+    await operator.untilReady();
+    await world.run(1_000);
+    const ids = new Set(operator.nodes.map((name) => platform.host(name).keeper.finalId));
+    expect([ids.size, ids.has(before)]).toEqual([1, false]);
+  });
+
+  test.each([
+    [['n1', 'n2'], 'n3'],
+    [['n1'], 'n1'],
+  ])('that is forked on %j does not mix with an earlier fork with its label: %s gives way', async (fresh, loser) => {
+    const operator = await three();
+    const { platform, world, nodes } = operator;
+    for (const name of nodes) world.crash(name);
+    const images = new Map<string, Image>();
+    for (const name of nodes) images.set(name, await platform.image(name));
+    for (const name of nodes) platform.flags.set(name, staging);
+    for (const name of nodes) await platform.fork(name);
+    for (const name of nodes) platform.start(name);
+    await operator.untilReady();
+    await world.run(1_000);
+    for (const name of nodes) world.crash(name);
+    for (const name of fresh) await platform.install(name, images.get(name) as Image);
+    for (const name of fresh) await platform.fork(name);
+    for (const name of nodes) platform.start(name);
+    await world.run(15_000);
+    expect(conflictsOf(operator)).toEqual(
+      nodes.map((name) => (name === loser ? `other-group: set-aside ${name}` : undefined)),
+    );
+    const obstacle = (await operator.judgementOf('n2'))?.obstacleTo(loser);
+    expect(obstacle).toMatchObject({ isUnknown: true, reason: expect.stringContaining('has another group') });
+    platform.start(loser, staging, { disk: 'empty' });
+    await operator.untilReady();
+    await operator.until('a final id', () => nodes.every((name) => platform.host(name).keeper.finalId !== undefined));
   });
 
   test('that is older than what a follower has acknowledged puts it into recovery, under the same leader', async () => {

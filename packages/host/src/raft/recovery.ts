@@ -1,14 +1,24 @@
 import { existsSync } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { defined, systemClock } from '@grp/core';
+import { defined, silentLogger, systemClock, systemRandom } from '@grp/core';
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import type { SnapshotPieces } from '@grp/raft';
 import { openLog, type Log } from '@grp/storage';
 import { openDataDirAsOwner } from '../data-dir.ts';
 import type { OfflineState, ReplicatedFacts, Role } from '../role.ts';
 import { contentOf, firstPart, raftFactsOf, readBackup, recoveryError, type RaftBackupFacts } from './backup.ts';
-import { groupFile, groupsIn, lineageOfFork, logFolder, newLineage, readIdentity, writeIdentity } from './identity.ts';
+import {
+  groupFile,
+  groupsIn,
+  lineageOfFork,
+  logFolder,
+  newLineage,
+  readGroupMemory,
+  readIdentity,
+  writeGroupMemory,
+  writeIdentity,
+} from './identity.ts';
 
 /** The roles, or their factories, whose groups may be in a data folder. */
 export type RecoveredRoles = readonly Pick<Role, 'definition'>[];
@@ -231,7 +241,7 @@ export async function goOnFromSurvivor(
 
 /**
  * Makes the groups in a stopped node's data folder those of a new cluster, with the same data and servers. Folders that
- * are forked with the same label belong together, and can never connect to the cluster from which they were copied.
+ * are forked with the same label belong together if they start together, and can never connect to the cluster from which they were copied.
  * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
  */
 export async function forkGroups(options: {
@@ -247,12 +257,18 @@ export async function forkGroups(options: {
   if (all.length === 0) throw noServer(path, undefined, all);
   const dataDir = await openDataDirAsOwner(path);
   try {
+    const { forkedMemory } = await import('@grp/raft/protocol');
     const lineage = lineageOfFork(label);
     const groups: string[] = [];
     for (const group of all) {
       const folder = logFolder(dataDir.folder, group);
       const identity = await readIdentity(folder);
       if (identity === undefined) continue;
+      // The lineage is written last, and shows that the group is forked. So the command can be repeated.
+      if (identity.lineage !== lineage) {
+        const memory = await readGroupMemory(folder, silentLogger);
+        await writeGroupMemory(folder, forkedMemory(memory, systemRandom(), systemClock().wallMs()));
+      }
       await writeIdentity(folder, { id: identity.id, bootstrap: identity.bootstrap, lineage });
       groups.push(group);
     }

@@ -3,7 +3,7 @@
 // The id is not in the log, because older releases must be able to apply every entry. Instead, each voter proposes one,
 // and takes the smallest that it hears from another voter. When all voters have stored the same id, it is final.
 // An id never changes and tells the group's age, so a proposal starts as a mere reading of one clock, until it is compared.
-import { foundingPatienceMs, type Millis } from '@grp/core';
+import { foundingPatienceMs, type Millis, type Random } from '@grp/core';
 import { allVoters, majority } from '../protocol/configurations.ts';
 import type { ServerId } from '../types.ts';
 import type { GroupFacts, GroupId, GroupMemory, PeerFacts } from './facts.ts';
@@ -21,10 +21,21 @@ const agreeingMs: Millis = 3_600_000;
 const clockPatienceMs: Millis = 60_000;
 
 /** A reading of this server's clock. Its first digit makes it greater than every proposal, so no release takes it over. */
-export function newGroupId({ random, now, wallOffsetMs }: GroupState, state: GroupId['state']): GroupId {
+export function newGroupId(
+  { random, now, wallOffsetMs }: Pick<GroupState, 'random' | 'now' | 'wallOffsetMs'>,
+  state: GroupId['state'],
+): GroupId {
   const time = Math.min(Math.max(0, Math.floor(now + wallOffsetMs)), 16 ** 11 - 1);
   const digits = (value: number, count: number): string => value.toString(16).padStart(count, '0');
   return { value: `f${digits(time, 11)}${digits(random.nextU32(), 8)}`, state };
+}
+
+/**
+ * What a copied folder remembers after `grp raft fork`. Its voters agree on a new id, as founders do. Otherwise, a server
+ * of an earlier fork with the same label would mix its log with theirs.
+ */
+export function forkedMemory(memory: GroupMemory, random: Random, wallMs: number): GroupMemory {
+  return { ...memory, groupId: newGroupId({ random, now: 0, wallOffsetMs: wallMs }, 'founded') };
 }
 
 function isReading({ value }: GroupId): boolean {
@@ -216,7 +227,13 @@ export function nextGroupId(state: GroupState): GroupId | undefined {
   }
   if (phase !== 'member' || own?.state === 'final') return own;
   if (own === undefined) return newGroupId(state, 'assigned');
+  // The voters of a fork do not wait for its learners.
+  if (own.state === 'founded' && isLearnerOfFork(state)) return { ...own, state: 'assigned' };
   return agreedId(state, own);
+}
+
+function isLearnerOfFork({ identity, status }: GroupState): boolean {
+  return identity?.lineage !== undefined && status?.configuration.learners.includes(status.id) === true;
 }
 
 function agreedId(state: GroupState, own: GroupId): GroupId {

@@ -38,6 +38,7 @@ export { PayloadCodec } from '../payload.ts';
 export { isGroupMemory, isPeerFacts, isPeerQuestion } from '../group/facts.ts';
 export type { GroupMemory, PeerAnswer, PeerFacts, PeerQuestion, Verdict } from '../group/facts.ts';
 export type { GroupAdvice, GroupConflict } from '../group/conflict.ts';
+export { forkedMemory } from '../group/identity.ts';
 export { GroupKeeper, type KeeperPorts, type Obstacle, type Origin } from '../group/keeper.ts';
 export type { RunningServer, Surroundings } from '../group/state.ts';
 export { votersMax, votersMin } from '../group/votes.ts';

@@ -7,6 +7,7 @@ import { createRaft, RaftNetwork, type Raft, type RaftOptions, type RaftStatus }
 import {
   answerAsMember,
   beginFromSnapshot,
+  forkedMemory,
   Founding,
   goOnAlone,
   GroupKeeper,
@@ -198,6 +199,8 @@ export class Platform {
   fork(name: string): Promise<void> {
     return this.#offline(name, async (host) => {
       const kept = (await load(host, 'server.json')) as unknown as Kept;
+      const memory = (await load(host, 'group.json')) ?? {};
+      await save(host, 'group.json', forkedMemory(memory, host.random, host.clock.wallMs()));
       await save(host, 'server.json', { ...kept, lineage: this.flags.get(name)?.label });
     });
   }
