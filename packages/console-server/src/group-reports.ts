@@ -3,6 +3,7 @@ import { nodeOfServer } from '@grp/core';
 import type { GroupReports, ServerReport } from '@grp/core/judgement';
 import type { DiskContents } from '@grp/host/internal';
 import { isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import type { ClusterNode } from './cluster.ts';
 import { record, records, text, texts } from './read.ts';
 
 /** What the replicated logs are for, by the name of their group. */
@@ -61,9 +62,14 @@ export function groupReports(model: Pick<ClusterModel, 'rows' | 'raft'>): readon
   return [...new Set([...model.raft.map(({ name }) => name), ...announced])].map((name) => reportsOn(model, name));
 }
 
-/** Reads the document `node.disk` of another node, which can contain anything. */
-export function diskIn(document: unknown): DiskContents {
-  const { groups, setAside } = record(document);
+/**
+ * Reads the document `node.disk` of another node, which can contain anything. Release 0.1.0 does not send it, and is judged
+ * by its other facts. Undefined: the node has not answered.
+ */
+export function diskOf(nodes: readonly ClusterNode[], name: string): DiskContents | undefined {
+  const node = nodes.find((one) => one.name === name);
+  if (node?.reach !== 'ok') return undefined;
+  const { groups, setAside } = record(node.documents['node.disk']);
   const folders = records(setAside).map((one) => ({ folder: text(one['folder'], '?'), copyOf: texts(one['copyOf']) }));
   return { groups: texts(groups), setAside: folders };
 }

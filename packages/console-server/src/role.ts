@@ -7,7 +7,7 @@ import { PageFiles, pageRoutes } from '@grp/http-server/api';
 import { clusterModel } from './cluster-state.ts';
 import { askedMax, ClusterEvents, ClusterView } from './cluster.ts';
 import { readFigures } from './figures.ts';
-import { diskIn, groupReports } from './group-reports.ts';
+import { diskOf, groupReports } from './group-reports.ts';
 import type { ConsoleOptions } from './options.ts';
 import { overviewRoutes } from './overview.ts';
 import { openPeerChannel } from './peer-channel.ts';
@@ -66,8 +66,7 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
       if (page !== undefined) pageRoutes(app, new PageFiles(page), { others });
     },
     groupReports: async () => groupReports(clusterModel({ nodes: await cluster.nodes(token()) }, clock.wallMs())),
-    diskOf: async (node) =>
-      diskIn((await cluster.nodes(token())).find((one) => one.name === node)?.documents['node.disk']),
+    diskOf: async (node) => diskOf(await cluster.nodes(token()), node),
     close() {
       events.close();
       client.close();

@@ -1,12 +1,14 @@
 // What a node without a raft group of its own says about disks and dead nodes.
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { silentLogger } from '@grp/core';
 import type { GroupReports, ServerReport } from '@grp/core/judgement';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { asideFoldersMax, diskContents } from '../src/disk-contents.ts';
 import { Departure } from '../src/raft/departure.ts';
-import { logFolder, writeGroupMemory, writeIdentity } from '../src/raft/identity.ts';
+import { logFolder, readGroupMemory, writeGroupMemory, writeIdentity } from '../src/raft/identity.ts';
+import { forkGroups } from '../src/raft/recovery.ts';
 import type { RunningRole } from '../src/running-role.ts';
 
 const absent: ServerReport = { node: 'a', id: null, ageMs: 0, state: 'absent' };
@@ -16,9 +18,10 @@ function kv(voters: readonly string[], leader?: string): GroupReports {
   return { name: 'kv', reports: [absent, { node: 'b', id: 'b', ageMs: 0, state: 'member', leader, servers }] };
 }
 
-/** The node a. The node d tells of the same folder. */
+/** The node a. The node d tells of the same folder, and the others tell nothing. */
 function nodeWith(groups: readonly GroupReports[], dataDir?: string): Departure {
-  const role = { groupReports: async () => groups, diskOf: () => diskContents(dataDir) } as unknown as RunningRole;
+  const diskOf = async (name: string) => (name === 'd' ? diskContents(dataDir) : undefined);
+  const role = { groupReports: async () => groups, diskOf } as unknown as RunningRole;
   const roles = new Map([['console', role]]);
   const departure = new Departure({ name: 'a', groups: () => [], roles, members: () => ['c', 'd'], dataDir });
   onTestFinished(() => departure.close());
@@ -62,11 +65,35 @@ test.each([
   expect(await node.check()).toMatchObject({ discardDisk, setAside: [folder] });
 });
 
+test.each([
+  ['is silent', 'c', 'start', /^c has not said .* "--ignore set-aside"$/],
+  ['answers only on the port of raft', 'e', 'ask', /^e has not said .*; ask e$/],
+])('a node that %s may stop, but the verdict on its disk is unknown', async (_, node, action, reason) => {
+  const { name, reports } = kv(['b'], 'b');
+  const answer = await nodeWith([{ name, reports: [...reports, { ...absent, node: 'e' }] }]).check(node);
+  expect(answer).toMatchObject({ stop: 'yes', discardDisk: 'unknown', mayDiscardDisk: false });
+  expect(answer.obstacles).toMatchObject([
+    { of: 'set-aside', reason: expect.stringMatching(reason), advice: [{ action, node }] },
+  ]);
+});
+
 test('too many folders that are set aside count as one', async () => {
   const dataDir = await temporaryFolder();
   const folder = join(dataDir, 'set-aside');
   for (let index = 0; index <= asideFoldersMax; index++) await mkdir(join(folder, `${index}`), { recursive: true });
   expect((await diskContents(dataDir)).setAside).toEqual([{ folder, copyOf: [] }]);
+});
+
+test('a fork gives up the id of its group, but only once', async () => {
+  const dataDir = await temporaryFolder();
+  await store(dataDir, 'production');
+  const forked = async () => {
+    await forkGroups({ dataDir, label: 'staging' });
+    return (await readGroupMemory(logFolder(dataDir, 'kv'), silentLogger)).groupId;
+  };
+  const first = await forked();
+  expect(first).toEqual({ value: expect.stringMatching(/^f[\da-f]{19}$/), state: 'founded' });
+  expect(await forked()).toEqual(first);
 });
 
 test('the last server of a group is not forgotten, but a node without its role is', async () => {

@@ -28,7 +28,8 @@ interface Verdicts {
 }
 
 /** The folders with data that is set aside on the node's disk. Absent: it tells of none. */
-function namedIn({ setAside }: DiskContents): { readonly setAside?: readonly string[] } {
+function namedIn(disk: DiskContents | undefined): { readonly setAside?: readonly string[] } {
+  const setAside = disk?.setAside ?? [];
   return setAside.length === 0 ? {} : { setAside: setAside.map(({ folder }) => folder) };
 }
 

@@ -1,6 +1,12 @@
 // Collects the facts of all nodes for the judgement, and asks the roles, when a node is to stop or lose its disk.
 import { listText, nodeOfServer } from '@grp/core';
-import { judgeGroup, type GroupJudgement, type GroupReports, type StopObstacle } from '@grp/core/judgement';
+import {
+  judgeGroup,
+  reportAgeMaxMs,
+  type GroupJudgement,
+  type GroupReports,
+  type StopObstacle,
+} from '@grp/core/judgement';
 import { diskContents, type DiskContents } from '../disk-contents.ts';
 import type { ClusterMember, Membership } from '../membership.ts';
 import type { RunningRole } from '../running-role.ts';
@@ -37,11 +43,11 @@ export async function survey({ groups, roles }: Witnesses): Promise<Survey> {
   return { own, others: told?.filter(({ name }) => !own.some((group) => group.name === name)).map(judged) };
 }
 
-/** What a node has in its data folder. A node that is silent, or has release 0.1.0, tells nothing. */
-export async function diskOf({ name, dataDir, roles }: Witnesses, node: string): Promise<DiskContents> {
+/** What a node has in its data folder. Undefined: it is silent, or no role of this node can ask it. */
+export async function diskOf({ name, dataDir, roles }: Witnesses, node: string): Promise<DiskContents | undefined> {
   if (node === name) return diskContents(dataDir);
   const reporter = [...roles.values()].find((role) => role.diskOf !== undefined);
-  return (await reporter?.diskOf?.(node)) ?? { groups: [], setAside: [] };
+  return reporter?.diskOf?.(node);
 }
 
 /** All groups that a survey has found. */
@@ -60,14 +66,15 @@ export function groupObstacles(
   parts: Witnesses,
   seen: Survey,
   node: string,
-  disk: DiskContents,
+  disk: DiskContents | undefined,
 ): readonly StopObstacle[] {
   const all = groupsOf(seen);
   const works = (name: string): boolean => all.some((one) => one.name === name && !one.doubt);
   // The obstacles of these groups already cover what the node has of them.
   const covered = node === parts.name ? seen.own : all;
-  const idle = disk.groups.filter((name) => !covered.some((one) => one.name === name) && !works(name));
-  const needed = disk.setAside.filter(({ copyOf }) => copyOf.length === 0 || !copyOf.every(works));
+  const { groups = [], setAside = [] } = disk ?? {};
+  const idle = groups.filter((name) => !covered.some((one) => one.name === name) && !works(name));
+  const needed = setAside.filter(({ copyOf }) => copyOf.length === 0 || !copyOf.every(works));
   return [
     ...all.flatMap((group) => group.obstacleTo(node) ?? []),
     ...(seen.others?.flatMap((group) => unseenFiles(group, node)) ?? unseenRoles(parts.membership, node)),
@@ -86,7 +93,24 @@ export function groupObstacles(
       waitMs: null,
       advice: [{ action: 'move-data', node }],
     })),
+    ...(disk === undefined ? [unseenDisk(all, node)] : []),
   ];
+}
+
+/** Data is set aside while a node is stopped, so not even its last answer would tell. */
+function unseenDisk(groups: readonly JudgedGroup[], node: string): StopObstacle {
+  const isRunning = groups.some(({ reports }) =>
+    reports.some((report) => report.node === node && report.ageMs <= reportAgeMaxMs),
+  );
+  const todo = isRunning ? `ask ${node}` : 'start it, or look into its data folder and pass "--ignore set-aside"';
+  return {
+    of: 'set-aside',
+    against: 'discard-disk',
+    reason: `${node} has not said whether its folder set-aside has the only copy of some data; ${todo}`,
+    waitMs: null,
+    isUnknown: true,
+    advice: [{ action: isRunning ? 'ask' : 'start', node }],
+  };
 }
 
 function askInstead(of: string, why: string, node: string): StopObstacle {

@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest';
+import type { ClusterNode } from '../src/cluster.ts';
+import { diskOf } from '../src/group-reports.ts';
+
+test('only a node that answers tells what its disk has, and one of 0.1.0 names nothing', () => {
+  const disk = { groups: ['kv'], setAside: [{ folder: '/then', copyOf: [] }] };
+  const usual = { isSelf: false, http: null, reach: 'ok', documents: {} } as const;
+  const nodes: ClusterNode[] = [
+    { ...usual, name: 'new', documents: { 'node.disk': disk } },
+    { ...usual, name: 'old' },
+    { ...usual, name: 'silent', reach: 'silent' },
+  ];
+  const told = ['new', 'old', 'silent', 'unlisted'].map((name) => diskOf(nodes, name));
+  expect(told).toEqual([disk, { groups: [], setAside: [] }, undefined, undefined]);
+});
