@@ -43,7 +43,26 @@ export class Retention {
   }
 
   noteMessage(index: number, atMs: number): void {
-    if (atMs < this.nowMs && this.#floors.at(-1)?.atMs !== this.nowMs) this.addFloor({ index, atMs: this.nowMs });
+    if (atMs < this.nowMs && (this.#floors.at(-1)?.atMs ?? 0) < this.nowMs) this.addFloor({ index, atMs: this.nowMs });
+  }
+
+  /**
+   * The time of the log changes. Without a retention, nothing says which of the two is right after a step back. So the
+   * messages from then on count as sent when the time passes its highest value again.
+   */
+  noteTime(index: number, fromMs: number, toMs: number): void {
+    if (this.#ages.size > 0) return;
+    const last = this.#floors.at(-1);
+    if (last !== undefined && fromMs <= last.atMs) {
+      if (fromMs < last.atMs && toMs > last.atMs) this.#floors[this.#floors.length - 1] = { ...last, atMs: toMs };
+    } else if (toMs < fromMs) this.addFloor({ index, atMs: Math.max(fromMs, this.nowMs) });
+  }
+
+  /** Sets the time at which a first retention begins. Without a retention, its time stands still. */
+  begin(startMs: number): void {
+    const nowMs = (this.nowMs = Math.max(this.nowMs, startMs));
+    for (const [at, floor] of this.#floors.entries())
+      if (floor.atMs > nowMs) this.#floors[at] = { ...floor, atMs: nowMs };
   }
 
   addFloor(floor: Floor): void {

@@ -76,7 +76,10 @@ export class ChatState implements ChatView {
     if (change.case === undefined || id.length !== 16) return failed('malformed');
     if (change.case !== 'send' && newestCases.has(change.case)) this.raise(newestVersion);
     // A small step back comes from the clock of another server. After a large one, one of the two times is wrong.
-    if (atMs > this.nowMs || (this.version === newestVersion && atMs < this.nowMs - clockErrorMaxMs)) this.nowMs = atMs;
+    if (atMs > this.nowMs || (this.version === newestVersion && atMs < this.nowMs - clockErrorMaxMs)) {
+      this.retention.noteTime(index, this.nowMs, atMs);
+      this.nowMs = atMs;
+    }
     const page = this.#messageIds.pageOf(id);
     if (page !== undefined) return this.#sentBefore(page, id, change);
     const earlier = this.#requests.get(id);
@@ -478,8 +481,7 @@ export class ChatState implements ChatView {
     const room = wanted === allRooms ? { name: allRooms } : this.#namedRoom(wanted);
     if ('error' in room) return failed(room.error);
     const { retention } = this;
-    // Without a retention, its time stands still.
-    if (retention.ages.size === 0) retention.nowMs = Math.max(retention.nowMs, Math.min(this.nowMs, startMs));
+    if (retention.ages.size === 0) retention.begin(Math.min(this.nowMs, startMs));
     retention.set(room.name, ageMs);
     return this.#done(index);
   }

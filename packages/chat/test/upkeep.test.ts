@@ -111,6 +111,27 @@ describe('a wrong clock', () => {
     expect(await texts('new', ann)).toEqual([]);
   });
 
+  test.each([
+    ['behind', -yearMs],
+    ['ahead', yearMs],
+  ])('that was %s costs no young message at the first retention, and keeps none for good', async (_, aheadMs) => {
+    const { world, machine, view, chat, id, login, pass, texts } = open();
+    const ann = await login('ann');
+    await chat.send(id(), 'general', 'old', ann);
+    await pass(3 * hourMs);
+    world.aheadMs = aheadMs;
+    await chat.send(id(), 'general', 'meanwhile', await login('bob'));
+    await pass(minuteMs);
+    world.aheadMs = 0;
+    await chat.send(id(), 'general', 'later', ann);
+    expect(factsOf(restoreState(machine.snapshot()))).toEqual(factsOf(view() as ChatState));
+    await chat.setRetention(undefined, hourMs, signal);
+    await pass(hourMs / 2);
+    expect(await texts('general', ann)).toEqual(['meanwhile', 'later']);
+    await pass(hourMs);
+    expect(await texts('general', ann)).toEqual([]);
+  });
+
   test('that is often behind needs a limited number of floors, and no message gets older by that', () => {
     const retention = new Retention();
     const times = Array.from({ length: 3 * floorsMax }, (_, index) => (index + 1) ** 2);
