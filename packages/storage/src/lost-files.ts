@@ -1,16 +1,18 @@
 // Files of an open log that somebody else has removed, replaced or cut short.
 import { GrpError, type Disk } from '@grp/core';
+import { lacksDescriptor } from './errors.ts';
 
 /**
  * Whether a file is no longer the one that the log has written.
- * @throws GrpError DISK_IO if this is true of the whole folder, which may now belong to another process
+ * @throws GrpError DISK_IO if the disk cannot tell, or if the whole folder is lost, which may now belong to another process
  */
 export async function isLost(disk: Disk, file: string, bytesMin: number): Promise<boolean> {
   try {
     return (await disk.size(file)) < bytesMin;
   } catch (cause) {
-    if (!(cause instanceof GrpError) || cause.context['problem'] === 'ESTALE') throw cause;
-    return cause.code === 'DISK_NOT_FOUND'; // the next read or write meets any other error, too
+    if (lacksDescriptor(cause)) return false; // this says nothing about the disk, and the next look asks again
+    unlessGone(cause);
+    return true;
   }
 }
 

@@ -65,6 +65,26 @@ async function run(number: number, problem: string) {
   return { ...seen, isOpen: log !== undefined, callCount: calls.count };
 }
 
+test.each([
+  ['EIO', 'STORAGE_FAILED'],
+  ['EMFILE', 'no lost file'],
+])('if the size of a file fails with %s, the check of the files ends with %s', async (problem, expected) => {
+  const world = oneHost();
+  const { disk, clock } = world.host('a');
+  let sizeOf = disk;
+  const failing = new Proxy(disk, {
+    get: (target, name: keyof Disk) => (name === 'size' ? sizeOf.size.bind(sizeOf) : target[name]?.bind(target)),
+  });
+  const log = await done(world, openLog({ disk: failing, clock, config, exclusive: false }));
+  await world.run(1_500);
+  sizeOf = failingAt(disk, 1, problem).failing;
+  const outcome = log.checkFiles?.().then(
+    ({ state: file }) => file ?? 'no lost file',
+    (error: GrpError) => error.code,
+  );
+  expect(await done(world, Promise.resolve(outcome))).toBe(expected);
+});
+
 test.each(isLong ? ['ENOSPC', 'EIO', 'EMFILE'] : ['ENOSPC'])(
   '%s at any call loses nothing that was acknowledged',
   async (problem) => {
