@@ -142,8 +142,8 @@ export const nodeError = defineErrors({
   },
   RAFT_TRANSFER_FAILED: {
     kind: 'conflict',
-    message: '$to did not become leader.',
-    hint: 'It must be running, up to date and allowed to vote.',
+    message: 'The leader could not hand over to $to.',
+    hint: 'The new leader must be running, up to date and allowed to vote.',
   },
   RAFT_SNAPSHOT_SLOW: {
     kind: 'unreachable',
