@@ -19,6 +19,21 @@ describe('the wall', () => {
     expect(wall.state).toMatchObject({ equal: true, divergedAt: undefined });
   });
 
+  test('does not end with all equal while a member of the same group is behind', () => {
+    const wall = new Wall();
+    for (const id of ['n1', 'n2', 'n3', 'apart']) wall.update(id, { status: 'joined' });
+    for (const id of ['n1', 'n2', 'n3']) wall.show(id, at(1, '#000001'));
+    wall.show('apart', at(9, '#000009', 3, 'other'));
+    wall.update('n3', { status: 'gone' });
+    wall.show('n1', at(2, '#000002'));
+    wall.noteEnd();
+    expect(wall.state).toMatchObject({ equal: undefined, behind: [{ id: 'n2' }] });
+    expect(drawWall(wall, plain)).toMatch(/the last messages are missing at n2$/);
+    wall.show('n1', at(3, '#000003'));
+    wall.show('n2', at(2, '#000002'));
+    expect(wall.state).toMatchObject({ equal: true, behind: [] });
+  });
+
   test('does not compare a worker with itself', () => {
     const wall = new Wall(['n1', 'n2']);
     wall.show('n1', at(1, '#000001'));

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { causeText, GrpError, sanitizeText } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
@@ -27,6 +28,10 @@ const wallKeys: Readonly<Record<string, WallAction>> = {
   j: 'next',
   up: 'previous',
 };
+
+const drawEveryMs = 100;
+/** More than a worker of a level needs to count as stuck. */
+const lastLooksMax = 50;
 
 const wallHelp = '↑↓ choose · c crash · k crash in mid-multicast · p pause · r rejoin · q quit';
 
@@ -71,16 +76,18 @@ On a terminal, keys crash, pause and restart local workers. Without a terminal o
     const { rate = 4, level, 'crash-after': crashAfterMs } = flags;
     if (crashAfterMs !== undefined && source.act === undefined)
       throw usageError('--crash-after can crash only a worker that this command or "cluster up" has started.');
-    const ended = new AbortController();
+    const [quit, ended] = [new AbortController(), new AbortController()];
     const ends = flags.duration === undefined ? [] : [AbortSignal.timeout(flags.duration)];
-    const signal = anySignal([interruption.signal, ended.signal, ...ends]);
+    const ending = anySignal([interruption.signal, quit.signal, ended.signal, ...ends]);
+    const { signal } = ended;
     const screen = new WallScreen(this, wall, source);
     try {
       await Promise.all([
         source.feed(signal),
         rate > 0 && repeat(async () => screen.paint(), 1_000 / rate, signal),
-        crashAfterMs !== undefined && screen.crashLeader(crashAfterMs, signal),
-        screen.show(signal, () => ended.abort()),
+        crashAfterMs !== undefined && screen.crashLeader(crashAfterMs, ending),
+        screen.show(signal, () => quit.abort()),
+        awaitLast(wall, ending, signal).then(() => ended.abort()),
       ]);
     } finally {
       ended.abort();
@@ -122,6 +129,17 @@ async function sourceOf(grp: GrpCommand, wall: Wall, flags: SourceFlags): Promis
   const members = local.filter(({ roles }) => roles.includes('gms'));
   if (members.length === 0) throw cliError('GMS_NO_MEMBERS', { context: { dir } });
   return askingEach(wall, await Promise.all(members.map(({ id, http }) => open(id, http))), dir);
+}
+
+/** After `ending`, waits until no running worker is behind, or one is known to be stuck. Messages go on meanwhile. */
+async function awaitLast(wall: Wall, ending: AbortSignal, signal: AbortSignal): Promise<void> {
+  if (!ending.aborted) await once(ending, 'abort');
+  wall.noteEnd();
+  for (let looks = 0; looks < lastLooksMax && !signal.aborted; looks++) {
+    const { equal, behind } = wall.state;
+    await sleep(drawEveryMs); // also after the last look, so that a terminal shows it
+    if (equal === false || !behind.some(({ status }) => status === 'joined')) return;
+  }
 }
 
 /** @throws GrpError GMS_WORKERS_DIVERGED, GMS_WORKERS_STUCK */
@@ -180,7 +198,7 @@ class WallScreen {
     try {
       await watchLive<WallState>({
         signal,
-        intervalMs: terminal ? 100 : 500,
+        intervalMs: terminal ? drawEveryMs : 500,
         terminal,
         fetch: async () => structuredClone(this.#wall.state),
         draw: ({ workers }) =>

@@ -37,12 +37,14 @@ interface ShownColour {
 /** What the wall shows at one moment. */
 export interface WallState {
   readonly workers: readonly Readonly<WallWorker>[];
-  /** Undefined while there is nothing to compare. */
+  /** Undefined while there is nothing to compare, or a worker is `behind`. */
   readonly equal: boolean | undefined;
   /** The first sequence at which two workers showed different colours. */
   readonly divergedAt: number | undefined;
   /** The first message that a stuck worker lacks. */
   readonly stuckAt: number | undefined;
+  /** After `noteEnd`: the members that lack a message that another one had by then. */
+  readonly behind: readonly Readonly<WallWorker>[];
 }
 
 /**
@@ -56,6 +58,10 @@ export class Wall {
   readonly #agreed = new Map<string, { readonly id: string; readonly colour: string }>();
   /** By worker, its last colours by sequence. */
   readonly #strips = new Map<string, Map<number, string>>();
+  /** By worker, its group. */
+  readonly #foundings = new Map<string, string>();
+  /** By group, the last message before the end. */
+  readonly #ends = new Map<string, number>();
   #isCompared = false;
   #divergedAt: number | undefined;
 
@@ -68,8 +74,25 @@ export class Wall {
     const stuck = workers.filter(({ status }) => status === 'stuck').map(({ sequence }) => sequence + 1);
     const stuckAt = stuck.length === 0 ? undefined : Math.min(...stuck);
     const divergedAt = this.#divergedAt;
-    const equal = (divergedAt ?? stuckAt) !== undefined ? false : this.#isCompared || undefined;
-    return { workers, equal, divergedAt, stuckAt };
+    const behind = this.#members().filter(({ id, sequence }) => sequence < (this.#ends.get(this.#groupOf(id)) ?? 0));
+    const equal =
+      (divergedAt ?? stuckAt) !== undefined ? false : (this.#isCompared && behind.length === 0) || undefined;
+    return { workers, equal, divergedAt, stuckAt, behind };
+  }
+
+  /** From now on, the workers are equal only if each member has all messages up to this moment. */
+  noteEnd(): void {
+    for (const { id, sequence } of this.#members())
+      this.#ends.set(this.#groupOf(id), Math.max(sequence, this.#ends.get(this.#groupOf(id)) ?? 0));
+  }
+
+  #members(): readonly WallWorker[] {
+    return [...this.#workers.values()].filter(({ status }) => status === 'joined' || status === 'paused');
+  }
+
+  /** The workers of a level have one group, without an id. */
+  #groupOf(id: string): string {
+    return this.#foundings.get(id) ?? '';
   }
 
   has(id: string): boolean {
@@ -79,6 +102,7 @@ export class Wall {
   /** Adds the colour of a worker after a message. */
   show(id: string, { sequence, colour, view, founding = '' }: ShownColour): void {
     this.update(id, { sequence, colour });
+    this.#foundings.set(id, founding);
     remember(this.#strips.get(id) as Map<number, string>, sequence, colour);
     const position = `${founding} ${view} ${sequence}`;
     const seen = this.#agreed.get(position);
@@ -157,9 +181,12 @@ export function drawWall(wall: Wall, options: DrawOptions): string {
   ].join('\n');
 }
 
-function lamp({ equal, divergedAt, stuckAt }: WallState, colours: Colours): string {
+function lamp({ equal, divergedAt, stuckAt, behind }: WallState, colours: Colours): string {
   if (divergedAt !== undefined) return colours.red(`● DIVERGED: different colours after message ${divergedAt}`);
   if (stuckAt !== undefined) return colours.red(`● STUCK: a worker waits in vain for message ${stuckAt}`);
+  const names = behind.map(({ id, name = id }) => sanitizeText(name, { lengthMax: nameWidthMax }));
+  if (names.length > 0)
+    return colours.yellow(`○ equal so far, but the last messages are missing at ${names.join(', ')}`);
   if (equal === undefined) return colours.dim('○ nothing to compare yet');
   return colours.green('● all equal: the same colour after every message');
 }
