@@ -57,6 +57,11 @@ describe('a check of a value', () => {
 });
 
 describe('what programs of 0.1.0 pass:', () => {
+  test('the text of a number has the range of the number, and an empty text is none', () => {
+    const check = is.numeric(is.whole({ max: 10 }));
+    expect([3, '3', '11', '1.5', '', 'three', null, true].filter((value) => check.holds(value))).toEqual([3, '3']);
+  });
+
   const read = (options: unknown) =>
     checkOptions<object>('read', options as object, { ...waitChecks, isStale: is.flag });
 

@@ -43,11 +43,7 @@ export const portChecks: OptionChecks<GroupPorts> = {
   resolve: is.function,
 };
 
-/** Also as digits, as from an environment variable. */
-const countCheck = is.such(
-  'a whole number',
-  (value) => is.whole().holds(value) || (typeof value === 'string' && /^\d+$/.test(value)),
-);
+const countCheck = is.numeric(is.whole());
 
 export const joinChecks: OptionChecks<JoinOptions> = {
   ...waitChecks,

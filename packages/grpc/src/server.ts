@@ -42,11 +42,7 @@ export interface GrpcServerOptions {
 }
 
 const tlsCheck = secret(is.recordOf(is.anything));
-/** Programs take numbers from the environment as text. */
-const amountCheck = is.such(
-  'a number of 0 or more',
-  (value) => ['number', 'string'].includes(typeof value) && Number(value) >= 0,
-);
+const amountCheck = is.numeric(is.number({ min: 0, max: Infinity }));
 
 const optionChecks: OptionChecks<GrpcServerOptions> = {
   clock: required(is.objectWith('now', 'wakeAt')),

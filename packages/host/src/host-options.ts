@@ -32,8 +32,6 @@ export const hostSettings = {
 
 /** `null` reaches the function that reads the file, which refuses it: a missing secret must not count as none. */
 const file = is.such('a path', (value) => value === null || typeof value === 'string' || value instanceof URL);
-const numeric = (check: Check): Check =>
-  is.such(check.wanted, (value) => check.holds(typeof value === 'string' && value !== '' ? Number(value) : value));
 /** A key file reads a string of 24 or 32 characters as other bytes than `keyBytes` does, so it is refused. */
 const key = is.either(
   is.bytes,
@@ -74,7 +72,7 @@ export const commonChecks: OptionChecks<CommonOptions> = {
   clusterConfig: file,
   bootstrap: is.flag,
   raftPlaintext: is.oneOf('auto', 'accept', 'refuse'),
-  priority: numeric(is.number({ min: -Infinity, max: Infinity })),
+  priority: is.numeric(is.number({ min: -Infinity, max: Infinity })),
   neverVote: is.boolean,
   record: is.string,
   config: isSettings,
@@ -90,7 +88,7 @@ export const commonRules: OptionRules = {
 };
 
 /** How long an opener waits. It may be a text from the environment. */
-export const isWaitMs: Check = numeric(is.timeout);
+export const isWaitMs: Check = is.numeric(is.timeout);
 
 /** `arrangeRoles` checks each of them. */
 export const isRoleList: Check = is.listOf(is.anything);

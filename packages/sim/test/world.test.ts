@@ -233,6 +233,7 @@ describe('who reaches whom', () => {
     world.network.reset();
     expect(hearing(world, 'c')).toEqual(ip(1, 2, 4, 5));
     expect(() => world.network.set({ loss: 2 })).toThrow(/loss must be 0 to 1/);
+    expect(() => two({ network: { loss: 10 } })).toThrow(/loss must be 0 to 1/);
     expect(() => world.network.set({}, { from: 'nobody' })).toThrow(/no node nobody/);
   });
 });

@@ -16,10 +16,7 @@ export const tagsCheck: Check = is.recordOf(
 export const seedsCheck: Check = is.listOf(is.string);
 
 /** `query` brings the number into its range. */
-const amount = is.such(
-  'a number',
-  (value) => (typeof value === 'number' || (typeof value === 'string' && value !== '')) && !Number.isNaN(Number(value)),
-);
+const amount = is.numeric(is.number({ min: -Infinity, max: Infinity }));
 
 export const memberChecks: OptionChecks<Omit<SwimOptions, 'onError'>> = {
   name: is.string,

@@ -84,8 +84,8 @@ export interface HistoryOptions extends CallOptions {
 
 /** Releases have accepted a bigint and digits in a string, too. */
 function wholeLike(check: Check): Check {
-  const isLike = (value: unknown): boolean => typeof value === 'bigint' || (typeof value === 'string' && value !== '');
-  return is.such(check.wanted, (value) => check.holds(isLike(value) ? Number(value) : value));
+  const numeric = is.numeric(check);
+  return is.such(check.wanted, (value) => numeric.holds(typeof value === 'bigint' ? Number(value) : value));
 }
 
 function numberOf(value: number | bigint | string): number {

@@ -62,6 +62,8 @@ export const is: {
   number(range?: Range): Check;
   /** From 0, unless `min` says otherwise. With `max: Infinity`, that value is allowed, too. */
   whole(range?: Range): Check;
+  /** A number, or its text, as programs get it from the environment. The value is passed on as it was given. */
+  numeric(check: Check): Check;
   oneOf(...words: readonly (string | number | boolean)[]): Check;
   either(...checks: readonly Check[]): Check;
   listOf(item: Check, length?: Range): Check;
@@ -102,6 +104,8 @@ export const is: {
       `a whole number${rangeText(min, max)}`,
       (value) => typeof value === 'number' && Math.floor(value) === value && value >= min && value <= max,
     ),
+  numeric: (check) =>
+    such(check.wanted, (value) => check.holds(typeof value === 'string' && value !== '' ? Number(value) : value)),
   oneOf: (...words) => such(choiceText(words.map(shown)), (value) => words.includes(value as string)),
   either: (...checks) => ({
     wanted: choiceText(checks.map(({ wanted }) => wanted)),

@@ -134,10 +134,8 @@ function checked(path: string, options: NodeDiskOptions | undefined): NodeDiskOp
   return checkOptions('nodeDisk', options, { sync: is.oneOf('background', 'inline') });
 }
 
-const digitsToo = (check: Check): Check =>
-  is.such(check.wanted, (value) => check.holds(typeof value === 'string' ? Number(value) : value));
-const sizeCheck = digitsToo(is.number({ min: -Infinity, max: Infinity }));
-const fileSizeCheck = digitsToo(wholeCheck);
+const sizeCheck = is.numeric(is.number({ min: -Infinity, max: Infinity }));
+const fileSizeCheck = is.numeric(wholeCheck);
 
 /** The rejection for a wrong argument, before a file is created. */
 function refusal(operation: string, name: string, value: unknown, wanted: Check): Promise<never> | undefined {
