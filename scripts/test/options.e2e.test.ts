@@ -10,6 +10,7 @@ import { checksOf, commonChecks, hostSettings, type DeclaredOptions } from '../.
 import { httpApi } from '../../packages/http-server/src/index.ts';
 import { kv } from '../../packages/kv-server/src/index.ts';
 import { definitions } from '../../packages/node/src/internal.ts';
+import { applicationEffects } from './options/applications.ts';
 import { soon, type Effect, type Options } from './options/effect.ts';
 import { hostEffects, hostWithInsider, roleEffects } from './options/hosts.ts';
 import { memberEffects } from './options/members.ts';
@@ -63,15 +64,14 @@ const without = (names: readonly string[], known: readonly string[]): readonly s
   names.filter((name) => !known.includes(name));
 const titleOf = (subject: Subject): string => subject.name ?? subject.entry.name;
 
-describe.for([...memberEffects, ...serviceEffects].map((row) => [titleOf(row[0]), ...row] as const))(
-  '%s',
-  ([, subject, effects]) => {
-    test('has an effect in the table for each option', async () =>
-      expect((await optionsOf(subject)).toSorted()).toEqual(Object.keys(effects).toSorted()));
+describe.for(
+  [...memberEffects, ...serviceEffects, ...applicationEffects].map((row) => [titleOf(row[0]), ...row] as const),
+)('%s', ([, subject, effects]) => {
+  test('has an effect in the table for each option', async () =>
+    expect((await optionsOf(subject)).toSorted()).toEqual(Object.keys(effects).toSorted()));
 
-    test.for(Object.entries(effects))('%s takes effect', (row) => see(subject, row));
-  },
-);
+  test.for(Object.entries(effects))('%s takes effect', (row) => see(subject, row));
+});
 
 /** The ways that do not bring the option to the host as it was given. No node is opened. */
 async function waysThatLose(wish: Omit<Wish, 'extra'>, name: string, isOfHost: boolean): Promise<readonly string[]> {

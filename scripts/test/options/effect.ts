@@ -84,6 +84,23 @@ export function reporting<Handle>(event: string, cause: (handle: Handle, scene: 
   };
 }
 
+/** The effects of another opener, for a handle that contains one of its kind. */
+export function through<Handle, Inner>(
+  innerOf: (handle: Handle) => Inner | Promise<Inner>,
+  effects: Effects<Inner>,
+  names: readonly string[] = Object.keys(effects),
+): Effects<Handle> {
+  const effectOf =
+    (name: string): Effect<Handle> =>
+    ({ open, work, ...use }) =>
+      (effects[name] as Effect<Inner>)({
+        ...use,
+        open: (options) => open(options).then(innerOf),
+        work: (options) => work(options).then(innerOf),
+      });
+  return Object.fromEntries(names.map((name) => [name, effectOf(name)]));
+}
+
 /** The machines of the handle have these values. */
 export function arrives(table: { readonly table: object }, options: Options, values: Values): Effect<unknown> {
   return async ({ open }) => {

@@ -4,13 +4,27 @@ import { freeAddress } from '@grp/testkit/free-ports';
 import { BandwidthMeter, jsonCodec, Keyring, systemClock } from '../../../packages/core/src/index.ts';
 import { gmsConfig } from '../../../packages/gms/src/index.ts';
 import { openGroup } from '../../../packages/gms/src/nodejs/index.ts';
+import { linkConfig, type OpenedLinks } from '../../../packages/link/src/index.ts';
 import { orderingConfig } from '../../../packages/ordering/src/index.ts';
 import { openOrdering } from '../../../packages/ordering/src/nodejs/index.ts';
 import { swimConfig, swimPresets } from '../../../packages/swim/src/index.ts';
 import { openSwim } from '../../../packages/swim/src/nodejs/index.ts';
-import { faultConfig, networkConfig, type openUdp } from '../../../packages/transport-udp/src/index.ts';
+import {
+  faultConfig,
+  networkConfig,
+  type OpenedNetwork,
+  type openUdp,
+} from '../../../packages/transport-udp/src/index.ts';
 import { helloOf } from '../../../packages/transport-udp/src/internal.ts';
-import { drained, groupSubject, orderingSubject, swimSubject, udpSubject } from '../sweep/groups.ts';
+import {
+  drained,
+  groupSubject,
+  linksSubject,
+  networkSubject,
+  orderingSubject,
+  swimSubject,
+  udpSubject,
+} from '../sweep/groups.ts';
 import { bind, bytes, next, nothing, type Opened, type Scene, type Subject } from '../sweep/subject.ts';
 import {
   arrives,
@@ -23,6 +37,7 @@ import {
   shown,
   signal,
   soon,
+  through,
   type Effect,
   type Effects,
 } from './effect.ts';
@@ -61,7 +76,7 @@ export function ofNetwork<Handle>(addressOf: (handle: Handle) => string): Effect
 }
 
 /** Whatever arrives must be opened with the key. */
-function sealedBy<Handle>(addressOf: (handle: Handle) => string): Effect<Handle> {
+export function sealedBy<Handle>(addressOf: (handle: Handle) => string): Effect<Handle> {
   return async ({ open }) => {
     const spy = vi.spyOn(Keyring.prototype, 'open');
     onTestFinished(() => spy.mockRestore());
@@ -93,6 +108,29 @@ const ofUdp: Effects<Opened<typeof openUdp>> = {
   codec,
   keys: sealedBy(({ self }) => self),
   faults: settings(faultConfig),
+};
+
+const listenable = ({ self, transport }: OpenedNetwork) => ({
+  self,
+  on: (_: string, listener: () => void) => transport.onReceive(listener),
+});
+
+const ofOpenedNetwork: Effects<OpenedNetwork> = {
+  ...ofNetwork(({ self }) => self),
+  ...through(
+    listenable,
+    reporting('datagram', ({ self }) => void poke(self)),
+  ),
+};
+
+const ofLinks: Effects<OpenedLinks> = {
+  ...ofNetwork(({ self }) => self),
+  ...reportingOf(linksSubject),
+  config: settings(linkConfig),
+  keys: sealedBy(({ self }) => self),
+  // Without streams, there is no handshake.
+  oldHandshake: oldHandshake(({ self }) => self, { streams: true }),
+  streams: oldHandshake(({ self }) => self, { streams: true }),
 };
 
 const ofSwim: Effects<Opened<typeof openSwim>> = {
@@ -198,6 +236,8 @@ const ofOrdering: Effects<Opened<typeof openOrdering>> = {
 
 export const memberEffects: readonly (readonly [Subject, Effects<never>])[] = [
   [udpSubject, ofUdp],
+  [networkSubject, ofOpenedNetwork],
+  [linksSubject, ofLinks],
   [swimSubject, ofSwim],
   [groupSubject, ofGroup],
   [orderingSubject, ofOrdering],

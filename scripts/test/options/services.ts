@@ -104,7 +104,7 @@ async function reserved(scene: Scene, reserve: (tracker: string) => Promise<Trac
   return { tracker, nickToken: owner.session?.nickToken };
 }
 
-const ofTrackerClient: Effects<TrackerClient> = {
+export const ofTrackerClient: Effects<TrackerClient> = {
   ...reportingOf(valid.trackerClientSubject),
   signal,
   clock,

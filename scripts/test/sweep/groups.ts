@@ -187,29 +187,33 @@ function stateSubjects(name: string, valid: () => object, wrap: (state: never) =
   );
 }
 
+export const networkSubject: Subject = { entry: udp.openNetwork, args: () => [{ bind }], methods: without('close') };
+
+export const linksSubject = subject<Opened<typeof openLinks>, Opened<typeof openLinks>>({
+  entry: openLinks,
+  args: () => [{ bind }],
+  start: (_, scene) => links(scene),
+  async works(own, peer) {
+    const heard = [next(own, 'message'), next(peer, 'message')];
+    own.send(peer.self, bytes);
+    peer.send(own.self, bytes);
+    await Promise.all(heard);
+  },
+  event: 'message',
+  methods: {
+    send: (_, peer) => [peer.self, bytes],
+    forget: ['127.0.0.1:1'],
+    ...Object.fromEntries(['onWritable', 'onTrouble', 'onReset', 'onReceive'].map((name) => [name, [nothing]])),
+    ...without('flush', 'stats', 'close'),
+  },
+});
+
 export const groupSubjects: readonly Subject[] = [
   udpSubject,
-  { entry: udp.openNetwork, args: () => [{ bind }], methods: without('close') },
+  networkSubject,
   plain(udp.resolveAddress, ['127.0.0.1:1', {}]),
   plain(udp.resolveSeeds, [['127.0.0.1:1'], { defaultPort: 1 }]),
-  subject<Opened<typeof openLinks>, Opened<typeof openLinks>>({
-    entry: openLinks,
-    args: () => [{ bind }],
-    start: (_, scene) => links(scene),
-    async works(own, peer) {
-      const heard = [next(own, 'message'), next(peer, 'message')];
-      own.send(peer.self, bytes);
-      peer.send(own.self, bytes);
-      await Promise.all(heard);
-    },
-    event: 'message',
-    methods: {
-      send: (_, peer) => [peer.self, bytes],
-      forget: ['127.0.0.1:1'],
-      ...Object.fromEntries(['onWritable', 'onTrouble', 'onReset', 'onReceive'].map((name) => [name, [nothing]])),
-      ...without('flush', 'stats', 'close'),
-    },
-  }),
+  linksSubject,
   {
     entry: createLinks,
     args: async (scene) => [{ transport: (await network(scene)).transport }],

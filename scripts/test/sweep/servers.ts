@@ -150,7 +150,7 @@ const hasher = opaque({
   verify: async (text: string, hash?: string) => hash === `hash of ${text}`,
 });
 
-function chatOptions(): chat.ChatServerOptions {
+export function chatOptions(): chat.ChatServerOptions {
   const machine = new chat.ChatMachine();
   machine.raiseLevel(4);
   const log = Object.assign(new LocalLog(machine), {
@@ -181,6 +181,55 @@ const withAccount = (args: Args) => async (client: chat.ChatClient) => {
   return args;
 };
 
+export const chatClientSubject = subject<chat.ChatClient, string>({
+  entry: chat.ChatClient,
+  async args(scene) {
+    const { port } = await scene.shared('chat', (own) => own.own(chat.createChatServer(chatOptions())).start());
+    return [{ servers: [`127.0.0.1:${port}`] }, undefined];
+  },
+  async start(client) {
+    const other = await signedUp(client);
+    await signedUp(client);
+    return other;
+  },
+  async works(client) {
+    await client.whoAmI().catch(() => signedUp(client));
+    await client.send('general', 'tea?');
+  },
+  methods: {
+    as: ['token'],
+    register: () => [fresh(), password, wait],
+    login: async (client) => [await client.whoAmI(), password, wait],
+    changePassword: withAccount([password, password, wait]),
+    deleteAccount: withAccount([password, wait]),
+    ...each('logout rooms unread servers whoAmI', [wait]),
+    users: ['*', wait],
+    ...each('join history', ['general', wait]),
+    createRoom: () => [fresh(), wait],
+    ...each('deleteRoom describeRoom leave', async (client: chat.ChatClient) => [await ownRoom(client), wait]),
+    ...each('addMember removeMember', async (client: chat.ChatClient, other: string) => [
+      await ownRoom(client),
+      other,
+      wait,
+    ]),
+    invite: async (client) => [await ownRoom(client), later(), wait],
+    findInvitation: async (client) => [await client.invite(await ownRoom(client), later()), wait],
+    uninvite: async (client) => [
+      (await client.findInvitation(await client.invite(await ownRoom(client), later()))).id,
+      wait,
+    ],
+    search: ['tea', wait],
+    send: ['general', 'tea?', wait],
+    ...each('deleteMessage markRead', async (client: chat.ChatClient) => [
+      'general',
+      (await client.send('general', 'milk?')).sequence,
+      wait,
+    ]),
+    watch: ['general', {}],
+    close: [],
+  },
+});
+
 const chatSubjects: readonly Subject[] = [
   subject<chat.ChatServer, chat.ChatClient>({
     entry: chat.createChatServer,
@@ -199,54 +248,7 @@ const chatSubjects: readonly Subject[] = [
       close: [0],
     },
   }),
-  subject<chat.ChatClient, string>({
-    entry: chat.ChatClient,
-    async args(scene) {
-      const { port } = await scene.shared('chat', (own) => own.own(chat.createChatServer(chatOptions())).start());
-      return [{ servers: [`127.0.0.1:${port}`] }, undefined];
-    },
-    async start(client) {
-      const other = await signedUp(client);
-      await signedUp(client);
-      return other;
-    },
-    async works(client) {
-      await client.whoAmI().catch(() => signedUp(client));
-      await client.send('general', 'tea?');
-    },
-    methods: {
-      as: ['token'],
-      register: () => [fresh(), password, wait],
-      login: async (client) => [await client.whoAmI(), password, wait],
-      changePassword: withAccount([password, password, wait]),
-      deleteAccount: withAccount([password, wait]),
-      ...each('logout rooms unread servers whoAmI', [wait]),
-      users: ['*', wait],
-      ...each('join history', ['general', wait]),
-      createRoom: () => [fresh(), wait],
-      ...each('deleteRoom describeRoom leave', async (client: chat.ChatClient) => [await ownRoom(client), wait]),
-      ...each('addMember removeMember', async (client: chat.ChatClient, other: string) => [
-        await ownRoom(client),
-        other,
-        wait,
-      ]),
-      invite: async (client) => [await ownRoom(client), later(), wait],
-      findInvitation: async (client) => [await client.invite(await ownRoom(client), later()), wait],
-      uninvite: async (client) => [
-        (await client.findInvitation(await client.invite(await ownRoom(client), later()))).id,
-        wait,
-      ],
-      search: ['tea', wait],
-      send: ['general', 'tea?', wait],
-      ...each('deleteMessage markRead', async (client: chat.ChatClient) => [
-        'general',
-        (await client.send('general', 'milk?')).sequence,
-        wait,
-      ]),
-      watch: ['general', {}],
-      close: [],
-    },
-  }),
+  chatClientSubject,
   {
     entry: chat.ChatMachine,
     args: () => [{}],

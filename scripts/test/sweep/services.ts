@@ -35,7 +35,7 @@ const fromPeer = 'A ticket comes from a peer. The result says what is wrong with
 const unknownServer = 'It knows no address of such a server.';
 const own = 'It is an object of the program, which may have further members.';
 const noRates = { joinsBurst: 10_000, changesBurst: 10_000, readsBurst: 10_000, linesBurst: 100_000 };
-const trackerAddress = async (scene: Scene): Promise<string> =>
+export const trackerAddress = async (scene: Scene): Promise<string> =>
   scene.own(await tracker.openTracker({ bind, config: noRates })).address;
 const disk = (scene: Scene): object => opaque(scene.own(nodeDisk(scene.folder())));
 const ownId = (client: Client): unknown => client.group('tea')?.view.members[0]?.id;

@@ -1,0 +1,168 @@
+// The effect of each option of the messenger, of the jobs, and of the client of the chat.
+import { expect, vi } from 'vitest';
+import { cert, key } from '@grp/testkit/certificate';
+import { freeAddress } from '@grp/testkit/free-ports';
+import { recordingLogger } from '@grp/testkit/recording-logger';
+import { clientConfig, createChatServer, type ChatClient } from '../../../packages/chat/src/index.ts';
+import { jsonCodec } from '../../../packages/core/src/index.ts';
+import { changeJob, listRuns, openJobs, type Jobs, type JobsOptions } from '../../../packages/jobs/src/index.ts';
+import { openKv } from '../../../packages/kv-server/src/index.ts';
+import type { Kv } from '../../../packages/kv/src/index.ts';
+import { messengerConfig, openMessenger, type OpenedMessenger } from '../../../packages/messenger/src/index.ts';
+import { trackerClientConfig, type TrackerClient } from '../../../packages/tracker/src/index.ts';
+import { chatClientSubject, chatOptions } from '../sweep/servers.ts';
+import { trackerAddress } from '../sweep/services.ts';
+import { bind, next, nothing, subject, type Scene, type Subject } from '../sweep/subject.ts';
+import {
+  called,
+  clock,
+  dataDir,
+  random,
+  settings,
+  shown,
+  shownIn,
+  signal,
+  soon,
+  through,
+  type Effect,
+  type Effects,
+  type Options,
+  type Use,
+} from './effect.ts';
+import { reportingOf, sealedBy } from './members.ts';
+import { ofTrackerClient } from './services.ts';
+
+const messengerSubject = subject<OpenedMessenger, void>({
+  entry: openMessenger,
+  args: async (scene) => [{ tracker: await trackerAddress(scene), nick: 'ann', bind }],
+  async start({ messenger }) {
+    await messenger.start();
+    await messenger.join('tea');
+  },
+  async works({ messenger }) {
+    const heard = next(messenger, 'message');
+    messenger.send('tea', 'milk?');
+    await heard;
+  },
+  event: 'message',
+});
+
+const ownAddress: Effect<OpenedMessenger> = async (use) =>
+  shown<OpenedMessenger>(await freeAddress(), ({ address }) => address)(use);
+
+const ofMessenger: Effects<OpenedMessenger> = {
+  ...reportingOf(messengerSubject),
+  ...through(
+    async ({ messenger }: OpenedMessenger) => messenger.start().then(() => messenger.tracker),
+    ofTrackerClient as Effects<TrackerClient>,
+    ['tracker', 'nick', 'tls', 'trackerKey', 'reserve', 'nickToken', 'seed', 'yields', 'recreate'],
+  ),
+  signal,
+  clock,
+  random,
+  dataDir,
+  bind: ownAddress,
+  advertise: ownAddress,
+  keys: sealedBy(({ address }) => address),
+  codec: called(() => jsonCodec),
+  config: settings(messengerConfig),
+  trackerConfig: settings(trackerClientConfig),
+};
+
+const storeOf = (scene: Scene): Promise<Kv> => scene.shared('kv', (own) => openKv({ bind, dataDir: own.folder() }));
+
+/** Runs a job once. Its store is that of `storeOf`. */
+async function runJob(jobs: Jobs, scene: Scene, work: () => unknown = nothing, on = {}): Promise<void> {
+  const ended = next(jobs, 'ended');
+  jobs.schedule('report', { cron: '0 0 1 1 *', on }, work);
+  await jobs.ready();
+  await changeJob(await storeOf(scene), 'report', 'run');
+  await ended;
+}
+
+const jobsSubject = subject<Jobs, void>({
+  name: 'openJobs',
+  entry: ({ store, ...options }: JobsOptions & { readonly store: Kv }) => openJobs(store, options),
+  args: async (scene) => [{ store: await storeOf(scene) }],
+  start: (jobs, scene) => runJob(jobs, scene),
+});
+
+/** The jobs ask their store for a lease of 7 s. */
+function ttl(value: number): Effect<Jobs> {
+  return async ({ name, work, scene }) => {
+    const lease = vi.spyOn(await storeOf(scene), 'lease');
+    await work({ [name]: value, blockLimitMs: 0 });
+    expect(await lease.mock.results[0]?.value).toMatchObject({ ttlMs: 7_000 });
+  };
+}
+
+/** While a job runs, its lease is kept for 7 s of a blocked event loop. */
+function blockLimit(value: number): Effect<Jobs> {
+  return async ({ name, work, scene }) => {
+    const store = await storeOf(scene);
+    const lease = await store.lease({ ttlMs: 60_000 });
+    const keep = vi.spyOn(lease, 'keepWhileBlocked').mockResolvedValue(nothing);
+    vi.spyOn(store, 'lease').mockResolvedValueOnce(lease);
+    await work({ [name]: value });
+    expect(keep).toHaveBeenCalledWith(expect.objectContaining({ limitMs: 7_000 }));
+  };
+}
+
+/** The function hears of a job that fails. */
+function hearsOfFailure(first: object): Effect<Jobs> {
+  return async ({ name, open, scene }) => {
+    const told = vi.fn<(first: unknown) => void>();
+    await runJob(await open({ onError: nothing, [name]: told }), scene, () => Promise.reject(new Error('no paper')));
+    await soon(() => told.mock.calls[0]?.[0]).toMatchObject(first);
+  };
+}
+
+const ofJobs: Effects<Jobs> = {
+  signal,
+  clock,
+  ttlMs: ttl(7_000),
+  ttl: ttl(7),
+  blockLimitMs: blockLimit(7_000),
+  blockLimit: blockLimit(7),
+  onError: hearsOfFailure({ message: 'no paper' }),
+  onChange: hearsOfFailure({ name: 'report', state: 'failing' }),
+  tags: async ({ open, scene }) => runJob(await open({ tags: { disk: 'large' } }), scene, nothing, { disk: 'large' }),
+  async host({ work, scene }) {
+    await work({ host: 'eve' });
+    await soon(async () => listRuns(await storeOf(scene), 'report')).toMatchObject([{ host: 'eve' }]);
+  },
+  async logger({ work }) {
+    const logger = recordingLogger();
+    await work({ logger });
+    expect(logger.events()).toContain('job.started');
+  },
+};
+
+/** A client of a server of its own registers there. */
+async function registers({ open, scene }: Use<ChatClient>, ofServer: Options, options: Options): Promise<void> {
+  const given = { ...chatOptions(), ...ofServer };
+  const { port } = await scene.own(createChatServer(given)).start();
+  await (await open({ servers: [`localhost:${port}`], ...options })).register('eve', 'a long password');
+  expect(given.machine.view.account('eve')).toBeDefined();
+}
+
+const ofChatClient: Effects<ChatClient> = {
+  clock,
+  random,
+  config: settings(clientConfig),
+  servers: (use) => registers(use, {}, {}),
+  tls: (use) => registers(use, { tls: { cert, key } }, { tls: { ca: cert } }),
+  credentials: shownIn('chat/test/credentials.e2e.test.ts', { credentials: undefined }),
+  // It is deprecated, and says that it has no effect.
+  leaders: ({ open }) => open({ leaders: [] }),
+  async token({ open, work }) {
+    const first = await work({});
+    expect(await (await open({ token: first.token })).whoAmI()).toBe(await first.whoAmI());
+  },
+};
+
+export const applicationEffects: readonly (readonly [Subject, Effects<never>])[] = [
+  [messengerSubject, ofMessenger],
+  [jobsSubject, ofJobs],
+  [chatClientSubject, ofChatClient],
+] as never;
