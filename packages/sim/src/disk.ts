@@ -249,17 +249,20 @@ class FileImage {
   /** Sectors that are not on disk yet, in the order in which they were first changed. */
   readonly dirty = new Set<number>();
   isSizeDirty = false;
+  /** From here on, both contents have only zeros. They are never copied, because most of a log's segment is zeros. */
+  #zerosFrom = 0;
 
   write(offset: number, bytes: Uint8Array): void {
     this.setSize(Math.max(this.size, offset + bytes.length));
+    this.#zerosFrom = Math.max(this.#zerosFrom, offset + bytes.length);
     this.bytes.set(bytes, offset);
     this.#touch(offset, offset + bytes.length);
   }
 
   setSize(size: number): void {
     if (size === this.size) return;
-    if (size > this.bytes.length) this.bytes = grown(this.bytes, Math.max(size, this.bytes.length * 2, 4_096));
-    if (size < this.size) this.bytes.fill(0, size, this.size);
+    if (size > this.bytes.length) this.bytes = this.#copy(this.bytes, Math.max(size, this.bytes.length * 2, 4_096));
+    if (size < this.size) this.bytes.fill(0, size, Math.min(this.size, this.#zerosFrom));
     this.#touch(Math.min(size, this.size), Math.max(size, this.size));
     this.size = size;
     this.isSizeDirty = true;
@@ -268,10 +271,10 @@ class FileImage {
   /** Writes these sectors to disk, and optionally the size. */
   flush(sectors: Iterable<number>, withSize: boolean): void {
     if (withSize) this.durableSize = this.size;
-    if (this.durable.length < this.bytes.length) this.durable = grown(this.durable, this.bytes.length);
+    if (this.durable.length < this.bytes.length) this.durable = this.#copy(this.durable, this.bytes.length);
     for (const sector of sectors) {
       const from = sector * sectorBytes;
-      this.durable.set(this.bytes.subarray(from, from + sectorBytes), from);
+      if (from < this.#zerosFrom) this.durable.set(this.bytes.subarray(from, from + sectorBytes), from);
     }
   }
 
@@ -285,13 +288,21 @@ class FileImage {
   reload(): void {
     this.clean();
     this.size = this.durableSize;
-    this.bytes = grown(this.durable.slice(0, this.size), this.size);
-    this.durable = this.bytes.slice();
+    this.bytes = this.#copy(this.durable, this.size);
+    this.durable = this.#copy(this.durable, this.size);
   }
 
   rot(offset: number): void {
     for (const bytes of [this.bytes, this.durable])
       if (offset < bytes.length) bytes[offset] = (bytes[offset] as number) ^ 1;
+    this.#zerosFrom = Math.max(this.#zerosFrom, offset + 1);
+  }
+
+  /** A copy that is cut to this length, or filled up with zeros. */
+  #copy(bytes: Uint8Array, length: number): Uint8Array<ArrayBuffer> {
+    const copy = new Uint8Array(length);
+    copy.set(bytes.subarray(0, Math.min(length, this.#zerosFrom)));
+    return copy;
   }
 
   #touch(from: number, to: number): void {
@@ -463,12 +474,6 @@ function tear(file: FileImage, random: Random): number {
   // Failed or lost syncs are not in `dirty`, so the content on disk counts here, too.
   file.reload();
   return 0;
-}
-
-function grown(bytes: Uint8Array, length: number): Uint8Array<ArrayBuffer> {
-  const larger = new Uint8Array(length);
-  larger.set(bytes);
-  return larger;
 }
 
 /** The disks of a world without faults. */
