@@ -29,7 +29,7 @@ test('a process that is blocked for longer than its lease keeps its runs, up to 
     nodes.push(node);
   }
   const [first] = nodes as [Node];
-  const plan: BlockingHostPlan = { dir, keyFile, join: seeds, http: first.http, ttl: 4, blockMs: 11_000 };
+  const plan: BlockingHostPlan = { dir, keyFile, join: seeds, http: first.http, ttl: 8, blockMs: 20_000 };
   const child = spawn(process.execPath, ['--conditions=@grp/source', program, JSON.stringify(plan)]);
   onTestFinished(() => void child.kill('SIGKILL'));
   let stdout = '';
@@ -60,4 +60,4 @@ test('a process that is blocked for longer than its lease keeps its runs, up to 
     hanging: 'attempt 2 on other: ok',
   });
   expect(warnings).toContainEqual(expect.objectContaining({ event: 'job.taken-over', job: 'hanging' }));
-}, 120_000);
+}, 240_000);

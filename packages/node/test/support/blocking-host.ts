@@ -1,5 +1,6 @@
 // A host whose four jobs work at the same time, while one of them blocks the process. Arguments: a JSON document.
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Worker } from 'node:worker_threads';
 import { withResolvers } from '@grp/core/compat';
 import { openJobs, type JobContext } from '@grp/jobs';
 import { connectKv } from '@grp/kv';
@@ -16,6 +17,8 @@ export interface BlockingHostPlan {
 }
 
 const { dir, keyFile, join, http, ttl, blockMs } = JSON.parse(process.argv[2] ?? '') as BlockingHostPlan;
+const threads: Worker[] = [];
+process.on('worker', (thread: Worker) => threads.push(thread));
 const bind = '127.0.0.1:0';
 const embedded = await openKv({ bind, name: 'c', join, expect: 3, keyFile, dataDir: `${dir}/c` });
 const stores = {
@@ -25,15 +28,22 @@ const stores = {
   hanging: embedded,
 };
 const allBegun = withResolvers<void>();
-const block = allBegun.promise
-  // The threads load their modules meanwhile.
-  .then(() => sleep(ttl * 500))
-  .then(() => {
-    process.stdout.write('blocking\n');
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, blockMs);
-    return sleep(500);
-  });
+const block = allBegun.promise.then(untilThreadsRest).then(() => {
+  process.stdout.write('blocking\n');
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, blockMs);
+  return sleep(500);
+});
 let begun = 0;
+
+/** The threads load the sources, which takes longer than a lease lasts on a busy machine. */
+async function untilThreadsRest(): Promise<void> {
+  for (;;) {
+    const before = threads.map(({ performance }) => performance.eventLoopUtilization());
+    await sleep(1_000);
+    const idleMs = threads.map(({ performance }, index) => performance.eventLoopUtilization(before[index]).idle);
+    if (idleMs.every((ms, index) => ms > 950 || threads[index]?.threadId === -1)) return;
+  }
+}
 
 async function work({ signal }: JobContext): Promise<void> {
   if (++begun === Object.keys(stores).length) allBegun.resolve();
