@@ -465,6 +465,9 @@ importers:
       '@grp/http-server':
         specifier: workspace:^
         version: link:../http-server
+      '@grp/transport-udp':
+        specifier: workspace:^
+        version: link:../transport-udp
 
   packages/grpc:
     dependencies:
@@ -574,6 +577,9 @@ importers:
         specifier: workspace:^
         version: link:../transport-udp
     devDependencies:
+      '@grp/http-server':
+        specifier: workspace:^
+        version: link:../http-server
       pino:
         specifier: 'catalog:'
         version: 10.4.0
@@ -915,6 +921,10 @@ importers:
       '@grp/transport-udp':
         specifier: workspace:^
         version: link:../transport-udp
+    devDependencies:
+      '@grp/http-server':
+        specifier: workspace:^
+        version: link:../http-server
 
   packages/transport-udp:
     dependencies:

@@ -1,20 +1,36 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Address, Streams } from '@grp/core';
+import { createHost, type Host, type HostOptions } from '@grp/host';
+import { httpApi } from '@grp/http-server';
 import { createTrackerClient, type TrackerClient } from '@grp/tracker';
 import { nodeCrypto, tlsStreams } from '@grp/tracker/node';
 import { openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
 import { testCertificate, testKey } from '@grp/testkit/certificate';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
-import type { Node } from '../src/node.ts';
-import { get, post } from './support/http-client.ts';
-import { openNode } from './support/real-nodes.ts';
+import { tracker } from '../src/index.ts';
 
 const crypto = nodeCrypto();
 
+async function openNode(options: Partial<HostOptions> = {}): Promise<Host> {
+  const node = await createHost({ bind: '127.0.0.1:0', roles: [tracker(), httpApi()], ...options });
+  onTestFinished(() => node.close());
+  return node;
+}
+
+async function get(node: Host, path: string, request: RequestInit = {}) {
+  const answer = await fetch(`${node.status().http}${path}`, request);
+  return { status: answer.status, body: (await answer.json()) as Record<string, unknown> };
+}
+
+function post(node: Host, path: string, body: object) {
+  const headers = { 'content-type': 'application/json' };
+  return get(node, path, { method: 'POST', headers, body: JSON.stringify(body) });
+}
+
 async function connect(
-  node: Node,
+  node: Host,
   nick: string,
   wrap: (streams: Streams) => Streams = (streams) => streams,
 ): Promise<TrackerClient> {
@@ -24,7 +40,7 @@ async function connect(
     nick,
     address: network.self,
     crypto,
-    tracker: `127.0.0.1:${node.status().ports.tracker}` as Address,
+    tracker: `127.0.0.1:${node.status().ports['tracker']}` as Address,
     signer: crypto.signer(crypto.digest(new TextEncoder().encode(nick))),
   });
   onTestFinished(async () => {
@@ -36,7 +52,7 @@ async function connect(
 }
 
 test('the role tracker serves clients, and administrators over HTTP', async () => {
-  const node = await openNode({ roles: ['tracker'] });
+  const node = await openNode();
   await node.start();
   expect(node.status()).toMatchObject({ roles: ['tracker'], ready: true });
   const [ann, bob] = [await connect(node, 'ann'), await connect(node, 'bob')];
@@ -65,13 +81,13 @@ test('the role tracker serves clients, and administrators over HTTP', async () =
     health: { sessions: { here: 2, lost: 0 }, groups: 1 },
     groups: [{ group: 'tea', members: 1 }],
   });
-  const text = await (await fetch(`${node.http}/metrics`)).text();
+  const text = await (await fetch(`${node.status().http}/metrics`)).text();
   expect(text).toContain('grp_tracker_sessions{state="here"} 2');
   expect(text).toContain('grp_tracker_group_members{group="tea"} 1');
 });
 
 test('what is wrong is said in the API’s form', async () => {
-  const node = await openNode({ roles: ['tracker'] });
+  const node = await openNode();
   await node.start();
   const codes = [
     await get(node, '/v1/tracker/members?group=nowhere'),
@@ -91,13 +107,13 @@ test('what is wrong is said in the API’s form', async () => {
 
 test('groups and policies survive in the data folder', async () => {
   const dataDir = await temporaryFolder();
-  const first = await openNode({ roles: ['tracker'], dataDir });
+  const first = await openNode({ dataDir });
   await first.start();
   const ann = await connect(first, 'ann');
   await ann.join('tea', { create: true, order: 'total' });
   await post(first, '/v1/tracker/policy', { group: 'tea', limit: 7 });
   await first.stop();
-  const second = await openNode({ roles: ['tracker'], dataDir });
+  const second = await openNode({ dataDir });
   await second.start();
   expect((await get(second, '/v1/tracker/groups')).body).toMatchObject({
     groups: [{ group: 'tea', order: 'total', limit: 7 }],
@@ -109,7 +125,7 @@ test('with a certificate the tracker speaks TLS, and nothing else', async () => 
   const [tlsCert, tlsKey] = [join(folder, 'cert.pem'), join(folder, 'key.pem')];
   await writeFile(tlsCert, testCertificate);
   await writeFile(tlsKey, testKey, { mode: 0o600 });
-  const node = await openNode({ roles: ['tracker'], tlsCert, tlsKey });
+  const node = await openNode({ tlsCert, tlsKey });
   await node.start();
   const client = await connect(node, 'ann', (streams) => tlsStreams({ streams, client: { ca: testCertificate } }));
   expect(client.state).toBe('ready');
@@ -120,7 +136,7 @@ test('with a certificate the tracker speaks TLS, and nothing else', async () => 
     nick: 'bob',
     address: network.self,
     crypto,
-    tracker: `127.0.0.1:${node.status().ports.tracker}` as Address,
+    tracker: `127.0.0.1:${node.status().ports['tracker']}` as Address,
     signer: crypto.signer(new Uint8Array(32)),
   });
   await expect(plain.start({ timeoutMs: 500 })).rejects.toMatchObject({ code: 'TRACKER_LOST' });

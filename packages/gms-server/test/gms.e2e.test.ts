@@ -1,47 +1,51 @@
 import { randomBytes } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';
 import { Keyring, systemRandom } from '@grp/core';
+import { createHost, type Host, type HostOptions } from '@grp/host';
+import { httpApi } from '@grp/http-server';
+import { swim } from '@grp/swim-server';
 import { nodeAead } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
-import { createNode, type Node } from '../src/node.ts';
-import type { NodeOptions } from '../src/options.ts';
+import { gms } from '../src/index.ts';
 
-async function open(options: Omit<NodeOptions, 'bind'>): Promise<Node> {
-  const node = await createNode({ bind: '127.0.0.1:0', ...options });
+async function open(options: Omit<HostOptions, 'bind'>): Promise<Host> {
+  const node = await createHost({ bind: '127.0.0.1:0', ...options });
   onTestFinished(() => node.stop({ leave: false }));
   await node.start();
   return node;
 }
 
 /** The base address, which is what seeds name; of a node without swim only the group's port is open. */
-function baseOf(node: Node): string {
+function baseOf(node: Host): string {
   const { ports } = node.status();
-  return `127.0.0.1:${ports.swim ?? (ports.gms ?? 0) - 1}`;
+  return `127.0.0.1:${ports['swim'] ?? (ports['gms'] ?? 0) - 1}`;
 }
 
 function text(payload: Uint8Array): string {
   return new TextDecoder().decode(payload);
 }
 
-async function converse(nodes: readonly Node[]): Promise<readonly (readonly string[])[]> {
+async function converse(nodes: readonly Host[]): Promise<readonly (readonly string[])[]> {
   const rows = nodes.map((node) => {
     const row: string[] = [];
-    node.gms?.on('message', ({ payload }) => row.push(text(payload)));
+    node.service(gms)?.on('message', ({ payload }) => row.push(text(payload)));
     return row;
   });
-  await Promise.all(nodes.map(async (node) => node.gms?.multicast(new TextEncoder().encode(`from ${node.name}`))));
+  await Promise.all(
+    nodes.map(async (node) => node.service(gms)?.multicast(new TextEncoder().encode(`from ${node.name}`))),
+  );
   await expect.poll(() => rows.map(({ length }) => length)).toEqual(nodes.map(() => nodes.length));
   return rows;
 }
 
 test('a group beside swim: found by tags, in one order', async () => {
-  const ann = await open({ roles: ['swim', 'gms'], name: 'ann' });
+  const ann = await open({ roles: [swim(), gms(), httpApi()], name: 'ann' });
   const others = await Promise.all(
-    ['bob', 'cid'].map((name) => open({ roles: ['swim', 'gms'], name, join: [baseOf(ann)] })),
+    ['bob', 'cid'].map((name) => open({ roles: [swim(), gms(), httpApi()], name, join: [baseOf(ann)] })),
   );
   await Promise.all(others.map((node) => node.ready()));
   // Node.js cancels the body of an answer that nobody holds any more.
-  const answer = await fetch(`${ann.http}/v1/gms/tail`);
+  const answer = await fetch(`${ann.status().http}/v1/gms/tail`);
   const [first, ...rest] = await converse([ann, ...others]);
   for (const row of rest) expect(row).toEqual(first);
   await ann.stop();
@@ -50,42 +54,41 @@ test('a group beside swim: found by tags, in one order', async () => {
 });
 
 test('a group without swim: seeds name the base ports, and heartbeats judge', async () => {
-  const ann = await open({ roles: ['gms'], name: 'ann' });
-  const bob = await open({ roles: ['gms'], name: 'bob', join: [baseOf(ann)] });
+  const ann = await open({ roles: [gms()], name: 'ann' });
+  const bob = await open({ roles: [gms()], name: 'bob', join: [baseOf(ann)] });
   await bob.ready();
   const [first, second] = await converse([ann, bob]);
   expect(second).toEqual(first);
   await bob.stop();
-  await expect.poll(() => ann.gms?.view?.members.length).toBe(1);
+  await expect.poll(() => ann.service(gms)?.view?.members.length).toBe(1);
 });
 
 test('with a key the group is sealed: who has another key finds nobody', async () => {
   const keyring = (key: Uint8Array): Keyring => new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [key] });
   const key = randomBytes(32);
   const config = { joinTimeoutMs: 500 };
-  const ann = await open({ roles: ['gms'], name: 'ann', keyring: keyring(key) });
-  const bob = await open({ roles: ['gms'], name: 'bob', keyring: keyring(key), join: [baseOf(ann)] });
+  const ann = await open({ roles: [gms()], name: 'ann', keyring: keyring(key) });
+  const bob = await open({ roles: [gms()], name: 'bob', keyring: keyring(key), join: [baseOf(ann)] });
   await bob.ready();
   const eve = await open({
-    roles: ['gms'],
+    roles: [gms()],
+    config,
     name: 'eve',
     keyring: keyring(randomBytes(32)),
     join: [baseOf(ann)],
-    config,
   });
   expect(eve.status().ready).toBe(false);
-  expect(ann.gms?.view?.members.map(({ name }) => name)).toEqual(['ann', 'bob']);
+  expect(ann.service(gms)?.view?.members.map(({ name }) => name)).toEqual(['ann', 'bob']);
 });
 
 test('members of another group are strangers, and nobody is disturbed', async () => {
-  const ann = await open({ roles: ['gms'], name: 'ann', group: 'red' });
-  const bob = await createNode({
+  const ann = await open({ roles: [gms({ group: 'red' })], name: 'ann' });
+  const bob = await createHost({
     bind: '127.0.0.1:0',
-    roles: ['gms'],
+    roles: [gms({ group: 'blue' })],
     name: 'bob',
-    group: 'blue',
     join: [baseOf(ann)],
   });
   await expect(bob.start()).rejects.toMatchObject({ code: 'GMS_JOIN_REFUSED' });
-  expect(ann.gms?.view?.members.map(({ name }) => name)).toEqual(['ann']);
+  expect(ann.service(gms)?.view?.members.map(({ name }) => name)).toEqual(['ann']);
 });

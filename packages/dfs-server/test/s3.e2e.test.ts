@@ -7,20 +7,26 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import { promisify } from 'node:util';
+import { createHost, type Host, type HostOptions } from '@grp/host';
+import { httpApi } from '@grp/http-server';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { TestClient } from '@grp/testkit/s3-client';
-import { createNode, type Node } from '../src/node.ts';
+import { dfs, type DfsRoleOptions } from '../src/index.ts';
 
 // Three nodes in this process. The clients are unmodified programs; those that are not installed are left out.
 const run = promisify(execFile);
 const mebibyte = 1_048_576;
 let dir = '';
-let nodes: readonly Node[] = [];
+let nodes: readonly Host[] = [];
 let key = { id: '', secret: '' };
 
+function openNode(options: Partial<HostOptions>, ofRole: DfsRoleOptions = {}): Promise<Host> {
+  return createHost({ bind: '127.0.0.1:0', roles: [dfs({ s3: '127.0.0.1:0', ...ofRole }), httpApi()], ...options });
+}
+
 function portOf(index: number): number {
-  return nodes[index]?.status().ports.s3 ?? 0;
+  return nodes[index]?.status().ports['s3'] ?? 0;
 }
 
 async function post(path: string, body: object, node = nodes[0]): Promise<Record<string, unknown>> {
@@ -32,10 +38,9 @@ async function post(path: string, body: object, node = nodes[0]): Promise<Record
 
 beforeAll(async () => {
   dir = await mkdtemp(join(tmpdir(), 'grp-s3-'));
-  const common = { roles: ['dfs'], bind: '127.0.0.1:0', expect: 3, s3: '127.0.0.1:0' } as const;
-  const first = await createNode({ ...common, name: 'n1', dataDir: join(dir, 'n1') });
-  const seeds = [`127.0.0.1:${first.status().ports.swim}`];
-  const others = ['n2', 'n3'].map((name) => createNode({ ...common, name, join: seeds, dataDir: join(dir, name) }));
+  const first = await openNode({ expect: 3, name: 'n1', dataDir: join(dir, 'n1') });
+  const seeds = [`127.0.0.1:${first.status().ports['swim']}`];
+  const others = ['n2', 'n3'].map((name) => openNode({ expect: 3, name, join: seeds, dataDir: join(dir, name) }));
   nodes = [first, ...(await Promise.all(others))];
   await Promise.all(nodes.map((node) => node.start()));
   while (!nodes.every((node) => node.status().ready)) await pause(50);
@@ -75,11 +80,13 @@ test('an object is a file, whichever node stores and reads it', async () => {
 });
 
 test('a node that stays alone keeps one copy of each object', async () => {
-  const [at, dataDir] = ['127.0.0.1:0', join(dir, 'alone')];
-  const node = await createNode({ roles: ['dfs'], name: 'alone', bind: at, s3: at, dataDir, dfsReplicas: 1 });
+  const node = await openNode({ name: 'alone', dataDir: join(dir, 'alone') }, { replicas: 1 });
   onTestFinished(() => node.stop());
   await node.start();
-  const client = new TestClient(node.status().ports.s3 ?? 0, (await post('key', { user: 'bob' }, node)) as typeof key);
+  const client = new TestClient(
+    node.status().ports['s3'] ?? 0,
+    (await post('key', { user: 'bob' }, node)) as typeof key,
+  );
   await client.send('PUT', '/photos');
   for (const bytes of [10, 100_000]) {
     const body = 'x'.repeat(bytes);
@@ -89,14 +96,13 @@ test('a node that stays alone keeps one copy of each object', async () => {
 });
 
 test('a node refuses S3 clients until it has joined the store, so that they use another address', async () => {
-  const options = { roles: ['dfs'], bind: '127.0.0.1:0', s3: '127.0.0.1:0', dataDir: join(dir, 'late') } as const;
-  const late = await createNode(options);
-  const url = `http://127.0.0.1:${late.status().ports.s3}`;
+  const late = await openNode({ dataDir: join(dir, 'late') });
+  const url = `http://127.0.0.1:${late.status().ports['s3']}`;
   await expect(fetch(url)).rejects.toMatchObject({ cause: { code: 'ECONNREFUSED' } });
   await late.start();
   while (!late.status().ready) await pause(50);
   expect((await fetch(url)).status).toBe(200);
-  expect(late.status().s3).toEqual({ url, requests: 1, failed: 0 });
+  expect(late.status()).toHaveProperty('s3', { url, requests: 1, failed: 0 });
   await late.stop();
 });
 
@@ -109,18 +115,12 @@ test('after a reload, S3 clients get the new certificate', async () => {
     return new X509Certificate(await read('cert.pem')).fingerprint256;
   };
   const old = await issue('');
-  const node = await createNode({
-    roles: ['dfs'],
-    bind: '127.0.0.1:0',
-    s3: '127.0.0.1:0',
-    dataDir: join(dir, 'tls'),
-    ...files,
-  });
+  const node = await openNode({ dataDir: join(dir, 'tls'), ...files });
   onTestFinished(() => node.stop());
   await node.start();
   while (!node.status().ready) await pause(50);
   const served = async (): Promise<string> => {
-    const socket = connect({ host: '127.0.0.1', port: node.status().ports.s3, rejectUnauthorized: false });
+    const socket = connect({ host: '127.0.0.1', port: node.status().ports['s3'], rejectUnauthorized: false });
     await once(socket, 'secureConnect');
     const { fingerprint256 } = socket.getPeerCertificate();
     socket.destroy();
@@ -133,8 +133,8 @@ test('after a reload, S3 clients get the new certificate', async () => {
 });
 
 test('a port that another program uses is named, with what to do', async () => {
-  const options = { name: 'taken', roles: ['dfs'], dataDir: join(dir, 'taken'), bind: '127.0.0.1:0' } as const;
-  await expect(createNode({ ...options, http: '127.0.0.1:0', s3: `127.0.0.1:${portOf(0)}` })).rejects.toMatchObject({
+  const options = { name: 'taken', dataDir: join(dir, 'taken'), http: '127.0.0.1:0' };
+  await expect(openNode(options, { s3: `127.0.0.1:${portOf(0)}` })).rejects.toMatchObject({
     code: 'NODE_PORT_IN_USE',
     hint: expect.stringContaining('--s3'),
   });

@@ -10,7 +10,7 @@ import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { testCertificate, testKey } from '@grp/testkit/certificate';
 import { hasEtcd, startEtcd, type EtcdCluster } from '@grp/testkit/etcd';
-import { openKv } from '../src/node.ts';
+import { openKv } from '../src/index.ts';
 
 const tls = { ca: testCertificate, cert: testCertificate, key: testKey };
 const root = { tls, user: 'root', password: 'secret', timeoutMs: 30_000 };
