@@ -6,6 +6,10 @@ export const longFiles: readonly string[] = [
   // Statistics of simulated runs
   'packages/lab/test/{faults,detection,swim-outages,gms-levels-rates,gms-founding,gms-path,moves}.test.ts',
   'packages/lab/test/dfs-departure.test.ts',
+  'packages/lab/test/{studies,maelstrom}.test.ts',
+  // Many thousands of hostile messages
+  'packages/swim/test/hostile-datagrams.test.ts',
+  'packages/tracker/test/fuzz.test.ts',
   // The checkers find planted mistakes
   'packages/lab/test/raft-broken.test.ts',
   // Real processes that are killed, frozen, restored or given a failing disk
@@ -14,6 +18,9 @@ export const longFiles: readonly string[] = [
   'packages/dfs/test/nodejs/{badfs,processes}.e2e.test.ts',
   'packages/node/test/{dfs-departure,jobs-blocking,raft-rolling}.e2e.test.ts',
   'packages/storage/test/folder-lock.e2e.test.ts',
+  // Five processes of one system, and three servers with planted faults or changing members
+  'packages/cli/test/{chat,gms,messenger,bench-swim}.e2e.test.ts',
+  'packages/node/test/{planted-faults,raft-members}.e2e.test.ts',
   // Nodes whose replicas differ, or whose state machine gets a new version
   'packages/cli/test/replicas-differ.e2e.test.ts',
   'packages/node/test/own-role-versions.e2e.test.ts',
@@ -28,4 +35,6 @@ export const longFiles: readonly string[] = [
   'packages/dfs-server/test/s3-large.e2e.test.ts',
   // pnpm and turbo in a copy of the repository
   'scripts/test/fresh-clone.e2e.test.ts',
+  // Each library as a package of its own, with the apps in examples/, a strict compiler and a bundler
+  'scripts/test/released-packages.e2e.test.ts',
 ];

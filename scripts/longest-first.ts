@@ -1,17 +1,18 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /**
- * Files that take longest on an idle machine, those that need a processor beside those that mostly wait. They start first, so
- * that no worker has a long one left when the others have ended. The order that vitest remembers from an earlier run is
- * missing in a fresh clone.
+ * The longest files start first, so that no worker has a long one left when the others have ended. Among those with real
+ * processes, files that need a processor alternate with files that mostly wait: so both cores have work, and no test
+ * runs beside four busy ones. The order that vitest remembers from an earlier run is missing in a fresh clone.
  */
 const longest = `
-  cli/every-command cli/released/released scripts/wrong-calls scripts/readme-programs cli/demo cli/system-pages
-  cli/example-service scripts/fresh-clone scripts/released-packages cli/tutorials scripts/convention console/web
-  dfs/nodejs/client node/s3 node/planted-faults node/serf cli/dfs cli/chat cli/cluster cli/job link/udp console/console
-  cli/messenger cli/gms node/raft-members transport-udp/conformance cli/oldest-node cli/input cli/contract
-  cli/operations-page cli/node node/kv-stores chat/client kv-server/kv storage/badfs
-  scripts/surface scripts/doc-examples raft/copies raft/verdicts raft/versions raft/group cli/commands lab/ordering
+  cli/every-command link/udp cli/released/released transport-udp/conformance scripts/wrong-calls
+  kv-server/kv scripts/readme-programs raft/client raft/open-raft cli/demo dfs-server/open-dfs storage/badfs
+  scripts/convention node/old-handshake cli/tutorials kv-server/limits dfs/nodejs/client node/gms-founding
+  scripts/options dfs/nodejs/transfer cli/system-pages chat/client console/web cli/cluster cli/departure cli/dfs
+  node/damage console/console cli/operations-page dfs-server/s3 cli/job cli/contract cli/input cli/node kv-server/stores
+  cli/oldest-node cli/wall-levels cli/dfs-interrupted
+  scripts/surface lab/raft-seeds raft/group cli/commands raft/learners raft/copies lab/ordering storage/crash
 `
   .trim()
   .split(/\s+/)

@@ -3,6 +3,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { TypeScript as ts } from 'typedoc';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { exportedNames } from '../surface/surface.ts';
 
@@ -100,21 +101,25 @@ test('an example begins below its tag, so that it is not wrapped like prose', ()
   expect(examples.filter(({ besideTag }) => besideTag !== '').map(({ place }) => place)).toEqual([]);
 });
 
-test('every example compiles', () => {
-  const exported = exportedNames(root).map((line) => line.split(' '));
-  const modules = new Map(examples.map((one, index) => [join(root, `${one.file}.example-${index}.ts`), one]));
-  const options = compilerOptions();
-  const host = ts.createCompilerHost(options);
-  host.readFile = (file) => {
-    const example = modules.get(file);
-    return example === undefined ? ts.sys.readFile(file) : moduleOf(example, exported);
-  };
-  const program = ts.createProgram([...modules.keys()], options, host);
-  const problems = [...modules].flatMap(([file, { place }]) => {
-    const source = program.getSourceFile(file) as ts.SourceFile;
-    return [...program.getSyntacticDiagnostics(source), ...program.getSemanticDiagnostics(source)].map(
-      ({ messageText }) => `${place}: ${ts.flattenDiagnosticMessageText(messageText, ' ')}`,
-    );
-  });
-  expect(problems, 'If an example uses a variable of the program around it, add that to `given`').toEqual([]);
-}, 240_000);
+test.runIf(isLong)(
+  'every example compiles',
+  () => {
+    const exported = exportedNames(root).map((line) => line.split(' '));
+    const modules = new Map(examples.map((one, index) => [join(root, `${one.file}.example-${index}.ts`), one]));
+    const options = compilerOptions();
+    const host = ts.createCompilerHost(options);
+    host.readFile = (file) => {
+      const example = modules.get(file);
+      return example === undefined ? ts.sys.readFile(file) : moduleOf(example, exported);
+    };
+    const program = ts.createProgram([...modules.keys()], options, host);
+    const problems = [...modules].flatMap(([file, { place }]) => {
+      const source = program.getSourceFile(file) as ts.SourceFile;
+      return [...program.getSyntacticDiagnostics(source), ...program.getSemanticDiagnostics(source)].map(
+        ({ messageText }) => `${place}: ${ts.flattenDiagnosticMessageText(messageText, ' ')}`,
+      );
+    });
+    expect(problems, 'If an example uses a variable of the program around it, add that to `given`').toEqual([]);
+  },
+  240_000,
+);

@@ -1,9 +1,10 @@
 // Every program in the README or the guide of a package compiles, runs and ends by itself. Those of the README need only
-// what it installs.
+// what it installs. Those of the guides run only in the long run.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { importsOf, installedBy, programsOf, projectForPrograms, withFreePorts } from '../readme-programs.ts';
 
@@ -54,12 +55,15 @@ describe.each(readmes)('the $kind of $name', ({ name, kind, file, programs }) =>
     expect(installed).toEqual(expect.arrayContaining(imported));
   });
 
-  test.each(programs)(
-    'has a program on line $line that compiles, runs and ends by itself',
+  test.each(programs)('has a program on line $line that compiles', ({ line }) => {
+    const path = relative(project, fileOf(name, kind, line));
+    expect(problems.filter((problem) => problem.startsWith(path))).toEqual([]);
+  });
+
+  test.runIf(isLong || kind === 'README').each(programs)(
+    'has a program on line $line that runs and ends by itself',
     { timeout: 480_000 },
     async ({ line }) => {
-      const path = relative(project, fileOf(name, kind, line));
-      expect(problems.filter((problem) => problem.startsWith(path))).toEqual([]);
       const code = readFileSync(fileOf(name, kind, line), 'utf8');
       if (examples.some((text) => text.includes(code.trim()))) return;
       writeFileSync(fileOf(name, kind, line), await withFreePorts(code));

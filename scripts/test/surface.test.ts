@@ -1,6 +1,7 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { spawnSync } from 'node:child_process';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { withAdditions } from '../surface/additions.ts';
 import { isLasting } from '../surface/surface.ts';
@@ -34,7 +35,10 @@ test('nothing that a program or script may use has vanished or changed since a r
 
 let today: ReturnType<typeof typesOf> | undefined;
 
-test.each(readdirSync(released).map((file) => file.replace('.br', '')))(
+const previews = ['ea23c49', 'b3ef1ef'];
+const releases = readdirSync(released).map((file) => file.replace('.br', ''));
+
+test.each(releases.filter((release) => isLong || !previews.includes(release)))(
   'programs that were written for the types of %s still compile',
   async (release) => {
     today ??= typesOf(root);

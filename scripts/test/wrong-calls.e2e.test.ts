@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { readManifest } from '../packages.ts';
 import { deprecationsIn } from '../surface/deprecations.ts';
@@ -48,6 +49,20 @@ test('each function and class of a stable entry has a table, is deprecated, or h
   expect(missing).toEqual([]);
 });
 
-test.for(titled(subjects))('%s reports each mistake, and goes on working', { timeout: 300_000 }, async ([, subject]) =>
-  expect(await sweep(subject)).toEqual([]),
+/** These open servers or wait for peers in each call. Only the long run sweeps them whole. */
+const slow = `
+  openUdp, openLinks, openSwim, swim.keys, Keyring, openGroup, openTrackerClient, createMessenger, openRaft, connectRaft,
+  createRaft, openKv, openKv of node, openDfs, DfsClient, createHost, createNode, ChatClient
+`
+  .trim()
+  .split(/,\s+/);
+
+test('each slow export has a table', () => {
+  expect(titled(subjects).map(([title]) => title)).toEqual(expect.arrayContaining(slow));
+});
+
+test.for(titled(subjects))(
+  '%s reports each mistake, and goes on working',
+  { timeout: 300_000 },
+  async ([title, subject]) => expect(await sweep(subject, !isLong && slow.includes(title))).toEqual([]),
 );

@@ -229,7 +229,7 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
   });
 
   // Late in this file, because the charts need figures of two moments, which nodes take every ten seconds.
-  test('zero serious accessibility findings: cluster and lab, dark and light', async () => {
+  test.runIf(isLong)('zero serious accessibility findings: cluster and lab, dark and light', async () => {
     const page = await open(`${urls[1]}/#/`);
     await page.getByText('All 5 nodes work').waitFor();
     await page.locator('[data-chart=cpu] canvas').waitFor();

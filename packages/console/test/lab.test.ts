@@ -1,5 +1,5 @@
 import { runLevel, type Plan } from '@grp/lab';
-import { expect, test } from 'vitest';
+import { afterAll, expect, test } from 'vitest';
 import { besideOf, besideText, lessonOf, planOf, requestOf, type Lesson } from '../src/lab/catalogue.ts';
 import { checksAt, makeCatalogue, readRecordings, shrink, simulate } from '../src/lab/simulation.ts';
 import { askAt, coneOf, interestingUntil, isInCone, layOut, neighbour, sayTo } from '../src/lab/diagram.ts';
@@ -22,7 +22,18 @@ function groupRequest(scenario: string, level?: string, seed?: number) {
   return { ...rest, plan };
 }
 
-async function shown(scenario: string, level?: string, seed?: number) {
+/** Several tests look at the same run. */
+const runs = new Map<string, ReturnType<typeof simulated>>();
+afterAll(() => runs.clear());
+
+function shown(scenario: string, level?: string, seed?: number): ReturnType<typeof simulated> {
+  const key = [scenario, level, seed].join(' ');
+  const run = runs.get(key) ?? simulated(scenario, level, seed);
+  runs.set(key, run);
+  return run;
+}
+
+async function simulated(scenario: string, level?: string, seed?: number) {
   const request = requestOf(catalogue, { scenario, level, seed });
   const result = await simulate(catalogue, request, still);
   const { events, lanes } = result;

@@ -134,7 +134,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
   const counted = (count: number): readonly string[] =>
     Array.from({ length: count }, (_, index) => `message number ${index + 1}`);
 
-  test.each(isLong ? widths : [390])(
+  test.runIf(isLong).each(widths)(
     'a room with 50 messages opens at the newest one, above the field (%i px)',
     async (width) => {
       const page = await openAs('ann', `${nodes[0]?.url}/#/chat`, width);
@@ -331,7 +331,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
   }
 
   let attempts = 0;
-  test.each(isLong ? widths : [390])(
+  test.runIf(isLong).each(widths)(
     'an invited colleague gets an account and the room, and others see nothing (%i px)',
     async (width) => {
       const [room, guest] = [`team-${width}-${++attempts}`, `guest-${width}-${attempts}`];

@@ -1,3 +1,4 @@
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { listFiles, lookup, versionsOf } from '../src/meta/reads.ts';
 import type { Manifest } from '../src/model.ts';
@@ -326,7 +327,7 @@ describe('a snapshot', () => {
     expect(copy.meta.snapshot()).toEqual(snapshot);
   });
 
-  test('of many files of all kinds gives the same lists, records and sums', () => {
+  test.runIf(isLong)('of many files of all kinds gives the same lists, records and sums', () => {
     const log = new Log();
     log.join(3);
     const kinds = [

@@ -1,3 +1,4 @@
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, test, vi } from 'vitest';
 import { browse, listFiles, lookup, versionsOf } from '../src/meta/reads.ts';
 import { encodeCommands } from '../src/meta/commands.ts';
@@ -156,7 +157,7 @@ describe('a file with 100,000 versions', () => {
     return longest;
   }
 
-  test('is written to a snapshot and restored in short steps', () => {
+  test.runIf(isLong)('is written to a snapshot and restored in short steps', () => {
     // The first time, the code is compiled meanwhile.
     expect(Math.min(longestStep(), longestStep())).toBeLessThan(stepMsMax);
   });

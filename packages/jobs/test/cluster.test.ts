@@ -86,12 +86,15 @@ describe('jobs in a cluster with faults', () => {
     },
   );
 
-  test.each([2, 3, 4])('a job that often takes longer than its period misses no run (seed %i)', (seed) => {
-    const job = { cron: '0,30 * * * *' };
-    const busy = { workMs: 25 * 60_000, faults: 0.05, awayMaxMs: 3 * hourMs };
-    const { cluster, expected: _, ...wrong } = simulate({ job, years: 0.1, seed, ...busy });
-    expect({ ...wrong, problems: cluster.problems }).toEqual({ missed: [], doubled: [], invented: [], problems: [] });
-  });
+  test.each(isLong ? [2, 3, 4] : [2])(
+    'a job that often takes longer than its period misses no run (seed %i)',
+    (seed) => {
+      const job = { cron: '0,30 * * * *' };
+      const busy = { workMs: 25 * 60_000, faults: 0.05, awayMaxMs: 3 * hourMs };
+      const { cluster, expected: _, ...wrong } = simulate({ job, years: 0.1, seed, ...busy });
+      expect({ ...wrong, problems: cluster.problems }).toEqual({ missed: [], doubled: [], invented: [], problems: [] });
+    },
+  );
 
   test('of the runs that were due while all hosts were away, only the last takes place by default', () => {
     const { cluster, missed, doubled } = simulate({ job: { missed: 'last' }, years: 2, seed: 5 });
@@ -102,7 +105,7 @@ describe('jobs in a cluster with faults', () => {
       expect([...cluster.succeeded.keys()].some((one) => one > at && one < at + 72 * hourMs)).toBe(true);
   });
 
-  test.each<[Mistake, string]>([
+  test.runIf(isLong).each<[Mistake, string]>([
     ['lease-ends-early', 'overlap'],
     ['writes-without-condition', 'overlap'],
     ['ends-before-work', 'missed'],

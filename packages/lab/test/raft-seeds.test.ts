@@ -54,7 +54,7 @@ test.each(raftScenarios)('the scenario %s, as the command line runs it', async (
   expect(report.seedCount).toBe(scaled(3));
 });
 
-test.each([3, 5])(
+test.each(isLong ? [3, 5] : [3])(
   '%i servers, default timings: the next write after a leader’s death comes within 250 ms, at most 500',
   (n) => {
     const { violations, figures } = runRaftScenario('kill', { seed: 7, nodeCount: n, durationMs: 40_000 });
@@ -65,7 +65,7 @@ test.each([3, 5])(
   },
 );
 
-test('a handover on request: writes stop for 30 ms at most', () => {
+test.runIf(isLong)('a handover on request: writes stop for 30 ms at most', () => {
   const { violations, figures } = runRaftScenario('transfer', { seed: 7, nodeCount: 5, durationMs: 30_000 });
   expect(violations).toEqual([]);
   expect(figures['gapMaxMs']).toBeLessThanOrEqual(30);

@@ -50,7 +50,7 @@ test('a decompression bomb in a stream is refused at its limit', () => {
   expect(new StreamReader({}, { expandedBytesMax: 1_024 }).push(small)).toEqual({ malformed: 'too-long' });
 });
 
-test('decoded messages about members are remembered up to a limit', () => {
+test.runIf(isLong)('decoded messages about members are remembered up to a limit', () => {
   const alive = { type: 'alive', address: '10.0.0.1:1' as Address, versions: new Uint8Array(6) } as const;
   const before = heldBytes();
   for (let incarnation = 0; incarnation < 70_000; incarnation++) {

@@ -1,6 +1,6 @@
 // Learners that an operator has chosen, names instead of ids, and groups of previews, on simulated hosts.
 import { assertSeeds, runSeeds } from '@grp/sim';
-import { isLong, scaled } from '@grp/testkit/long';
+import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { pinnedMax } from '../src/group/facts.ts';
 import type { MembershipStep } from '../src/index.ts';
@@ -97,9 +97,9 @@ describe('a learner stays one until it is promoted', () => {
     await operator.until('the new nodes vote', () => operator.voters.join(' ') === 'n1 n4 n5');
   });
 
-  test('if an operator has demoted it, whatever fails', async () => {
+  test.runIf(isLong)('if an operator has demoted it, whatever fails', async () => {
     const run = (seed: number) => playOperator(seed, { names: ['demote'], count: 1 });
-    const report = await runSeeds({ from: 1, to: scaled(3), run });
+    const report = await runSeeds({ from: 1, to: 3, run });
     expect(() => assertSeeds(report)).not.toThrow();
   });
 

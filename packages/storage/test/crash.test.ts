@@ -1,6 +1,7 @@
 // A crash at every single operation of the disk, one run for each, and what is left after it.
 import { GrpError, type Disk } from '@grp/core';
 import type { Host, World } from '@grp/sim';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { openLog, type Entry, type Log, type LogConfig } from '../src/index.ts';
 import { silentLosses } from './model.ts';
@@ -192,7 +193,7 @@ async function crashEverywhere(kind: 'host' | 'process', seed: number): Promise<
   }
 }
 
-test.each([1, 2, 3])(
+test.each(isLong ? [1, 2, 3] : [1])(
   'a power cut at any operation of the disk loses nothing that was acknowledged (%i)',
   async (seed) => {
     const { count, damaged } = await crashEverywhere('host', seed);

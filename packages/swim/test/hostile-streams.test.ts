@@ -1,5 +1,6 @@
 import { below, pick, type Address, type ByteStream, type Random } from '@grp/core';
 import { encodeMessage, encodeStream } from '@grp/memberlist-wire';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import type { Swim } from '../src/index.ts';
 import { Cluster, liveThrough, port } from './support/cluster.ts';
@@ -63,7 +64,7 @@ function hostile(random: Random, genuine: readonly Uint8Array[]): Uint8Array {
   return kind === 1 ? (pick(random, genuine) as Uint8Array) : mutate(random, genuine); // word for word, or altered
 }
 
-test.each([
+test.runIf(isLong).each([
   ['without a key', undefined],
   ['with a key', key],
 ])('%s: 5,000 hostile streams are survived, and a member can still join', (_, clusterKey) => {

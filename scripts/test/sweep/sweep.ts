@@ -1,5 +1,6 @@
 // Derives wrong calls from a valid one, and returns a sentence for each that grp handles badly.
 import { setImmediate, setTimeout } from 'node:timers/promises';
+import { crc32 } from 'node:zlib';
 import { GrpError, systemErrorCode } from '../../../packages/core/src/index.ts';
 import {
   begun,
@@ -67,9 +68,13 @@ const endingMethods = new Set([
 /** Longer than any name, host or path. */
 const hugeText = 'x'.repeat(2_000_000);
 
-/** Sweeps the export, and then each method of its handle. */
-export async function sweep(subject: Subject): Promise<readonly string[]> {
-  const sweeper = new Sweeper(subject, watchProcess());
+/**
+ * Sweeps the export, and then each method of its handle.
+ * @param isSample each valid call is made, but only a quarter of the export's options and of the methods' arguments
+ *   get wrong values. Their names decide which, so each run takes the same ones.
+ */
+export async function sweep(subject: Subject, isSample: boolean): Promise<readonly string[]> {
+  const sweeper = new Sweeper(subject, watchProcess(), isSample);
   if (subject.isPart !== true) await sweeper.site(openingSite(subject));
   if (typeof subject.methods === 'string') return sweeper.problems();
   const shared = { running: await run(subject) };
@@ -149,18 +154,21 @@ function methodSite(subject: Subject, method: string, shared: { running: Running
 class Sweeper {
   readonly #subject: Subject;
   readonly #watch: Watch;
+  readonly #isSample: boolean;
   readonly #problems = new Map<string, string[]>();
   readonly #usedLenience = new Set<string>();
 
-  constructor(subject: Subject, watch: Watch) {
+  constructor(subject: Subject, watch: Watch, isSample: boolean) {
     this.#subject = subject;
+    this.#isSample = isSample;
     this.#watch = watch;
   }
 
   async problems(): Promise<readonly string[]> {
     await setImmediate();
     this.#noteEscaped('at the end');
-    const unused = Object.keys(this.#subject.lenient ?? {}).filter((place) => !this.#usedLenience.has(place));
+    const lenient = this.#isSample ? [] : Object.keys(this.#subject.lenient ?? {});
+    const unused = lenient.filter((place) => !this.#usedLenience.has(place));
     return [
       ...Array.from(this.#problems, ([place, all]) => `${place}: ${all.join(' | ')}`),
       ...unused.map((place) => `${place}: is strict, so remove it from lenient`),
@@ -193,6 +201,7 @@ class Sweeper {
 
   /** Tries all mistakes at one place of the arguments, and at the places in it. */
   async #place(site: Site, path: Path, valid: unknown): Promise<void> {
+    if (this.#isSample && !isInSample(this.#subject, site, path)) return;
     const refusal = await this.#value(site, path, 'a promise', Promise.resolve(valid), true);
     const wanted = /must be (.*?)(?:, but it is|$)/.exec(refusal)?.[1] ?? '';
     await this.#value(site, path, 'a WeakSet', new WeakSet(), true);
@@ -322,6 +331,11 @@ class Sweeper {
 
 function placeOf({ method }: Site, path: Path): string {
   return `${method} ${path.join('.')}`.trim();
+}
+
+function isInSample({ name, entry }: Subject, site: Site, path: Path): boolean {
+  const isChosenHere = path.length === (site.method === '' ? 2 : 1);
+  return !isChosenHere || crc32(`${name ?? entry.name} ${placeOf(site, path)}`) % 4 === 0;
 }
 
 function isUsage(error: unknown): boolean {

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { createReadStream, createWriteStream } from 'node:fs';
-import { mkdir, rm } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { constants, createBrotliCompress, createBrotliDecompress } from 'node:zlib';
 
@@ -21,11 +21,10 @@ export async function packFolder(folder: string, file: string): Promise<void> {
 /** Writes the files of an archive into a folder, which is created. */
 export async function unpackFolder(file: string, folder: string): Promise<void> {
   await mkdir(folder, { recursive: true });
-  // Through a file: `tar` ends before it has read the zeros at the end of a pipe, and the pipe then fails.
-  const tar = `${folder}.tar`;
-  await pipeline(createReadStream(file), createBrotliDecompress(), createWriteStream(tar));
-  await ended(spawn('tar', ['-xf', tar, '-C', folder], { stdio: 'inherit' }));
-  await rm(tar);
+  // Without the flag, `tar` ends before it has read the zeros at the end of the pipe, and the pipe then fails.
+  const tar = spawn('tar', ['--ignore-zeros', '-xf', '-', '-C', folder], { stdio: ['pipe', 'inherit', 'inherit'] });
+  const decompress = createBrotliDecompress({ chunkSize: 1_048_576 });
+  await Promise.all([ended(tar), pipeline(createReadStream(file), decompress, tar.stdin)]);
 }
 
 async function ended(child: ReturnType<typeof spawn>): Promise<void> {

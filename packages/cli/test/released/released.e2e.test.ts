@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
+import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { killClusterNow } from '../../src/cluster/control.ts';
 import { readState } from '../../src/cluster/state.ts';
@@ -12,7 +13,9 @@ import { unpackFolder } from './archive.ts';
 import { changedFields, readFields, type Fields } from './fields.ts';
 import { ask, differences, type Account, type Asked, type Document, type Recorded } from './questions.ts';
 
-const releases = globSync('*.tar.br', { cwd: import.meta.dirname }).map((file) => basename(file, '.tar.br'));
+const releases = globSync('*.tar.br', { cwd: import.meta.dirname })
+  .map((file) => basename(file, '.tar.br'))
+  .filter((name) => isLong || name !== '508310f-objects');
 
 /** Today's command line in this process, for the cluster in a folder. */
 function askedIn(folder: string, http: string): Asked {
@@ -64,8 +67,13 @@ describe.each(releases)('the data folders of three nodes of release %s', (releas
     const http = (await readState(folder))?.nodes[0]?.http ?? '';
     const asked = askedIn(folder, http);
     const found: string[] = [];
+    let loggedIn: string | undefined;
     for (const question of recorded) {
-      const answer = await ask(asked, question, accounts).catch((cause: unknown) => ({ failed: String(cause) }));
+      // A login takes longer than most questions.
+      const account = 'account' in question ? question.account : undefined;
+      const asIs = account === loggedIn ? { ...question, account: undefined } : question;
+      loggedIn = account ?? loggedIn;
+      const answer = await ask(asked, asIs, accounts).catch((cause: unknown) => ({ failed: String(cause) }));
       const what = JSON.stringify({ ...question, answer: undefined, key: undefined });
       for (const difference of differences(question.answer, answer)) found.push(`${what}: ${difference}`);
     }

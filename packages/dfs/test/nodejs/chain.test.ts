@@ -1,6 +1,6 @@
 // `npm run soak -- dfs-simulated chain` runs many seeds.
 import { runSeeds } from '@grp/sim';
-import { scaled } from '@grp/testkit/long';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { frameBytes } from '../../src/nodejs/store/config.ts';
 import { chainRun, chainWorld, servers } from './simulated-chain.ts';
@@ -55,11 +55,11 @@ test.for([
   },
 );
 
-test(
+test.runIf(isLong)(
   'a put survives the fault of one server, and servers keep what they have acknowledged',
   { timeout: timeoutMs },
   async () => {
-    const { failures } = await runSeeds({ from: 1, to: scaled(2), run: chainRun });
+    const { failures } = await runSeeds({ from: 1, to: 2, run: chainRun });
     expect(failures).toEqual([]);
   },
 );

@@ -1,6 +1,7 @@
 // Each call that a blob store makes to its disk fails in turn, and then the disk works again.
 import { GrpError } from '@grp/core';
 import { createWorld, type Host } from '@grp/sim';
+import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import type { StoreFolder } from '../../src/nodejs/store/files.ts';
@@ -79,7 +80,9 @@ async function run(number: number, code: string) {
   return { callCount: calls.count, failure, compactions, isDone: ![...known.values()].includes('unsure') };
 }
 
-test.each(['ENOSPC', 'EIO', 'EMFILE'])('%s at any call loses nothing that was acknowledged', async (code) => {
+const codes = isLong ? ['ENOSPC', 'EIO', 'EMFILE'] : ['ENOSPC', 'EMFILE'];
+
+test.each(codes)('%s at any call loses nothing that was acknowledged', async (code) => {
   const { callCount, ...whole } = await run(0, code);
   expect(whole).toEqual({ failure: undefined, compactions: 1, isDone: true });
   for (let number = 1; number <= callCount; number++) {
