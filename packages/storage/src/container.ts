@@ -57,8 +57,10 @@ export class ContainerWriter {
 
   async write(given: Uint8Array): Promise<void> {
     checkValue('write', 'bytes', given, is.bytes);
-    const bytes = new Uint8Array(given); // the caller may fill its bytes again while the disk works
-    await this.#begin();
+    // The caller may fill its bytes again while the disk works.
+    const isAtOnce = this.#isBegun && this.#filled + given.length <= chunkBytes;
+    const bytes = isAtOnce ? given : new Uint8Array(given);
+    if (!isAtOnce) await this.#begin();
     this.sizeBytes += bytes.length;
     for (let from = 0; from < bytes.length;) {
       const to = Math.min(bytes.length, from + chunkBytes - this.#filled);

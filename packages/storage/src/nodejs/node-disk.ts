@@ -27,7 +27,8 @@ export interface NodeDisk extends Disk {
  * another thread.
  */
 const inlineBytesMax = 262_144;
-const zerosBytes = 1_048_576;
+/** Never written to, so it needs no memory. New arrays would make V8 collect the whole heap. */
+const zeros = new Uint8Array(1_048_576);
 /** Zeros are synced in portions of this size, so that other syncs do not wait too long. */
 const zerosSyncBytes = 4_194_304;
 
@@ -204,7 +205,6 @@ function append(opened: OpenFile, bytes: Uint8Array): Promise<void> {
 async function preallocate(opened: OpenFile, sizeBytes: number): Promise<void> {
   const { descriptor } = opened;
   const { size: before } = await fstat(descriptor);
-  const zeros = new Uint8Array(Math.min(zerosBytes, Math.max(0, sizeBytes - before)));
   try {
     let unsyncedBytes = 0;
     for (let at = before; at < sizeBytes; at += zeros.length) {
