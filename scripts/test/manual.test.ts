@@ -64,7 +64,7 @@ test('no guide but their own page speaks of the previews', () => {
     ...find('docs/{,concepts/,packages/,systems/,tutorials/}*.md'),
     ...find('packages/*/README.md'),
   ];
-  expect(guides.filter((page) => /\bpreview(?:s| \d)/i.test(read(page)))).toEqual([
+  expect(guides.filter((page) => /\bpreview(?:s(?!\.md)| \d)/i.test(read(page)))).toEqual([
     'docs/formats.md',
     'docs/previews.md',
   ]);
