@@ -1,11 +1,11 @@
 // The slowest moments of three programs with `openKv` and a million keys:
 // `npm run bench -- million [--parts loop,rate] [--keys 1000000] [--turns 5] [--alone] [--json]`
 //   loop  The delay of their event loops at 2,000 writes a second, half from the leader and half from a follower. In each
-//         turn, all servers write a snapshot and scrub their disk, a new server catches up, and the replicas are compared.
+//         turn, these two write a snapshot and scrub their disk, a new server catches up, and the replicas are compared.
 //         `--events snapshot,scrub,join,verify` chooses among these; `--events none --seconds 5` only writes.
 //   rate  The latency of puts at half of etcd's maximum, or at `--rate COUNT` a second, beside etcd. A turn lasts until each
-//         server of grp has written a snapshot by itself, and etcd's turn is as long. So that this takes seconds and not
-//         minutes, a snapshot is due after `--snapshot-mib 24` of entries, if these have half of its size.
+//         server of grp has written a snapshot by itself. So that this takes seconds and not minutes, a snapshot is due
+//         after `--snapshot-mib 24` of entries, if these have half of its size. etcd's turn is as long, but at most 10 s.
 // It fails if one of these events did not happen, a request failed, or there was an election.
 // Exit code 8: the p99.9 of an event loop is above 20 ms.
 import { tmpdir } from 'node:os';
@@ -60,6 +60,8 @@ const loopWritesPerSecond = 2_000;
 const delayMsMax = 20;
 /** Without etcd. */
 const defaultRate = 5_000;
+/** A shorter turn has fewer of its slow moments, so this can only favour etcd. */
+const peerTurnMsMax = 10_000;
 const keysPerTxn = 100;
 const pollMs = 100;
 
@@ -138,14 +140,14 @@ async function loopTurn(group: EmbeddingGroup, turn: number) {
   const writers = [group.leader, group.follower];
   await Promise.all(writers.map((one) => one.ask('start', { perSecond: loopWritesPerSecond / 2, keyCount })));
   const shortest = pause(plan.shortestMs);
-  // One after the other, as if each had a host of its own.
+  // One after the other, as servers do by themselves.
   await during('snapshot', async () => {
-    for (const program of group.all) await takeSnapshot(program);
+    for (const program of writers) await takeSnapshot(program);
   });
   // A scrub mostly pauses, so the rest happens meanwhile.
   await Promise.all([
     shortest,
-    during('scrub', () => Promise.all(group.all.map(scrub))),
+    during('scrub', () => Promise.all(writers.map(scrub))),
     during('join', () => joinAndLeave(group, `a${turn}`)).then(() => during('verify', () => compareReplicas(group))),
   ]);
   const [leader, follower] = await Promise.all([group.leader.ask('stop'), group.follower.ask('stop')]);
@@ -208,7 +210,7 @@ async function measureRate(group: EmbeddingGroup, folder: string) {
       Promise.all([pause(plan.shortestMs), ...group.all.map((program) => snapshotWith(program, commitIndex + 1))]),
     );
     await group.checkLeader();
-    lastMs = turn.seconds * 1_000;
+    lastMs = Math.min(turn.seconds * 1_000, peerTurnMsMax);
     return turn;
   };
   const turns = await inTurns(plan.turns, {
