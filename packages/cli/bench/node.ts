@@ -1,7 +1,7 @@
 // What a node takes: `npm run bench -- node [--keys 100000] [--files 100000] [--turns 5] [--json]`. It measures the start of the packed
 // command, the disk space of an idle raft group after ten restarts, three idle nodes with the key-value store, and then with
 // very many keys, and three with very many small files. `--files 0` measures only the keys, and with `--objects COUNT`
-// also the start of a file server with so many objects.
+// also the start of a file server with so many objects. `--command FILE` measures this installed `grp` instead.
 import { execFile, execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -24,12 +24,15 @@ const { values } = parseArgs({
     keys: { type: 'string', default: '100000' },
     files: { type: 'string', default: '100000' },
     objects: { type: 'string', default: '0' },
+    command: { type: 'string' },
   },
 });
 const [keyCount, fileCount, objectCount] = [Number(values.keys), Number(values.files), Number(values.objects)];
 const turns = Number(values.turns);
 const starts = 20;
 const atOnce = 128;
+/** Where memory is not measured, a fill need not be gentle. */
+const hurriedAtOnce = 512;
 const megabyte = 1_000_000;
 /** After a start, Node.js frees memory for up to two minutes. */
 const settleMs = 120_000;
@@ -39,14 +42,16 @@ const idlePercentMax = 15;
 const folder = mkdtempSync(join(tmpdir(), 'grp-bench-node-'));
 const table: Figure[] = [];
 try {
-  const command = packedCommand();
+  const command = values.command ?? packedCommand();
   if (fileCount === 0) await measureKeys(command);
   else {
     table.push(await startFigure(command));
     // The idle nodes settle while the other rows are measured.
     await inCluster(command, 'kv', async (nodes) => {
       const settled = setTimeout(settleMs);
-      await measureAlone([{ what: 'Disk: idle raft group after 10 restarts', unit: 'MB' }], idleDiskMegabytes);
+      // These turns only wait, so they run at the same time.
+      const disk = await Promise.all(Array.from({ length: turns }, idleDiskMegabytes));
+      table.push({ what: 'Disk: idle raft group after 10 restarts', unit: 'MB', isLessBetter: true, grp: disk });
       await measureKeys(command);
       const what = `Memory: node with ${fileCount.toLocaleString('en-US')} files`;
       await measureAlone([{ what, unit: 'MB' }], () => inCluster(command, 'swim,dfs', putFiles));
@@ -96,7 +101,7 @@ async function startFigure(command: string): Promise<Figure> {
   return figureOf({ what: 'Start: grp --version', unit: 'ms', isLessBetter: true }, results, (tookMs) => tookMs);
 }
 
-async function idleDiskMegabytes(): Promise<readonly number[]> {
+async function idleDiskMegabytes(): Promise<number> {
   const path = mkdtempSync(join(folder, 'idle-'));
   for (let life = 1; life <= 10; life++) {
     const disk = nodeDisk(path);
@@ -111,7 +116,7 @@ async function idleDiskMegabytes(): Promise<readonly number[]> {
   const bytes = readdirSync(path, { recursive: true, encoding: 'utf8' })
     .map((name) => statSync(join(path, name)))
     .reduce((sum, { blocks }) => sum + blocks * 512, 0);
-  return [bytes / megabyte];
+  return bytes / megabyte;
 }
 
 type ClusterCommand = (...args: readonly string[]) => Promise<unknown>;
@@ -128,16 +133,16 @@ async function inCluster<Result>(
   try {
     return await measure((await readState(dir))?.nodes ?? [], cluster);
   } finally {
-    await cluster('down');
+    await cluster('down', '--timeout', '1ms');
     rmSync(dir, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 
 /** The memory, and the share of a core that a node uses on average. */
-async function watchIdle(nodes: readonly ClusterNode[]): Promise<readonly number[]> {
+async function watchIdle(nodes: readonly ClusterNode[], forMs = idleMs): Promise<readonly number[]> {
   const pids = nodes.map(({ pid }) => pid);
   const [before, from] = [cpuSecondsOf(pids), performance.now()];
-  await setTimeout(idleMs);
+  await setTimeout(forMs);
   const share = ((cpuSecondsOf(pids) - before) * 1_000) / (performance.now() - from) / pids.length;
   return [residentMegabytes(nodes), share * 100];
 }
@@ -176,17 +181,18 @@ async function restartSeconds(nodes: readonly ClusterNode[], cluster: ClusterCom
 /** Stores files with the names and attributes of S3 objects. In each turn, one server crashes and starts again. */
 async function measureObjects(nodes: readonly ClusterNode[], cluster: ClusterCommand): Promise<void> {
   const client = filesOf(nodes);
-  await manyAtOnce(objectCount, (number) => {
+  const put = (number: number): Promise<unknown> => {
     // In 7,300 folders in turn, so that the names do not arrive in their order.
     const name = `bucket/${2_000 + (number % 20)}/${Math.floor(number / 20) % 365}/${String(number).padStart(9, '0')}`;
     const attributes = JSON.stringify({ e: randomBytes(16).toString('hex'), t: 'image/jpeg' });
     return client.put(name, randomBytes(100), { keep: 1, attributes });
-  });
+  };
+  await manyAtOnce(objectCount, put, hurriedAtOnce);
   const what = `Start: node with ${objectCount.toLocaleString('en-US')} objects`;
   await measureAlone([{ what, unit: 's' }], async () => {
     // After a start, a server reports its copies, and then all write a snapshot.
     while ((await client.repairStatus().catch(() => undefined))?.idle !== true) await setTimeout(200);
-    while (((await watchIdle(nodes.slice(1)))[1] ?? 0) > idlePercentMax);
+    while (((await watchIdle(nodes.slice(1), 1_000))[1] ?? 0) > idlePercentMax);
     return [await restartSeconds(nodes, cluster)];
   });
   await client.close();
@@ -205,12 +211,12 @@ async function putFiles(nodes: readonly ClusterNode[]): Promise<readonly number[
   return [residentMegabytes(nodes)];
 }
 
-async function manyAtOnce(count: number, write: (number: number) => Promise<unknown>): Promise<void> {
+async function manyAtOnce(count: number, write: (number: number) => Promise<unknown>, length = atOnce): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {
     while (next < count) await write(next++);
   };
-  await Promise.all(Array.from({ length: atOnce }, worker));
+  await Promise.all(Array.from({ length }, worker));
 }
 
 /** The memory of the largest of these nodes. */
