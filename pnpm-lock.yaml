@@ -33,6 +33,9 @@ catalogs:
     '@fastify/ajv-compiler':
       specifier: 4.0.7
       version: 4.0.7
+    '@fastify/fast-json-stringify-compiler':
+      specifier: 5.2.0
+      version: 5.2.0
     '@grpc/grpc-js':
       specifier: 1.14.7
       version: 1.14.7
@@ -499,6 +502,9 @@ importers:
       '@fastify/ajv-compiler':
         specifier: 'catalog:'
         version: 4.0.7
+      '@fastify/fast-json-stringify-compiler':
+        specifier: 'catalog:'
+        version: 5.2.0
       '@grp/core':
         specifier: workspace:^
         version: link:../core

@@ -24,8 +24,8 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative, resolve, sep } from 'node:path';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
-import { build, type Plugin } from 'esbuild';
-import { bundlePackage } from './bundles.ts';
+import { build, transformSync, type Plugin } from 'esbuild';
+import { bundlePackage, compact, target as nodeTarget } from './bundles.ts';
 import {
   installedFolder,
   type Placed,
@@ -176,6 +176,7 @@ function copyPackage({ source, path, manifest }: Placed, to: string, needed: Nee
   for (const name of [...files, ...licences].filter((one) => one !== 'package.json')) {
     mkdirSync(dirname(join(to, path, name)), { recursive: true });
     cpSync(join(source, name), join(to, path, name), { dereference: true });
+    if (isOurs && name.endsWith('.js') && needed.loaded.has(join(source, name))) makeCompact(join(to, path, name));
   }
   const {
     scripts: _,
@@ -183,6 +184,11 @@ function copyPackage({ source, path, manifest }: Placed, to: string, needed: Nee
     ...kept
   } = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8')) as Record<string, unknown>;
   writeFileSync(join(to, path, 'package.json'), `${JSON.stringify(kept)}\n`);
+}
+
+/** Removes comments and spaces. Node.js keeps the text in memory, with two bytes a character if one of them needs it. */
+function makeCompact(file: string): void {
+  writeFileSync(file, transformSync(readFileSync(file, 'utf8'), { ...compact, target: nodeTarget }).code);
 }
 
 /** Files of our packages that no import names. */
@@ -203,7 +209,7 @@ function filesIn(folder: string, below = ''): readonly string[] {
 }
 
 /** Each of these becomes one file with all that it needs. */
-const bundled = ['@fastify/ajv-compiler', '@grpc/grpc-js', 'fastify', 'pino'];
+const bundled = ['@fastify/ajv-compiler', '@fastify/fast-json-stringify-compiler', '@grpc/grpc-js', 'fastify', 'pino'];
 
 /** Nothing imports these by a name that a bundler sees: oclif's plugins, and what they import. */
 const loadedByName = ['@oclif/core', '@oclif/plugin-help', '@oclif/plugin-autocomplete'];

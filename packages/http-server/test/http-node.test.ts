@@ -13,6 +13,13 @@ test('livez answers as long as the process does; readyz only while the node serv
   expect((await api.get('/livez')).statusCode).toBe(200);
 });
 
+test('a route of a program can have a schema for its answer, although none of grp has one', async () => {
+  const api = testApi();
+  const response = { 200: { type: 'object', properties: { name: { type: 'string' } } } };
+  api.server.app.get('/v1/own', { schema: { response } }, async () => ({ name: 'ann', password: 'secret' }));
+  expect((await api.get('/v1/own')).json()).toEqual({ name: 'ann' });
+});
+
 test('readyz?verbose says which role is not ready and why, to those who may know it', async () => {
   const api = testApi({ token: 'a-token-of-the-tests' });
   api.state.ready = false;
