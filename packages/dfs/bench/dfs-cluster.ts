@@ -1,25 +1,32 @@
 // Three nodes with the file store on loopback, for as long as a measurement lasts.
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
+import { crc32 } from 'node:zlib';
 import { Keyring, systemRandom } from '@grp/core';
 import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
-import { freePorts, startNodes } from '@grp/testkit/bench/measuring';
+import { BenchProcess, freePorts, startNodes } from '@grp/testkit/bench/measuring';
 import { DfsClient } from '../src/nodejs/index.ts';
+import type { BareAnswers, BareLoad, BarePlan } from './bare-process.ts';
 
 export const mebibyte = 1_048_576;
-const portsPerNode = 8;
+const portsPerNode = 10;
 /** The content of all files. */
 const block = randomBytes(mebibyte);
 const dfsAboveBase = 6;
+const httpAboveBase = 8;
+const s3AboveBase = 9;
 const idleWithinMs = 180_000;
 
 export interface Cluster {
   readonly pids: readonly number[];
   readonly client: DfsClient;
+  /** The HTTP API of the first node. */
+  readonly url: string;
+  readonly s3Ports: readonly number[];
   /** Stops the node n3, and starts it again with an empty folder. */
   readonly empty: () => Promise<void>;
   readonly stop: () => Promise<unknown>;
@@ -67,7 +74,9 @@ export async function withBench(measure: (bench: Bench) => Promise<void>): Promi
       const name = `n${index + 1}`;
       mkdirSync(join(dir, name));
       const own = ['--name', name, '--bind', `127.0.0.1:${bases[index]}`, '--data-dir', join(dir, name, 'data')];
-      return startNodes(join(dir, name), [[...common, ...own]]);
+      const at = (above: number): string => `127.0.0.1:${(bases[index] ?? 0) + above}`;
+      const fronts = ['--http', at(httpAboveBase), '--s3', at(s3AboveBase)];
+      return startNodes(join(dir, name), [[...common, ...own, ...fronts]]);
     };
     const nodes = bases.map((_, index) => start(index));
     const stop = () => Promise.all(nodes.map((node) => node.stop()));
@@ -93,7 +102,9 @@ export async function withBench(measure: (bench: Bench) => Promise<void>): Promi
       throw new Error('The nodes have not started, or copies are still missing.');
     };
     await idle();
-    return { pids: nodes.flatMap(({ pids }) => pids), client, idle, empty, stop };
+    const url = `http://127.0.0.1:${(bases[0] ?? 0) + httpAboveBase}`;
+    const s3Ports = bases.map((port) => port + s3AboveBase);
+    return { pids: nodes.flatMap(({ pids }) => pids), client, url, s3Ports, idle, empty, stop };
   };
 
   try {
@@ -103,6 +114,24 @@ export async function withBench(measure: (bench: Bench) => Promise<void>): Promi
     await Promise.all(ends.map((end) => end()));
     rmSync(folder, { recursive: true, force: true, maxRetries: 10 });
   }
+}
+
+/** The gets a second of a bare Node.js server and client: see `bare-process.ts`. */
+export type Limit = (load: BareLoad) => Promise<number>;
+
+/** Starts both processes, with a file of this size. They end with the benchmark. */
+export async function startLimit({ folder, signal }: Bench, fileMib: number): Promise<Limit> {
+  const file = join(folder, 'bare');
+  // On the disk now, so that the system does not write it during a turn.
+  for (let mib = 1; mib <= fileMib; mib++) appendFileSync(file, block, { flush: mib === fileMib });
+  const start = (plan: BarePlan): BenchProcess<BareAnswers> => {
+    const child = new BenchProcess<BareAnswers>(new URL('./bare-process.ts', import.meta.url), plan);
+    signal.addEventListener('abort', () => void child.end());
+    return child;
+  };
+  const { port } = await start({ file }).answer('listening');
+  const client = start({ port, crc: crc32(block) });
+  return async (load) => (await client.ask('get', load)).perSecond;
 }
 
 /** Bytes up to 1 MiB, and a stream of whole MiB above. */

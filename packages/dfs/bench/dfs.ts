@@ -1,10 +1,22 @@
-// Puts and gets of a store with three copies on disk, over loopback, beside Debian's Ceph on the same disk if it is installed:
+// Puts and gets of a store with three copies on disk, over loopback, beside Debian's Ceph on the same disk if it is installed.
+// Gets of larger files also stand beside the limit of Node.js, which is measured with `--alone`, too.
 // npm run bench -- dfs [--turns 5] [--alone] [--only small,middle,large] [--large-mib 512] [--reads lease|majority] [--json]
 import { parseArgs } from 'node:util';
 import { figureOf, inTurns, tableText, turnOptions, type Figure, type Turns } from '@grp/testkit/bench/turns';
 import type { DfsClient } from '../src/nodejs/index.ts';
 import { startCeph, whyNoCeph, type Ceph } from '@grp/testkit/bench/ceph';
-import { contentOf, mebibyte, rateOf, withBench, type Bench, type Cluster } from './dfs-cluster.ts';
+import type { Key } from '@grp/testkit/s3-client';
+import { Connection } from '@grp/testkit/s3-connection';
+import {
+  contentOf,
+  mebibyte,
+  rateOf,
+  startLimit,
+  withBench,
+  type Bench,
+  type Cluster,
+  type Limit,
+} from './dfs-cluster.ts';
 
 const { values } = parseArgs({
   options: {
@@ -22,6 +34,8 @@ const getSeconds = 1;
 /** The gets of small files go round so many of them. */
 const smallCount = 1_000;
 const middleCount = 64;
+const largeMib = Number(values['large-mib']);
+const limitName = 'the limit';
 /** A large file is what the clients of Ceph make of it: objects of 4 MiB, four at a time. */
 const stripes = { bytes: 4 * mebibyte, atOnce: 4 };
 
@@ -36,8 +50,9 @@ await withBench(async (bench) => {
   const table: Figure[] = [];
   const only = values.only.split(',');
   if (only.includes('small')) table.push(...(await smallFigures(cluster, ceph)));
-  if (only.includes('middle')) table.push(...(await middleFigures(cluster, ceph)));
-  if (only.includes('large')) table.push(...(await largeFigures(bench, cluster, ceph)));
+  const limit = await startLimit(bench, Math.max(middleCount, only.includes('large') ? largeMib : 0));
+  if (only.includes('middle')) table.push(...(await middleFigures(cluster, ceph, limit)));
+  if (only.includes('large')) table.push(...(await largeFigures(bench, cluster, ceph, limit)));
   if (values.json) console.log(JSON.stringify({ schema: 'grp.bench.dfs/4', ceph: ceph?.version, table }));
   else console.log(tableText(table));
 });
@@ -70,7 +85,8 @@ async function smallFigures({ client, idle }: Cluster, ceph: Ceph | undefined): 
   return figures;
 }
 
-async function middleFigures({ client, idle }: Cluster, ceph: Ceph | undefined): Promise<readonly Figure[]> {
+async function middleFigures(cluster: Cluster, ceph: Ceph | undefined, limit: Limit): Promise<readonly Figure[]> {
+  const { client, idle } = cluster;
   const atOnce = 4;
   const nameOf = (index: number): string => `middle/${index % middleCount}`;
   const memory = Array.from({ length: atOnce }, () => new Uint8Array(mebibyte));
@@ -80,26 +96,71 @@ async function middleFigures({ client, idle }: Cluster, ceph: Ceph | undefined):
     await client.read(nameOf(index), { verify: 'frames', into });
     memory.push(into);
   };
+  const s3 = await openBucket(cluster, 'middle', atOnce);
+  const throughS3 = (index: number): Promise<void> => s3.get(nameOf(index), index);
+  const bare = (into: 'same' | 'new') => () =>
+    limit({ mib: 1, fileMib: middleCount, atOnce, seconds: getSeconds, memory: into });
   await rateOf({ atOnce, count: middleCount }, (index) => client.put(nameOf(index), contentOf(mebibyte)));
   await idle();
   await ceph?.write('middle', { bytes: mebibyte, atOnce, count: middleCount });
   // What was just written is in no cache.
-  for (const get of [intoNew, intoSame]) await rateOf({ atOnce, seconds: 3 }, get);
+  for (const get of [throughS3, intoNew, intoSame]) await rateOf({ atOnce, seconds: 2 }, get);
+  await bare('new')();
   await ceph?.read('middle', { atOnce });
-  const { fresh, ...reused } = await inTurns(turns, {
-    grp: () => rateOf({ atOnce, seconds: getSeconds }, intoSame),
+  const {
+    same = [],
+    sameLimit = [],
+    fresh = [],
+    freshLimit = [],
+    viaS3 = [],
+    ...peers
+  } = await inTurns(turns, {
+    same: () => rateOf({ atOnce, seconds: getSeconds }, intoSame),
+    sameLimit: bare('same'),
     fresh: () => rateOf({ atOnce, seconds: getSeconds }, intoNew),
+    freshLimit: bare('new'),
+    viaS3: () => rateOf({ atOnce, seconds: getSeconds }, throughS3),
     Ceph: ceph && (() => ceph.read('middle', { atOnce, seconds: getSeconds })),
   });
+  s3.close();
+  const row = (how: string, rates: Turns<number>): Figure =>
+    throughput(`get 1 MiB ${how}, ${atOnce} at once`, rates, mebibyte);
   return [
-    throughput(`get 1 MiB into the same memory, ${atOnce} at once`, reused, mebibyte),
-    throughput(`get 1 MiB into new memory, ${atOnce} at once`, { ...reused, grp: fresh ?? [] }, mebibyte),
+    row('into the same memory', { grp: same, ...peers, [limitName]: sameLimit }),
+    row('into new memory', { grp: fresh, ...peers, [limitName]: freshLimit }),
+    row('through S3', { grp: viaS3, [limitName]: sameLimit }),
   ];
 }
 
-async function largeFigures(bench: Bench, plain: Cluster, ceph: Ceph | undefined): Promise<readonly Figure[]> {
-  const size = `${values['large-mib']} MiB`;
-  const bytes = Number(values['large-mib']) * mebibyte;
+/** Creates a bucket, whose objects are the files in the folder with its name. Gets go round the nodes. */
+async function openBucket({ url, s3Ports }: Cluster, bucket: string, atOnce: number) {
+  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"user":"bench"}' };
+  const key = (await (await fetch(`${url}/v1/dfs/key`, request)).json()) as Key;
+  const free = s3Ports.map((port) =>
+    Array.from({ length: atOnce }, () => new Connection({ port, key, keptBytesMax: 0 })),
+  );
+  const send = async (method: string, path: string, index: number): Promise<void> => {
+    const ofNode = free[index % free.length] as Connection[];
+    const connection = ofNode.pop() as Connection;
+    const { status } = await connection.send(method, `/${path}`);
+    ofNode.push(connection);
+    if (status !== 200) throw new Error(`S3 has answered ${method} /${path} with the status ${status}.`);
+  };
+  await send('PUT', bucket, 0);
+  return {
+    get: (name: string, index: number) => send('GET', name, index),
+    close: () => free.flat().forEach((connection) => connection.close()),
+  };
+}
+
+async function largeFigures(
+  bench: Bench,
+  plain: Cluster,
+  ceph: Ceph | undefined,
+  limit: Limit,
+): Promise<readonly Figure[]> {
+  const size = `${largeMib} MiB`;
+  const bytes = largeMib * mebibyte;
   const count = Math.ceil(bytes / stripes.bytes);
   const keyed = await bench.startCluster({ hasKey: true });
   const once = { atOnce: 1, count: 1 };
@@ -125,11 +186,13 @@ async function largeFigures(bench: Bench, plain: Cluster, ceph: Ceph | undefined
   const into = new Uint8Array(bytes).fill(1);
   const intoSame = (): Promise<number> => rateOf(once, () => plain.client.read('large', { verify: 'frames', into }));
   await intoSame();
-  const sides = { grp: () => get(plain), same: intoSame, key: () => get(keyed), Ceph: cephGet };
-  const { key: keyGets = [], same = [], ...gets } = await inTurns(turns, sides);
+  const bare = (): Promise<number> => limit({ ...once, mib: largeMib, fileMib: largeMib, memory: 'new' });
+  for (let round = 0; round < 2; round++) await bare();
+  const sides = { grp: () => get(plain), bare, same: intoSame, key: () => get(keyed), Ceph: cephGet };
+  const { key: keyGets = [], same = [], bare: bareGets = [], ...gets } = await inTurns(turns, sides);
   return [
     throughput(`put ${size}`, puts, bytes),
-    throughput(`get ${size}`, gets, bytes),
+    throughput(`get ${size}`, { ...gets, [limitName]: bareGets }, bytes),
     throughput(`get ${size} into the same memory`, { ...gets, grp: same }, bytes),
     throughput(`put ${size} with a cluster key`, { grp: keyPuts }, bytes),
     throughput(`get ${size} with a cluster key`, { grp: keyGets }, bytes),
