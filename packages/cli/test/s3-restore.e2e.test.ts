@@ -105,10 +105,12 @@ test('clients know the same version ids, ETags, times and parts after a restore,
   );
 
   const later = new TestClient(second.port, key);
-  const id = (await later.send('PUT', '/docs/a', { body: 'later' })).headers.get('x-amz-version-id') ?? '';
+  // A new object, because an old version of another one may have had this number in the first store.
+  const id = (await later.send('PUT', '/docs/later', { body: 'later' })).headers.get('x-amz-version-id') ?? '';
   expect(id).toMatch(/^\d+-[\da-f]{8}$/);
-  const unknown = await later.send('GET', '/docs/large', { query: { versionId: String(Number.parseInt(id, 10)) } });
+  const unknown = await later.send('GET', '/docs/later', { query: { versionId: String(Number.parseInt(id, 10)) } });
   expect(unknown.all('Code')).toEqual(['NoSuchVersion']);
+  await later.send('PUT', '/docs/a', { body: 'later' });
   expect((await later.send('PUT', '/plain/c', { body: new Uint8Array(1_572_862) })).all('Code')).toEqual([
     'QuotaExceeded',
   ]);

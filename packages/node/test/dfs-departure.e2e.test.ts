@@ -42,7 +42,8 @@ test('programs get the replicas of the nodes, a new disk is ready with its copie
   const [a, b, c] = [await start('a'), await start('b'), await start('c')];
   await untilReady([a, b, c]);
   const lacking = async (): Promise<unknown> => (await get(a, '/v1/dfs/repair')).body['underReplicated'];
-  const client = new DfsClient({ servers: [`127.0.0.1:${a.status().ports.dfs}`] });
+  // After a stall, a put makes a further copy, and the master may then delete the one that this test follows.
+  const client = new DfsClient({ servers: [`127.0.0.1:${a.status().ports.dfs}`], config: { stallMs: 20_000 } });
   onTestFinished(() => client.close());
   const content = randomBytes(500_000);
   for (let number = 0; number < fileCount; number++) await client.put(`f${number}`, content, { replicas: 3 });
