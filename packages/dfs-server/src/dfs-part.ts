@@ -46,6 +46,7 @@ import type { Swim } from '@grp/swim';
 import type { Network } from '@grp/transport-udp';
 import type { DfsSource } from './asked.ts';
 import type { DfsServerConfig } from './config.ts';
+import { forgetReplaced } from './departure.ts';
 import { NewDisk } from './new-disk.ts';
 import { objectStore } from './object-store.ts';
 import type { DfsRoleOptions } from './options.ts';
@@ -235,6 +236,9 @@ export class DfsPart {
       this.#context.fail(cause);
     }
     this.#context.noteReady();
+    if (this.#stopping.signal.aborted || !this.group.serving) return;
+    const { voters, outgoing, learners } = this.group.raft.status().configuration;
+    await forgetReplaced(this.client, this.meta, [...voters, ...outgoing, ...learners]);
   }
 
   /** The log may have to wait for other nodes. The role starts without it, and is not ready until then. */

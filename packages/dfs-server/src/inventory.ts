@@ -1,10 +1,12 @@
 import { Readable } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
+import type { Clock } from '@grp/core';
 import type { DfsMeta } from '@grp/dfs';
 import { ownPrefix } from '@grp/dfs/protocol';
 import { asDocument } from '@grp/host';
 import { inQuery } from '@grp/host/internal';
 import type { FastifyInstance } from 'fastify';
+import { readCurrent } from './asked.ts';
 import type { DfsPart } from './dfs-part.ts';
 import { takesObjects } from './file-routes.ts';
 import { bucketNameOf, factsOf, wholeFactsOf } from './version-facts.ts';
@@ -13,9 +15,9 @@ import { bucketNameOf, factsOf, wholeFactsOf } from './version-facts.ts';
  * `GET /v1/dfs/inventory`: all versions of all files at one moment after the request. The answer is one document and
  * then one line for each file, so it is never in memory as a whole.
  */
-export function inventoryRoute(app: FastifyInstance, { group, meta, access }: DfsPart): void {
+export function inventoryRoute(app: FastifyInstance, { group, meta, access }: DfsPart, clock: Clock): void {
   app.get('/v1/dfs/inventory', inQuery({}), async (request, reply) => {
-    const { files, count, ...totals } = await group.raft.read(() => {
+    const { files, count, ...totals } = await readCurrent(group, clock, () => {
       const { state } = meta;
       return {
         files: state.files.capture(versionsPerRecord),

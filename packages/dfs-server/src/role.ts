@@ -159,7 +159,7 @@ interface RouteContext extends Pick<DfsContext, 'name' | 'config' | 'clock' | 'l
 export function dfsRoutes(app: FastifyInstance, part: DfsPart, context: RouteContext): void {
   const { config, clock, logger, recorder, userOf } = context;
   serve(app, dfsApi, new DfsRequests(part, context), clock);
-  inventoryRoute(app, part);
+  inventoryRoute(app, part, clock);
   fileRoutes(app, { part, transfers: new Transfers(config), clock, logger, recorder, userOf });
 }
 
