@@ -201,3 +201,51 @@ test('a get that is given the answer of a lookup reads at once, and looks up tha
   expect(get.last('request').request).toMatchObject({ kind: 'lookup', version: 7 });
   expect(get.find({ kind: 'not-found' })[0]).toMatchObject({ failure: { code: 'DFS_NOT_FOUND' } });
 });
+
+describe('a get whose only holder has no copy', () => {
+  const found = {
+    kind: 'found',
+    manifest: { ...manifest, bytes: 20_000, holders: ['n1'] },
+    holders: holders.slice(0, 1),
+  } as const;
+
+  /** Two rounds without a copy, and then the list of the servers. */
+  function askingAll(servers: readonly FileServer[]): Get {
+    const get = new Get();
+    for (let round = 0; round < 2; round++) {
+      get.wait(config.retryMs);
+      get.find(found);
+      get.give({ type: 'read-failed', read: get.last('read').read, problem: 'missing' });
+    }
+    expect(get.last('request').request).toEqual({ kind: 'servers' });
+    get.find({ kind: 'servers-listed', view: { epoch: 9, servers } });
+    return get;
+  }
+
+  test.each([
+    ['fails if all other servers lack it, too', 'missing', ['n1'], 'failed'],
+    ['goes on if a server does not answer', 'unreachable', ['n1'], 'read'],
+    ['goes on if a server has become a holder meanwhile', 'missing', ['n2'], 'read'],
+  ] as const)('%s', (_, problem, holdersNow, effect) => {
+    const get = askingAll(holders);
+    get.give({ type: 'read-failed', read: get.last('read').read, problem: 'bad' });
+    get.give({ type: 'read-failed', read: get.last('read').read, problem });
+    get.wait(config.retryMaxMs);
+    expect(get.find({ ...found, manifest: { ...found.manifest, holders: holdersNow } })[0]?.type).toBe(effect);
+  });
+
+  test('waits for a server that is down', () => {
+    const get = askingAll(holders.map((server) => ({ ...server, up: server.id === 'n1' })));
+    get.wait(config.retryMaxMs);
+    expect(get.find(found)).toMatchObject([{ type: 'read' }]);
+  });
+
+  test('takes a small file from the next lookup', () => {
+    const get = new Get({ takesContent: true, known: { ...found, manifest } });
+    get.give({ type: 'read-failed', read: get.last('read').read, problem: 'missing' });
+    get.wait(config.retryMs);
+    expect(get.find({ kind: 'found', manifest, holders: [], content: new Uint8Array(100) })).toMatchObject([
+      { type: 'take' },
+    ]);
+  });
+});

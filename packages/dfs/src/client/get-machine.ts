@@ -9,6 +9,9 @@ type Phase = 'idle' | 'finding' | 'taking' | 'reading' | 'digesting' | 'checking
 
 // The stall time halves when data has arrived without a stall for this many stall times.
 const steadyFactor = 10;
+/** After so many rounds in which no holder had a good copy, all servers are asked. One round may overlap a move of the copies. */
+const emptyRoundsMax = 2;
+const goneProblem = 'its content is gone: all file servers run, and none has a good copy';
 
 /**
  * One get: a linearizable lookup, then the bytes from the nearest server. If this server fails or stalls, the next one
@@ -28,6 +31,11 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   readonly #sources = new Set<ServerId>();
   /** Servers that have no copy, or a bad one. */
   readonly #lacking = new Set<ServerId>();
+  /** Those of them that have said so since the last lookup. */
+  readonly #lackingNow = new Set<ServerId>();
+  #emptyRounds = 0;
+  /** All file servers, if they are asked since the last lookup. */
+  #everybody: readonly FileServer[] | undefined;
   #offset = 0;
   #length = 0;
   #given = 0;
@@ -147,6 +155,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #onReply(reply: MetaReply): void {
     this.#awaited = 0;
     if (reply.kind === 'found') return this.#onFound(reply);
+    if (reply.kind === 'servers-listed') return this.#askAll(reply.view.servers);
     const failure = finalFailure(reply, this.#options.version);
     // The version was deleted, but its servers may keep the content for this reader.
     const { kept, keptAboveBytes = Infinity } = this.#options;
@@ -163,6 +172,9 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
 
   #onFound({ manifest, holders, content }: FoundReply): void {
     const isNew = this.#manifest?.version !== manifest.version;
+    if (!isNew && content === undefined && this.#isGone(manifest)) return this.#fail(this.#unreadable(goneProblem));
+    this.#lackingNow.clear();
+    this.#everybody = undefined;
     this.#manifest = manifest;
     this.#holders = holders;
     this.#untried = this.#inOrder(holders);
@@ -176,14 +188,42 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       this.#length = Math.min(length ?? Infinity, manifest.bytes - offset);
       this.#effects.push({ type: 'found', manifest, offset, length: this.#length });
       if (this.#length === 0) return this.#finishReading();
-      if (content !== undefined) {
-        this.#phase = 'taking';
-        this.#effects.push({ type: 'take', content, sha256: manifest.sha256 });
-        return undefined;
-      }
-      this.#startCheck();
     }
+    if (content !== undefined && this.#given === 0) {
+      this.#phase = 'taking';
+      this.#effects.push({ type: 'take', content, sha256: manifest.sha256 });
+      return undefined;
+    }
+    if (isNew) this.#startCheck();
     return this.#next();
+  }
+
+  /** No server that was to be asked is left. */
+  #endRound(): void {
+    const isEmpty = this.#holders.length > 0 && this.#holders.every(({ id }) => this.#lackingNow.has(id));
+    this.#emptyRounds = isEmpty ? this.#emptyRounds + 1 : 0;
+    if (this.#emptyRounds < emptyRoundsMax || this.#everybody !== undefined) return this.#findAgain(this.#lastProblem);
+    this.#phase = 'finding';
+    this.#awaited = ++this.#number;
+    this.#effects.push({ type: 'request', call: this.#awaited, request: { kind: 'servers' } });
+    return undefined;
+  }
+
+  /** A server may have a copy that it has not reported yet. If one is down, the get waits for it. */
+  #askAll(servers: readonly FileServer[]): void {
+    if (servers.length === 0 || servers.some(({ up }) => !up)) return this.#findAgain(this.#lastProblem);
+    this.#everybody = servers;
+    this.#untried = servers.filter(({ id }) => !this.#lackingNow.has(id));
+    return this.#next();
+  }
+
+  /** Whether all servers have said that they have no good copy, and none has become a holder since. */
+  #isGone({ holders, bytes }: Manifest): boolean {
+    // The log may have a small file, but the lookup did not ask for it.
+    if (bytes <= inlineBytesMax && !this.#takesContent) return false;
+    const before = this.#manifest?.holders ?? [];
+    const isNowhere = this.#everybody?.every(({ id }) => this.#lackingNow.has(id)) === true;
+    return isNowhere && holders.every((id) => before.includes(id));
   }
 
   #onTaken(isGood: boolean): void {
@@ -213,7 +253,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #next(): void {
     const from = this.#untried.shift();
     const blob = this.#manifest?.blob;
-    if (from === undefined || blob === undefined) return this.#findAgain(this.#lastProblem);
+    if (from === undefined || blob === undefined) return this.#endRound();
     this.#phase = 'reading';
     this.#read = { number: ++this.#number, from, startedAt: this.#given };
     this.#movedAt = this.#now;
@@ -230,6 +270,8 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       this.#steadySince = this.#now;
     }
     this.#backoff.reset();
+    // Each copy may be damaged in another frame.
+    this.#lackingNow.clear();
     this.#sources.add(this.#read.from.id);
     if (this.#given >= this.#length) this.#finishReading();
   }
@@ -242,7 +284,8 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     this.#lastProblem = `${read.from.id} was ${problem}`;
     if (problem !== 'unreachable') {
       this.#lacking.add(read.from.id);
-      this.#report(read.from);
+      this.#lackingNow.add(read.from.id);
+      if (this.#holders.some(({ id }) => id === read.from.id)) this.#report(read.from);
     }
     // Each new read would bring another window of content, which the consumer does not want yet.
     if (!this.#isPaused) this.#next();
