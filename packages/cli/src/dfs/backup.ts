@@ -542,6 +542,7 @@ async function exportFile(
         await target?.write(bytes);
         onBytes(bytes.length);
       },
+      freesPieces: true,
     });
     await target?.finish();
     return found;

@@ -248,7 +248,7 @@ To save all files of a folder: grp dfs export DIR --prefix logs/`,
     const name = await this.storedName(flags, args.name, flags.local);
     const range = flags.range === undefined ? undefined : parseRange(flags.range);
     const clients = await this.clients(flags);
-    const common = { clients, name, version: flags.version, local: flags.local, range };
+    const common = { clients, name, version: flags.version, local: flags.local, range, freesPieces: true };
     if (args.dst === '-') {
       if (this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
       await fetchFile({ ...common, onFound: () => {}, write: writeToStdout });
@@ -318,6 +318,7 @@ If the store keeps fewer than N versions, the command saves all of them. It keep
             local,
             signal,
             write,
+            freesPieces: true,
             onFound: ({ bytes }) => {
               progress.total = bytes;
             },
@@ -569,6 +570,7 @@ With --json, prints one document with text, or base64 if the content is not UTF-
             throw cliError('DFS_JSON_TOO_LONG', { context: { max: jsonBytesMax, bytes: found.bytes } });
         },
         write: isJson ? async (piece) => void parts.push(piece) : writeToStdout,
+        freesPieces: !isJson,
       });
       if (!isJson) return undefined;
       return document('grp.dfs.cat/1', { name, version, bytes, sha256, ...contentOf(Buffer.concat(parts)) });

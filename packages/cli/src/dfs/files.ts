@@ -3,7 +3,7 @@ import { basename, resolve } from 'node:path';
 import { createHash, randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
 import type { IncomingMessage } from 'node:http';
-import { shellWord, systemErrorCode, GrpError, problemOf } from '@grp/core';
+import { freeMemory, shellWord, systemErrorCode, GrpError, problemOf } from '@grp/core';
 import { type PutDocument, dfsApi, type RepairDocument, type StatDocument } from '@grp/node/api';
 import { withQuery, type NodeClient } from '../client/http-client.ts';
 import { cliError, invocation } from '../frame/errors.ts';
@@ -211,6 +211,8 @@ export interface FetchOptions {
   readonly onFound: (found: Found, facts: object | undefined) => Promise<void> | void;
   /** Writes the next bytes. Later ones wait for its promise. */
   readonly write: (bytes: Buffer) => Promise<void>;
+  /** `write` does not keep the bytes, so their memory is used again. */
+  readonly freesPieces?: boolean | undefined;
 }
 
 /** The description of the file, from the node. */
@@ -263,6 +265,7 @@ export async function fetchFile(options: FetchOptions): Promise<Found> {
         await options.write(bytes).catch((cause: unknown) => {
           throw new WriteFailed('', { cause }); // the node has not failed, so another one would not help
         });
+        if (options.freesPieces === true) freeMemory(bytes);
       }
     } catch (cause) {
       if (cause instanceof WriteFailed) throw cause.cause;

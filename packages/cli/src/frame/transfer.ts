@@ -10,9 +10,10 @@ import { cliError } from './errors.ts';
 import { type Progress, openProgress } from './output.ts';
 import type { GrpCommand } from './base.ts';
 
-/** Writes bytes to stdout. Resolves when more may follow. */
+/** Writes bytes to stdout. Resolves when the system has them. */
 export async function writeToStdout(bytes: Uint8Array): Promise<void> {
   if (!process.stdout.write(bytes)) await once(process.stdout, 'drain');
+  else if (process.stdout.writableLength > 0) await new Promise((resolve) => process.stdout.write('', resolve));
 }
 
 /** The target of a get. */

@@ -56,6 +56,7 @@ import { Peers } from '../net/peer.ts';
 import { FrameBuffers } from '../store/frame-buffers.ts';
 import { GetRun, PartTables, type GetFound, type GetRunOptions } from './get-run.ts';
 import { failureOf, MetaClient, type ClientContext } from './meta-client.ts';
+import { NamedReads } from './named-reads.ts';
 import {
   clientChecks,
   getChecks,
@@ -106,6 +107,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   readonly #meta: MetaClient;
   readonly #views: ServerViews;
   readonly #parts: PartTables;
+  readonly #named: NamedReads;
   readonly #replicas: number | undefined;
   readonly #assertName: (name: string) => void;
   readonly #runs = sharedAbortController();
@@ -137,6 +139,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     this.#events = new Events((cause) => report(callbackError('A listener', cause)), ['servers']);
     this.#meta = new MetaClient(this.#context);
     this.#parts = new PartTables(this.#meta);
+    this.#named = new NamedReads(this.#context, this.#meta);
     this.#assertName = options.anyNames === true ? assertStoredName : assertName;
     this.#views = new ServerViews(this.#meta, {
       // An idle client must not keep the process alive.
@@ -236,13 +239,20 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   async read(name: string, options?: ReadFileOptions): Promise<Uint8Array> {
     this.#assertName(name);
     const checked = optionsOf('read', options, readChecks);
-    return this.#within('read', checked, (signal) => this.#read(name, checked, signal));
+    const { clock } = this.#context;
+    const startedAt = clock.now();
+    const content = await this.#within('read', checked, (signal) => this.#read(name, checked, signal));
+    this.#named.note(content.length, clock.now() - startedAt);
+    return content;
   }
 
   async #read(name: string, { version, verify, into }: ReadFileOptions, signal: Signal): Promise<Uint8Array> {
     this.#views.keepCurrent();
     const lookup = { kind: 'lookup', name, version, inlineMax: inlineBytesMax, readsParts: true } as const;
-    const reply = await this.#meta.ask(lookup, signal);
+    const attempt = this.#named.attempt({ lookup, isWhole: verify !== 'frames', into, signal });
+    const outcome = attempt && (await attempt);
+    if (outcome?.content !== undefined) return outcome.content;
+    const reply = outcome?.reply ?? (await this.#meta.ask(lookup, signal));
     const final = reply && finalFailure(reply, version);
     if (final !== undefined) throw failureOf(final, name);
     if (into === undefined && reply?.kind === 'found' && reply.content !== undefined)
@@ -257,7 +267,9 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       into ?? (memory = memory?.length === length ? memory : Buffer.allocUnsafe(length));
     const run = this.#get(name, { known, version, verify, signal }, memoryOf);
     let bytes = 0;
-    for await (const part of run.stream) bytes += (part as Uint8Array).length;
+    // An iterator would join the pieces that wait into a copy.
+    run.stream.on('data', (part: Uint8Array) => (bytes += part.length));
+    await new Promise((resolve, reject) => run.stream.on('end', resolve).on('error', reject));
     return (memory ?? Buffer.alloc(0)).subarray(0, bytes);
   }
 

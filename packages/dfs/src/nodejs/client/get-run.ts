@@ -9,6 +9,7 @@ import {
   type GetOptions,
   type ReadProblem,
 } from '../../client/get-machine.ts';
+import { ContentStream } from './content-stream.ts';
 import { failureOf, type ClientContext, type MetaClient } from './meta-client.ts';
 import { keepBlobs } from './keep-blobs.ts';
 import type { FoundReply } from '../../messages.ts';
@@ -112,7 +113,7 @@ export class PartTables {
 
 /** Runs the machine of a get. `stream` has the content. It fails if the content is not complete. */
 export class GetRun {
-  readonly stream: Readable;
+  readonly stream: ContentStream;
   readonly #begun = withResolvers<GetFound>();
   /** Resolves with the version and the length when its first bytes have arrived. */
   readonly found = this.#begun.promise;
@@ -143,7 +144,7 @@ export class GetRun {
     this.#context = context;
     this.#options = options;
     this.found.catch(() => {});
-    this.stream = new Readable({
+    this.stream = new ContentStream({
       highWaterMark: frameBytes,
       read: () => queueMicrotask(() => this.#wanted()),
       destroy: (cause, done) => {
@@ -353,7 +354,7 @@ export class GetRun {
   }
 
   #push(part: Uint8Array): boolean {
-    if (this.#options.into === undefined) return this.stream.push(part);
+    if (this.#options.into === undefined) return this.stream.pushOwn(part);
     const memory = this.#memoryOf(part.length);
     if (memory === undefined) return false;
     if (memory.buffer !== part.buffer || memory.byteOffset !== part.byteOffset) memory.set(part);

@@ -112,6 +112,11 @@ export class MetaClient {
     }
   }
 
+  /** The node that gets the next request first. Undefined: none is known to be better than the others. */
+  get firstAddress(): string | undefined {
+    return this.#leader ?? this.#servers.leader;
+  }
+
   /** The current addresses of the nodes, and which of them leads. A client inside a node keeps asking this node first. */
   learn(servers: readonly string[], leader: string | undefined): void {
     this.#servers.learn(servers);

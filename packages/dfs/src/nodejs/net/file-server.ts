@@ -23,7 +23,7 @@ import {
   required,
   type OptionChecks,
 } from '@grp/core/edge';
-import { decodeRequest, encodeReply } from '../../codec.ts';
+import { decodeRequest } from '../../codec.ts';
 import { failed, type MetaReply, type MetaRequest } from '../../messages.ts';
 import { answering, isClock, isReply, isSettings, isStore, resolving } from '../../port-checks.ts';
 import { refusalOf } from '../../request-types.ts';
@@ -31,6 +31,7 @@ import type { BlobStore } from '../store/blob-store.ts';
 import { FrameBuffers } from '../store/frame-buffers.ts';
 import { Budget } from './budget.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
+import { NamedGets } from './outgoing-get.ts';
 import { Peers } from './peer.ts';
 import { Readers } from './readers.ts';
 import { ServerConnection } from './server-connection.ts';
@@ -129,9 +130,10 @@ export function createFileServer(given: FileServerOptions): FileServer {
     fetching: new Map(),
     puts: new Map(),
     retaining: new Set(),
-    async answer(bytes) {
+    namedGets: new NamedGets(),
+    answer(bytes) {
       const request = decodeRequest(bytes);
-      return encodeReply(request === undefined ? notUnderstood : await answer(request));
+      return request === undefined ? Promise.resolve(notUnderstood) : answer(request);
     },
   };
   const stopAccepting = acceptPeers(streams, parts, connections, logger);

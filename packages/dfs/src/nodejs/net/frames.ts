@@ -145,6 +145,8 @@ export const bodies = {
       windowBytes: u53,
     }),
   ),
+  /** The beginning of a named get: a random number that is the same on all connections of a client. A lookup follows. */
+  client: body(u32),
   /** The description of a blob at a server. */
   content: body(record({ bytes: u53, sha256, epoch: u53 })),
   /** `deep`: read the whole blob and compare its checksums. Otherwise, answer with the stored digest. */
@@ -179,9 +181,11 @@ export function encodeDataHead(crc: number, index: number): Uint8Array {
 
 export const headerBytes = 12;
 /** The version of the protocol. Peers with a newer version see it in the hello and must use it. */
-export const protocolVersion = 2;
+export const protocolVersion = 3;
 /** From this version on, servers know the frame `relay`. */
 export const relayVersion = 2;
+/** From this version on, servers know the frame `namedGet`. */
+export const namedGetVersion = 3;
 /** The largest body: a frame of content with its CRC and place. */
 export const bodyBytesMax = 4 * frameBytes + 256;
 
@@ -209,9 +213,11 @@ export const kinds = {
   wipe: 20,
   wiped: 21,
   relay: 22,
+  namedGet: 23,
+  found: 24,
 } as const;
 export type Kind = (typeof kinds)[keyof typeof kinds];
-const kindMax = 22;
+const kindMax = 24;
 
 /** A received frame. Its body is in the pieces in which it arrived. */
 export interface WireFrame {

@@ -50,9 +50,9 @@ export function getHere(store: BlobStore, order: GetOrder, events: IncomingGetEv
       const end = Math.min(reader.bytes, order.offset + order.length);
       for (let at = order.offset; at < end;) {
         const start = at - (at % frameBytes);
-        const { bytes, crc } = await (ahead ?? reader.verified(start / frameBytes));
+        const { bytes, crc } = await (ahead ?? reader.verified(start / frameBytes, undefined, true));
         if (isOver) return;
-        ahead = start + frameBytes < end ? reader.verified(start / frameBytes + 1) : undefined;
+        ahead = start + frameBytes < end ? reader.verified(start / frameBytes + 1, undefined, true) : undefined;
         ahead?.catch(() => {}); // handled when the frame is awaited
         const part = bytes.subarray(at - start, end - start);
         const credited = new Promise<void>((resolve) => (onCredit = resolve));
@@ -88,6 +88,8 @@ export class IncomingGet {
   readonly #isOwn: boolean;
   /** Received bytes without a credit, because the owner still uses them. */
   #uncreditedBytes = 0;
+  /** Those of them that the owner has finished with. */
+  #freedBytes = 0;
 
   constructor(peer: Peer, order: GetOrder, events: IncomingGetEvents, isSmall = false) {
     this.#isOwn = !isSmall;
@@ -107,10 +109,16 @@ export class IncomingGet {
 
   /** The owner no longer needs this many bytes, so the server may send as many more. */
   credit(bytes: number): void {
-    this.#uncreditedBytes -= bytes;
+    if (this.#isOver) return;
+    const { session } = this.#connection;
+    this.#freedBytes += bytes;
+    // Each credit wakes the server, so several frames share one. With three quarters of its window, the server can go on.
+    const windowBytes = Math.min(this.#order.windowBytes, session.peer?.windowBytes ?? 0);
     const isAllHere = this.#content !== undefined && this.#at >= this.#end(this.#content);
-    if (!this.#isOver && !isAllHere)
-      this.#connection.session.send(kinds.credit, this.#request, [bodies.credit.encode(bytes)]);
+    if (isAllHere || (windowBytes >= 4 * frameBytes && this.#freedBytes < windowBytes / 4)) return;
+    session.send(kinds.credit, this.#request, [bodies.credit.encode(this.#freedBytes)]);
+    this.#uncreditedBytes -= this.#freedBytes;
+    this.#freedBytes = 0;
   }
 
   /** Ends the transfer. */

@@ -25,7 +25,7 @@ import { awaitHello, keepAlive, Session } from './session.ts';
 export interface Heard {
   onFrame(frame: WireFrame): void;
   /** The start value for the CRC of content, by frame number. */
-  seedOf?(index: number): number;
+  seedOf?(index: number): number | undefined;
   /** See `FrameReaderOptions.memoryOf`. */
   readonly memoryOf?: ((bytes: number) => Uint8Array | undefined) | undefined;
   /** The connection has ended or failed. */

@@ -1,5 +1,6 @@
 import { GrpError, type Millis } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
+import { encodeReply } from '../../codec.ts';
 import { dfsError } from '../../errors.ts';
 import type { BlobReader } from '../store/blob-reader.ts';
 import { deepDigest } from '../store/scrub.ts';
@@ -119,7 +120,8 @@ export class ServerConnection implements TransferLine {
 
   async #answerNow({ kind, request }: WireFrame, body: Buffer): Promise<void> {
     const { session, parts } = this;
-    if (kind === kinds.metaRequest) session.send(kinds.metaReply, request, [await parts.answer(body)]);
+    if (kind === kinds.metaRequest) session.send(kinds.metaReply, request, [encodeReply(await parts.answer(body))]);
+    else if (kind === kinds.namedGet) await this.#namedGet(request, body);
     else if (kind === kinds.digest) await this.#digest(request, body);
     else if (kind === kinds.copy) await this.#copy(request, body);
     else if (kind === kinds.remove) await this.#remove(request, body);
@@ -129,6 +131,13 @@ export class ServerConnection implements TransferLine {
       const listed = parts.store.list(Math.min(itemsMax, order.limit), order.after);
       session.send(kinds.listed, request, [bodies.listed.encode(listed)]);
     } else session.cut('unexpected');
+  }
+
+  async #namedGet(request: number, body: Buffer): Promise<void> {
+    const { session, parts } = this;
+    const client = bodies.client.decode(body.subarray(0, clientBytes));
+    if (client === undefined) return session.cut('malformed');
+    await parts.namedGets.answer(parts, session, request, client, await parts.answer(body.subarray(clientBytes)));
   }
 
   async #digest(request: number, body: Buffer): Promise<void> {
@@ -189,5 +198,7 @@ export class ServerConnection implements TransferLine {
 
 /** The source of a put may take so many times `stallMs` for one frame: an hour by default. */
 const sourceStalls = 120;
+
+const clientBytes = 4;
 
 const busy = { code: 'DFS_BUSY', message: 'The server is busy.' };

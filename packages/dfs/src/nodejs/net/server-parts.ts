@@ -1,4 +1,5 @@
 import type { Clock } from '@grp/core';
+import type { MetaReply } from '../../messages.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
 import type { Budget } from './budget.ts';
@@ -24,7 +25,7 @@ export interface ServerParts {
   /** The present incarnation of the server. 0: it has not joined. */
   readonly incarnation: () => number;
   /** Answers a request for the metadata. */
-  readonly answer: (request: Uint8Array) => Promise<Uint8Array>;
+  readonly answer: (request: Uint8Array) => Promise<MetaReply>;
   /** Called for each damaged blob. */
   readonly onDamaged: (blob: string) => void;
 }

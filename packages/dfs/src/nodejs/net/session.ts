@@ -46,6 +46,8 @@ export interface SessionOptions {
 interface Outgoing {
   readonly bytes: Uint8Array;
   readonly onSent: (() => void) | undefined;
+  /** So many bytes before `bytes` may be overwritten. */
+  readonly roomBytes?: number;
 }
 
 /** One connection. It joins outgoing frames, and reads incoming ones. Both sides first send a hello. */
@@ -106,8 +108,11 @@ export class Session {
     while (this.isBlocked && !this.isClosed) await new Promise<void>((resolve) => this.#waiting.push(resolve));
   }
 
-  /** Queues a frame. Its parts must not change before `onSent`, which is also called if the connection ends. */
-  send(kind: Kind, request: number, parts: readonly Uint8Array[] = [], onSent?: () => void): void {
+  /**
+   * Queues a frame. Its parts must not change before `onSent`, which is also called if the connection ends.
+   * @param roomBytes the free memory before the last part. Headers are put there, so that one system call sends all
+   */
+  send(kind: Kind, request: number, parts: readonly Uint8Array[] = [], onSent?: () => void, roomBytes = 0): void {
     if (this.isClosed) {
       if (onSent !== undefined) queueMicrotask(onSent);
       return;
@@ -115,7 +120,9 @@ export class Session {
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
     this.#out.push({ bytes: encodeFrameHeader(kind, request, bytes), onSent: parts.length === 0 ? onSent : undefined });
     for (const [index, part] of parts.entries())
-      this.#out.push({ bytes: part, onSent: index === parts.length - 1 ? onSent : undefined });
+      this.#out.push(
+        index === parts.length - 1 ? { bytes: part, onSent, roomBytes } : { bytes: part, onSent: undefined },
+      );
     this.#schedule();
   }
 
@@ -170,19 +177,20 @@ export class Session {
     for (const item of out) {
       if (item.bytes.length <= smallBytesMax) small.push(item);
       else {
-        this.#write(small);
-        this.#write([item]);
+        const whole = inPlace(small, item);
+        if (whole === undefined) this.#write(small);
+        this.#write(whole === undefined ? [item] : [...small, item], whole);
         small = [];
       }
     }
     this.#write(small);
   }
 
-  #write(items: readonly Outgoing[]): void {
+  #write(items: readonly Outgoing[], whole?: Uint8Array): void {
     const [first] = items;
     const stream = this.#stream;
     if (first === undefined || stream === undefined) return;
-    const bytes = items.length === 1 ? first.bytes : Buffer.concat(items.map((item) => item.bytes));
+    const bytes = whole ?? (items.length === 1 ? first.bytes : Buffer.concat(items.map((item) => item.bytes)));
     const sent = items.flatMap(({ onSent }) => onSent ?? []);
     this.#queuedBytes += bytes.length;
     this.sentBytes += bytes.length;
@@ -223,6 +231,19 @@ export class Session {
     this.#drained();
     this.#options.onClose(end, this.#why);
   }
+}
+
+/** Copies the small items before the last one, and returns all their bytes. Undefined: there is no room. */
+function inPlace(small: readonly Outgoing[], { bytes, roomBytes = 0 }: Outgoing): Uint8Array | undefined {
+  const smallBytes = small.reduce((sum, item) => sum + item.bytes.length, 0);
+  if (smallBytes > roomBytes) return undefined;
+  const whole = Buffer.from(bytes.buffer, bytes.byteOffset - smallBytes, smallBytes + bytes.length);
+  let at = 0;
+  for (const item of small) {
+    whole.set(item.bytes, at);
+    at += item.bytes.length;
+  }
+  return whole;
 }
 
 /** The parts of a session that are needed here. */

@@ -3,13 +3,11 @@ import { GrpError, invariant, type Millis } from '@grp/core';
 import type { BlobReader } from '../store/blob-reader.ts';
 import type { BlobWriter } from '../store/blob-writer.ts';
 import { frameBytes } from '../store/config.ts';
-import { frameCrc, frameSeed, type Frame } from '../store/frame-buffers.ts';
+import { frameSeed, type Frame } from '../store/frame-buffers.ts';
 import { memoryOf, storable } from './budget.ts';
 import {
   bodies,
-  bufferedBytesMin,
   dataHeadBytes,
-  encodeDataHead,
   joined,
   kinds,
   split,
@@ -18,6 +16,7 @@ import {
   type RelayOrder,
   type WireFrame,
 } from './frames.ts';
+import { readFrame, sendFrame, type NamedGets, type ReadFrame } from './outgoing-get.ts';
 import { Relay } from './relay.ts';
 import type { ServerParts } from './server-parts.ts';
 import type { Session } from './session.ts';
@@ -26,6 +25,7 @@ import type { Session } from './session.ts';
 export interface TransferParts extends ServerParts {
   /** The puts in progress, by blob. Of several for one blob, the last. */
   readonly puts: Map<string, PutTransfer>;
+  readonly namedGets: NamedGets;
 }
 
 /** What a transfer needs of its connection. */
@@ -363,8 +363,6 @@ export class GetTransfer extends Transfer<GetOrder> {
     let reader: BlobReader | undefined;
     try {
       reader = await this.parts.store.open(blob);
-      const { bytes, sha256, epoch } = reader;
-      this.connection.session.send(kinds.content, this.request, [bodies.content.encode({ bytes, sha256, epoch })]);
       await this.#sendAll(reader);
       this.end('served');
     } catch (cause) {
@@ -380,17 +378,24 @@ export class GetTransfer extends Transfer<GetOrder> {
   async #sendAll(reader: BlobReader): Promise<void> {
     const { offset, length } = this.order;
     const end = length === 0 ? reader.bytes : Math.min(reader.bytes, offset + length);
+    const { session } = this.connection;
+    const describe = (): void => session.send(kinds.content, this.request, [bodies.content.encode(reader)]);
+    if (offset >= end) describe();
     let ahead: Promise<ReadFrame> | undefined;
     try {
       for (let at = offset; at < end;) {
-        const frame = await (ahead ?? this.#read(reader, at, end));
+        const frame = await (ahead ?? readFrame(this.parts, reader, at, end));
+        const isFirst = at === offset;
         at += frame.content.length;
         // Reads the next frame while this one is sent.
-        ahead = at < end && !this.isEnded ? this.#read(reader, at, end) : undefined;
+        ahead = at < end && !this.isEnded ? readFrame(this.parts, reader, at, end) : undefined;
         ahead?.catch(() => {}); // handled when the frame is awaited
         await this.#mayGo(frame.content.length);
-        if (this.isEnded || this.connection.session.isClosed) return frame.onFree();
-        this.#send(frame);
+        if (this.isEnded || session.isClosed) return frame.onFree();
+        if (isFirst) describe(); // only now, so that the client wakes up once
+        this.#onWay += frame.content.length;
+        this.moved();
+        sendFrame(this.parts, session, this.request, frame);
       }
     } finally {
       ahead?.then(({ onFree }) => onFree()).catch(() => {});
@@ -404,46 +409,4 @@ export class GetTransfer extends Transfer<GetOrder> {
       await new Promise<void>((resolve) => (this.#wake = resolve));
     await this.connection.session.writable();
   }
-
-  /** Reads the frame that contains `at`, from there on, when there is room in memory. */
-  async #read(reader: BlobReader, at: number, end: number): Promise<ReadFrame> {
-    const { budget, buffers } = this.parts;
-    const index = Math.floor(at / frameBytes);
-    const from = at - index * frameBytes;
-    const to = Math.min(frameBytes, end - index * frameBytes);
-    await budget.room();
-    const into = to > bufferedBytesMin ? buffers.take() : undefined;
-    const memoryBytes = into?.all.length ?? to;
-    budget.take(memoryBytes);
-    const onFree = (): void => {
-      budget.release(memoryBytes);
-      if (into !== undefined) buffers.giveBack(into);
-    };
-    try {
-      // A whole frame is sent with its checksum from the disk, and the receiver compares it. A part of a frame needs a
-      // new checksum, so the stored one is compared here first.
-      const isWhole = from === 0 && to === Math.min(frameBytes, reader.bytes - index * frameBytes);
-      const stored = isWhole ? await reader.stored(index, into?.content) : await reader.verified(index, into?.content);
-      const content = stored.bytes.subarray(from, to);
-      return { index, content, crc: isWhole ? stored.crc : frameCrc(reader.blob, index, [content]), onFree };
-    } catch (cause) {
-      onFree();
-      throw cause;
-    }
-  }
-
-  #send({ index, content, crc, onFree }: ReadFrame): void {
-    this.#onWay += content.length;
-    this.moved();
-    this.parts.count('get-bytes', content.length);
-    this.connection.session.send(kinds.data, this.request, [encodeDataHead(crc, index), content], onFree);
-  }
-}
-
-interface ReadFrame {
-  readonly index: number;
-  readonly content: Buffer;
-  readonly crc: number;
-  /** Call it once, when the memory is no longer needed. */
-  readonly onFree: () => void;
 }

@@ -74,9 +74,10 @@ export class BlobReader {
 
   /**
    * Reads a frame and its expected CRC without comparing them. Uses `into` if it is long enough.
+   * @param isAwaited see `StoreFile.read`
    * @throws GrpError DFS_BLOB_DAMAGED if it cannot be read
    */
-  async stored(index: number, into?: Buffer): Promise<StoredFrame> {
+  async stored(index: number, into?: Buffer, isAwaited = false): Promise<StoredFrame> {
     const { crcs, file, from, first } = this.#content;
     const length = frameLength(this.bytes, index);
     const crc = crcs[index];
@@ -85,7 +86,7 @@ export class BlobReader {
     const bytes = (into !== undefined && into.length >= length ? into : Buffer.allocUnsafe(length)).subarray(0, length);
     let got = 0;
     try {
-      got = await file.read(bytes, from + index * frameBytes);
+      got = await file.read(bytes, from + index * frameBytes, isAwaited);
     } catch (cause) {
       if (isTransient(cause)) throw dfsError('DFS_BUSY', { cause });
       throw this.#damaged(index, cause);
@@ -95,8 +96,8 @@ export class BlobReader {
   }
 
   /** Reads a frame and compares its CRC. @throws GrpError DFS_BLOB_DAMAGED */
-  async verified(index: number, into?: Buffer): Promise<StoredFrame> {
-    const frame = await this.stored(index, into);
+  async verified(index: number, into?: Buffer, isAwaited = false): Promise<StoredFrame> {
+    const frame = await this.stored(index, into, isAwaited);
     if (frameCrc(this.blob, index, [frame.bytes]) !== frame.crc) throw this.#damaged(index);
     return frame;
   }

@@ -48,8 +48,11 @@ export interface StoreFile {
   writeDirect(parts: readonly Uint8Array[], offset: number): Promise<boolean>;
   /** Ends the use of `writeDirect`. */
   closeDirect(): void;
-  /** Fills `buffer` from `offset` on, and returns the number of bytes. */
-  read(buffer: Uint8Array, offset: number): Promise<number>;
+  /**
+   * Fills `buffer` from `offset` on, and returns the number of bytes.
+   * @param isAwaited a client waits for them, and the system probably has them in memory
+   */
+  read(buffer: Uint8Array, offset: number, isAwaited?: boolean): Promise<number>;
   /** After it, content and size survive a power failure. */
   sync(): Promise<void>;
   size(): Promise<number>;
@@ -71,13 +74,16 @@ const threadWriteBytesMin = 262_144;
  * long. After a read that had to wait for the disk, other threads do it for a while, and longer if the next one waits again.
  */
 const threadReadBytesMin = 131_072;
+/** The same holds for the frames of gets, up to this much in one turn of the event loop: about half a millisecond. */
+const turnBytesMax = 4_194_304;
 const slowReadMs = 1;
 const pauseMinMs = 5;
 const pauseMaxMs = 1_000;
 
 /** A folder of this system. */
 export function systemFolder(path: string): StoreFolder {
-  const pace: ReadPace = { pauseMs: pauseMinMs, waitsUntil: 0 };
+  const newPace = (): ReadPace => ({ pauseMs: pauseMinMs, waitsUntil: 0 });
+  const paces: ReadPaces = { short: newPace(), long: newPace(), turnBytes: 0 };
   const { O_RDWR, O_WRONLY, O_CREAT, O_EXCL, O_DIRECT, O_DSYNC } = fs.constants;
   const rootInode = inodeOf(path).catch(() => undefined);
   const checkRoot = async (): Promise<void> => {
@@ -106,7 +112,7 @@ export function systemFolder(path: string): StoreFolder {
         await checkRoot();
         return true;
       };
-      return Object.assign(systemFile(file, { descriptor, direct }, pace), { isLost });
+      return Object.assign(systemFile(file, { descriptor, direct }, paces), { isLost });
     },
     list: (below = '') => readdir(`${path}/${below}`),
     remove: (name) => unlink(`${path}/${name}`),
@@ -132,11 +138,35 @@ interface ReadPace {
   waitsUntil: Millis;
 }
 
+interface ReadPaces {
+  readonly short: ReadPace;
+  readonly long: ReadPace;
+  /** The long reads of the main thread in this turn of the event loop. */
+  turnBytes: number;
+}
+
+/** Reads on the main thread. Undefined: another thread has to do it. */
+function readHere(descriptor: number, buffer: Uint8Array, offset: number, paces: ReadPaces): number | undefined {
+  const isLong = buffer.length >= threadReadBytesMin;
+  const pace = isLong ? paces.long : paces.short;
+  const startedAt = performance.now();
+  if (startedAt < pace.waitsUntil || (isLong && paces.turnBytes + buffer.length > turnBytesMax)) return undefined;
+  if (isLong) {
+    if (paces.turnBytes === 0) setImmediate(() => (paces.turnBytes = 0));
+    paces.turnBytes += buffer.length;
+  }
+  const got = fs.readSync(descriptor, buffer, 0, buffer.length, offset);
+  const endedAt = performance.now();
+  pace.pauseMs = endedAt - startedAt > slowReadMs ? Math.min(pauseMaxMs, 2 * pace.pauseMs) : pauseMinMs;
+  if (pace.pauseMs > pauseMinMs) pace.waitsUntil = endedAt + pace.pauseMs;
+  return got;
+}
+
 /** @param opened `direct`: the same file, for direct writes */
 function systemFile(
   path: string,
   opened: { readonly descriptor: number; readonly direct: number | undefined },
-  pace: ReadPace,
+  paces: ReadPaces,
 ): StoreFile {
   const { descriptor } = opened;
   let { direct } = opened;
@@ -166,16 +196,11 @@ function systemFile(
       }
     },
     closeDirect,
-    async read(buffer, offset) {
-      const startedAt = performance.now();
-      if (buffer.length < threadReadBytesMin && startedAt >= pace.waitsUntil) {
-        const got = fs.readSync(descriptor, buffer, 0, buffer.length, offset);
-        const endedAt = performance.now();
-        pace.pauseMs = endedAt - startedAt > slowReadMs ? Math.min(pauseMaxMs, 2 * pace.pauseMs) : pauseMinMs;
-        if (pace.pauseMs > pauseMinMs) pace.waitsUntil = endedAt + pace.pauseMs;
-        return got;
-      }
-      let done = 0;
+    async read(buffer, offset, isAwaited = false) {
+      const isShort = buffer.length < threadReadBytesMin;
+      const got = isShort || isAwaited ? readHere(descriptor, buffer, offset, paces) : undefined;
+      if (isShort && got !== undefined) return got;
+      let done = got ?? 0;
       while (done < buffer.length) {
         const { bytesRead } = await read(descriptor, buffer, done, buffer.length - done, offset + done);
         if (bytesRead === 0) break;
