@@ -80,6 +80,7 @@ import {
 import { PutRun } from './put-run.ts';
 import { crcsOf, sourceOf } from './put-source.ts';
 import { ServerViews } from './server-views.ts';
+import { YoungGarbage } from './young-garbage.ts';
 
 const lateMs = 20;
 const lateMax = 500;
@@ -134,7 +135,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const peers = new Peers({ streams, config: transfer, clock });
     const here = { near, store, ...guardedHere(options, report) };
     const { onFatal = (cause) => report(callbackError('A transfer', cause)) } = options;
-    this.#context = { peers, buffers: new FrameBuffers(), servers, ...here, clock, random, config, transfer, onFatal };
+    const memory = { buffers: new FrameBuffers(), garbage: new YoungGarbage() };
+    this.#context = { peers, ...memory, servers, ...here, clock, random, config, transfer, onFatal };
     this.#report = report;
     this.#events = new Events((cause) => report(callbackError('A listener', cause)), ['servers']);
     this.#meta = new MetaClient(this.#context);
@@ -243,6 +245,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const startedAt = clock.now();
     const content = await this.#within('read', checked, (signal) => this.#read(name, checked, signal));
     this.#named.note(content.length, clock.now() - startedAt);
+    if (checked.into === undefined) this.#context.garbage.note(content.length);
     return content;
   }
 

@@ -354,7 +354,10 @@ export class GetRun {
   }
 
   #push(part: Uint8Array): boolean {
-    if (this.#options.into === undefined) return this.stream.pushOwn(part);
+    if (this.#options.into === undefined) {
+      this.#context.garbage.note(part.length);
+      return this.stream.pushOwn(part);
+    }
     const memory = this.#memoryOf(part.length);
     if (memory === undefined) return false;
     if (memory.buffer !== part.buffer || memory.byteOffset !== part.byteOffset) memory.set(part);

@@ -18,6 +18,7 @@ import type { ServerId } from '../../model.ts';
 import type { Peers } from '../net/peer.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
+import type { YoungGarbage } from './young-garbage.ts';
 import { finalFailure, type Failure } from '../../client/failure.ts';
 import { dfsError } from '../../errors.ts';
 
@@ -26,6 +27,7 @@ export interface ClientContext {
   readonly peers: Peers;
   /** Memory for the frames of puts. */
   readonly buffers: FrameBuffers;
+  readonly garbage: YoungGarbage;
   /** The first nodes to ask. */
   readonly servers: readonly string[];
   /** The metadata service in this process, asked before all others. */

@@ -1,0 +1,37 @@
+const lookBytes = 4_194_304;
+/** V8 begins to collect the whole heap when buffers have grown by 25 to 64 MiB. */
+const grownBytesMax = 12_582_912;
+/** Limits the time of one filling to about 5 ms. */
+const filledBytesMax = 67_108_864;
+/** An array of this length has 64 KiB. Much larger ones would not be in the young generation. */
+const fillerLength = 8_192;
+
+/**
+ * Has V8 free the content that a program has dropped while that is cheap. Buffers lie outside of the heap, so they do not fill
+ * its young generation, and V8 would free them only by collecting the whole heap, which takes longer than reading them. Node.js
+ * has no call for a young collection without a flag for the whole process. So this fills the rest of the young generation.
+ */
+export class YoungGarbage {
+  #bytes = 0;
+  #lowestBytes = Infinity;
+  /** Keeps the compiler from leaving the allocation out. */
+  filler: unknown;
+
+  /** The program has received this much new memory. */
+  note(bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#bytes < lookBytes) return;
+    this.#bytes = 0;
+    const v8 = process.getBuiltinModule('node:v8');
+    const { external_memory: externalBytes } = v8.getHeapStatistics();
+    this.#lowestBytes = Math.min(this.#lowestBytes, externalBytes);
+    if (externalBytes - this.#lowestBytes < grownBytesMax) return;
+    this.#lowestBytes = Infinity;
+    const young = v8.getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
+    const freeBytes = young?.space_available_size ?? Infinity;
+    if (freeBytes > filledBytesMax) return;
+    // oxlint-disable-next-line unicorn/no-new-array -- the fastest way to take memory of the heap
+    for (let filled = 0; filled <= freeBytes; filled += 8 * fillerLength) this.filler = new Array(fillerLength);
+    this.filler = undefined;
+  }
+}
