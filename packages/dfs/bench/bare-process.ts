@@ -1,9 +1,11 @@
 // One side of "the limit": the least that a Node.js program must do to read a checked file from another process. The server reads
 // from the page cache and writes to TCP, and the client compares each MiB with its CRC-32. There are no names, replicas or timeouts.
+// Both sides treat their memory as grp does, because that is faster than the plain way.
 import { once } from 'node:events';
 import { openSync, readSync } from 'node:fs';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { crc32 } from 'node:zlib';
+import { YoungGarbage } from '../src/nodejs/client/young-garbage.ts';
 
 /** The server has a `file`, and the client has the server's `port`. All MiB of the file have the same `crc`. */
 export type BarePlan = { readonly file: string } | { readonly port: number; readonly crc: number };
@@ -29,23 +31,25 @@ const mebibyte = 1_048_576;
 const plan = JSON.parse(process.argv[2] ?? '') as BarePlan;
 /** The memory of each reader, for all turns. */
 const memories: Buffer[] = [];
+const garbage = new YoungGarbage();
 
 process.on('disconnect', () => process.exit(0));
 process.on('message', (message: BareLoad & { readonly type: string }) => {
   if ('file' in plan || message.type !== 'get') process.exit(0);
   void measure(plan, message).then((perSecond) => process.send?.({ type: 'get', perSecond }));
 });
-if ('file' in plan) serve(openSync(plan.file, 'r'));
+if ('file' in plan) await serve(openSync(plan.file, 'r'));
 
 /** A request has two numbers: the first MiB, and the one after the last. */
-function serve(file: number): void {
-  const free: Buffer[] = [];
+async function serve(file: number): Promise<void> {
+  // They begin at a page boundary, which makes the system's copies faster. The client's heap stays small without this module.
+  const buffers = new (await import('../src/nodejs/store/frame-buffers.ts')).FrameBuffers();
   const server = createServer({ noDelay: true }, (socket) => {
     const send = (at: number, end: number): void => {
-      const memory = free.pop() ?? Buffer.allocUnsafeSlow(mebibyte);
-      readSync(file, memory, 0, mebibyte, at * mebibyte);
-      socket.write(memory, (cause) => {
-        free.push(memory);
+      const buffer = buffers.take();
+      readSync(file, buffer.content, 0, mebibyte, at * mebibyte);
+      socket.write(buffer.content, (cause) => {
+        buffers.giveBack(buffer);
         if (!cause && at + 1 < end) send(at + 1, end);
       });
     };
@@ -58,7 +62,7 @@ async function measure({ port, crc }: { port: number; crc: number }, load: BareL
   const { mib, fileMib, atOnce, count = Infinity, seconds = Infinity } = load;
   const readers = await Promise.all(
     Array.from({ length: atOnce }, (_, index) => {
-      if (load.memory === 'new') return reader(port, crc, () => Buffer.allocUnsafeSlow(mebibyte));
+      if (load.memory === 'new') return reader(port, crc, newMemory);
       if (memories[index]?.length !== mib * mebibyte) memories[index] = Buffer.alloc(mib * mebibyte, 1);
       return reader(port, crc, (at) => (memories[index] as Buffer).subarray(at * mebibyte, (at + 1) * mebibyte));
     }),
@@ -72,6 +76,11 @@ async function measure({ port, crc }: { port: number; crc: number }, load: BareL
     }),
   );
   return (next * 1_000) / (performance.now() - from);
+}
+
+function newMemory(): Buffer {
+  garbage.note(mebibyte);
+  return Buffer.allocUnsafeSlow(mebibyte);
 }
 
 /** One connection. The system copies the bytes straight into the memory that `memoryOf` gives for each MiB of a get. */

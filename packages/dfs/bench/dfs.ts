@@ -104,7 +104,7 @@ async function middleFigures(cluster: Cluster, ceph: Ceph | undefined, limit: Li
   await idle();
   await ceph?.write('middle', { bytes: mebibyte, atOnce, count: middleCount });
   // What was just written is in no cache.
-  for (const get of [throughS3, intoNew, intoSame]) await rateOf({ atOnce, seconds: 2 }, get);
+  for (const get of [throughS3, intoNew, intoSame]) await rateOf({ atOnce, seconds: 3 }, get);
   await bare('new')();
   await ceph?.read('middle', { atOnce });
   const {
