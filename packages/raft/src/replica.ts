@@ -70,6 +70,9 @@ interface AcceptedProposal {
   readonly other: AcceptedProposal | undefined;
 }
 
+/** The maps of callers are copied after so many more requests than they hold. */
+const renewalCount = 256;
+
 type Performer<Given> = (effect: Given) => void;
 type Performers = { readonly [Type in Effect['type']]?: Performer<Extract<Effect, { type: Type }>> };
 
@@ -82,9 +85,10 @@ export class Replica {
   readonly #driver: Driver<Input>;
   #ticket = 0;
   #isStopped = false;
-  readonly #callers = new Map<Ticket, Caller>();
+  #callers = new Map<Ticket, Caller>();
   /** Callers whose entries are in the log. */
-  readonly #accepted = new Map<LogIndex, AcceptedProposal>();
+  #accepted = new Map<LogIndex, AcceptedProposal>();
+  #takenCount = 0;
   readonly #performers: Performers;
 
   constructor(options: ReplicaOptions) {
@@ -305,7 +309,18 @@ export class Replica {
   #take(ticket: Ticket): Caller | undefined {
     const caller = this.#callers.get(ticket);
     this.#callers.delete(ticket);
+    if (++this.#takenCount > renewalCount + this.#callers.size + this.#accepted.size) this.#renewMaps();
     return caller;
+  }
+
+  /**
+   * In V8, each outdated table of a map points to the next one. Once one of them is in the old heap, all later ones and their
+   * callers survive each collection of the young heap. A copy ends this chain.
+   */
+  #renewMaps(): void {
+    this.#takenCount = 0;
+    this.#callers = new Map(this.#callers);
+    this.#accepted = new Map(this.#accepted);
   }
 
   #refused(ticket: Ticket, reason: Refusal, leader: ServerId | undefined): void {
