@@ -1,7 +1,9 @@
 // Three hosts in network namespaces, with a delay, loss or a limited rate between them. `network.ts` runs this in mount
 // and network namespaces of its own, so the machine sees nothing of them, and they end with the process.
 import { execFileSync, spawn, spawnSync, type ChildProcess, type StdioOptions } from 'node:child_process';
+import { on } from 'node:events';
 import { mkdirSync } from 'node:fs';
+import { connect } from 'node:net';
 import { until } from '@grp/testkit/bench/measuring';
 
 /** What the network does to packets between two hosts. */
@@ -9,15 +11,13 @@ export interface Link {
   readonly roundTripMs: number;
   /** In each direction. */
   readonly lossPercent: number;
-  /** The most that each host can send. */
-  readonly megabits?: number;
 }
 
 export const hosts: readonly number[] = [1, 2, 3];
 /** This process, when it is a host like the others. */
 const client = 4;
 const network = '10.78.0';
-/** A second network without delay, by which this process reaches each host as if it ran there. */
+/** A second network without delay. By it, this process reaches each host as if it ran there. */
 const nearNetwork = '10.78.1';
 const switchSpace = 'grp-switch';
 
@@ -30,29 +30,47 @@ export function startOn(host: number, command: readonly string[], stdio: StdioOp
   return spawn('ip', ['netns', 'exec', spaceOf(host), ...command], { stdio });
 }
 
-/** Connects the hosts. Returns what delays their packets. */
-export async function layOut(link: Link): Promise<'nothing' | 'netem' | 'wirefilter'> {
+/** The network between the hosts. */
+export interface Layout {
+  readonly delayer: 'netem' | 'wirefilter';
+  /** Changes the network, also for open connections. */
+  setLink(link: Link): Promise<void>;
+}
+
+/** Connects the hosts. @param megabits the most that each host can send */
+export async function layOut(megabits?: number): Promise<Layout> {
   mkdirSync('/run/netns', { recursive: true });
   run('mount -t tmpfs none /run/netns');
   run(`ip netns attach ${spaceOf(client)} ${process.pid}`);
   for (const space of [switchSpace, ...hosts.map(spaceOf)]) run(`ip netns add ${space}`);
   for (const bridge of ['far', 'near']) run(`ip -n ${switchSpace} link add ${bridge} up type bridge mcast_snooping 0`);
-  const isPlain = link.roundTripMs === 0 && link.lossPercent === 0;
-  const delayer = isPlain ? 'nothing' : hasNetem() ? 'netem' : 'wirefilter';
+  const delayer = hasNetem() ? 'netem' : 'wirefilter';
   for (const host of [...hosts, client]) {
     run(`ip -n ${spaceOf(host)} link set lo up`);
     addCable(host, 'near');
     plugIn(host, 'near', `${nearNetwork}.${host}`);
-    if (delayer === 'wirefilter') await addRelay(host, link);
+    if (delayer === 'wirefilter') await addRelay(host);
     else addCable(host, 'far');
     plugIn(host, 'far', addressOf(host));
-    const netem = `netem delay ${link.roundTripMs / 2}ms loss ${link.lossPercent}% limit 100000`;
-    if (delayer === 'netem') run(`tc -n ${switchSpace} qdisc add dev far-port${host} root ${netem}`);
-    if (link.megabits !== undefined)
-      run(`tc -n ${spaceOf(host)} qdisc add dev far${host} root tbf rate ${link.megabits}mbit burst 64k latency 50ms`);
+    if (megabits !== undefined)
+      run(`tc -n ${spaceOf(host)} qdisc add dev far${host} root tbf rate ${megabits}mbit burst 64k latency 50ms`);
   }
   reachHosts('near');
-  return delayer;
+  return {
+    delayer,
+    async setLink(link) {
+      for (const host of [...hosts, client]) await (delayer === 'netem' ? setNetem(host, link) : setRelay(host, link));
+      // A relay takes time even without a delay.
+      const by = isPlain(link) && megabits === undefined ? 'near' : 'far';
+      for (const host of hosts)
+        for (const other of hosts.filter((one) => one !== host))
+          run(`ip -n ${spaceOf(host)} route replace ${addressOf(other)} dev ${by}${host} src ${addressOf(host)}`);
+    },
+  };
+}
+
+export function isPlain({ roundTripMs, lossPercent }: Link): boolean {
+  return roundTripMs === 0 && lossPercent === 0;
 }
 
 /** Chooses the network of new connections from this process. */
@@ -80,14 +98,35 @@ function addCable(host: number, bridge: string): void {
   run(`ip -n ${spaceOf(host)} link add ${bridge}${host} type veth ${peer}`);
 }
 
+function setNetem(host: number, { roundTripMs, lossPercent }: Link): void {
+  const netem = `netem delay ${roundTripMs / 2}ms loss ${lossPercent}% limit 100000`;
+  run(`tc -n ${switchSpace} qdisc replace dev far-port${host} root ${netem}`);
+}
+
+/** The socket on which a relay takes commands. Only this mount namespace sees its folder. */
+function controlOf(host: number): string {
+  return `/run/netns/relay${host}`;
+}
+
+async function setRelay(host: number, { roundTripMs, lossPercent }: Link): Promise<void> {
+  const control = connect(controlOf(host));
+  const answers = on(control, 'data', { signal: AbortSignal.timeout(10_000) });
+  // It only counts whole milliseconds, and reads one command at a time.
+  for (const command of [`delay ${Math.ceil(roundTripMs / 2)}`, `loss ${lossPercent}`]) {
+    control.write(`${command}\n`);
+    for (let said = ''; !said.includes('1000 Success');) said += String((await answers.next()).value);
+  }
+  await answers.return?.();
+  control.destroy();
+}
+
 /** A cable that delays and loses packets on their way from the switch to the host. */
-async function addRelay(host: number, { roundTripMs, lossPercent }: Link): Promise<void> {
+async function addRelay(host: number): Promise<void> {
   const port = `far-port${host}`;
   const end = `far${host}`;
   if (spawnSync('which', ['wirefilter']).status !== 0)
     throw new Error('The kernel has no netem, and wirefilter is missing. Install the package vde2.');
-  // It only counts whole milliseconds.
-  const filter = `wirefilter -d ${Math.ceil(roundTripMs / 2)} -l ${lossPercent}`;
+  const filter = `wirefilter -M ${controlOf(host)}`;
   const relay = spawn('sh', ['-c', `vde_plug tap://${port} | ${filter} | vde_plug tap://${end}`], {
     stdio: ['pipe', 'pipe', 'ignore'],
   });

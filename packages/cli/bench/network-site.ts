@@ -1,4 +1,4 @@
-// One part of `network.ts` on one network. Its argument is a `SitePlan`, and it prints one JSON document.
+// One part of `network.ts`, with hosts of its own. Its argument is a `SitePlan`, and it prints one JSON document.
 import { randomBytes } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -7,10 +7,10 @@ import { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { Keyring, systemRandom } from '@grp/core';
 import { DfsClient } from '@grp/dfs/node';
-import { openLoad, pause, until, type CellFigures } from '@grp/testkit/bench/measuring';
+import { openLoad, pause, until, warmUp, type CellFigures, type Load } from '@grp/testkit/bench/measuring';
 import { inTurns, median, type Turns } from '@grp/testkit/bench/turns';
 import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
-import { addressOf, hosts, layOut, reachHosts, sentBytes, startOn, type Link } from './network-hosts.ts';
+import { addressOf, hosts, isPlain, layOut, reachHosts, sentBytes, startOn, type Link } from './network-hosts.ts';
 import {
   clusterKey,
   nameOf,
@@ -24,56 +24,101 @@ import {
 
 export interface SitePlan {
   readonly part: keyof typeof parts;
-  readonly link: Link;
+  /** One after the other, with the same servers. */
+  readonly links: readonly Link[];
+  /** The most that each host can send. */
+  readonly megabits?: number | undefined;
   readonly folder: string;
   readonly turns: number;
+  /** How long false alarms are counted. */
   readonly minutes: number;
   readonly hasEtcd: boolean;
   readonly hasSerf: boolean;
 }
 
-export type SiteResult<Part extends SitePlan['part']> = Awaited<ReturnType<(typeof parts)[Part]>> & {
+export interface SiteResult<Part extends SitePlan['part']> {
   readonly delayer: string;
-  /** As measured before the systems start. */
-  readonly roundTripMs: number;
-};
+  /** For each link. `roundTripMs` is measured before the systems start. */
+  readonly results: readonly (Awaited<ReturnType<(typeof parts)[Part]>>[number] & {
+    readonly link: Link;
+    readonly roundTripMs: number;
+  })[];
+}
 
 const parts = { writes, files, alarms };
+/** With a longer round trip, the time for encryption does not show. */
+const tlsRoundTripMsMax = 1;
 const relayPort = 9_000;
 const mebibyte = 1_048_576;
 const fileMebibytes = 64;
 
+/** Measures with each link of the plan. */
+async function withEachLink<Result>(measure: (link: Link) => Promise<Result>): Promise<Result[]> {
+  const results: Result[] = [];
+  for (const link of plan.links) {
+    await layout.setLink(link);
+    results.push(await measure(link));
+  }
+  return results;
+}
+
 /** Puts of clients that run at the leader: one client, and 1,000. */
-async function writes({ folder, turns, hasEtcd, link }: SitePlan) {
+async function writes({ folder, turns, hasEtcd }: SitePlan) {
   const script = fileURLToPath(new URL('./network-load.ts', import.meta.url));
-  const [grp, etcd] = await Promise.all([startGrp(folder, 'kv'), hasEtcd ? startEtcd(folder) : undefined]);
-  const measure = async (clients: number, warmUpMs: number, turnMs: number): Promise<Turns<CellFigures>> => {
-    const open = async (store: Store) => {
-      const plan = { target: await store.leader(), token: store.token, clients, valueBytes: 256 };
-      const load = await openLoad({ script, plan, pids: store.pids });
-      const { writesPerSecond, failures } = await load.turn(warmUpMs);
-      if (writesPerSecond === 0) throw new Error(`No put to ${plan.target} has succeeded; ${failures} have failed.`);
-      return load;
+  await layout.setLink({ roundTripMs: 0, lossPercent: 0 });
+  const [grp, etcd, etcdWithTls] = await Promise.all([
+    startGrp(folder, 'kv'),
+    hasEtcd ? startEtcd(folder) : undefined,
+    hasEtcd ? startEtcd(folder, { hasTls: true }) : undefined,
+  ]);
+  const loadOf = async (store: Store, clients: number): Promise<Load> => {
+    return {
+      script,
+      plan: { target: await store.leader(), token: store.token, clients, valueBytes: 256 },
+      pids: store.pids,
     };
-    const ours = await open(grp);
-    const theirs = etcd && (await open(etcd));
-    const results = await inTurns(turns, { grp: () => ours.turn(turnMs), etcd: theirs && (() => theirs.turn(turnMs)) });
-    await Promise.all([ours.end(), theirs?.end()]);
+  };
+  type Stores = Readonly<Record<string, Store | undefined>>;
+  const measure = async (
+    stores: Stores,
+    clients: number,
+    warmUpMs: number,
+    turnMs: number,
+  ): Promise<Turns<CellFigures>> => {
+    const loads = new Map<string, Awaited<ReturnType<typeof openLoad>>>();
+    for (const [name, store] of Object.entries(stores)) {
+      if (store === undefined) continue;
+      const load = await openLoad(await loadOf(store, clients));
+      const { writesPerSecond, failures } = await load.turn(warmUpMs);
+      if (writesPerSecond === 0) throw new Error(`No put to ${name} has succeeded; ${failures} have failed.`);
+      loads.set(name, load);
+    }
+    const sides = [...loads].map(([name, load]) => [name, () => load.turn(turnMs)] as const);
+    const results = await inTurns(turns, Object.fromEntries(sides));
+    await Promise.all([...loads.values()].map((load) => load.end()));
     return results;
   };
+  // As on loopback. With a delay, the entries that V8 needs would take minutes.
+  await warmUp((clients) => loadOf(grp, clients));
+  const ones = await withEachLink(({ roundTripMs }) =>
+    measure({ grp, etcd, 'etcd with TLS': roundTripMs <= tlsRoundTripMsMax ? etcdWithTls : undefined }, 1, 800, 800),
+  );
+  for (const pid of etcdWithTls?.pids ?? []) process.kill(pid, 'SIGKILL');
   // After the pause between two turns, TCP starts slowly again, which takes about ten round trips.
-  const many = await measure(1_000, 3_000, Math.max(1_500, 60 * link.roundTripMs));
-  return { many, one: await measure(1, 600, 800) };
+  const manies = await withEachLink(({ roundTripMs }) =>
+    measure({ grp, etcd }, 1_000, 2_000, Math.max(1_500, 60 * roundTripMs)),
+  );
+  return ones.map((one, index) => ({ one, many: manies[index] as Turns<CellFigures> }));
 }
 
 /** A put of a large file from a fourth host, beside plain TCP that the servers pass on to each other. */
-async function files({ folder, turns, link: { megabits = 0 } }: SitePlan) {
+async function files({ folder, turns, links, megabits = 0 }: SitePlan) {
+  await layout.setLink(links[0] as Link);
   const grp = await startGrp(folder, 'swim,dfs');
   const { ports } = await until('the ports', 10, () => grp.get<{ ports: { dfs: number } }>(1, '/v1/node/status'));
   reachHosts('far');
   const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [clusterKey] });
   const servers = hosts.map((host) => `${addressOf(host)}:${ports.dfs}`);
-  const client = new DfsClient({ servers, streams: sealStreams({ streams: dialStreams(), keyring }) });
   const block = randomBytes(mebibyte);
   const content = (count = fileMebibytes): Readable =>
     Readable.from(
@@ -92,22 +137,43 @@ async function files({ folder, turns, link: { megabits = 0 } }: SitePlan) {
       linkPercent: (100 * 8 * (sentBytes() - bytesBefore)) / (seconds * megabits * 1e6),
     };
   };
-  await client.put('warm', content(4));
-  const puts = await inTurns(turns, {
-    grp: timed(() => client.put('large', content(), { keep: 1, bytesHint: fileMebibytes * mebibyte })),
-    'TCP from server to server': timed(() => once(content().pipe(connect(relayPort, addressOf(1)).resume()), 'end')),
+  return withEachLink(async () => {
+    const client = new DfsClient({ servers, streams: sealStreams({ streams: dialStreams(), keyring }) });
+    await client.put('warm', content(4));
+    const puts = await inTurns(turns, {
+      grp: timed(() => client.put('large', content(), { keep: 1, bytesHint: fileMebibytes * mebibyte })),
+      'TCP from server to server': timed(() => once(content().pipe(connect(relayPort, addressOf(1)).resume()), 'end')),
+    });
+    await client.close();
+    return { puts };
   });
-  return { puts };
 }
 
-/** What the systems report while nothing fails and a client writes once a second; then, how fast they notice a failure. */
-async function alarms({ folder, turns, minutes, hasEtcd, hasSerf }: SitePlan) {
+/** False alarms, and then how fast the systems notice a failure. It mostly waits, so each link has a site of its own. */
+async function alarms({ folder, turns, minutes, hasEtcd, hasSerf, links }: SitePlan) {
+  await layout.setLink(links[0] as Link);
   const [grp, etcd, serf] = await Promise.all([
-    startGrp(folder, 'swim,gms,kv,dfs'),
-    hasEtcd ? startEtcd(folder) : undefined,
+    startGrp(folder, 'swim,gms,kv,dfs', 'debug'),
+    hasEtcd && minutes > 0 ? startEtcd(folder) : undefined,
     hasSerf ? startSerf(folder) : undefined,
   ]);
   await grp.leader();
+  const counts = minutes > 0 ? await falseAlarms({ grp, etcd, serf }, minutes) : undefined;
+  const [noticeMs, serfMs] = await Promise.all([
+    inTurns(turns, { grp: () => freeze(grp) }),
+    inTurns(turns, { Serf: serf && (() => freeze(serf)) }),
+  ]);
+  return [{ counts, noticeMs: { ...noticeMs, ...serfMs } }];
+}
+
+interface Watched {
+  readonly grp: Awaited<ReturnType<typeof startGrp>>;
+  readonly etcd: Awaited<ReturnType<typeof startEtcd>> | undefined;
+  readonly serf: Members | undefined;
+}
+
+/** What the systems report while nothing fails and a client writes once a second. */
+async function falseAlarms({ grp, etcd, serf }: Watched, minutes: number) {
   await grp.findings(); // the first overview loads its code and meets the other nodes
   const lastRoleAt = (): number => grp.said.findLast(({ event }) => event === 'raft.role')?.at ?? 0;
   await until('settled groups', 600, async () => performance.now() - lastRoleAt() > 20_000 || undefined);
@@ -129,7 +195,7 @@ async function alarms({ folder, turns, minutes, hasEtcd, hasSerf }: SitePlan) {
   const since = ({ said }: Members): readonly Said[] => said.filter(({ at }) => at >= before.at);
   const count = (members: Members, event: string): number => since(members).filter((one) => one.event === event).length;
   const warnings = since(grp).filter(({ level }) => level === 'warn' || level === 'error');
-  const counts = {
+  return {
     grp: {
       elections: termsOf(grp.said) - before.terms,
       suspicions: count(grp, 'swim.suspect'),
@@ -141,8 +207,6 @@ async function alarms({ folder, turns, minutes, hasEtcd, hasSerf }: SitePlan) {
     etcd: etcd && { elections: (await etcd.term()) - (before.etcd ?? 0) },
     serf: serf && { suspicions: count(serf, 'swim.suspect'), falseFailures: count(serf, 'swim.down') },
   };
-  const noticeMs = await inTurns(turns, { grp: () => freeze(grp), Serf: serf && (() => freeze(serf)) });
-  return { counts, noticeMs };
 }
 
 /** The sum of the latest terms of all raft groups. Each election raises it. */
@@ -170,8 +234,8 @@ async function freeze(members: Members): Promise<number> {
   return Math.max(...times);
 }
 
-/** Starts plain TCP on all hosts, and returns the median round trip of a datagram. */
-async function startRelays(): Promise<number> {
+/** Starts plain TCP on all hosts. */
+async function startRelays(): Promise<void> {
   const script = fileURLToPath(new URL('./network-relay.ts', import.meta.url));
   const started = hosts.map((host) => {
     const chain = hosts.slice(host - 1, host + 1).map(addressOf);
@@ -183,7 +247,11 @@ async function startRelays(): Promise<number> {
     return once(relay.stdout as Readable, 'data');
   });
   await Promise.all(started);
-  reachHosts('far');
+}
+
+/** The median round trip of a datagram. */
+async function roundTripOf(link: Link): Promise<number> {
+  reachHosts(isPlain(link) ? 'near' : 'far');
   const socket = createSocket('udp4');
   const times: number[] = [];
   await until('round trips', 60, async () => {
@@ -199,8 +267,10 @@ async function startRelays(): Promise<number> {
 }
 
 const plan = JSON.parse(process.argv[2] ?? '') as SitePlan;
-const delayer = await layOut(plan.link);
-const roundTripMs = await startRelays();
-const result = { delayer, roundTripMs, ...(await parts[plan.part](plan)) };
+const layout = await layOut(plan.megabits);
+await startRelays();
+const measuredLinks = await withEachLink(async (link) => ({ link, roundTripMs: await roundTripOf(link) }));
+const figures = await parts[plan.part](plan);
+const result = { delayer: layout.delayer, results: measuredLinks.map((one, index) => ({ ...one, ...figures[index] })) };
 // This is the first process of its namespace, so its end ends all others.
 process.stdout.write(JSON.stringify(result), () => process.exit(0));

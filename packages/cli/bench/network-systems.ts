@@ -48,7 +48,7 @@ export function nameOf(host: number): string {
 }
 
 /** Nodes with a cluster key. */
-export async function startGrp(folder: string, roles: string) {
+export async function startGrp(folder: string, roles: string, logLevel: 'info' | 'debug' = 'info') {
   const token = randomBytes(24).toString('hex');
   const secret = (name: string, text: string): string => {
     writeFileSync(join(folder, name), text, { mode: 0o600 });
@@ -68,7 +68,7 @@ export async function startGrp(folder: string, roles: string) {
   const pids = hosts.map((host) => {
     const own = ['--name', nameOf(host), '--data-dir', join(folder, nameOf(host))];
     const addresses = ['--bind', `${addressOf(host)}:7946`, '--http', `${addressOf(host)}:7953`];
-    const log = ['--log-format', 'json', '--log-level', 'debug', '--timeout', '0'];
+    const log = ['--log-format', 'json', '--log-level', logLevel, '--timeout', '0'];
     return logged(host, [...start, ...own, ...addresses, ...log], join(folder, `grp-${host}.log`), (line) => {
       if (line.startsWith('{')) said.push({ ...(JSON.parse(line) as Said), host, at: performance.now() });
     });
@@ -124,21 +124,24 @@ interface EtcdStatus {
   readonly raftTerm: string;
 }
 
-/** Its servers do not encrypt. */
-export async function startEtcd(folder: string) {
-  const url = (host: number, port: number): string => `http://${addressOf(host)}:${port}`;
-  const cluster = ['--initial-cluster', hosts.map((host) => `${nameOf(host)}=${url(host, 2380)}`).join(',')];
+/** With `hasTls`, its servers encrypt what they send to each other. Its clients never do, like those of grp. */
+export async function startEtcd(folder: string, { hasTls = false } = {}) {
+  const [name, port, scheme] = hasTls ? ['etcd-tls', 3379, 'https'] : ['etcd', 2379, 'http'];
+  const url = (host: number): string => `http://${addressOf(host)}:${port}`;
+  const peerUrl = (host: number): string => `${scheme}://${addressOf(host)}:${port + 1}`;
+  const cluster = ['--initial-cluster', hosts.map((host) => `${nameOf(host)}=${peerUrl(host)}`).join(',')];
   const pids = hosts.map((host) => {
-    const own = ['--name', nameOf(host), '--data-dir', join(folder, `etcd-${host}`)];
-    const clients = ['--listen-client-urls', url(host, 2379), '--advertise-client-urls', url(host, 2379)];
-    const peers = ['--listen-peer-urls', url(host, 2380), '--initial-advertise-peer-urls', url(host, 2380)];
-    return logged(host, ['etcd', ...own, ...clients, ...peers, ...cluster], join(folder, `etcd-${host}.log`));
+    const own = ['--name', nameOf(host), '--data-dir', join(folder, `${name}-${host}`)];
+    const clients = ['--listen-client-urls', url(host), '--advertise-client-urls', url(host)];
+    const peers = ['--listen-peer-urls', peerUrl(host), '--initial-advertise-peer-urls', peerUrl(host)];
+    const command = ['etcd', ...own, ...clients, ...peers, ...cluster, ...(hasTls ? ['--peer-auto-tls'] : [])];
+    return logged(host, command, join(folder, `${name}-${host}.log`));
   });
   const leading = () =>
     until('the leader of etcd', startSeconds, async () => {
       for (const host of hosts) {
         const request = { method: 'POST', body: '{}' };
-        const status = await askHttp<EtcdStatus>(`${url(host, 2379)}/v3/maintenance/status`, request);
+        const status = await askHttp<EtcdStatus>(`${url(host)}/v3/maintenance/status`, request);
         if (status !== undefined && status.leader === status.header.member_id) return { host, ...status };
       }
       return undefined;
@@ -146,8 +149,8 @@ export async function startEtcd(folder: string) {
   await leading();
   return {
     pids,
-    leader: async () => `${addressOf((await leading()).host)}:2379`,
-    put: (host: number) => askHttp(`${url(host, 2379)}/v3/kv/put`, putRequest),
+    leader: async () => `${addressOf((await leading()).host)}:${port}`,
+    put: (host: number) => askHttp(`${url(host)}/v3/kv/put`, putRequest),
     term: async () => Number((await leading()).raftTerm),
   };
 }

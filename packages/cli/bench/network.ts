@@ -4,6 +4,7 @@
 //                            [--megabits 100] [--dir FOLDER] [--keep] [--alone] [--json]
 //
 // A link is a round trip in ms, and after a slash the percentage of lost packets. --keep leaves the logs in --dir.
+// False alarms are counted for --minutes; with --table, they are not counted.
 // Needs Linux, root, iproute2, and either netem in the kernel or `wirefilter` (Debian's vde2). Exit code 8: a limit was missed.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -23,7 +24,7 @@ import {
   turnOptions,
   type Figure,
 } from '@grp/testkit/bench/turns';
-import type { Link } from './network-hosts.ts';
+import { isPlain, type Link } from './network-hosts.ts';
 import type { SitePlan, SiteResult } from './network-site.ts';
 
 const { values } = parseArgs({
@@ -45,8 +46,10 @@ const networks: { part: string; link: string; delayer: string; roundTripMs: numb
 
 async function measureWrites(links: readonly Link[]): Promise<void> {
   let baseMs = 0;
-  for (const link of [{ roundTripMs: 0, lossPercent: 0 }, ...links]) {
-    const { one, many, roundTripMs } = await onSite('writes', link);
+  for (const { link, one, many, roundTripMs } of await onSite('writes', [
+    { roundTripMs: 0, lossPercent: 0 },
+    ...links,
+  ])) {
     const name = nameOf(link);
     const what = `${name}: put, 1 client at the leader, latency`;
     const latency = figureOf({ what, unit: 'ms', isLessBetter: true }, one, ({ p50Ms }) => p50Ms);
@@ -57,6 +60,8 @@ async function measureWrites(links: readonly Link[]): Promise<void> {
     if (link.roundTripMs === 0) baseMs = median(latency.grp);
     const roundTrips = round((median(latency.grp) - baseMs) / roundTripMs, 2);
     if (link.roundTripMs >= 20) limits.push(...atMost(`${name}: round trips added to a put`, 1.2, roundTrips));
+    const tls = latency.peers?.['etcd with TLS'];
+    limits.push(...atLeast(`${name}: latency beside etcd with TLS`, 1, tls && ratioOf(latency, tls)));
     const etcd = throughput.peers?.['etcd'];
     limits.push(...atLeast(`${name}: throughput beside etcd`, 1, etcd && ratioOf(throughput, etcd)));
   }
@@ -64,8 +69,9 @@ async function measureWrites(links: readonly Link[]): Promise<void> {
 
 /** With loss, TCP limits the rate and not the link. */
 async function measureFiles(links: readonly Link[]): Promise<void> {
-  for (const link of links.filter(({ lossPercent }) => lossPercent === 0)) {
-    const { puts } = await onSite('files', { ...link, megabits });
+  const lossless = links.filter(({ lossPercent }) => lossPercent === 0);
+  if (lossless.length === 0) return;
+  for (const { link, puts } of await onSite('files', lossless)) {
     const what = `${nameOf(link)}, ${megabits} Mbit/s: put 64 MiB`;
     const rate = figureOf({ what, unit: 'MB/s' }, puts, (put) => put.megabytesPerSecond);
     const share = figureOf({ what: `${what}, use of the link`, unit: '%' }, puts, (put) => put.linkPercent);
@@ -79,12 +85,13 @@ async function measureFiles(links: readonly Link[]): Promise<void> {
 
 /** The hosts are mostly idle, so all networks run at the same time. */
 async function measureAlarms(links: readonly Link[]): Promise<void> {
-  const sites = await Promise.all(links.map(async (link) => ({ link, ...(await onSite('alarms', link)) })));
-  for (const { link, counts, noticeMs } of sites) {
-    const { grp, etcd, serf } = counts;
+  const sites = await Promise.all(links.map((link) => onSite('alarms', [link])));
+  for (const { link, counts, noticeMs } of sites.flat()) {
     const name = nameOf(link);
     const what = `${name}: time until all know that a process hangs`;
     record(figureOf({ what, unit: 's', isLessBetter: true }, noticeMs, (ms) => ms / 1_000));
+    if (counts === undefined) continue;
+    const { grp, etcd, serf } = counts;
     const cells = [
       `${grp.elections} (${etcd?.elections ?? '–'})`,
       `${grp.suspicions} (${serf?.suspicions ?? '–'})`,
@@ -104,12 +111,17 @@ function record(...figures: readonly Figure[]): void {
 }
 
 /** Runs a part in new namespaces. They end with this process. */
-async function onSite<Part extends SitePlan['part']>(part: Part, link: Link): Promise<SiteResult<Part>> {
-  process.stderr.write(`${part}: ${nameOf(link)}\n`);
-  const own = mkdtempSync(join(folder, `${part}-${link.roundTripMs}-${link.lossPercent}-`));
+async function onSite<Part extends SitePlan['part']>(
+  part: Part,
+  links: readonly Link[],
+): Promise<SiteResult<Part>['results']> {
+  const names = links.map(nameOf).join('; ');
+  process.stderr.write(`${part}: ${names}\n`);
+  const own = mkdtempSync(join(folder, `${part}-${links[0]?.roundTripMs}-${links[0]?.lossPercent}-`));
   const plan: SitePlan = {
     part,
-    link,
+    links,
+    megabits: part === 'files' ? megabits : undefined,
     folder: own,
     turns,
     minutes,
@@ -124,10 +136,16 @@ async function onSite<Part extends SitePlan['part']>(part: Part, link: Link): Pr
     killSignal: 'SIGKILL',
   });
   const [output, [code]] = await Promise.all([text(site.stdout), once(site, 'close')]);
-  if (code !== 0) throw new Error(`The part ${part} has failed with ${nameOf(link)}. --keep leaves its logs.`);
-  const result = JSON.parse(output) as SiteResult<Part>;
-  networks.push({ part, link: nameOf(link), delayer: result.delayer, roundTripMs: round(result.roundTripMs, 2) });
-  return result;
+  if (code !== 0) throw new Error(`The part ${part} has failed with ${names}. --keep leaves its logs.`);
+  const { delayer, results } = JSON.parse(output) as SiteResult<Part>;
+  for (const { link, roundTripMs } of results)
+    networks.push({
+      part,
+      link: nameOf(link),
+      delayer: isPlain(link) ? 'nothing' : delayer,
+      roundTripMs: round(roundTripMs, 2),
+    });
+  return results;
 }
 
 function nameOf({ roundTripMs, lossPercent }: Link): string {
@@ -169,7 +187,7 @@ const wanted = values.parts
   .map((name) => parts.get(name) ?? refuse(`--parts has "${name}". There are: ${[...parts.keys()].join(', ')}.`));
 const links = values.links.split(',').map(linkOf);
 const turns = positive('turns');
-const minutes = positive('minutes');
+const minutes = values.table ? 0 : positive('minutes');
 const megabits = positive('megabits');
 if (process.getuid?.() !== 0 || !['unshare', 'ip', 'tc'].every(isInstalled))
   refuse('This benchmark creates network namespaces. Run it on Linux as root, with iproute2 installed.');
