@@ -38,8 +38,7 @@ export const sections: readonly Section[] = [
   { name: 'million', of: 'kv-server', isLong: true },
   { name: 'restart', of: 'cli', isLong: true },
   { name: 'refill', of: 'dfs', isLong: true },
-  // The table has no row about false alarms, for which that benchmark waits ten minutes.
-  { name: 'network', of: 'cli', args: ['--minutes', '0.2'], isLong: true },
+  { name: 'network', of: 'cli', isLong: true },
 ];
 
 /** One run of `all.ts`. */
