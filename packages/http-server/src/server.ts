@@ -1,4 +1,4 @@
-import { createHash, timingSafeEqual } from 'node:crypto';
+import { hash, timingSafeEqual } from 'node:crypto';
 import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { Server as TlsServer, type SecureContextOptions } from 'node:tls';
@@ -116,7 +116,7 @@ function isChangeByPage({ method, headers }: FastifyRequest): boolean {
 }
 
 function digest(text: string): Buffer {
-  return createHash('sha256').update(text).digest();
+  return hash('sha256', text, 'buffer');
 }
 
 // Errors with a more exact HTTP status than that of their kind.

@@ -1,5 +1,5 @@
 import { GrpError, systemRandom, type Clock, type Millis, type Random, sleep, Deadlines, type Cancel } from '@grp/core';
-import { anySignal, sharedAbortController } from '@grp/core/compat';
+import { sharedAbortController, shareSignal } from '@grp/core/compat';
 import { checkOptions, is, required, type OptionChecks } from '@grp/core/edge';
 import { encodeShape } from '@grp/core/wire';
 import type {
@@ -249,22 +249,23 @@ export class KvService implements KvBackend {
     this.#watchers.checkCopy();
     this.store.checkWatchable(fromRevision);
     const watcher = this.openWatcher({ ...range, fromRevision });
-    const over = signal === undefined ? this.#over.signal : anySignal([signal, this.#over.signal]);
+    // Not `anySignal`, whose weak references are slow: each waiter for a lock opens a watch.
+    const ends = signal === undefined ? [this.#over.signal] : [shareSignal(signal), this.#over.signal];
     let wakeUp: () => void = () => {};
     const onAbort = (): void => wakeUp();
     watcher.onReady = onAbort;
-    over.addEventListener('abort', onAbort);
+    for (const end of ends) end.addEventListener('abort', onAbort);
     try {
       // Reports the start at once, so that a reader that connects again knows where to continue.
       yield { revision: fromRevision - 1, events: [] as readonly Event[] };
-      while (!over.aborted) {
+      while (!ends.some(({ aborted }) => aborted)) {
         const ready = new Promise<void>((resolve) => (wakeUp = resolve));
         const batch = watcher.read();
         if (batch === undefined) await ready;
         else yield { revision: batch.revision, events: batch.changes.map((change) => eventOf(change, range.prevKv)) };
       }
     } finally {
-      over.removeEventListener('abort', onAbort);
+      for (const end of ends) end.removeEventListener('abort', onAbort);
       watcher.close();
     }
   }

@@ -1,9 +1,9 @@
-import { createHash, timingSafeEqual } from 'node:crypto';
+import { hash, timingSafeEqual } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter, create, decodeShape, encodeShape, type Shape } from '@grp/core/wire';
 import { type GrpcStatus, status, StatusError } from '@grp/grpc';
 import type { AtRevision } from '../backend.ts';
-import { bytesOf, keyOf, sortOrders, sortTargets, textOf, utf8 } from '../bytes.ts';
+import { bytesOf, compareResults, compareTargets, keyOf, sortOrders, sortTargets, textOf, utf8 } from '../bytes.ts';
 import { countPlainPuts } from '../codec.ts';
 import { grantLease } from '../client/lease.ts';
 import { keysBefore, leaderOf, oneDeleted } from '../client/lock.ts';
@@ -292,7 +292,7 @@ export function isSameSecret(given: string, expected: string): boolean {
 }
 
 function digest(text: string): Buffer {
-  return createHash('sha256').update(text).digest();
+  return hash('sha256', text, 'buffer');
 }
 
 /** A number that is the same on all servers which have the same keys and values at this revision. */
@@ -378,16 +378,8 @@ export function observeCall({ service }: CallParts): StreamedCall {
 /** Waits until there is no older key with this name. */
 async function campaign(service: KvService, { name, lease: given, value }: Candidate, signal: AbortSignal) {
   const lease = given === 0n ? (await grantLease(service, defaultTtl)).id : given;
-  const key = `${name}/${leaseText(lease)}`;
-  // A client that sends its request again keeps its place.
-  const { value: entered, revision } = await service.execute({
-    case: 'txn',
-    value: txnRequestOf({
-      if: [{ key, createdRevision: 0 }],
-      do: [{ put: key, value, lease }],
-      else: [{ get: key }, { put: key, value, lease }],
-    }),
-  });
+  const key = utf8(`${name}/${leaseText(lease)}`);
+  const { value: entered, revision } = await service.execute({ case: 'txn', value: entering(key, value, lease) });
   const [found] = entered.responses;
   const before = found?.response.case === 'responseRange' ? found.response.value.kvs[0] : undefined;
   const createdRevision = before === undefined ? revision : Number(before.createRevision);
@@ -400,13 +392,22 @@ async function campaign(service: KvService, { name, lease: given, value }: Candi
     }
     signal.throwIfAborted(); // otherwise, the key would stay although nobody uses it
   } catch (cause) {
-    const request = create(kv.DeleteRangeRequest, { key: utf8(key) });
+    const request = create(kv.DeleteRangeRequest, { key });
     await service.execute({ case: 'deleteRange', value: request }).catch(() => {}); // otherwise, it ends with the lease
     throw cause;
   }
   // The lease may have ended while this waited.
-  if (service.store.get(keyOf(utf8(key)))?.createdRevision !== createdRevision) refuse(etcdErrors.sessionExpired);
-  return { key: utf8(key), lease, createdRevision, revision: service.revision };
+  if (service.store.get(keyOf(key))?.createdRevision !== createdRevision) refuse(etcdErrors.sessionExpired);
+  return { key, lease, createdRevision, revision: service.revision };
+}
+
+/** A client that sends its request again keeps its place. Not `txnRequestOf`, whose checks would slow each lock. */
+function entering(key: Uint8Array, value: Uint8Array, lease: bigint): kv.TxnRequest {
+  const targetUnion = { case: 'createRevision', value: 0n } as const;
+  const isNew = create(kv.Compare, { key, target: compareTargets.create, targetUnion, result: compareResults.equal });
+  const put = { request: { case: 'requestPut', value: create(kv.PutRequest, { key, value, lease }) } } as const;
+  const get = { request: { case: 'requestRange', value: create(kv.RangeRequest, { key }) } } as const;
+  return { compare: [isNew], success: [put], failure: [get, put] };
 }
 
 async function whileLeading(service: KvService, { key, rev }: LeaderKey, operation: KvOperation) {
