@@ -3,8 +3,8 @@ const lookBytes = 4_194_304;
 const grownBytesMax = 12_582_912;
 /** Limits the time of one filling to about 5 ms. */
 const filledBytesMax = 67_108_864;
-/** An array of this length has 64 KiB. Much larger ones would not be in the young generation. */
-const fillerLength = 8_192;
+/** Arrays of 64 KiB fill the fastest, but make V8 enlarge the generation. Up to this size, those of 2 KiB are fast enough. */
+const smallBytesMax = 4_194_304;
 
 /**
  * Has V8 free the content that a program has dropped while that is cheap. Buffers lie outside of the heap, so they do not fill
@@ -30,6 +30,7 @@ export class YoungGarbage {
     const young = v8.getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
     const freeBytes = young?.space_available_size ?? Infinity;
     if (freeBytes > filledBytesMax) return;
+    const fillerLength = freeBytes <= smallBytesMax ? 256 : 8_192;
     // oxlint-disable-next-line unicorn/no-new-array -- the fastest way to take memory of the heap
     for (let filled = 0; filled <= freeBytes; filled += 8 * fillerLength) this.filler = new Array(fillerLength);
     this.filler = undefined;
