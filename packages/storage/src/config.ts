@@ -19,7 +19,7 @@ export const logConfig = defineConfig(
     batchBytesMax: setting(1_048_576, 'bytes', [1_024, 67_108_864]),
     /** Bytes that are not yet durable. Beyond this, `append` throws `STORAGE_BUSY`. */
     queueBytesMax: setting(16_777_216, 'bytes', [1_024, 1_073_741_824]),
-    /** Newest entries kept in memory, for followers that are almost up to date. */
+    /** Newest entries kept in memory. Raft uses at most 128 KiB of this, because it has its own `cacheBytesMax`. */
     cacheBytesMax: setting(16_777_216, 'bytes', [0, 4_294_967_296]),
     /** How often the log checks whether a full disk has space again. */
     fullRetryMs: setting(1_000, 'ms', [10, 60_000]),
