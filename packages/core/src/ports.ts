@@ -115,7 +115,7 @@ export interface Streams {
  * Files in one folder. Names can contain `/`. Written bytes can be lost, completely or partly, until `sync` resolves.
  */
 export interface Disk {
-  /** Reads bytes. The result is shorter only at the end of the file. @throws GrpError DISK_NOT_FOUND, DISK_IO */
+  /** Reads bytes into new memory. The result is shorter only at the end of the file. @throws GrpError DISK_NOT_FOUND, DISK_IO */
   read(file: string, offset: number, lengthBytes: number): Promise<Uint8Array>;
   /** Writes bytes. Creates the file if necessary. A gap contains zeros. @throws GrpError DISK_FULL, DISK_IO */
   write(file: string, offset: number, bytes: Uint8Array): Promise<void>;

@@ -1,3 +1,4 @@
+import { freeMemory, type ByteStream } from '@grp/core';
 import { ByteReader, ByteWriter, frameOf } from '@grp/core/wire';
 import type { Command, LogIndex } from './types.ts';
 import type { PayloadCodec } from './payload.ts';
@@ -6,6 +7,10 @@ import type { PayloadCodec } from './payload.ts';
 const frameHeaderBytes = 4;
 /** Enough for a chunk of a snapshot, or for one long entry. */
 export const frameBytesMax = 33_554_432;
+/** A write of this size is given to the stream without a copy. */
+const largeBytesMin = 16_384;
+/** The largest first size of a write's memory. It has room for a chunk of a snapshot. */
+const sizeHintMax = 1_048_576;
 const magic = 0x67_72_70_72; // 'grpr'
 const wireVersion = 1;
 
@@ -92,10 +97,19 @@ export class FrameSender {
   flush(): void {
     if (this.#isBlocked || this.#writer.length === 0) return;
     const bytes = this.#writer.finish();
-    this.#sizeHint = Math.max(256, Math.min(262_144, Math.max(bytes.length, this.#sizeHint >> 1)));
+    this.#sizeHint = Math.max(256, Math.min(sizeHintMax, Math.max(bytes.length + (bytes.length >> 3), this.#sizeHint >> 1)));
     this.#writer = new ByteWriter(this.#sizeHint);
     this.#isBlocked = !this.#send(bytes);
   }
+}
+
+/**
+ * Writes the bytes of a `FrameSender`, and frees large ones when they are sent. While a server catches up, they would
+ * otherwise make V8 collect the leader's whole heap.
+ */
+export function handOver(stream: ByteStream, bytes: Uint8Array): boolean {
+  if (bytes.length < largeBytesMin || stream.give === undefined) return stream.write(bytes);
+  return stream.give(bytes, () => freeMemory(new Uint8Array(bytes.buffer)));
 }
 
 const clientMagic = 0x67_72_70_63; // 'grpc': a client, where 'grpr' is a server

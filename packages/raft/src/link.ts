@@ -1,7 +1,7 @@
 import type { ByteStream, Cancel, Clock, Logger, StreamEnd } from '@grp/core';
 import { type ByteWriter, frameOf } from '@grp/core/wire';
 import type { Dial } from './dial.ts';
-import { FrameSender, keepalive } from './frames.ts';
+import { FrameSender, handOver, keepalive } from './frames.ts';
 
 /** Bytes that wait for one peer. Further messages are dropped. */
 const queueBytesMax = 33_554_432;
@@ -159,7 +159,7 @@ export class Link {
     );
     const frames = new FrameSender((bytes) => {
       connection.hasSent = true;
-      return stream.write(bytes);
+      return handOver(stream, bytes);
     });
     const connection: Connection = {
       stream,

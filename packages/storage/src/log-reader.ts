@@ -1,4 +1,4 @@
-import type { Disk } from '@grp/core';
+import { freeMemory, type Disk } from '@grp/core';
 import { storageError } from './errors.ts';
 import { frameTypes, readFrame, viewOf } from './frame.ts';
 import type { LogImage } from './log-image.ts';
@@ -48,6 +48,7 @@ export class LogReader {
       );
       const bytes = await this.#disk.read(segmentName(this.#folder, segment), run.offset, run.bytes);
       const entries = this.#decode(bytes, run, offsets);
+      freeMemory(bytes); // the payloads are copies
       if (entries.length === 0) throw this.#damaged(from, segment);
       return entries;
     } finally {
@@ -86,7 +87,7 @@ export class LogReader {
       const frame = readFrame(view, bytes, at, segment);
       const isEntry = frame?.type === frameTypes.entry || frame?.type === frameTypes.repair;
       if (!isEntry || frame.index !== from + position) break;
-      entries.push({ index: frame.index, term: frame.term, payload: frame.payload.slice() });
+      entries.push({ index: frame.index, term: frame.term, payload: new Uint8Array(frame.payload) });
     }
     return entries;
   }
