@@ -76,7 +76,7 @@ describe('a client that knows one server', () => {
 
   test('finds the servers after all of them have moved', async () => {
     const machine = new ChatMachine();
-    const old = await serve(machine);
+    const old = await serve(machine, (await freePorts(1))[0]);
     const client = clientOf([old.address]);
     const moved = await serve(machine);
     old.log.list = [moved.address];

@@ -135,7 +135,8 @@ await report({ name: 'kv', version: 3, isJson: values.json, dir: values.dir, pla
   const table: Figure[] = [];
   for (const { what, clients, name } of cells) {
     // These run other code on the server than a put over gRPC does.
-    if (what === 'connectKv' || what === 'lock') await measureLoads({ turns: 0, seconds: 4 }, { grp: loadOf(grp, what, 1) });
+    if (what === 'connectKv' || what === 'lock')
+      await measureLoads({ turns: 0, seconds: 4 }, { grp: loadOf(grp, what, 1) });
     const turns = await measureLoads(plan, await loadsOf(what, clients));
     rows.push(...writeRowsOf({ servers: 3, clients }, turns, {}).map((row) => ({ what, ...row })));
     const title = `Key-value store: ${name}`;

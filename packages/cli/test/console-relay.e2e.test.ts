@@ -1,5 +1,5 @@
 import { createServer, type IncomingHttpHeaders, type RequestListener } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { openRelay } from '../src/console/commands.ts';
 
@@ -9,13 +9,14 @@ async function node(name: string) {
     seen.push(request.headers);
     request.pipe(response.setHeader('x-node', name));
   });
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  const [port] = await freePorts(1);
+  await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
   const stop = (): void => {
     server.closeAllConnections();
     server.close();
   };
   onTestFinished(stop);
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, seen, stop };
+  return { url: `http://127.0.0.1:${port}`, seen, stop };
 }
 
 async function relayed() {

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import type { JobNews } from '@grp/jobs';
+import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { Hook } from '../src/job/hook.ts';
 
@@ -28,9 +28,10 @@ async function serve(statuses: number[], location = '/new') {
       answer.writeHead(statuses.shift() ?? 200, { location, connection: 'close' }).end();
     });
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const [port] = await freePorts(1);
+  await once(server.listen(port, '127.0.0.1'), 'listening');
   onTestFinished(() => void server.close());
-  return { calls, server, host: `127.0.0.1:${(server.address() as AddressInfo).port}` };
+  return { calls, server, host: `127.0.0.1:${port}` };
 }
 
 async function tell(

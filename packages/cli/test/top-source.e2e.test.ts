@@ -1,5 +1,5 @@
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { clusterSource, namedNodes } from '../src/top.ts';
@@ -31,13 +31,14 @@ async function cluster(...names: readonly string[]): Promise<readonly FakeNode[]
       seen.push(headers.authorization);
       response.end(JSON.stringify(told(index)));
     });
-    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    const [port] = await freePorts(1);
+    await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
     const stop = async (): Promise<void> => {
       server.closeAllConnections();
       await new Promise((resolve) => server.close(resolve));
     };
     onTestFinished(stop);
-    nodes.push({ url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, seen, stop });
+    nodes.push({ url: `http://127.0.0.1:${port}`, seen, stop });
   }
   return nodes;
 }

@@ -9,6 +9,7 @@ import { connect } from 'node:tls';
 import { promisify } from 'node:util';
 import { createHost, type Host, type HostOptions } from '@grp/host';
 import { httpApi } from '@grp/http-server';
+import { freeAddress } from '@grp/testkit/free-ports';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { TestClient } from '@grp/testkit/s3-client';
@@ -96,7 +97,7 @@ test('a node that stays alone keeps one copy of each object', async () => {
 });
 
 test('a node refuses S3 clients until it has joined the store, so that they use another address', async () => {
-  const late = await openNode({ dataDir: join(dir, 'late') });
+  const late = await openNode({ dataDir: join(dir, 'late') }, { s3: await freeAddress() });
   const url = `http://127.0.0.1:${late.status().ports['s3']}`;
   await expect(fetch(url)).rejects.toMatchObject({ cause: { code: 'ECONNREFUSED' } });
   await late.start();

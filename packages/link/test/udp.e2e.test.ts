@@ -13,6 +13,7 @@ import {
   type NetworkOptions,
 } from '@grp/transport-udp';
 import { createLinks, sealTransport, type Links, type LinkSettings } from '@grp/link';
+import { freeAddress } from '@grp/testkit/free-ports';
 import { scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 
@@ -144,7 +145,7 @@ test('a killed process is refused or silent at once, and its next life begins wi
   a.onReceive(() => void echoes++);
   a.onReset(() => void log.push('reset'));
   a.onTrouble((_, reason) => void log.push(reason));
-  const first = await start('127.0.0.1:0');
+  const first = await start(await freeAddress());
   for (let count = 1; count <= 8; count++) {
     a.send(first.address, new Uint8Array(10));
     await until(() => echoes === count, 'an echo');

@@ -6,7 +6,6 @@ import { keyFingerprint } from '@grp/host/internal';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
-import { openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
 import { createNode } from '../src/node.ts';
 import { get, post } from './support/http-client.ts';
@@ -65,9 +64,7 @@ test('a node answers before it is started, and is ready only afterwards', async 
 });
 
 test('a node whose seed is not there yet keeps trying, and joins once it is', async () => {
-  const network = await openNetwork({ bind: '127.0.0.1:0' });
-  const seed = network.bound;
-  await network.close();
+  const seed = await freeAddress();
   const logger = recordingLogger();
   const late = await openNode({ name: 'late', join: [seed], logger });
   await late.start();
@@ -76,7 +73,7 @@ test('a node whose seed is not there yet keeps trying, and joins once it is', as
   await expect
     .poll(() => logger.events().filter((event) => event === 'node.join-failed').length, soon)
     .toBeGreaterThan(1);
-  const first = await openNode({ name: 'first', bind: seed });
+  const first = await openNode({ name: 'first', bind: seed, http: '127.0.0.1:0' });
   await first.start();
   await late.ready();
   expect((await get(late, '/readyz')).status).toBe(200);

@@ -6,6 +6,7 @@ import { openPeerChannel, type PeerChannel } from '@grp/console-server/internal'
 import { Keyring, systemClock, systemRandom, type Address } from '@grp/core';
 import { EventHub } from '@grp/host/api';
 import { sharePort } from '@grp/host/internal';
+import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { nodeAead, openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
@@ -53,7 +54,8 @@ test.each(['swim', 'gms', 'raft'] as const)(
   'the cluster key is enough to read a status on the port of %s',
   async (role) => {
     const secrets = { keyring: keyringOf(), tokenFile: await tokenFile('the-token-of-ann-alone') };
-    const node = await started({ roles: [role], dataDir: await temporaryFolder(), ...secrets });
+    const bind = `127.0.0.1:${(await freePorts(1, 10))[0]}`;
+    const node = await started({ roles: [role], bind, dataDir: await temporaryFolder(), ...secrets });
     const { ask } = await asker(node, { keyring: keyringOf() });
     expect(await ask(self)).toMatchObject({
       document: { documents: { 'node.status': { name: 'ann', roles: [role] } } },

@@ -7,6 +7,7 @@ import { Answers, findingText, summarize, type ClusterOverview } from '@grp/cons
 import { systemClock, systemRandom, type Clock } from '@grp/core';
 import { openJobs } from '@grp/jobs';
 import type { Kv } from '@grp/kv';
+import { freeAddress } from '@grp/testkit/free-ports';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -197,9 +198,9 @@ test('a node with another key', async () => {
   const [usual, other] = [await keyFile('usual'), await keyFile('other')];
   const a = await start({ roles: ['swim'], name: 'a', keyFile: usual });
   await start({ roles: ['swim'], name: 'b', keyFile: usual, join: [seedOf(a)] });
-  const c = await start({ roles: ['swim'], name: 'c', keyFile: usual, join: [seedOf(a)] });
+  const [bind, http] = [await freeAddress(), await freeAddress()];
+  const c = await start({ roles: ['swim'], name: 'c', keyFile: usual, join: [seedOf(a)], bind, http });
   await expect.poll(() => firstLine(a)).toMatch(/^All 3/);
-  const [bind, http] = [seedOf(c), new URL(c.http).host];
   await c.stop({ leave: false });
   await start({ roles: ['swim'], name: 'c', keyFile: other, join: [seedOf(a)], bind, http });
   const line = new RegExp(

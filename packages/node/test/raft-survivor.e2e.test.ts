@@ -1,7 +1,7 @@
 // A group that continues from one of three servers after the disks of the others were lost.
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { openNetwork } from '@grp/transport-udp';
+import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { createNode, type Node } from '../src/node.ts';
@@ -11,9 +11,7 @@ import { raftStatusOf, read, untilReady, writeAtLeader } from './support/raft-no
 test('emptied servers of a cluster file do not found the old group again: they join the new one', async () => {
   const folder = await temporaryFolder();
   const names = ['a', 'b', 'c'];
-  const probes = await Promise.all(names.flatMap(() => [0, 1]).map(() => openNetwork({ bind: '127.0.0.1:0' })));
-  const addresses = probes.map(({ bound }) => bound);
-  await Promise.all(probes.map((probe) => probe.close()));
+  const addresses = (await freePorts(names.length * 2)).map((port) => `127.0.0.1:${port}`);
   const servers = names.map((name, at) => [name, { client: addresses[at * 2], peer: addresses[at * 2 + 1] }]);
   const clusterConfig = join(folder, 'cluster.json');
   await writeFile(clusterConfig, JSON.stringify({ servers: Object.fromEntries(servers) }));

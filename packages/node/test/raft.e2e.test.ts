@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ChatClient } from '@grp/chat';
-import { openNetwork } from '@grp/transport-udp';
+import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { createNode, type Node } from '../src/node.ts';
@@ -80,9 +80,7 @@ test('a role that keeps a log needs a data folder, and a cluster file must name 
 test('three servers by a cluster file: a chat and a map over one port, and the next leader at once when one leaves', async () => {
   const folder = await temporaryFolder();
   const names = ['a', 'b', 'c'];
-  const probes = await Promise.all(names.flatMap(() => [0, 1]).map(() => openNetwork({ bind: '127.0.0.1:0' })));
-  const addresses = probes.map(({ bound }) => bound);
-  await Promise.all(probes.map((probe) => probe.close()));
+  const addresses = (await freePorts(names.length * 2)).map((port) => `127.0.0.1:${port}`);
   const peers = addresses.map((address) => address.replace('127.0.0.1', 'localhost')); // names are fine, too
   const servers = names.map((name, index) => [name, { client: addresses[index * 2], peer: peers[index * 2 + 1] }]);
   const clusterConfig = join(folder, 'cluster_config.json');

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { openNetwork } from '@grp/transport-udp';
+import { freePorts } from '@grp/testkit/free-ports';
 import { isLong } from '@grp/testkit/long';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
@@ -46,9 +46,7 @@ test.each(isLong ? [3, 5] : [3])(
 async function cluster(count: number) {
   const folder = await temporaryFolder();
   const names = Array.from({ length: count }, (_, index) => `server${index + 1}`);
-  const probes = await Promise.all([...names, ...names].map(() => openNetwork({ bind: '127.0.0.1:0' })));
-  const addresses = probes.map(({ bound }) => bound);
-  await Promise.all(probes.map((probe) => probe.close()));
+  const addresses = (await freePorts(names.length * 2)).map((port) => `127.0.0.1:${port}`);
   const servers = names.map((name, index) => [name, { client: addresses[index], peer: addresses[count + index] }]);
   const clusterConfig = join(folder, 'cluster_config.json');
   await writeFile(clusterConfig, JSON.stringify({ servers: Object.fromEntries(servers) }));

@@ -97,7 +97,10 @@ export class FrameSender {
   flush(): void {
     if (this.#isBlocked || this.#writer.length === 0) return;
     const bytes = this.#writer.finish();
-    this.#sizeHint = Math.max(256, Math.min(sizeHintMax, Math.max(bytes.length + (bytes.length >> 3), this.#sizeHint >> 1)));
+    this.#sizeHint = Math.max(
+      256,
+      Math.min(sizeHintMax, Math.max(bytes.length + (bytes.length >> 3), this.#sizeHint >> 1)),
+    );
     this.#writer = new ByteWriter(this.#sizeHint);
     this.#isBlocked = !this.#send(bytes);
   }

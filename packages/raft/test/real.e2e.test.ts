@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { silentLogger, systemClock } from '@grp/core';
 import { openLog, type Log } from '@grp/storage';
 import { nodeDisk, type NodeDisk } from '@grp/storage/node';
+import { freePorts } from '@grp/testkit/free-ports';
 import { openNetwork, type Network } from '@grp/transport-udp';
 import { afterAll, expect, test } from 'vitest';
 import { createRaft, encodeMapCommand, MapStateMachine, RaftNetwork, type Raft } from '../src/index.ts';
@@ -68,7 +69,9 @@ async function put(key: string): Promise<void> {
 }
 
 test('writes, a silent death of the leader, and a restart that catches up', async () => {
-  const networks = await Promise.all(voters.map(() => openNetwork({ bind: '127.0.0.1:0' })));
+  const networks = await Promise.all(
+    (await freePorts(voters.length)).map((port) => openNetwork({ bind: `127.0.0.1:${port}` })),
+  );
   const addresses = Object.fromEntries(voters.map((id, index) => [id, String(networks[index]?.self)]));
   for (const [index, id] of voters.entries()) await begin(id, networks[index] as Network, addresses);
   await put('first');

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { Agent, get, request, type IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { freePorts } from '@grp/testkit/free-ports';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { silentLogger, systemClock, type Logger } from '@grp/core';
 import { Access } from '../src/access.ts';
@@ -464,7 +465,8 @@ test('a server that stops finishes what was begun, and sends clients to other se
   const bucket = await newBucket();
   await server.access.changeBucket(bucket.slice(1), () => ({ rights: { '*': 'write' } }));
   const stopping = new S3Server({ store, clock: systemClock(), logger: silentLogger });
-  const at = { host: '127.0.0.1', port: await stopping.listen('127.0.0.1', 0) };
+  const [free = 0] = await freePorts(1);
+  const at = { host: '127.0.0.1', port: await stopping.listen('127.0.0.1', free) };
   const agent = new Agent({ keepAlive: true });
   const upload = request({ ...at, agent, method: 'PUT', path: `${bucket}/a`, headers: { 'content-length': 4 } });
   upload.write('be');

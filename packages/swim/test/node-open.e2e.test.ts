@@ -21,8 +21,8 @@ async function isFree(address: string): Promise<boolean> {
 
 test('members with sockets of their own join by plain strings, and leave() releases the sockets', async () => {
   const keys = [randomBytes(32)];
-  const ann = await openSwim({ name: 'ann', bind: '127.0.0.1:0', preset: 'local', keys });
-  const bob = await openSwim({ name: 'bob', bind: '127.0.0.1:0', preset: 'local', keys });
+  const ann = await openSwim({ name: 'ann', bind: await freeAddress(), preset: 'local', keys });
+  const bob = await openSwim({ name: 'bob', bind: await freeAddress(), preset: 'local', keys });
   const address: string = ann.self.address;
   const { contacted } = await bob.join([address]);
   expect(contacted).toEqual([address]);

@@ -60,7 +60,7 @@ test('with TLS, the certificate is checked against the name of the tracker', asy
 });
 
 test('a first connection that fails says so, and does not promise another attempt', async () => {
-  const tracker = await serve();
+  const tracker = await serve({ bind: await freeAddress() });
   await tracker.close();
   await expect(connect({ tracker: tracker.address, nick: 'ann', timeoutMs: 200 })).rejects.toMatchObject({
     code: 'TRACKER_LOST',

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { parseAddress, type Address, type Streams } from '@grp/core';
+import { freeAddress } from '@grp/testkit/free-ports';
 import { openNetwork, type Network } from '@grp/transport-udp';
 import { isLong } from '@grp/testkit/long';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -201,7 +202,7 @@ async function trackerProcess(folder: string, bind: string): Promise<{ child: Ch
 test('a tracker that is killed is back with groups and members within 5 s of its start, and members saw no change', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'grp-tracker-'));
   cleanUps.push(() => rm(folder, { recursive: true, force: true }));
-  const first = await trackerProcess(folder, '127.0.0.1:0');
+  const first = await trackerProcess(folder, await freeAddress());
   const ann = await newClient('ann', first.address);
   const bob = await newClient('bob', first.address);
   await Promise.all([ann.start(), bob.start()]);

@@ -75,7 +75,7 @@ describe.skipIf(!isLinux)('connected sockets', () => {
     await using networks = new Networks();
     const options = { clock: systemClock(), random: systemRandom() };
     const near = networks.add(injectFaults(await openNetwork({ bind: '127.0.0.1:0', ...connect }), options));
-    const far = await openNetwork({ bind: '127.0.0.1:0' });
+    const far = await openNetwork({ bind: await freeAddress() });
     await converse(near, far);
     const refused: Address[] = [];
     near.transport.onRefused((peer) => refused.push(peer));

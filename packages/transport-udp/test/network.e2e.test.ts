@@ -95,7 +95,7 @@ describe('datagrams', () => {
     await using networks = new Networks();
     const network = await networks.open();
     const { transport, meter } = network;
-    const closed = await networks.open();
+    const closed = await networks.open({ bind: await freeAddress() });
     await closed.close();
     transport.send(closed.self, bytesOf('nobody listens there'));
     transport.send(address('node.example:7946'), bytesOf('names are resolved before'));

@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { parseAddress, systemClock, type ByteStream } from '@grp/core';
+import { freeAddress } from '@grp/testkit/free-ports';
 import { busyMs } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import {
@@ -46,7 +47,7 @@ describe('dialling', () => {
     await using networks = new Networks();
     const network = await networks.open();
     const { streams } = network;
-    const gone = await networks.open();
+    const gone = await networks.open({ bind: await freeAddress() });
     await gone.close();
     const outcome = async (to: string): Promise<string | undefined> => {
       const heard = new Heard();

@@ -1,5 +1,5 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { freePorts } from '@grp/testkit/free-ports';
 
 /** One request as the fake saw it. */
 export interface Seen {
@@ -36,9 +36,10 @@ export async function fakeNode(): Promise<FakeNode> {
         );
     });
   });
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  const [port] = await freePorts(1);
+  await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
   return {
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    url: `http://127.0.0.1:${port}`,
     seen,
     answer: (route, answer) => void answers.set(route, answer),
     close: () =>
