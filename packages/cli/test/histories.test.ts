@@ -51,6 +51,20 @@ test('another order at one member, and a lost message, are found', () => {
   expect(groupProblems({ acknowledged, delivered: [...delivered, message('b', 'z', 1, 2)] })).toHaveLength(1);
 });
 
+test('a message comes twice only to a node that was left out of the view which dropped it', () => {
+  const message = (node: string, payload: string, sequence: number, view: number) => ({
+    node,
+    payload,
+    sequence,
+    view,
+  });
+  const problems = (...delivered: ReturnType<typeof message>[]) => groupProblems({ acknowledged: [], delivered });
+  const twice = [message('a', 'x', 1, 1), message('a', 'x', 3, 3)];
+  expect(problems(...twice, message('b', 'y', 1, 2))).toEqual([]);
+  expect(problems(...twice, message('b', 'y', 2, 2))).toHaveLength(1);
+  expect(problems(...twice, message('a', 'y', 1, 2))).toHaveLength(1);
+});
+
 test('a watch that leaves out a change or repeats one is noticed, and one that was cut off is not', () => {
   const all = ['1 key0 a', '2 key1 b', '3 key0 c'];
   const besides = (told: readonly string[]) =>

@@ -217,7 +217,8 @@ export function watchProblems(watches: Watches): readonly string[] {
 /**
  * All members deliver the same messages in the same order, each once, and no acknowledged message is lost. A node that joins
  * receives earlier messages inside the state and never delivers them, so a message may be in the group although only one node
- * delivered it. It is lost if the group uses its sequence number again.
+ * delivered it. It is lost if the group uses its sequence number again. A node that is then left out of the next view sends its
+ * lost messages again, so what it had delivered on its own does not count as the first time.
  */
 export function groupProblems({ acknowledged, delivered }: GroupHistory): readonly string[] {
   const problems: string[] = [];
@@ -226,22 +227,24 @@ export function groupProblems({ acknowledged, delivered }: GroupHistory): readon
   const places = new Map<string, string>();
   /** View → the lowest sequence number that was delivered in it. */
   const views = new Map<number, number>();
+  for (const { sequence, view } of delivered) views.set(view, Math.min(views.get(view) ?? sequence, sequence));
+  const present = new Set(delivered.map(({ node, view }) => `${node}/${view}`));
+  const isUsedAgain = (view: number, sequence: number): boolean =>
+    [...views].some(([later, first]) => later > view && first <= sequence);
   for (const message of delivered) {
     const { node, payload, sequence, view } = message;
     const place = `${view}/${sequence}`;
     const first = known.get(place) ?? message;
     const earlier = places.get(payload) ?? place;
     known.set(place, first);
-    places.set(payload, earlier);
-    views.set(view, Math.min(views.get(view) ?? sequence, sequence));
+    if (present.has(`${node}/${view + 1}`) || !isUsedAgain(view, sequence)) places.set(payload, earlier);
     if (earlier !== place) problems.push(`${payload} was delivered twice, as ${earlier} and as ${place}`);
     if (first.payload !== payload)
       problems.push(`message ${place} is ${first.payload} at ${first.node}, and ${payload} at ${node}`);
   }
   const lost = acknowledged.filter(
     ({ payload, sequence, view }) =>
-      [...views].some(([later, first]) => later > view && first <= sequence) ||
-      (known.get(`${view}/${sequence}`)?.payload ?? payload) !== payload,
+      isUsedAgain(view, sequence) || (known.get(`${view}/${sequence}`)?.payload ?? payload) !== payload,
   );
   return [...problems, ...lost.map(({ payload }) => `the acknowledged message ${payload} is lost`)];
 }
