@@ -6,7 +6,7 @@
 //   rate  The latency of puts at half of etcd's maximum, or at `--rate COUNT` a second, beside etcd. A turn lasts until each
 //         server of grp has written a snapshot by itself. So that this takes seconds and not minutes, a snapshot is due
 //         after `--snapshot-mib 24` of entries, if these have half of its size. etcd's turn is as long, but at most 10 s.
-// It fails if one of these events did not happen, a request failed, or there was an election.
+// It fails if one of these events did not happen, a request to grp failed, or there was an election.
 // Exit code 8: the p99.9 of an event loop is above 20 ms.
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
@@ -73,6 +73,15 @@ function chosen(option: 'parts' | 'events', known: readonly string[]): readonly 
 
 async function ask(client: Http2Client, method: string, request: Uint8Array): Promise<void> {
   if ((await client.ask(`/etcdserverpb.KV/${method}`, request)) === undefined) throw new Error(`a ${method} failed`);
+}
+
+/** etcd refuses writes while it is far behind with applying them. A client then sends them again. */
+async function askAgain(client: Http2Client, method: string, request: Uint8Array): Promise<void> {
+  for (let left = 500; left > 0; left--) {
+    if ((await client.ask(`/etcdserverpb.KV/${method}`, request)) !== undefined) return;
+    await pause(20);
+  }
+  await ask(client, method, request);
 }
 
 /** Writes the keys with small values, in transactions. */
@@ -181,12 +190,12 @@ async function halfOfMaximum(etcd: Cluster): Promise<number> {
 }
 
 /** Puts at this rate for as long as `last` takes. */
-async function putsAt(endpoint: string, perSecond: number, last: () => Promise<unknown>) {
+async function putsAt(endpoint: string, perSecond: number, last: () => Promise<unknown>, send = ask) {
   const connections = 8;
   const clientOf = connectAll(endpoint, connections);
   const from = performance.now();
   const stop = sendAtRate(perSecond, (number) =>
-    ask(clientOf(number), 'Put', putRequest(busyKey(number, keyCount), value.length)),
+    send(clientOf(number), 'Put', putRequest(busyKey(number, keyCount), value.length)),
   );
   await last();
   const seconds = round((performance.now() - from) / 1_000, 1);
@@ -215,7 +224,7 @@ async function measureRate(group: EmbeddingGroup, folder: string) {
   };
   const turns = await inTurns(plan.turns, {
     grp: ownTurn,
-    etcd: etcd && (async () => putsAt(await endpointOf(etcd), perSecond, () => pause(lastMs))),
+    etcd: etcd && (async () => putsAt(await endpointOf(etcd), perSecond, () => pause(lastMs), askAgain)),
   });
   const title = `Key-value store: put at a fixed rate, ${size}`;
   const latency = (name: string, field: keyof Durations): Figure =>
