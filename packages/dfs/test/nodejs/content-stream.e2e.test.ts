@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { createWriteStream } from 'node:fs';
+import { createWriteStream, WriteStream } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { createServer, get, type IncomingMessage } from 'node:http';
+import * as http2 from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { PassThrough, type Writable } from 'node:stream';
@@ -40,6 +41,15 @@ test.each<[string, number, (stream: ContentStream, file: Writable) => unknown]>(
   ['with a listener for one piece keeps it', 3, (stream) => queueMicrotask(() => stream.once('data', () => {}))],
   ['into a second stream frees none', 0, (stream) => stream.pipe(new PassThrough().resume())],
   ['into a file with another `write` frees none', 0, (_, file) => (file.write = file.write.bind(file))],
+  ['with another `emit` frees none', 0, (stream) => (stream.emit = stream.emit.bind(stream))],
+  [
+    'frees none if all files have another `write`',
+    0,
+    (_, file) => {
+      Object.assign(WriteStream.prototype, { write: file.write.bind(file) });
+      onTestFinished(() => void Reflect.deleteProperty(WriteStream.prototype, 'write'));
+    },
+  ],
   [
     'keeps a piece that the program has read and put back',
     3,
@@ -75,6 +85,15 @@ test('a slow HTTP client gets the right bytes, and pieces are freed only when th
   expect(freed()).toBeLessThan(47);
   expect(whole.equals(Buffer.concat(await answer.toArray()))).toBe(true);
   await expect.poll(freed).toBeGreaterThanOrEqual(canFree ? 47 : 0);
+});
+
+test('a response of HTTP/2 gets the right bytes', async () => {
+  const { whole, stream } = contentOf(2);
+  const server = http2.createServer((_request, response) => void stream.pipe(response));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const client = http2.connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  onTestFinished(() => client.close(() => server.close()));
+  expect(whole.equals(Buffer.concat(await client.request().toArray()))).toBe(true);
 });
 
 test('a client that goes away ends the stream', async () => {

@@ -1,6 +1,6 @@
 import { WriteStream } from 'node:fs';
 import { Socket } from 'node:net';
-import { Readable, type Writable } from 'node:stream';
+import { Readable, Writable } from 'node:stream';
 import { freeMemory } from '@grp/core';
 
 /**
@@ -46,10 +46,11 @@ export class ContentStream extends Readable {
     return super.emit(name, ...args);
   }
 
-  /** A stream that does not flow also gives the piece to the caller of `read`. */
+  /** A stream that does not flow also gives the piece to the caller of `read`, and a replaced `emit` sees it, too. */
   #isOnlyFor(listener: unknown): boolean {
     const listeners = this.listeners('data');
-    return this.readableFlowing === true && listeners.length === 1 && listeners[0] === listener;
+    const isPlain = this.readableFlowing === true && !Object.hasOwn(this, 'emit');
+    return isPlain && listeners.length === 1 && listeners[0] === listener;
   }
 
   /** A sink writes in order, so the bytes that it still has are the last ones. */
@@ -71,11 +72,12 @@ export class ContentStream extends Readable {
 function keepsNothing(to: unknown): to is Writable {
   if (to instanceof WriteStream) return writesAs(to, WriteStream.prototype);
   if (to instanceof Socket) return writesAs(to, Socket.prototype);
-  const { socket, write } = to as { readonly socket?: unknown; readonly write?: unknown };
-  if (!(socket instanceof Socket) || !keepsNothing(socket)) return false;
-  return write === process.getBuiltinModule('node:http').OutgoingMessage.prototype.write;
+  const { OutgoingMessage } = process.getBuiltinModule('node:http');
+  // A response of HTTP/2 is none of these. Its socket throws if `write` is only looked at.
+  return to instanceof OutgoingMessage && to.write === OutgoingMessage.prototype.write && keepsNothing(to.socket);
 }
 
 function writesAs(stream: Writable, original: Writable): boolean {
-  return (['write', '_write', '_writev'] as const).every((name) => stream[name] === original[name]);
+  const isSame = (name: '_write' | '_writev'): boolean => stream[name] === original[name];
+  return stream.write === Writable.prototype.write && isSame('_write') && isSame('_writev');
 }
