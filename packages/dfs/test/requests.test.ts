@@ -165,6 +165,15 @@ describe('reads', () => {
     ]);
   });
 
+  test('of a placement go to the leader if a follower knows too few servers', () => {
+    const service = new Service();
+    const open = { kind: 'open-put', name: 'a', requestId: 'r', avoid: [] } as const;
+    const answers = () => repliesOf(service.give(service.ask(1, open), service.ask(2, { ...open, replicas: 9 })));
+    expect(answers()).toMatchObject([{ kind: 'placement' }, { kind: 'placement', writeQuorum: 5 }]);
+    service.give({ type: 'leadership', leading: false, serving: true, leader: 'h:2' });
+    expect(answers()).toMatchObject([{ kind: 'placement' }, { kind: 'not-leader', leader: 'h:2' }]);
+  });
+
   test('of a placement under a condition are linearizable, and spare the bytes when it does not hold', () => {
     const service = new Service();
     service.log.put('a', 1, ['n1', 'n2'], { requestId: 'first' });

@@ -301,7 +301,12 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     const blob = blobIdFrom(random);
     const { reserveBytes } = config;
     const targets = placeReplicas({ blob, servers, count, bytes: bytesHint, reserveBytes, avoid });
-    return { kind: 'placement', blob, epoch, targets, writeQuorum: writeQuorumOf(count) };
+    const writeQuorum = writeQuorumOf(count);
+    const { leading, leader } = this.#leadership;
+    // Too few servers end a put, and a follower may not know yet that another one has joined.
+    if (targets.length < writeQuorum && avoid.length === 0 && !leading && leader !== undefined)
+      return failureReply('not-leader', leader);
+    return { kind: 'placement', blob, epoch, targets, writeQuorum };
   }
 
   get #state() {
