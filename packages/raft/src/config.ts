@@ -47,9 +47,9 @@ const settings = defineConfig(
     applyBytesMax: setting(4_194_304, 'bytes', [1, 1_073_741_824]),
     /** Recent entries kept in memory for followers that are slightly behind. */
     cacheBytesMax: setting(16_777_216, 'bytes', [0, 4_294_967_296]),
-    /** A snapshot is taken after this many entries. A restart replays at most these. */
+    /** A snapshot is taken after this many entries, once they have half the size of the last snapshot. A restart replays them. */
     snapshotEntries: setting(100_000, 'entries', [1, 1_000_000_000]),
-    /** A snapshot is also taken after this many bytes of entries. */
+    /** A snapshot is also taken after this many bytes of entries, on the same condition. */
     snapshotBytes: setting(134_217_728, 'bytes', [1, 1_099_511_627_776]),
     /** Entries kept before a snapshot, so that a follower that was away for seconds needs no snapshot. */
     trailingEntries: setting(10_000, 'entries', [0, 1_000_000_000]),
