@@ -45,6 +45,10 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
   ],
   ceb86d0: [
     {
+      file: 'cli/test/oldest-node.e2e.test.ts',
+      why: 'It installs and packs the release, in the folder of these tests.',
+    },
+    {
       file: 'node/test/peer-channel.e2e.test.ts',
       title: 'another key or none reads nothing',
       why: 'A failed answer has the further field status.',
