@@ -551,6 +551,8 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
   async stray(operator) {
     const { platform, world } = operator;
     if (operator.nodes.length > 6) return;
+    // A cluster without data rightly gives way to a node that has some.
+    if (operator.acknowledged.length === 0) await operator.untilWritten();
     const [former] = operator.shuffled(operator.nodes) as [string];
     const isNamesake = operator.below(2) === 0;
     if (isNamesake) await operator.untilSafe(former);
