@@ -1,6 +1,7 @@
 import { createRequire } from 'node:module';
+import type { Address } from '@grp/core';
 import * as grpc from '@grpc/grpc-js';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { ChatClient, type ChatClientOptions } from '../src/index.ts';
 import { TestServer } from './calls.ts';
 import { cert, key } from '@grp/testkit/certificate';
@@ -38,6 +39,25 @@ test('a client connects with TLS when it gets the certificate to trust', async (
     code: 'CHAT_UNREACHABLE',
   });
 });
+
+// Only Linux has 127.0.0.2.
+test.runIf(process.platform === 'linux')(
+  "an IP address is not sent as the server's name, but the certificate must have it",
+  async () => {
+    const emitWarning = vi.spyOn(process, 'emitWarning');
+    const other = await new TestServer({ bind: '127.0.0.2:0' as Address, tls: { cert, key } }).start();
+    onTestFinished(() => {
+      emitWarning.mockRestore();
+      return other.close();
+    });
+    const tls = { ca: cert.toString() };
+    await signUp('dora', { servers: [`127.0.0.1:${server.port}`], tls });
+    expect(emitWarning).not.toHaveBeenCalled();
+    await expect(
+      signUp('eve', { servers: [`127.0.0.2:${other.port}`], tls, config: { timeoutMs: 1_000 } }),
+    ).rejects.toMatchObject({ code: 'CHAT_UNREACHABLE' });
+  },
+);
 
 test('a client takes the credentials that another copy of gRPC has made', async () => {
   const other = anotherCopyOfGrpc();

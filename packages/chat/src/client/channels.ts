@@ -4,6 +4,7 @@ import {
   Metadata,
   status,
   type ChannelCredentials,
+  type ChannelOptions,
   type ClientDuplexStream,
   type ServiceError,
   connectivityState,
@@ -33,16 +34,22 @@ interface Question<Name extends MethodName> {
   readonly token: string | undefined;
 }
 
+/** How the connection to one server is secured. */
+export interface Security {
+  readonly credentials: ChannelCredentials;
+  readonly options?: ChannelOptions;
+}
+
 /** The connections to all servers. Each is opened when it is first used. */
 export class Channels {
-  readonly #credentials: ChannelCredentials;
+  readonly #securityOf: (server: string) => Security;
   readonly #clock: Clock;
   readonly #route = new ProxyRoute();
   readonly #connections = new Map<string, Connection>();
 
-  constructor(clock: Clock, credentials: ChannelCredentials) {
+  constructor(clock: Clock, securityOf: (server: string) => Security) {
     this.#clock = clock;
-    this.#credentials = credentials;
+    this.#securityOf = securityOf;
   }
 
   /** Sends a request to one server. If another server may succeed, the result is a setback. Other errors are thrown. */
@@ -120,7 +127,8 @@ export class Channels {
   #connection(server: string): Connection {
     const known = this.#connections.get(server);
     if (known !== undefined) return known;
-    const create = (viaProxy: boolean): Client => new Client(server, this.#credentials, options(viaProxy));
+    const { credentials, options: more } = this.#securityOf(server);
+    const create = (viaProxy: boolean): Client => new Client(server, credentials, { ...options(viaProxy), ...more });
     const connection = new Connection({ server, clock: this.#clock, route: this.#route, create });
     this.#connections.set(server, connection);
     return connection;

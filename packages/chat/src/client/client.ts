@@ -1,3 +1,5 @@
+import { isIP } from 'node:net';
+import { checkServerIdentity } from 'node:tls';
 import {
   callServers,
   defineErrors,
@@ -5,6 +7,7 @@ import {
   isSetback,
   systemClock,
   systemRandom,
+  tryParseAddress,
   type Clock,
   type FailoverTimings,
   type GivenUp,
@@ -22,7 +25,7 @@ import {
   type OptionChecks,
 } from '@grp/core/edge';
 import type { MethodName, RequestOf, ResponseOf } from '../messages.ts';
-import { Channels } from './channels.ts';
+import { Channels, type Security } from './channels.ts';
 import { chatError } from '../errors.ts';
 import { clientConfig, type ClientConfig } from '../config.ts';
 import { ChannelCredentials } from '@grpc/grpc-js';
@@ -480,7 +483,7 @@ export class ChatClient {
 function sharedParts(options: ChatClientOptions) {
   const { servers, tls, credentials, clock = systemClock(), random = systemRandom() } = options;
   const config = clientConfig.resolve(options.config);
-  const channels = new Channels(clock, channelCredentials(tls, credentials));
+  const channels = new Channels(clock, securityOf(tls, credentials));
   return { config, channels, directory: new Directory({ servers, channels, clock, random }), random, clock };
 }
 
@@ -514,6 +517,21 @@ interface GrpcCredentials {
 }
 
 type SecureConnector = ReturnType<ChannelCredentials['_createSecureConnector']>;
+
+function securityOf(tls?: ChatClientTls, given?: GrpcCredentials): (server: string) => Security {
+  const credentials = channelCredentials(tls, given);
+  return (server) => {
+    const host = tryParseAddress(server)?.host ?? '';
+    if (tls === undefined || isIP(host) === 0) return { credentials };
+    // grpc-js would send an IP address as the server's name, which TLS forbids. The certificate must still have it.
+    return {
+      credentials: ChannelCredentials.createSsl(bytes(tls.ca), bytes(tls.key), bytes(tls.cert), {
+        checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
+      }),
+      options: { 'grpc.ssl_target_name_override': 'unnamed.invalid' },
+    };
+  };
+}
 
 /** Creates the credentials for gRPC. Without arguments, connections have no TLS. */
 function channelCredentials(tls?: ChatClientTls, given?: GrpcCredentials): ChannelCredentials {
