@@ -165,6 +165,8 @@ export async function checkTests(
   // Helpers of the tests start the built command by its path.
   for (const file of globSync('packages/*/{dist,oclif.manifest.json}', { cwd: root }))
     if (existsSync(dirname(join(release, file)))) symlinkSync(join(root, file), join(release, file));
+  // A test gives its programs the dependencies of the command through this folder.
+  symlinkSync(join(release, 'node_modules'), join(release, 'packages/cli/node_modules'));
   const test = {
     include: tests,
     ...(titles.length > 0 && { testNamePattern: `^(?!.*(?:${titles.join('|')}))` }),
