@@ -70,7 +70,12 @@ export async function startNats(size: number, parent: string, { hasFsync = true 
     leaderOf,
     async create(kind: StreamKind): Promise<void> {
       // It refuses until its servers have elected a leader.
-      await until(`NATS creates the stream ${natsStreams[kind]}`, 60, () => add(kind).catch(() => undefined));
+      let refusal: unknown;
+      const attempt = (): Promise<unknown> => add(kind).catch((cause: unknown) => void (refusal = cause));
+      await until(`NATS creates the stream ${natsStreams[kind]}`, 60, attempt).catch((cause: unknown) => {
+        const ended = children.filter(({ exitCode }) => exitCode !== null).length;
+        throw new Error(`NATS refuses with ${String(refusal)}, and ${ended} of its servers have ended`, { cause });
+      });
       await leaderOf(kind);
     },
     /** Clients of the leader, with values of 256 bytes. */
