@@ -294,6 +294,8 @@ interface Departure {
   readonly at: Millis;
   readonly bytes: number;
   readonly run: () => void;
+  /** Returns the owner's memory if `run` is never called. */
+  readonly onFree: (() => void) | undefined;
 }
 
 interface FaultStreamParts {
@@ -456,6 +458,7 @@ class FaultStream implements ByteStream {
 
   #clear(): void {
     this.#cancelQueueTimer();
+    for (const { onFree } of this.#queue) if (onFree !== undefined) queueMicrotask(onFree);
     this.#queue = [];
     this.#held = [];
   }
@@ -472,15 +475,18 @@ class FaultStream implements ByteStream {
     }
     const at = this.#arrivalOf(bytes.length);
     // A stream that is dialled after the network has closed never gets a real one.
-    const isFree = this.#inner !== undefined && this.#queue.length === 0 && this.#mayDepart();
-    if (isFree && at <= this.#parts.state.clock.now()) {
+    const isDue = this.#inner !== undefined && !this.#isStalled && at <= this.#parts.state.clock.now();
+    if (isDue && this.#queue.length === 0 && !this.#isFull) {
       this.#forward(bytes, onFree);
+    } else if (isDue && onFree !== undefined) {
+      // The bytes only wait for room, as on a real stream. Copies would halve the speed of a large transfer.
+      this.#depart(at, bytes.length, () => this.#forward(bytes, onFree), onFree);
     } else {
       const copy = new Uint8Array(bytes); // `slice` of a Buffer would not copy
       onFree?.();
       this.#depart(at, copy.length, () => this.#forward(copy));
-      if (this.#queuedBytes >= queuedBytesHigh) this.#owesDrain = true;
     }
+    if (this.#queuedBytes >= queuedBytesHigh) this.#owesDrain = true;
     return !this.#owesDrain;
   }
 
@@ -495,8 +501,8 @@ class FaultStream implements ByteStream {
     if (!hasRoom) this.#isFull = this.#owesDrain = true;
   }
 
-  #depart(at: Millis, bytes: number, run: () => void): void {
-    this.#queue.push({ at, bytes, run });
+  #depart(at: Millis, bytes: number, run: () => void, onFree?: () => void): void {
+    this.#queue.push({ at, bytes, run, onFree });
     this.#lastAt = at;
     this.#queuedBytes += bytes;
     if (this.#queue.length === 1) this.#arm();

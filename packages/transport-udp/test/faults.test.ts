@@ -165,6 +165,24 @@ describe('streams', () => {
     expect(free).toBe(3);
   });
 
+  test.each(['sent', 'aborted', 'reset'])('do not copy given bytes that only wait for room: %s', async (how) => {
+    const { heard, end } = dialled(rig());
+    end().handlers.onOpen?.();
+    end().room = false;
+    let free = 0;
+    for (const text of ['one', 'two', 'three'])
+      expect(heard.stream?.give?.(bytesOf(text), () => void free++)).toBe(false);
+    heard.stream?.write(bytesOf('four'));
+    await flush();
+    expect([end().written, free]).toEqual([['one'], 1]);
+    end().room = true;
+    if (how === 'sent') end().handlers.onDrain?.();
+    else if (how === 'aborted') heard.stream?.abort();
+    else end().close('reset');
+    await flush();
+    expect([end().written, free]).toEqual([how === 'sent' ? ['one', 'two', 'three', 'four'] : ['one'], 3]);
+  });
+
   test('are delayed in order: the dial, the bytes and the end', async () => {
     const built = rig({ delayMs: 10, delayJitterMs: 10 });
     const { heard, end } = dialled(built);
