@@ -35,6 +35,9 @@ test
   const checkersWith = async (mistakes: Mistakes): Promise<readonly string[]> => {
     const operator = new Operator(2, mistakes);
     await operator.found('expect');
+    // The last facts of n3 must say that it has caught up.
+    await operator.untilWritten();
+    await operator.world.run(2_000);
     await troubles[trouble](operator, 'n3');
     await actOnVerdict(operator, question, 'n2');
     return operator.violations.map((violation) => violation.checker);
