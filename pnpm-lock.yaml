@@ -33,9 +33,6 @@ catalogs:
     '@fastify/ajv-compiler':
       specifier: 4.0.7
       version: 4.0.7
-    '@fastify/fast-json-stringify-compiler':
-      specifier: 5.2.0
-      version: 5.2.0
     '@grpc/grpc-js':
       specifier: 1.14.7
       version: 1.14.7
@@ -502,9 +499,6 @@ importers:
       '@fastify/ajv-compiler':
         specifier: 'catalog:'
         version: 4.0.7
-      '@fastify/fast-json-stringify-compiler':
-        specifier: 'catalog:'
-        version: 5.2.0
       '@grp/core':
         specifier: workspace:^
         version: link:../core

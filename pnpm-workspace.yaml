@@ -43,7 +43,6 @@ catalog:
   '@11ty/eleventy': 3.1.8
   '@11ty/eleventy-plugin-syntaxhighlight': 5.0.2
   '@fastify/ajv-compiler': 4.0.7
-  '@fastify/fast-json-stringify-compiler': 5.2.0
   '@bufbuild/buf': 1.75.0
   '@bufbuild/protobuf': 2.17.0
   '@bufbuild/protoc-gen-es': 2.17.0

@@ -209,7 +209,7 @@ function filesIn(folder: string, below = ''): readonly string[] {
 }
 
 /** Each of these becomes one file with all that it needs. */
-const bundled = ['@fastify/ajv-compiler', '@fastify/fast-json-stringify-compiler', '@grpc/grpc-js', 'fastify', 'pino'];
+const bundled = ['@fastify/ajv-compiler', '@grpc/grpc-js', 'fastify', 'pino'];
 
 /** Nothing imports these by a name that a bundler sees: oclif's plugins, and what they import. */
 const loadedByName = ['@oclif/core', '@oclif/plugin-help', '@oclif/plugin-autocomplete'];

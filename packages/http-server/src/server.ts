@@ -1,9 +1,7 @@
 import { hash, timingSafeEqual } from 'node:crypto';
-import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { Server as TlsServer, type SecureContextOptions } from 'node:tls';
 import { AjvCompiler, type BuildCompilerFromPool } from '@fastify/ajv-compiler';
-import type { SerializerFactory } from '@fastify/fast-json-stringify-compiler';
 import {
   defineErrors,
   formatAddress,
@@ -330,7 +328,7 @@ function build({ tls, config, trustProxy = false }: ServerOptions): FastifyInsta
     exposeHeadRoutes: true,
     // Values in a body are not converted, and unknown ones are refused, not dropped.
     ajv: { customOptions: { coerceTypes: false, removeAdditional: false, useDefaults: true, allErrors: false } },
-    schemaController: { compilersFactory: { buildValidator, buildSerializer } },
+    schemaController: { compilersFactory: { buildValidator } },
     frameworkErrors: frameworkFailure,
     clientErrorHandler: refuseUnreadable,
   } as const;
@@ -378,10 +376,4 @@ function buildValidator(...options: Parameters<BuildCompilerFromPool>): Compile 
     }) as Validate;
     return validate;
   };
-}
-
-/** No route of grp has a schema for its answer. Fastify would load the compiler for these at every start. */
-function buildSerializer(...options: Parameters<SerializerFactory>): ReturnType<SerializerFactory> {
-  const select = createRequire(import.meta.url)('@fastify/fast-json-stringify-compiler') as () => SerializerFactory;
-  return select()(...options);
 }
