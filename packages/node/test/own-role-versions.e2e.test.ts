@@ -1,6 +1,7 @@
 // A role with `replicate` goes from version 1 to 2 on three real nodes. Its snapshots are in parts.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { defineRole, type Replicated } from '@grp/host';
 import { checkStateMachine } from '@grp/raft/testing';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
@@ -93,8 +94,9 @@ test('the version rises when all nodes have the code, a state in parts is sent, 
   expect(at('b').state.versions.current).toBe(1);
   expect(await at('a').state.propose({ star: 3 }, patient)).toBe(1);
 
-  // The others no longer have the entries that c misses.
+  // The others no longer have the entries that c misses. A leader keeps them until c has been silent for `quorumTimeoutMs`.
   await stop('c');
+  await sleep(2_500);
   await add(20);
   for (const name of ['a', 'b']) await snapshot(name);
   await deploy('c', 2);
