@@ -325,7 +325,7 @@ class FaultStream implements ByteStream {
   #held: (() => void)[] = []; // what the real stream reported while stalled: at most one of each kind but data
   #isStalled = false;
   #isPaused = false;
-  #isFull = false; // the real stream accepts no more bytes for now
+  #isFull = false; // the real stream accepts no more bytes until it drains
   #owesDrain = false;
   #phase: 'open' | 'ending' | 'aborted' | 'finished' = 'open';
   #innerIsGone = false;
@@ -479,7 +479,7 @@ class FaultStream implements ByteStream {
     if (isDue && this.#queue.length === 0 && !this.#isFull) {
       this.#forward(bytes, onFree);
     } else if (isDue && onFree !== undefined) {
-      // The bytes only wait for room, as on a real stream. Copies would halve the speed of a large transfer.
+      // The bytes only wait for room, as on a real stream. Copies would slow a large transfer down.
       this.#depart(at, bytes.length, () => this.#forward(bytes, onFree), onFree);
     } else {
       const copy = new Uint8Array(bytes); // `slice` of a Buffer would not copy
