@@ -58,7 +58,10 @@ function roundsOfClients(): Record<string, readonly string[]> {
     sdk: [`"${process.execPath}" ${process.execArgv.join(' ')} "${sdkClient}" http://${endpoint} $b source $b`],
     ...awsRounds(),
     ...(versionOf('s3cmd') && {
-      s3cmd: ['s3cmd -q mb s3://$b', 's3cmd -q sync source/ s3://$b/', 's3cmd -q sync s3://$b/ $b/'],
+      // It does not repeat a request after a reset, so docs/s3.md says to run it again.
+      s3cmd: ['mb s3://$b', 'sync source/ s3://$b/', 'sync s3://$b/ $b/'].map(
+        (args) => `{ s3cmd -q ${args} || { [ $? = 74 ] && s3cmd -q ${args}; }; }`,
+      ),
     }),
     ...(hasRclone && {
       rclone: [
