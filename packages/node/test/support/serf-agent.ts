@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline';
 import { serf, type CommandResult } from './serf-command.ts';
 import { parseHandled, type Handled } from './serf-handler.ts';
 import { parseLine, type LogLine } from './serf-log.ts';
-import { prefer } from './serf-starvation.ts';
+import { prefer, processWaitedMs } from './serf-starvation.ts';
 import { until } from './serf-waiting.ts';
 
 export interface AgentOptions {
@@ -48,6 +48,11 @@ export class SerfAgent {
 
   get running(): boolean {
     return this.#child !== undefined;
+  }
+
+  /** How long its process has waited for a core so far. */
+  get waitedMs(): number {
+    return this.#child?.pid === undefined ? 0 : processWaitedMs(this.#child.pid);
   }
 
   /** Starts the process, which joins through this address; resolves when it answers. @throws Error with its last lines */

@@ -16,6 +16,8 @@ export interface Detection {
 const gone = { serf: 'failed', grp: 'down' };
 const left = { serf: 'left', grp: 'left' };
 const alive = { serf: 'alive', grp: 'alive' };
+/** The time between a grp node's intent to leave and its end: one gossip interval. */
+const leavePauseMs = 200;
 
 /** SIGKILL; waits until every list has it failed, or down. */
 export async function killPeer(cluster: MixedCluster, victim: Peer): Promise<Detection> {
@@ -61,11 +63,15 @@ export async function leaveAndReturn(cluster: MixedCluster, first: Peer, second:
   const { watch } = cluster;
   for (const { name } of leavers) watch.excuse(name);
   const before = watch.conclusions.length;
+  const waits = cluster.agents.map((agent) => ({ agent, ms: agent.waitedMs }));
   await Promise.all(leavers.map((peer) => peer.leave()));
+  // An agent that has no core during the pause finds both messages in its queue, and takes the newer one first.
+  const starved = waits.filter(({ agent, ms }) => agent.waitedMs - ms >= leavePauseMs).map(({ agent }) => agent.name);
   for (const { name } of leavers) await cluster.untilListed(name, left);
   const mistaken = watch.conclusions
     .slice(before)
-    .filter(({ kind, about }) => kind === 'failed' && leavers.some(({ name }) => name === about));
+    .filter(({ kind, about }) => kind === 'failed' && leavers.some(({ name }) => name === about))
+    .filter(({ observer }) => !starved.includes(observer));
   // Between two agents it is Serf's own race of an intent and an end, and happens among agents alone too.
   const agents = new Set(cluster.agents.map(({ name }) => name));
   for (const { observer, about } of mistaken.filter((one) => !(agents.has(one.observer) && agents.has(one.about))))

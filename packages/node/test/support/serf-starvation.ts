@@ -1,7 +1,7 @@
 // A Serf agent waits one second for the answer to a ping. A grp node answers on its only thread, which now and then works
 // for 50 ms, to compile a schema or to collect garbage. If twenty other threads want the same core, that takes longer
 // than the second. So the members get priority, and a node tells when the machine has kept it waiting all the same.
-import { readFileSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { setPriority } from 'node:os';
 
 /** Lets a process run before other tests, if the user may do that. */
@@ -26,10 +26,15 @@ export function watchStarvation(onStarved: (ms: number) => void): void {
   }, 50).unref();
 }
 
-/** How long this thread has waited for a core so far. Only Linux tells. */
-function waitedMs(): number {
+/** How long all threads of a process together have waited for a core so far. */
+export function processWaitedMs(pid: number): number {
+  return globSync(`/proc/${pid}/task/*`).reduce((sum, thread) => sum + waitedMs(thread), 0);
+}
+
+/** How long a thread has waited for a core so far. Only Linux tells. */
+function waitedMs(thread = '/proc/thread-self'): number {
   try {
-    return Number(readFileSync('/proc/thread-self/schedstat', 'utf8').split(' ')[1]) / 1e6;
+    return Number(readFileSync(`${thread}/schedstat`, 'utf8').split(' ')[1]) / 1e6;
   } catch {
     return 0;
   }
