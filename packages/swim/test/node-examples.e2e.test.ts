@@ -41,7 +41,7 @@ test('member.ts joins a running cluster, and leaves it on SIGTERM', async () => 
   });
   let complaints = '';
   child.stderr.on('data', (chunk: Buffer) => void (complaints += chunk.toString()));
-  const [status] = (await once(child, 'exit')) as [number | null];
+  const [status] = (await once(child, 'close')) as [number | null];
   seed.stop();
   await network.close();
   expect([printed, complaints, status]).toEqual(["join seed\n[ 'ann is alive', 'seed is alive' ]\n", '', 0]);

@@ -85,7 +85,8 @@ export class GrpNode {
     });
     createInterface({ input: child.stderr }).on('line', (line) => this.#onLine(line));
     const ready = once(createInterface({ input: child.stdout }), 'line');
-    const ended = once(child, 'exit').then(() => {
+    // Its last lines can arrive after `exit`, but not after `close`.
+    const ended = once(child, 'close').then(() => {
       throw new Error(`node ${this.name} ended before it was ready:\n${this.lines.slice(-20).join('\n')}`);
     });
     await Promise.race([ready, ended]);
