@@ -105,8 +105,14 @@ test('any server changes who takes part; one that is removed is told so, and is 
   expect((await post(follower, '/v1/raft/remove', { id: 'nobody' })).status).toBe(404);
   expect((await post(follower, '/v1/raft/remove', { id: 'd' })).body).toMatchObject({ learners: [] });
 
-  const places = (await raftStatusOf(follower))['servers'] as readonly { readonly id: string; readonly http: string }[];
-  expect(places.map(({ id }) => id)[0]).toBe(leader.name);
+  // The leader comes first. On a busy machine, it may be another one by now.
+  await vi.waitFor(
+    async () => {
+      const [first] = (await raftStatusOf(follower))['servers'] as readonly { readonly id: string }[];
+      expect(first?.id).toBe((await leaderOf(nodes)).name);
+    },
+    { timeout: 20_000 },
+  );
   expect((await post(follower, '/v1/raft/remove', { id: other.name })).status).toBe(200);
   await expect.poll(async () => (await raftStatusOf(other))['removed']).toBe(true);
   expect(await isReady(other)).toBe(false);
