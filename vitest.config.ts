@@ -53,6 +53,7 @@ export default defineConfig({
           maxWorkers: 5,
           isolate: false, // as above
           retry: process.env['GRP_NO_RETRY'] ? 0 : 1, // the last lines of a run name each test that needed it
+          chaiConfig: { truncateThreshold: 250 }, // those lines show only the message, so it must contain the values
           testTimeout: 120_000,
           hookTimeout: 60_000,
           expect: { poll: { timeout: 60_000, interval: 100 } },
