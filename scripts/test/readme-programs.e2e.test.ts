@@ -66,7 +66,7 @@ describe.each(readmes)('the $kind of $name', ({ name, kind, file, programs }) =>
     async ({ line }) => {
       const code = readFileSync(fileOf(name, kind, line), 'utf8');
       if (examples.some((text) => text.includes(code.trim()))) return;
-      writeFileSync(fileOf(name, kind, line), await withFreePorts(code));
+      writeFileSync(fileOf(name, kind, line), await withFreePorts(withPatience(code)));
       const ended = await run(fileOf(name, kind, line));
       expect(ended.errors).toBe('');
       expect(ended.code).toBe(0);
@@ -88,6 +88,14 @@ test('the program of the README runs as it is', { timeout: 480_000 }, async () =
   child.kill('SIGKILL');
   expect(line.toString()).toMatch(/^127\.0\.0\.1:\d+ is alive\n/);
 });
+
+/**
+ * Three servers of Raft in one process, which gets a tenth of a core, need longer than the default of 5 s for their first
+ * election. `npm run soak -- release` runs the programs with the default.
+ */
+function withPatience(code: string): string {
+  return code.replaceAll(/\b(?:open|connect)Raft(?:<[^>]*>)?\(\{/g, '$& timeoutMs: 60_000,');
+}
 
 async function run(file: string): Promise<{ readonly code: number | string; readonly errors: string }> {
   // In a folder of its own: programs may write files.
