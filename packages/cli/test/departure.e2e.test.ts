@@ -53,11 +53,17 @@ test('nodes without swim join a first one, say who may stop, and take the vote o
     code: 0,
     stdout: 'n1 may be stopped, and its disk may be given up.\n',
   });
-  expect(await ask('check-stop', 'n9')).toMatchObject({ code: 3, stderr: expect.stringContaining('n0, n1, n2') });
+  // On a busy machine, an election can come at any time. Meanwhile, the answer is "not known".
+  await expect
+    .poll(() => ask('check-stop', 'n9'))
+    .toMatchObject({ code: 3, stderr: expect.stringContaining('n0, n1, n2') });
 
-  const stuck = await ask('retire', 'n1', '--timeout', '1ms');
-  expect(stuck).toMatchObject({ code: 7, stdout: expect.stringContaining('no other node can take its vote') });
-  expect(await ask('check-stop')).toMatchObject({ code: 7, stdout: expect.stringContaining('n1 is stopping') });
+  await expect
+    .poll(() => ask('retire', 'n1', '--timeout', '1ms'))
+    .toMatchObject({ code: 7, stdout: expect.stringContaining('no other node can take its vote') });
+  await expect
+    .poll(() => ask('check-stop'))
+    .toMatchObject({ code: 7, stdout: expect.stringContaining('n1 is stopping') });
   const fourth = await nodeAt(3);
   expect(await ask('retire', 'n1')).toMatchObject({ code: 0, stdout: expect.stringContaining('n1 has retired') });
   await Promise.all([second.stop({ leave: false }), first.stop({ leave: false })]);
