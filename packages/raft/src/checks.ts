@@ -2,7 +2,7 @@
 import type { Millis } from '@grp/core';
 import { is, required, waitChecks, type Check } from '@grp/core/edge';
 import { raftError } from './errors.ts';
-import { frameBytesMax } from './frames.ts';
+import { frameBytesMax } from './network/frames.ts';
 
 /** How long to wait. */
 export interface WaitOptions {

@@ -1,5 +1,5 @@
 import { causeText, defineErrors, GrpError, type LogFields } from '@grp/core';
-import { pinnedMax } from './group/facts.ts';
+import { pinnedMax } from './managed/group/facts.ts';
 
 /** Makes an error of this package. */
 export const raftError = defineErrors({

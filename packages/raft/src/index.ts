@@ -6,23 +6,23 @@
  *
  * @module
  */
-export { RaftClient } from './client.ts';
+export { RaftClient } from './client/client.ts';
 export type {
   ClientReadOptions,
   RaftClientEvent,
   RaftClientOptions,
   RaftClientPorts,
   RequestOptions,
-} from './client.ts';
-export type { ReplicaDifference, Verification } from './check/rules.ts';
-export type { Versions } from './level/group-version.ts';
+} from './client/client.ts';
+export type { ReplicaDifference, Verification } from './managed/check/rules.ts';
+export type { Versions } from './managed/level/group-version.ts';
 export { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from './config.ts';
-export type { MembershipStep } from './effects.ts';
-export { MapStateMachine, type MapAnswer, type MapCommand } from './map-state-machine.ts';
-export { decodeMapAnswer, decodeMapCommand, encodeMapCommand } from './map-state-machine.ts';
-export { RaftNetwork } from './network.ts';
-export { createRaft, type Raft, type RaftEvent, type RaftOptions, type RaftPorts } from './node.ts';
-export type { ProposeOptions, ReadOptions, WaitOptions } from './node.ts';
+export type { MembershipStep } from './protocol/effects.ts';
+export { MapStateMachine, type MapAnswer, type MapCommand } from './state/map-state-machine.ts';
+export { decodeMapAnswer, decodeMapCommand, encodeMapCommand } from './state/map-state-machine.ts';
+export { RaftNetwork } from './network/network.ts';
+export { createRaft, type Raft, type RaftEvent, type RaftOptions, type RaftPorts } from './server/node.ts';
+export type { ProposeOptions, ReadOptions, WaitOptions } from './server/node.ts';
 export type { RaftStatus } from './protocol/machine.ts';
 export type {
   PiecePlace,
@@ -30,9 +30,9 @@ export type {
   StateMachine,
   TypedStateMachine,
   VersionedStateMachine,
-} from './state-machine.ts';
-export { typedStateMachine } from './value-machine.ts';
-export type { Configuration, LogIndex, RoleName, ServerId, Term } from './types.ts';
+} from './state/state-machine.ts';
+export { typedStateMachine } from './state/value-machine.ts';
+export type { Configuration, LogIndex, RoleName, ServerId, Term } from './protocol/types.ts';
 
 // Names that this entry keeps for released programs.
 export {
@@ -60,7 +60,7 @@ export {
   sessionRules,
   /** @deprecated Import it from `@grp/raft/protocol`. */
   wasConnected,
-} from './protocol/index.ts';
+} from './protocol.ts';
 export type {
   /** @deprecated Import it from `@grp/raft/protocol`. */
   ClientPayload,
@@ -108,5 +108,5 @@ export type {
   SnapshotInfo,
   /** @deprecated Import it from `@grp/raft/protocol`. */
   Ticket,
-} from './protocol/index.ts';
-export type { StateMemory } from './budget.ts';
+} from './protocol.ts';
+export type { StateMemory } from './managed/budget.ts';

@@ -1,7 +1,7 @@
 import { jsonCodec } from '@grp/core';
 import { expect, test } from 'vitest';
 import { encodeMapCommand, MapStateMachine, type Raft } from '../src/index.ts';
-import { budgetOf, sizedMap } from '../src/protocol/index.ts';
+import { budgetOf, sizedMap } from '../src/protocol.ts';
 import { Deployment, names, type Code } from './support/deployment.ts';
 
 const mebibyte = 1_048_576;

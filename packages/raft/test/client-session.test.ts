@@ -1,10 +1,10 @@
 import { GrpError, systemClock } from '@grp/core';
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
-import { ClientSession } from '../src/client-session.ts';
-import { RaftClient } from '../src/client.ts';
+import { ClientSession } from '../src/client/client-session.ts';
+import { RaftClient } from '../src/client/client.ts';
 import { raftError } from '../src/errors.ts';
-import type { Command } from '../src/types.ts';
+import type { Command } from '../src/protocol/types.ts';
 
 const patience = { deadline: Infinity };
 const answer = new Uint8Array(1);

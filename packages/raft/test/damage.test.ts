@@ -5,8 +5,8 @@ import { createWorld, type Host, type World } from '@grp/sim';
 import { openLog } from '@grp/storage';
 import { describe, expect, test } from 'vitest';
 import { createRaft, encodeMapCommand, MapStateMachine, RaftNetwork, type Raft } from '../src/index.ts';
-import { goOnAlone, refuseLoss, type Survival } from '../src/protocol/index.ts';
-import { lookIntervalMs, scrubIntervalMs } from '../src/scrubber.ts';
+import { goOnAlone, refuseLoss, type Survival } from '../src/protocol.ts';
+import { lookIntervalMs, scrubIntervalMs } from '../src/server/scrubber.ts';
 
 interface Server {
   readonly raft: Raft;

@@ -3,7 +3,7 @@ import { jsonCodec, type Codec, type GrpError } from '@grp/core';
 import { createWorld, type Host } from '@grp/sim';
 import { openLog } from '@grp/storage';
 import { describe, expect, test } from 'vitest';
-import { copyOfResult } from '../src/callbacks.ts';
+import { copyOfResult } from '../src/state/callbacks.ts';
 import { messageBytesMax } from '../src/checks.ts';
 import {
   createRaft,
@@ -15,7 +15,7 @@ import {
   type StateMachine,
   type TypedStateMachine,
 } from '../src/index.ts';
-import { serveClient, type Serving } from '../src/serve-client.ts';
+import { serveClient, type Serving } from '../src/server/serve-client.ts';
 
 const port = 7_950;
 const small = { segmentBytes: 65_536, firstSegmentBytes: 65_536, entryBytesMax: 4_096, batchBytesMax: 16_384 };

@@ -1,7 +1,7 @@
 // Nodes without a list of first voters found one group: on the simulator's disks and network, through crashes, power cuts and
 // partitions in the middle of it, under a checker that is shown to notice three mistakes.
 import { FrameReader } from '@grp/core/wire';
-import { frameBytesMax } from '../src/frames.ts';
+import { frameBytesMax } from '../src/network/frames.ts';
 import type { ByteStream } from '@grp/core';
 import { chaos, createWorld, runSeeds, type Checker, type Host, type Violation, type World } from '@grp/sim';
 import { expect, test } from 'vitest';
@@ -11,7 +11,7 @@ import {
   type FoundingMemory,
   type FoundingRound,
   type FoundingRules,
-} from '../src/protocol/index.ts';
+} from '../src/protocol.ts';
 
 const port = 7_950;
 const file = 'founding.json';

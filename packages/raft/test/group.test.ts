@@ -2,9 +2,9 @@
 import { assertSeeds, runSeeds } from '@grp/sim';
 import { isLong, scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
-import type { Phase } from '../src/group/facts.ts';
-import { listedBeginning } from '../src/group/identity.ts';
-import { GroupMachine, peersMax, type GroupInput } from '../src/group/machine.ts';
+import type { Phase } from '../src/managed/group/facts.ts';
+import { listedBeginning } from '../src/managed/group/identity.ts';
+import { GroupMachine, peersMax, type GroupInput } from '../src/managed/group/machine.ts';
 import type { Mistakes } from './support/group-hosts.ts';
 import { deeds, Operator, playOperator } from './support/operator.ts';
 

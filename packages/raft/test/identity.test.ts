@@ -2,11 +2,11 @@
 import { judgeGroup } from '@grp/core/judgement';
 import { createWorld } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
-import type { GroupFacts, GroupId } from '../src/group/facts.ts';
-import { admits, mustStartOver, nextGroupId, rivalOf, strangersOf } from '../src/group/identity.ts';
-import { nextSteps } from '../src/group/leader.ts';
-import { GroupMachine, verdictOn, viewOf } from '../src/group/machine.ts';
-import { reportsOf } from '../src/group/reports.ts';
+import type { GroupFacts, GroupId } from '../src/managed/group/facts.ts';
+import { admits, mustStartOver, nextGroupId, rivalOf, strangersOf } from '../src/managed/group/identity.ts';
+import { nextSteps } from '../src/managed/group/leader.ts';
+import { GroupMachine, verdictOn, viewOf } from '../src/managed/group/machine.ts';
+import { reportsOf } from '../src/managed/group/reports.ts';
 import type { RaftStatus } from '../src/index.ts';
 
 const final: GroupId = { value: 'x', state: 'final' };

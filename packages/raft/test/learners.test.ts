@@ -2,7 +2,7 @@
 import { assertSeeds, runSeeds } from '@grp/sim';
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
-import { pinnedMax } from '../src/group/facts.ts';
+import { pinnedMax } from '../src/managed/group/facts.ts';
 import type { MembershipStep } from '../src/index.ts';
 import { Operator, playOperator } from './support/operator.ts';
 

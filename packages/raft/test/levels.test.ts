@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Message, Raft, RaftNetwork } from '../src/index.ts';
-import { GroupLevel } from '../src/level/group-level.ts';
-import { heldMax } from '../src/level/gate.ts';
-import { levelEntry, levelInEntry, levelReadBy, markFor, refusalToRise } from '../src/level/rules.ts';
+import { GroupLevel } from '../src/managed/level/group-level.ts';
+import { heldMax } from '../src/managed/level/gate.ts';
+import { levelEntry, levelInEntry, levelReadBy, markFor, refusalToRise } from '../src/managed/level/rules.ts';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 

@@ -4,10 +4,10 @@ import { expect, test } from 'vitest';
 import type { Log } from '@grp/storage';
 import { seededRandom } from '@grp/sim';
 import type { RaftConfig } from '../src/index.ts';
-import type { Input } from '../src/effects.ts';
-import { LogStorage, openRaftStorage } from '../src/log-storage.ts';
-import { Replica, type Ended, type ReplicaOptions } from '../src/replica.ts';
-import { PayloadCodec } from '../src/payload.ts';
+import type { Input } from '../src/protocol/effects.ts';
+import { LogStorage, openRaftStorage } from '../src/server/log-storage.ts';
+import { Replica, type Ended, type ReplicaOptions } from '../src/server/replica.ts';
+import { PayloadCodec } from '../src/protocol/payload.ts';
 import { bare, Script } from './support/script.ts';
 
 function ledByA(config: Partial<RaftConfig> = {}): Script {

@@ -5,7 +5,7 @@ import { createWorld, type World } from '@grp/sim';
 import { openLog } from '@grp/storage';
 import { expect, test } from 'vitest';
 import { createRaft, encodeMapCommand, MapStateMachine, RaftNetwork, type Raft } from '../src/index.ts';
-import { movedSteps } from '../src/protocol/index.ts';
+import { movedSteps } from '../src/protocol.ts';
 
 const names = ['n1', 'n2', 'n3'];
 const small = { segmentBytes: 65_536, firstSegmentBytes: 65_536, entryBytesMax: 4_096, batchBytesMax: 16_384 };

@@ -1,7 +1,7 @@
 // The classical bugs of Raft implementations, each put into the rules on purpose, and each noticed.
 import { expect, test } from 'vitest';
 import { majority, majorityValue } from '../src/protocol/configurations.ts';
-import type { Rules } from '../src/protocol/index.ts';
+import type { Rules } from '../src/protocol.ts';
 import {
   appendDuringInstallation,
   changeBeforeOwnCommit,

@@ -4,8 +4,8 @@ import type { Address, ByteStream } from '@grp/core';
 import type { Host } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { RaftNetwork } from '../src/index.ts';
-import { decodeHello, encodeHello, frameBytesMax } from '../src/frames.ts';
-import { PayloadCodec } from '../src/payload.ts';
+import { decodeHello, encodeHello, frameBytesMax } from '../src/network/frames.ts';
+import { PayloadCodec } from '../src/protocol/payload.ts';
 import { group, hosts, message, port, server } from './support/servers.ts';
 
 /** A server of an earlier version: it writes nothing on the streams that it accepts. */

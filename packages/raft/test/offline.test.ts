@@ -3,7 +3,7 @@ import { createWorld, type World } from '@grp/sim';
 import { openLog, type Log } from '@grp/storage';
 import { describe, expect, test } from 'vitest';
 import { createRaft, encodeMapCommand, MapStateMachine, RaftNetwork, type Raft } from '../src/index.ts';
-import { beginFromSnapshot, goOnAlone, SessionedStateMachine, type Survival } from '../src/protocol/index.ts';
+import { beginFromSnapshot, goOnAlone, SessionedStateMachine, type Survival } from '../src/protocol.ts';
 
 interface App {
   readonly raft: Raft;

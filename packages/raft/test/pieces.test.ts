@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeMapCommand, MapStateMachine, type StateMachine } from '../src/index.ts';
-import { SessionedStateMachine, type Entry } from '../src/protocol/index.ts';
+import { SessionedStateMachine, type Entry } from '../src/protocol.ts';
 
 const put = (key: string, value: string): Uint8Array => encodeMapCommand({ type: 'put', key, value });
 const remove = (key: string): Uint8Array => encodeMapCommand({ type: 'delete', key });

@@ -1,8 +1,8 @@
 import { decodeState, digestOf, encodeState } from '@grp/core/wire';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
-import { Outcomes, outcomesMax } from '../src/check/outcomes.ts';
-import { differenceText } from '../src/check/rules.ts';
+import { Outcomes, outcomesMax } from '../src/managed/check/outcomes.ts';
+import { differenceText } from '../src/managed/check/rules.ts';
 import { Deployment, names, type Code } from './support/deployment.ts';
 import { guests } from './support/guests.ts';
 

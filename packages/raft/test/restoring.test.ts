@@ -3,7 +3,7 @@ import { jsonCodec, sleep } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { expect, test } from 'vitest';
 import { RaftClient } from '../src/index.ts';
-import { valueMachine } from '../src/protocol/index.ts';
+import { valueMachine } from '../src/protocol.ts';
 import { Deployment, type Code } from './support/deployment.ts';
 
 test.each(['parts', 'one value'])('a stale read of a client gets a whole state while %s is restored', async (kind) => {

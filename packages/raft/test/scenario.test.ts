@@ -1,7 +1,7 @@
 // Servers on a table, with time: elections, priorities, leases, handovers, disks that fail, changes, snapshots.
 import { expect, test } from 'vitest';
 import type { MembershipStep } from '../src/index.ts';
-import type { Entry, Rules } from '../src/protocol/index.ts';
+import type { Entry, Rules } from '../src/protocol.ts';
 import { bare, Script, type Flying } from './support/script.ts';
 
 const three = ['n1', 'n2', 'n3'];

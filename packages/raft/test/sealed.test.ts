@@ -1,9 +1,9 @@
 // Streams between servers of a cluster with a key, and the upgrade from a version that does not seal them.
 import { frameOf } from '@grp/core/wire';
 import { expect, test } from 'vitest';
-import { encodeHello } from '../src/frames.ts';
-import { encodeMessage } from '../src/messages.ts';
-import { PayloadCodec } from '../src/payload.ts';
+import { encodeHello } from '../src/network/frames.ts';
+import { encodeMessage } from '../src/protocol/messages.ts';
+import { PayloadCodec } from '../src/protocol/payload.ts';
 import { group, hosts, message, port, server } from './support/servers.ts';
 
 const keys = [new Uint8Array(32).fill(1)];

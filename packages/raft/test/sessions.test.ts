@@ -1,8 +1,14 @@
 import { expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
-import { SessionTable, sessionLimits, sessionRules, type SessionRules, type Verdict } from '../src/state-machine.ts';
+import {
+  SessionTable,
+  sessionLimits,
+  sessionRules,
+  type SessionRules,
+  type Verdict,
+} from '../src/state/state-machine.ts';
 import type { StateMachine } from '../src/index.ts';
-import { SessionedStateMachine, type Command, type Entry } from '../src/protocol/index.ts';
+import { SessionedStateMachine, type Command, type Entry } from '../src/protocol.ts';
 
 function command(session: number, sequence: number, acknowledged = 1, text = `${session}.${sequence}`): Command {
   return { type: 'command', session, sequence, acknowledged, command: new TextEncoder().encode(text) };

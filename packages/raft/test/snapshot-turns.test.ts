@@ -3,10 +3,10 @@ import { systemClock, type Clock } from '@grp/core';
 import { seededRandom } from '@grp/sim';
 import type { Log } from '@grp/storage';
 import { expect, test } from 'vitest';
-import { StateDigest } from '../src/check/state-digest.ts';
+import { StateDigest } from '../src/managed/check/state-digest.ts';
 import type { RaftConfig } from '../src/index.ts';
-import { LogStorage } from '../src/log-storage.ts';
-import { PayloadCodec } from '../src/payload.ts';
+import { LogStorage } from '../src/server/log-storage.ts';
+import { PayloadCodec } from '../src/protocol/payload.ts';
 import { Script } from './support/script.ts';
 
 const three = ['n1', 'n2', 'n3'];

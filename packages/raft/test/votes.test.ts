@@ -1,6 +1,6 @@
 // The rules by which the leader gives the votes to the hosts.
 import { describe, expect, test } from 'vitest';
-import { isForgotten, voteSteps, type ServerHealth } from '../src/group/votes.ts';
+import { isForgotten, voteSteps, type ServerHealth } from '../src/managed/group/votes.ts';
 
 const running: ServerHealth = { absentMs: undefined, isCaughtUp: true, isLeaving: false, isReplaced: false };
 const states: Readonly<Record<string, Partial<ServerHealth>>> = {

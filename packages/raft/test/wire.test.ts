@@ -1,7 +1,7 @@
 import { assert, nat, property, uint8Array } from 'fast-check';
 import { expect, test } from 'vitest';
 import { ByteWriter, FrameReader, joined } from '@grp/core/wire';
-import type { Entry, Message } from '../src/protocol/index.ts';
+import type { Entry, Message } from '../src/protocol.ts';
 import {
   type ClientResponse,
   decodeClientHello,
@@ -16,9 +16,9 @@ import {
   writeClientRequest,
   writeClientResponse,
   writeServers,
-} from '../src/frames.ts';
-import { decodeMessage, encodeMessage } from '../src/messages.ts';
-import { PayloadCodec } from '../src/payload.ts';
+} from '../src/network/frames.ts';
+import { decodeMessage, encodeMessage } from '../src/protocol/messages.ts';
+import { PayloadCodec } from '../src/protocol/payload.ts';
 
 const configuration = {
   voters: ['a', 'b'],

@@ -29,9 +29,9 @@ import {
 import { openLog } from '@grp/storage';
 import { memoryLimits, nodeDisk } from '@grp/storage/node';
 import { openNetwork, resolveSeeds, dialStreams } from '@grp/transport-udp';
-import { Budget, budgetOf, memoryCheck, sizedValues, type StateMemory } from '../budget.ts';
-import type { Verification } from '../check/rules.ts';
-import { checkMachine, copyOfResult, decoded, resultWithin } from '../callbacks.ts';
+import { Budget, budgetOf, memoryCheck, sizedValues, type StateMemory } from '../managed/budget.ts';
+import type { Verification } from '../managed/check/rules.ts';
+import { checkMachine, copyOfResult, decoded, resultWithin } from '../state/callbacks.ts';
 import {
   answerTimeoutMs,
   clientProposeChecks,
@@ -41,16 +41,16 @@ import {
   serverChecks,
   type WaitOptions,
 } from '../checks.ts';
-import { clientChecks, RaftClient, type ClientReadOptions, type RaftClientOptions } from '../client.ts';
+import { clientChecks, RaftClient, type ClientReadOptions, type RaftClientOptions } from '../client/client.ts';
 import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from '../config.ts';
 import { needsOtherCode, raftError, stopped } from '../errors.ts';
-import type { Versions } from '../level/group-version.ts';
-import { JoiningNetwork } from '../level/joining-network.ts';
-import { refuseLoss } from '../lone-server.ts';
-import { createRaft, type Raft, type RaftEvent } from '../node.ts';
-import type { Overseer } from '../overseer.ts';
-import type { TypedStateMachine, VersionedStateMachine } from '../state-machine.ts';
-import { bytesOf, checkVersioned, valueMachine, type ValueMachine } from '../value-machine.ts';
+import type { Versions } from '../managed/level/group-version.ts';
+import { JoiningNetwork } from '../managed/level/joining-network.ts';
+import { refuseLoss } from '../server/lone-server.ts';
+import { createRaft, type Raft, type RaftEvent } from '../server/node.ts';
+import type { Overseer } from '../managed/consistency.ts';
+import type { TypedStateMachine, VersionedStateMachine } from '../state/state-machine.ts';
+import { bytesOf, checkVersioned, valueMachine, type ValueMachine } from '../state/value-machine.ts';
 import { keyChecks, protection, type KeyOptions } from './keys.ts';
 import { claimFolder, identify, openKeeper, openOverseer, otherGroupError, untilAborted } from './server-folder.ts';
 

@@ -4,14 +4,20 @@ import { within } from '@grp/core/edge';
 import { crc32 } from '@grp/core/wire';
 import { newestLevel } from '@grp/storage';
 import { levelMark } from '@grp/storage/node';
-import type { Budget } from '../budget.ts';
+import type { Budget } from '../managed/budget.ts';
 import { raftError } from '../errors.ts';
-import { isGroupMemory, isPeerFacts, isPeerQuestion, type GroupMemory, type PeerAnswer } from '../group/facts.ts';
-import { GroupKeeper } from '../group/keeper.ts';
-import { hasValidLevels, type LevelFacts, type LevelQuestion } from '../level/rules.ts';
-import type { RaftNetwork } from '../network.ts';
-import type { Raft, RaftOptions } from '../node.ts';
-import { Overseer, type OverseenState } from '../overseer.ts';
+import {
+  isGroupMemory,
+  isPeerFacts,
+  isPeerQuestion,
+  type GroupMemory,
+  type PeerAnswer,
+} from '../managed/group/facts.ts';
+import { GroupKeeper } from '../managed/group/manager.ts';
+import { hasValidLevels, type LevelFacts, type LevelQuestion } from '../managed/level/rules.ts';
+import type { RaftNetwork } from '../network/network.ts';
+import type { Raft, RaftOptions } from '../server/node.ts';
+import { Overseer, type OverseenState } from '../managed/consistency.ts';
 
 type Folder = Disk & { readonly folder: string };
 

@@ -1,6 +1,6 @@
 import { invariant } from '@grp/core';
-import type { Ticket } from '../effects.ts';
-import type { Entry, LogIndex, SnapshotInfo } from '../types.ts';
+import type { Ticket } from './effects.ts';
+import type { Entry, LogIndex, SnapshotInfo } from './types.ts';
 import { bytesOf } from './leader.ts';
 import { emit, type RaftState } from './state.ts';
 

@@ -1,6 +1,6 @@
 import { invariant, nodeOfServer } from '@grp/core';
-import type { MembershipStep, Refusal } from '../effects.ts';
-import type { Configuration, Entry, LogIndex, ServerId } from '../types.ts';
+import type { MembershipStep, Refusal } from './effects.ts';
+import type { Configuration, Entry, LogIndex, ServerId } from './types.ts';
 
 // Who belongs to the group: the configurations of the log, majorities of them, changes, and the order of the servers.
 

@@ -1,6 +1,6 @@
 import { below, type Millis } from '@grp/core';
-import type { VoteRequest, VoteResponse } from '../messages.ts';
-import type { ServerId, Term } from '../types.ts';
+import type { VoteRequest, VoteResponse } from './messages.ts';
+import type { ServerId, Term } from './types.ts';
 import { allVoters, comparePriorities, majority } from './configurations.ts';
 import { beginLeading } from './leader.ts';
 import { endRecovery, mayVoteFor } from './follower.ts';

@@ -1,7 +1,7 @@
 // A follower receives entries (§5.3) and snapshots (§7) from the leader, and acknowledges what is on disk.
 import { below, invariant } from '@grp/core';
-import type { AppendRequest, RecoveryResponse, SnapshotRequest } from '../messages.ts';
-import type { LogIndex, LogPosition, ServerId, Term } from '../types.ts';
+import type { AppendRequest, RecoveryResponse, SnapshotRequest } from './messages.ts';
+import type { LogIndex, LogPosition, ServerId, Term } from './types.ts';
 import { allVoters } from './configurations.ts';
 import { unnoticedLife } from './progress.ts';
 import { becomeFollower, hearLeader } from './roles.ts';

@@ -1,9 +1,9 @@
 // The leader (§5.3): it replicates its log and its snapshots, commits entries, proves with rounds of heartbeats that it
 // still leads, and changes the configuration.
 import { invariant, type Millis } from '@grp/core';
-import type { ClientPayload, MembershipStep, Ticket } from '../effects.ts';
-import type { AppendResponse, SnapshotResponse } from '../messages.ts';
-import { type Configuration, type Entry, entryBytes, type LogIndex, type Payload, type ServerId } from '../types.ts';
+import type { ClientPayload, MembershipStep, Ticket } from './effects.ts';
+import type { AppendResponse, SnapshotResponse } from './messages.ts';
+import { type Configuration, type Entry, entryBytes, type LogIndex, type Payload, type ServerId } from './types.ts';
 import { allVoters, comparePriorities, quorumValue, targetOf, transition } from './configurations.ts';
 import { Progress, unnoticedLife } from './progress.ts';
 import { endHandover, stepDown } from './roles.ts';

@@ -1,6 +1,6 @@
 import { invariant, type Millis } from '@grp/core';
-import type { Effect } from '../effects.ts';
-import type { Message } from '../messages.ts';
+import type { Effect } from './effects.ts';
+import type { Message } from './messages.ts';
 import {
   entryBytes,
   type Entry,
@@ -9,7 +9,7 @@ import {
   type LogPosition,
   type ServerId,
   type Term,
-} from '../types.ts';
+} from './types.ts';
 import type { OpenWrite, Rules } from './rules.ts';
 
 /** Consecutive entries of one term: from `from` up to the next run. */

@@ -1,7 +1,7 @@
 import { invariant, type Machine, type Millis, type Wake } from '@grp/core';
-import type { Effect, Input, Ticket } from '../effects.ts';
-import type { Message } from '../messages.ts';
-import type { Configuration, LogIndex, RoleName, ServerId, Term } from '../types.ts';
+import type { Effect, Input, Ticket } from './effects.ts';
+import type { Message } from './messages.ts';
+import type { Configuration, LogIndex, RoleName, ServerId, Term } from './types.ts';
 import * as applier from './applier.ts';
 import { serverNamed, type ConfigurationEntry } from './configurations.ts';
 import * as election from './election.ts';

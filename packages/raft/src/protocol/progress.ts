@@ -1,6 +1,6 @@
 import { invariant, type Millis } from '@grp/core';
-import type { Ticket } from '../effects.ts';
-import type { LogIndex, ServerId, SnapshotInfo } from '../types.ts';
+import type { Ticket } from './effects.ts';
+import type { LogIndex, ServerId, SnapshotInfo } from './types.ts';
 
 /** A snapshot that is being sent. */
 export interface SnapshotTransfer {

@@ -1,7 +1,7 @@
 import type { Millis } from '@grp/core';
-import type { Ticket } from '../effects.ts';
-import type { ReadIndexRequest, ReadIndexResponse } from '../messages.ts';
-import type { ServerId } from '../types.ts';
+import type { Ticket } from './effects.ts';
+import type { ReadIndexRequest, ReadIndexResponse } from './messages.ts';
+import type { ServerId } from './types.ts';
 import { beat, leaseUntil } from './leader.ts';
 import { drop, emit, refuse, send, type RaftState, type UnprovenRead } from './state.ts';
 

@@ -1,5 +1,5 @@
 import { below, invariant, type Millis } from '@grp/core';
-import type { ServerId, Term } from '../types.ts';
+import type { ServerId, Term } from './types.ts';
 import { allVoters, comparePriorities } from './configurations.ts';
 import { emit, refuse, send, setTerm, type RaftState } from './state.ts';
 

@@ -1,4 +1,4 @@
-import type { Configuration, Entry, LogIndex, LogPosition, ServerId, Term } from '../types.ts';
+import type { Configuration, Entry, LogIndex, LogPosition, ServerId, Term } from './types.ts';
 import { majority, quorumValue } from './configurations.ts';
 
 /** A write that the disk has not confirmed. */

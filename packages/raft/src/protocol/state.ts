@@ -1,8 +1,8 @@
 import { Deadlines, invariant, type Millis, type Random } from '@grp/core';
 import type { RaftConfig } from '../config.ts';
-import type { Effect, Refusal, Ticket } from '../effects.ts';
-import type { AppendResponse, Message, RecoveryResponse } from '../messages.ts';
-import type { Configuration, Entry, HardState, LogIndex, RoleName, ServerId, SnapshotInfo, Term } from '../types.ts';
+import type { Effect, Refusal, Ticket } from './effects.ts';
+import type { AppendResponse, Message, RecoveryResponse } from './messages.ts';
+import type { Configuration, Entry, HardState, LogIndex, RoleName, ServerId, SnapshotInfo, Term } from './types.ts';
 import { allServers, Configurations, emptyConfiguration, isVoter, type ConfigurationEntry } from './configurations.ts';
 import { DiskQueue, LogView, type LogContents } from './log.ts';
 import type { Progress } from './progress.ts';

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { jsonCodec } from '@grp/core';
 import { expect, test } from 'vitest';
-import { versionEntry } from '../../src/level/rules.ts';
-import { valueMachine } from '../../src/value-machine.ts';
+import { versionEntry } from '../../src/managed/level/rules.ts';
+import { valueMachine } from '../../src/state/value-machine.ts';
 
 const golden = JSON.parse(readFileSync(new URL('parts-v4.json', import.meta.url), 'utf8')) as Record<string, string>;
 const states = { whole: () => ({ a: 1 }), parts: () => [1, new Set([2])].values() };

@@ -2,10 +2,10 @@
 // own; this one stays, and must still be read. GRP_GOLDEN=write makes the file of a new format.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { decodeMessage, encodeMessage, type Message } from '../../src/messages.ts';
-import type { Payload } from '../../src/types.ts';
-import { decodeClientHello, decodeHello, encodeClientHello, encodeHello } from '../../src/frames.ts';
-import { PayloadCodec } from '../../src/payload.ts';
+import { decodeMessage, encodeMessage, type Message } from '../../src/protocol/messages.ts';
+import type { Payload } from '../../src/protocol/types.ts';
+import { decodeClientHello, decodeHello, encodeClientHello, encodeHello } from '../../src/network/frames.ts';
+import { PayloadCodec } from '../../src/protocol/payload.ts';
 
 interface Case {
   readonly value: object;

@@ -10,14 +10,7 @@ import {
   type StateMemory,
   type VersionedStateMachine,
 } from '../../src/index.ts';
-import {
-  Budget,
-  JoiningNetwork,
-  Overseer,
-  sizedValues,
-  valueMachine,
-  type OverseenState,
-} from '../../src/protocol/index.ts';
+import { Budget, JoiningNetwork, Overseer, sizedValues, valueMachine, type OverseenState } from '../../src/protocol.ts';
 
 const port = 7_950;
 const small = { segmentBytes: 65_536, firstSegmentBytes: 65_536, entryBytesMax: 4_096, batchBytesMax: 16_384 };

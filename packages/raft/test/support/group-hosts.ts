@@ -14,7 +14,7 @@ import {
   SessionedStateMachine,
   votersMax,
   votersMin,
-} from '../../src/protocol/index.ts';
+} from '../../src/protocol.ts';
 
 const port = 7_950;
 const group = 'g';

@@ -1,6 +1,6 @@
 // Stories in which a classical mistake loses data. Each runs with any rules, and says what went wrong.
 import type { MembershipStep } from '../../src/index.ts';
-import type { Message, Rules } from '../../src/protocol/index.ts';
+import type { Message, Rules } from '../../src/protocol.ts';
 import { bare, Script, type Flying } from './script.ts';
 
 export type Scenario = (rules?: Partial<Rules>) => readonly string[];

@@ -18,7 +18,7 @@ import {
   type Message,
   type Restored,
   type Rules,
-} from '../../src/protocol/index.ts';
+} from '../../src/protocol.ts';
 import { preset, TableDisk } from './table-disk.ts';
 
 export interface Flying {

@@ -2,8 +2,8 @@ import { Keyring, systemRandom, type Address } from '@grp/core';
 import { createWorld, type Host, type World } from '@grp/sim';
 import { nodeAead, sealStreams } from '@grp/transport-udp';
 import { RaftNetwork } from '../../src/index.ts';
-import type { Message } from '../../src/protocol/index.ts';
-import { PayloadCodec } from '../../src/payload.ts';
+import type { Message } from '../../src/protocol.ts';
+import { PayloadCodec } from '../../src/protocol/payload.ts';
 
 export const port = 7_950;
 export const message: Message = { type: 'timeout-now', term: 7 };

@@ -1,4 +1,4 @@
-import type { Effect, Entry, Restored, SnapshotInfo } from '../../src/protocol/index.ts';
+import type { Effect, Entry, Restored, SnapshotInfo } from '../../src/protocol.ts';
 
 /** What a server's disk holds, and what is on its way there. */
 export class TableDisk {

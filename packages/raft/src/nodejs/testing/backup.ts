@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { systemClock, systemRandom } from '@grp/core';
 import { BackupDecoder, openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
-import { openRaftStorage } from '../../log-storage.ts';
-import { PayloadCodec } from '../../payload.ts';
-import { SessionedStateMachine } from '../../state-machine.ts';
-import type { Entry } from '../../types.ts';
+import { openRaftStorage } from '../../server/log-storage.ts';
+import { PayloadCodec } from '../../protocol/payload.ts';
+import { SessionedStateMachine } from '../../state/state-machine.ts';
+import type { Entry } from '../../protocol/types.ts';
 import type { Server } from './server.ts';
 
 /** A snapshot, and the entries after it. */

@@ -10,7 +10,7 @@ import { callNow, checkOptions, checkValue, is, required, type OptionChecks } fr
 import { mix } from '@grp/core/wire';
 import { codecCheck } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
-import { checkVersioned } from '../../value-machine.ts';
+import { checkVersioned } from '../../state/value-machine.ts';
 import { readBackup, replay } from './backup.ts';
 import { allRefused, probe, shortest, type Bench, type Finding } from './probes.ts';
 import { raise, Server, show, type TestedMachine } from './server.ts';

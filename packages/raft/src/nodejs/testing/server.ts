@@ -2,10 +2,10 @@
 import { causeText, type Codec } from '@grp/core';
 import { crc32, digestOf, joined, mix, stateDigest } from '@grp/core/wire';
 import { inspect } from 'node:util';
-import { versionEntry } from '../../level/rules.ts';
-import { machineOfState, type StateFunctions } from '../../state-functions.ts';
-import type { VersionedStateMachine } from '../../state-machine.ts';
-import { bytesOf, valueMachine, valueOf, type ValueMachine } from '../../value-machine.ts';
+import { versionEntry } from '../../managed/level/rules.ts';
+import { machineOfState, type StateFunctions } from '../../state/state-functions.ts';
+import type { VersionedStateMachine } from '../../state/state-machine.ts';
+import { bytesOf, valueMachine, valueOf, type ValueMachine } from '../../state/value-machine.ts';
 
 /** A member of a group of `@grp/gms`: what it does with a message, and its option `state`. */
 export interface GroupMember<Message> {

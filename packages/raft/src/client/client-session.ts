@@ -1,0 +1,141 @@
+import { GrpError, type Clock, type Millis } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
+import { raftError } from '../errors.ts';
+import { sessionLimits } from '../state/state-machine.ts';
+import type { Command, LogIndex } from '../protocol/types.ts';
+
+/** Requests of a client that wait for a connection, or for a number in the session. More are refused. */
+export const waitingMax = 65_536;
+
+/** How long a request may take, and whether the caller still waits. */
+export interface Patience {
+  readonly deadline: Millis;
+  readonly signal?: AbortSignal | undefined;
+}
+
+interface ClientSessionPorts {
+  readonly clock: Clock;
+  /** Opens a session and returns its id. */
+  readonly open: (patience: Patience) => Promise<LogIndex>;
+  /** Sends a command until it is answered. @throws GrpError RAFT_SESSION_REFUSED if the session has ended */
+  readonly send: (command: Command, patience: Patience) => Promise<Uint8Array>;
+}
+
+/** Keeps a client's session, so that each of its commands is carried out once, however often it is sent. */
+export class ClientSession {
+  readonly #ports: ClientSessionPorts;
+  #opening: Promise<CommandNumbers> | undefined;
+  /** The result of `#opening`, so that commands need not wait for a promise. */
+  #current: CommandNumbers | undefined;
+
+  constructor(ports: ClientSessionPorts) {
+    this.#ports = ports;
+  }
+
+  async propose(command: Uint8Array, patience: Patience): Promise<Uint8Array> {
+    for (;;) {
+      const numbers = this.#current ?? (await this.#numbers(patience));
+      const sequence = numbers.draw() ?? (await numbers.drawLater(patience, this.#ports.clock));
+      const { session, acknowledged } = numbers;
+      try {
+        return await this.#ports.send({ type: 'command', session, command, sequence, acknowledged }, patience);
+      } catch (cause) {
+        if (!(cause instanceof GrpError) || cause.context['reason'] !== 'session-expired') throw cause;
+        // The servers have closed the session because it was not used for a long time. A command that was not sent
+        // before is sent in a new one.
+        if (this.#current === numbers) this.#current = this.#opening = undefined;
+        if (cause.context['isUncertain'] === true) throw raftError('RAFT_OUTCOME_UNKNOWN', { cause });
+      } finally {
+        numbers.end(sequence);
+      }
+    }
+  }
+
+  /**
+   * The first commands wait for the same session. If it cannot be opened, each command tries again until its own
+   * timeout.
+   */
+  async #numbers({ deadline, signal }: Patience): Promise<CommandNumbers> {
+    const { clock, open } = this.#ports;
+    for (;;) {
+      const opening = (this.#opening ??= open({ deadline }).then((session) => new CommandNumbers(session)));
+      try {
+        return (this.#current = await orAborted(opening, signal));
+      } catch (cause) {
+        if (signal?.aborted === true) throw cause;
+        if (this.#opening === opening) this.#opening = undefined;
+        const isTemporary = cause instanceof GrpError && cause.code === 'RAFT_NO_LEADER';
+        if (!isTemporary || clock.now() >= deadline) throw cause;
+      }
+    }
+  }
+}
+
+function orAborted<Value>(promise: Promise<Value>, signal: AbortSignal | undefined): Promise<Value> {
+  if (signal === undefined) return promise;
+  const aborted = withResolvers<never>();
+  const abort = (): void => aborted.reject(signal.reason);
+  signal.addEventListener('abort', abort, { once: true });
+  return Promise.race([promise, aborted.promise]).finally(() => signal.removeEventListener('abort', abort));
+}
+
+/** Numbers the commands of one session, and holds back those that the servers would refuse because too many are open. */
+class CommandNumbers {
+  readonly session: LogIndex;
+  #last = 0;
+  /** In ascending order, as they were drawn. */
+  readonly #open = new Set<number>();
+  /** In the order in which they came. */
+  readonly #waiting = new Set<(sequence: number) => void>();
+
+  constructor(session: LogIndex) {
+    this.session = session;
+  }
+
+  /** All commands below this number are answered. */
+  get acknowledged(): number {
+    const [oldest = this.#last + 1] = this.#open;
+    return oldest;
+  }
+
+  /** Undefined: too many commands are open, or others wait already. */
+  draw(): number | undefined {
+    return this.#waiting.size > 0 ? undefined : this.#next();
+  }
+
+  /** Waits until earlier commands are answered. @throws GrpError RAFT_OVERLOADED (nothing was done) */
+  drawLater({ deadline, signal }: Patience, clock: Clock): Promise<number> {
+    const { promise, resolve, reject } = withResolvers<number>();
+    const stop = (cause: unknown): void => {
+      this.#waiting.delete(resolve);
+      reject(cause);
+    };
+    const refuse = (): void => stop(raftError('RAFT_OVERLOADED', { context: { id: 'the client' } }));
+    const abort = (): void => stop(signal?.reason);
+    if (this.#waiting.size < waitingMax) this.#waiting.add(resolve);
+    else refuse();
+    const cancel = clock.wakeAt(deadline, refuse);
+    signal?.addEventListener('abort', abort, { once: true });
+    return promise.finally(() => {
+      cancel();
+      signal?.removeEventListener('abort', abort);
+    });
+  }
+
+  /** The caller no longer waits for the answer. From now on, the servers refuse the command. */
+  end(sequence: number): void {
+    this.#open.delete(sequence);
+    for (const take of this.#waiting) {
+      const next = this.#next();
+      if (next === undefined) return;
+      this.#waiting.delete(take);
+      take(next);
+    }
+  }
+
+  #next(): number | undefined {
+    if (this.#last + 1 >= this.acknowledged + sessionLimits.windowMax) return undefined;
+    this.#open.add(++this.#last);
+    return this.#last;
+  }
+}

@@ -1,0 +1,653 @@
+import {
+  Events,
+  FailoverBackoff,
+  failoverDefaults,
+  FailoverServers,
+  GrpError,
+  parseAddress,
+  systemRandom,
+  type Address,
+  type ByteStream,
+  type Cancel,
+  type Clock,
+  type Closable,
+  type Codec,
+  type EventName,
+  type EventNamed,
+  type IterateOptions,
+  type Listenable,
+  type Logger,
+  type Millis,
+  type OpenOptions,
+  type Random,
+  type Streams,
+} from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
+import {
+  callbackError,
+  checkOptions,
+  Ending,
+  guardedLogger,
+  is,
+  openChecks,
+  reporterOf,
+  required,
+  waitChecks,
+  type OptionChecks,
+} from '@grp/core/edge';
+import { FrameReader } from '@grp/core/wire';
+import { errorOfText } from '../state/callbacks.ts';
+import {
+  answerTimeoutMs,
+  checkLength,
+  clientProposeChecks,
+  clientReadChecks,
+  clockCheck,
+  codecCheck,
+  commandBytesMax,
+  messageBytesMax,
+  nameCheck,
+  randomCheck,
+  type WaitOptions,
+} from '../checks.ts';
+import { ClientSession, waitingMax, type Patience } from './client-session.ts';
+import { answerLost, raftError, readUnanswered, sessionRefused } from '../errors.ts';
+import { dialer, type Dial, type ResolveAddress } from '../network/dial.ts';
+import type { LogIndex } from '../protocol/types.ts';
+import { bytesOf, valueOf } from '../state/value-machine.ts';
+import * as frames from '../network/frames.ts';
+import type { ClientRefusal, ClientRequest, ClientResponse } from '../network/frames.ts';
+import { PayloadCodec } from '../protocol/payload.ts';
+
+/** The ports of a client. */
+export interface RaftClientPorts {
+  readonly streams: Streams;
+  readonly clock: Clock;
+  readonly random?: Random;
+  /** Looks up the host names in addresses, for each connection (default: `streams` does it). */
+  readonly resolve?: ResolveAddress;
+  /** `close` also closes `streams` (default false). */
+  readonly ownsStreams?: boolean;
+}
+
+/** Which servers a client asks, and in which group. */
+export interface RaftClientOptions extends Pick<OpenOptions, 'logger' | 'onError'> {
+  /**
+   * Addresses of servers, as `host:port`. One running server is enough, because it sends the addresses of the others.
+   */
+  readonly servers: readonly string[];
+  /** Default `raft`. */
+  readonly group?: string;
+  /** Servers of a cluster with another `--label` refuse this client (default: any cluster is right). */
+  readonly label?: string | undefined;
+  /** Longest time for an answer, including all attempts (default 5 s). */
+  readonly timeoutMs?: Millis;
+  /** Encodes commands, queries and answers. It must be the same as on the servers (default: they are bytes). */
+  readonly codec?: Codec;
+}
+
+/** How a client sends a command. */
+export interface RequestOptions {
+  /**
+   * A session of `openSession`, with numbers of your own. The default is the client's session: each command is carried
+   * out once, however often it is sent. `none` is faster. If a connection breaks, such commands fail with
+   * RAFT_OUTCOME_UNKNOWN, so use it for commands that may be repeated.
+   */
+  readonly session?: { readonly id: LogIndex; readonly sequence: number; readonly acknowledged: number } | 'none';
+  /** Stops waiting and throws the signal's reason. If the command was sent, it may still be carried out. */
+  readonly signal?: AbortSignal;
+  /** Longest time for the answer (default: that of the client). */
+  readonly timeoutMs?: Millis;
+}
+
+/** How a client reads. */
+export interface ClientReadOptions {
+  /**
+   * True: the server answers from its own copy. This needs no majority, but the copy may lack the newest commands.
+   * Default: the answer contains everything that was acknowledged before the call (linearizable).
+   */
+  readonly isStale?: boolean;
+  readonly signal?: AbortSignal;
+  /** Longest time for the answer (default: that of the client). */
+  readonly timeoutMs?: Millis;
+}
+
+/** A connection of a client to a server has opened or broken. The client connects again by itself. */
+export interface RaftClientEvent {
+  readonly type: 'connected' | 'disconnected';
+  readonly address: string;
+}
+
+const portChecks: OptionChecks<RaftClientPorts> = {
+  streams: required(is.objectWith('dial')),
+  clock: required(clockCheck),
+  random: randomCheck,
+  resolve: is.function,
+  ownsStreams: is.flag,
+};
+
+export const clientChecks: OptionChecks<RaftClientOptions> = {
+  servers: required(is.listOf(is.string)),
+  group: nameCheck,
+  label: is.either(nameCheck, is.oneOf('')),
+  timeoutMs: is.timeout,
+  codec: codecCheck,
+  logger: openChecks.logger,
+  onError: is.function,
+};
+
+// All waiting requests share one attempt, so attempts can be frequent. An election takes a few hundred ms.
+const pauses = { firstMs: 10, maxMs: 40 };
+const noSession = { id: 0, sequence: 0, acknowledged: 0 };
+
+/**
+ * Sends commands and queries to a group over one stream, many at the same time. It finds the leader, connects to each
+ * new one, and repeats unanswered requests. Each command is carried out once.
+ * @example
+ * const client = new RaftClient<{ add: number }, number>(ports, {
+ *   servers: ['127.0.0.1:7950'],
+ *   codec: jsonCodec,
+ * });
+ * console.log(await client.propose({ add: 1 }));
+ */
+export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Command>
+  implements Listenable<RaftClientEvent>, Closable
+{
+  readonly #ports: RaftClientPorts;
+  readonly #dial: Dial;
+  readonly #servers: FailoverServers;
+  readonly #backoff: FailoverBackoff;
+  readonly #group: string;
+  readonly #label: string | undefined;
+  readonly #timeoutMs: Millis;
+  readonly #codec: Codec | undefined;
+  readonly #session: ClientSession;
+  /** The connection for new requests. */
+  #current: ClientConnection | undefined;
+  /** Connections to former leaders, until all their requests are answered. */
+  readonly #old = new Set<ClientConnection>();
+  /** Requests that wait for the next attempt. */
+  #waiting: Asked[] = [];
+  #cancelPause: Cancel | undefined;
+  #cancelSweep: Cancel | undefined;
+  #isClosed = false;
+  readonly #logger: Logger;
+  readonly #events: Events<RaftClientEvent>;
+  readonly #ending = new Ending();
+  /** Resolves after `close`. A client does not end by itself. */
+  readonly closed: Promise<Error | undefined> = this.#ending.closed;
+
+  /** @throws GrpError ADDRESS_INVALID, RAFT_SERVERS_MISSING, ARGUMENT_INVALID */
+  constructor(givenPorts: RaftClientPorts, options: RaftClientOptions) {
+    const ports = checkOptions('new RaftClient', givenPorts, portChecks);
+    const checked = checkOptions('new RaftClient', options, clientChecks);
+    const { servers, group = 'raft', timeoutMs = answerTimeoutMs, codec, onError } = checked;
+    const { random = systemRandom() } = ports;
+    if (servers.length === 0) throw raftError('RAFT_SERVERS_MISSING', { context: { group } });
+    for (const server of servers) parseAddress(server);
+    this.#ports = ports;
+    this.#dial = dialer(ports, ports.resolve);
+    this.#servers = new FailoverServers({ servers: [...servers], random });
+    this.#backoff = new FailoverBackoff({ ...pauses, random });
+    this.#group = group;
+    this.#label = options.label;
+    this.#timeoutMs = timeoutMs;
+    this.#codec = codec;
+    this.#logger = guardedLogger(checked.logger);
+    const report = reporterOf({ onError, logger: this.#logger }, 'raft.error');
+    const failed = (cause: unknown): void => report(callbackError('A listener of a raft client', cause));
+    this.#events = new Events(failed, ['connected', 'disconnected']);
+    this.#session = new ClientSession({
+      clock: ports.clock,
+      open: async (patience) => (await this.#ask({ type: 'register' }, patience)).index,
+      send: async (command, patience) => (await this.#ask(command, patience)).answer,
+    });
+  }
+
+  /**
+   * Returns the state machine's answer when the command was applied.
+   * @throws GrpError RAFT_NO_LEADER, RAFT_OVERLOADED, RAFT_CLIENTS_REFUSED, RAFT_COMMAND_TOO_LONG, VALUE_NOT_JSON,
+   * RAFT_VERSION_UNAVAILABLE (nothing was done); RAFT_COMMAND_REFUSED (`apply` has thrown); RAFT_ANSWER_LOST (it was applied); RAFT_OUTCOME_UNKNOWN,
+   * RAFT_SESSION_REFUSED
+   */
+  async propose(command: Command, options?: RequestOptions): Promise<Answer> {
+    const { session, signal, timeoutMs } = checkOptions('raft.propose', options, clientProposeChecks);
+    signal?.throwIfAborted();
+    if (this.#isClosed) throw withReleasedCode(this.#closedError());
+    const patience = this.#patience(signal, timeoutMs);
+    const codec = this.#codec;
+    const bytes = bytesOf(command, codec);
+    checkLength(bytes, commandBytesMax);
+    if (session === undefined) return valueOf(await this.#session.propose(bytes, patience), codec, 'command') as Answer;
+    const { id, sequence, acknowledged } = session === 'none' ? noSession : session;
+    const payload = { type: 'command', session: id, sequence, acknowledged, command: bytes } as const;
+    return valueOf((await this.#ask(payload, patience)).answer, codec, 'command') as Answer;
+  }
+
+  /**
+   * Asks the state machine's `query`, which changes nothing.
+   * @throws GrpError RAFT_NO_LEADER, RAFT_CLIENTS_REFUSED, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED
+   */
+  async read(query: Query, options?: ClientReadOptions): Promise<Answer> {
+    const { isStale = false, signal, timeoutMs } = checkOptions('raft.read', options, clientReadChecks);
+    const patience = this.#patience(signal, timeoutMs);
+    const payload = { type: 'query', isStale, query: bytesOf(query, this.#codec) } as const;
+    checkLength(payload.query, messageBytesMax);
+    return valueOf((await this.#ask(payload, patience)).answer, this.#codec, 'query') as Answer;
+  }
+
+  /**
+   * Opens a session and returns its id. If you do not pass one, `propose` uses the client's own session.
+   * @throws as `propose`
+   */
+  async openSession(options?: WaitOptions): Promise<LogIndex> {
+    const { signal, timeoutMs } = checkOptions('raft.openSession', options, waitChecks);
+    return (await this.#ask({ type: 'register' }, this.#patience(signal, timeoutMs))).index;
+  }
+
+  /** Calls the listener for each event with this name, until the returned function is called. */
+  on<Name extends EventName<RaftClientEvent>>(
+    name: Name,
+    listener: (event: EventNamed<RaftClientEvent, Name>) => void,
+  ): Cancel;
+  /** Calls the listener for every event. */
+  on(listener: (event: RaftClientEvent) => void): Cancel;
+  on(...args: [unknown, unknown?]): Cancel {
+    return this.#events.on(...(args as Parameters<Events<RaftClientEvent>['on']>));
+  }
+
+  /** The events from now on, until `close`. */
+  events(options?: IterateOptions): AsyncIterableIterator<RaftClientEvent> {
+    return this.#events.iterate(options);
+  }
+
+  /**
+   * Ends all connections at once. Unanswered commands fail with RAFT_OUTCOME_UNKNOWN. Later calls send nothing, and fail
+   * with RAFT_CLIENT_CLOSED; for `propose`, this is the `cause` of RAFT_OUTCOME_UNKNOWN. Close the `Streams` port yourself.
+   */
+  close(): Promise<void> {
+    return this.#ending.end(() => {
+      this.#isClosed = true;
+      this.#cancelPause?.();
+      this.#cancelSweep?.();
+      for (const connection of [this.#current, ...this.#old]) connection?.close();
+      this.#old.clear();
+      for (const asked of this.#waiting.splice(0)) asked.fail(unanswered(asked));
+      this.#events.close();
+      return this.#ports.ownsStreams === true ? this.#ports.streams.close() : undefined;
+    });
+  }
+
+  [Symbol.dispose](): void {
+    void this.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #patience(signal: AbortSignal | undefined, timeoutMs = this.#timeoutMs): Patience {
+    signal?.throwIfAborted();
+    if (this.#isClosed) throw this.#closedError();
+    return { deadline: this.#ports.clock.now() + timeoutMs, signal };
+  }
+
+  #closedError(): GrpError {
+    return raftError('RAFT_CLIENT_CLOSED', { context: { group: this.#group } });
+  }
+
+  #tell(type: RaftClientEvent['type'], address: Address): void {
+    this.#logger.log('info', `raft.client-${type}`, { group: this.#group, address });
+    this.#events.emit({ type, address });
+  }
+
+  #ask(payload: Asked['payload'], { deadline, signal }: Patience): Promise<DoneResponse> {
+    const { promise, resolve: done, reject: fail } = withResolvers<DoneResponse>();
+    const asked: Asked = { payload, deadline, isUncertain: false, done, fail };
+    this.#send(asked);
+    this.#sweepLater();
+    if (signal === undefined) return promise;
+    const abort = (): void => {
+      asked.deadline = -Infinity; // the next sweep forgets it
+      fail(signal.reason);
+    };
+    signal.addEventListener('abort', abort, { once: true });
+    return promise.finally(() => signal.removeEventListener('abort', abort));
+  }
+
+  #send(asked: Asked): void {
+    if (this.#isClosed) return asked.fail(unanswered(asked));
+    if (this.#cancelPause === undefined) return this.#connection().ask(asked);
+    if (this.#waiting.length >= waitingMax)
+      return asked.fail(raftError('RAFT_OVERLOADED', { context: { id: 'client' } }));
+    this.#waiting.push(asked);
+  }
+
+  #connection(to?: Address): ClientConnection {
+    if (this.#current !== undefined && (to === undefined || to === this.#current.address)) return this.#current;
+    this.#leave();
+    // The constructor requires at least one server, and the client never forgets it.
+    const address = (to ?? this.#servers.next()) as Address;
+    this.#current = new ClientConnection(
+      this.#dial,
+      address,
+      { group: this.#group, label: this.#label },
+      {
+        settle: (asked, response) => this.#settle(asked, response, address),
+        learn: (servers) => this.#servers.learn(servers),
+        opened: () => this.#tell('connected', address),
+        gone: (connection, wasOpen) => {
+          this.#old.delete(connection);
+          this.#servers.failed(address);
+          if (this.#current === connection) this.#current = undefined;
+          if (wasOpen) this.#tell('disconnected', address);
+        },
+      },
+    );
+    return this.#current;
+  }
+
+  /** New requests use another connection. Requests on this one may still be answered. */
+  #leave(): void {
+    const former = this.#current;
+    this.#current = undefined;
+    if (former !== undefined && former.size > 0) this.#old.add(former);
+    else former?.close();
+  }
+
+  /** The server may have failed, so only requests that must not be sent twice still wait for it. */
+  #leaveSilent(current: ClientConnection): void {
+    this.#servers.failed(current.address);
+    const asked = current.drop(isRepeatable);
+    this.#leave();
+    for (const one of asked) this.#again(one);
+  }
+
+  #settle(asked: Asked, response: ClientResponse | 'not-sent', address: Address): void {
+    if (response === 'not-sent') return this.#again(asked);
+    if (response.type === 'done') {
+      this.#backoff.reset();
+      this.#servers.worked(address);
+      return asked.done(response);
+    }
+    if (response.type === 'session-refused') return asked.fail(sessionError(response.reason, asked));
+    if (response.type === 'unknown') {
+      asked.isUncertain = true;
+      return isRepeatable(asked) ? this.#again(asked) : asked.fail(unanswered(asked));
+    }
+    const { leader, reason } = response;
+    if (reason === 'query-failed') {
+      const cause = errorOfText(leader || 'its log has the error');
+      return asked.fail(
+        raftError('RAFT_QUERY_FAILED', { context: { group: this.#group, address, reason: cause.message }, cause }),
+      );
+    }
+    const final = finalRefusals[reason];
+    if (final !== undefined) return asked.fail(raftError(final, { context: { group: this.#group, address } }));
+    this.#servers.lead(reason === 'not-leader' && leader !== '' && leader !== address ? leader : undefined);
+    return this.#again(asked, this.#servers.leader as Address | undefined);
+  }
+
+  /**
+   * Sends a request again: at once to the leader that a server has named, otherwise to another server after a pause.
+   */
+  #again(asked: Asked, leader?: Address): void {
+    if (this.#isClosed) return asked.fail(unanswered(asked));
+    if (leader !== undefined && this.#cancelPause === undefined && leader !== this.#current?.address)
+      return this.#connection(leader).ask(asked);
+    const { clock } = this.#ports;
+    this.#cancelPause ??= clock.wakeAt(clock.now() + this.#backoff.next(), () => {
+      this.#cancelPause = undefined;
+      this.#leave();
+      for (const one of this.#waiting.splice(0)) this.#send(one);
+    });
+    this.#waiting.push(asked);
+  }
+
+  // One timer for all requests, because most are answered long before their timeout.
+  #sweepLater(): void {
+    const { clock } = this.#ports;
+    this.#cancelSweep ??= clock.wakeAt(clock.now() + tickMs, () => {
+      this.#cancelSweep = undefined;
+      const now = clock.now();
+      const isLate = ({ deadline }: Asked): boolean => deadline <= now;
+      for (const asked of this.#waiting.filter(isLate)) this.#fail(asked);
+      this.#waiting = this.#waiting.filter((asked) => !isLate(asked));
+      let left = this.#waiting.length;
+      for (const connection of [this.#current, ...this.#old]) {
+        for (const asked of connection?.drop(isLate) ?? []) this.#fail(asked);
+        connection?.tick();
+        left += connection?.size ?? 0;
+      }
+      if (this.#current?.isSilent === true) this.#leaveSilent(this.#current);
+      if (left > 0) this.#sweepLater();
+    });
+  }
+
+  /** The request has timed out. */
+  #fail({ payload, isUncertain, fail }: Asked): void {
+    if (payload.type === 'command' && isUncertain) return fail(raftError('RAFT_OUTCOME_UNKNOWN'));
+    const id = `The client of the group ${this.#group} asked ${this.#servers.all.join(', ')} and`;
+    return fail(raftError('RAFT_NO_LEADER', { context: { id } }));
+  }
+}
+
+/** Refusals that every other server would repeat. */
+const finalRefusals: Partial<Record<ClientRefusal, Parameters<typeof raftError>[0]>> = {
+  'no-clients': 'RAFT_CLIENTS_REFUSED',
+  'no-queries': 'RAFT_QUERIES_REFUSED',
+};
+
+function unanswered({ payload }: Asked): GrpError {
+  return payload.type === 'query' ? readUnanswered() : raftError('RAFT_OUTCOME_UNKNOWN');
+}
+
+/** Released programs know `propose` of a closed client by this code, and repeat the command with another client. */
+function withReleasedCode(cause: GrpError): GrpError {
+  const { message, hint, context } = cause;
+  return new GrpError({ code: 'RAFT_OUTCOME_UNKNOWN', kind: 'unreachable', message, hint, context, cause });
+}
+
+function sessionError(reason: string, { payload, isUncertain }: Asked): GrpError {
+  const [name] = reason.split(':', 1);
+  const detail = reason.slice(reason.indexOf(':') + 1);
+  if (name === frames.finalReasons.answerLost) return answerLost(new Error(detail));
+  if (name === frames.finalReasons.version)
+    return raftError('RAFT_VERSION_UNAVAILABLE', { context: { problem: detail } });
+  if (name === frames.finalReasons.full) return raftError('RAFT_FULL', { context: { problem: detail } });
+  if (name === frames.finalReasons.tooLong && payload.type === 'command')
+    return raftError('RAFT_COMMAND_TOO_LONG', { context: { bytes: payload.command.length, bytesMax: Number(detail) } });
+  return sessionRefused(reason, { isUncertain });
+}
+
+/**
+ * A command of a session is carried out once, even if it is sent again. Opening a session or sending a query twice
+ * causes no harm.
+ */
+function isRepeatable({ payload }: Asked): boolean {
+  return payload.type !== 'command' || payload.session !== 0;
+}
+
+type DoneResponse = Extract<ClientResponse, { type: 'done' }>;
+
+/** A request of a client. It is kept until it is answered, also when it is sent again. */
+interface Asked {
+  readonly payload: ClientRequest['payload'];
+  /** After this time, the caller no longer waits. */
+  deadline: Millis;
+  /** A server may have carried it out, but the answer was lost. */
+  isUncertain: boolean;
+  readonly done: (response: DoneResponse) => void;
+  readonly fail: (cause: unknown) => void;
+}
+
+/** How often `tick` is called while requests are open. */
+const tickMs = 50;
+/** Silence is measured in ticks, so that a pause of this process does not count. */
+const keepaliveTicks = 300 / tickMs;
+const deadTicks = 1_500 / tickMs;
+const silentTicks = failoverDefaults.silentMs / tickMs;
+
+interface ConnectionListener {
+  readonly settle: (asked: Asked, response: ClientResponse | 'not-sent') => void;
+  /** Receives the addresses of the group's servers. Servers of older versions do not send them. */
+  readonly learn: (servers: readonly string[]) => void;
+  readonly opened: () => void;
+  /** The connection has broken, and accepts no more requests. */
+  readonly gone: (connection: ClientConnection, wasOpen: boolean) => void;
+}
+
+/**
+ * A client's stream to one server. It can have many unanswered requests. Those of one event-loop turn share a write.
+ */
+class ClientConnection {
+  readonly address: Address;
+  readonly #listener: ConnectionListener;
+  readonly #stream: ByteStream;
+  readonly #payloads = new PayloadCodec();
+  readonly #requests: frames.FrameSender;
+  readonly #asked = new Map<number, Asked>();
+  /** Queries that wait until the server has shown that it understands queries. Older servers would close the stream. */
+  #queries: number[] | undefined = [];
+  #ticket = 0;
+  /** Requests up to this one have been written to the stream. */
+  #sentThrough = 0;
+  #isOpen = false;
+  #isClosed = false;
+  /** The server answers keep-alives. If it stops doing so, it has failed. */
+  #sendsKeepalives = false;
+  /** Ticks since the server was heard, or had nothing to answer. */
+  #ticksSilent = 0;
+  #ticksIdle = 0;
+
+  constructor(
+    dial: Dial,
+    address: Address,
+    { group, label }: Omit<frames.ClientHello, 'wantsServers'>,
+    listener: ConnectionListener,
+  ) {
+    this.address = address;
+    this.#listener = listener;
+    const reader = new FrameReader(frames.frameBytesMax);
+    const stream = dial(
+      address,
+      {
+        onOpen: () => {
+          this.#isOpen = true;
+          this.#requests.drained();
+          listener.opened();
+        },
+        onData: (bytes) => {
+          this.#ticksSilent = 0;
+          const received = reader.push(bytes);
+          if (received?.every((frame) => this.#take(frame)) !== true) stream.abort();
+        },
+        onDrain: () => this.#requests.drained(),
+        // A server that has ended its side sends no more answers. If a process is killed, the system ends its side.
+        onEnd: () => {
+          stream.abort();
+          this.#broken();
+        },
+        onClose: () => this.#broken(),
+      },
+      { timeoutMs: failoverDefaults.dialMs },
+    );
+    this.#stream = stream;
+    this.#requests = new frames.FrameSender((bytes) => {
+      this.#sentThrough = this.#ticket;
+      this.#ticksIdle = 0;
+      return stream.write(bytes);
+    }, false);
+    this.#requests.frame((writer) => writer.raw(frames.encodeClientHello(group, { wantsServers: true, label })));
+  }
+
+  /** Requests that are not answered. */
+  get size(): number {
+    return this.#asked.size;
+  }
+
+  /**
+   * The server does not answer. It may have failed, but servers of older versions, which send no keep-alives, may only
+   * be slow.
+   */
+  get isSilent(): boolean {
+    return this.#ticksSilent >= silentTicks;
+  }
+
+  /** Call this every `tickMs` while requests are open. It closes the connection to a failed server. */
+  tick(): void {
+    if (this.#asked.size === 0) this.#ticksSilent = 0;
+    if (this.#asked.size === 0 || !this.#isOpen) return;
+    this.#ticksSilent++;
+    this.#ticksIdle++;
+    if (!this.#sendsKeepalives) return;
+    if (this.#ticksSilent >= deadTicks) this.#stream.abort();
+    else if (this.#ticksIdle >= keepaliveTicks) this.#requests.frame((writer) => writer.raw(frames.clientKeepalive));
+  }
+
+  ask(asked: Asked): void {
+    const ticket = ++this.#ticket;
+    this.#asked.set(ticket, asked);
+    if (asked.payload.type === 'query' && this.#queries !== undefined) this.#queries.push(ticket);
+    else this.#write(ticket, asked);
+  }
+
+  /** Removes requests and returns them. Later answers to them are ignored, so it is unknown how they end. */
+  drop(which: (asked: Asked) => boolean): readonly Asked[] {
+    const dropped: Asked[] = [];
+    for (const [ticket, asked] of this.#asked) {
+      if (!which(asked)) continue;
+      this.#asked.delete(ticket);
+      asked.isUncertain = true;
+      dropped.push(asked);
+    }
+    return dropped;
+  }
+
+  close(): void {
+    if (this.#isOpen) this.#stream.end();
+    else this.#stream.abort();
+    this.#end();
+  }
+
+  #write(ticket: number, { payload }: Asked): void {
+    this.#requests.frame((writer) => frames.writeClientRequest(writer, { ticket, payload }, this.#payloads));
+  }
+
+  /** False: the bytes are not from a server of the group. */
+  #take(frame: Uint8Array): boolean {
+    const servers = frame[0] === 0 ? frames.decodeServers(frame) : undefined;
+    if (servers !== undefined) {
+      this.#listener.learn(servers);
+      const queries = this.#queries ?? [];
+      this.#queries = undefined;
+      for (const ticket of queries) {
+        const asked = this.#asked.get(ticket);
+        if (asked !== undefined) this.#write(ticket, asked);
+      }
+      return true;
+    }
+    const answer = frames.decodeClientResponse(frame);
+    if (answer === undefined) return false;
+    const asked = this.#asked.get(answer.ticket);
+    this.#asked.delete(answer.ticket);
+    if (asked !== undefined) this.#listener.settle(asked, answer.response);
+    else if (answer.ticket === 0) this.#sendsKeepalives = true;
+    return true;
+  }
+
+  #broken(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#listener.gone(this, this.#isOpen);
+    this.#end();
+  }
+
+  #end(): void {
+    this.#isClosed = true;
+    const open = [...this.#asked];
+    this.#asked.clear();
+    for (const [ticket, asked] of open)
+      this.#listener.settle(asked, ticket > this.#sentThrough ? 'not-sent' : { type: 'unknown' });
+  }
+}

@@ -1,0 +1,154 @@
+import type { GrpError, Millis } from '@grp/core';
+import { reporterOf } from '@grp/core/edge';
+import { newestLevel } from '@grp/storage';
+import { ReplicaCheck } from './check/replica-check.ts';
+import {
+  differenceText,
+  isCheckAnswer,
+  isCheckQuestion,
+  type CheckedState,
+  type ReplicaDifference,
+} from './check/rules.ts';
+import { raftError } from '../errors.ts';
+import { GroupLevel, type GroupLevelPorts } from './level/group-level.ts';
+import { GroupVersion, type VersionedState } from './level/group-version.ts';
+import type { LevelFacts, LevelQuestion, LeveledState } from './level/rules.ts';
+import type { RaftNetwork } from '../network/network.ts';
+import type { Oversight, OverseenServer } from '../server/node.ts';
+import { wasConnected } from '../network/peer-requests.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import type { ServerId } from '../protocol/types.ts';
+
+/** What a state machine offers besides commands and snapshots. */
+export interface OverseenState {
+  /** For features above format level 1. */
+  readonly leveled?: LeveledState | undefined;
+  readonly versioned?: VersionedState | undefined;
+  /** Default: the bytes of answers are compared, and a difference is a warning. */
+  readonly checked?: CheckedState | undefined;
+}
+
+interface OverseerPorts extends Omit<GroupLevelPorts, 'state'> {
+  readonly onError?: ((error: GrpError) => void) | undefined;
+}
+
+type Join = RaftNetwork['join'];
+/** The fields of a question or answer between servers that belong to the comparison of replicas. */
+type WithCheck = { readonly check?: unknown };
+
+const answerTimeoutMs: Millis = 1_000;
+const unversioned: VersionedState = { known: 1, current: () => 1, neededBy: () => 1 };
+
+/**
+ * Keeps the replicas of one group equal, on one server of a host or of `openRaft`: by the format level, by the version of
+ * the state machine, and by comparing them. All three use the same question between servers.
+ */
+export class Overseer implements Oversight {
+  readonly level: GroupLevel;
+  readonly versions: GroupVersion;
+  readonly check: ReplicaCheck;
+  /** Whether a server that differs from the majority stands aside. */
+  readonly isStrict: boolean;
+  readonly admit: Oversight['admit'];
+  readonly #ports: OverseerPorts;
+  readonly #known: number;
+  #server: OverseenServer | undefined;
+  #told: ReplicaDifference | undefined;
+
+  constructor(ports: OverseerPorts, { leveled, versioned, checked = { isStrict: false } }: OverseenState) {
+    const { group, clock, isEmbedded } = ports;
+    const raft = () => group().raft;
+    this.#ports = ports;
+    this.#known = versioned?.known ?? 1;
+    this.isStrict = checked.isStrict;
+    this.level = new GroupLevel({ ...ports, state: leveled });
+    this.versions = new GroupVersion({
+      state: versioned ?? unversioned,
+      level: this.level,
+      group: () => (isEmbedded === true ? undefined : group().name),
+      raft,
+      ask: (id, question) => this.#ask(id, question),
+      clock,
+    });
+    this.admit = versioned && ((command) => this.versions.admit(command));
+    this.check = new ReplicaCheck({
+      state: checked,
+      version: this.#known,
+      level: this.level,
+      group: () => group().name,
+      raft,
+      ask: async (id, check) => {
+        const facts = await this.#ask(id, { check });
+        return facts && (isCheckAnswer(facts.check) ? facts.check : 'unable');
+      },
+      onChange: () => this.#changed(),
+      clock,
+    });
+  }
+
+  /** Says how the replicas differ; undefined: they are not known to. */
+  get problem(): GrpError | undefined {
+    const { difference } = this.check;
+    if (difference === undefined) return undefined;
+    const context = { group: this.#ports.group().name, problem: differenceText(difference) };
+    return raftError('RAFT_REPLICAS_DIFFER', { context });
+  }
+
+  /** Returns the state machine for the log. */
+  watch(machine: StateMachine): StateMachine {
+    return this.check.watch(this.level.watch(machine));
+  }
+
+  attach(server: OverseenServer): void {
+    this.#server = server;
+  }
+
+  /** Joins the network with `join`, when the log is open and its snapshot is restored. */
+  join(options: Parameters<Join>[0], join: Join): ReturnType<Join> {
+    const peers = this.level.join(options, join);
+    this.check.start();
+    return {
+      ...peers,
+      close: () => {
+        this.check.stop();
+        peers.close();
+      },
+    };
+  }
+
+  /** Acts on a peer's question, and returns its part of the answer. Undefined: as false of `GroupLevel.hear`. */
+  answer(question: LevelQuestion & WithCheck): (LevelFacts & WithCheck) | undefined {
+    if (!this.level.hear(question)) return undefined;
+    this.versions.hear(question);
+    const check = isCheckQuestion(question.check) ? { check: this.check.answer(question.check) } : {};
+    return { formatLevel: newestLevel, ...(this.#known > 1 && { machineVersion: this.#known }), ...check };
+  }
+
+  async #ask(id: ServerId, question: LevelQuestion & WithCheck): Promise<(LevelFacts & WithCheck) | undefined> {
+    const { ask, group } = this.#ports;
+    try {
+      const facts = await ask(id, { ask: 'server', group: group().wireName, ...question }, answerTimeoutMs);
+      return facts?.id === id ? facts : undefined;
+    } catch (cause) {
+      // Commit ea23c49 closes all questions, but so does a server that is starting.
+      return wasConnected(cause) && question.check === undefined ? {} : undefined;
+    }
+  }
+
+  #changed(): void {
+    const { logger, group, onError } = this.#ports;
+    const { problem, check } = this;
+    const { difference, isAside } = check;
+    const isNews = difference !== this.#told;
+    this.#told = difference;
+    this.#server?.standAside(isAside ? problem : undefined);
+    if (difference === undefined || problem === undefined) {
+      logger.log('info', 'raft.replicas-agree', { group: group().name });
+      return this.#server?.emit({ type: 'agree' });
+    }
+    const fields = { group: group().name, problem: differenceText(difference), isAside, hint: problem.hint ?? '' };
+    logger.log(this.isStrict ? 'error' : 'warn', 'raft.replicas-differ', fields);
+    this.#server?.emit({ type: 'differ', difference, isAside });
+    if (isNews) reporterOf({ onError })(problem);
+  }
+}

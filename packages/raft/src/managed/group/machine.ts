@@ -1,0 +1,561 @@
+import { nodeOfServer, type Machine, type Millis, type Random, type Wake } from '@grp/core';
+import { allServers, allVoters, majority } from '../../protocol/configurations.ts';
+import type { RaftStatus } from '../../protocol/machine.ts';
+import type { ServerId } from '../../protocol/types.ts';
+import {
+  addressesOfOriginal,
+  isCheckingMove,
+  isIsolated,
+  isOriginWithOtherLabel,
+  originalOf,
+  serversWithId,
+} from './copies.ts';
+import {
+  referralsMax,
+  removalsMax,
+  type GroupFacts,
+  type GroupMemory,
+  type LeaderList,
+  type PeerAnswer,
+  type PeerFacts,
+  type PeerQuestion,
+  type Verdict,
+} from './facts.ts';
+import { isChecking, mustStartOver, nextGroupId, peerOf, supersedes } from './identity.ts';
+import { isChangePending, mayLeave, nextSteps, noteAbsences } from './leader.ts';
+import { isAwaited, settledPins } from './pinned.ts';
+import {
+  hasServer,
+  isFull,
+  isMoved,
+  knownPeers,
+  phaseOf,
+  type GroupEffect,
+  type GroupOptions,
+  type GroupState,
+  type Peer,
+  type ServerIdentity,
+  type Surroundings,
+} from './state.ts';
+import { addressesOfWitnesses, nextReplaced, replacementIn } from './takeover.ts';
+
+/** An input of `GroupMachine`. */
+export type GroupInput =
+  /** The folder is empty. `listedCount`: a list of so many first voters names this server. */
+  | { readonly type: 'look'; readonly listedCount: number | undefined }
+  /** This server has an identity, and opens its log. `hasChecked`: see `isChecking`. */
+  | {
+      readonly type: 'identified';
+      readonly identity: ServerIdentity;
+      readonly memory: GroupMemory;
+      readonly hasChecked: boolean;
+      /** The folder has run before, perhaps at another address (default false). */
+      readonly mayBeCopy?: boolean;
+    }
+  | { readonly type: 'observed'; readonly status: RaftStatus | undefined; readonly surroundings?: Surroundings }
+  | { readonly type: 'asked'; readonly question: PeerQuestion }
+  /** `refused`: the node closes the stream, as the oldest release does. */
+  | { readonly type: 'answered'; readonly from: string; readonly answer: PeerAnswer | 'silent' | 'refused' }
+  | { readonly type: 'saved'; readonly memory: GroupMemory }
+  | { readonly type: 'changed' }
+  /** This server wants to give up its vote, or no longer does. */
+  | { readonly type: 'leave'; readonly isLeaving: boolean }
+  /** Ask all peers now. */
+  | { readonly type: 'survey' };
+
+/** The pause between two looks, and two questions to a peer, while something is under way. */
+const busyMs: Millis = 100;
+/** The same while a group is in order. Only the leader and its followers ask each other this often. */
+const quietMs: Millis = 1_000;
+/** The pause between two questions from one follower to another. */
+const rareMs: Millis = 5_000;
+/** A node of the oldest release is asked less and less often, but at least once in this time. */
+const refusedMs: Millis = 60_000;
+/** A server that has no reason to hurry any more does so only for this time after its start, or without a leader. */
+const hurryMs: Millis = 10_000;
+/** What is known about an address is kept for this time after the last reason to ask it. */
+const keepMs: Millis = 30_000;
+/** A server that stops waits this long for an election. */
+const electionMs: Millis = 2_000;
+/** Addresses about which facts are kept. Further ones are ignored until others are forgotten. */
+export const peersMax = 1_024;
+
+/** The options of a `GroupMachine`. */
+export interface GroupMachineOptions extends GroupOptions {
+  readonly random: Random;
+  readonly now: Millis;
+  /** The time of day at `now`. */
+  readonly wallMs: number;
+}
+
+/**
+ * Looks after one server's membership in its group: which group it belongs to (`identity.ts`), and on the leader, which
+ * servers belong to the group and vote (`leader.ts`, `votes.ts`). All decisions come from the status of the server's
+ * log, and from facts that the servers exchange at regular intervals. A question carries the facts of its sender, too.
+ */
+export class GroupMachine implements Machine<GroupInput, GroupEffect> {
+  readonly state: GroupState;
+  #lookAt: Millis | undefined;
+
+  constructor({ random, now, wallMs, ...options }: GroupMachineOptions) {
+    this.state = {
+      options,
+      random,
+      startedAt: now,
+      wallOffsetMs: wallMs - now,
+      now,
+      identity: undefined,
+      looking: undefined,
+      status: undefined,
+      surroundings: { contacts: [], members: [], announced: [] },
+      memory: {},
+      isSaving: false,
+      peers: new Map(),
+      dropped: [],
+      forgotten: [],
+      goingSince: new Map(),
+      absentSince: new Map(),
+      isChanging: false,
+      operatorChanges: 0,
+      changeAt: now,
+      leavingSince: undefined,
+      ledAt: now,
+      hasChecked: false,
+      openedAt: undefined,
+      hasCheckedMove: true,
+      original: undefined,
+      isRemoved: false,
+      gaveWay: undefined,
+      effects: [],
+    };
+  }
+
+  step(inputs: readonly (GroupInput | Wake)[], now: Millis): readonly GroupEffect[] {
+    const { state } = this;
+    state.now = now;
+    for (const input of inputs) take(state, input);
+    if (state.identity !== undefined || state.looking !== undefined) {
+      const isLook = inputs.some((input) => input.type === 'observed' && input.surroundings !== undefined);
+      decide(state, isLook);
+      const lookAt = now + (isBusy(state) ? busyMs : quietMs);
+      this.#lookAt = isLook ? lookAt : Math.min(this.#lookAt ?? now, lookAt);
+    }
+    return state.effects.splice(0);
+  }
+
+  nextDeadline(): Millis | undefined {
+    return this.#lookAt;
+  }
+}
+
+function take(state: GroupState, input: GroupInput | Wake): void {
+  switch (input.type) {
+    case 'wake':
+      state.effects.push({ type: 'observe' });
+      break;
+    case 'look':
+      state.looking = { listedCount: input.listedCount };
+      break;
+    case 'identified':
+      state.identity = input.identity;
+      state.gaveWay = input.memory.gaveWay?.lineage === input.identity.lineage ? input.memory.gaveWay : undefined;
+      state.memory = { ...input.memory, gaveWay: state.gaveWay };
+      state.hasChecked = input.hasChecked;
+      state.hasCheckedMove = input.mayBeCopy !== true;
+      state.openedAt = undefined;
+      state.looking = undefined;
+      state.status = undefined;
+      tellAll(state);
+      break;
+    case 'observed':
+      observe(state, input.status);
+      if (input.surroundings !== undefined) state.surroundings = input.surroundings;
+      break;
+    case 'asked':
+      onQuestion(state, input.question);
+      break;
+    case 'answered':
+      onAnswer(state, input.from, input.answer);
+      break;
+    case 'saved':
+      state.memory = input.memory;
+      state.isSaving = false;
+      tellAll(state);
+      break;
+    case 'changed':
+      state.isChanging = false;
+      state.changeAt = state.now + busyMs / 2;
+      break;
+    case 'leave':
+      state.leavingSince = input.isLeaving ? (state.leavingSince ?? state.now) : undefined;
+      tellAll(state);
+      break;
+    case 'survey':
+      tellAll(state);
+  }
+}
+
+function observe(state: GroupState, status: RaftStatus | undefined): void {
+  const { status: before } = state;
+  state.status = status;
+  if (status !== undefined) state.openedAt ??= state.now;
+  if (before !== undefined && status !== undefined && before.configuration !== status.configuration)
+    noteDropped(state, before, status);
+  if (status?.leader !== undefined) state.ledAt = state.now;
+  // A leader sends only to servers of the group, so this server was added again, or the verdict was outdated.
+  if (status?.leader !== undefined && hasServer(state, status.id)) state.isRemoved = false;
+  if (status?.leader !== before?.leader || status?.isCaughtUp !== before?.isCaughtUp) tellAll(state);
+}
+
+function noteDropped(state: GroupState, before: RaftStatus, status: RaftStatus): void {
+  const nodes = allServers(status.configuration).map(nodeOfServer);
+  // A pinned name stood for a server whose id was not known yet. It still means that node.
+  const wasName = (id: ServerId): boolean => nodes.includes(id) && state.memory.pinned?.ids.includes(id) === true;
+  const gone = allServers(before.configuration).filter((id) => !wasName(id));
+  const outside = (ids: readonly ServerId[]): readonly ServerId[] =>
+    [...new Set(ids)].filter((id) => !hasServer(state, id)).slice(-removalsMax);
+  const isRelease = (id: ServerId | undefined): boolean =>
+    id !== undefined && (id === status.id || peerOf(state, id)?.facts.view !== undefined);
+  state.dropped = outside([...state.dropped, ...gone]);
+  state.forgotten = outside([...state.forgotten, ...(isRelease(status.leader) ? gone.filter(isRelease) : [])]);
+}
+
+/** The facts of this server have changed, so each peer is asked as soon as its last question has ended. */
+function tellAll({ peers }: GroupState): void {
+  for (const peer of peers.values()) peer.hasNews = peer.refusals === 0;
+}
+
+/** Undefined: there are too many peers. */
+function want(state: GroupState, address: string): Peer | undefined {
+  const { peers, now } = state;
+  if (address === state.options.address && !state.surroundings.contacts.includes(address)) return undefined;
+  if (!peers.has(address) && peers.size >= peersMax) return undefined;
+  const peer: Peer = peers.get(address) ?? {
+    address,
+    facts: undefined,
+    verdict: undefined,
+    heardAt: -Infinity,
+    reach: 'unknown',
+    isInvited: false,
+    wantedAt: now,
+    askedAt: -Infinity,
+    isAsked: false,
+    hasNews: false,
+    checkedAt: -Infinity,
+    refusals: 0,
+  };
+  peer.wantedAt = now;
+  peers.set(address, peer);
+  return peer;
+}
+
+/** Whether these facts come from another node of a cluster with the same label. */
+function isRelevant({ options }: GroupState, { node, peer, view }: PeerFacts): boolean {
+  return (node !== options.name || peer !== options.address) && (view?.label ?? options.label) === options.label;
+}
+
+function hear(state: GroupState, peer: Peer, facts: PeerFacts): void {
+  const before = peer.facts;
+  const was = before?.view;
+  const is = facts.view;
+  // A question brings new facts but no verdict. The last one may be that of a server that had not read its log yet.
+  if (before?.id !== facts.id || was?.phase !== is?.phase || was?.groupId?.value !== is?.groupId?.value)
+    peer.verdict = undefined;
+  // Another node has this address now.
+  if (before !== undefined && before.node !== facts.node)
+    peer.isInvited = state.surroundings.contacts.includes(peer.address);
+  peer.isInvited ||= isAwaited(state, facts);
+  peer.facts = facts;
+  peer.heardAt = state.now;
+  peer.reach = 'answers';
+  peer.refusals = 0;
+  state.gaveWay ??= replacementIn(state, facts);
+  const { id } = facts;
+  // The server may have moved. Its old address must not count as running any longer than it does.
+  if (id !== null && before?.id !== id) for (const twin of serversWithId(state, id)) twin.hasNews ||= twin !== peer;
+  if (id !== null && hasServer(state, id) && peerOf(state, id) === peer)
+    state.effects.push({ type: 'learn', id, address: facts.peer });
+}
+
+function onQuestion(state: GroupState, { from, isInvited }: PeerQuestion): void {
+  const peer = from !== undefined && isRelevant(state, from) ? want(state, from.peer) : undefined;
+  if (from === undefined || peer === undefined) return;
+  hear(state, peer, from);
+  peer.isInvited ||= isInvited === true;
+}
+
+function onAnswer(state: GroupState, from: string, answer: PeerAnswer | 'silent' | 'refused'): void {
+  const peer = state.peers.get(from);
+  if (peer === undefined) return;
+  peer.isAsked = false;
+  peer.checkedAt = peer.askedAt;
+  if (answer === 'silent' || answer === 'refused') {
+    peer.reach = 'silent';
+    if (answer === 'refused' && peer.facts === undefined) peer.refusals++;
+    return;
+  }
+  if (!isRelevant(state, answer)) {
+    peer.reach = 'answers';
+    peer.facts = undefined;
+    if (isOriginWithOtherLabel(state, from, answer)) state.original ??= { node: answer.node, hasOtherLabel: true };
+    return;
+  }
+  hear(state, peer, answer);
+  peer.verdict = answer;
+  if (phaseOf(state) !== 'member') return;
+  // A first voter that has stored nothing joins as a new server instead.
+  if (answer.isSuperseded === true && !mustStartOver(state))
+    state.gaveWay ??= { cause: 'superseded', node: answer.node, lineage: state.identity?.lineage };
+  const isFellow =
+    answer.id !== null && peerOf(state, answer.id) === peer && (peer.isInvited || hasServer(state, answer.id));
+  state.isRemoved ||= answer.hasRemovedYou && isFellow;
+}
+
+function decide(state: GroupState, isLook: boolean): void {
+  const { status, effects } = state;
+  if (status !== undefined && !isChecking(state)) state.hasChecked = true;
+  if (isLook) findPeers(state);
+  lookForOriginal(state);
+  if (state.gaveWay !== undefined) return rememberGivingWay(state);
+  askPeers(state);
+  if (status === undefined || state.isSaving || state.original !== undefined) return;
+  if (mustStartOver(state)) {
+    state.status = undefined;
+    effects.push({ type: 'start-over' });
+    return;
+  }
+  remember(state);
+  if (status.role !== 'leader' || isIsolated(state)) {
+    state.goingSince.clear();
+    return state.absentSince.clear();
+  }
+  noteAbsences(state, status);
+  if (state.isSaving || state.isChanging || state.operatorChanges > 0 || state.now < state.changeAt) return;
+  const pinned = status.isCaughtUp && !isChangePending(status) ? settledPins(state, status) : state.memory.pinned;
+  if (pinned !== state.memory.pinned) return save(state, { ...state.memory, pinned });
+  const steps = nextSteps(state, status);
+  if (steps.length === 0) return;
+  state.isChanging = true;
+  effects.push({ type: 'change', steps });
+}
+
+function rememberGivingWay(state: GroupState): void {
+  const { memory, gaveWay, isSaving, options } = state;
+  // `grp raft recover`, which is the way back, does not open the folder of a program.
+  if (memory.gaveWay === undefined && !isSaving && options.voters !== undefined) save(state, { ...memory, gaveWay });
+}
+
+function lookForOriginal(state: GroupState): void {
+  if (state.original !== undefined) return;
+  for (const address of addressesOfOriginal(state)) want(state, address);
+  const original = originalOf(state, () => factsOf(state));
+  if (original === undefined) {
+    state.hasCheckedMove = !isCheckingMove(state);
+    return;
+  }
+  state.original = { node: original.node, hasOtherLabel: false };
+  tellAll(state);
+}
+
+/** Notes the addresses that are worth asking, and forgets the others after some time. */
+function findPeers(state: GroupState): void {
+  const { surroundings, peers, now, status } = state;
+  // A seed need not be the leader, so a server that is not in the group yet also asks the voters that its seeds name.
+  const isOutside = status?.leader === undefined;
+  const referrals = knownPeers(state).flatMap(({ address, facts }) =>
+    isOutside && surroundings.contacts.includes(address) ? (facts.view?.voters ?? []) : [],
+  );
+  for (const address of [...surroundings.members, ...addressesOfWitnesses(state)]) want(state, address);
+  for (const address of [...surroundings.contacts, ...referrals]) {
+    const peer = want(state, address);
+    if (peer !== undefined) peer.isInvited = true;
+  }
+  for (const { address, wantedAt, facts, reach } of peers.values()) {
+    const isNewest = typeof facts?.id === 'string' && hasServer(state, facts.id) && reach === 'answers';
+    if (now - wantedAt > keepMs && !isNewest) peers.delete(address);
+  }
+}
+
+function askPeers(state: GroupState): void {
+  const { now, status, identity, options, surroundings } = state;
+  const due = [...state.peers.values()].filter(
+    (peer) => !peer.isAsked && (peer.hasNews || now - peer.askedAt >= pauseFor(state, peer)),
+  );
+  if (due.length === 0) return;
+  const from = factsOf(state);
+  const id = identity?.id ?? options.name;
+  const configurationIndex = status?.configurationIndex ?? 0;
+  for (const peer of due) {
+    peer.isAsked = true;
+    peer.hasNews = false;
+    peer.askedAt = now;
+    // A peer that has only invited this server knows that already.
+    const isInvited =
+      surroundings.contacts.includes(peer.address) ||
+      (peer.isInvited && status?.leader === undefined) ||
+      (peer.facts !== undefined && isAwaited(state, peer.facts));
+    state.effects.push({ type: 'ask', to: peer.address, question: { id, configurationIndex, from, isInvited } });
+  }
+}
+
+/** The time between two questions to a peer. */
+function pauseFor(state: GroupState, { refusals, facts, reach }: Peer): Millis {
+  const { status, leavingSince, now } = state;
+  if (refusals > 0) return Math.min(refusedMs, quietMs * 2 ** (refusals - 1));
+  const isLeader = status?.leader !== undefined && facts?.id === status.leader;
+  if (isLeader && leavingSince !== undefined && now - leavingSince < hurryMs) return busyMs;
+  // The leader removes a server that stops as soon as it has gone.
+  if (status?.role === 'leader' && facts?.view?.isLeaving === true && reach === 'answers') return 2 * busyMs;
+  if (isUnsettled(state)) return reach === 'answers' ? busyMs : 3 * busyMs;
+  const isFollower = status?.role === 'follower' && status.leader !== undefined;
+  return isFollower && !isLeader && reach === 'answers' && hasServer(state, facts?.id) ? rareMs : quietMs;
+}
+
+/** Whether this server has just started or lost its leader, and still lacks a group, a leader or a final id. */
+function isUnsettled({ status, memory, now, startedAt, ledAt }: GroupState): boolean {
+  if (status?.leader === undefined) return now - ledAt < hurryMs;
+  return memory.groupId?.state !== 'final' && now - startedAt < hurryMs;
+}
+
+function isBusy(state: GroupState): boolean {
+  const { status, leavingSince, now, isChanging, changeAt, hasChecked } = state;
+  if (state.original !== undefined || state.memory.gaveWay !== undefined) return false;
+  if (status?.isCaughtUp !== true || !hasChecked || isUnsettled(state)) return true;
+  return isChanging || now - changeAt < quietMs || (leavingSince !== undefined && now - leavingSince < hurryMs);
+}
+
+/** Stores a new id of the group, newer lists of the leader, or that the group has replaced another one. */
+function remember(state: GroupState): void {
+  const { memory } = state;
+  const groupId = nextGroupId(state);
+  const views = knownPeers(state).flatMap(({ facts: { view } }) =>
+    groupId !== undefined && view?.groupId?.value === groupId.value ? view : [],
+  );
+  const own: GroupMemory = phaseOf(state) === 'new' && groupId?.value !== memory.groupId?.value ? {} : memory;
+  const newest = (name: 'removals' | 'pinned'): LeaderList | undefined =>
+    views.reduce((best, { [name]: list }) => ((list?.index ?? -1) > (best?.index ?? -1) ? list : best), own[name]);
+  const [removals, pinned] = [newest('removals'), newest('pinned')];
+  const isSame = groupId?.value === memory.groupId?.value && groupId?.state === memory.groupId?.state;
+  const replaced =
+    nextReplaced(state, () => viewOf(state)) ??
+    views.reduce((best, { replaced: keys = [] }) => (keys.length > (best?.length ?? 0) ? keys : best), own.replaced);
+  if (isSame && removals === memory.removals && pinned === memory.pinned && replaced === memory.replaced) return;
+  save(state, { groupId, removals, pinned, replaced, isFromPreview: isFromPreview(state, views) || undefined });
+}
+
+/** A log without an id of its group comes from a preview, unless the others show that only the id was lost. */
+function isFromPreview(state: GroupState, fellows: readonly GroupFacts[]): boolean {
+  const { memory, options } = state;
+  if (memory.groupId === undefined) return phaseOf(state) === 'member' && options.voters !== undefined;
+  const settled = memory.groupId.state === 'final' ? [] : fellows.filter(({ groupId }) => groupId?.state === 'final');
+  return memory.isFromPreview === true && (settled.length === 0 || settled.some((view) => view.isFromPreview));
+}
+
+function save(state: GroupState, memory: GroupMemory): void {
+  state.isSaving = true;
+  state.effects.push({ type: 'save', memory });
+}
+
+/** The servers of the configuration that answer, including this one. */
+export function runningServers(state: GroupState): readonly ServerId[] {
+  const { status } = state;
+  if (status === undefined) return [];
+  return allServers(status.configuration).filter((id) => id === status.id || peerOf(state, id)?.reach === 'answers');
+}
+
+export function viewOf(state: GroupState): GroupFacts {
+  const { options, status, identity, memory } = state;
+  const voters = status === undefined ? [] : allVoters(status.configuration);
+  const addressOf = (id: ServerId): string | undefined =>
+    id === status?.id ? options.address : (peerOf(state, id)?.facts.peer ?? status?.configuration.addresses[id]);
+  const leader = status?.leader;
+  const leaderView = leader === undefined ? undefined : peerOf(state, leader)?.facts.view;
+  return {
+    ...memory,
+    phase: phaseOf(state),
+    label: options.label,
+    lineage: identity?.lineage,
+    lastIndex: status?.lastIndex ?? 0,
+    commandIndex: Math.max(status?.commandIndex ?? 0, leaderView?.commandIndex ?? 0),
+    leader,
+    leaderlessMs: leader === undefined ? Math.ceil(state.now - state.ledAt) : 0,
+    isMoved: isMoved(state),
+    startedAt: options.voters === undefined ? Math.max(0, Math.floor(state.startedAt + state.wallOffsetMs)) : undefined,
+    configurationIndex: status?.configurationIndex,
+    isRecovering: status?.isRecovering,
+    isFull: isFull(state),
+    isAside: state.surroundings.isAside,
+    // A leader of release 0.1.0 promotes each learner that has caught up.
+    isCaughtUp: status?.isCaughtUp === true && !status.isRecovering && options.neverVotes !== true,
+    neverVotes: options.neverVotes === true,
+    isLeaving: state.leavingSince !== undefined,
+    hasSeeds: options.hasSeeds,
+    votersMin: options.voters?.min ?? 0,
+    runningCount: state.isRemoved ? 0 : runningServers(state).length,
+    voters: voters.flatMap((id) => addressOf(id) ?? []).slice(0, referralsMax),
+  };
+}
+
+/** What this server says about itself. */
+export function factsOf(state: GroupState): PeerFacts {
+  const { options, identity } = state;
+  const view = viewOf(state);
+  // A copy has no id, so that no release takes it for the original.
+  const id = state.original === undefined ? (identity?.id ?? null) : null;
+  return { node: options.name, id, peer: options.address, wantsIn: view.phase === 'new', view };
+}
+
+/** What this server says about the sender of a question. */
+export function verdictOn(state: GroupState, question: PeerQuestion): Verdict {
+  const { status, identity } = state;
+  const { id, from } = question;
+  if (id === undefined) return { hasRemovedYou: false };
+  const isOtherLineage = from?.view !== undefined && from.view.lineage !== identity?.lineage;
+  const isTwin = from !== undefined && serversWithId(state, id).some(({ facts }) => facts.peer === from.peer);
+  const isLeaving = from?.view?.isLeaving === true && status?.role === 'leader';
+  return {
+    hasRemovedYou: !isOtherLineage && hasRemoved(state, id, question),
+    isSuperseded: from !== undefined && supersedes(state, id, from),
+    twinAt: isTwin ? serversWithId(state, id).find(({ facts }) => facts.peer !== from.peer)?.facts.peer : undefined,
+    hasYou: hasServer(state, id),
+    mayLeave: isLeaving && mayLeave(state, status, id),
+  };
+}
+
+function hasRemoved(state: GroupState, id: ServerId, question: PeerQuestion): boolean {
+  const { status, memory, options, forgotten } = state;
+  if (status === undefined || question.configurationIndex === undefined) return false;
+  const { index, configuration } = status.committedConfiguration;
+  // The index in the question may be that of a snapshot. Index 0 is the first configuration of the group.
+  const isOutdated = index === 0 || status.commitIndex < question.configurationIndex;
+  if (isOutdated || allServers(configuration).includes(id)) return false;
+  const view = question.from?.view;
+  // A new server may have been added by the time that it gets this answer.
+  if (view !== undefined && view.phase !== 'member') return false;
+  const theirs = view?.groupId;
+  if (theirs === undefined || theirs.state === 'assigned') {
+    if (view !== undefined || !forgotten.includes(id)) return true;
+  } else if (theirs.value !== memory.groupId?.value) return false;
+  // A server that the leader has only dropped is added again.
+  return options.voters === undefined || memory.removals?.ids.includes(id) === true;
+}
+
+/** Whether a server that stops need not wait any longer for a change of the voters. */
+export function hasLeft(state: GroupState): boolean {
+  const { status, leavingSince, now, ledAt, options } = state;
+  if (status === undefined || leavingSince === undefined || options.voters === undefined) return true;
+  if (state.isRemoved || isIsolated(state) || !hasServer(state, status.id)) return true;
+  const running = runningServers(state);
+  const voters = allVoters(status.configuration);
+  const isHeard = (id: ServerId): boolean => running.includes(id) || status.followers[id]?.mode === 'replicate';
+  const hasMajority = voters.filter(isHeard).length >= majority(voters.length);
+  if (status.role === 'leader') return !hasMajority || mayLeave(state, status, status.id);
+  if (status.leader === undefined) {
+    const hasVote = [...voters, ...allVoters(status.committedConfiguration.configuration)].includes(status.id);
+    return !hasVote || !hasMajority || now - ledAt >= electionMs;
+  }
+  const leader = peerOf(state, status.leader);
+  // A leader of an older release does not know that this server stops.
+  if (leader === undefined) return now - leavingSince >= electionMs || knownPeers(state).length === 0;
+  return leader.facts.view === undefined || (leader.heardAt >= leavingSince && leader.verdict?.mayLeave === true);
+}

@@ -1,0 +1,461 @@
+import { drive, GrpError, nodeOfServer, type Clock, type Driver, type Logger, type Random } from '@grp/core';
+import { judgeGroup, type GroupReports } from '@grp/core/judgement';
+import type { MembershipStep } from '../../protocol/effects.ts';
+import { changeRefused } from '../../errors.ts';
+import type { Raft, WaitOptions } from '../../server/node.ts';
+import { wasConnected } from '../../network/peer-requests.ts';
+import { allServers, allVoters } from '../../protocol/configurations.ts';
+import type { RaftStatus } from '../../protocol/machine.ts';
+import type { ServerId } from '../../protocol/types.ts';
+import { conflictOf, type GroupConflict } from './conflict.ts';
+import { isCheckingMove, isIsolated } from './copies.ts';
+import {
+  pinnedMax,
+  removalsMax,
+  type GroupMemory,
+  type PeerAnswer,
+  type PeerFacts,
+  type PeerQuestion,
+} from './facts.ts';
+import {
+  admits,
+  greetingOf,
+  invitedMembers,
+  isChecking,
+  listedBeginning,
+  newGroupId,
+  peerOf,
+  rivalOf,
+  strangersOf,
+} from './identity.ts';
+import { factsOf, GroupMachine, hasLeft, runningServers, verdictOn, viewOf, type GroupInput } from './machine.ts';
+import { isPinned, listAfter, neverVotes, pinnedNodes, serversMeant } from './pinned.ts';
+import { awaitsOthers, reportsOf } from './reports.ts';
+import {
+  knownPeers,
+  type GroupEffect,
+  type GroupOptions,
+  type GroupState,
+  type KnownPeer,
+  type ServerIdentity,
+  type Surroundings,
+} from './state.ts';
+
+/** Why a server must keep running. */
+export interface Obstacle {
+  /** A sentence for operators, with what to do. */
+  readonly reason: string;
+  /** After about this time, the obstacle ends by itself. Absent: it needs an operator, or the time is not known. */
+  readonly waitMs?: number;
+}
+
+/** What a `GroupKeeper` needs from its host. */
+export interface KeeperPorts {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** Undefined: the log is not open. */
+  readonly raft: () => Raft | undefined;
+  readonly surroundings: () => Surroundings;
+  /** Rejects if there is no valid answer within about a second. */
+  readonly ask: (to: string, question: PeerQuestion) => Promise<PeerAnswer>;
+  /** Resolves when the data is synced. */
+  readonly save: (memory: GroupMemory) => Promise<void>;
+  /** A server of the group has answered at this address. */
+  readonly learn: (id: ServerId, address: string) => void;
+  /** Closes the empty log, and opens it again as a new server with another id. */
+  readonly startOver: () => void;
+  /** Called after each look, because the keeper's findings change without events. */
+  readonly onLook: () => void;
+  /** The disk has failed, or there is a bug. */
+  readonly onFatal: (cause: unknown) => void;
+}
+
+/**
+ * Where a server's identity comes from. `founded`: it is a first voter of a group that begins now. `stored`: it was in
+ * the folder, or the server cannot know whether the group exists. `new`: it waits to be added.
+ */
+export type Origin = 'founded' | 'stored' | 'new';
+
+/** The id of no group, so that the other servers refuse the stream. */
+const isolatedGreeting = '=none';
+const changeTimeoutMs = 5_000;
+/** An operator's change waits this long for the running voters to store its lists. */
+const spreadMs = 1_000;
+
+/** The leader's lists for an operator's steps. @throws GrpError RAFT_CHANGE_REFUSED */
+function listsAfter(state: GroupState, status: RaftStatus, steps: readonly MembershipStep[]): GroupMemory {
+  const { memory, dropped } = state;
+  const isKnown = (id: ServerId): boolean => [...allServers(status.configuration), ...dropped].includes(id);
+  const isNamed = (id: ServerId): boolean =>
+    steps.some((step) => step.id === id || (step.type !== 'remove' && step.id === nodeOfServer(id)));
+  const removed = steps.flatMap(({ type, id }) => (type === 'remove' && isKnown(id) ? id : []));
+  const removals = [...(memory.removals?.ids ?? []).filter((id) => !isNamed(id)), ...removed].slice(-removalsMax);
+  const learners = steps.filter(
+    ({ type, id }) => type === 'demote' || (type === 'add-learner' && !status.configuration.voters.includes(id)),
+  );
+  const pins = [...new Set([...pinnedNodes(state, status), ...learners.map(({ id }) => nodeOfServer(id))])].toSorted();
+  if (learners.length > 0 && pins.length > pinnedMax) throw changeRefused('too-many-pins');
+  return {
+    removals: listAfter(memory.removals, removals, status),
+    pinned: learners.length === 0 ? memory.pinned : listAfter(memory.pinned, pins, status),
+  };
+}
+
+/** Runs a `GroupMachine` for one server, and answers questions about its findings. */
+export class GroupKeeper {
+  readonly #ports: KeeperPorts;
+  readonly #group: string;
+  readonly #state: GroupState;
+  readonly #driver: Driver<GroupInput>;
+  /** Each returns true when its condition holds; it is then removed. */
+  readonly #waiting = new Set<() => boolean>();
+  #saves: Promise<void> = Promise.resolve();
+  /** As of the last look, because each request of a client asks. */
+  #mayServe = false;
+  #isStopped = false;
+
+  constructor(ports: KeeperPorts, { group, ...options }: GroupOptions & { readonly group: string }) {
+    const { clock, random, onFatal } = ports;
+    const machine = new GroupMachine({ ...options, random, now: clock.now(), wallMs: clock.wallMs() });
+    this.#ports = ports;
+    this.#group = group;
+    // A server of `openRaft` has no label, and may belong to a group of nodes that have one.
+    if (options.voters !== undefined) this.groupId.label = options.label;
+    this.#state = machine.state;
+    this.#driver = drive({ machine, clock, perform: (effect) => this.#perform(effect), onFatal });
+  }
+
+  /** The option `groupId` of `createRaft`. */
+  readonly groupId = {
+    greeting: (): string => (isIsolated(this.#state) ? isolatedGreeting : greetingOf(this.#state.memory)),
+    admits: (from: ServerId, greeting: string): boolean =>
+      !isIsolated(this.#state) && admits(this.#state, from, greeting),
+    mayServe: (): boolean => this.#mayServe,
+    label: undefined as string | undefined,
+  };
+
+  /** The id of the group; undefined until its voters have agreed on it. */
+  get finalId(): string | undefined {
+    const { groupId } = this.#state.memory;
+    return groupId?.state === 'final' ? groupId.value : undefined;
+  }
+
+  /** Whether an operator has removed this server. */
+  get isRemoved(): boolean {
+    return this.#state.isRemoved;
+  }
+
+  /** Whether an operator has replaced this server's group by a new one. */
+  get isSuperseded(): boolean {
+    return this.#state.gaveWay !== undefined;
+  }
+
+  /** Whether this server must not serve yet, because other nodes may have another group, or its own folder. */
+  get isChecking(): boolean {
+    return isChecking(this.#state) || isCheckingMove(this.#state);
+  }
+
+  /** Whether this server wants to give up its vote. */
+  get isLeaving(): boolean {
+    return this.#state.leavingSince !== undefined;
+  }
+
+  /** The servers of other groups with this name in the same cluster. */
+  strangers(): readonly PeerFacts[] {
+    return strangersOf(this.#state).map(({ facts }) => facts);
+  }
+
+  /** The nodes of those `strangers` that answer. */
+  runningStrangers(): readonly string[] {
+    return strangersOf(this.#state).flatMap(({ reach, facts }) => (reach === 'answers' ? facts.node : []));
+  }
+
+  /** A server of the other group to which this one gives way. Then this server must not serve. */
+  rival(): PeerFacts | undefined {
+    return strangersOf(this.#state).length === 0 ? undefined : rivalOf(this.#state, viewOf(this.#state))?.facts;
+  }
+
+  /** Why this server must not serve, with what to do; undefined: nothing is known against it. */
+  conflict(): GroupConflict | undefined {
+    return conflictOf(this.#state);
+  }
+
+  /** The servers of this cluster that belong to a group and answer. */
+  invitedMembers(): readonly PeerFacts[] {
+    return invitedMembers(this.#state).map(({ facts }) => facts);
+  }
+
+  /** Whether a server of this cluster has answered that belongs to a group. Older releases do not say which. */
+  hasMetServer(): boolean {
+    return knownPeers(this.#state).some(
+      ({ isInvited, facts }) =>
+        isInvited && (facts.view === undefined ? facts.id !== null && !facts.wantsIn : facts.view.phase === 'member'),
+    );
+  }
+
+  /** The newest news of another server of the group. */
+  peer(id: ServerId): KnownPeer | undefined {
+    return peerOf(this.#state, id);
+  }
+
+  /** The servers of the configuration. */
+  servers(): readonly ServerId[] {
+    const { status } = this.#state;
+    return status === undefined ? [] : allServers(status.configuration);
+  }
+
+  /** The servers of the configuration that answer, including this one. */
+  running(): readonly ServerId[] {
+    return runningServers(this.#state);
+  }
+
+  /** Asks the other nodes while the folder is empty, and tells them so. */
+  look(): void {
+    this.#push({ type: 'look', listedCount: undefined });
+  }
+
+  /** For an empty folder: whether a server that a list of `count` first voters names may be one of them. */
+  async mayBeFirstVoter(count: number): Promise<boolean> {
+    this.#push({ type: 'look', listedCount: count });
+    this.notice();
+    await this.#until(() => listedBeginning(this.#state) !== undefined);
+    return listedBeginning(this.#state) === 'first-voter';
+  }
+
+  /** Call this before the log is opened. @param stored what `save` has stored last */
+  async identify(identity: ServerIdentity, origin: Origin, stored: GroupMemory = {}): Promise<void> {
+    const memory = { founded: { groupId: newGroupId(this.#state, 'founded') }, new: {}, stored }[origin];
+    if (origin !== 'stored') await this.#save(memory);
+    // A group that an operator has created again is known to be the one that should serve.
+    const hasChecked =
+      origin !== 'stored' || identity.lineage !== undefined || this.#state.options.voters === undefined;
+    const mayBeCopy = origin === 'stored' && (this.#state.options.voters !== undefined || stored.groupId !== undefined);
+    this.#push({ type: 'identified', identity, memory, hasChecked, mayBeCopy });
+  }
+
+  /** Looks at the server and its surroundings now. Call this when the log has been opened, or its leader has changed. */
+  notice(): void {
+    if (this.#isStopped) return;
+    this.#push({ type: 'observed', status: this.#status(), surroundings: this.#ports.surroundings() });
+    this.#mayServe = !this.isChecking && this.conflict() === undefined;
+    this.#ports.onLook();
+  }
+
+  /** Answers the question of another server. */
+  answer(question: PeerQuestion): PeerAnswer {
+    this.#observe();
+    this.#push({ type: 'asked', question });
+    return { ...factsOf(this.#state), ...verdictOn(this.#state, question) };
+  }
+
+  /**
+   * Asks the group to take this server's vote. Resolves when that is committed, or cannot be done now. The server does
+   * not get a vote again until `stay` is called.
+   */
+  leave(): Promise<void> {
+    this.#observe();
+    this.#push({ type: 'leave', isLeaving: true });
+    return this.#until(() => hasLeft(this.#state));
+  }
+
+  /** Takes back `leave`. */
+  stay(): void {
+    this.#push({ type: 'leave', isLeaving: false });
+  }
+
+  /** Asks all peers, and resolves when each has answered or has had its time. */
+  survey(): Promise<void> {
+    const since = this.#ports.clock.now();
+    this.#push({ type: 'survey' });
+    const isDone = (): boolean =>
+      [...this.#state.peers.values()].every(
+        ({ checkedAt, refusals, heardAt }) => refusals > 0 || heardAt > since || checkedAt >= since,
+      );
+    return this.#until(() => this.isSuperseded || isDone());
+  }
+
+  /** What the nodes have said about this group, for `judgeGroup`. After `survey`, nothing in it is old. */
+  reports(): GroupReports {
+    const state = { ...this.#state, status: this.#status(), now: this.#ports.clock.now() };
+    return { name: this.#group, reports: reportsOf(state) };
+  }
+
+  /** Whether the group has no data yet, and waits for nodes that run without its role. */
+  awaitsOthers(): boolean {
+    return awaitsOthers(this.#state);
+  }
+
+  /** @deprecated Use `reports`, which also has what is not known. */
+  obstacleToStop(id: ServerId): Obstacle | undefined {
+    const found = judgeGroup(this.reports()).obstacleTo(nodeOfServer(id));
+    return found && { reason: found.reason, ...(found.waitMs !== null && { waitMs: found.waitMs }) };
+  }
+
+  /** The learners that get no vote by themselves: they are pinned, or their nodes never vote. */
+  permanentLearners(): readonly ServerId[] {
+    const state = this.#state;
+    return (state.status?.configuration.learners ?? []).filter((id) => isPinned(state, id) || neverVotes(state, id));
+  }
+
+  /** The servers that a step means by an id or by the name of a node; none: the group knows no such server. */
+  serversMeant(step: Pick<MembershipStep, 'type' | 'id'>): readonly ServerId[] {
+    return serversMeant(this.#state, step);
+  }
+
+  /** The same steps, with ids instead of the names of nodes. A name stays if no server of its node is known. */
+  async withIds(steps: readonly MembershipStep[]): Promise<readonly MembershipStep[]> {
+    const found = steps.map(async (step) => {
+      const address = 'address' in step ? step.address : undefined;
+      const there = address === undefined ? undefined : await this.#ports.ask(address, {}).catch(() => undefined);
+      const isThere = typeof there?.id === 'string' && (there.node === step.id || there.id === step.id);
+      const ids = isThere ? [there.id] : this.serversMeant(step);
+      return ids.length === 0 ? [step] : ids.map((id) => ({ ...step, id }));
+    });
+    return (await Promise.all(found)).flat();
+  }
+
+  /**
+   * Carries out an operator's change on the leader. A step names a server or its node. The servers that it removes are
+   * not added again by themselves, and the learners that it adds or demotes are pinned.
+   * @throws as `change` of `Raft`, but a change that the group has already made by itself succeeds
+   */
+  async changeByOperator(named: readonly MembershipStep[], wait: WaitOptions): Promise<void> {
+    const state = this.#state;
+    // Only one change can be under way, so the keeper's own ones pause.
+    state.operatorChanges++;
+    try {
+      const isSettled = (): boolean => !state.isChanging && state.status?.configuration.outgoing.length === 0;
+      await this.#until(() => state.status?.role !== 'leader' || isSettled());
+      const steps = await this.withIds(named);
+      if (steps.some(({ type, id }) => (type === 'promote' || type === 'add-voter') && neverVotes(state, id)))
+        throw changeRefused('never-votes');
+      const before = state.memory.removals?.ids ?? [];
+      await this.#storeLists((status) => listsAfter(state, status, steps));
+      const needed = steps.filter(({ type, id }) => type !== 'remove' || !this.hasDropped(id));
+      try {
+        await this.#ports.raft()?.change(needed, wait);
+      } catch (cause) {
+        if (!(cause instanceof GrpError) || cause.code !== 'RAFT_CHANGE_REFUSED') throw cause;
+        if (cause.context['reason'] === 'no-change') return;
+        await this.#storeLists((status) => ({ removals: listAfter(state.memory.removals, before, status) }));
+        throw cause;
+      }
+    } finally {
+      state.operatorChanges--;
+      this.#observe();
+    }
+  }
+
+  /** Whether this server has seen the other one leave the configuration. An operator may still want to remove it. */
+  hasDropped(id: ServerId): boolean {
+    return this.#state.dropped.includes(id);
+  }
+
+  /** Stores lists on the leader, and waits for the voters that may lead next. */
+  async #storeLists(listsOf: (status: RaftStatus) => GroupMemory): Promise<void> {
+    const state = this.#state;
+    // Another change may begin to write between the end of the wait and this function's next step.
+    while (state.isSaving && !this.#isStopped) await this.#until(() => !state.isSaving);
+    const status = this.#status();
+    if (status?.role !== 'leader' || this.#isStopped) return;
+    const next = { ...state.memory, ...listsOf(status) };
+    if (next.removals === state.memory.removals && next.pinned === state.memory.pinned) return;
+    state.isSaving = true;
+    await this.#save(next);
+    this.#push({ type: 'saved', memory: next });
+    const lacksPins = (id: ServerId): boolean => {
+      const peer = peerOf(state, id);
+      const view = peer?.reach === 'answers' ? peer.facts.view : undefined;
+      return view?.neverVotes !== undefined && (view.pinned?.index ?? 0) < (next.pinned?.index ?? 0);
+    };
+    const deadline = state.now + spreadMs;
+    await this.#until(() => state.now >= deadline || !allVoters(status.configuration).some(lacksPins));
+  }
+
+  /** Resolves when nothing is written any more. Those who wait for the keeper continue. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#driver.stop();
+    this.#wake();
+    await this.#saves.catch(() => {});
+  }
+
+  #perform(effect: GroupEffect): void {
+    const { ask, learn, startOver, onFatal } = this.#ports;
+    switch (effect.type) {
+      case 'observe':
+        return this.notice();
+      case 'ask':
+        return void ask(effect.to, effect.question)
+          .catch((cause: unknown) => (wasConnected(cause) ? ('refused' as const) : ('silent' as const)))
+          .then((answer) => this.#report({ type: 'answered', from: effect.to, answer }));
+      case 'save':
+        return void this.#save(effect.memory).then(() => {
+          this.#report({ type: 'saved', memory: effect.memory });
+          if (effect.memory.gaveWay !== undefined) this.notice();
+        }, onFatal);
+      case 'change':
+        return void this.#change(effect.steps).then(() => this.#report({ type: 'changed' }));
+      case 'learn':
+        return learn(effect.id, effect.address);
+      case 'start-over':
+        return startOver();
+    }
+  }
+
+  async #change(steps: readonly MembershipStep[]): Promise<void> {
+    const { raft, logger } = this.#ports;
+    const news = { group: this.#group, what: steps.map(({ type, id }) => `${type} ${id}`).join(', ') };
+    try {
+      await raft()?.change(steps, { timeoutMs: changeTimeoutMs });
+      logger.log('info', 'raft.group-changed', news);
+    } catch (cause) {
+      logger.log('debug', 'raft.group-unchanged', { ...news, problem: cause instanceof Error ? cause.message : '' });
+    }
+  }
+
+  #save(memory: GroupMemory): Promise<void> {
+    this.#saves = this.#saves.then(() => this.#ports.save(memory));
+    return this.#saves;
+  }
+
+  #status(): RaftStatus | undefined {
+    try {
+      return this.#ports.raft()?.status();
+    } catch {
+      return undefined; // it has stopped
+    }
+  }
+
+  #observe(): void {
+    this.#push({ type: 'observed', status: this.#status() });
+  }
+
+  /** Passes on the result of an effect. The server's status may have changed meanwhile. */
+  #report(input: GroupInput): void {
+    this.#observe();
+    this.#push(input);
+  }
+
+  #push(input: GroupInput): void {
+    this.#driver.push(input, true);
+    // Inside a step, the input waits in the driver, which has handled it by the next microtask.
+    if (this.#waiting.size > 0) void Promise.resolve().then(() => this.#wake());
+  }
+
+  #wake(): void {
+    for (const isDone of this.#waiting) if (isDone()) this.#waiting.delete(isDone);
+  }
+
+  #until(holds: () => boolean): Promise<void> {
+    return new Promise((resolve) => {
+      const isDone = (): boolean => {
+        if (!this.#isStopped && !holds()) return false;
+        resolve();
+        return true;
+      };
+      if (!isDone()) this.#waiting.add(isDone);
+    });
+  }
+}

@@ -1,0 +1,181 @@
+// What a server knows about its group and about the servers that it has met.
+import type { Millis, Random } from '@grp/core';
+import type { MembershipStep } from '../../protocol/effects.ts';
+import { allServers } from '../../protocol/configurations.ts';
+import type { RaftStatus } from '../../protocol/machine.ts';
+import type { ServerId } from '../../protocol/types.ts';
+import type { GroupMemory, PeerFacts, PeerQuestion, Phase, Replacement, Verdict } from './facts.ts';
+
+/** The settings of one server for its group. */
+export interface GroupOptions {
+  /** The name of this node. */
+  readonly name: string;
+  /** Its address for other servers. */
+  readonly address: string;
+  readonly label: string;
+  /** Whether it was told to join other nodes. */
+  readonly hasSeeds: boolean;
+  /** The bounds for the number of voters. Undefined: only an operator changes the servers. */
+  readonly voters: { readonly min: number; readonly max: number } | undefined;
+  /** This server stays a learner, and gives up a vote that it has (default false). */
+  readonly neverVotes?: boolean | undefined;
+  /** Previews, too, promoted the learners of this group by themselves, so they are not pinned (default false). */
+  readonly wasAlwaysAutomatic?: boolean | undefined;
+}
+
+/** A running server with its address. */
+export interface RunningServer {
+  /** The name of its node. */
+  readonly name: string;
+  /** Its id in the group. After its folder was emptied, it has another one. */
+  readonly id: ServerId;
+  readonly address: string;
+}
+
+/** What this server sees around itself, without asking anybody. */
+export interface Surroundings {
+  /** Addresses that belong to the cluster, according to seeds, the membership or a list of servers. */
+  readonly contacts: readonly string[];
+  /** Where the servers of the configuration were last reached. */
+  readonly members: readonly string[];
+  /** Servers of older releases that ask to be added in another way than by their facts. */
+  readonly announced: readonly RunningServer[];
+  /** The host has found its disk full or failing. The log may not have noticed that yet. */
+  readonly isDiskFull?: boolean | undefined;
+  /** The state of this server differs from that of the majority. */
+  readonly isAside?: boolean | undefined;
+}
+
+/** Who this server is, according to its folder. */
+export interface ServerIdentity {
+  readonly id: ServerId;
+  readonly lineage?: string | undefined;
+  /** The servers of its former group, if it has continued alone. */
+  readonly former?: readonly ServerId[] | undefined;
+  /** The lineage of that group, if it had one. */
+  readonly formerLineage?: string | undefined;
+}
+
+/** What is known about one address. */
+export interface Peer {
+  readonly address: string;
+  /** The newest facts from there, also if it no longer answers. */
+  facts: PeerFacts | undefined;
+  verdict: Verdict | undefined;
+  heardAt: Millis;
+  /** `unknown`: the first question has not ended yet. */
+  reach: 'unknown' | 'answers' | 'silent';
+  /**
+   * One of the two servers was told that the other belongs to its cluster. An old address from the log is no such
+   * sign, because a node of another cluster may have it now.
+   */
+  isInvited: boolean;
+  /** The last time at which there was a reason to ask it. */
+  wantedAt: Millis;
+  /** When the last question was sent. */
+  askedAt: Millis;
+  isAsked: boolean;
+  /** The facts of this server have changed since then. */
+  hasNews: boolean;
+  /** When the last question was sent that has ended, with or without an answer. */
+  checkedAt: Millis;
+  /** Questions in a row that it refused, as the oldest release does. */
+  refusals: number;
+}
+
+/** An effect that the host carries out. */
+export type GroupEffect =
+  /** Answer with the input `observed`. */
+  | { readonly type: 'observe' }
+  /** Answer with the input `answered`. */
+  | { readonly type: 'ask'; readonly to: string; readonly question: PeerQuestion }
+  /** Answer with the input `saved`, when the data is synced. */
+  | { readonly type: 'save'; readonly memory: GroupMemory }
+  /** Answer with the input `changed`, whether the change has succeeded or not. */
+  | { readonly type: 'change'; readonly steps: readonly MembershipStep[] }
+  /** A server of the group has answered at this address. */
+  | { readonly type: 'learn'; readonly id: ServerId; readonly address: string }
+  /** The group exists without this server, whose log is empty. It must begin again with a new id. */
+  | { readonly type: 'start-over' };
+
+/** The state of `GroupMachine`. */
+export interface GroupState {
+  readonly options: GroupOptions;
+  readonly random: Random;
+  readonly startedAt: Millis;
+  /** Add this to `now` for the time of day. */
+  readonly wallOffsetMs: number;
+  now: Millis;
+  /** Undefined: the folder is not read yet, or is empty. */
+  identity: ServerIdentity | undefined;
+  /** While the folder is empty: whether a list names this server as a first voter, and how many the list has. */
+  looking: { readonly listedCount: number | undefined } | undefined;
+  /** Undefined: the log is not open. */
+  status: RaftStatus | undefined;
+  surroundings: Surroundings;
+  /** What is on disk. Nothing else is told to others. */
+  memory: GroupMemory;
+  isSaving: boolean;
+  readonly peers: Map<string, Peer>;
+  /** The servers that have left the configuration since this process started, the last ones. */
+  dropped: readonly ServerId[];
+  /** Those of them of which `removals` says whether an operator has removed them. Previews keep no such list. */
+  forgotten: readonly ServerId[];
+  /** On the leader: since when each server of the configuration has been missing or leaving. */
+  readonly goingSince: Map<ServerId, Millis>;
+  /** On the leader: since when each server of the configuration has been missing. */
+  readonly absentSince: Map<ServerId, Millis>;
+  isChanging: boolean;
+  /** Changes of an operator that are under way. */
+  operatorChanges: number;
+  /** After a change, the next one waits until then. */
+  changeAt: Millis;
+  /** Since when this server wants to give up its vote. */
+  leavingSince: Millis | undefined;
+  /** The last time at which this server knew a leader. */
+  ledAt: Millis;
+  /** Whether this server may serve although it has not heard all its contacts: see `isChecking`. */
+  hasChecked: boolean;
+  /** When the log was first seen open. */
+  openedAt: Millis | undefined;
+  /** False until it is known that this server's folder does not also run at its old address: see `copies.ts`. */
+  hasCheckedMove: boolean;
+  /** Set if this server's folder is a copy of one that runs. It lasts until the process ends. */
+  original: { readonly node: string; readonly hasOtherLabel: boolean } | undefined;
+  isRemoved: boolean;
+  /** Set as soon as this server knows that its group was replaced. `memory` has it when it is on disk. */
+  gaveWay: Replacement | undefined;
+  effects: GroupEffect[];
+}
+
+export function phaseOf({ identity, looking, status }: GroupState): Phase {
+  if (identity === undefined) return looking === undefined ? 'starting' : 'looking';
+  if (status === undefined) return 'starting';
+  return allServers(status.configuration).length === 0 && status.lastIndex === 0 ? 'new' : 'member';
+}
+
+/** Whether a server is in the newest configuration. */
+export function hasServer({ status }: GroupState, id: ServerId | null | undefined): boolean {
+  return status !== undefined && typeof id === 'string' && allServers(status.configuration).includes(id);
+}
+
+/** Whether the log has another address for this server than the one that it has now. */
+export function isMoved({ status, options }: GroupState): boolean {
+  return (status?.configuration.addresses[status.id] ?? options.address) !== options.address;
+}
+
+/** Whether this server's disk may refuse the next entries. */
+export function isFull({ status, surroundings }: GroupState): boolean {
+  return status?.isLowOnSpace === true || surroundings.isDiskFull === true;
+}
+
+/** A peer that has sent its facts. */
+export type KnownPeer = Peer & { readonly facts: PeerFacts };
+
+export function isKnown(peer: Peer): peer is KnownPeer {
+  return peer.facts !== undefined;
+}
+
+export function knownPeers({ peers }: GroupState): readonly KnownPeer[] {
+  return [...peers.values()].filter(isKnown);
+}

@@ -1,0 +1,317 @@
+import { causeText, defined, problemOf, sleep, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
+import { newestLevel } from '@grp/storage';
+import type { RaftNetwork } from '../../network/network.ts';
+import type { Raft } from '../../server/node.ts';
+import { wasConnected } from '../../network/peer-requests.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { ServerId } from '../../protocol/types.ts';
+import { LevelGate } from './gate.ts';
+import {
+  levelEntry,
+  levelInEntry,
+  levelReadBy,
+  markFor,
+  refusalToRise,
+  type LeveledState,
+  type LevelFacts,
+  type LevelQuestion,
+  type LevelRefusal,
+} from './rules.ts';
+
+/** What a level needs of its server. */
+export interface GroupLevelPorts {
+  readonly group: () => { readonly name: string; readonly wireName: string; readonly raft: Raft };
+  /** A program runs the group, so the command `grp` cannot change its servers (default false). */
+  readonly isEmbedded?: boolean;
+  /** Undefined: all snapshots have level 1. */
+  readonly state: LeveledState | undefined;
+  /** `levelMark` of `@grp/storage/node`. */
+  readonly mark: { read(): number; write(level: number): void; remove(): void };
+  /** Undefined: the server has no address. @throws GrpError RAFT_PEER_SILENT */
+  readonly ask: (
+    id: ServerId,
+    question: LevelQuestion & { readonly ask: 'server'; readonly group: string },
+    timeoutMs: Millis,
+  ) => Promise<(LevelFacts & { readonly id: ServerId | null }) | undefined>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+type Join = RaftNetwork['join'];
+
+const answerTimeoutMs: Millis = 1_000;
+/** How often a folder is looked at whose mark is missing, or waits for a snapshot. */
+const lookMs: Millis = 200;
+/** A snapshot that has not ended by now may have failed, so another one is requested. */
+const snapshotMs: Millis = 60_000;
+/** How long `obtain` waits for a leader that raises the level. */
+const obtainMs: Millis = 5_000;
+
+/**
+ * The format level of one group on this server.
+ *
+ * A server takes a level over from the first of: its leader's decision, a peer's question, its log, its folder. From
+ * then on, it sends raft's messages only to peers that read this level and have marked their folders. So no entry of a
+ * level reaches an older release, or a folder that an older release would open.
+ */
+export class GroupLevel {
+  readonly #ports: GroupLevelPorts;
+  // applied ≤ level
+  #level = 1;
+  #applied = 1;
+  /** The mark in the folder; 1: there is none. */
+  #marked = 1;
+  /** The level of the state, and from which index on snapshots have it. */
+  #state = { level: 1, since: 0 };
+  /** The level of the snapshot in the folder, as far as it is known. */
+  #snapshotLevel = 1;
+  #snapshotAt: Millis = -Infinity;
+  /** Undefined: the log is not open. */
+  #gate: LevelGate | undefined;
+  readonly #raising = new Map<number, Promise<LevelRefusal | undefined>>();
+  #cancelLook: Cancel = () => {};
+  /** Why the mark could not be written the last time. */
+  #markProblem: string | undefined;
+
+  constructor(ports: GroupLevelPorts) {
+    this.#ports = ports;
+  }
+
+  /** The level that the log has reached. Commands of this level may be proposed. */
+  get current(): number {
+    return this.#applied;
+  }
+
+  /** The level that a release must read to run this server, or to get its messages. */
+  get required(): number {
+    return this.#level;
+  }
+
+  /**
+   * Raises the level by a log entry, if all servers read it. Calls at the same time share one attempt.
+   * @returns undefined: the log has the level
+   * @throws GrpError as `Raft.propose`; Error if the folder cannot be marked
+   */
+  async raise(level: number): Promise<LevelRefusal | undefined> {
+    while (this.#applied < level) {
+      const raising = this.#raising.get(level) ?? this.#raise(level).finally(() => this.#raising.delete(level));
+      this.#raising.set(level, raising);
+      const refusal = await raising;
+      if (refusal !== undefined) return refusal;
+    }
+    return undefined;
+  }
+
+  /**
+   * Like `raise`, but on any server: a follower asks its leader.
+   * @returns undefined: the log has the level, and the folder has its mark
+   */
+  async obtain(level: number): Promise<LevelRefusal | undefined> {
+    const { clock, group } = this.#ports;
+    const deadline = clock.now() + obtainMs;
+    let problem = `no leader has raised the format level to ${level}`;
+    while (this.#applied < level && this.#gate !== undefined && clock.now() < deadline) {
+      try {
+        const { role, leader } = group().raft.status();
+        const refusal = await (role === 'leader' ? this.raise(level) : this.#refusalOfPeers(level));
+        if (refusal !== undefined) return refusal;
+        if (role !== 'leader' && leader !== undefined)
+          await this.#levelReadBy(leader, { wantedLevel: level }, answerTimeoutMs);
+      } catch (cause) {
+        problem = causeText(cause); // the server is starting, or the leader has changed
+      }
+      if (this.#applied < level) await sleep(clock, lookMs);
+    }
+    if (this.#applied < level) return { problem, isFinal: false };
+    return this.follow(level) ? undefined : { problem: this.#cannotWrite('this server'), isFinal: false };
+  }
+
+  /** Acts on the question of a peer. False: as `follow`. */
+  hear({ level = 1, wantedLevel = 1 }: LevelQuestion): boolean {
+    // The peer finds out by itself if the level does not rise.
+    if (wantedLevel <= newestLevel) this.raise(wantedLevel).catch(() => {});
+    return this.follow(level);
+  }
+
+  /** Takes over the level of a peer. False: this server must not get its entries yet, because the folder has no mark. */
+  follow(level: number): boolean {
+    if (level === 1 || level > newestLevel) return true;
+    return this.#gate !== undefined && this.#reach(level);
+  }
+
+  /** Returns the state machine for the log. It tells this object about entries and snapshots of a higher level. */
+  watch(machine: StateMachine): StateMachine {
+    const { state } = this.#ports;
+    return {
+      apply: (command, index) => {
+        const level = levelInEntry(command) ?? 1;
+        // No leader sends a level that this release cannot read, so a client has made up such a command.
+        if (level > this.#applied && level <= newestLevel) {
+          state?.raise(level);
+          this.#apply(level);
+        }
+        const answer = machine.apply(command, index);
+        // Commit 508310f0 uses features without raising the level.
+        if (state !== undefined && state.level() > this.#state.level) this.#noteState(state.level(), index);
+        return answer;
+      },
+      snapshot: () => machine.snapshot(),
+      restore: (piece, position) => {
+        const restoring = machine.restore(piece, position);
+        if (position.isLast) {
+          this.#snapshotLevel = state?.level() ?? 1;
+          this.#applied = 1;
+          this.#noteState(this.#snapshotLevel, 0);
+        }
+        return restoring;
+      },
+      ...defined({ inPieces: machine.inPieces }),
+      ...(machine.query && { query: machine.query.bind(machine) }),
+    };
+  }
+
+  /** Joins the network with `join`, when the log is open and its snapshot is restored. */
+  join(options: Parameters<Join>[0], join: Join): ReturnType<Join> {
+    const { mark, group, clock, logger } = this.#ports;
+    const gate = new LevelGate({
+      level: () => this.#level,
+      ask: (peer, level, timeoutMs) => this.#levelReadBy(peer, { level }, timeoutMs),
+      send: (to, message) => peers.send(to, message),
+      onRefused: (peer, reads) => {
+        const hint = 'This server has an older release, and gets no entries. Upgrade it.';
+        logger.log('warn', 'raft.kept-out', { group: group().name, peer, reads, formatLevel: this.#level, hint });
+      },
+      clock,
+    });
+    this.#gate = gate;
+    this.#marked = mark.read();
+    this.#reach(Math.max(this.#marked, this.#applied));
+    const peers = join({
+      ...options,
+      receive: (from, message) => {
+        if (!gate.isRefused(from)) options.receive(from, message);
+      },
+      connected: (peer) => {
+        gate.connected(peer);
+        options.connected(peer);
+      },
+      disconnected: (peer) => {
+        gate.disconnected(peer);
+        options.disconnected(peer);
+      },
+    });
+    return {
+      ...peers,
+      send: (to, message) => gate.send(to, message),
+      close: () => {
+        gate.close();
+        peers.close();
+        if (this.#gate === gate) this.#forget();
+      },
+    };
+  }
+
+  async #raise(level: number): Promise<LevelRefusal | undefined> {
+    const { raft } = this.#ports.group();
+    const { role, id: self } = raft.status();
+    // A follower asks, too, because its leader may be the older server.
+    const refusal = await this.#refusalOfPeers(level);
+    if (refusal !== undefined) return refusal;
+    if (role === 'leader' && !this.#reach(level)) return { problem: this.#cannotWrite(self), isFinal: false };
+    // A follower's proposal fails with the name of the leader. If it has just become the leader, level 1 changes nothing.
+    await raft.propose(levelEntry(role === 'leader' ? level : 1));
+    return undefined;
+  }
+
+  async #refusalOfPeers(level: number): Promise<LevelRefusal | undefined> {
+    if (this.#level >= level) return undefined; // all have agreed
+    const { raft, name } = this.#ports.group();
+    const { id: self, configuration } = raft.status();
+    const ids = new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners]);
+    ids.delete(self);
+    const ask = async (id: ServerId) => ({ id, reads: await this.#levelReadBy(id, {}, answerTimeoutMs) });
+    const answers = await Promise.all([...ids].map(ask));
+    return refusalToRise(this.#ports.isEmbedded === true ? undefined : name, level, answers);
+  }
+
+  /** Asks a server for the newest level that it reads. Undefined: it does not answer. */
+  async #levelReadBy(id: ServerId, told: LevelQuestion, timeoutMs: Millis): Promise<number | undefined> {
+    const { ask, group } = this.#ports;
+    try {
+      const facts = await ask(id, { ask: 'server', group: group().wireName, ...told }, timeoutMs);
+      return facts?.id === id ? levelReadBy(facts) : undefined;
+    } catch (cause) {
+      return wasConnected(cause) ? 1 : undefined; // commit ea23c49 answers no questions
+    }
+  }
+
+  #noteState(level: number, since: number): void {
+    this.#state = { level, since };
+    this.#snapshotAt = -Infinity;
+    this.#apply(level);
+  }
+
+  #apply(level: number): void {
+    this.#applied = Math.max(this.#applied, level);
+    if (this.#gate !== undefined) this.#reach(level);
+  }
+
+  /** False: the folder could not be marked. */
+  #reach(level: number): boolean {
+    const { group, logger } = this.#ports;
+    if (level > this.#level) {
+      this.#level = level;
+      logger.log('info', 'raft.format-level', { group: group().name, formatLevel: level });
+    }
+    return this.#keepMark();
+  }
+
+  #cannotWrite(who: string): string {
+    return `${who} cannot write to its data folder: ${this.#markProblem ?? 'its log says why'}`;
+  }
+
+  /** Writes or removes the mark, and looks again as long as this may change. False: the disk has refused. */
+  #keepMark(): boolean {
+    const { mark, group, clock, logger } = this.#ports;
+    const wanted = markFor(this.#level, this.#snapshotLevel);
+    try {
+      if (wanted > this.#marked) mark.write(wanted);
+      else if (wanted < this.#marked) mark.remove();
+      this.#marked = wanted;
+    } catch (cause) {
+      if (this.#markProblem === undefined)
+        logger.log('warn', 'raft.level-not-marked', { group: group().name, problem: causeText(cause) });
+      this.#markProblem = problemOf(cause);
+    }
+    this.#cancelLook();
+    if (this.#marked !== markFor(this.#level, this.#state.level) || this.#marked !== wanted)
+      this.#cancelLook = clock.wakeAt(clock.now() + lookMs, () => this.#look());
+    return this.#marked >= wanted;
+  }
+
+  /** Has a snapshot taken that can replace the mark. */
+  #look(): void {
+    const { group, clock } = this.#ports;
+    try {
+      const { raft } = group();
+      if (raft.status().snapshotIndex >= this.#state.since) this.#snapshotLevel = this.#state.level;
+      else if (clock.now() >= this.#snapshotAt + snapshotMs) {
+        this.#snapshotAt = clock.now();
+        raft.snapshot();
+      }
+    } catch {
+      // The server is starting or stopping.
+    }
+    this.#keepMark();
+  }
+
+  /** The log is closed. The next one that is opened may be another. */
+  #forget(): void {
+    this.#cancelLook();
+    this.#gate = undefined;
+    this.#level = 1;
+    this.#applied = 1;
+    this.#state = { level: 1, since: 0 };
+    this.#snapshotLevel = 1;
+  }
+}

@@ -1,0 +1,168 @@
+import { GrpError, type ByteStream, type Cancel, type Clock, type Millis } from '@grp/core';
+import { withResolvers, type Resolvers } from '@grp/core/compat';
+import { ByteReader, ByteWriter, frameOf, FrameReader } from '@grp/core/wire';
+import { raftError } from '../errors.ts';
+import type { Dial } from './dial.ts';
+import { frameBytesMax } from './frames.ts';
+
+const magic = 0x67_72_70_71; // 'grpq': a question, where 'grpr' is a server of a group and 'grpc' a client
+const version = 1;
+/** Longest question. A list of 64 servers with long names needs much less. */
+export const requestBytesMax = 262_144;
+/** Questions that are answered at the same time. More are refused. */
+const openMax = 256;
+const answerTimeoutMs = 5_000;
+/** A stream without questions is closed after this time. The accepting side waits twice as long. */
+const idleMs = 10_000;
+
+/**
+ * Answers a question of another node. If it throws an error, the stream ends, and the other node does not learn the
+ * reason.
+ */
+export type AnswerRequest = (question: Uint8Array) => Promise<Uint8Array> | Uint8Array;
+
+/** A stream on which another node asks questions. */
+export interface AcceptedRequest {
+  /** False: the frame is not a question, or the previous question is not answered yet. */
+  take(frame: Uint8Array): boolean;
+  drained(): void;
+  close(): void;
+}
+
+/** Asks a question on an open stream. */
+type Ask = (question: Uint8Array, timeoutMs: Millis) => Promise<Uint8Array>;
+
+/**
+ * Questions between nodes on the port of raft, for example to find or create a group. A stream has one question at a
+ * time. Nodes of earlier versions close such a stream.
+ */
+export class PeerRequests {
+  readonly #dial: Dial;
+  readonly #clock: Clock;
+  /** Open streams without a question, by address. The next question needs no new connection. */
+  readonly #idle = new Map<string, Ask>();
+  #openCount = 0;
+  /** Absent: questions are refused. */
+  answer: AnswerRequest | undefined;
+
+  constructor({ dial, clock }: { readonly dial: Dial; readonly clock: Clock }) {
+    this.#dial = dial;
+    this.#clock = clock;
+  }
+
+  /** Accepts a stream by its first frame. Undefined: the frame is not a question, or there are too many questions. */
+  accept(stream: ByteStream, first: Uint8Array): AcceptedRequest | undefined {
+    let state: 'idle' | 'busy' | 'closed' = 'idle';
+    let cancel: Cancel = () => {};
+    const leave = (next: typeof state): void => {
+      if (state === 'busy') this.#openCount--;
+      state = next;
+    };
+    const reply = (answer: Uint8Array | undefined): void => {
+      if (state === 'closed') return;
+      leave('idle');
+      if (answer === undefined || answer.length > requestBytesMax) return stream.abort();
+      // The empty frame tells the other node that another question may follow.
+      stream.write(new ByteWriter(answer.length + 8).u32(answer.length).raw(answer).u32(0).finish());
+      cancel = this.#clock.wakeAt(this.#clock.now() + 2 * idleMs, () => stream.abort());
+    };
+    const take = (frame: Uint8Array): boolean => {
+      const question = decodeQuestion(frame);
+      const { answer } = this;
+      if (question === undefined || answer === undefined || state !== 'idle' || this.#openCount >= openMax)
+        return false;
+      cancel();
+      this.#openCount++;
+      state = 'busy';
+      (async () => answer(question))().then(reply, () => reply(undefined));
+      return true;
+    };
+    const close = (): void => {
+      cancel();
+      leave('closed');
+    };
+    return take(first) ? { take, drained: () => {}, close } : undefined;
+  }
+
+  /** Asks the node that listens at `to`. @throws GrpError RAFT_PEER_SILENT */
+  async ask(to: string, question: Uint8Array, timeoutMs: Millis = answerTimeoutMs): Promise<Uint8Array> {
+    const known = this.#idle.get(to);
+    this.#idle.delete(to);
+    try {
+      if (known !== undefined) return await known(question, timeoutMs);
+    } catch (cause) {
+      // After a power cut, the other host no longer knows the connection. The node may answer on a new one.
+      if (!wasConnected(cause)) throw cause;
+    }
+    return this.#open(to, timeoutMs)(question, timeoutMs);
+  }
+
+  /** Opens a stream to another node, for one question after the other. */
+  #open(to: string, dialMs: Millis): Ask {
+    const reader = new FrameReader(frameBytesMax);
+    let isConnected = false;
+    let waiting: Resolvers<Uint8Array> | undefined;
+    let cancel: Cancel = () => {};
+    const after = (ms: Millis, action: () => void): void => {
+      cancel();
+      cancel = this.#clock.wakeAt(this.#clock.now() + ms, action);
+    };
+    const fail = (problem: string): void => {
+      waiting?.reject(raftError('RAFT_PEER_SILENT', { context: { address: to, problem, isConnected } }));
+      waiting = undefined;
+      stream.abort();
+    };
+    const take = (frame: Uint8Array): void => {
+      if (waiting !== undefined) {
+        if (frame.length > requestBytesMax) return fail('its answer is not understood');
+        waiting.resolve(frame);
+        waiting = undefined;
+        after(idleMs, () => stream.abort());
+      } else if (frame.length > 0) return;
+      else if (this.#idle.has(to)) stream.abort();
+      else this.#idle.set(to, ask);
+    };
+    const stream = this.#dial(
+      to,
+      {
+        onOpen: () => {
+          isConnected = true;
+        },
+        onData(bytes) {
+          const frames = reader.push(bytes);
+          if (frames === undefined) fail('its answer is not understood');
+          else for (const frame of frames) take(frame);
+        },
+        onEnd: () => stream.abort(),
+        onClose: (reason) => {
+          if (this.#idle.get(to) === ask) this.#idle.delete(to);
+          cancel();
+          fail(isConnected ? 'it does not answer such questions' : reason);
+        },
+      },
+      { timeoutMs: dialMs },
+    );
+    const ask: Ask = (question, timeoutMs) => {
+      const asked = withResolvers<Uint8Array>();
+      waiting = asked;
+      after(timeoutMs, () => fail('timeout'));
+      stream.write(frameOf(new ByteWriter(question.length + 16).varint(magic).varint(version).raw(question).finish()));
+      return asked.promise; // `write` can have ended the stream, and with it `waiting`
+    };
+    return ask;
+  }
+}
+
+/** Undefined: the frame is not a question of this version. */
+function decodeQuestion(frame: Uint8Array): Uint8Array | undefined {
+  const reader = new ByteReader(frame);
+  if (reader.varint() !== magic || reader.varint() !== version) return undefined;
+  const question = reader.raw(reader.remaining);
+  return reader.isBroken || question.length > requestBytesMax ? undefined : question;
+}
+
+/** Whether the other side accepted the connection and then closed it, as nodes of earlier versions do. */
+export function wasConnected(cause: unknown): boolean {
+  if (!(cause instanceof GrpError) || cause.code !== 'RAFT_PEER_SILENT') return false;
+  return cause.context['isConnected'] === true && cause.context['problem'] !== 'timeout';
+}

@@ -1,0 +1,540 @@
+import {
+  isUnreadable,
+  type Entry as StoredEntry,
+  type Log,
+  type SnapshotInfo as HeldSnapshot,
+  type SnapshotReader,
+  type SnapshotWriter,
+} from '@grp/storage';
+import { GrpError, type Clock, type Random } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
+import { ByteReader, ByteWriter } from '@grp/core/wire';
+import type {
+  Done,
+  LogRange,
+  PersistWrite,
+  RaftStorage,
+  SnapshotPosition,
+  SnapshotRange,
+} from '../protocol/effects.ts';
+import { lossOf } from './loss.ts';
+import { busyRhythm, idleRhythm, Pace, type Rhythm } from './pace.ts';
+import type { ConfigurationEntry } from '../protocol/configurations.ts';
+import type { TermRun } from '../protocol/log.ts';
+import type { Damage, Restored } from '../protocol/state.ts';
+import type { SnapshotPieces } from '../state/state-machine.ts';
+import {
+  entryBytes,
+  type Configuration,
+  type Entry,
+  type HardState,
+  type LogIndex,
+  type LogPosition,
+  type SnapshotInfo,
+} from '../protocol/types.ts';
+import { readConfiguration, writeConfiguration, type PayloadCodec } from '../protocol/payload.ts';
+
+/** Nothing changes an encoded payload, so the log needs no copy. The machine has its own cache. */
+const handedOver = { copy: false, cache: false } as const;
+const readBytes = 1_048_576;
+/** Bytes of a snapshot that the state machine restores at once. More would cause longer garbage collections. */
+const restoredBytes = 65_536;
+/** The header and padding of an entry in the log, at most. */
+const frameBytes = 48;
+/** Entries that are kept in memory after a start, and their bytes. */
+const tailEntriesMax = 4_096;
+const tailBytesMax = 4_194_304;
+const snapshotRhythm = busyRhythm(1 / 8);
+/** While a snapshot is written, the log may grow by this much more than the snapshot. Then the snapshot gets half of the time. */
+const leadBytesMax = 4_194_304;
+
+interface StoragePorts {
+  readonly payloads: PayloadCodec;
+  readonly random: Random;
+  /** Without it, snapshots are written at full speed. */
+  readonly clock?: Clock;
+}
+
+export interface OpenedStorage {
+  readonly storage: LogStorage;
+  /** Undefined: this is the first start of the server. */
+  readonly restored: Restored | undefined;
+  /** The snapshot's content, for the state machine, in pieces. */
+  readonly snapshot: AsyncIterable<Uint8Array> | undefined;
+}
+
+/** Reads an open log, and returns it as the storage of a server. */
+export async function openRaftStorage(log: Log, ports: StoragePorts): Promise<OpenedStorage> {
+  const { payloads } = ports;
+  const { damage, compacted, snapshot, hardState, commitHint: commit } = log.recovered;
+  const info = snapshot && infoOf(snapshot);
+  // Entries after a lost snapshot cannot be used.
+  const isReachable = compacted.index <= (info?.index ?? 0);
+  const base: LogPosition = isReachable ? compacted : { index: info?.index ?? 0, term: info?.term ?? 0 };
+  const { configurations, ...found } = await scan(log, base, isReachable ? endOf(log) : base.index, payloads);
+  const isNew = hardState === undefined && damage === undefined && found.last === 0 && info === undefined;
+  const stored = readHardState(hardState);
+  const restored: Restored | undefined = isNew
+    ? undefined
+    : { ...stored, log: found, configurations, snapshot: info, commit, damage: damageOf(log, stored.damage) };
+  const hasGap = base.index !== log.entries.firstIndex - 1;
+  const storage = new LogStorage(log, { ...ports, shown: found, restored, hasGap });
+  return { storage, restored, snapshot: info && piecesOf(log, info.id) };
+}
+
+/** What this start has found, and what an earlier one has noted before it removed the damaged entries. */
+function damageOf(log: Log, noted: Damage): Damage {
+  const { damage, compacted, commitHint } = log.recovered;
+  const isLogDamaged =
+    damage !== undefined &&
+    (damage.corrupt.length > 0 || damage.uncertainFrom !== undefined || damage.snapshotLost !== undefined);
+  const isLoss = lossOf(log) !== undefined || noted.committed !== undefined;
+  return {
+    log: isLogDamaged || noted.log,
+    hardState: damage?.hardState === 'suspect' || noted.hardState,
+    ...(isLoss && { committed: Math.max(commitHint, compacted.index, noted.committed ?? 0) }),
+  };
+}
+
+/** A change of the log, which returns its ticket. `done` is called when it is synced, or with the reason of a failure. */
+interface Change {
+  readonly make: () => number;
+  readonly done: (failure?: string) => void;
+}
+
+/** A server's disk, on a log of `@grp/storage`. */
+export class LogStorage implements RaftStorage {
+  readonly #log: Log;
+  readonly #payloads: PayloadCodec;
+  readonly #random: Random;
+  readonly #clock: Clock | undefined;
+  /**
+   * The part of the log that the machine knows. Other entries are damaged, and are removed before new ones are added.
+   */
+  #shown: { readonly base: LogPosition; readonly last: LogIndex } | undefined;
+  /** Whether the log begins after a lost snapshot. Only the start can tell, because a compaction moves the beginning, too. */
+  readonly #hasGap: boolean;
+  #hardState: HardState;
+  /** Stored with the hard state until the server has recovered, because the log forgets damage in entries that it removes. */
+  #damage: Damage | undefined;
+  /** Changes that the log has no space for, in order. */
+  readonly #blocked: Change[] = [];
+  /** Changes that are not synced yet, by ticket. */
+  readonly #unsynced: { readonly ticket: number; readonly done: Change['done'] }[] = [];
+  #arriving: { readonly id: string; readonly writer: SnapshotWriter } | undefined;
+  #reader: { readonly id: string; readonly reader: SnapshotReader } | undefined;
+  readonly #cancel: () => void;
+  /** Whether `hurry` was called since the last snapshot began. */
+  #isHurried = false;
+  /** The size of all entries that this object was asked to store. */
+  #loggedBytes = 0;
+  /** Called when the disk is nearly full, and when there is space again. */
+  onSpace: (isLow: boolean) => void = () => {};
+  /** Called when a snapshot could not be saved for a reason that is no bug, such as a full disk. */
+  onUnsaved: (error: GrpError) => void = () => {};
+  /** Called when this entry cannot be read; without an index, the newest snapshot. */
+  onDamage: (error: GrpError, index?: LogIndex) => void = () => {};
+
+  constructor(
+    log: Log,
+    options: StoragePorts & {
+      readonly shown: { readonly base: LogPosition; readonly last: LogIndex };
+      readonly restored?: Restored | undefined;
+      readonly hasGap?: boolean;
+    },
+  ) {
+    const { hardState = noHardState, damage } = options.restored ?? {};
+    this.#hardState = hardState;
+    this.#damage = damage?.log === true || damage?.hardState === true ? damage : undefined;
+    this.#log = log;
+    this.#payloads = options.payloads;
+    this.#random = options.random;
+    this.#clock = options.clock;
+    this.#shown = options.shown;
+    this.#hasGap = options.hasGap ?? false;
+    this.#cancel = log.on((event) => {
+      if (event.type === 'durable') {
+        while ((this.#unsynced[0]?.ticket ?? Infinity) <= event.ticket) this.#unsynced.shift()?.done();
+      } else if (event.type === 'failed') {
+        for (const { done } of this.#unsynced.splice(0)) done(event.error.message);
+      } else if (event.type === 'full') this.onSpace(true);
+      else {
+        this.#makeChanges();
+        if (this.#blocked.length === 0) this.onSpace(false);
+      }
+    });
+  }
+
+  persist(write: PersistWrite, done: (failure?: string) => void): void {
+    const { truncateFrom, reset, entries, hardState, commit } = write;
+    const log = this.#log;
+    let pieces: readonly (readonly StoredEntry[])[] | undefined;
+    let ticket = 0;
+    for (const entry of entries) this.#loggedBytes += entryBytes(entry);
+    /** A refused change goes on with this piece. */
+    let next = 0;
+    this.#change(() => {
+      pieces ??= inPieces(entries, this.#payloads, log.entryBytesMax);
+      if (next === 0) {
+        log.hintCommit(commit);
+        if (entries.length > 0 || truncateFrom !== undefined || reset !== undefined) this.#dropDamaged();
+        if (reset !== undefined) log.reset(reset);
+        if (truncateFrom !== undefined && truncateFrom <= log.entries.lastIndex) log.truncate(truncateFrom);
+        ticket = log.append(pieces[0] ?? [], hardState && writeHardState(hardState, this.#damage), handedOver);
+        this.#hardState = hardState ?? this.#hardState;
+        next = 1;
+      }
+      for (; next < pieces.length; next++) ticket = log.append(pieces[next] ?? [], undefined, handedOver);
+      return ticket;
+    }, done);
+  }
+
+  readLog({ from, to, bytesMax }: LogRange, done: Done<readonly Entry[]>): void {
+    const { entries } = this.#log;
+    const read = from < entries.firstIndex ? Promise.resolve([]) : entries.read(from, to, bytesMax);
+    read.then(
+      (found) => {
+        const decoded = decodeAll(found, this.#payloads);
+        done(decoded.length === 0 ? undefined : decoded);
+      },
+      (cause: unknown) => {
+        if (isUnreadable(cause)) this.onDamage(cause, from);
+        done(undefined);
+      },
+    );
+  }
+
+  compact(through: LogIndex): void {
+    this.#change(() => this.#log.compact(through));
+  }
+
+  recovered(): void {
+    this.#change(() => {
+      this.#dropDamaged();
+      const ticket = this.#log.settle();
+      if (this.#damage === undefined) return ticket;
+      this.#damage = undefined;
+      return this.#log.append([], writeHardState(this.#hardState, undefined));
+    });
+  }
+
+  saveSnapshot(
+    position: SnapshotPosition,
+    pieces: SnapshotPieces,
+    done: (snapshot: SnapshotInfo | undefined, bug?: unknown) => void,
+  ): void {
+    const { index, term, configuration } = position;
+    const id = `${index}-${term}-${this.#random.nextU32().toString(36)}${this.#random.nextU32().toString(36)}`;
+    const writer = this.#createSnapshot({ id, index, term, configuration });
+    const clock = this.#isHurried ? undefined : this.#clock;
+    this.#isHurried = false;
+    writeAll(writer, clock === undefined ? pieces : withRests(pieces, clock, this.#paceOf(writer, clock))).then(
+      // A newer snapshot may have arrived from the leader meanwhile.
+      () =>
+        done(latestId(this.#log) === id ? { id, index, term, configuration, sizeBytes: writer.sizeBytes } : undefined),
+      (cause: unknown) => {
+        writer.abort().catch(() => {});
+        if (cause instanceof GrpError) this.onUnsaved(cause);
+        done(undefined, cause instanceof GrpError ? undefined : cause);
+      },
+    );
+  }
+
+  /** Somebody waits for a snapshot, perhaps with a timeout. So the running one and the next one are written at full speed. */
+  hurry(): void {
+    this.#isHurried = true;
+  }
+
+  readSnapshot({ id, offset, bytesMax }: SnapshotRange, done: Done<Uint8Array>): void {
+    this.#readChunk(id, offset, bytesMax).then(done, (cause: unknown) => {
+      if (isUnreadable(cause) && latestId(this.#log) === id) this.onDamage(cause);
+      done(undefined);
+    });
+  }
+
+  saveChunk(snapshot: SnapshotInfo, offset: number, bytes: Uint8Array, done: (isSaved: boolean) => void): void {
+    const { id } = snapshot;
+    if (offset === 0) {
+      this.#arriving?.writer.abort().catch(() => {});
+      this.#arriving = { id, writer: this.#createSnapshot(snapshot) };
+    }
+    const arriving = this.#arriving;
+    if (arriving?.id !== id || arriving.writer.sizeBytes !== offset) return queueMicrotask(() => done(false));
+    arriving.writer.write(bytes).then(
+      () => done(true),
+      () => done(false),
+    );
+  }
+
+  installSnapshot(snapshot: SnapshotInfo, done: Done<SnapshotPieces>): void {
+    this.#install(snapshot).then(done, () => done(undefined));
+  }
+
+  /** Stops using the log. Its owner must close it. */
+  close(): void {
+    this.#cancel();
+    this.#reader?.reader.close();
+    this.#reader = undefined;
+    this.#unsynced.length = 0;
+    this.#blocked.length = 0;
+  }
+
+  #paceOf(writer: SnapshotWriter, clock: Clock): Pace {
+    const loggedBefore = this.#loggedBytes;
+    const rhythm = (isBusy: boolean): Rhythm | undefined => {
+      if (this.#isHurried) return undefined;
+      // Only a finished snapshot shortens the log, so it must grow faster than the log.
+      const isBehind = this.#loggedBytes - loggedBefore > writer.sizeBytes + leadBytesMax;
+      return isBusy && !isBehind ? snapshotRhythm : idleRhythm;
+    };
+    return new Pace(clock, () => this.#loggedBytes, rhythm);
+  }
+
+  #createSnapshot({ id, index, term, configuration }: Omit<SnapshotInfo, 'sizeBytes'>): SnapshotWriter {
+    return this.#log.snapshots.create({ index, term, metadata: writeMetadata(id, configuration) });
+  }
+
+  async #install({ id, index, term, sizeBytes }: SnapshotInfo): Promise<SnapshotPieces | undefined> {
+    const arriving = this.#arriving;
+    this.#arriving = undefined;
+    if (arriving?.id !== id) return undefined;
+    if (arriving.writer.sizeBytes !== sizeBytes) {
+      await arriving.writer.abort();
+      return undefined;
+    }
+    await arriving.writer.commit();
+    if (latestId(this.#log) !== id) return undefined;
+    const emptied = withResolvers<void>();
+    this.#change(
+      () => {
+        if (this.#shown !== undefined) this.#noteDamage();
+        const ticket = this.#log.reset({ index, term });
+        this.#shown = undefined;
+        return ticket;
+      },
+      (failure) => (failure === undefined ? emptied.resolve() : emptied.reject(new Error(failure))),
+    );
+    await emptied.promise;
+    return piecesOf(this.#log, id);
+  }
+
+  async #readChunk(id: string, offset: number, bytesMax: number): Promise<Uint8Array | undefined> {
+    if (this.#reader?.id !== id) {
+      if (latestId(this.#log) !== id) return undefined;
+      const reader = await this.#log.snapshots.open();
+      if (readMetadata(reader.info)?.id !== id) {
+        reader.close();
+        return undefined;
+      }
+      this.#reader?.reader.close();
+      this.#reader = { id, reader };
+    }
+    return bytesMax === 0 ? new Uint8Array(0) : this.#reader.reader.read(offset, bytesMax);
+  }
+
+  /** Removes the entries that the machine does not know, because they are damaged or follow a gap. */
+  #dropDamaged(): void {
+    const shown = this.#shown;
+    const { entries } = this.#log;
+    if (shown === undefined) return;
+    this.#noteDamage();
+    if (this.#hasGap) this.#log.reset(shown.base);
+    else if (entries.lastIndex > shown.last) this.#log.truncate(shown.last + 1);
+    this.#shown = undefined; // not before, because a full disk can refuse both
+  }
+
+  #noteDamage(): void {
+    if (this.#damage !== undefined) this.#log.append([], writeHardState(this.#hardState, this.#damage));
+  }
+
+  /** Changes the log, at once or when there is space. Later changes wait for earlier ones. */
+  #change(make: Change['make'], done: Change['done'] = () => {}): void {
+    this.#blocked.push({ make, done });
+    if (this.#blocked.length === 1) this.#makeChanges();
+  }
+
+  #makeChanges(): void {
+    while (this.#blocked.length > 0) {
+      const { make, done } = this.#blocked[0] as Change;
+      try {
+        this.#unsynced.push({ ticket: make(), done });
+      } catch (cause) {
+        if (!(cause instanceof GrpError)) throw cause;
+        if (cause.code === 'STORAGE_FULL' || cause.code === 'STORAGE_BUSY') return;
+        queueMicrotask(() => done(cause.message));
+      }
+      this.#blocked.shift();
+    }
+  }
+}
+
+/** Encodes entries, in pieces that are no larger than the largest entry. The log never has room for more than a segment. */
+function inPieces(entries: readonly Entry[], payloads: PayloadCodec, bytesMax = readBytes): StoredEntry[][] {
+  let piece: StoredEntry[] = [];
+  const pieces = [piece];
+  let bytes = 0;
+  for (const entry of entries) {
+    const payload = payloads.encode(entry.payload);
+    bytes += frameBytes + payload.length;
+    if (bytes > bytesMax && piece.length > 0) {
+      piece = [];
+      pieces.push(piece);
+      bytes = frameBytes + payload.length;
+    }
+    piece.push({ index: entry.index, term: entry.term, payload });
+  }
+  return pieces;
+}
+
+/** Reads the entries after `base`, up to `end` or the first damaged one. */
+async function scan(log: Log, base: LogPosition, end: LogIndex, payloads: PayloadCodec) {
+  const runs: TermRun[] = [];
+  const configurations: ConfigurationEntry[] = [];
+  let tail: Entry[] = [];
+  let last = base.index;
+  while (last < end) {
+    const read = decodeAll(await readOrNothing(log, last + 1, end), payloads);
+    if (read.length === 0) break;
+    for (const { index, term, payload } of read) {
+      if (runs.at(-1)?.term !== term) runs.push({ from: index, term });
+      if (payload.type === 'configuration') configurations.push({ index, configuration: payload.configuration });
+    }
+    tail = newest([...tail, ...read]);
+    last += read.length;
+  }
+  return { base, runs, last, tail, configurations };
+}
+
+/** The last entries within the limits. */
+function newest(entries: readonly Entry[]): Entry[] {
+  let from = entries.length;
+  let bytes = 0;
+  while (from > 0 && entries.length - from < tailEntriesMax && bytes < tailBytesMax)
+    bytes += entryBytes(entries[--from] as Entry);
+  return entries.slice(from);
+}
+
+function endOf({ recovered }: Log): LogIndex {
+  const { damage, lastIndex } = recovered;
+  const hole = damage?.corrupt[0]?.from ?? Infinity;
+  return Math.min(lastIndex, hole - 1, (damage?.uncertainFrom ?? Infinity) - 1);
+}
+
+async function readOrNothing(log: Log, from: LogIndex, to: LogIndex) {
+  try {
+    return await log.entries.read(from, to, readBytes);
+  } catch (cause) {
+    if (cause instanceof GrpError && cause.code === 'STORAGE_DAMAGED') return [];
+    throw cause;
+  }
+}
+
+/** Stops before an entry that cannot be decoded. */
+function decodeAll(found: Awaited<ReturnType<Log['entries']['read']>>, payloads: PayloadCodec): Entry[] {
+  const entries: Entry[] = [];
+  for (const { index, term, payload: bytes } of found) {
+    const payload = payloads.decode(bytes);
+    if (payload === undefined) break;
+    entries.push({ index, term, payload });
+  }
+  return entries;
+}
+
+/** Reads the content of a snapshot piece by piece, so that it is never in memory as a whole. */
+async function* piecesOf(log: Log, id: string): AsyncGenerator<Uint8Array, void, void> {
+  const reader = await log.snapshots.open();
+  try {
+    if (readMetadata(reader.info)?.id !== id) throw new Error('another snapshot has taken its place');
+    for (let offset = 0; offset < reader.info.sizeBytes;) {
+      // The storage reads and checks a whole chunk, however little is asked for.
+      const chunk = await reader.read(offset, readBytes);
+      for (let at = 0; at < chunk.length; at += restoredBytes) yield chunk.subarray(at, at + restoredBytes);
+      offset += chunk.length;
+    }
+  } finally {
+    reader.close();
+  }
+}
+
+/** The servers of the group at a snapshot. */
+export function configurationOf(held: HeldSnapshot): Configuration {
+  return infoOf(held).configuration;
+}
+
+function infoOf(held: HeldSnapshot): SnapshotInfo {
+  const label = readMetadata(held);
+  if (label === undefined) throw new Error('the label of the snapshot is of another version');
+  const { index, term, sizeBytes } = held;
+  return { ...label, index, term, sizeBytes };
+}
+
+function latestId(log: Log): string | undefined {
+  const { latest } = log.snapshots;
+  return latest === undefined ? undefined : readMetadata(latest)?.id;
+}
+
+async function writeAll(writer: SnapshotWriter, pieces: SnapshotPieces): Promise<void> {
+  for await (const piece of pieces) await writer.write(piece);
+  await writer.commit();
+}
+
+async function* withRests(pieces: SnapshotPieces, clock: Clock, pace: Pace): AsyncGenerator<Uint8Array, void, void> {
+  // The time for a piece that comes by a promise may be spent waiting, which needs no rest.
+  const workMsMax = Symbol.asyncIterator in pieces ? idleRhythm.workMs : Infinity;
+  let from = clock.now();
+  for await (const piece of pieces) {
+    const workedMs = Math.min(clock.now() - from, workMsMax);
+    yield piece;
+    await pace.after(workedMs);
+    from = clock.now();
+  }
+}
+
+function writeMetadata(id: string, configuration: Configuration): Uint8Array {
+  const writer = new ByteWriter(256).varint(1).text(id);
+  writeConfiguration(writer, configuration);
+  return writer.finish();
+}
+
+function readMetadata({ metadata }: { readonly metadata: Uint8Array }) {
+  const reader = new ByteReader(metadata);
+  if (reader.varint() !== 1) return undefined;
+  const label = { id: reader.text(), configuration: readConfiguration(reader) };
+  return reader.isBroken ? undefined : label;
+}
+
+const noHardState: HardState = { term: 0, vote: undefined };
+const damageBits = { log: 1, hardState: 2, committed: 4 } as const;
+
+/** Older releases read only the term and the vote. */
+function writeHardState({ term, vote }: HardState, damage: Damage | undefined): Uint8Array {
+  const writer = new ByteWriter(64)
+    .varint(term)
+    .varint(vote === undefined ? 0 : 1)
+    .text(vote ?? '');
+  if (damage === undefined) return writer.finish();
+  const bits =
+    (damage.log ? damageBits.log : 0) |
+    (damage.hardState ? damageBits.hardState : 0) |
+    (damage.committed === undefined ? 0 : damageBits.committed);
+  return writer
+    .varint(bits)
+    .varint(damage.committed ?? 0)
+    .finish();
+}
+
+function readHardState(bytes: Uint8Array | undefined): Pick<Restored, 'hardState' | 'damage'> {
+  const reader = new ByteReader(bytes ?? writeHardState(noHardState, undefined));
+  const term = reader.varint();
+  const hasVote = reader.varint() === 1;
+  const vote = reader.text();
+  const [bits, committed] = reader.remaining > 0 ? [reader.varint(), reader.varint()] : [0, 0];
+  return {
+    hardState: { term, vote: hasVote ? vote : undefined },
+    damage: {
+      log: (bits & damageBits.log) !== 0,
+      hardState: (bits & damageBits.hardState) !== 0,
+      ...((bits & damageBits.committed) !== 0 && { committed }),
+    },
+  };
+}

@@ -1,0 +1,75 @@
+import { defineErrors, GrpError } from '@grp/core';
+import type { LogInspection } from '@grp/storage';
+import { configurationOf } from './log-storage.ts';
+import { lossOf, lossText } from './loss.ts';
+import { PayloadCodec } from '../protocol/payload.ts';
+import { allVoters } from '../protocol/configurations.ts';
+import type { Configuration, ServerId } from '../protocol/types.ts';
+
+const readBytes = 1_048_576;
+
+/** The server whose log is opened. */
+interface LogUser {
+  readonly id: ServerId;
+  /** The folder of its log, for the message. */
+  readonly folder: string;
+  /** The first voters of its group, if it was one of them. */
+  readonly firstVoters: readonly ServerId[] | undefined;
+  /** Whether it knows of other servers. This counts only if the log no longer says who votes. */
+  readonly hasPeers: boolean;
+  /** The command that gives up the lost entries, if there is one. */
+  readonly recoverCommand?: string;
+}
+
+/**
+ * For `onDamage` of `openLog`: refuses a log that has lost entries which no other server can give back.
+ * @throws GrpError RAFT_DATA_LOST
+ */
+export async function refuseLoss(found: LogInspection, server: LogUser): Promise<void> {
+  const { id, folder, firstVoters, hasPeers, recoverCommand } = server;
+  const loss = lossOf(found);
+  if (loss === undefined) return;
+  const { snapshot } = found.recovered;
+  const newest = (await newestConfiguration(found)) ?? (snapshot && configurationOf(snapshot));
+  const voters = newest === undefined ? (loss.isSnapshotLost ? undefined : firstVoters) : allVoters(newest);
+  const hasOthers = (voters ?? firstVoters ?? []).some((voter) => voter !== id);
+  if (hasOthers || (voters === undefined && hasPeers)) return;
+  const files = (loss.files.length > 0 ? loss.files : ['log']).map((file) => `${folder}/${file}`).join(', ');
+  const giveUp =
+    recoverCommand === undefined || loss.isSnapshotLost
+      ? ''
+      : ` Or go on without these entries; this command shows what is lost, and asks first: ${recoverCommand}`;
+  const hint = `Nothing was changed. Move the folder away and restore a backup.${giveUp}`;
+  throw lossError('RAFT_DATA_LOST', { context: { files, entries: lossText(loss) }, hint });
+}
+
+/** Also looks behind damaged entries, because the group may have grown since. */
+async function newestConfiguration({ entries, recovered }: LogInspection): Promise<Configuration | undefined> {
+  const payloads = new PayloadCodec();
+  let newest: Configuration | undefined;
+  const first = Math.max(entries.firstIndex, (recovered.snapshot?.index ?? 0) + 1);
+  for (let next = first; next <= entries.lastIndex;) {
+    const hole = recovered.damage?.corrupt.find(({ from, to }) => from <= next && next <= to);
+    const read = hole === undefined ? await entries.read(next, entries.lastIndex, readBytes).catch(noneIfDamaged) : [];
+    for (const { payload: bytes } of read) {
+      const payload = payloads.decode(bytes);
+      if (payload?.type === 'configuration') newest = payload.configuration;
+    }
+    next = (read.at(-1)?.index ?? hole?.to ?? next) + 1;
+  }
+  return newest;
+}
+
+function noneIfDamaged(cause: unknown): [] {
+  if (cause instanceof GrpError && cause.code === 'STORAGE_DAMAGED') return [];
+  throw cause;
+}
+
+/** The error of a server that cannot get its data back. */
+const lossError = defineErrors({
+  RAFT_DATA_LOST: {
+    kind: 'failure',
+    message: 'The log is damaged in $files. It has lost $entries, and no other server votes in its group.',
+    hint: 'Nothing was changed. Restore a backup, or give up these entries with "grp raft recover".',
+  },
+});

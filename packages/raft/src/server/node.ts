@@ -1,0 +1,695 @@
+import {
+  causeText,
+  Events,
+  systemClock,
+  systemRandom,
+  type Cancel,
+  type Clock,
+  type Closable,
+  type GrpError,
+  type IterateOptions,
+  type Listenable,
+  type Logger,
+  type Millis,
+  type Random,
+} from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
+import {
+  callbackError,
+  checkOptions,
+  checkValue,
+  Ending,
+  guardedLogger,
+  is,
+  isThenable,
+  openChecks,
+  reporterOf,
+  required,
+  waitChecks,
+  within,
+  type OptionChecks,
+  type Report,
+} from '@grp/core/edge';
+import type { Log } from '@grp/storage';
+import type { Budget, Proposed } from '../managed/budget.ts';
+import type { ReplicaDifference } from '../managed/check/rules.ts';
+import { checkedMachine, checkMachine, copyOfBytes, failureOf, lostAnswer, resultWithin } from '../state/callbacks.ts';
+import {
+  answerTimeoutMs,
+  checkLength,
+  clockCheck,
+  commandBytesMax,
+  nameCheck,
+  randomCheck,
+  serverChecks,
+  sessionCheck,
+  stepsCheck,
+  type WaitOptions,
+  commandBytes,
+} from '../checks.ts';
+import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from '../config.ts';
+import type { MembershipStep } from '../protocol/effects.ts';
+import {
+  answerLost,
+  changeRefused,
+  needsOtherCode,
+  raftError,
+  readUnanswered,
+  sessionRefused,
+  stopped,
+} from '../errors.ts';
+import { openRaftStorage, type LogStorage } from './log-storage.ts';
+import { lossOf, lossText } from './loss.ts';
+import type { GroupGreeting, RaftNetwork } from '../network/network.ts';
+import { commandHeadBytesMax, PayloadCodec } from '../protocol/payload.ts';
+import { RaftMachine, type RaftStatus } from '../protocol/machine.ts';
+import { Replica, type ReadEnded } from './replica.ts';
+import { Scrubber } from './scrubber.ts';
+import { serveClient, type Serving } from './serve-client.ts';
+import { SessionedStateMachine, type StateMachine } from '../state/state-machine.ts';
+import type { Configuration, LogIndex, RoleName, ServerId, Term } from '../protocol/types.ts';
+
+export type { WaitOptions };
+
+/** A snapshot that a program has asked for is tried again after this time. The machine repeats its own ones. */
+const snapshotRetryMs: Millis = 5_000;
+/** A snapshot that keeps failing for the same reason is reported this often. */
+const snapshotReportMs: Millis = 60_000;
+
+/** The ports of a server. */
+export interface RaftPorts {
+  /** The log. Open it before, and close it afterwards. */
+  readonly log: Log;
+  readonly network: RaftNetwork;
+  readonly clock?: Clock;
+  readonly random?: Random;
+  readonly logger?: Logger;
+  /** Calls a function at the end of the event-loop turn, so that one step handles all its messages: `setImmediate`. */
+  readonly defer?: (callback: () => void) => void;
+}
+
+/** The options of a server. */
+export interface RaftOptions {
+  /** A unique name that belongs to this log. A server whose disk was emptied needs another id. */
+  readonly id: ServerId;
+  /** Groups of one process share its port (default `raft`). */
+  readonly group?: string;
+  /** Refuses servers of other groups with the same name (default: only the name counts). */
+  readonly groupId?: GroupGreeting;
+  readonly stateMachine: StateMachine;
+  /** The address for other servers (default: that of the network). */
+  readonly address?: string;
+  /** The first servers with their addresses, the same on each of them. Absent: this server waits to be added. */
+  readonly bootstrap?: Pick<Configuration, 'voters' | 'addresses'>;
+  /** Of the servers that are up to date, the one with the highest priority leads, then the highest id (default 0). */
+  readonly priority?: number;
+  /** Accepts commands from `RaftClient`s (default false). Then everybody who can connect to the port can write. */
+  readonly clients?: boolean;
+  readonly preset?: RaftPreset;
+  readonly config?: Partial<RaftConfig>;
+  /** Gets errors that no call waits for: of listeners and of snapshots. Default: a process warning. */
+  readonly onError?: ((error: GrpError) => void) | undefined;
+  /** For `openRaft` and hosts: the `Overseer` of `@grp/raft/protocol`. */
+  readonly overseer?: Oversight;
+  /** For `openRaft` and hosts: the `Budget` of `@grp/raft/protocol`. */
+  readonly budget?: Pick<Budget, 'attach' | 'propose'> | undefined;
+}
+
+/** What a server asks its overseer. */
+export interface Oversight {
+  /** Why a client's command must not be stored; undefined: it may be, at once. */
+  readonly admit: Serving['admit'];
+  attach(server: OverseenServer): void;
+}
+
+/** What an overseer tells its server. */
+export interface OverseenServer {
+  /** With an error, the server does not lead, and its reads fail with this error. It still stores and votes. */
+  standAside(why: GrpError | undefined): void;
+  emit(event: RaftEvent): void;
+}
+
+/** An event of a server. */
+export type RaftEvent =
+  | { readonly type: 'role'; readonly role: RoleName; readonly term: Term; readonly leader: ServerId | undefined }
+  | { readonly type: 'configuration'; readonly index: LogIndex; readonly configuration: Configuration }
+  | { readonly type: 'applied'; readonly index: LogIndex }
+  | { readonly type: 'recovered' }
+  /** Another server has connected and has sent its current address. */
+  | { readonly type: 'heard'; readonly peer: ServerId; readonly address: string }
+  /** Another server has connected for a group whose name is this group's name, `+` and a suffix. */
+  | { readonly type: 'called'; readonly group: string }
+  /** The replicas differ. `isAside`: this server therefore answers no reads, and does not lead. */
+  | { readonly type: 'differ'; readonly difference: ReplicaDifference; readonly isAside: boolean }
+  /** The replicas have differed, and are equal again. */
+  | { readonly type: 'agree' }
+  /** The disk failed, or a bug was found: this server has stopped. */
+  | { readonly type: 'fault'; readonly error: GrpError };
+
+/** The timeout and session of a proposal. */
+export interface ProposeOptions {
+  /** How long to wait for the answer (default 5 s). */
+  readonly timeoutMs?: Millis;
+  /** For exactly-once: the session's id, the command's number, and the first number without an answer. */
+  readonly session?: { readonly id: LogIndex; readonly sequence: number; readonly acknowledged: number };
+  /** Stops waiting and throws the signal's reason. The command may still be carried out. */
+  readonly signal?: AbortSignal;
+}
+
+/** How a linearizable read is confirmed, and how long it may take. */
+export interface ReadOptions {
+  /** `lease` needs no message, but relies on clocks: see `clockDriftMax` (default `read-index`). */
+  readonly mode?: 'read-index' | 'lease';
+  readonly timeoutMs?: Millis;
+  readonly signal?: AbortSignal;
+}
+
+/** One server of a Raft group. */
+export interface Raft extends Listenable<RaftEvent>, Closable {
+  /** Reads the log, restores the state machine, and joins the group. */
+  start(): Promise<void>;
+  /** Hands over the leadership and stops. Pending requests fail. The log and the network stay open. */
+  close(): Promise<void>;
+  /** The same as `close`. */
+  stop(): Promise<void>;
+  /**
+   * Returns the state machine's answer when the command was applied on this server.
+   * @throws GrpError RAFT_NOT_LEADER, RAFT_NO_LEADER, RAFT_TRANSFERRING, RAFT_OVERLOADED, RAFT_LOW_ON_SPACE,
+   * RAFT_OVERWRITTEN, RAFT_COMMAND_TOO_LONG, RAFT_FULL (in all of these nothing was done), RAFT_OUTCOME_UNKNOWN,
+   * RAFT_SESSION_REFUSED, RAFT_ANSWER_LOST
+   */
+  propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
+  /** Opens a session; its id. @throws as `propose` */
+  openSession(options?: WaitOptions): Promise<LogIndex>;
+  /**
+   * Calls `query` when it can read the state machine linearizably. Works on every server.
+   * @throws as `propose`; CALLBACK_FAILED if `query` throws
+   */
+  read<Value>(query: () => Value, options?: ReadOptions): Promise<Value>;
+  /**
+   * True on a leader with a valid lease: then the state machine can be read at once, linearizably and without a
+   * message. This relies on clocks: see `clockDriftMax`. Otherwise, use `read`.
+   */
+  isLeased(): boolean;
+  /**
+   * Changes the configuration. Several steps together are one joint change.
+   * @throws as `propose`, RAFT_CHANGE_REFUSED
+   */
+  change(steps: readonly MembershipStep[], options?: WaitOptions): Promise<void>;
+  /** Hands over the leadership. False: no other server took over. */
+  transfer(to?: ServerId, options?: WaitOptions): Promise<boolean>;
+  /** Starts a snapshot. When it is finished, `snapshotIndex` of the status changes. @throws GrpError RAFT_STOPPED */
+  snapshot(): void;
+  status(): RaftStatus;
+  /** As `close`. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/**
+ * Creates one server of a Raft group. Call `start()` afterwards.
+ * @throws GrpError CONFIG_INVALID, ARGUMENT_INVALID
+ */
+export function createRaft(ports: RaftPorts, options: RaftOptions): Raft {
+  const checked = checkOptions('createRaft', options, optionChecks);
+  checkMachine('createRaft', 'stateMachine', checked.stateMachine);
+  if (checked.stateMachine.inPieces !== undefined)
+    checkValue('createRaft', 'stateMachine.inPieces', checked.stateMachine.inPieces, is.boolean);
+  return new RaftNode(checkOptions('createRaft', ports, portChecks), checked);
+}
+
+const portChecks: OptionChecks<RaftPorts> = {
+  log: required(is.objectWith('append', 'on')),
+  network: required(is.objectWith('join')),
+  clock: clockCheck,
+  random: randomCheck,
+  logger: openChecks.logger,
+  defer: is.function,
+};
+
+const optionChecks: OptionChecks<RaftOptions> = {
+  ...serverChecks,
+  id: required(nameCheck),
+  groupId: is.objectWith('greeting', 'admits', 'mayServe'),
+  stateMachine: is.anything,
+  address: nameCheck,
+  bootstrap: is.options({
+    voters: required(is.listOf(nameCheck)),
+    addresses: required(is.recordOf(is.string)),
+    // A whole configuration can be passed.
+    outgoing: is.listOf(nameCheck),
+    learners: is.listOf(nameCheck),
+  }),
+  clients: is.flag,
+  overseer: is.objectWith('attach'),
+  budget: is.objectWith('attach', 'propose'),
+  onError: is.function,
+};
+
+const proposeChecks: OptionChecks<ProposeOptions> = { ...waitChecks, session: sessionCheck };
+const readChecks: OptionChecks<ReadOptions> = { ...waitChecks, mode: is.oneOf('read-index', 'lease') };
+
+const eventNames: readonly RaftEvent['type'][] = [
+  'role',
+  'configuration',
+  'applied',
+  'recovered',
+  'heard',
+  'called',
+  'differ',
+  'agree',
+  'fault',
+];
+
+interface RunningParts {
+  readonly replica: Replica;
+  readonly storage: LogStorage;
+  readonly scrubber: Scrubber;
+  readonly peers: { close(): void };
+}
+
+class RaftNode implements Raft {
+  readonly #ports: RaftPorts & Required<Pick<RaftPorts, 'clock' | 'random' | 'logger'>>;
+  readonly #options: RaftOptions;
+  readonly #config: RaftConfig;
+  readonly #events: Events<RaftEvent>;
+  readonly #payloads = new PayloadCodec();
+  readonly #report: Report;
+  readonly #ending = new Ending();
+  /** The log may allow less than `commandBytesMax`. */
+  readonly #commandBytesMax: number;
+  #parts: RunningParts | undefined;
+  #endedFor: string | undefined;
+  #faultCause: unknown;
+  #asideFor: GrpError | undefined;
+  /** From the first call of the state machine's `restore` until the snapshot is restored. */
+  #isRestoring = false;
+  #starting: Promise<void> | undefined;
+  #stopping: Promise<void> | undefined;
+  /** The index that a snapshot must reach for the last call of `snapshot`. */
+  #wantedSnapshot = 0;
+  #cancelSnapshot: Cancel = () => {};
+  #snapshotProblem = { reason: '', reportedAt: -Infinity };
+  readonly closed = this.#ending.closed;
+
+  constructor(ports: RaftPorts, options: RaftOptions) {
+    const { clock = systemClock(), random = systemRandom(), log } = ports;
+    const { bootstrap, priority = 0, onError } = options;
+    const logger = guardedLogger(ports.logger);
+    this.#ports = { ...ports, clock, random, logger };
+    this.#report = reporterOf({ onError, logger }, 'raft.error');
+    this.#options = {
+      ...options,
+      priority: priority * 1, // it may be a text
+      stateMachine: checkedMachine(options.stateMachine, this.#report),
+      ...(bootstrap && { bootstrap: { voters: [...bootstrap.voters], addresses: { ...bootstrap.addresses } } }),
+    };
+    this.#config = raftConfig.resolve({ ...raftPresets[options.preset ?? 'lan'], ...options.config });
+    this.#commandBytesMax = Math.min(commandBytesMax, (log.entryBytesMax ?? Infinity) - commandHeadBytesMax);
+    this.#events = new Events((cause) => this.#report(callbackError('A listener of raft', cause)), eventNames);
+  }
+
+  async start(): Promise<void> {
+    this.#checkNotEnded();
+    this.#starting ??= this.#start().catch((cause: unknown) => {
+      this.#starting = undefined;
+      throw cause;
+    });
+    return this.#starting;
+  }
+
+  async #start(): Promise<void> {
+    const { id, group = 'raft', priority = 0, bootstrap, stateMachine, address } = this.#options;
+    const { log, network, clock, defer } = this.#ports;
+    const payloads = this.#payloads;
+    const random = this.#ports.random.fork(`raft:${id}`);
+    const { storage, restored, snapshot } = await openRaftStorage(log, {
+      payloads,
+      clock,
+      random: random.fork('snapshots'),
+    });
+    const sessioned = this.#sessioned(stateMachine);
+    try {
+      if (snapshot !== undefined) await sessioned.restore(snapshot);
+      this.#isRestoring = false;
+      this.#checkNotEnded();
+    } catch (cause) {
+      storage.close();
+      throw cause;
+    }
+    const machine = new RaftMachine({
+      id,
+      priority,
+      config: this.#config,
+      random,
+      ...(bootstrap && { bootstrap: { ...bootstrap, outgoing: [], learners: [] } }),
+      ...(restored && { restored }),
+    });
+    const peers = network.join({
+      group,
+      groupId: this.#options.groupId,
+      self: id,
+      address,
+      payloads,
+      receive: (from, message) => replica.receive(from, message),
+      connected: (peer) => replica.connected(peer),
+      disconnected: (peer) => replica.disconnected(peer),
+      heard: (peer, heard) => this.#events.emit({ type: 'heard', peer, address: heard }),
+      onStranger: (called) => this.#events.emit({ type: 'called', group: called }),
+      serveClient: (payload, answer) => serveClient(serving, payload, answer),
+    });
+    const replica = new Replica({
+      machine,
+      stateMachine: sessioned,
+      storage,
+      peers,
+      clock,
+      onEffect: (effect) => {
+        if (effect.type === 'role' || effect.type === 'configuration' || effect.type === 'recovered')
+          this.#events.emit(effect);
+        else if (effect.type === 'apply')
+          this.#events.emit({ type: 'applied', index: effect.entries.at(-1)?.index ?? 0 });
+        else if (effect.type === 'stopped') this.#fault(effect.reason);
+      },
+      onRestored: () => void (this.#isRestoring = false),
+      onSnapshotFailed: (cause) => this.#snapshotFailed(cause),
+      onFatal: (cause) => this.#fault(causeText(cause), cause),
+      ...(defer && { defer }),
+    });
+    const serving = this.#serving(replica, sessioned);
+    peers.configure(machine.status().configuration);
+    this.#parts = { replica, storage, scrubber: this.#watchDamage(replica, storage), peers };
+    storage.onSpace = (isLow) => replica.setLowOnSpace(isLow);
+    storage.onUnsaved = (error) => this.#snapshotFailed(error);
+    this.#attachOverseer(replica);
+    replica.start();
+  }
+
+  #sessioned(stateMachine: StateMachine): SessionedStateMachine {
+    return new SessionedStateMachine({
+      ...stateMachine,
+      restore: (piece, position) => {
+        this.#isRestoring = true;
+        return stateMachine.restore(piece, position);
+      },
+    });
+  }
+
+  #attachOverseer(replica: Replica): void {
+    this.#options.overseer?.attach({
+      standAside: (why) => {
+        this.#asideFor = why;
+        replica.standAside(why !== undefined);
+      },
+      emit: (event) => this.#events.emit(event),
+    });
+  }
+
+  #watchDamage(replica: Replica, storage: LogStorage): Scrubber {
+    const { log, clock, logger } = this.#ports;
+    const { id, group = 'raft' } = this.#options;
+    const { voters } = replica.status().configuration;
+    const scrubber = new Scrubber({ log, replica, clock, logger, group });
+    storage.onDamage = (error, index) => {
+      // The state machine lacks such an entry. The next start fetches it from another server.
+      if (index !== undefined && index > replica.status().appliedIndex) this.#fault(error.message, error);
+      else scrubber.mend(error, index);
+    };
+    scrubber.run().catch((cause: unknown) => this.#fault(causeText(cause), cause));
+    const loss = lossOf(log);
+    if (loss !== undefined) {
+      const hint = 'This server waits until another one gives them back. If none has them, restore a backup.';
+      logger.log('warn', 'raft.entries-lost', { group, lost: lossText(loss), files: loss.files.join(' '), hint });
+    } else if (voters.length === 1 && voters[0] === id) scrubber.reportStart();
+    return scrubber;
+  }
+
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  close(): Promise<void> {
+    return this.stop();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  async propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+    const wait = checkOptions('raft.propose', options, proposeChecks);
+    checkLength(commandBytes(command), this.#commandBytesMax);
+    const { id = 0, sequence = 0, acknowledged = 0 } = wait.session ?? {};
+    const payload = this.#payloads.prepare({ type: 'command', session: id, sequence, acknowledged, command });
+    const { answer } = await this.#ended(wait, (replica, done) =>
+      // The next command may fill the same bytes, and a session may keep them.
+      (this.#options.budget ?? replica).propose(payload, (ended) =>
+        done(
+          ended.type === 'done' && ended.answer.length > 0 ? { ...ended, answer: copyOfBytes(ended.answer) } : ended,
+        ),
+      ),
+    );
+    if (answer === lostAnswer) throw answerLost(new TypeError('apply has returned no Uint8Array'));
+    return answer;
+  }
+
+  async openSession(options?: WaitOptions): Promise<LogIndex> {
+    const wait = checkOptions('raft.openSession', options, waitChecks);
+    return (await this.#ended(wait, (replica, done) => replica.propose({ type: 'register' }, done))).index;
+  }
+
+  async change(steps: readonly MembershipStep[], options?: WaitOptions): Promise<void> {
+    checkValue('raft.change', 'steps', steps, stepsCheck);
+    const wait = checkOptions('raft.change', options, waitChecks);
+    const copies = steps.map((step) => ({ ...step }));
+    const hint = 'The status of the group says which servers it has now.';
+    await this.#ended(
+      wait,
+      (replica, done) => replica.change(copies, done),
+      () => raftError('RAFT_OUTCOME_UNKNOWN', { hint }),
+    );
+  }
+
+  async read<Value>(query: () => Value, options?: ReadOptions): Promise<Value> {
+    checkValue('raft.read', 'query', query, is.function);
+    const { mode = 'read-index', ...wait } = checkOptions('raft.read', options, readChecks);
+    if (this.#asideFor !== undefined) throw this.#asideFor;
+    const ended = await this.#ended<ReadEnded>(
+      wait,
+      (replica, done) => replica.read(mode, (answer) => answer(attempt(query)), done),
+      readUnanswered,
+    );
+    const result = ended.value as Attempt<Value>;
+    if ('error' in result) throw result.error;
+    return resultWithin(result.value, { ...wait, timeoutMs: wait.timeoutMs ?? answerTimeoutMs }, this.#ports.clock);
+  }
+
+  isLeased(): boolean {
+    return this.#endedFor === undefined && this.#asideFor === undefined && this.#parts?.replica.isLeased() === true;
+  }
+
+  async transfer(to?: ServerId, options?: WaitOptions): Promise<boolean> {
+    if (to !== undefined) checkValue('raft.transfer', 'to', to, is.string);
+    const wait = checkOptions('raft.transfer', options, waitChecks);
+    const { replica } = this.#running();
+    const hint = 'The status of the group says who leads now.';
+    const limits = { clock: this.#ports.clock, timedOut: () => raftError('RAFT_OUTCOME_UNKNOWN', { hint }) };
+    return within(wait, limits, () => new Promise((resolve) => replica.transfer(to, resolve)));
+  }
+
+  snapshot(): void {
+    const { replica, storage } = this.#running();
+    this.#wantedSnapshot = replica.status().appliedIndex;
+    storage.hurry();
+    replica.snapshot();
+  }
+
+  status(): RaftStatus {
+    const { replica, scrubber } = this.#running();
+    const { damage } = scrubber;
+    return damage === undefined ? replica.status() : { ...replica.status(), damage };
+  }
+
+  on(...args: [unknown, unknown?]): Cancel {
+    return this.#events.on(...(args as Parameters<Events<RaftEvent>['on']>));
+  }
+
+  events(options?: IterateOptions): AsyncIterableIterator<RaftEvent> {
+    return this.#events.iterate(options);
+  }
+
+  async #stop(): Promise<void> {
+    if (this.#endedFor === undefined && this.#parts?.replica.status().role === 'leader') await this.transfer();
+    if (this.#endedFor === undefined) {
+      this.#end('it was told to');
+      await this.#ending.end(() => this.#events.close());
+    }
+    await this.closed;
+  }
+
+  #end(reason: string): void {
+    this.#endedFor ??= reason;
+    const parts = this.#parts;
+    this.#cancelSnapshot();
+    parts?.scrubber.stop();
+    parts?.replica.stop();
+    parts?.storage.close();
+    parts?.peers.close();
+  }
+
+  #fault(reason: string, cause?: unknown): void {
+    if (this.#endedFor !== undefined) return;
+    const { id } = this.#options;
+    this.#ports.logger.log('error', 'raft.fault', { id, reason });
+    this.#endedFor = reason;
+    this.#faultCause = cause;
+    // First, the last messages of the machine are sent, such as the one to the next leader.
+    queueMicrotask(() => {
+      this.#end(reason);
+      const error = needsOtherCode(cause) ? cause : stopped(id, reason, cause);
+      if (this.#events.listenerCount === 0) this.#report(error);
+      this.#events.emit({ type: 'fault', error });
+      void this.#ending.end(() => this.#events.close(), error);
+    });
+  }
+
+  #snapshotFailed(cause: unknown): void {
+    if (this.#endedFor !== undefined) return;
+    const { clock } = this.#ports;
+    this.#cancelSnapshot();
+    this.#cancelSnapshot = clock.wakeAt(clock.now() + snapshotRetryMs, () => {
+      const replica = this.#parts?.replica;
+      if (replica !== undefined && replica.status().snapshotIndex < this.#wantedSnapshot) replica.snapshot();
+    });
+    const reason = causeText(cause);
+    const last = this.#snapshotProblem;
+    if (reason === last.reason && clock.now() < last.reportedAt + snapshotReportMs) return;
+    this.#snapshotProblem = { reason, reportedAt: clock.now() };
+    this.#report(raftError('RAFT_SNAPSHOT_FAILED', { context: { id: this.#options.id, reason }, cause }));
+  }
+
+  #serving(replica: Replica, sessioned: SessionedStateMachine): Serving {
+    const { id, clients = false, stateMachine, groupId, budget } = this.#options;
+    budget?.attach({ id, replica, isSettled: (command) => sessioned.isSettled(command) });
+    const mayServe = (): boolean => this.#endedFor === undefined && groupId?.mayServe() !== false;
+    const { logger } = this.#ports;
+    const mayRead = (): boolean => this.#asideFor === undefined && !this.#isRestoring;
+    const admit = this.#options.overseer?.admit;
+    return {
+      id,
+      replica,
+      proposer: budget ?? replica,
+      stateMachine,
+      clients,
+      mayServe,
+      mayRead,
+      admit,
+      commandBytesMax: this.#commandBytesMax,
+      logger,
+    };
+  }
+
+  #checkNotEnded(): void {
+    const { id } = this.#options;
+    if (this.#endedFor !== undefined) throw stopped(id, this.#endedFor, this.#faultCause);
+  }
+
+  #running(): RunningParts {
+    const { id } = this.#options;
+    this.#checkNotEnded();
+    if (this.#parts === undefined) throw raftError('RAFT_NOT_STARTED', { context: { id } });
+    return this.#parts;
+  }
+
+  /** Waits until a request is carried out. @throws the error of a failure, a timeout or the signal */
+  async #ended<Result extends Proposed | ReadEnded = Proposed>(
+    { timeoutMs = answerTimeoutMs, signal }: WaitOptions,
+    ask: (replica: Replica, done: (ended: Result) => void) => void,
+    unknown: () => GrpError = outcomeUnknown,
+  ): Promise<Extract<Result, { type: 'done' }>> {
+    const { clock } = this.#ports;
+    const { replica } = this.#running();
+    signal?.throwIfAborted();
+    const { promise, resolve, reject } = withResolvers<Result>();
+    const abort = (): void => reject(signal?.reason);
+    const cancel = clock.wakeAt(clock.now() + timeoutMs, () => reject(unknown()));
+    signal?.addEventListener('abort', abort, { once: true });
+    try {
+      ask(replica, resolve);
+      const ended = await promise;
+      if (ended.type !== 'done') throw this.#failure(ended, unknown);
+      return ended as Extract<Result, { type: 'done' }>;
+    } finally {
+      cancel();
+      signal?.removeEventListener('abort', abort);
+    }
+  }
+
+  #failure(ended: Exclude<Proposed, { type: 'done' }>, unknown: () => GrpError): GrpError {
+    const { id } = this.#options;
+    if (ended.type === 'full') return raftError('RAFT_FULL', { context: { problem: ended.problem } });
+    if (ended.type === 'unknown') return unknown();
+    if (ended.type === 'refused') return sessionRefused(ended.reason);
+    const { reason, leader } = ended;
+    if (reason === 'stopped') return stopped(id, this.#endedFor ?? 'its disk failed', this.#faultCause);
+    if (reason === 'not-leader' && leader !== undefined && leader !== id)
+      return raftError('RAFT_NOT_LEADER', { context: { id, leader } });
+    if (reason === 'not-leader' && this.#isOnlyVoterFull())
+      return raftError('RAFT_NO_LEADER', { context: { id }, hint: fullDiskHint });
+    return hasOwnCode(reason) ? raftError(refusals[reason], { context: { id } }) : changeRefused(reason);
+  }
+
+  #isOnlyVoterFull(): boolean {
+    const status = this.#parts?.replica.status();
+    return status?.isLowOnSpace === true && status.configuration.voters.length === 1;
+  }
+}
+
+const fullDiskHint =
+  'Nothing was changed. Its disk is full, so it cannot lead. Free some space, and it goes on by itself.';
+
+function outcomeUnknown(): GrpError {
+  return raftError('RAFT_OUTCOME_UNKNOWN');
+}
+
+type Attempt<Value> = { readonly value: Value } | { readonly error: GrpError };
+
+/** Calls the function of a read. It runs in the driver, where an error would stop the server. */
+function attempt<Value>(query: () => Value): Attempt<Value> {
+  const what = 'The function of a read';
+  try {
+    const value = query();
+    if (!isThenable(value)) return { value };
+    const result = Promise.resolve(value).catch((thrown: unknown) => Promise.reject(failureOf(what, thrown)));
+    result.catch(() => {}); // the read may fail before anybody waits for it
+    return { value: result as Value };
+  } catch (thrown) {
+    return { error: failureOf(what, thrown) };
+  }
+}
+
+const refusals = {
+  'not-leader': 'RAFT_NO_LEADER',
+  transferring: 'RAFT_TRANSFERRING',
+  overloaded: 'RAFT_OVERLOADED',
+  'low-on-space': 'RAFT_LOW_ON_SPACE',
+  overwritten: 'RAFT_OVERWRITTEN',
+} as const;
+
+function hasOwnCode(reason: string): reason is keyof typeof refusals {
+  return Object.hasOwn(refusals, reason);
+}
+
+/**
+ * The steps that store new addresses of servers in the configuration, so that servers that were not running find them.
+ */
+export function movedSteps(
+  configuration: Configuration,
+  running: readonly { readonly id: ServerId; readonly address: string }[],
+): readonly MembershipStep[] {
+  if (configuration.outgoing.length > 0) return [];
+  const { voters, learners, addresses } = configuration;
+  return running
+    .filter(({ id, address }) => (voters.includes(id) || learners.includes(id)) && addresses[id] !== address)
+    .map(({ id, address }) => ({ type: voters.includes(id) ? 'add-voter' : 'add-learner', id, address }));
+}

@@ -1,0 +1,143 @@
+// Writes and restores the state of a machine for values, in the oldest format that can hold it.
+import { jsonCodec, type Codec } from '@grp/core';
+import { withResolvers, type Resolvers } from '@grp/core/compat';
+import { isThenable, tagOf } from '@grp/core/edge';
+import { decodeState, encodeState, extendedLevel } from '@grp/core/wire';
+import { decoded, encoded, failureOf } from './callbacks.ts';
+import { raftError } from '../errors.ts';
+import type { GroupLevel } from '../managed/level/group-level.ts';
+import type { PiecePlace, SnapshotPieces } from './state-machine.ts';
+import { onePart, PartsFeed, partsOf, PartsReader, writeParts } from './state-parts.ts';
+
+/** What a snapshot has besides the state. */
+export interface Numbers {
+  /** The format level. */
+  level: number;
+  /** The version in force. */
+  version: number;
+  /** The newest version that the code knows. */
+  readonly known: number;
+}
+
+/** @throws GrpError RAFT_VERSION_NEWER */
+export function checkKnown(version: number, { known }: Numbers): void {
+  if (version > known) throw raftError('RAFT_VERSION_NEWER', { context: { version, known } });
+}
+
+interface SnapshotPorts {
+  readonly codec: Codec;
+  /** Absent: a snapshot is one value of the codec. */
+  readonly levels?: () => Pick<GroupLevel, 'obtain'>;
+  readonly restore: (state: unknown) => unknown;
+}
+
+/** The snapshots of one state machine. */
+export class ValueSnapshots {
+  readonly #numbers: Numbers;
+  readonly #ports: SnapshotPorts;
+  /** `restore` of the program is an `async` function. */
+  readonly #readsOneByOne: boolean;
+  #reader = new PartsReader();
+  #values: unknown[] = [];
+  #feed: PartsFeed | undefined;
+  #restoring: Resolvers<void> | undefined;
+
+  constructor(numbers: Numbers, ports: SnapshotPorts, machine: { readonly restore: unknown }) {
+    this.#numbers = numbers;
+    this.#ports = ports;
+    this.#readsOneByOne = tagOf(machine.restore) === 'AsyncFunction';
+  }
+
+  /** Undefined: the state is whole. It is not while `restore` runs, and after it has failed. */
+  get restoring(): Promise<void> | undefined {
+    return this.#restoring?.promise;
+  }
+
+  /** Resolves `restoring`, although the state is not whole. */
+  stopWaiting(): void {
+    this.#restoring?.resolve();
+  }
+
+  /** @param state the result of the program's `snapshot` */
+  write(state: unknown): Uint8Array | SnapshotPieces {
+    const { codec, levels } = this.#ports;
+    const { level, version } = this.#numbers;
+    if (levels === undefined) return encoded(state, codec);
+    const encode = (value: unknown): Uint8Array =>
+      codec === jsonCodec ? encodeState(value).bytes : encoded(value, codec);
+    const parts = partsOf(state);
+    if (parts !== undefined)
+      return writeParts({ version, isInParts: true }, parts, { encode, before: () => this.#obtain('is in parts') });
+    if (version > 1) {
+      const one = onePart(new Uint8Array(encode(state))); // later commands change the state
+      const before = (): Promise<void> => this.#obtain('has a version');
+      return writeParts({ version, isInParts: false }, one, { encode: (bytes) => bytes as Uint8Array, before });
+    }
+    if (codec !== jsonCodec) return encode(state);
+    const snapshot = encodeState(state, level);
+    return snapshot.level === 1 ? snapshot.bytes : this.#atLevel(snapshot.bytes);
+  }
+
+  /** Takes a piece of a snapshot. Wait for the result before the next one. */
+  read(piece: Uint8Array, position: PiecePlace): PromiseLike<unknown> | undefined {
+    const failed = (thrown: unknown): never => {
+      this.#restoring ??= withResolvers();
+      throw failureOf('The restore of the state machine', thrown);
+    };
+    try {
+      const reading = this.#read(piece, position);
+      if (!isThenable(reading)) return void (position.isLast && this.#finish());
+      this.#restoring ??= withResolvers();
+      return reading.then(() => position.isLast && this.#finish(), failed);
+    } catch (thrown) {
+      return failed(thrown);
+    }
+  }
+
+  #read(piece: Uint8Array, { isFirst, isLast }: PiecePlace): unknown {
+    const { codec, restore } = this.#ports;
+    if (isFirst) {
+      this.#feed?.abandon();
+      [this.#reader, this.#values, this.#feed] = [new PartsReader(), [], undefined];
+    }
+    const values = this.#reader.push(piece, isLast);
+    const { header } = this.#reader;
+    if (header === undefined) return isLast ? this.#readPlain(values[0] as Uint8Array) : undefined;
+    checkKnown(header.version, this.#numbers);
+    const decode = (bytes: Uint8Array): unknown =>
+      codec === jsonCodec ? decodeState(bytes).state : decoded(bytes, codec);
+    const isFed = header.isInParts && this.#readsOneByOne;
+    if (isFed || isLast) Object.assign(this.#numbers, { level: extendedLevel, version: header.version });
+    if (isFed) {
+      this.#feed ??= new PartsFeed(restore, decode);
+      return this.#feed.give(values, isLast);
+    }
+    for (const bytes of values) this.#values.push(decode(bytes));
+    if (!isLast) return undefined;
+    const all = this.#values.splice(0);
+    return restore(header.isInParts ? all : all[0]);
+  }
+
+  #readPlain(bytes: Uint8Array): unknown {
+    const { codec, restore } = this.#ports;
+    const { state, level } = codec === jsonCodec ? decodeState(bytes) : { state: decoded(bytes, codec), level: 1 };
+    Object.assign(this.#numbers, { level, version: 1 });
+    return restore(state);
+  }
+
+  #finish(): void {
+    this.#restoring?.resolve();
+    [this.#restoring, this.#feed] = [undefined, undefined];
+  }
+
+  async *#atLevel(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+    await this.#obtain('has a Map, a Set or a BigInt');
+    yield bytes;
+  }
+
+  /** Holds a snapshot back until no older release can get it, or open this server's folder. */
+  async #obtain(why: string): Promise<void> {
+    const refusal = await this.#ports.levels?.().obtain(extendedLevel);
+    if (refusal !== undefined) throw new Error(`the state ${why}, and ${refusal.problem}`);
+  }
+}
