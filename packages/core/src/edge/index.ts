@@ -10,4 +10,5 @@ export { callbackError, callNow, guarded, guardedLogger, isThenable, reporterOf,
 export { Ending, openChecks, opening, stoppable, waitChecks, within } from './handle.ts';
 export { keyBytes, keyCheck } from './keys.ts';
 export type { Allowance, BudgetStatus, Shortfall, SizedState } from './sized-state.ts';
+export { Stalls, warnThrough, type Stall } from './stalls.ts';
 export { checkJson, jsonText } from '../values.ts';
