@@ -31,9 +31,12 @@ export function newLineage(): string {
   return randomBytes(4).toString('hex');
 }
 
-/** The lineage of a group that was forked for a cluster with this label. All copies compute the same one. */
+/**
+ * The lineage of a group that was forked for a cluster with this label. All copies compute the same one. It differs from
+ * that of release 0.2.0, so it also shows that every node of the fork can name its cluster.
+ */
 export function lineageOfFork(label: string): string {
-  return checksum(`fork ${label}`).slice(0, 8);
+  return checksum(`fork 2 ${label}`).slice(0, 8);
 }
 
 /** The group's name in messages. Folders and the HTTP API use the name without the lineage. */
