@@ -21,7 +21,8 @@ export { get, post, type Column, type Route, type Terminal } from './api/route.t
 export { bytesText, timeText } from './api/text.ts';
 export { invalidOption } from './define-role.ts';
 export { httpError, nodeError } from './errors.ts';
-export { httpModule, readWhole } from './http/client.ts';
+export { httpModule } from '@grp/core/edge';
+export { readWhole } from './http/client.ts';
 export {
   EventHub,
   jsonLines,

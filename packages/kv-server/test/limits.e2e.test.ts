@@ -86,3 +86,13 @@ test.each([false, true])('closed and onError of openKv tell why its node has end
   fail(new Error('disk on fire'));
   expect([await store.closed, errors]).toMatchObject([{ code: 'NODE_FAILED' }, [{ code: 'NODE_FAILED' }]]);
 });
+
+test('a second openKv in one process says that this process has the folder, and works with share', async () => {
+  const at = await place();
+  await using first = await openKv({ ...at, share: true });
+  const hint = expect.stringMatching(/That is this process.*share: true/);
+  await expect(openKv(at)).rejects.toMatchObject({ code: 'NODE_DATA_DIR_LOCKED', hint });
+  await using second = await openKv({ ...at, share: true });
+  await first.put('a', 'b');
+  expect((await second.get('a'))?.value).toBe('b');
+});

@@ -45,7 +45,7 @@ export function contentOf(bytes: Uint8Array): Content {
   return contentAt(bufferOf(bytes), 0, bytes.length);
 }
 
-/** Converts the user's value: text to UTF-8; bytes are copied. @throws GrpError KV_REQUEST_INVALID */
+/** Converts the user's key: text to UTF-8; bytes are copied. @throws GrpError KV_REQUEST_INVALID */
 export function utf8(text: string | Uint8Array): Uint8Array<ArrayBuffer> {
   if (typeof text === 'string') return encoder.encode(wellFormed(text));
   // Not `instanceof`, which fails for values of another realm, as under Jest.
@@ -69,9 +69,15 @@ export function pooledUtf8(text: string | Uint8Array): Uint8Array<ArrayBuffer> {
   return typeof text === 'string' ? Buffer.from(wellFormed(text)) : utf8(text);
 }
 
+/** Converts the user's value. As in a `Buffer`, half of a surrogate pair becomes U+FFFD. @throws as `utf8` */
+export function valueBytes(value: string | Uint8Array): Uint8Array<ArrayBuffer> {
+  return typeof value === 'string' ? Buffer.from(value) : utf8(value);
+}
+
+/** Two keys that differ only in such a half would become one key. */
 function wellFormed(text: string): string {
   if (text.isWellFormed()) return text;
-  const problem = 'a text has half of a surrogate pair, which UTF-8 cannot store; toWellFormed() replaces it';
+  const problem = 'a key has half of a surrogate pair, which UTF-8 cannot store; toWellFormed() replaces it';
   throw kvError('KV_REQUEST_INVALID', { context: { problem } });
 }
 

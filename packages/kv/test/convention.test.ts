@@ -139,6 +139,25 @@ test('an unknown option gives a warning with the nearest name', async () => {
   expect(warnings()).toEqual([expect.stringMatching(/Did you mean timeoutMs/), expect.stringMatching(/no option ttl/)]);
 });
 
+test('half of an emoji in a value is stored as Buffer does it, and refused in a key', async () => {
+  const { kv } = start();
+  const cut = 'a😀'.slice(0, 2);
+  await kv.put('put', cut);
+  await kv.txn({ if: [{ key: 'put', value: cut }], do: [{ put: 'txn', value: cut }] });
+  await kv.lock('lock', { value: cut });
+  await kv.election('election').campaign(cut);
+  expect((await kv.list({ prefix: '' })).map(({ value }) => value)).toEqual(Array(4).fill(Buffer.from(cut).toString()));
+  await expect(kv.put(cut, '')).rejects.toMatchObject({ code: 'KV_REQUEST_INVALID' });
+});
+
+test('connectKv takes a list with spaces and a trailing comma', async () => {
+  const asked = new Set<string>();
+  const post = (server: string) => Promise.reject(new Error(`${asked.add(server).size}`));
+  await using kv = connectKv({ servers: 'a:1, http://b:1 ,'.split(','), transport: { post, get: post } });
+  kv.get('a').catch(() => {});
+  await expect.poll(() => [...asked].toSorted()).toEqual(['a:1', 'b:1']);
+});
+
 test('the options of reads and watches take effect', async () => {
   const { kv, state } = start();
   const revision = await kv.put('a', '1');
@@ -153,8 +172,11 @@ test('the options of reads and watches take effect', async () => {
 
 test('a key or a lease ends after its time to live', async () => {
   const { kv, clock } = start();
+  const warnings = spyOnWarnings();
   await kv.put('ms', '', { ttlMs: 1_500 });
   await kv.put('seconds', '', { ttl: 4 });
+  await kv.put('seconds', '', { ttl: 4 });
+  expect(warnings()).toEqual([expect.stringContaining('the key will be deleted')]);
   await kv.put('lease', '', { lease: (await kv.grantLease({ ttlMs: 6_000 })).id });
   const lease = await kv.lease({ ttlMs: 3_000 });
   const lock = await kv.lock('l', { ttlMs: 30_000, value: 'me' });

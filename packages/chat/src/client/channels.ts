@@ -9,6 +9,7 @@ import {
   type ServiceError,
   connectivityState,
 } from '@grpc/grpc-js';
+import { bypassesProxy } from '@grp/core/edge';
 import { create, decodeShape, encodeShape, type Shape } from '@grp/core/wire';
 import {
   ConverseRequest,
@@ -354,7 +355,7 @@ class ProxyRoute {
   readonly #unreached = new Set<string>();
 
   isProxied(server: string): boolean {
-    if (!this.#hasProxy || isLocal(server)) return false;
+    if (!this.#hasProxy || bypassesProxy(parseAddress(server).host)) return false;
     return this.#viaProxy ?? this.#unreached.has(server);
   }
 
@@ -367,9 +368,4 @@ class ProxyRoute {
     if (!this.#hasProxy || this.#viaProxy !== undefined) return;
     if (!this.#unreached.delete(server)) this.#unreached.add(server);
   }
-}
-
-function isLocal(server: string): boolean {
-  const { host } = parseAddress(server);
-  return /^(?:localhost|127\.[\d.]+|::1|.*\.localhost)$/i.test(host);
 }

@@ -1,12 +1,16 @@
 // Tells a command or a URL that a job begins to fail or works again. The text of a hook is never printed, because it
 // often has a password or a token.
+import type { IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { causeText, systemErrorCode, type Millis } from '@grp/core';
+import { httpModule } from '@grp/core/edge';
 import type { JobNews } from '@grp/jobs';
 import { shell, startGuarded } from '../guarded-command.ts';
 
 const callMs = 10_000;
 const redirectsMax = 5;
+/** Some firewalls refuse a request without a user agent. */
+const postHeaders = { 'content-type': 'application/json', accept: '*/*', 'user-agent': 'node' };
 
 const isUrl = (hook: string): boolean => /^https?:\/\//i.test(hook);
 
@@ -93,21 +97,24 @@ async function callUrl(hook: string, news: JobNews): Promise<string | undefined>
   try {
     for (let redirects = 0; ; redirects++) {
       const authorization = url.origin === first.origin ? basicAuthorization(first) : undefined;
-      const headers = { 'content-type': 'application/json', ...(authorization !== undefined && { authorization }) };
+      const headers = { ...postHeaders, ...(authorization !== undefined && { authorization }) };
       const target = url.origin + url.pathname + url.search;
-      // `fetch` would follow 301 and 302 with a GET, which has no message.
-      const answer = await fetch(target, { method: 'POST', body, headers, redirect: 'manual', signal });
-      await answer.body?.cancel();
-      if (answer.ok) return undefined;
-      const location = answer.headers.get('location');
-      const isMoved = [301, 302, 307, 308].includes(answer.status) && location !== null && redirects < redirectsMax;
+      const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+        httpModule(target).request(target, { method: 'POST', headers, signal }, resolve).on('error', reject).end(body);
+      });
+      answer.destroy();
+      const {
+        statusCode: status = 0,
+        headers: { location },
+      } = answer;
+      if (status >= 200 && status < 300) return undefined;
+      const isMoved = [301, 302, 307, 308].includes(status) && location !== undefined && redirects < redirectsMax;
       // 303 means that the request was carried out, and its result is elsewhere.
-      if (!isMoved) return answer.status === 303 ? undefined : `${url.host} answered with status ${answer.status}`;
+      if (!isMoved) return status === 303 ? undefined : `${url.host} answered with status ${status}`;
       url = new URL(location, url);
     }
-  } catch (error) {
+  } catch (cause) {
     if (signal.aborted) return `${url.host} did not answer within ${callMs / 1_000} s`;
-    const { cause = error } = error as Error;
     return `${url.host} cannot be reached (${systemErrorCode(cause) ?? causeText(cause)})`;
   }
 }

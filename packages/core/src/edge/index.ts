@@ -6,8 +6,19 @@
 export { checkOptions, checkValue, is, nearestName, required, secret, tagOf } from './checks.ts';
 export type { Check, OptionChecks, OptionRules } from './checks.ts';
 export { edgeError } from './errors.ts';
-export { callbackError, callNow, guarded, guardedLogger, isThenable, reporterOf, warn, type Report } from './guard.ts';
+export {
+  callbackError,
+  callNow,
+  guarded,
+  guardedLogger,
+  isThenable,
+  reporterOf,
+  warn,
+  warnOnce,
+  type Report,
+} from './guard.ts';
 export { Ending, openChecks, opening, stoppable, waitChecks, within } from './handle.ts';
+export { bypassesProxy, httpModule } from './http.ts';
 export { keyBytes, keyCheck } from './keys.ts';
 export type { Allowance, BudgetStatus, Shortfall, SizedState } from './sized-state.ts';
 export { Stalls, warnThrough, type Stall } from './stalls.ts';

@@ -2,7 +2,7 @@ import { sleep } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { callbackError, checkOptions, checkValue, is, waitChecks } from '@grp/core/edge';
 import type { ReadOptions, WatchOptions } from '../backend.ts';
-import { utf8 } from '../bytes.ts';
+import { valueBytes } from '../bytes.ts';
 import { againMs, codeOf, observed, untilReturn, type OrReturn } from './following.ts';
 import type { Client } from './lease.ts';
 import { acquire, leaderOf, type KvLock } from './lock.ts';
@@ -56,7 +56,7 @@ export class KvElection {
       options,
       leadChecks,
     );
-    const own = { signal, ttl, ttlMs, wait, value: value === undefined ? '' : utf8(value) };
+    const own = { signal, ttl, ttlMs, wait, value: value === undefined ? '' : valueBytes(value) };
     const { clock, report } = this.#client;
     const isOver = (): boolean => signal?.aborted === true;
     while (!isOver()) {

@@ -1,4 +1,5 @@
 import {
+  GrpError,
   systemClock,
   type Clock,
   type Closable,
@@ -18,11 +19,12 @@ import {
   openChecks,
   reporterOf,
   waitChecks,
+  warnOnce,
   type OptionChecks,
 } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type { KvBackend, KvMember, ReadOptions, WatchOptions } from '../backend.ts';
-import { pooledUtf8 } from '../bytes.ts';
+import { pooledUtf8, valueBytes } from '../bytes.ts';
 import { kvConfig } from '../config.ts';
 import { kvError } from '../errors.ts';
 import {
@@ -188,7 +190,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
     const request = {
       key: pooledUtf8(key),
-      value: pooledUtf8(value),
+      value: valueBytes(value),
       lease: whole('lease', checked.lease ?? 0n),
       ...flags,
     };
@@ -197,11 +199,17 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     if (request.lease !== 0n)
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'a key has a time to live or a lease, not both' } });
     const { signal, timeoutMs } = checked;
+    if (checked.ttlMs === undefined) warnOfTtl();
     const startedAt = this.#clock.now();
-    // If the put fails, this lease ends by itself.
     const { id: lease } = await grantLease(this.#calls, ttl, { signal, timeoutMs });
     const left = { signal, timeoutMs: timeoutMs && Math.max(0, startedAt + timeoutMs - this.#clock.now()) };
-    return (await this.#calls.execute({ case: 'put', value: { ...request, lease } }, left)).revision;
+    try {
+      return (await this.#calls.execute({ case: 'put', value: { ...request, lease } }, left)).revision;
+    } catch (cause) {
+      // The lease would use up the reserve of a full store. After other errors, the key may exist.
+      if (codeOf(cause) === 'KV_FULL') await this.revokeLease(lease, left).catch(() => {});
+      throw cause;
+    }
   }
 
   /** Deletes keys and returns their number. @throws GrpError KV_UNAVAILABLE */
@@ -397,6 +405,13 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     lock.signal.addEventListener('abort', () => this.#held.delete(lock), { once: true });
     return lock;
   }
+}
+
+/** A program may pass the options of its lock to `put`, and not expect that the key ends. */
+function warnOfTtl(): void {
+  const message = 'kv.put got the option ttl, so the key will be deleted after that many seconds.';
+  const error = new GrpError({ code: 'KV_OPTION_INVALID', kind: 'usage', message });
+  warnOnce(error, 'If the key should end, use ttlMs. Otherwise, leave ttl out.');
 }
 
 function waitOf(call: string, options: ReadOptions): ReadOptions {

@@ -3,7 +3,7 @@ import { anySignal } from '@grp/core/compat';
 import { checkOptions, waitChecks } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type { KvBackend, ReadOptions, WatchedRange } from '../backend.ts';
-import { eventTypes, keyOf, sortOrders, sortTargets, utf8 } from '../bytes.ts';
+import { eventTypes, keyOf, sortOrders, sortTargets, utf8, valueBytes } from '../bytes.ts';
 import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';
 import { PutRequest, RangeRequest, type Event, type KeyValue } from '../messages.ts';
@@ -119,7 +119,7 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
 export async function acquire(client: Client, { name, permits }: Semaphore, options: LockOptions): Promise<KvLock> {
   const { backend, clock } = client;
   const { value: given = '' } = options;
-  const value = utf8(given);
+  const value = valueBytes(given);
   const ttl = ttlOf(options);
   const waitMs = waitMsOf(options);
   const taken = (): Error => kvError('KV_LOCK_TAKEN', { context: { name } });

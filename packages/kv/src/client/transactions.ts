@@ -1,6 +1,6 @@
 import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
-import { utf8, compareResults, compareTargets, prefixEnd, textOf, eventTypes } from '../bytes.ts';
+import { utf8, valueBytes, compareResults, compareTargets, prefixEnd, textOf, eventTypes } from '../bytes.ts';
 import {
   Compare,
   DeleteRangeRequest,
@@ -137,7 +137,7 @@ function comparesOf(condition: KvCondition): Compare[] {
   };
   if (exists !== undefined)
     add(compareTargets.create, { case: 'createRevision', value: 0n }, exists ? notEqual : equal);
-  if (value !== undefined) add(compareTargets.value, { case: 'value', value: utf8(value) });
+  if (value !== undefined) add(compareTargets.value, { case: 'value', value: valueBytes(value) });
   if (revision !== undefined) add(compareTargets.mod, { case: 'modRevision', value: whole('revision', revision) });
   if (createdRevision !== undefined)
     add(compareTargets.create, { case: 'createRevision', value: whole('createdRevision', createdRevision) });
@@ -153,7 +153,7 @@ function requestOpOf(operation: KvOperation): RequestOp {
   const call = 'A step of kv.txn';
   if ('put' in operation) {
     const { put, value, lease = 0n } = checkOptions(call, operation, putChecks);
-    const request = { key: utf8(put), value: utf8(value), lease: whole('lease', lease) };
+    const request = { key: utf8(put), value: valueBytes(value), lease: whole('lease', lease) };
     return { request: { case: 'requestPut', value: create(PutRequest, request) } };
   }
   if ('get' in operation) {

@@ -17,6 +17,7 @@ import {
   type Setback,
 } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
+import { bypassesProxy } from '@grp/core/edge';
 import { create, encodeShape } from '@grp/core/wire';
 import { Client, connectivityState, credentials, Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import type { ReadOptions } from '../backend.ts';
@@ -399,8 +400,7 @@ function clientsOf(address: string, { endpoints, tls: given }: EtcdClientOptions
   const tls = given ?? has('https://');
   if (has(tls === false ? 'https://' : 'http://')) throw wrong('tls', 'all endpoints must use TLS, or none');
   const { host } = parseAddress(address);
-  const isLoopback = /^(?:localhost|127(?:\.\d+){3}|::1)$/i.test(host);
-  const options = { ...channelOptions, 'grpc.enable_http_proxy': isLoopback ? 0 : 1 };
+  const options = { ...channelOptions, 'grpc.enable_http_proxy': bypassesProxy(host) ? 0 : 1 };
   if (tls === false) return () => new Client(`dns:${address}`, credentials.createInsecure(), options);
   const { ca, cert, key } = tls === true ? {} : tls;
   if ((cert === undefined) !== (key === undefined)) throw wrong('tls', 'give cert and key, or neither');

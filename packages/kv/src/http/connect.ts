@@ -27,6 +27,8 @@ export interface KvClientOptions extends OpenOptions {
 }
 
 const isUrl = (server: string): boolean => /^https?:\/\//.test(server);
+/** A list that was split at commas may have spaces and empty items. */
+const listed = (servers: readonly string[]): string[] => servers.map((one) => one.trim()).filter((one) => one !== '');
 
 const checks: OptionChecks<KvClientOptions> = {
   ...openChecks,
@@ -34,7 +36,7 @@ const checks: OptionChecks<KvClientOptions> = {
     is.listOf(
       is.such(
         'host:port or a URL',
-        (one) => typeof one === 'string' && URL.canParse(isUrl(one) ? one : `http://${one}`),
+        (one) => typeof one === 'string' && listed([one]).every((to) => URL.canParse(isUrl(to) ? to : `http://${to}`)),
       ),
     ),
   ),
@@ -50,7 +52,8 @@ const checks: OptionChecks<KvClientOptions> = {
 export function connectKv(given: KvClientOptions): Kv {
   const options = checkOptions('connectKv', given, checks, { meant: { endpoints: 'servers', hosts: 'servers' } });
   const { token, timeoutMs, transport, clock, random, signal, logger, onError } = options;
-  const { tls = options.servers.some((server) => server.startsWith('https:')) } = options;
+  const places = listed(options.servers);
+  const { tls = places.some((server) => server.startsWith('https:')) } = options;
   signal?.throwIfAborted();
   for (const option of ['token', 'tls'] as const)
     if (transport !== undefined && options[option] !== undefined)
@@ -60,7 +63,7 @@ export function connectKv(given: KvClientOptions): Kv {
     return { module: route.module, target: () => ({ servers: servers(), token: token?.toString(), tls }) };
   };
   const backend = new KvHttpClient({
-    servers: options.servers.map(placeOf),
+    servers: places.map(placeOf),
     transport: transport ?? httpTransport({ token, tls }),
     timeoutMs,
     clock,

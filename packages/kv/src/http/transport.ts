@@ -1,8 +1,7 @@
 // How requests reach the HTTP API of a node.
-import type * as Https from 'node:https';
 import type { SecureContextOptions } from 'node:tls';
 import { GrpError, httpStatuses, type ErrorKind } from '@grp/core';
-import { checkOptions, checkValue, is, secret, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, checkValue, httpModule, is, secret, type OptionChecks } from '@grp/core/edge';
 
 /** How long one request may take, and what ends it. */
 export interface TransportOptions {
@@ -46,8 +45,6 @@ const requestChecks = { signal: is.signal, timeoutMs: is.number({ min: -Infinity
 /** Speaks to the HTTP API of nodes over connections that stay open. */
 export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
   const { token, tls = false, errorOf = refusalOf } = checkOptions('httpTransport', given, transportChecks);
-  // An `import` of these modules would also load `fetch`, which slows each start.
-  const builtIn = process.getBuiltinModule(tls === false ? 'node:http' : 'node:https') as typeof Https;
   const send = (server: string, path: string, wait: TransportOptions, body?: object) =>
     new Promise<AsyncIterable<string>>((resolve, reject) => {
       checkValue('httpTransport', 'the server', server, serverCheck);
@@ -61,7 +58,7 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
         ...(timeoutMs < Infinity && { 'grp-timeout-ms': `${Math.max(1, Math.ceil(timeoutMs))}` }),
       };
       const options = { method: body === undefined ? 'GET' : 'POST', headers, signal, ...(tls !== true && tls) };
-      const sent = builtIn.request(url, options, (answer) => {
+      const sent = httpModule(url).request(url, options, (answer) => {
         const { statusCode = 0 } = answer;
         if (statusCode === 200) resolve(linesOf(answer));
         else

@@ -33,15 +33,13 @@ export async function lockFolder(folder: string, name: string = ownName): Promis
   const lock = await lockByKernel(`${record}.kernel`);
   if (lock.state === 'busy') {
     const hint = 'Stop that process first, or use another folder.';
-    throw diskError('DISK_LOCKED', { context: holderContext(folder, record, await readHolder(record)), hint });
+    throw await lockedError({ folder, file: record }, await readHolder(record), hint);
   }
   const socket = lock.state === 'held' ? undefined : await openLivenessSocket(record);
   const releaseProof = lock.state === 'held' ? lock.release : async () => socket?.close();
   try {
     const claimed = await claimRecord(record, lock.state === 'held', socket?.token);
-    if ('holder' in claimed) {
-      throw diskError('DISK_LOCKED', { context: holderContext(folder, record, claimed.holder) });
-    }
+    if ('holder' in claimed) throw await lockedError({ folder, file: record }, claimed.holder);
     let released: Promise<void> | undefined;
     return () => (released ??= claimed.release().finally(releaseProof));
   } catch (cause) {
@@ -50,8 +48,20 @@ export async function lockFolder(folder: string, name: string = ownName): Promis
   }
 }
 
-function holderContext(folder: string, file: string, { pid, host }: Partial<Holder>) {
-  return { folder, file, pid: pid ?? 'unknown', host: host ?? 'an unknown host' };
+const ownHint =
+  'That is this process, which opens the folder twice. Frameworks such as Next.js load a module more than once. Open it once and keep the promise in globalThis, or give openKv the option share: true.';
+
+async function lockedError(
+  place: { readonly folder: string; readonly file: string },
+  holder: Partial<Holder>,
+  hint?: string,
+): Promise<GrpError> {
+  const self = await describeSelf();
+  const isOwn = (['pid', 'host', 'boot', 'pidNamespace', 'started'] as const).every(
+    (name) => holder[name] === self[name],
+  );
+  const context = { ...place, pid: holder.pid ?? 'unknown', host: holder.host ?? 'an unknown host' };
+  return diskError('DISK_LOCKED', { context, hint: isOwn ? ownHint : hint });
 }
 
 /**
