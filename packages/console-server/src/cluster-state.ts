@@ -1,6 +1,6 @@
 import { defined, nodeOfServer } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
-import type { ServerReport } from '@grp/core/judgement';
+import { bestInformed, type ServerReport } from '@grp/core/judgement';
 import { number, record, records, text, texts, type Json } from './read.ts';
 
 /** The status in swim. Without swim, a node that does not answer is down. */
@@ -397,6 +397,7 @@ function factsIn(status: Json, node: string): NonNullable<RaftServer['facts']> {
     leader: status['role'] === 'leader' ? id : text(status['leader']) || undefined,
     term: number(status['term']),
     servers: { voters, outgoing, learners },
+    serversIndex: number(status['lastIndex']),
     isCaughtUp: status['caughtUp'] === true,
     isLeaving: status['leaving'] === true,
     isFull: status['full'] === true,
@@ -418,7 +419,8 @@ function raftGroups(rows: readonly NodeRow[]): readonly RaftGroup[] {
     // Followers notice only later that their leader has stepped down.
     const hasLeft = latest.some((one) => one.node === followed && one.role !== 'leader' && one.leader === undefined);
     const leader = hasLeft ? undefined : followed;
-    return { name, term, leader, voters: (newest ?? latest[0])?.voters ?? [], servers };
+    const informed = bestInformed(servers.flatMap(({ node, facts }) => (facts ? { ...facts, node, ageMs: 0 } : [])));
+    return { name, term, leader, voters: (informed?.servers ?? newest ?? latest[0])?.voters ?? [], servers };
   });
 }
 

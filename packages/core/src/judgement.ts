@@ -28,7 +28,7 @@ export interface ServerReport {
   readonly term?: number | undefined;
   /** The servers according to its log. */
   readonly servers?: GroupServers | undefined;
-  /** The index of their entry, or of a later snapshot. So it can differ between servers that agree. */
+  /** The index of their entry, or a later one of its log. So it can differ between servers that agree. */
   readonly serversIndex?: number | undefined;
   /** Up to this index, its log equals that of every leader. */
   readonly commitIndex?: number | undefined;
@@ -154,8 +154,8 @@ interface Situation extends Pick<GroupJudgement, 'name' | 'servers' | 'weaknesse
 /** Judges a group. It says yes only for a reason: what it does not know counts against a stop. */
 export function judgeGroup({ name, reports }: GroupReports): GroupJudgement {
   const fresh = reports.filter(({ ageMs }) => ageMs <= reportAgeMaxMs);
-  const witness = witnessAmong(fresh);
-  const servers = witness?.servers ?? noServers;
+  const informed = bestInformed(fresh);
+  const servers = informed?.servers ?? noServers;
   const { voters, outgoing, learners } = servers;
   const weaknesses = [...new Set([...voters, ...outgoing, ...learners])].flatMap((id) => {
     const cause = causeOf(fresh, id);
@@ -165,7 +165,7 @@ export function judgeGroup({ name, reports }: GroupReports): GroupJudgement {
   const spareOf = (ids: readonly string[]): number =>
     ids.filter((id) => !missing.some((one) => one.id === id)).length - majorityOf(ids.length);
   const tolerance = Math.min(spareOf(voters), outgoing.length === 0 ? Infinity : spareOf(outgoing));
-  const doubt = doubtOf(fresh, witness, { missing, tolerance });
+  const doubt = doubtOf(fresh, informed, { missing, tolerance });
   const situation = { name, reports, fresh, servers, weaknesses, tolerance, doubt };
   return {
     name,
@@ -186,12 +186,19 @@ export function stopVerdict(obstacles: readonly StopObstacle[], question: StopOb
   return found.every(({ isUnknown }) => isUnknown === true) ? 'unknown' : 'no';
 }
 
-/** The server that knows the group best: one of the newest term, if possible its leader. */
-function witnessAmong(fresh: readonly ServerReport[]): ServerReport | undefined {
+/**
+ * The server that knows the group best: the leader of the newest term, or else one that follows it, or else the one with
+ * the newest configuration. The term alone says nothing about that, because a server also learns it from elections.
+ */
+export function bestInformed(fresh: readonly ServerReport[]): ServerReport | undefined {
+  const members = fresh.filter(({ state, servers }) => state === 'member' && (servers?.voters.length ?? 0) > 0);
+  const newestTerm = Math.max(...members.map(({ term = 0 }) => term));
   const rank = ({ id, leader }: ServerReport): number => (leader === undefined ? 0 : leader === id ? 2 : 1);
-  return fresh
-    .filter(({ state, servers }) => state === 'member' && servers !== undefined && servers.voters.length > 0)
-    .toSorted((a, b) => (b.term ?? 0) - (a.term ?? 0) || rank(b) - rank(a))[0];
+  return members
+    .map((report) => ((report.term ?? 0) === newestTerm ? report : { ...report, leader: undefined }))
+    .toSorted(
+      (a, b) => rank(b) - rank(a) || (b.serversIndex ?? 0) - (a.serversIndex ?? 0) || (b.term ?? 0) - (a.term ?? 0),
+    )[0];
 }
 
 function causeOf(fresh: readonly ServerReport[], id: string): Weakness['cause'] | undefined {
@@ -207,7 +214,7 @@ function causeOf(fresh: readonly ServerReport[], id: string): Weakness['cause'] 
 
 function doubtOf(
   fresh: readonly ServerReport[],
-  witness: ServerReport | undefined,
+  informed: ServerReport | undefined,
   { missing, tolerance }: Pick<GroupJudgement, 'missing' | 'tolerance'>,
 ): GroupJudgement['doubt'] {
   const leading = fresh.find(({ id, leader, state }) => state === 'member' && id !== null && leader === id);
@@ -216,20 +223,20 @@ function doubtOf(
     advice: [{ action: 'ask', node } as const],
   });
   const wait = [{ action: 'wait', node: null } as const];
-  if (witness === undefined)
+  if (informed === undefined)
     return leading === undefined
       ? { reason: 'no server that knows its voters answers', advice: wait }
       : ask('its voters are not known here', leading.node);
-  const leader = fresh.find(({ id }) => id === witness.leader);
+  const leader = fresh.find(({ id }) => id === informed.leader);
   const isDenied = leader !== undefined && (leader.state !== 'member' || leader.leader !== leader.id);
-  if (witness.leader === undefined || isDenied || tolerance < 0) {
-    const what = witness.leader === undefined || isDenied ? 'it has no leader' : 'it has no majority';
+  if (informed.leader === undefined || isDenied || tolerance < 0) {
+    const what = informed.leader === undefined || isDenied ? 'it has no leader' : 'it has no majority';
     if (missing.length === 0) return { reason: what, advice: wait };
     return { reason: `${what}: ${listText(missing.map(textOf))}`, advice: missing.map(adviceOn) };
   }
-  const knownIndex = Math.max(witness.serversIndex ?? Infinity, witness.commitIndex ?? 0);
+  const knownIndex = Math.max(informed.serversIndex ?? Infinity, informed.commitIndex ?? 0);
   if (leader !== undefined && (leader.serversIndex ?? 0) > knownIndex)
-    return ask(`${witness.node} does not know its newest voters`, leader.node);
+    return ask(`${informed.node} does not know its newest voters`, leader.node);
   return undefined;
 }
 

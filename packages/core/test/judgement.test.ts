@@ -98,3 +98,16 @@ test.each([
 ])('with the servers %s, the retirement of a waits for: %s', (servers, reason) => {
   expect(judged(servers).successorNeeded('a')?.reason ?? 'nothing').toMatch(reason);
 });
+
+test.each([
+  ['the same term', 3],
+  ['a newer term', 4],
+])('without a leader, the newest configuration decides who is missed, also if an outdated server has %s', (_, term) => {
+  const report = (id: string, voters: string, serversIndex: number): ServerReport => {
+    const servers = { voters: voters.split(' '), outgoing: [], learners: [] };
+    return { id, node: id, ageMs: 0, state: 'member', term: 3, servers, serversIndex };
+  };
+  const reports = [{ ...report('a', 'a b c d e', 5), term }, report('b', 'b d e', 7), report('c', 'c d e', 9)];
+  const { tolerance, doubt } = judgeGroup({ name: 'kv', reports });
+  expect([tolerance, doubt?.reason]).toEqual([-1, 'it has no leader: d does not run and e does not run']);
+});
