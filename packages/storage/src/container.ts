@@ -178,7 +178,7 @@ export async function openContainer(disk: Disk, file: string): Promise<Container
 }
 
 /** The newest format level of log entries that this release reads. `docs/formats.md` lists the levels. */
-export const newestLevel: number = 4;
+export const newestLevel: number = 5;
 
 /**
  * The mark of a log's format level is an empty container with the level as its version. It has the name of the newest
