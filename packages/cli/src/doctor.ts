@@ -278,14 +278,8 @@ async function runningNode(grp: GrpCommand, flags: GlobalFlags, port: number) {
       ? ok('node-running', `The node ${name} runs here and is ready.`)
       : warning('node-running', `The node ${name} runs here and is not ready.`, 'See why: grp node status'),
   ];
-  if (status.s3 !== undefined) {
-    const { url, requests, failed } = status.s3;
-    const text = `S3 clients can use ${url}. Since the start, ${failed} of ${requests} requests failed.`;
-    const isFailing = failed > requests * s3FailuresMax;
-    findings.push(
-      isFailing ? warning('s3', text, 'See why: grp node status, and s3.failed in the log') : ok('s3', text),
-    );
-  }
+  const cluster = await clusterFindings(grp, { ...flags, node });
+  if (status.s3 !== undefined) findings.push(checkS3(status.s3, ready && cluster.isServing));
   if (health?.unreachedAt !== undefined)
     findings.push(
       problem(
@@ -294,26 +288,40 @@ async function runningNode(grp: GrpCommand, flags: GlobalFlags, port: number) {
         'Start it with --advertise and an address that the others can reach, and allow UDP and TCP to its port.',
       ),
     );
-  return { name, ports, findings: [...findings, ...(await clusterFindings(grp, { ...flags, node }))] };
+  return { name, ports, findings: [...findings, ...cluster.findings] };
+}
+
+/** An open port is of no use while the node or its cluster cannot serve requests. */
+export function checkS3({ url, requests, failed }: NonNullable<NodeStatusDocument['s3']>, isServing: boolean): Finding {
+  const counts = `Since the start, ${failed} of ${requests} requests failed.`;
+  if (!isServing) return warning('s3', `Requests of S3 clients to ${url} can fail now. ${counts}`, 'See why: grp top');
+  const text = `S3 clients can use ${url}. ${counts}`;
+  const isFailing = failed > requests * s3FailuresMax;
+  return isFailing ? warning('s3', text, 'See why: grp node status, and s3.failed in the log') : ok('s3', text);
 }
 
 /** The node waits for silent nodes before it judges. */
 const overviewMs = 5_000;
 
 /** What the node says about its whole cluster, as in `grp top`. Previews, and nodes without the console, say nothing. */
-async function clusterFindings(grp: GrpCommand, flags: GlobalFlags): Promise<readonly Finding[]> {
+async function clusterFindings(
+  grp: GrpCommand,
+  flags: GlobalFlags,
+): Promise<{ readonly findings: readonly Finding[]; readonly isServing: boolean }> {
   try {
-    const { findings } = await (await grp.client(flags, overviewMs)).get<ClusterOverview>('/v1/cluster/overview');
-    return findings.flatMap(({ level, what, why, effect, todo, commands = [] }) => {
+    const { findings: told } = await (await grp.client(flags, overviewMs)).get<ClusterOverview>('/v1/cluster/overview');
+    const findings = told.flatMap(({ level, what, why, effect, todo, commands = [] }) => {
       const message = `${what}${why === undefined ? '' : `: ${why}`}. ${effect ?? ''}`.trim();
       if (level === 'well') return [ok('cluster', message)];
       // A notice without advice passes by itself.
       if (level === 'notice' && todo === undefined) return [];
       return [warning('cluster', message, `${todo ?? ''} ${commands.join('; ')}`.trim() || 'See more: grp top')];
     });
+    return { findings, isServing: !told.some((one) => one.loses === 'service') };
   } catch (cause) {
-    if (cause instanceof GrpError && cause.kind === 'not-found') return [];
-    return [warning('cluster', 'The node does not tell the state of its cluster.', 'See more: grp top')];
+    if (cause instanceof GrpError && cause.kind === 'not-found') return { findings: [], isServing: true };
+    const findings = [warning('cluster', 'The node does not tell the state of its cluster.', 'See more: grp top')];
+    return { findings, isServing: false };
   }
 }
 

@@ -374,7 +374,7 @@ function findingLines({ findings = [] }: TopSample, { green, yellow, red }: Colo
     return [
       ...wrap(sanitizeText(sentence), width - 1)
         .split('\n')
-        .map(paints[finding.level]),
+        .map(finding.loses === 'redundancy' ? yellow : paints[finding.level]),
       ...commands.map((one) => sanitizeText(one)),
     ];
   });

@@ -9,6 +9,7 @@ import {
   checkFileLimit,
   checkRuntime,
   checkDisk,
+  checkS3,
   checkKeyFile,
   checkMtu,
   checkDatagrams,
@@ -142,3 +143,15 @@ describe('a disk', () => {
     expect(readdirSync(own)).toEqual([]);
   });
 });
+
+test.each([
+  [true, 0, 'ok', /^S3 clients can use/],
+  [true, 2, 'warning', /2 of 100 requests failed/],
+  [false, 0, 'warning', /^Requests of S3 clients to http:\/\/a can fail now/],
+])(
+  'if the cluster serves (%s) and %i requests have failed, the S3 port is %s',
+  (isServing, failed, status, message) => {
+    const finding = checkS3({ url: 'http://a', requests: 100, failed }, isServing);
+    expect(finding).toMatchObject({ status, message: expect.stringMatching(message) });
+  },
+);

@@ -29,6 +29,8 @@ import { judgementOf, logName, servicesOf, spareOf, unreplicatedServices, type S
 /** A problem of a cluster, as an operator needs to know it. All texts are parts of one line. */
 export interface Finding extends Advice {
   readonly level: 'well' | 'notice' | 'trouble';
+  /** Of a trouble. `redundancy`: other nodes still give every service. Older releases do not tell it. */
+  readonly loses?: 'redundancy' | 'service';
   /** Without a full stop, because the time may follow. */
   readonly what: string;
   /** In wall-clock ms. */
