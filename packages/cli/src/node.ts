@@ -78,7 +78,7 @@ export const NodeStart = command(GrpCommand, {
   summary: 'Run a node until Ctrl-C',
   description: `Logs to stderr or --log-file. stdout gets one line when the node works. On Ctrl-C, the node leaves the cluster.
 On SIGHUP, the node opens its log file again and reads log level, keys, token and certificates again.
-With --join, the node tries the seeds until one answers, and gives up after --timeout (30s; 0: never). It waits as long for an address, a name or a disk that is not there yet.
+With --join, the node gives up if no seed answers within --timeout (0: never; default: 30s with the roles swim, gms or dfs, otherwise never). It waits as long for an address, a name or a disk that is not there yet.
 In the file of --config, each role has a section with its options and settings, such as "dfs: { limits: { filesMax: 2000000 } }". Those of the node itself are under "host:".
 A role of your own is a module whose default export comes from defineRole of @grp/host. To see its flags, add its --role to --help.`,
   usage: 'node start [--role ROLE,...] [FLAGS]',
@@ -169,6 +169,7 @@ A role of your own is a module whose default export comes from defineRole of @gr
       jobsFile: flags.jobs,
       shutdownWaitMs: flags['shutdown-wait'],
       joinTimeoutMs: flags.timeout ?? joinTimeoutMsDefault,
+      isTimeoutGiven: flags.timeout !== undefined,
     };
     if (shared.roleOptions?.web?.address !== undefined) await buildPage(this);
     await runNode(spec, {

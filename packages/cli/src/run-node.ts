@@ -2,6 +2,7 @@ import { writeFile, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { type LogLevel, defined, systemClock } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import type { Node, NodeLogger, NodeOptions, Role } from '@grp/node';
 import { makeFolder } from './cluster/state.ts';
 import { consoleFolder } from './console/page.ts';
@@ -34,6 +35,8 @@ export interface NodeSpec {
   readonly shutdownWaitMs?: number | undefined;
   /** The node ends if no seed answers within this time, or if its address, name or disk does not come. 0: it never ends. */
   readonly joinTimeoutMs: number;
+  /** True: this time also counts for replicated roles, which otherwise wait for their seeds without a limit. */
+  readonly isTimeoutGiven?: boolean | undefined;
 }
 
 /** A role that does not belong to grp. */
@@ -101,9 +104,10 @@ export async function runNode(spec: NodeSpec, { onReady, readLogLevel }: RunHook
     const stopped = node.closed.then((cause) => cause && Promise.reject(cause));
     stopped.catch(() => {}); // awaited below, perhaps after it has rejected
     const asked = interruption.wait();
+    const join = limitJoin(node, spec);
     try {
       const serving = await Promise.race([
-        untilReady(node, spec).then(() => true),
+        join.untilReady().then(() => true),
         Promise.race([asked, stopped]).then(() => false),
       ]);
       if (serving) {
@@ -113,10 +117,11 @@ export async function runNode(spec: NodeSpec, { onReady, readLogLevel }: RunHook
         const running =
           jobs &&
           scheduled?.startJobs(jobs, { node, logger, tags: spec.options.roleOptions?.swim?.tags ?? spec.options.tags });
-        await Promise.race([asked, stopped]);
+        await Promise.race([asked, stopped, join.late]);
         await running?.close(spec.shutdownWaitMs);
       }
     } finally {
+      join.cancel();
       await node.close();
     }
     await stopped;
@@ -149,26 +154,36 @@ async function reloadNode(node: Node, logger: NodeLogger, readLogLevel: RunHooks
   }
 }
 
-async function untilReady(node: Node, { options, joinTimeoutMs }: NodeSpec): Promise<void> {
-  await node.start();
+/** Starts a node. `late` rejects if it has not joined in time. */
+function limitJoin(node: Node, { options, joinTimeoutMs, isTimeoutGiven = false }: NodeSpec) {
+  const late = withResolvers<never>();
+  late.promise.catch(() => {}); // nobody may be waiting for it
   let timer: NodeJS.Timeout | undefined;
-  const seeds = (options.join ?? []).join(', ');
-  const late = new Promise<never>((_, reject) => {
-    if (joinTimeoutMs === 0) return;
-    const giveUp = (): void => {
-      const group = options.roleOptions?.gms?.group ?? options.group ?? 'default';
-      const context = { seeds, timeoutMs: joinTimeoutMs, group };
-      const hasAnswered = (node.swim?.members().length ?? 0) > 1;
-      reject(cliError(hasAnswered ? 'GMS_NO_GROUP' : 'CLI_JOIN_TIMEOUT', { context }));
-    };
-    timer = setTimeout(giveUp, joinTimeoutMs);
-  });
-  try {
-    await Promise.race([node.joined(), late]);
-  } finally {
-    clearTimeout(timer);
-  }
-  await node.ready();
+  let isWaiting = true;
+  const check = (): void => {
+    const { silentSeeds, notReady } = node.status();
+    if (!isWaiting && !(isTimeoutGiven && silentSeeds !== undefined)) return;
+    const given = (options.join ?? []).join(', ');
+    const timeoutMs = joinTimeoutMs;
+    if ((node.swim?.members().length ?? 0) <= 1) {
+      const seeds = silentSeeds?.join(', ') || given;
+      return late.reject(cliError('CLI_JOIN_TIMEOUT', { context: { seeds, timeoutMs } }));
+    }
+    const unfounded = notReady.find(({ code }) => code === 'unfounded')?.role;
+    const group = unfounded ?? options.roleOptions?.gms?.group ?? options.group ?? 'default';
+    late.reject(cliError('GMS_NO_GROUP', { context: { seeds: given, timeoutMs, group } }));
+  };
+  return {
+    late: late.promise,
+    async untilReady(): Promise<void> {
+      await node.start();
+      if (joinTimeoutMs > 0) timer = setTimeout(check, joinTimeoutMs);
+      await Promise.race([node.joined(), late.promise]);
+      isWaiting = false;
+      await Promise.race([node.ready(), late.promise]);
+    },
+    cancel: (): void => clearTimeout(timer),
+  };
 }
 
 function readyDocument(node: Node): ReadyDocument {

@@ -110,7 +110,6 @@ test.runIf(isLong)(
 );
 
 test.each([
-  ['a seed that is not there', ['--join', '127.0.0.1:1', '--timeout', '1s'], 5, 'CLI_JOIN_TIMEOUT'],
   ['a role that runs elsewhere', ['--role', 'messenger'], 2, 'NODE_ROLE_UNAVAILABLE'],
   ['a role that never was', ['--role', 'wizard'], 2, 'NODE_ROLE_UNKNOWN'],
   ['HTTP for all without a token', ['--http', '0.0.0.0:0'], 2, 'NODE_TOKEN_NEEDED'],
@@ -122,6 +121,17 @@ test.each([
     { error: { code: errorCode, message: expect.stringMatching(/\S/), hint: expect.stringMatching(/\S/) } },
   ]);
 });
+
+test.concurrent.each(['swim', 'gms', 'kv'])(
+  'a node with the role %s names its silent seed, and gives up after --timeout',
+  async (role) => {
+    const flags = ['--role', role, '--data-dir', join(folder, role), '--join', '127.0.0.1:1', '--timeout', '3s'];
+    const { code, documents, stderr } = await runGrp('node', 'start', ...free, ...flags);
+    const seed = expect.stringContaining('127.0.0.1:1 (connection refused)');
+    expect({ code, stderr }).toEqual({ code: 5, stderr: seed });
+    expect(documents.at(-1)).toMatchObject({ error: { code: 'CLI_JOIN_TIMEOUT', message: seed } });
+  },
+);
 
 test('a name and a port that are taken are conflicts', async () => {
   const node = startGrp(['node', 'start', '--name', 'c', ...free, '--json']);

@@ -1,4 +1,4 @@
-import { invariant, type Events, type NodeId } from '@grp/core';
+import { defined, invariant, type Events, type NodeId } from '@grp/core';
 import { checkValue, is, reporterOf, within, type Report } from '@grp/core/edge';
 import manifest from '../package.json' with { type: 'json' };
 import { unprotectedPorts } from './addresses.ts';
@@ -28,6 +28,7 @@ import { isReplicated, listedRoles } from './role-list.ts';
 import type { HostControl, Role, RoleContext, ServiceOf } from './role.ts';
 import { isRoleReady, type Endpoints, type RunningRole } from './running-role.ts';
 import { keyFingerprint } from './secrets.ts';
+import { SeedWatch } from './silent-seeds.ts';
 import { Readiness, serviceCommand, type HostStatus } from './status.ts';
 import { settlesWithin } from './waiting.ts';
 
@@ -72,6 +73,7 @@ export class OpenHost {
   readonly #secrets: LiveSecrets;
   readonly #lifecycle: Lifecycle;
   readonly #readiness: Readiness;
+  readonly #seeds: SeedWatch;
   readonly #registry: Registry;
   /** Undefined: the limit of file descriptors is not known. */
   readonly #connections =
@@ -90,7 +92,7 @@ export class OpenHost {
   #departure: Departure | undefined;
 
   constructor(resources: Resources) {
-    const { name, options, parts, networks, opened, history, disk } = resources;
+    const { options, parts, networks, opened, history, disk } = resources;
     const { clock } = parts;
     const { config, logger, given } = options;
     this.#resources = resources;
@@ -121,6 +123,7 @@ export class OpenHost {
         closing: () => opened.toReversed(),
       },
     });
+    this.#seeds = new SeedWatch({ options, parts, clock, logger }, networks, () => this.#isAlone());
     this.#readiness = new Readiness({
       clock,
       logger,
@@ -131,6 +134,7 @@ export class OpenHost {
       disk,
       tls: this.#secrets.tls,
       isAwaited: (role) => this.#isAwaited(role),
+      silentSeeds: () => this.#seeds.silent(),
       retirement: () => this.#departure?.warning(),
       onChange: (event) => {
         history.note(event);
@@ -140,6 +144,11 @@ export class OpenHost {
       },
     });
     this.#registry = new Registry({ clock, report: onceEach(this.#report) });
+    this.#addMetrics();
+  }
+
+  #addMetrics(): void {
+    const { name, options, disk } = this.#resources;
     const facts = {
       name,
       version: manifest.version,
@@ -347,6 +356,7 @@ export class OpenHost {
   }
 
   async #start(): Promise<void> {
+    void this.#seeds.run();
     for (const role of this.#all()) if (this.#lifecycle.state === 'starting') await role.start?.();
   }
 
@@ -357,10 +367,18 @@ export class OpenHost {
     return this.#resources.options.seeds.length === 0 || answers.length === 0 || answers.includes(true);
   }
 
+  /** Like `#hasJoined`, but it also counts for raft groups, which wait for other servers without a limit. */
+  #isAlone(): boolean {
+    if (!this.#hasJoined()) return true;
+    if (this.#groups().length === 0 || this.#all().some((role) => role.joined?.() === true)) return false;
+    return this.#groups().every((group) => group.notReady() !== undefined && !group.keeper.hasMetServer());
+  }
+
   /** The roles serve until the votes have moved, because the node's own programs and clients still use them. */
   async #leave(how: RoleStop): Promise<void> {
     const { clock } = this.#resources.parts;
     const deadline = clock.now() + how.timeoutMs;
+    this.#seeds.stop();
     this.#departure?.close();
     if (how.leave) await this.#raft?.giveUpVotes({ ...how, timeoutMs: how.timeoutMs * votesShare });
     const rest = { ...how, timeoutMs: Math.max(0, Math.round(deadline - clock.now())) };
@@ -450,6 +468,8 @@ export class OpenHost {
       uptimeMs: Math.round(parts.clock.now() - this.#startedMs),
       ...this.#urls(),
       ports: this.#allPorts(),
+      raftGroups: this.#groups().map((group) => group.name),
+      ...defined({ silentSeeds: this.#seeds.silent() }),
       ...Object.fromEntries(this.#all().flatMap((role) => Object.entries(role.status?.() ?? {}))),
       ...(summaries.length > 0 && { summaries: Object.fromEntries(summaries) }),
       ready: notReady.length === 0,

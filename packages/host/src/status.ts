@@ -29,6 +29,10 @@ export interface HostStatus {
   readonly http?: string;
   /** The ports of the roles and of their front ends. */
   readonly ports: Readonly<Record<string, number>>;
+  /** The names of its raft groups. Requests that name no group mean the first one. Nodes of 0.2.0 do not tell. */
+  readonly raftGroups?: readonly string[];
+  /** Until the node has joined: its seeds, such as `10.0.0.1:7946 (connection refused)`. Empty in the first second. */
+  readonly silentSeeds?: readonly string[];
   /** What roles say about themselves for the console, by role. */
   readonly summaries?: Readonly<Record<string, string>>;
   /** Whether all roles can work. */
@@ -94,6 +98,7 @@ interface ReadinessParts {
   readonly tls?: () => TlsFiles | undefined;
   /** Whether a role is being added to a working cluster, and waits for other nodes to get it. */
   readonly isAwaited?: (role: string) => boolean;
+  readonly silentSeeds?: () => readonly string[] | undefined;
   /** Says that the node retires. */
   readonly retirement?: () => Impaired | undefined;
   /** Called when the node becomes ready, or is not ready for other reasons than before. */
@@ -250,13 +255,19 @@ export class Readiness {
   }
 
   #reasons(): readonly Omit<NotReady, 'since'>[] {
-    const { state, roles, disk, isAwaited } = this.#parts;
+    const { state, roles, disk, isAwaited, silentSeeds } = this.#parts;
     if (state() === 'stopping' || state() === 'stopped')
       return [{ role: 'node', code: 'stopping', reason: 'it is stopping' }];
     const found: Omit<NotReady, 'since'>[] = [];
     for (const [role, running] of roles) {
       if (!isRoleReady(running) && isAwaited?.(role) !== true)
         found.push({ role, ...(running.notReady?.() ?? stillStarting) });
+    }
+    const waiting = found.find(({ code }) => code !== 'starting');
+    const seeds = silentSeeds?.()?.join(', ') ?? '';
+    if (waiting !== undefined && seeds !== '') {
+      const before = waiting.code === 'no-seed' ? 'no seed has answered yet' : `${waiting.reason}; its seeds`;
+      found[found.indexOf(waiting)] = { ...waiting, reason: `${before}: ${seeds}` };
     }
     const problem = disk?.problem();
     if (problem !== undefined) found.push({ role: 'disk', code: 'disk', reason: problem });

@@ -52,7 +52,7 @@ test('nodes that were started without `expect` say what is missing, and found th
   const start = (name: string, rest: object) =>
     startNode({ roles: ['raft'], name, dataDir: join(folder, name), ...rest });
   const wrong = await Promise.all(names.map((name) => start(name, { join: ['127.0.0.1:1'] })));
-  const missing = /it knows no group raft; to create one, start all nodes with --expect and their number/;
+  const missing = /it knows no group raft; .* all nodes need --expect and their number/;
   for (const node of wrong) expect(node.status().notReady).toMatchObject([{ code: 'unfounded', reason: missing }]);
   await Promise.all(wrong.map((node) => node.stop()));
 

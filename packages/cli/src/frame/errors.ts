@@ -120,7 +120,7 @@ export const cliError = defineErrors({
   GMS_NO_GROUP: {
     kind: 'unreachable',
     message: 'The seeds have answered, but no member of the group $group has within $timeoutMs ms: $seeds.',
-    hint: 'Check --group. To create the group, start one node with the role gms and --expect 1, or without --join.',
+    hint: 'Check --group. In a new cluster, start all nodes with --expect and their number.',
   },
   GMS_NO_MEMBERS: {
     kind: 'not-found',

@@ -81,7 +81,8 @@ export const raftApi = {
     flags: { group, timeoutMs },
     waitMs: changeMs,
     answer: (raft: RaftRequests, input) => change(raft, input, { type: 'remove', id: input.id }),
-    text: raftStatusText,
+    // A leader that has removed itself is not ready, as the operator has intended.
+    text: (status) => raftStatusText(status.removed ? { ...status, notReady: null } : status),
   }),
   transfer: post('/v1/raft/transfer', {
     asks: 'leader',

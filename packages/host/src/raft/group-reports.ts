@@ -44,7 +44,7 @@ export function reasonNotReady({ group, status, address, isRemoved }: ServerSitu
 export function aloneReason(group: string): Unready {
   return {
     code: 'unfounded',
-    reason: `it knows no group ${group}; to create one, start all nodes with --expect and their number, or the first one without --join; to join one, give --join the address of one of its nodes`,
+    reason: `it knows no group ${group}; --join must name a node that has it, or, in a new cluster, all nodes need --expect and their number`,
   };
 }
 

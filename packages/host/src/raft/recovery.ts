@@ -290,8 +290,7 @@ async function groupIn(dataDir: string, wanted: string | undefined): Promise<str
 }
 
 function noServer(folder: string, group: string | undefined, groups: readonly string[]): Error {
-  const wanted = group === undefined ? 'a raft group' : `the group ${group}`;
-  const context = { group: wanted, folder, groups: groups.join(', ') || 'none' };
+  const context = { group: group ?? 'of any role', folder, groups: groups.join(', ') || 'none' };
   return recoveryError('RECOVERY_NO_SERVER', { context });
 }
 
