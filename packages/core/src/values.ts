@@ -1,4 +1,5 @@
 import { checkValue, is, tagOf } from './edge/checks.ts';
+import { edgeError } from './edge/errors.ts';
 import { isThenable, warn } from './edge/guard.ts';
 import { causeText, GrpError } from './errors.ts';
 
@@ -108,7 +109,7 @@ export function jsonText(value: unknown, replacer?: (key: string, value: unknown
  * @throws GrpError VALUE_NOT_JSON
  */
 export function checkJson(value: unknown, isExtended = false): boolean {
-  const walk: Walk = { isExtended, hasExtension: false, path: [], deep: undefined, change: undefined };
+  const walk = newWalk(isExtended);
   let loss: string | undefined;
   try {
     loss = lossIn(value, walk, 0);
@@ -116,12 +117,38 @@ export function checkJson(value: unknown, isExtended = false): boolean {
     throw notJson(value, cause); // a getter or `toJSON` has failed
   }
   if (loss === undefined) return walk.hasExtension;
-  const path = walk.path.toReversed().slice(0, 8).join('.').slice(0, 200);
-  const error = notJson(value, new TypeError(`${path === '' ? 'it' : path} is ${loss}`));
+  const error = notJson(value, new TypeError(lossText(loss, walk)));
   if (walk.change === undefined) throw error;
   warnedOf.add(walk.change);
   warn(error, changes[walk.change]);
   return checkJson(value, isExtended);
+}
+
+let hasWarnedOfLevel = false;
+
+/** Names the first `Map`, `Set`, `bigint`, `NaN` or `Infinity` of a state that `checkJson` has taken. It warns once. */
+export function warnOfLevel(state: unknown): void {
+  if (hasWarnedOfLevel) return;
+  hasWarnedOfLevel = true;
+  const walk = { ...newWalk(true), stopsAtExtension: true };
+  const error = edgeError('VALUE_RAISES_LEVEL', { context: { value: lossText(lossIn(state, walk, 0), walk) } });
+  warn(error, error.hint);
+}
+
+function newWalk(isExtended: boolean): Walk {
+  return {
+    isExtended,
+    stopsAtExtension: !isExtended,
+    hasExtension: false,
+    path: [],
+    deep: undefined,
+    change: undefined,
+  };
+}
+
+function lossText(loss: string | undefined, walk: Walk): string {
+  const path = walk.path.toReversed().slice(0, 8).join('.').slice(0, 200);
+  return `${path === '' ? 'it' : path} is ${loss}`;
 }
 
 /** What JSON does visibly, and released programs rely on. */
@@ -137,6 +164,7 @@ const warnedOf = new Set<Change>();
 
 interface Walk {
   readonly isExtended: boolean;
+  readonly stopsAtExtension: boolean;
   hasExtension: boolean;
   /** Where the loss is, the innermost key first. */
   readonly path: (string | number)[];
@@ -188,12 +216,15 @@ function lossInObject(value: object, walk: Walk, depth: number): string | undefi
     if (tag === 'Map' || tag === 'Set')
       return extension(`a ${tag}`, walk) ?? lossInItems([...(value as Set<unknown>)], walk, depth);
     if (tag === 'Number' || tag === 'String' || tag === 'Boolean') return lossIn(value.valueOf(), walk, depth);
-    // Nobody sees the change in a state before a restart.
-    if (ArrayBuffer.isView(value) && tag !== 'DataView' && !walk.isExtended) return changed(`a ${tag}`, 'array', walk);
-    // An instance without fields has its content elsewhere: a promise, a generator, a class with private fields.
-    if (keys.length === 0 || tag === 'Error' || isThenable(value) || ArrayBuffer.isView(value))
-      return `an object of the class ${(tag === 'Object' && value.constructor?.name) || tag}`;
-  } else if (keys.length === 0 && (Symbol.iterator in value || Symbol.asyncIterator in value)) return 'an iterable';
+    if (ArrayBuffer.isView(value) && tag !== 'DataView') return changed(`a ${tag}`, 'array', walk);
+    const name = (tag === 'Object' && value.constructor?.name) || tag;
+    if (tag === 'Error' || tag === 'DataView' || isThenable(value)) return `an object of the class ${name}`;
+    if (keys.length === 0) {
+      const hasMore = tag !== 'Object' || Reflect.ownKeys(value).length > 0 || isIterable(value);
+      if (hasMore || isHiding(prototype as object)) return `an object of the class ${name}`;
+      warnOfEmpty(name);
+    }
+  } else if (keys.length === 0 && isIterable(value)) return 'an iterable';
   for (const key of keys) {
     const loss = lossIn((value as Record<string, unknown>)[key], walk, depth);
     if (loss === undefined) continue;
@@ -201,6 +232,37 @@ function lossInObject(value: object, walk: Walk, depth: number): string | undefi
     return loss;
   }
   return undefined;
+}
+
+/** A private field in the source of a class, also as TypeScript, esbuild, Babel and SWC write it for older runtimes. */
+const privateField = /\bthis\.#[\w$]+(?![\w$(])|__privateGet|classPrivateField|class_private_field/;
+const hidesContent = new WeakMap<object, boolean>();
+
+/** Whether the class with this prototype, or one that it extends, is built in or has private fields. */
+function isHiding(prototype: object): boolean {
+  const parent = Object.getPrototypeOf(prototype) as object | null;
+  if (parent === null) return false;
+  let hides = hidesContent.get(prototype);
+  if (hides === undefined) {
+    const made: unknown = Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value;
+    const source = typeof made === 'function' ? Function.prototype.toString.call(made) : '';
+    hides = privateField.test(source) || /\[native code\]\s*\}$/.test(source) || isHiding(parent);
+    hidesContent.set(prototype, hides);
+  }
+  return hides;
+}
+
+const emptyClasses = new Set<string>();
+
+function warnOfEmpty(name: string): void {
+  if (emptyClasses.has(name)) return; // a state may have millions of instances, and an error is slow to make
+  emptyClasses.add(name);
+  const error = edgeError('VALUE_EMPTY', { context: { name } });
+  warn(error, error.hint);
+}
+
+function isIterable(value: object): boolean {
+  return Symbol.iterator in value || Symbol.asyncIterator in value;
 }
 
 function lossInItems(items: readonly unknown[], walk: Walk, depth: number): string | undefined {
@@ -221,7 +283,7 @@ function changed(what: string, change: Change, walk: Walk): string | undefined {
 
 function extension(what: string, walk: Walk): string | undefined {
   walk.hasExtension = true;
-  return walk.isExtended ? undefined : what;
+  return walk.stopsAtExtension ? what : undefined;
 }
 
 function notJson(value: unknown, cause: unknown): GrpError {

@@ -34,6 +34,17 @@ test.each([
   ['an object of the class Error', Object.assign(new Error('a'), { code: 'A' })],
   ['an object of the class DataView', new DataView(new ArrayBuffer(1))],
   ['an object of the class Hidden', new Hidden()],
+  ['an object of the class Heir', new (class Heir extends Hidden {})()],
+  ['an object of the class Headers', new Headers({ a: 'b' })],
+  [
+    'an object of the class Marked',
+    Object.assign(
+      new (class Marked {
+        mark(): void {}
+      })(),
+      { [Symbol('a')]: 1 },
+    ),
+  ],
   ['a Map', { toJSON: () => new Map() }],
 ])('JSON would lose %s, so it is refused with its path', (what, value) => {
   const refusal = { code: 'VALUE_NOT_JSON', message: expect.stringContaining(`list.1.part is ${what}.`) };
@@ -63,6 +74,21 @@ test('NaN, methods and typed arrays are written as JSON writes them, with one wa
     'id is a Uint8Array. JSON writes such arrays as objects.',
   ]);
   expect(() => encoded({ ...value, users: new Map() })).toThrow('users is a Map');
+});
+
+test('an instance without fields is taken, with one warning that names its class', () => {
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => spy.mockRestore());
+  class Settings {
+    colour(): string {
+      return this.#usual();
+    }
+    #usual(): string {
+      return '#fff';
+    }
+  }
+  expect(jsonCodec.decode(jsonCodec.encode([new Settings(), new Settings()]))).toEqual([{}, {}]);
+  expect(spy.mock.calls.map(([message]) => message)).toEqual([expect.stringContaining('class Settings has no fields')]);
 });
 
 test('bytes that are no JSON are refused', () => {

@@ -89,12 +89,50 @@ describe('what programs of 0.1.0 pass:', () => {
     expect(warnings).toEqual([]);
     expect([0, 1].map((given) => read(given))).toEqual([{}, {}]);
     expect(warnings).toEqual(['read: options must be an object, but it is a number. It is ignored.']);
-    for (const given of [true, 'utf8', [], Promise.resolve({})]) expect(() => read(given)).toThrow('must be an object');
+  });
+
+  test('a text or an error in the place of the options gives a warning, and what may hold options is refused', () => {
+    expect([true, 'utf8', new TypeError('a')].map((given) => read(given))).toEqual([{}, {}, {}]);
+    expect(warnings).toHaveLength(3);
+    for (const given of [[], new Map(), Promise.resolve({})]) expect(() => read(given)).toThrow('must be an object');
+    expect(() => checkOptions<object>('open', 'data' as never, { keys: secret(is.anything) })).toThrow(
+      'must be an object',
+    );
+  });
+
+  test('the text of a number or a boolean counts as that, with a warning, unless the caller keeps its object', () => {
+    const table = { timeoutMs: is.timeout, limit: is.whole({ max: 9 }), copy: is.boolean };
+    const given = { timeoutMs: '-5', limit: 9n, copy: 'false' };
+    expect(checkOptions<object>('list', given, table)).toEqual({ timeoutMs: 0, limit: 9, copy: false });
+    expect(warnings).toHaveLength(3);
+    for (const limit of ['10', '', ' ']) expect(() => checkOptions('list', { limit }, table)).toThrow('limit must be');
+    expect(() => checkOptions('list', given, table, { isKept: true })).toThrow('timeoutMs must be');
+  });
+
+  test('the getters and methods of a class count, and a getter for another purpose is not called', () => {
+    class Settings {
+      readonly #ms = -1;
+      get timeoutMs() {
+        return this.#ms;
+      }
+      onDone() {
+        return this.#ms;
+      }
+    }
+    const given = Object.defineProperty(new Settings(), 'database', { enumerable: true, get: fail });
+    const copy = { ...checkOptions<object>('read', given, { timeoutMs: is.timeout, onDone: is.function }) };
+    expect([copy, (copy as Settings).onDone()]).toEqual([{ timeoutMs: 0, onDone: expect.any(Function) }, -1]);
   });
 });
 
 describe('a check of options', () => {
-  const table = { name: required(is.name), timeoutMs: is.duration, keyFile: secret(is.name), tls: secret(is.anything) };
+  const table = {
+    name: required(is.name),
+    timeoutMs: is.duration,
+    keyFile: secret(is.name),
+    tls: secret(is.anything),
+    tokenFile: secret(is.name),
+  };
   const check = (options: object) => checkOptions<object>('open', { name: 'a', ...options }, table);
 
   test('warns once of an unknown name, with the nearest one', () => {
@@ -107,9 +145,24 @@ describe('a check of options', () => {
     expect(() => check({ [name]: 'x' })).toThrow(expect.objectContaining({ code: 'OPTION_UNKNOWN' }));
   });
 
-  test.each(['ttl', 'keyPrefix', 'file'])('only warns of %s', (name) => {
-    check({ [name]: 'x' });
+  test.each([
+    { ttl: 'x' },
+    { keyPrefix: 'x' },
+    { file: 'x' },
+    { apiKey: 'x' },
+    { accessToken: 'x' },
+    { ssl: false },
+    { secretKey: 'x', keyFile: 'a' },
+    { useSsl: true, tls: {} },
+  ])('only warns of %j', (options) => {
+    check(options);
     expect(warnings).toHaveLength(1);
+  });
+
+  test('refuses a misspelt secret also if a secret of another kind is given', () => {
+    expect(() => check({ keyFile: 'a', tokenfile: 'b' })).toThrow('has no option tokenfile');
+    expect(() => check({ keyFile: 'a', ssl: true })).toThrow('has no option ssl');
+    expect(() => checkOptions<object>('open', { tls: true }, { keys: secret(is.anything) })).toThrow('no option tls');
   });
 
   test('takes null and undefined as not given', () => {

@@ -51,7 +51,7 @@ describe('values', () => {
     await expect(a.join([], { expect: Number.NaN })).rejects.toMatchObject(invalid);
     await joinAll(world);
     await expect(a.multicast('text')).rejects.toMatchObject(invalid);
-    await expect(a.multicast(bytes('x'), { timeoutMs: '5' as never })).rejects.toMatchObject(invalid);
+    await expect(a.multicast(bytes('x'), { timeoutMs: 'soon' as never })).rejects.toMatchObject(invalid);
     await expect(a.leave({ signal: 1 as never })).rejects.toMatchObject(invalid);
     expect(() => a.post(undefined)).toThrow('no codec');
     expect(() => a.learn(7 as never)).toThrow('must be an array');

@@ -29,7 +29,7 @@ export function defineRole<Options extends object = {}, Service = undefined>(
     throw nodeError('NODE_ROLE_INVALID', {
       context: { role: typeof definition?.name === 'string' ? definition.name : 'without a name', problem },
     });
-  checkOptions<RoleDefinition>('defineRole', definition, definitionChecks);
+  checkOptions<RoleDefinition>('defineRole', definition, definitionChecks, { isKept: true });
   const make = (options?: Readonly<Record<string, unknown>>) => ({
     definition,
     options: checkRoleOptions(definition, options),

@@ -81,7 +81,8 @@ function warnOfMistakes(call: string, given: Given, checks: Checks): Given {
   const known = Object.keys(checks);
   const others = Object.keys(given).filter((name) => nearestName(name, known) === undefined);
   try {
-    checkOptions(call, given, { ...Object.fromEntries(others.map((name) => [name, is.anything])), ...checks });
+    const all = { ...Object.fromEntries(others.map((name) => [name, is.anything])), ...checks };
+    checkOptions(call, given, all, { isKept: true });
   } catch (cause) {
     warn(cause as GrpError);
   }

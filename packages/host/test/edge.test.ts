@@ -33,7 +33,7 @@ describe('the function of a role', () => {
   });
 
   test.each([
-    [{ capacity: '3' }, 'ARGUMENT_INVALID'],
+    [{ capacity: 'three' }, 'ARGUMENT_INVALID'],
     [{ size: 101 }, 'ARGUMENT_INVALID'],
     [{ config: 5 }, 'ARGUMENT_INVALID'],
     [{ size: 1, capacity: 2 }, 'NODE_OPTION_INVALID'],

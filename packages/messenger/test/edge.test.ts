@@ -17,7 +17,7 @@ test('wrong values fail at the call, errors of listeners reach onError, and the 
   expect(() => messenger.send(undefined as never, 'tea')).toThrow(invalid);
   expect(() => messenger.ignore('bob', undefined as never)).toThrow(invalid);
   expect(() => messenger.on('mesage' as never, () => {})).toThrow(invalid);
-  await expect(messenger.close({ drainMs: '5' as never })).rejects.toEqual(invalid);
+  await expect(messenger.close({ drainMs: 'soon' as never })).rejects.toEqual(invalid);
   messenger.on('message', ({ text }) => Promise.reject(text));
   const events = messenger.events();
   messenger.send('tea', 'milk?');

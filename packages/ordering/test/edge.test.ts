@@ -35,7 +35,7 @@ test('wrong values fail at the call, and the member goes on', async () => {
   expect(() => wrong['on']?.('view')).toThrow(invalid);
   expect(() => wrong['setView']?.([a.self])).toThrow(invalid);
   expect(() => wrong['setView']?.({ number: 2, members: ['a:1'] })).toThrow('id and address');
-  await expect(wrong['settled']?.({ timeoutMs: '5' })).rejects.toEqual(invalid);
+  await expect(wrong['settled']?.({ timeoutMs: 'soon' })).rejects.toEqual(invalid);
   expect(() => createOrdering({ order: 'Total' } as never)).toThrow('"fifo", "causal" or "total"');
   a.send(Uint8Array.of(1));
   await world.runUntil(() => b.statistics().delivered === 1);

@@ -278,7 +278,7 @@ describe('a snapshot', () => {
 test('wrong values fail at the call, and the server goes on', async () => {
   const { raft, client, settle } = await serverWith(typed({}));
   const calls: (() => unknown)[] = [
-    () => raft.propose(noBytes, { timeoutMs: '2000' as never }),
+    () => raft.propose(noBytes, { timeoutMs: 'soon' as never }),
     () => raft.propose(noBytes, { session: { id: 1, sequence: Number.NaN, acknowledged: 1 } }),
     () => raft.read('text' as never),
     () => raft.read(() => 1, { mode: 'Lease' as never }),

@@ -100,10 +100,9 @@ test('signal cancels the opening, and timeoutMs a call', async () => {
 test.each([
   [{ preset: 'WAN' }, 'ARGUMENT_INVALID'],
   [{ preset: 'wan', config: { quorumTimeoutMs: 500 } }, 'CONFIG_INVALID'], // valid with the timings of `lan`
-  [{ timeoutMs: '2000' }, 'ARGUMENT_INVALID'],
+  [{ timeoutMs: 'soon' }, 'ARGUMENT_INVALID'],
   [{ priority: 0.5 }, 'ARGUMENT_INVALID'],
   [{ dataDir: undefined }, 'ARGUMENT_INVALID'],
-  [{ folder: 'another' }, 'ARGUMENT_INVALID'],
   [{ keys: [] }, 'ARGUMENT_INVALID'],
   [{ key: null }, 'ARGUMENT_INVALID'],
   [{ keys: ['c2hvcnQ='] }, 'KEY_SIZE'],
@@ -113,6 +112,12 @@ test.each([
   const { folder, open } = await group('a');
   await expect(open('a', options as never)).rejects.toMatchObject({ code });
   expect(existsSync(join(folder, 'a'))).toBe(false);
+});
+
+test('with folder, a dataDir for another purpose is ignored', async () => {
+  const { folder, open } = await group('a');
+  await open('a', { folder: join(folder, 'older') } as never);
+  expect(['older', 'a'].map((name) => existsSync(join(folder, name)))).toEqual([true, false]);
 });
 
 test('a runtime without TLS with pre-shared keys refuses a key', () => {

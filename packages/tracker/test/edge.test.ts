@@ -19,7 +19,7 @@ test('a wrong command fails at the call, and changes nothing', async () => {
   await expect(client.join(undefined as never)).rejects.toMatchObject(code('TRACKER_COMMAND_INVALID'));
   await expect(client.request('leave', {} as never)).rejects.toMatchObject(code('TRACKER_COMMAND_INVALID'));
   await expect(client.join('pub', { create: true, keys: 'x' } as never)).rejects.toMatchObject(code('OPTION_UNKNOWN'));
-  await expect(client.request('groups', {}, { timeoutMs: '9' as never })).rejects.toMatchObject(
+  await expect(client.request('groups', {}, { timeoutMs: 'soon' as never })).rejects.toMatchObject(
     code('ARGUMENT_INVALID'),
   );
   await expect(client.relay('tea', 'x' as never, 'text' as never)).rejects.toMatchObject(code('ARGUMENT_INVALID'));

@@ -95,7 +95,7 @@ const dialChecks = { timeoutMs: is.number({ min: -Infinity, max: Infinity }) }; 
 export function checkDial(to: unknown, handlers: unknown, options: { readonly timeoutMs?: number } | undefined): void {
   checkValue('dial', 'the address', to, is.string);
   checkValue('dial', 'the handlers', handlers, handlersCheck);
-  checkOptions('dial', options, dialChecks);
+  checkOptions('dial', options, dialChecks, { isKept: true });
 }
 
 const writtenCheck = is.such(

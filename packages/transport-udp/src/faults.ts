@@ -111,7 +111,7 @@ export function injectFaults<Parts extends FaultyParts>(
   checkValue('injectFaults', 'options', options, settingsCheck);
   const { clock = systemClock(), random = systemRandom(), ...rest } = options;
   const { pendingMax = 4_096, stallTimeoutMs = 40_000, ...given } = rest;
-  checkOptions('injectFaults', { clock, random, pendingMax, stallTimeoutMs }, ownChecks);
+  checkOptions('injectFaults', { clock, random, pendingMax, stallTimeoutMs }, ownChecks, { isKept: true });
   const drop = (what: string): void => network.meter?.drop(`fault.${what}`);
   const blocked = new Set<Address>();
   const state: FaultState = { settings: faultConfig.resolve(given), blocked, clock, pendingMax, stallTimeoutMs, drop };

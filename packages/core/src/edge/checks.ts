@@ -1,4 +1,6 @@
 // Checks of the arguments and options that a program passes. They run at the call, before a value enters a machine.
+// They refuse what would lose data, split replicas or run without protection, and what cannot work. Of other mistakes
+// they warn once.
 import { shareSignal } from '../compat.ts';
 import type { GrpError } from '../errors.ts';
 import { edgeError } from './errors.ts';
@@ -13,6 +15,8 @@ export interface Check {
   readonly parts?: (call: string, name: string, value: never, isSecret: boolean) => void;
   /** What grp takes for a value for which `holds` is true. Default: the value. */
   readonly read?: (value: never, call: string, name: string) => unknown;
+  /** What a wrong value of an option stands for, such as 5 for `'5'`. It counts as that, with a warning. */
+  readonly convert?: (value: unknown) => unknown;
   readonly isRequired?: boolean;
   readonly isSecret?: boolean;
 }
@@ -22,10 +26,12 @@ export type OptionChecks<Options> = { readonly [Name in keyof Options]-?: Check 
 
 /** How `checkOptions` treats names that it does not know. */
 export interface OptionRules {
-  /** Default: a process warning. A name that resembles an option for keys, tokens or TLS is always refused. */
+  /** Default: a process warning, but an error for a likely misspelling of a missing option for keys, tokens or TLS. */
   readonly unknown?: 'warn' | 'refuse';
   /** For names that people try, the option that they mean, if it is spelled quite differently. */
   readonly meant?: Readonly<Record<string, string>>;
+  /** The caller continues with the object that it was given, so no value can be converted. */
+  readonly isKept?: boolean;
 }
 
 interface Range {
@@ -36,6 +42,19 @@ interface Range {
 type Table = Readonly<Record<string, Check>>;
 
 const such = (wanted: string, holds: (value: unknown) => boolean): Check => ({ wanted, holds });
+
+const numberSuch = (wanted: string, holds: (value: number) => boolean): Check => ({
+  wanted,
+  holds: (value) => typeof value === 'number' && holds(value),
+  convert: (value) => (/^(?:string|bigint)$/.test(typeof value) && String(value).trim() !== '' ? Number(value) : value),
+});
+
+const booleans = new Map<unknown, boolean>([
+  [0, false],
+  ['false', false],
+  [1, true],
+  ['true', true],
+]);
 
 /** The usual checks. They do not use `instanceof`, which fails for values of another realm, as under Jest. */
 export const is: {
@@ -76,7 +95,11 @@ export const is: {
 } = {
   such,
   anything: such('anything', () => true),
-  boolean: such('true or false', (value) => typeof value === 'boolean'),
+  boolean: {
+    wanted: 'true or false',
+    holds: (value) => typeof value === 'boolean',
+    convert: (value) => booleans.get(value),
+  },
   flag: {
     wanted: 'true or false',
     holds: (value) => ['boolean', 'number', 'string'].includes(typeof value) && !Number.isNaN(value),
@@ -91,18 +114,17 @@ export const is: {
     holds: (value) => hasMethods(value, ['addEventListener']) && 'aborted' in (value as object),
     read: shareSignal,
   },
-  duration: such('a number of milliseconds, 0 or more', (value) => typeof value === 'number' && value >= 0),
+  duration: numberSuch('a number of milliseconds, 0 or more', (value) => value >= 0),
   timeout: {
-    wanted: 'a number of milliseconds',
-    holds: (value) => typeof value === 'number' && !Number.isNaN(value),
+    ...numberSuch('a number of milliseconds', (value) => !Number.isNaN(value)),
     read: (ms: number) => Math.max(0, ms),
   },
   number: ({ min = -Number.MAX_VALUE, max = Number.MAX_VALUE } = {}) =>
-    such(`a number${rangeText(min, max)}`, (value) => typeof value === 'number' && value >= min && value <= max),
+    numberSuch(`a number${rangeText(min, max)}`, (value) => value >= min && value <= max),
   whole: ({ min = 0, max = Number.MAX_SAFE_INTEGER } = {}) =>
-    such(
+    numberSuch(
       `a whole number${rangeText(min, max)}`,
-      (value) => typeof value === 'number' && Math.floor(value) === value && value >= min && value <= max,
+      (value) => Math.floor(value) === value && value >= min && value <= max,
     ),
   numeric: (check) =>
     such(check.wanted, (value) => check.holds(typeof value === 'string' && value !== '' ? Number(value) : value)),
@@ -141,7 +163,7 @@ export const is: {
     wanted: 'an object with options',
     holds: isPlain,
     parts: (call, name, given: Record<string, unknown>, isSecret) =>
-      void checkTable(call, `${name}.`, given, table, rules, isSecret),
+      void checkTable(call, `${name}.`, given, table, { ...rules, isKept: true }, isSecret),
   }),
 };
 
@@ -157,7 +179,7 @@ export function required(check: Check): Check {
   return { ...check, isRequired: true };
 }
 
-/** The option is a key, a token or TLS: errors do not show its value, and a misspelt name is an error. */
+/** The option is a key, a token or TLS: errors do not show its value, and a misspelt name cannot stand in for it. */
 export function secret(check: Check): Check {
   return { ...check, isSecret: true };
 }
@@ -174,7 +196,7 @@ export function checkValue<Value>(call: string, name: string, value: Value, chec
 
 /**
  * Checks the names and values of options. `undefined` and `null` count as not given.
- * @returns the options as their checks read them, without a `null` that their check does not allow
+ * @returns a plain object with the options as their checks read them, without a `null` that their check does not allow
  * @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN
  */
 export function checkOptions<Options extends object>(
@@ -189,11 +211,20 @@ export function checkOptions<Options extends object>(
   const { signal } = options;
   if (is.signal.holds(signal)) return checkTable(call, '', { signal }, table, rules, false) as Options;
   const isIndex = Number.isSafeInteger(options);
-  if (!isIndex && !isInPassing(options)) throw invalid(call, 'options', 'an object', shown(options));
+  const isSilent = isInPassing(options);
+  if (!isIndex && !isSilent && !isHarmless(options, table)) throw invalid(call, 'options', 'an object', shown(options));
   const none = checkTable(call, '', {}, table, rules, false) as Options;
-  // As in `commands.map(server.propose)`. But the number may also be meant as a timeout.
-  if (isIndex) warnOnce(invalid(call, 'options', 'an object', 'a number'), 'It is ignored.');
+  if (!isSilent) warnOnce(invalid(call, 'options', 'an object', typeText(options)), 'It is ignored.');
   return none;
+}
+
+/**
+ * Whether a call can do without this value in the place of its options, as in `put(key, text, 'utf8')` and
+ * `.catch(swim.leave)`. A promise or a `Map` may hold a condition, and a text for an opener may be its directory or key.
+ */
+function isHarmless(value: unknown, table: Table): boolean {
+  if (Object.values(table).some((check) => check.isSecret === true || check.isRequired === true)) return false;
+  return typeof value === 'string' || value === true || tagOf(value) === 'Error' || value instanceof Error;
 }
 
 /** What stands for no options in `isLocal && { local: true }`, and in `process.on('SIGTERM', node.stop)`. */
@@ -216,39 +247,106 @@ function checkTable(
   rules: OptionRules,
   isSecret: boolean,
 ): object {
+  const isInstance = Object.getPrototypeOf(given) !== Object.prototype;
+  let options = isInstance ? fieldsOf(given, table) : given;
   // Names first: a misspelt name explains why a required option is missing.
-  for (const name in given)
-    if (!Object.hasOwn(table, name) && given[name] !== undefined) reportUnknown(call, prefix, name, table, rules);
-  let options = given;
+  for (const name in given) {
+    if (Object.hasOwn(table, name)) continue;
+    // A getter for another purpose may throw, so nobody may call it.
+    const hasGetter = isGetter(given, name);
+    if (hasGetter && options === given) options = fieldsOf(given, table);
+    if (hasGetter || given[name] !== undefined) {
+      const isOff = !hasGetter && !given[name];
+      reportUnknown({ call, prefix, name, isOff }, given, table, rules);
+    }
+  }
   for (const name in table) {
     const check = table[name] as Check;
-    const value = given[name];
+    const value = options[name];
     if ((value !== undefined && value !== null) || check.isRequired === true) {
-      const read = checkPart(call, prefix + name, value, check, isSecret);
+      const taken = rules.isKept === true ? value : converted(call, name, value, check);
+      const read = checkPart(call, prefix + name, taken, check, isSecret);
       if (!Object.is(read, value)) options = { ...options, [name]: read };
     } else if (value === null && !check.holds(null)) options = { ...options, [name]: undefined };
   }
   return options;
 }
 
+/** A plain copy, because a spread would lose inherited fields, and the getters and methods of a class. */
+function fieldsOf(given: Record<string, unknown>, table: Table): Record<string, unknown> {
+  const others = Object.keys(given).filter((name) => !Object.hasOwn(table, name) && !isGetter(given, name));
+  const fields = Object.fromEntries(others.map((name) => [name, given[name]]));
+  for (const name in table) {
+    const value = given[name];
+    const isMethod = typeof value === 'function' && table[name]?.wanted === is.function.wanted;
+    if (value !== undefined) fields[name] = isMethod && !Object.hasOwn(given, name) ? value.bind(given) : value;
+  }
+  return fields;
+}
+
+function isGetter(object: object | null, name: string): boolean {
+  if (object === null) return false;
+  const property = Object.getOwnPropertyDescriptor(object, name);
+  return property === undefined ? isGetter(Object.getPrototypeOf(object) as object | null, name) : 'get' in property;
+}
+
+function converted(call: string, name: string, value: unknown, check: Check): unknown {
+  if (check.convert === undefined || check.holds(value)) return value;
+  const meant = check.convert(value);
+  if (!check.holds(meant)) return value;
+  warnOnce(invalid(call, name, check.wanted, typeText(value)), `It counts as a ${typeof meant}.`);
+  return meant;
+}
+
 /** What other libraries call their options for keys, tokens and TLS, in lower case and without separators. */
 const secretNames =
-  /^(?:encrypt|encryption|secret|shared|cluster|gossip|auth|access|api|use)?(?:keys?|tokens?|tls|ssl)(?:ring|file|path|cert|key|ca|options)*$/;
+  /^(?:encrypt|encryption|secret|shared|cluster|gossip|auth|use)?(?:keys?|tokens?|tls|ssl)(?:ring|file|path|cert|key|ca|options)*$/;
 
-function reportUnknown(call: string, prefix: string, name: string, table: Table, rules: OptionRules): void {
+/** Options of one kind give the same protection. */
+function kindOf(name: string): string | undefined {
+  return /^(?:use)?(?:tls|ssl)/i.test(name) ? 'tls' : /token|key/.exec(folded(name))?.[0];
+}
+
+/** The options for keys, tokens and TLS that an unknown name probably stands for. Any of them gives that protection. */
+function secretsMeant(name: string, near: string | undefined, isSure: boolean, table: Table): readonly string[] {
+  const secrets = Object.keys(table).filter((one) => table[one]?.isSecret === true);
+  const ofKind = (kind: string | undefined): string[] => secrets.filter((one) => kindOf(one) === kind);
+  const isSecretName = secretNames.test(folded(name));
+  if (near !== undefined && secrets.includes(near) && (isSure || isSecretName))
+    return near.startsWith('key') ? secrets.filter((one) => one.startsWith('key')) : [near];
+  if (!isSecretName) return [];
+  const kind = kindOf(name);
+  if (kind === 'token' || ofKind(kind).length > 0) return ofKind(kind);
+  return ofKind(kind === 'tls' ? 'key' : 'tls'); // both encrypt
+}
+
+/** A field that is no option. */
+interface Unknown {
+  readonly call: string;
+  readonly prefix: string;
+  readonly name: string;
+  /** Its value is `false` or the like, so it asks for nothing. */
+  readonly isOff: boolean;
+}
+
+function reportUnknown(
+  { call, prefix, name, isOff }: Unknown,
+  given: Record<string, unknown>,
+  table: Table,
+  rules: OptionRules,
+): void {
   const known = Object.keys(table);
-  const secrets = known.filter((one) => table[one]?.isSecret === true);
   const meant = rules.meant !== undefined && Object.hasOwn(rules.meant, name) ? rules.meant[name] : undefined;
   const near = meant ?? nearestName(name, known);
-  const isNearSecret =
-    secrets.length > 0 &&
-    (secretNames.test(folded(name)) ||
-      (near !== undefined && secrets.includes(near) && (meant !== undefined || isMisspelling(name, near))));
+  const secrets = secretsMeant(name, near, meant !== undefined || isMisspelling(name, near ?? ''), table);
+  // For a switch such as `createsBuckets`, `false` is the protection.
+  const asksForNothing = isOff && secrets.every((one) => table[one]?.wanted !== is.boolean.wanted);
+  const isUnprotected = secrets.length > 0 && !asksForNothing && secrets.every((one) => !given[one]);
   let advice = known.length === 0 ? 'Leave it out.' : `Its options are ${known.join(', ')}.`;
   if (near !== undefined) advice = `Did you mean ${prefix}${near}?`;
-  else if (isNearSecret) advice = `Its options for keys, tokens and TLS are ${secrets.join(', ')}.`;
+  else if (isUnprotected) advice = `Did you mean ${choiceText(secrets.map((one) => prefix + one))}?`;
   const error = edgeError('OPTION_UNKNOWN', { context: { call, name: prefix + name, advice } });
-  if (isNearSecret || rules.unknown === 'refuse') throw error;
+  if (isUnprotected || rules.unknown === 'refuse') throw error;
   warnOnce(error, `It is ignored. ${advice}`);
 }
 
@@ -302,7 +400,9 @@ export function tagOf(value: unknown): string {
 function isPlain(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false;
   if (Object.getPrototypeOf(value) === Object.prototype) return true;
-  return ['Object', 'Module'].includes(tagOf(value)) && !is.signal.holds(value);
+  const tag = tagOf(value);
+  const hasOwnTag = !(tag in globalThis) && Object.keys(value).length > 0;
+  return (tag === 'Object' || tag === 'Module' || hasOwnTag) && !is.signal.holds(value);
 }
 
 function hasMethods(value: unknown, methods: readonly string[]): boolean {

@@ -11,6 +11,21 @@ const texts = {
     message: '$call has no option $name.',
     hint: '$advice',
   },
+  OPTION_IGNORED: {
+    kind: 'usage',
+    message: '$call ignores the option $name, because $reason.',
+    hint: 'Leave it out.',
+  },
+  VALUE_EMPTY: {
+    kind: 'usage',
+    message: 'An instance of the class $name has no fields, so JSON writes {} for it.',
+    hint: 'If it keeps its content elsewhere, give the class a method toJSON.',
+  },
+  VALUE_RAISES_LEVEL: {
+    kind: 'usage',
+    message: 'The state needs format level 4, because $value. Then release 0.1.0 cannot open the data directory.',
+    hint: 'To keep a downgrade possible, let snapshot return only what JSON can hold.',
+  },
   KEY_AMBIGUOUS: {
     kind: 'usage',
     message: 'A key string of $length characters counts as its own bytes, and not as base64.',

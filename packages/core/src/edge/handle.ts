@@ -31,6 +31,9 @@ export interface Closable {
   readonly closed: Promise<Error | undefined>;
 }
 
+/** A promise for the end of a client. It also fits the type `void`, which released programs expect. */
+export type Closing = Promise<void> & void;
+
 /** The checks of the options that every opener takes. */
 export const openChecks: OptionChecks<OpenOptions> = {
   signal: is.signal,

@@ -1,6 +1,6 @@
 // A program's state in JSON. From format level 4 on, it can have a Map, a Set, a BigInt and NaN: see raft's PROTOCOL.md.
 import { tagOf } from '../edge/checks.ts';
-import { checkJson, jsonCodec, jsonText } from '../values.ts';
+import { checkJson, jsonCodec, jsonText, warnOfLevel } from '../values.ts';
 import { joined } from './bytes.ts';
 
 /** The format level of snapshots with a `Map`, a `Set`, a `bigint`, `NaN` or `Infinity`. */
@@ -18,12 +18,15 @@ interface EncodedState {
 
 /**
  * Uses the oldest format that can hold the state.
- * @param level the level of the log, which a snapshot must keep
+ * @param level the level of the last snapshot, which this one must keep
+ * @param groupLevel the level of the raft group. If the state raises it, a warning names the value.
  * @throws GrpError VALUE_NOT_JSON
  */
-export function encodeState(state: unknown, level = 1): EncodedState {
+export function encodeState(state: unknown, level = 1, groupLevel = extendedLevel): EncodedState {
   const encoder = new TextEncoder();
-  if (!checkJson(state, true) && level < extendedLevel)
+  const isExtended = checkJson(state, true);
+  if (isExtended && groupLevel < extendedLevel) warnOfLevel(state);
+  if (!isExtended && level < extendedLevel)
     return { bytes: encoder.encode(state === undefined ? '' : jsonText(state)), level: 1 };
   const text = jsonText(marked(state), replace);
   return { bytes: joined([head, Uint8Array.of(extendedLevel), encoder.encode(text)]), level: extendedLevel };

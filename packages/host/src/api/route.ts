@@ -95,7 +95,7 @@ const entryChecks: OptionChecks<Entry<never, Fields, Fields, never>> = {
 
 function checkEntry(call: string, path: string, entry: object): void {
   checkValue(call, 'path', path, isPath);
-  checkOptions(`${call}('${path}')`, entry, entryChecks);
+  checkOptions(`${call}('${path}')`, entry, entryChecks, { isKept: true });
 }
 
 /** A request that reads. Its input is in the query. */

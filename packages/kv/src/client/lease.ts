@@ -143,7 +143,8 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
    * that, it writes a warning with `name` to stderr. Does nothing if `connectKv` was given a transport or a clock.
    */
   async keepWhileBlocked(work: { readonly name: string; readonly limitMs: Millis }): Promise<Cancel> {
-    checkOptions('lease.keepWhileBlocked', work, { name: required(is.string), limitMs: required(is.duration) });
+    const checks = { name: required(is.string), limitMs: required(is.duration) };
+    checkOptions('lease.keepWhileBlocked', work, checks, { isKept: true });
     const route = await this.#backend.leaseRoute?.();
     if (route === undefined) return () => {};
     const { LeaseThread } = await import('./lease-thread.ts');

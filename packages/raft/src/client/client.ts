@@ -11,6 +11,7 @@ import {
   type Cancel,
   type Clock,
   type Closable,
+  type Closing,
   type Codec,
   type EventName,
   type EventNamed,
@@ -265,7 +266,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    * Ends all connections at once. Unanswered commands fail with RAFT_OUTCOME_UNKNOWN. Later calls send nothing, and fail
    * with RAFT_CLIENT_CLOSED; for `propose`, this is the `cause` of RAFT_OUTCOME_UNKNOWN. Close the `Streams` port yourself.
    */
-  close(): Promise<void> {
+  close(): Closing {
     return this.#ending.end(() => {
       this.#isClosed = true;
       this.#cancelPause?.();
@@ -275,7 +276,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       for (const asked of this.#waiting.splice(0)) asked.fail(unanswered(asked));
       this.#events.close();
       return this.#ports.ownsStreams === true ? this.#ports.streams.close() : undefined;
-    });
+    }) as Closing;
   }
 
   [Symbol.dispose](): void {

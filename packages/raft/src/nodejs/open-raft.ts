@@ -15,6 +15,7 @@ import {
 import {
   checkOptions,
   checkValue,
+  edgeError,
   Ending,
   guarded,
   guardedLogger,
@@ -22,6 +23,7 @@ import {
   openChecks,
   reporterOf,
   required,
+  warn,
   type BudgetStatus,
   type OptionChecks,
   type Report,
@@ -227,19 +229,24 @@ function checkedOptions<Command, Answer, Query>(
   given: AnyOptions<Command, Answer, Query>,
 ): RaftServerOptions<Command, Answer, Query> {
   const meant = { dir: 'dataDir', path: 'dataDir', peers: 'servers', name: 'id' };
-  const { folder, ...options } = checkOptions('openRaft', given, optionChecks, { meant });
+  // Released programs pass `folder`. They may use `dataDir`, `version` and `migrate` for another purpose.
+  const isOlder = typeof given?.folder === 'string' && given.folder !== given.dataDir;
+  const checks = isOlder ? { ...optionChecks, dataDir: is.anything } : optionChecks;
+  const { folder, ...options } = checkOptions('openRaft', given, checks, { meant });
   const { id, servers, stateMachine, preset = 'lan', config, signal } = options;
-  const dataDir = options.dataDir ?? folder;
+  const dataDir = folder ?? options.dataDir;
   if (typeof id === 'symbol' || !Object.hasOwn(servers, id))
     throw raftError('RAFT_SERVER_UNNAMED', {
       context: { id: typeof id === 'string' ? id : `The id (${typeof id})`, servers: Object.keys(servers).join(', ') },
     });
   checkValue('openRaft', 'id', id, nameCheck);
   checkValue('openRaft', 'dataDir', dataDir, is.string);
-  if (folder !== undefined) checkValue('openRaft', 'folder, the older name of dataDir,', folder, is.oneOf(dataDir));
+  if (isOlder && options.dataDir !== undefined) {
+    const reason = 'its older name folder is given, too';
+    warn(edgeError('OPTION_IGNORED', { context: { call: 'openRaft', name: 'dataDir', reason } }));
+  }
   checkMachine('openRaft', 'stateMachine', stateMachine);
-  // Released programs pass `folder`, and may have functions with these names for another purpose.
-  if (options.dataDir !== undefined) checkVersioned('openRaft', stateMachine);
+  if (!isOlder) checkVersioned('openRaft', stateMachine);
   raftConfig.resolve({ ...raftPresets[preset], ...config });
   signal?.throwIfAborted();
   return { ...options, dataDir, servers: { ...servers }, config: { ...config } };

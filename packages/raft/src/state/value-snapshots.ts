@@ -27,7 +27,7 @@ export function checkKnown(version: number, { known }: Numbers): void {
 interface SnapshotPorts {
   readonly codec: Codec;
   /** Absent: a snapshot is one value of the codec. */
-  readonly levels?: () => Pick<GroupLevel, 'obtain'>;
+  readonly levels?: () => Pick<GroupLevel, 'obtain'> & Partial<Pick<GroupLevel, 'required'>>;
   readonly restore: (state: unknown) => unknown;
 }
 
@@ -74,7 +74,7 @@ export class ValueSnapshots {
       return writeParts({ version, isInParts: false }, one, { encode: (bytes) => bytes as Uint8Array, before });
     }
     if (codec !== jsonCodec) return encode(state);
-    const snapshot = encodeState(state, level);
+    const snapshot = encodeState(state, level, levels().required);
     return snapshot.level === 1 ? snapshot.bytes : this.#atLevel(snapshot.bytes);
   }
 

@@ -1,6 +1,6 @@
 import { decodeState, encodeState } from '@grp/core/wire';
 import { readFileSync } from 'node:fs';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 
 const head = Buffer.from('ff6772702d737461746504', 'hex');
 const golden = Buffer.concat([
@@ -34,10 +34,19 @@ test('NaN and Infinity survive, and need level 4', () => {
   expect(encodeState([Number.NaN]).level).toBe(4);
 });
 
+test('a value that raises the level of a group is named in one warning', () => {
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => spy.mockRestore());
+  encodeState({ users: new Map() }, 1, 4);
+  encodeState({ plain: 1 }, 1, 1);
+  for (const name of ['a', 'b']) encodeState({ [name]: { lowestBid: Infinity } }, 1, 3);
+  expect(spy.mock.calls.map(([message]) => message)).toEqual([expect.stringContaining('a.lowestBid is Infinity')]);
+});
+
 test('a state is refused if a part would be lost, and so is a snapshot of a newer level', () => {
   const ring = new Map<string, unknown>();
   ring.set('self', ring);
-  for (const value of [new Map([['a', Uint8Array.of(1)]]), new Set([Symbol('a')]), ring])
+  for (const value of [new Map([['a', /a/]]), new Set([Symbol('a')]), ring])
     expect(() => encodeState(value)).toThrow(expect.objectContaining({ code: 'VALUE_NOT_JSON' }));
   expect(() => decodeState(Uint8Array.of(...head.subarray(0, -1), 5, 0x31))).toThrow('format level 5');
 });

@@ -9,6 +9,7 @@ import {
   systemRandom,
   type Cancel,
   type Closable,
+  type Closing,
   type EventName,
   type EventNamed,
   type IterateOptions,
@@ -356,8 +357,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   }
 
   /** Calls in progress fail with DFS_ABORTED. Idempotent. */
-  close(): Promise<void> {
-    return this.#ending.end(() => this.#release());
+  close(): Closing {
+    return this.#ending.end(() => this.#release()) as Closing;
   }
 
   /** Closes the client because of an error, such as the failure of its node. `closed` resolves with this error. */
