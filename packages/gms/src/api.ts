@@ -164,7 +164,7 @@ export interface Group<Message = Uint8Array> {
   readonly delivered: DeliveredMark;
   /**
    * Joins the group through the first seed (`host:port`) that answers. Without seeds, creates the group. Resolves when
-   * this member is in its first view and has restored the state.
+   * this member is in its first view and has restored the state. A listener that is added right then misses no message.
    * @throws GrpError GMS_JOIN_TIMEOUT, GMS_STATE_REFUSED, GMS_CLOSED
    */
   join(seeds?: readonly string[], options?: JoinOptions): Promise<View>;

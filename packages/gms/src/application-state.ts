@@ -163,6 +163,8 @@ export class Captures {
   }
 
   #begin(donation: number): void {
+    if (this.#ports.state !== undefined && this.#ports.listeners.isStateIncomplete)
+      return this.#fail(donation, incompleteState('lost'));
     try {
       this.#open.set(donation, capturedChunks(this.#ports.state));
     } catch (cause) {
@@ -193,6 +195,25 @@ export class Captures {
   }
 }
 
+const gaps = {
+  lost: {
+    reason: 'its only reader was too slow and has lost some',
+    advice: 'It gives the state to no new member. Restart it, and read faster or raise bufferMax.',
+  },
+  unheard: {
+    reason: 'it has delivered some while it had no listener and no reader',
+    advice: 'Begin to listen before join(), or right after it resolves.',
+  },
+  'no-donor': {
+    reason: 'no other member has the option state, and the group has delivered some before this one joined',
+    advice: 'It keeps the state that it had. Start a member with the option state before others send.',
+  },
+} as const;
+
+export function incompleteState(gap: keyof typeof gaps): GrpError {
+  return gmsError('GMS_STATE_INCOMPLETE', { context: gaps[gap] });
+}
+
 export function captureError(cause: unknown): GrpError {
   return callbackError('Capturing the state', cause);
 }
@@ -214,8 +235,10 @@ export class Restores {
     this.#ports = ports;
   }
 
-  begin(transfer: number): void {
-    const { state, push, listeners } = this.#ports;
+  /** @param isBare the donor has no state, so the application keeps its own */
+  begin(transfer: number, isBare: boolean): void {
+    const { push, listeners } = this.#ports;
+    const state = isBare ? undefined : this.#ports.state;
     this.abort();
     const mustWait = !listeners.areReadersDone;
     if (state?.restoreChunk !== undefined && !mustWait) {
@@ -282,6 +305,7 @@ export class Restores {
   }
 
   #succeed(transfer: number): void {
+    this.#ports.listeners.isStateIncomplete = false;
     this.#ports.push({ type: 'restored', transfer, isOk: true, reason: '' });
   }
 

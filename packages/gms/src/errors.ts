@@ -1,5 +1,8 @@
 import { defineErrors } from '@grp/core';
 
+export const joinHint =
+  'Check that one of these nodes is running and in the group, and that UDP packets reach it. A group whose majority has crashed takes members back only if all of them join with the option expect.';
+
 export const gmsError = defineErrors({
   GMS_PAYLOAD_TOO_LARGE: {
     kind: 'usage',
@@ -39,7 +42,7 @@ export const gmsError = defineErrors({
   GMS_JOIN_TIMEOUT: {
     kind: 'unreachable',
     message: 'No member of the group at $seeds accepted this member within $timeoutMs ms.',
-    hint: 'Check that one of these nodes is running and in the group, and that UDP packets reach it.',
+    hint: joinHint,
   },
   GMS_SEEDS_INVALID: {
     kind: 'usage',
@@ -71,6 +74,16 @@ export const gmsError = defineErrors({
     message:
       'A transfer or comparison of the state must wait, because a reader of messages() or events() has not caught up.',
     hint: 'The state must fit one position in the messages. End readers that you do not use, or use on("message") only.',
+  },
+  GMS_READER_DROPPED: {
+    kind: 'usage',
+    message: 'A reader of messages() or events() was ended, because nobody read it while the state was needed.',
+    hint: 'Read it in a for await loop, or end it with return() when you no longer need it.',
+  },
+  GMS_STATE_INCOMPLETE: {
+    kind: 'failure',
+    message: 'The state of this member may lack messages, because $reason.',
+    hint: '$advice',
   },
   GMS_BUG: { kind: 'violated', message: 'This member has stopped because of a bug in grp: $reason.' },
   GMS_CLOSED: {

@@ -163,7 +163,7 @@ function startSearch(group: GroupState, since: Millis): void {
   group.deadlines.set('join', group.now);
 }
 
-function knownAddresses(group: GroupState): Address[] {
+export function knownAddresses(group: GroupState): Address[] {
   const { search } = group;
   const all = new Set([...search.former, ...search.seeds, ...search.candidates.keys()]);
   return [...all].filter((address) => address !== group.self.address);

@@ -5,6 +5,7 @@ import {
   systemRandom,
   type Address,
   type Cancel,
+  type Clock,
   type Codec,
   type Driver,
   type GrpError,
@@ -22,8 +23,11 @@ import {
   guardedLogger,
   is,
   reporterOf,
+  Stalls,
   waitChecks,
+  warnThrough,
   type Report,
+  type Stall,
 } from '@grp/core/edge';
 import { freeBytes } from '@grp/core/wire';
 import type {
@@ -46,7 +50,7 @@ import type {
   View,
   ViewChange,
 } from './api.ts';
-import { Captures, Restores } from './application-state.ts';
+import { Captures, incompleteState, Restores } from './application-state.ts';
 import { addressesCheck, joinChecks, optionChecks, portChecks } from './checks.ts';
 import { Comparisons } from './comparisons.ts';
 import { gmsConfig, type GmsConfig } from './config.ts';
@@ -57,7 +61,7 @@ import { GroupMachine } from './machine.ts';
 import { decode, eachPayload, encode, frameBytesMin } from './messages.ts';
 import { Outbox } from './outbox.ts';
 import { failureOf, Joining, Receipts } from './promises.ts';
-import type { Batch } from './log.ts';
+import { OrderHash, type Batch } from './log.ts';
 
 /**
  * Creates a member of a group. It does nothing before `join()`.
@@ -90,6 +94,21 @@ const countCheck = is.number({ min: -Infinity, max: Infinity });
 
 const leftOut = 'it was left out of the group meanwhile';
 
+const noReturnHint =
+  'Nothing was sent. The group continues when a majority answers again. Crashed members can return only if all members join with the option expect, so restart all of them then.';
+
+/** The effects that the program does not see. */
+const unseen: ReadonlySet<Effect['type']> = new Set(['send', 'fan-out', 'hint', 'watch', 'forget', 'log']);
+
+/** The turn in which `join()` resolves. Deliveries wait for its end, because the program may begin to listen only now. */
+interface Welcome {
+  /** The position of the received state. */
+  readonly mark: DeliveredMark;
+  /** The first delivery, and all that the program sees after it. */
+  readonly held: Effect[];
+  readonly cancel: Cancel;
+}
+
 class GroupNode implements OpenedGroup<unknown> {
   readonly self: GroupMember;
   readonly #ending = new Ending();
@@ -110,7 +129,12 @@ class GroupNode implements OpenedGroup<unknown> {
   readonly #joining: Joining;
   readonly #release: () => Promise<void>;
   readonly #listeners: Listeners;
+  readonly #clock: Clock;
+  readonly #stalls: Stalls;
   readonly #cancels: Cancel[] = [];
+  #welcome: Welcome | undefined;
+  /** The state would lack a message that nobody gets, and the program has not been told so yet. */
+  #mustBeHeard: boolean;
   /** Frames that the application may read after their delivery. */
   readonly #kept = new WeakSet<Uint8Array>();
   /** A listener may read the batch that is being delivered again later. */
@@ -135,6 +159,9 @@ class GroupNode implements OpenedGroup<unknown> {
     this.#ports = ports;
     this.#codec = options.codec;
     this.#logger = logger;
+    this.#clock = clock;
+    this.#stalls = new Stalls(clock, ports.logger, 'gms.stalled');
+    this.#mustBeHeard = state !== undefined;
     this.#config = gmsConfig.resolve(options.config);
     const { self } = this;
     const config = this.#config;
@@ -147,12 +174,18 @@ class GroupNode implements OpenedGroup<unknown> {
       random: random.fork(`gms:${id}`),
       frameBytes: Math.max(links.frameBytes, frameBytesMin),
       hasUniqueNames: options.hasUniqueNames ?? false,
+      isStateless: state === undefined,
     });
     this.#machine = machine;
     const push = (input: Input): void => void this.#driver.push(input);
     this.#report = reporterOf({ onError: options.onError });
     const report = reporterOf({ onError: options.onError, logger }, 'gms.listener-failed');
-    this.#listeners = new Listeners(report);
+    this.#listeners = new Listeners({
+      report,
+      warn: (warning) => this.#warn(warning),
+      clock,
+      idleMs: config.stateTimeoutMs,
+    });
     this.#outbox = new Outbox({
       links,
       bytesMax: config.outboxBytesMax,
@@ -164,16 +197,19 @@ class GroupNode implements OpenedGroup<unknown> {
     this.#restores = new Restores(transfer);
     this.#comparisons = new Comparisons({ ...transfer, self: id, clock, patienceMs: config.stateTimeoutMs });
     this.#joining = new Joining({ clock, config, push, resolve: ports.resolve, view: () => this.#view });
+    const describe = (): Stall | undefined => machine.stall;
     this.#driver = drive<Input, Effect>({
       machine: {
         step: (inputs, now) => {
           this.#isFlushAsked = false;
-          return machine.step(inputs, now);
+          const effects = machine.step(inputs, now);
+          this.#stalls.set(describe, machine.isWaiting);
+          return effects;
         },
         nextDeadline: () => machine.nextDeadline(),
       },
       clock,
-      perform: (effect) => this.#perform(effect),
+      perform: (effect) => this.#take(effect),
       onFatal: (cause) => this.#onFatal(cause),
       ...(ports.defer && { defer: ports.defer }),
     });
@@ -189,7 +225,7 @@ class GroupNode implements OpenedGroup<unknown> {
   }
 
   get delivered(): DeliveredMark {
-    return this.#machine.delivered;
+    return this.#welcome?.mark ?? this.#machine.delivered;
   }
 
   get isGroupFound(): boolean {
@@ -289,6 +325,8 @@ class GroupNode implements OpenedGroup<unknown> {
   #end(reason: string): Promise<void> {
     return this.#ending.end(() => {
       this.#driver.stop();
+      this.#stalls.stop();
+      this.#welcome?.cancel();
       for (const cancel of this.#cancels) cancel();
       this.#restores.stop();
       this.#captures.stop();
@@ -323,7 +361,8 @@ class GroupNode implements OpenedGroup<unknown> {
     if (status === 'closed' || status === 'left') throw gmsError('GMS_CLOSED');
     if (payload.length > max) throw gmsError('GMS_PAYLOAD_TOO_LARGE', { context: { bytes: payload.length, max } });
     if (status === 'joining' || status === 'excluded') throw gmsError('GMS_NOT_JOINED', { context: { status } });
-    if (this.#machine.isMinority) throw gmsError('GMS_NO_QUORUM');
+    if (this.#machine.isMinority)
+      throw gmsError('GMS_NO_QUORUM', this.#machine.mayRecover ? {} : { hint: noReturnHint });
     const { shortage } = this.#machine;
     if (shortage !== undefined) throw gmsError('GMS_TOO_FEW', { context: shortage });
     if (this.#joining.isLeaving) throw gmsError('GMS_CLOSED');
@@ -349,6 +388,33 @@ class GroupNode implements OpenedGroup<unknown> {
     return payload as Uint8Array;
   }
 
+  #warn(warning: GrpError): void {
+    warnThrough(this.#ports.logger, 'gms.warning', warning);
+  }
+
+  #take(effect: Effect): void {
+    const held = this.#welcome?.held;
+    const isHeld = held !== undefined && (held.length > 0 ? !unseen.has(effect.type) : effect.type === 'deliver');
+    if (!isHeld) return this.#perform(effect);
+    held.push(effect);
+    this.#joining.onJoined();
+  }
+
+  #beginWelcome({ sequence, hash }: Extract<Effect, { type: 'state' }>): void {
+    if (!this.#joining.isJoining) return;
+    const held: Effect[] = [];
+    const end = (): void => {
+      try {
+        for (const effect of held) if (!this.#ending.isBegun) this.#perform(effect); // listeners may add effects
+      } catch (cause) {
+        this.#onFatal(cause);
+      }
+      this.#welcome = undefined;
+    };
+    const mark = { sequence, orderHash: new OrderHash(hash).hex };
+    this.#welcome = { mark, held, cancel: this.#clock.wakeAt(this.#clock.now(), end) };
+  }
+
   #perform(effect: Effect): void {
     switch (effect.type) {
       case 'send':
@@ -361,6 +427,7 @@ class GroupNode implements OpenedGroup<unknown> {
         return this.#free(effect.frames);
       case 'view': {
         const change = copyOf(effect.change);
+        this.#stalls.progress();
         this.#view = change.view;
         this.#comparisons.onView(effect.change.view);
         return this.#listeners.emit({ type: 'view', ...change });
@@ -390,6 +457,7 @@ class GroupNode implements OpenedGroup<unknown> {
           );
         return this.#listeners.emit({ type: 'blocked', reason: effect.reason });
       case 'unblocked':
+        this.#stalls.progress();
         return this.#view && this.#listeners.emit({ type: 'unblocked', view: this.#view });
       case 'excluded':
         return this.#listeners.emit({ type: 'excluded', view: effect.view });
@@ -405,6 +473,8 @@ class GroupNode implements OpenedGroup<unknown> {
         this.#whyOut = leftOut;
         return this.#receipts.covered(effect.next, gmsError('GMS_OUTCOME_UNKNOWN', { context }));
       }
+      case 'state':
+        return this.#beginWelcome(effect);
       case 'joined':
         return this.#joining.onJoined();
       case 'join-failed':
@@ -429,8 +499,10 @@ class GroupNode implements OpenedGroup<unknown> {
         // The state waits for the readers, and one of them may wait for its multicast.
         if (!this.#listeners.areReadersDone)
           this.#receipts.rejectAll(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: this.#whyOut } }));
-        return this.#restores.begin(effect.transfer);
+        if ((effect.missedCount ?? 0) > 0) this.#warn(incompleteState('no-donor'));
+        return this.#restores.begin(effect.transfer, effect.missedCount !== undefined);
       case 'restore-chunk':
+        this.#stalls.progress();
         return this.#restores.chunk(effect.bytes, effect.isLast);
       case 'restore-abort':
         return this.#restores.abort();
@@ -462,6 +534,7 @@ class GroupNode implements OpenedGroup<unknown> {
     // The leader sends a message to the others before its own application sees it, because it may crash in this turn.
     if (this.#hasFannedOut) this.#ports.links.flush?.();
     this.#hasFannedOut = false;
+    this.#stalls.progress();
     if (this.#receipts.count > 0) {
       let sequence = batch.first;
       for (const { rank, first, count } of batch.segments) {
@@ -474,6 +547,10 @@ class GroupNode implements OpenedGroup<unknown> {
     this.#mayReadLater = isHeard;
     const { batches } = this.#listeners;
     if (batches.listenerCount > 0) batches.emit(deliveredBatch(batch));
+    else if (!isHeard && this.#mustBeHeard) {
+      this.#mustBeHeard = false;
+      this.#warn(incompleteState('unheard'));
+    }
     if (this.#mayReadLater) this.#kept.add(batch.message.frame);
     if (isHeard) eachDelivery(batch, (delivery) => this.#emitMessage(delivery));
   }

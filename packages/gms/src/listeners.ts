@@ -1,5 +1,5 @@
 // How the events of a member reach the program: listeners get them at once, and readers of an iterator later.
-import { Events, type Cancel, type IterateOptions } from '@grp/core';
+import { Events, type Cancel, type Clock, type GrpError, type IterateOptions, type Millis } from '@grp/core';
 import { callbackError, checkValue, is, type Report, stoppable } from '@grp/core/edge';
 import type { DeliveredBatch, GroupEvent, GroupEvents } from './api.ts';
 import { gmsError } from './errors.ts';
@@ -20,6 +20,25 @@ const names: readonly (keyof GroupEvents)[] = [
 interface Reader {
   /** The number of the last message that its loop has finished with. */
   position: number;
+  /** The number of the last message that it has got. */
+  given: number;
+  /** Messages that it has lost, if it must fail then. */
+  behind: number;
+  /** A `for await` loop reads it. However slow that is, it may keep the state. */
+  isLoop: boolean;
+  /** Since when the program has not asked for the next event. */
+  idleSince: Millis | undefined;
+  isDropped: boolean;
+  /** Frees the events that wait for it. */
+  readonly end: () => void;
+}
+
+interface ListenerPorts {
+  readonly report: Report;
+  readonly warn: (warning: GrpError) => void;
+  readonly clock: Clock;
+  /** A reader that is not read for this time may be dropped. */
+  readonly idleMs: Millis;
 }
 
 /** A place between two messages, at which the readers wait for each other. */
@@ -32,7 +51,10 @@ interface Stop {
 
 /** The listeners and readers of one member. */
 export class Listeners {
+  /** The only reader was a loop, and has lost messages. So the state lacks them until it is restored. */
+  isStateIncomplete = false;
   readonly batches: Events<DeliveredBatch>;
+  readonly #ports: ListenerPorts;
   readonly #byName: Readonly<Record<keyof GroupEvents, Events<Event>>>;
   readonly #all: Events<Event>;
   readonly #messageReaders: Events<MessageEvent>;
@@ -43,8 +65,13 @@ export class Listeners {
   #position = 0;
   /** The last message that a listener has got, and not only a reader. */
   #heardPosition = 0;
+  /** The last message that neither a listener nor a loop has got. */
+  #unheardPosition = 0;
+  #cancelIdleCheck: Cancel | undefined;
 
-  constructor(report: Report) {
+  constructor(ports: ListenerPorts) {
+    this.#ports = ports;
+    const { report } = ports;
     const events = <Value>(): Events<Value> =>
       new Events((cause) => report(callbackError('A listener of the group', cause)));
     this.#byName = Object.fromEntries(names.map((name) => [name, events()])) as Record<
@@ -82,6 +109,7 @@ export class Listeners {
       this.#position++;
       if (named.listenerCount + this.#all.listenerCount + this.batches.listenerCount > 0)
         this.#heardPosition = this.#position;
+      else if (!this.#hasLoop()) this.#unheardPosition = this.#position;
       if (this.#messageReaders.listenerCount > 0) this.#messageReaders.emit(event);
     }
     if (this.#eventReaders.listenerCount > 0) this.#eventReaders.emit(event);
@@ -108,7 +136,7 @@ export class Listeners {
     const position = this.#position;
     const stop: Stop = { position, onReached: () => onReached(this.#heardPosition <= position), releases: [] };
     this.#stops.add(stop);
-    this.#review();
+    this.#dropIdleReaders();
     return () => this.#lift(stop);
   }
 
@@ -127,8 +155,18 @@ export class Listeners {
     const options = given ?? {};
     checkValue('events', 'options', options, is.recordOf(is.anything));
     if (options.onDropped !== undefined) checkValue('events', 'onDropped', options.onDropped, is.function);
-    const reader = { position: this.#position, behind: 0 };
+    const reader: Reader = {
+      position: this.#position,
+      given: this.#position,
+      behind: 0,
+      isLoop: false,
+      idleSince: this.#ports.clock.now(),
+      isDropped: false,
+      end: () => void source.return(),
+    };
     const onDropped = (count: number): void => {
+      const isOnlyOne = this.#readers.size === 1 && this.#heardPosition <= reader.given;
+      if (failsAfterLoss && reader.isLoop && isOnlyOne) this.isStateIncomplete = true;
       // After a loss, its position is unknown, and so is any state that it keeps.
       reader.position = Infinity;
       if (failsAfterLoss) reader.behind += count;
@@ -137,12 +175,16 @@ export class Listeners {
     const source = events.iterate({ ...options, onDropped });
     const iteration = this.#follow(reader, source, options.signal);
     void iteration.next(); // starts the generator, so that `return` before the first event cleans up, too
-    return stoppable(iteration, () => void source.return());
+    iteration[Symbol.asyncIterator] = () => {
+      reader.isLoop = true;
+      return iteration;
+    };
+    return stoppable(iteration, reader.end);
   }
 
   /** The first value has no meaning. */
   async *#follow<Value extends Event>(
-    reader: Reader & { readonly behind: number },
+    reader: Reader,
     source: AsyncGenerator<Value, void, void>,
     signal: AbortSignal | undefined,
   ): AsyncGenerator<Value, void, void> {
@@ -150,16 +192,24 @@ export class Listeners {
       this.#readers.delete(reader);
       this.#review();
     };
+    const resume = (): void => {
+      if (reader.isDropped) throw gmsError('GMS_READER_DROPPED');
+      reader.idleSince = undefined;
+    };
     if (signal?.aborted !== true) this.#readers.add(reader);
     signal?.addEventListener('abort', forget, { once: true });
     try {
       yield undefined as never;
+      resume();
       for await (const event of source) {
         if (reader.behind > 0) throw gmsError('GMS_READER_BEHIND', { context: { count: reader.behind } });
         const isMessage = event.type === 'message';
         for (const { position, releases } of this.#stops)
           if (isMessage && position === reader.position) await new Promise<void>((release) => releases.push(release));
+        if (isMessage) reader.given++;
+        if (!reader.isLoop) reader.idleSince = this.#ports.clock.now();
         yield event;
+        resume();
         if (isMessage) reader.position++;
         this.#review();
       }
@@ -168,6 +218,32 @@ export class Listeners {
       forget();
       await source.return();
     }
+  }
+
+  #hasLoop(): boolean {
+    for (const { isLoop } of this.#readers) if (isLoop) return true;
+    return false;
+  }
+
+  /**
+   * Drops readers that hold up a stop because nobody reads them. The program has got their messages in another way, so
+   * the state does not depend on them. Repeats this while a stop waits.
+   */
+  #dropIdleReaders(): void {
+    const { clock, idleMs, warn } = this.#ports;
+    const now = clock.now();
+    for (const reader of this.#readers) {
+      const isIdle = !reader.isLoop && now - (reader.idleSince ?? now) >= idleMs;
+      const isInTheWay = [...this.#stops].some(({ position }) => reader.position < position);
+      if (!isIdle || !isInTheWay || this.#unheardPosition > reader.given) continue;
+      reader.isDropped = true;
+      reader.end();
+      this.#readers.delete(reader);
+      warn(gmsError('GMS_READER_DROPPED'));
+    }
+    this.#review();
+    this.#cancelIdleCheck?.();
+    if (this.#stops.size > 0) this.#cancelIdleCheck = clock.wakeAt(now + idleMs / 10, () => this.#dropIdleReaders());
   }
 
   #review(): void {
@@ -184,6 +260,7 @@ export class Listeners {
 
   #lift(stop: Stop): void {
     this.#stops.delete(stop);
+    if (this.#stops.size === 0) this.#cancelIdleCheck?.();
     for (const release of stop.releases.splice(0)) release();
   }
 }

@@ -1,16 +1,15 @@
 import type { Address, Machine, Millis, Wake } from '@grp/core';
+import type { Stall } from '@grp/core/edge';
 import type { DeliveredMark, GroupStatus, View } from './api.ts';
 import {
   askForGroup,
   askToJoin,
   learnContacts,
   learnSeeds,
-  missingMembers,
   onCandidate,
   onGroupFound,
   onOpenDeadline,
   onRefusal,
-  whyJoining,
 } from './founding.ts';
 import {
   continueFlush,
@@ -43,8 +42,8 @@ import {
   onLeaveDeadline,
 } from './lifecycle.ts';
 import { askToVerify, onDigested, onMark, onVerifyRequest } from './marks.ts';
-import { continueAfterLoss, onMeetDeadline, onPresence, tellOutsider } from './meeting.ts';
-import { askToLeave, markFailedAt, isOut, onApplication, onSlow, suspect, trust } from './membership.ts';
+import { continueAfterLoss, mayRecover, onMeetDeadline, onPresence, tellOutsider } from './meeting.ts';
+import { askToLeave, markFailedAt, onApplication, onSlow, suspect, trust } from './membership.ts';
 import type { ControlMessage, GroupMessage, JoinRefusal } from './messages.ts';
 import {
   confirmView,
@@ -85,6 +84,7 @@ import {
   type Input,
   type MachineOptions,
 } from './state.ts';
+import { isWaiting, shortageOf, stallOf, statusOf, troubleOf, type Shortage } from './status.ts';
 
 /**
  * One member of a group as a deterministic machine. PROTOCOL.md describes its messages and states, and
@@ -104,6 +104,21 @@ export class GroupMachine implements Machine<Input, Effect> {
   /** This member is cut off from the majority, so it sends no messages. */
   get isMinority(): boolean {
     return this.#group.flush.isMinority;
+  }
+
+  /** Whether the group continues if its crashed members start again. */
+  get mayRecover(): boolean {
+    return mayRecover(this.#group);
+  }
+
+  /** Whether this member joins, is blocked, or has messages that it cannot deliver yet. */
+  get isWaiting(): boolean {
+    return isWaiting(this.#group);
+  }
+
+  /** Whom it waits for then. Undefined: the wait ends by itself at a known time. */
+  get stall(): Stall | undefined {
+    return stallOf(this.#group);
   }
 
   /** Set if the group has too few members to accept messages. */
@@ -310,7 +325,7 @@ function handleVerify(group: GroupState, rank: number, message: GroupMessage): v
 function handleState(group: GroupState, from: Address, message: GroupMessage): void {
   switch (message.kind) {
     case 'state-request':
-      return onStateRequest(group, from, message.transfer, message.level);
+      return onStateRequest(group, from, message);
     case 'state-credit':
       return onStateCredit(group, from, message.transfer, message.bytes);
     case 'state-head':
@@ -318,7 +333,7 @@ function handleState(group: GroupState, from: Address, message: GroupMessage): v
     case 'state-chunk':
       return onStateChunk(group, from, message);
     case 'state-refused':
-      return onStateRefused(group, from, message.transfer);
+      return onStateRefused(group, from, message);
     default:
       return;
   }
@@ -442,50 +457,4 @@ function hintAt(group: GroupState, peer: Address): void {
   const { table } = group;
   const member = table?.view.members[table.rankAt(peer) ?? -1];
   if (member !== undefined) emit(group, { type: 'hint', member: member.id });
-}
-
-type Shortage = { readonly members: number; readonly needed: number };
-
-/** Names of lost members in a message. */
-const namedMax = 5;
-
-function statusOf({ phase, isSettled, wasExcluded, blockedAt, opening }: GroupState): GroupStatus {
-  if (phase === 'left' || phase === 'departing') return 'left';
-  if (!isSettled) return wasExcluded ? 'excluded' : 'joining';
-  return blockedAt === undefined && opening.isOpen ? 'joined' : 'blocked';
-}
-
-function shortageOf(group: GroupState): Shortage | undefined {
-  const { isSettled, table, opening } = group;
-  if (table === undefined || !isSettled || opening.isOpen) return undefined;
-  const missing = missingMembers(group);
-  return missing === 0 ? undefined : { members: table.size, needed: table.size + missing };
-}
-
-function troubleOf(group: GroupState): string | undefined {
-  const { phase, isSettled, flush, opening } = group;
-  if (statusOf(group) === 'joined') return undefined;
-  if (phase === 'idle') return 'it has not joined yet';
-  if (phase === 'joining') return whyJoining(group);
-  if (phase !== 'member') return 'it has left the group';
-  if (!isSettled) return 'it receives the state of the group';
-  if (flush.isMinority) return lostMajority(group);
-  const shortage = shortageOf(group);
-  if (shortage !== undefined)
-    return `the group has ${shortage.members} of the ${shortage.needed} members that it needs`;
-  return opening.isOpen
-    ? 'the members of the group are changing'
-    : 'all members are there, the group begins in a moment';
-}
-
-function lostMajority(group: GroupState): string {
-  const members = group.table?.view.members ?? [];
-  const lost = members.filter(({ id }) => isOut(group, id));
-  const names = lost.slice(0, namedMax).map(({ name }) => name);
-  if (lost.length > namedMax) names.push('…');
-  const where = group.options.hasUniqueNames ? 'with the same names, on any host' : 'at the same addresses';
-  return (
-    `${lost.length} of ${members.length} members do not answer (${names.join(', ')}), and the group needs a majority: ` +
-    `repair the network, or start them again ${where}`
-  );
 }

@@ -134,8 +134,8 @@ function sendPresence(group: GroupState, table: ViewTable, to: Address, purpose:
 // new group. The restarted nodes join it.
 
 export function continueAfterLoss(group: GroupState): void {
-  const { table, founding, isSettled, now, config, deadlines, meeting } = group;
-  if (table === undefined || founding === undefined || !isSettled || !group.flush.isMinority) {
+  const { table, isSettled, now, config, deadlines, meeting } = group;
+  if (table === undefined || !mayRecover(group) || !isSettled || !group.flush.isMinority) {
     meeting.lostSince = undefined;
     return;
   }
@@ -148,6 +148,14 @@ export function continueAfterLoss(group: GroupState): void {
   if (now < dueAt) return deadlines.set('recover', dueAt);
   meeting.lostSince = undefined;
   goOnAlone(group);
+}
+
+/**
+ * The lost members may have decided a view without this one, and that group may still run. With `expect`, the two groups
+ * meet. Without it, only a pair is safe: the other member has decided no view unless this one has accepted it.
+ */
+export function mayRecover({ founding, table, flush }: GroupState): boolean {
+  return founding !== undefined || (table?.size === 2 && flush.accepted === undefined);
 }
 
 /** What decides which of two groups with the same name continues. */

@@ -190,12 +190,21 @@ export const controlBody = union({
    * leader.
    */
   excluded: [21, message({ size: uint(1), leader: id(2), survivor: optional(address(3)) })],
-  /** `level`: the newest format level of states that the sender reads. Members of 0.1.0 do not say it. */
-  'state-request': [22, message({ transfer: uint(1), level: optional(uint(2)) })],
+  'state-request': [
+    22,
+    message({
+      transfer: uint(1),
+      /** The newest format level of states that the sender reads. Members of 0.1.0 do not say it. */
+      level: optional(uint(2)),
+      /** A member whose application has no state must refuse. */
+      needsState: optional(bool(3)),
+    }),
+  ],
   'state-head': [23, stateHead],
   'state-chunk': [24, message({ transfer: uint(1), bytes: blob(2), isLast: bool(3) })],
   'state-credit': [25, message({ transfer: uint(1), bytes: count(2) })],
-  'state-refused': [26, message({ transfer: uint(1), isFinal: choice(2, [false, true]) })],
+  /** `hasNone`: the application of the sender has no state, and the receiver need not wait for one. */
+  'state-refused': [26, message({ transfer: uint(1), isFinal: choice(2, [false, true]), hasNone: optional(bool(3)) })],
   /**
    * Tells a node outside the view that the group exists. With it, leaders also decide which of two groups continues.
    */

@@ -115,6 +115,10 @@ export class Joining {
     this.#options = options;
   }
 
+  get isJoining(): boolean {
+    return this.#join !== undefined;
+  }
+
   get isLeaving(): boolean {
     return this.#leave !== undefined;
   }

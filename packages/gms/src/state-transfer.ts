@@ -1,11 +1,13 @@
 import type { Address } from '@grp/core';
 import { extendedLevel } from '@grp/core/wire';
 import { isOut } from './membership.ts';
-import type { ControlBody } from './messages.ts';
+import type { ControlBody, Stamp } from './messages.ts';
 import type { ViewTable } from './log.ts';
 import { emit, send, type Donation, type GroupState } from './state.ts';
 
 type Head = Extract<ControlBody, { kind: 'state-head' }>;
+type Request = Extract<ControlBody, { kind: 'state-request' }>;
+type Refusal = Extract<ControlBody, { kind: 'state-refused' }> & Stamp;
 type Chunk = Extract<ControlBody, { kind: 'state-chunk' }>;
 
 // The receiving side of a state transfer. One member, the donor, sends its state in slices, as fast as the application takes
@@ -24,7 +26,7 @@ export function onStateHead(group: GroupState, from: Address, head: Head): void 
   if (!isFromDonor(group, from, head.transfer) || intake.head !== undefined) return;
   intake.head = head;
   noteDonor(group);
-  emit(group, { type: 'restore', transfer: head.transfer });
+  emit(group, { type: 'restore', transfer: head.transfer, ...(intake.isBare && { missedCount: head.sequence }) });
 }
 
 export function onStateChunk(group: GroupState, from: Address, { transfer, bytes, isLast }: Chunk): void {
@@ -33,12 +35,14 @@ export function onStateChunk(group: GroupState, from: Address, { transfer, bytes
   emit(group, { type: 'restore-chunk', transfer, bytes, isLast });
 }
 
-export function onStateRefused(group: GroupState, from: Address, transfer: number): void {
+export function onStateRefused(group: GroupState, from: Address, { transfer, hasNone, epoch }: Refusal): void {
   const { intake } = group;
   if (!isFromDonor(group, from, transfer) || intake.donor === undefined) return;
-  intake.refused.add(intake.donor);
+  const isStateless = hasNone === true && epoch === group.table?.view.id;
+  (isStateless ? intake.stateless : intake.refused).add(intake.donor);
   abortTransfer(group);
-  retrySoon(group);
+  if (isStateless) askDonor(group);
+  else retrySoon(group);
 }
 
 /** The application has processed so many bytes, so the donor may send more. */
@@ -84,6 +88,7 @@ export function replaceLostDonor(group: GroupState, table: ViewTable): boolean {
 /** A view was installed. If the donor had delivered messages after its cut, they are not in the log. */
 export function checkStateCut(group: GroupState, table: ViewTable): void {
   const { intake } = group;
+  intake.stateless.clear(); // they may have got a state from a member that is gone now
   if (intake.head === undefined || intake.head.sequence <= table.proposal.cut) return;
   abortTransfer(group);
   askDonor(group); // if nobody is left, the next deadline notices it
@@ -108,7 +113,9 @@ export function endTransfer(group: GroupState): void {
 function askDonor(group: GroupState): boolean {
   const { table, now, config, deadlines, intake } = group;
   if (table === undefined) return true;
-  const live = table.view.members.filter(({ id }, rank) => rank !== table.selfRank && !isOut(group, id));
+  const others = table.view.members.filter((_, rank) => rank !== table.selfRank);
+  intake.isBare = others.every(({ id }) => intake.stateless.has(id));
+  const live = others.filter(({ id }) => !isOut(group, id) && (intake.isBare || !intake.stateless.has(id)));
   const veterans = live.filter(({ id }) => table.proposal.members[table.rankOf(id) ?? -1]?.isJoiner === false);
   // If no old member is left, another new one may have the state by now.
   const able = veterans.length > 0 ? veterans : live;
@@ -127,7 +134,8 @@ function askDonor(group: GroupState): boolean {
   intake.transfer++;
   intake.heardAt = now;
   deadlines.set('donor', now + config.stateTimeoutMs);
-  send(group, donor.address, { kind: 'state-request', transfer: intake.transfer, level: extendedLevel });
+  const request = { kind: 'state-request', transfer: intake.transfer, level: extendedLevel } as const;
+  send(group, donor.address, intake.isBare || group.options.isStateless ? request : { ...request, needsState: true });
   return true;
 }
 
@@ -161,12 +169,21 @@ function isFromDonor(group: GroupState, from: Address, transfer: number): boolea
 // The side of the donor: captures the state between two deliveries, and sends it in slices, as fast as the new member
 // allows.
 
-export function onStateRequest(group: GroupState, from: Address, transfer: number, level = 1): void {
+export function onStateRequest(group: GroupState, from: Address, { transfer, level = 1, needsState }: Request): void {
   const { donor } = group;
   donor.requests = donor.requests.filter((request) => request.from !== from); // this request replaces the old one
-  if (group.isSettled && donor.requests.length < group.config.membersMax)
+  if (needsState === true && hasNoStateFor(group, from))
+    send(group, from, { kind: 'state-refused', transfer, isFinal: true, hasNone: true });
+  else if (group.isSettled && donor.requests.length < group.config.membersMax)
     donor.requests.push({ from, transfer, level });
   else send(group, from, { kind: 'state-refused', transfer, isFinal: false });
+}
+
+// If no member has a state, only the oldest of the new members may keep its own. The others wait and take that one.
+function hasNoStateFor({ options, isSettled, intake, table }: GroupState, asker: Address): boolean {
+  if (options.isStateless === true) return true;
+  if (isSettled || intake.head !== undefined || table === undefined) return false;
+  return (table.rankAt(asker) ?? Infinity) < table.selfRank;
 }
 
 export function onStateCredit(group: GroupState, from: Address, transfer: number, bytes: number): void {

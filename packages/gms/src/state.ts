@@ -95,6 +95,8 @@ export interface MachineOptions {
   readonly random: Random;
   /** Every node has its own name. So a new member with the name of an old one proves that the old one is gone. */
   readonly hasUniqueNames?: boolean;
+  /** The application keeps no state, so this member neither needs one nor gives one. */
+  readonly isStateless?: boolean;
   /** Messages are collected in frames of this size. */
   readonly frameBytes: number;
 }
@@ -298,6 +300,10 @@ class IntakeState {
   aloneSince: Millis | undefined;
   /** Donors that have refused in this round of requests. */
   readonly refused = new Set<NodeId>();
+  /** Members that have said in this view that they have no state. */
+  readonly stateless = new Set<NodeId>();
+  /** No member has a state, so the donor gives only the position in the order. */
+  isBare = false;
 }
 
 /** The states that this member gives to others: `state-transfer.ts`. */
@@ -388,8 +394,11 @@ export type Effect =
   | { readonly type: 'capture'; readonly donation: number; readonly to: Address; readonly level: number }
   | { readonly type: 'draw'; readonly donation: number }
   | { readonly type: 'end-capture'; readonly donation: number }
-  /** Starts to restore a state. A new `restore` replaces an older one. */
-  | { readonly type: 'restore'; readonly transfer: number }
+  /**
+   * Starts to restore a state. A new `restore` replaces an older one. `missedCount` is set if no member has a state: the
+   * number of earlier messages.
+   */
+  | { readonly type: 'restore'; readonly transfer: number; readonly missedCount?: number }
   | { readonly type: 'restore-chunk'; readonly transfer: number; readonly bytes: Uint8Array; readonly isLast: boolean }
   | { readonly type: 'restore-abort'; readonly transfer: number }
   /** Calculates the digest of the application's state as it is now. */

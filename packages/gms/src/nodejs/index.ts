@@ -50,7 +50,8 @@ export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGro
   const detector = createHeartbeatDetector({ links: own, id, clock });
   const defer = (callback: () => void): void => void setImmediate(callback);
   const resolve = (seeds: readonly string[]) => resolveSeeds(seeds, { defaultPort });
-  const ports = { links: detector.links, detector, clock, defer, resolve, logger: guardedLogger(given.logger) };
+  const logger = given.logger && guardedLogger(given.logger);
+  const ports = { links: detector.links, detector, clock, defer, resolve, ...(logger && { logger }) };
   const release = async (): Promise<void> => {
     detector.close();
     await own.close();

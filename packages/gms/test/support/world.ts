@@ -1,4 +1,4 @@
-import { defined, type Address, type NodeId } from '@grp/core';
+import { defined, type Address, type Logger, type NodeId } from '@grp/core';
 import { createLinks } from '@grp/link';
 import { createWorld, type World } from '@grp/sim';
 import {
@@ -27,6 +27,10 @@ function asReleased(links: Links): Links {
   return { ...links, ...released };
 }
 
+function warningsTo(warnings: string[]): Logger {
+  return { log: (level, _, fields) => void (level === 'warn' && warnings.push(String(fields?.['message']))) };
+}
+
 /**
  * Whole group members over links on the simulated network; nobody has joined yet. With `streamAfterBytes`, peers with more
  * traffic get streams. Members whose name begins with `old` look like those of release 0.1.0.
@@ -36,6 +40,7 @@ export function groupWorld(
   options: (name: string) => GroupOptions = () => ({}),
   seed = 1,
   streamAfterBytes?: number,
+  warnings?: string[],
 ): World<GroupHandle> {
   return createWorld<GroupHandle>({
     seed,
@@ -48,7 +53,7 @@ export function groupWorld(
       const detector = createHeartbeatDetector({ links, id, clock, config });
       const defer = (run: () => void): void => void clock.wakeAt(clock.now(), run);
       const own = name.startsWith('old') ? asReleased(detector.links) : detector.links;
-      const ports = { links: own, detector, clock, random, logger, defer };
+      const ports = { links: own, detector, clock, random, logger: warnings ? warningsTo(warnings) : logger, defer };
       return createGroup(ports, { name, id, ...options(name) });
     },
   });

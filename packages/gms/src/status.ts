@@ -1,0 +1,117 @@
+// What a member tells its program about itself: its status, why it accepts no messages, and whom it waits for.
+import type { Stall } from '@grp/core/edge';
+import type { GroupStatus } from './api.ts';
+import { joinHint } from './errors.ts';
+import { knownAddresses, missingMembers, whyJoining } from './founding.ts';
+import type { ViewTable } from './log.ts';
+import { mayRecover } from './meeting.ts';
+import { isOut, speaker } from './membership.ts';
+import { slowest } from './multicast.ts';
+import type { GroupState } from './state.ts';
+
+export type Shortage = { readonly members: number; readonly needed: number };
+
+/** Members or addresses that a message names. */
+const namedMax = 5;
+
+export function statusOf({ phase, isSettled, wasExcluded, blockedAt, opening }: GroupState): GroupStatus {
+  if (phase === 'left' || phase === 'departing') return 'left';
+  if (!isSettled) return wasExcluded ? 'excluded' : 'joining';
+  return blockedAt === undefined && opening.isOpen ? 'joined' : 'blocked';
+}
+
+export function shortageOf(group: GroupState): Shortage | undefined {
+  const { isSettled, table, opening } = group;
+  if (table === undefined || !isSettled || opening.isOpen) return undefined;
+  const missing = missingMembers(group);
+  return missing === 0 ? undefined : { members: table.size, needed: table.size + missing };
+}
+
+export function troubleOf(group: GroupState): string | undefined {
+  const { phase, isSettled, flush, opening } = group;
+  if (statusOf(group) === 'joined') return undefined;
+  if (phase === 'idle') return 'it has not joined yet';
+  if (phase === 'joining') return whyJoining(group);
+  if (phase !== 'member') return 'it has left the group';
+  if (!isSettled) return 'it receives the state of the group';
+  if (flush.isMinority) return lostMajority(group);
+  const shortage = shortageOf(group);
+  if (shortage !== undefined)
+    return `the group has ${shortage.members} of the ${shortage.needed} members that it needs`;
+  return opening.isOpen
+    ? 'the members of the group are changing'
+    : 'all members are there, the group begins in a moment';
+}
+
+function lostMajority(group: GroupState): string {
+  return `${lostMembers(group)}, and the group needs a majority: ${remedyOf(group)}`;
+}
+
+function lostMembers(group: GroupState): string {
+  const members = group.table?.view.members ?? [];
+  const lost = members.filter(({ id }) => isOut(group, id)).map(({ name }) => name);
+  return `${lost.length} of ${members.length} members do not answer (${listed(lost)})`;
+}
+
+/** How a group without a majority can continue. */
+function remedyOf(group: GroupState): string {
+  if (!mayRecover(group))
+    return 'repair the network, or restart all members, because crashed ones can return only with the option expect';
+  const where = group.options.hasUniqueNames ? 'with the same names, on any host' : 'at the same addresses';
+  return `repair the network, or start them again ${where}`;
+}
+
+function listed(names: readonly string[]): string {
+  return [...names.slice(0, namedMax), ...(names.length > namedMax ? ['…'] : [])].join(', ');
+}
+
+/** Whether this member joins, is blocked, or has messages that it cannot deliver yet. */
+export function isWaiting(group: GroupState): boolean {
+  const { phase, own, log } = group;
+  if (phase !== 'member') return phase === 'joining';
+  return statusOf(group) !== 'joined' || !own.isDrained || log.delivered < log.received;
+}
+
+/** Whom this member waits for. Undefined: the wait ends by itself at a known time. */
+export function stallOf(group: GroupState): Stall | undefined {
+  const { self, options, table } = group;
+  const wait = table === undefined ? searchStall(group) : memberStall(group, table);
+  const who = `member ${self.name} of the group ${options.group}`;
+  return wait && { what: group.isSettled ? `The ${who}` : `The join of the ${who}`, ...wait };
+}
+
+type Wait = Omit<Stall, 'what'>;
+
+function searchStall(group: GroupState): Wait | undefined {
+  const { decision } = group.search;
+  if (decision?.action === 'wait' && decision.until !== undefined) return undefined;
+  const addresses = listed(knownAddresses(group)) || 'any address';
+  if (group.founding !== undefined) return { waitsFor: `members at ${addresses}: ${whyJoining(group)}` };
+  return { waitsFor: `a member at ${addresses} to add it`, hint: joinHint };
+}
+
+function memberStall(group: GroupState, table: ViewTable): Wait | undefined {
+  const { members } = table.view;
+  const { flush, intake } = group;
+  const others = members.filter((_, rank) => rank !== table.selfRank);
+  const names = (some: typeof members): string => listed((some.length > 0 ? some : others).map(({ name }) => name));
+  if (flush.isMinority)
+    return { waitsFor: `a majority: ${lostMembers(group)}`, hint: `To continue, ${remedyOf(group)}.` };
+  if (!group.isSettled) {
+    const hint = 'Check that restore returns, and look for errors of capture in the other members.';
+    return { waitsFor: `the state from ${names(others.filter(({ id }) => id === intake.donor))}`, hint };
+  }
+  if (!group.opening.isOpen)
+    return missingMembers(group) === 0
+      ? undefined
+      : { waitsFor: `more members: ${troubleOf(group)}`, hint: 'Start the other nodes.' };
+  if (group.blockedAt !== undefined) {
+    const { proposing } = flush;
+    const silent = others.filter(({ id }) =>
+      proposing === undefined ? id === speaker(group, table)?.id : !proposing.promises.has(table.rankOf(id) ?? -1),
+    );
+    return { waitsFor: `${names(silent)} to agree on the next view` };
+  }
+  if (!table.isLeader) return { waitsFor: `the leader ${table.leader.name}` };
+  return { waitsFor: `${names(members.filter((_, rank) => rank === slowest(group)))} to acknowledge messages` };
+}

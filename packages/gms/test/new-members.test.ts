@@ -1,0 +1,166 @@
+// What a new member gets, and what a member says while it waits.
+import { jsonCodec, type GrpError } from '@grp/core';
+import { describe, expect, test } from 'vitest';
+import { valueState, type OpenedGroup } from '../src/index.ts';
+import { addressOf, groupWorld, joinAll, outcome } from './support/world.ts';
+
+/** Members that keep a list of all messages. Those whose name begins with `sender` have no state. */
+function openLists(names: readonly string[], seed = 1) {
+  const lists: Record<string, unknown[]> = {};
+  const errors: GrpError[] = [];
+  const warnings: string[] = [];
+  const options = (name: string) => {
+    lists[name] = [];
+    const state = valueState<unknown[]>({ capture: () => lists[name] ?? [], restore: (all) => (lists[name] = all) });
+    const onError = (error: GrpError): void => void errors.push(error);
+    return { codec: jsonCodec, onError, state: name.startsWith('sender') ? undefined : state };
+  };
+  const world = groupWorld(names, options, seed, undefined, warnings);
+  const node = (name: string) => world.node(name) as OpenedGroup<unknown>;
+  const listen = (...some: readonly string[]): void => {
+    for (const name of some) node(name).on('message', ({ payload }) => void lists[name]?.push(payload));
+  };
+  const loop = async (name: string, ms = 0, options = {}): Promise<void> => {
+    for await (const { payload } of node(name).messages(options)) {
+      if (ms > 0) await new Promise<void>((resolve) => world.at(world.now + ms, resolve));
+      lists[name]?.push(payload);
+    }
+  };
+  const join = (name: string, timeoutMs = 30_000) =>
+    node(name).join(name === names[0] ? [] : [addressOf(world, names[0] as string)], { timeoutMs });
+  /** The first member sends a message in each millisecond, until the call has ended. */
+  const whileSending = async (call: Promise<unknown>): Promise<void> => {
+    const progress = { isOver: false };
+    void call.finally(() => (progress.isOver = true));
+    for (let count = 0; !progress.isOver; count++) {
+      node(names[0] as string).post(count);
+      await world.run(1);
+    }
+    await world.run(500);
+  };
+  return { world, node, lists, errors, warnings, listen, loop, join, whileSending };
+}
+
+describe('a new member', () => {
+  test.each(['listen', 'loop'] as const)('misses nothing if it begins to %s right after the join', async (how) => {
+    const group = openLists(['a', 'b']);
+    const { world, node, lists, join } = group;
+    group.listen('a');
+    await outcome(world, join('a'));
+    const begin = async (): Promise<void> => {
+      await join('b');
+      expect(node('b').delivered.sequence).toBe(lists['b']?.length);
+      void group[how]('b');
+    };
+    await group.whileSending(begin());
+    expect(lists['b']).toEqual(lists['a']);
+    expect(group.warnings).toEqual([]);
+  });
+
+  test('is warned once if it listens too late', async () => {
+    const { world, node, listen, warnings } = openLists(['a', 'b']);
+    listen('a');
+    await joinAll(world);
+    for (const item of [1, 2]) await outcome(world, node('b').multicast(item));
+    expect(warnings).toEqual([expect.stringContaining('no listener and no reader')]);
+  });
+
+  test('takes the state from the only member that has one', async () => {
+    const { world, node, lists, listen, join } = openLists(['a', 'sender1', 'sender2', 'b', 'c']);
+    listen('a', 'b', 'c');
+    await outcome(world, join('a'));
+    await outcome(world, node('a').multicast('milk'));
+    for (const name of ['sender1', 'sender2', 'b', 'c']) await outcome(world, join(name));
+    expect([lists['b'], lists['c']]).toEqual([['milk'], ['milk']]);
+  });
+
+  test.each([1, 2, 3])('keeps its state if nobody has one, and gives it to the others (seed %i)', async (seed) => {
+    const { world, node, lists, listen, join, warnings, whileSending } = openLists(['sender', 'a', 'b', 'c'], seed);
+    for (const name of ['a', 'b', 'c']) lists[name]?.push(name);
+    listen('a', 'b', 'c');
+    await outcome(world, join('sender'));
+    await whileSending(Promise.all(['a', 'b', 'c'].map((name) => join(name))));
+    expect(lists['a']?.[0]).toBe(node('a').view?.members[1]?.name);
+    expect([lists['b'], lists['c']]).toEqual([lists['a'], lists['a']]);
+    expect(warnings).toEqual([expect.stringContaining('no other member has the option state')]);
+  });
+});
+
+describe('a reader', () => {
+  test.each(['listen', 'loop'] as const)('that nobody reads is dropped if the member also does %s', async (how) => {
+    const group = openLists(['a', 'b']);
+    const { world, node, join } = group;
+    void group[how]('a');
+    const [once, never] = [node('a').messages(), node('a').events()];
+    await outcome(world, join('a'));
+    await outcome(world, Promise.all([once.next(), node('a').multicast('milk')]));
+    await outcome(world, join('b', 8_000));
+    expect(group.lists['b']).toEqual(['milk']);
+    for (const reader of [once, never])
+      await expect(reader.next()).rejects.toMatchObject({ code: 'GMS_READER_DROPPED' });
+  });
+
+  test('in a slow loop is waited for, although the member also has a listener', async () => {
+    const { world, node, lists, loop, join } = openLists(['a', 'b']);
+    node('a').on('message', () => {});
+    void loop('a', 12_000);
+    await outcome(world, join('a'));
+    await outcome(world, node('a').multicast('milk'));
+    await outcome(world, join('b'));
+    expect(lists['b']).toEqual(['milk']);
+  });
+
+  test('that keeps the state and has lost messages gives it to nobody', async () => {
+    const { world, node, loop, join, errors } = openLists(['a', 'b']);
+    const reading = loop('a', 10, { bufferMax: 2 });
+    await outcome(world, join('a'));
+    for (let count = 0; count < 10; count++) node('a').post(count);
+    expect(await outcome(world, reading)).toMatchObject({ code: 'GMS_READER_BEHIND' });
+    expect(await outcome(world, join('b', 1_000))).toMatchObject({ code: 'GMS_JOIN_TIMEOUT' });
+    expect(errors).toMatchObject([{ code: 'GMS_STATE_INCOMPLETE' }]);
+  });
+});
+
+describe('without expect, after a crash of the majority', () => {
+  async function restartAllBut(survivor: string, names: readonly string[]) {
+    const group = openLists(names);
+    const { world, node, listen } = group;
+    listen(...names);
+    await joinAll(world);
+    await outcome(world, node(survivor).multicast('milk'));
+    const crashed = names.filter((name) => name !== survivor);
+    for (const name of crashed) world.crash(name, 'host');
+    await world.run(20_000);
+    for (const name of crashed) world.restart(name);
+    const joins = crashed.map((name) => node(name).join([addressOf(world, survivor)], { timeoutMs: 8_000 }));
+    return { ...group, joined: await outcome(world, Promise.all(joins)) };
+  }
+
+  test.each(['a', 'b'])('a pair continues with the state of %s', async (survivor) => {
+    const { world, node, lists, warnings } = await restartAllBut(survivor, ['a', 'b']);
+    expect(lists).toEqual({ a: ['milk'], b: ['milk'] });
+    expect(warnings).toEqual([expect.stringMatching(/waits for a majority: 1 of 2 members do not answer \([ab]\)/)]);
+    expect(await outcome(world, node(survivor).multicast('tea'))).toMatchObject({ sequence: 2 });
+  });
+
+  test('a larger group stays blocked, and both sides name the option', async () => {
+    const { world, node, joined, warnings } = await restartAllBut('a', ['a', 'b', 'c']);
+    const hint = expect.stringContaining('option expect');
+    expect(joined).toMatchObject({ code: 'GMS_JOIN_TIMEOUT', hint });
+    await expect(node('a').multicast('tea')).rejects.toMatchObject({ code: 'GMS_NO_QUORUM', hint });
+    const join = expect.stringContaining(`waits for a member at ${addressOf(world, 'a')}`);
+    expect(warnings).toEqual([expect.stringContaining('do not answer (b, c)'), join, join]);
+  });
+});
+
+test.each([
+  [1, 2, []],
+  [2, 2, []],
+  [3, 2, Array(2).fill(expect.stringContaining('2 of 3 nodes are there'))],
+])('a start with expect %i and %i of 3 nodes warns only if it cannot end', async (count, started, expected) => {
+  const { world, node, warnings } = openLists(['a', 'b', 'c']);
+  const addresses = world.names.map((name) => addressOf(world, name));
+  for (const name of world.names.slice(0, started)) void node(name).join(addresses, { expect: count });
+  await world.run(20_000);
+  expect(warnings).toEqual(expected);
+});
