@@ -112,6 +112,7 @@ grp dfs stat file
 grp dfs versions file
 grp dfs get-versions file 1 versions
 grp dfs store
+grp dfs setrep 3
 grp dfs repair # again
 grp dfs export exported
 grp dfs backup files.backup

@@ -1,6 +1,7 @@
 import { defined, GrpError, sleep, type Clock } from '@grp/core';
 import { dfsError, type MetaReply, type MetaRequest } from '@grp/dfs';
 import type { DfsClient } from '@grp/dfs/node';
+import { finalFailure, unansweredError } from '@grp/dfs/protocol';
 import type { HostedGroup } from '@grp/host/raft';
 
 const askTimeoutMs = 10_000;
@@ -18,7 +19,7 @@ export interface DfsSource {
 
 /**
  * Sends a request to the metadata until there is an answer of this kind, or a final error.
- * @throws GrpError DFS_NOT_FOUND, DFS_META_UNREACHABLE, DFS_META_NO_QUORUM
+ * @throws GrpError DFS_NOT_FOUND, DFS_REQUEST_INVALID, DFS_META_UNREACHABLE, DFS_META_NO_QUORUM
  */
 export async function asked<Kind extends MetaReply['kind']>(
   { client, group }: DfsSource,
@@ -32,11 +33,11 @@ export async function asked<Kind extends MetaReply['kind']>(
       const { name, version }: { kind: string; name?: string; version?: number | undefined } = request;
       throw dfsError('DFS_NOT_FOUND', { context: defined({ name, version }) });
     }
+    const final = reply?.kind === 'failed' ? finalFailure(reply) : undefined;
+    if (final !== undefined) throw dfsError(final.code, { context: final.context });
     const waitedMs = clock.now() - begun;
     if (waitedMs > askTimeoutMs || signal?.aborted === true) {
-      if (!hasLeader(group)) throw noQuorum(group);
-      const problem = reply?.kind === 'failed' ? reply.message : 'no answer';
-      throw dfsError('DFS_META_UNREACHABLE', { context: { timeoutMs: Math.round(waitedMs), problem } });
+      throw hasLeader(group) ? unansweredError(reply, Math.round(waitedMs)) : noQuorum(group);
     }
     await sleep(clock, askPauseMs, signal);
   }

@@ -20,7 +20,7 @@ async function ask(client: Client, node: string, intent: Intent): Promise<Depart
 
 /** See `RunningRole`. */
 export async function obstaclesTo(
-  client: Client,
+  { client, meta }: { readonly client: Client; readonly meta: DfsMeta },
   name: string,
   intent: Exclude<Intent, 'retire'>,
 ): Promise<readonly Obstacle[]> {
@@ -38,7 +38,11 @@ export async function obstaclesTo(
   const examples = names.map((one) => sanitizeText(one)).join(', ');
   const reason = `without ${name}, ${parts.join(', and ')} (${bytesText(bytes)}, such as ${examples})`;
   if (waitMs !== undefined) return [{ reason, waitMs }];
-  return [{ reason: `${reason}; start the servers that are down, add one, or retire this node` }];
+  const hasSingle = meta.state.blobs.groups().some(({ replicas, holders }) => replicas === 1 && holders.includes(name));
+  const wayOut = hasSingle
+    ? 'raise their replication factor with "grp dfs setrep 3"'
+    : 'start the servers that are down, add one, or retire this node';
+  return [{ reason: `${reason}; ${wayOut}` }];
 }
 
 /** See `RunningRole`. The record of a file server stays also after the group has removed its node. */

@@ -1,13 +1,14 @@
 import { defined, type Clock } from '@grp/core';
 import { assertName, type Manifest, type MetaReply, type MetaRequest } from '@grp/dfs';
 import type { PutFileResult } from '@grp/dfs/node';
-import { assertStoredName } from '@grp/dfs/protocol';
+import { assertStoredName, replicationOf } from '@grp/dfs/protocol';
 import { asDocument } from '@grp/host';
 import { isoTime } from '@grp/host/api';
 import { asked } from './asked.ts';
 import type { DfsPart } from './dfs-part.ts';
 import { goneVersions } from './gone.ts';
 import type { CheckResult } from './scrubber.ts';
+import { setReplicas, type Ask } from './set-replicas.ts';
 
 /** Answer to a file that was stored. */
 export type PutDocument = ReturnType<typeof putDocument>;
@@ -49,6 +50,14 @@ interface Page {
 
 interface Named {
   readonly name: string;
+}
+
+interface SetrepInput extends Pick<Asking, 'signal'> {
+  readonly replicas: number;
+  readonly prefix?: string | undefined;
+  readonly lower?: boolean;
+  readonly after?: string;
+  readonly afterVersion?: number;
 }
 
 const filesMax = 10_000;
@@ -133,9 +142,9 @@ export class DfsRequests {
     });
   }
 
-  /** The content on this node's disk. The names come from its copy of the metadata. */
+  /** The content on this node's disk. The names, and the replicas of the whole store, come from its copy of the metadata. */
   store({ limit = blobsMax, after = '' }: Page) {
-    const { store, meta, registration } = this.#part;
+    const { store, meta, registration, peers } = this.#part;
     const { bytes, freeBytes, blobs } = store.status();
     const listed = store.list(limit, after);
     const files = listed.flatMap(({ blob, bytes: its }) => {
@@ -151,6 +160,7 @@ export class DfsRequests {
       freeBytes,
       files: files.toSorted((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : b.version - a.version)),
       others: listed.length - files.length,
+      replication: replicationOf(meta.state, peers.up(), this.#clock.wallMs()),
       ...(last !== undefined && { next: last }),
     });
   }
@@ -207,6 +217,13 @@ export class DfsRequests {
     } catch {
       return 'silent';
     }
+  }
+
+  /** Changes the replication factor of one page of versions. */
+  async setrep({ replicas, prefix = '', lower = false, after, afterVersion, signal }: SetrepInput) {
+    const ask: Ask = (request, kind) => this.#ask(request, kind, { signal });
+    const page = await setReplicas(ask, { replicas, prefix, lower, after, afterVersion });
+    return asDocument('dfs.setrep-page', page);
   }
 
   async restoreVersion({ name, version }: Named & { readonly version: number }): Promise<PutDocument> {

@@ -57,7 +57,7 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
       const reserveBytes = own.service?.reserveBytes ?? serviceConfig.defaults.reserveBytes;
       return dfsCapacities(part.meta, part.group, { bytes, freeBytes: freeBytes - reserveBytes });
     },
-    obstacles: (name, intent) => obstaclesTo(part.client, name, intent),
+    obstacles: (name, intent) => obstaclesTo(part, name, intent),
     retire: (name, how) =>
       retire({ client: part.client, registration: part.registration, node: context.name }, name, how),
     forget: (name) => forget(part.client, part.meta, name),

@@ -146,6 +146,13 @@ Removing a file also creates a version. To save several: grp dfs get-versions NA
     ignoresUnknown: true,
     answer: (dfs: DfsRequests, input) => dfs.checkAll(input),
   }),
+  setrep: post('/v1/dfs/setrep', {
+    summary:
+      'Set the replication factor of up to 1,000 versions; if the response has "next", repeat the request with it',
+    args: { replicas: whole('', 1, 16), prefix: optional(anyText('')) },
+    flags: { lower: toggle(''), after: anyText(''), afterVersion: whole('', 1, Number.MAX_SAFE_INTEGER) },
+    answer: (dfs: DfsRequests, input, { signal }) => dfs.setrep({ ...input, signal }),
+  }),
   restoreVersion: post('/v1/dfs/restore-version', {
     summary: 'Make an earlier version of a file the newest one, also after the file was deleted',
     args: { name, version: whole('', 1, Number.MAX_SAFE_INTEGER) },

@@ -43,6 +43,8 @@ export const replicasMax = 16;
 export const attributesMax = 16_384;
 const textMax = 256;
 const itemsMax = 10_000;
+/** A server does nothing else while it applies a command. */
+const changedBlobsMax = 1_000;
 
 /** Why a request is invalid, as part of a sentence, and the error code. Undefined: it is valid. */
 export function requestProblem(request: MetaRequest): { readonly code: string; readonly problem: string } | undefined {
@@ -76,6 +78,12 @@ function wrongIn(request: MetaRequest): string | undefined {
       return inRange('limit', request.limit, listLimitMax);
     case 'hold-report':
       return tooMany(request.blobs.length, itemsMax) ?? first(request.blobs, ({ blob }) => wrongBlob(blob));
+    case 'set-replicas':
+      return (
+        inRange('replicas', request.replicas, replicasMax) ??
+        tooMany(request.blobs.length, changedBlobsMax) ??
+        first(request.blobs, wrongBlob)
+      );
     case 'keep-blobs':
       return 'only a file server keeps blobs';
     case 'check-copies':

@@ -29,7 +29,7 @@ const errorOf = defineErrors({
   },
   DFS_META_UNREACHABLE: {
     kind: 'unreachable',
-    message: 'No node could read or write the list of files within $timeoutMs ms: $problem.',
+    message: 'The file store has not completed the request within $timeoutMs ms: $problem.',
     hint: 'A majority of the nodes that store the list must be running. A put may have succeeded: repeat it with the same request id.',
   },
   DFS_META_NO_QUORUM: {

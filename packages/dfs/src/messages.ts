@@ -212,6 +212,8 @@ export const requestShape = union({
   'check-copies': [31, message({ check: optional(text(1)) })],
   /** Removes a server that is lost for good from the list of servers. If it still runs, it joins again. */
   'forget-server': [18, message({ node: text(1) })],
+  /** Sets the replication factor of the versions with these blobs, at most 1,000. The master then makes or deletes replicas. */
+  'set-replicas': [19, message({ replicas: uint(1), blobs: hexes(2) })],
 });
 
 /** A request of a client or a file server to the metadata service. Any node accepts it. */

@@ -6,7 +6,7 @@
  */
 export { blobIdFrom, type Departure } from './model.ts';
 export { decodeReply, decodeRequest, encodeReply, encodeRequest, messageBytesMax } from './codec.ts';
-export type { Failure } from './client/failure.ts';
+export { finalFailure, unansweredError, type Failure } from './client/failure.ts';
 export { GetMachine, type GetEffect, type GetInput, type GetOptions, type ReadProblem } from './client/get-machine.ts';
 export {
   PutMachine,
@@ -25,6 +25,7 @@ export { describeEntry } from './meta/commands.ts';
 export { inlineBytesMax } from './meta/inline-content.ts';
 export { answerLocally, inlineFor, type InlineBlob } from './meta/reads.ts';
 export { keepsAll, safeRules, writeQuorumOf, type MetaRules } from './meta/records.ts';
+export { replicationOf, type Replication } from './meta/replication.ts';
 export { assertStoredName, nameBytesMax, nameFromBytes, nameProblem, ownPrefix } from './names.ts';
 export { placeReplicas, type PlacementOptions } from './placement.ts';
 export { hasQuota, quotaLevel } from './service/levels.ts';

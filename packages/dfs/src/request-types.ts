@@ -116,6 +116,7 @@ const needed: { readonly [Request in MetaRequest as Request['kind']]: readonly F
   'keep-blobs': ['reader', 'blobs'],
   'check-copies': [],
   'forget-server': ['node'],
+  'set-replicas': ['replicas', 'blobs'],
 };
 
 const holdsByField: ReadonlyMap<string, Holds> = new Map(Object.entries(fields));

@@ -4,7 +4,7 @@ import type { Command } from '../src/meta/commands.ts';
 import { blobId, joinOf, putOf, type Log } from './support.ts';
 
 export const step = fc.record({
-  kind: fc.nat(10),
+  kind: fc.nat(11),
   file: fc.nat(2),
   server: fc.nat(3),
   blob: fc.nat(12),
@@ -35,6 +35,7 @@ export function commandOf(
     { kind: 'purge', name, version: Math.max(1, index - back) },
     { kind: 'down', node, incarnation },
     joinOf(node, `${node}-${file}`),
+    { kind: 'set-replicas', replicas: 1 + server, blobs: [blob, blobId(index - 1)] },
   ];
   return commands[kind] as Command;
 }

@@ -74,6 +74,7 @@ const requests: readonly MetaRequest[] = [
   { kind: 'check-copies' },
   { kind: 'check-copies', check: 'c1' },
   { kind: 'forget-server', node: 'n1' },
+  { kind: 'set-replicas', replicas: 3, blobs: ['01'.repeat(16)] },
   { kind: 'keep-blobs', reader: blob, blobs: [blob, blob] },
   { kind: 'browse', prefix: 'b/', after: 'b/a', afterVersion: 7, delimiter: '/', limit: 3, history: true },
   { kind: 'remove', name: 'b/k', requestId: 'q', attributes: '', keep: 9, erase: 0, at: 5 },
@@ -154,6 +155,7 @@ const commands: readonly Command[] = [
   { kind: 'down', node: 'n1', incarnation: 4 },
   { kind: 'purge', name: 'a', version: 9 },
   { kind: 'forget-server', node: 'n1' },
+  { kind: 'set-replicas', replicas: 3, blobs: ['01'.repeat(16)] },
   { kind: 'annotate', name: 'a', version: 9, attributes: 'x' },
 ];
 

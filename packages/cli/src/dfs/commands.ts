@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { join, posix } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fromUtf8 } from '@grp/core/wire';
-import { GrpError, plural, problemOf, sanitizeText, shellWord } from '@grp/core';
+import { defined, GrpError, plural, problemOf, sanitizeText, shellWord } from '@grp/core';
 import {
   bytesText,
   dfsApi,
@@ -23,7 +23,7 @@ import type { NodeClient } from '../client/http-client.ts';
 import { isAlive, lookUp, readState, makeFolder } from '../cluster/state.ts';
 import { checkName, lookAlikes, fetchFile, sendFile, openSource, nameOfPut, filePath } from './files.ts';
 import { transfer, openBackupTarget, writeToStdout, openTarget } from '../frame/transfer.ts';
-import { argument, text, toggle, duration } from '../frame/flags.ts';
+import { argument, optionalArgument, text, toggle, duration } from '../frame/flags.ts';
 import { parseWhole } from '../frame/values.ts';
 import { document } from '../frame/output.ts';
 import type { ExportReport } from './backup.ts';
@@ -44,6 +44,14 @@ const transferTimeoutMs = 40_000;
 /** `dfs repair` asks this often. After `patientCount` times, a wait counts as long. */
 const checkPollMs = 100;
 const patientCount = 20;
+
+interface CopyWait {
+  /** The master first has a reported copy read again, and is idle meanwhile. */
+  readonly isDamaged?: boolean;
+  /** The wait ends after so many equal answers. */
+  readonly stillMax?: number;
+  readonly onStatus?: (status: RepairDocument) => void;
+}
 
 /** The base of the file commands. It chooses the nodes and shows the progress. */
 abstract class DfsCommand extends GrpCommand {
@@ -86,11 +94,7 @@ abstract class DfsCommand extends GrpCommand {
       begun = await ask();
     }
     const { checking, notAsked, checked } = begun;
-    if (checked !== undefined)
-      await this.#untilCopied(
-        flags,
-        checked.some(({ damaged }) => damaged > 0),
-      );
+    if (checked !== undefined) await this.untilCopied(flags, { isDamaged: checked.some(({ damaged }) => damaged > 0) });
     if (checking !== undefined && notAsked !== undefined)
       return () => ({ checking, notAsked, ...(checked && { checked }) });
     // A node of 0.1.0 checks only itself.
@@ -107,14 +111,15 @@ abstract class DfsCommand extends GrpCommand {
   }
 
   /** Waits while copies are replaced. Some can never be, so it also ends when nothing has happened for a while. */
-  async #untilCopied(flags: GlobalFlags, isDamaged: boolean): Promise<void> {
-    for (let [before, stillCount] = ['', 0]; stillCount < patientCount; await pause(checkPollMs)) {
-      const { idle, copying, copiesDone, underReplicated, rotReported } = await this.request(dfsApi.repair, {}, flags);
-      // The master first has a reported copy read again, and is idle meanwhile.
-      if (idle && !isDamaged) return;
+  async untilCopied(flags: GlobalFlags, { isDamaged = false, stillMax = patientCount, onStatus }: CopyWait) {
+    for (let [before, stillCount] = ['', 0]; ; await pause(checkPollMs)) {
+      const status = await this.request(dfsApi.repair, {}, flags);
+      const { idle, copying, copiesDone, underReplicated, rotReported } = status;
       const now = [idle, copiesDone, underReplicated, rotReported].join(' ');
       stillCount = copying === 0 && now === before ? stillCount + 1 : 0;
       before = now;
+      if ((idle && !isDamaged) || stillCount >= stillMax) return status;
+      onStatus?.(status);
     }
   }
 
@@ -442,12 +447,18 @@ Exit code 1: the store has another file with the same name, or the backup lacks 
     return this.show(document('grp.dfs.restore/1', { file, ...report }), () =>
       [
         `${plural(put, 'version')} restored${present === 0 ? '' : `, ${present} were there already`}.`,
-        ...conflicts.map((name) => `UNCHANGED ${shown(name)}: the store has something else under this name.`),
+        ...conflicts.map((name) => `UNCHANGED ${shown(name)}: the store has other versions of it, or has removed it.`),
+        ...(conflicts.length === 0 ? [] : [conflictHint()]),
         ...missing.map(({ name }) => `MISSING ${shown(name)}: it was lost before the backup.`),
       ].join('\n'),
     );
   },
 });
+
+function conflictHint(): string {
+  const grp = `${invocation()} dfs`;
+  return `To undo a removal or a put, use "${grp} versions NAME" and "${grp} restore-version NAME VERSION". To take the file from the backup, run "${grp} rm --erase NAME", which deletes its versions in the store, and restore again.`;
+}
 
 function removeCommand(verb: string, summary: string) {
   return command(DfsCommand, {
@@ -489,6 +500,74 @@ To list them: grp dfs versions NAME`,
   },
 });
 
+const progressMs = 1_000;
+
+const DfsSetrep = command(DfsCommand, {
+  summary: 'Raise the replication factor of stored files',
+  description: `Changes all versions of the files and S3 objects whose names start with PREFIX, and waits for their new replicas. If the command is interrupted, repeat it. New files follow --dfs-replicas of the nodes.
+At the first use, all file servers must run, and afterwards release 0.2.0 cannot open their data.
+Exit code 1: replicas are still missing, and the store makes no progress.`,
+  examples: {
+    'After a single server has grown to three': 'grp dfs setrep 3',
+    'Fewer replicas for one directory': 'grp dfs setrep 2 logs/ --lower --json',
+  },
+  args: {
+    replicas: argument('replication factor: 1 to 16'),
+    prefix: optionalArgument('what the names begin with (default: all files)'),
+  },
+  flags: {
+    lower: toggle('also change versions with a higher factor, and delete their surplus replicas'),
+    'no-wait': toggle('do not wait for the new replicas'),
+  },
+  async run({ args, flags }) {
+    const { prefix = '' } = args;
+    const replicas = parseWhole(args.replicas, 1, 16);
+    let toldAt = performance.now();
+    const tell = (line: string): void => {
+      if (performance.now() - toldAt < progressMs) return;
+      toldAt = performance.now();
+      this.say(line);
+    };
+    const counts = { found: 0, changed: 0, higher: 0 };
+    for (const form of [prefix, ...lookAlikes(prefix)])
+      for (let place: object | undefined = {}; place !== undefined;) {
+        const input: { replicas: number; prefix: string; lower: boolean } = {
+          replicas,
+          prefix: form,
+          lower: flags.lower,
+          ...place,
+        };
+        const page = await this.ask(flags, (client) => client.ask(dfsApi.setrep, input));
+        for (const count of ['found', 'changed', 'higher'] as const) counts[count] += page[count];
+        place = page.next;
+        tell(`${plural(counts.changed, 'version')} changed so far.`);
+      }
+    const { found, changed, higher } = counts;
+    if (found === 0 && prefix !== '')
+      throw (await import('@grp/dfs')).dfsError('DFS_NOT_FOUND', { context: { name: `${prefix}…` } });
+    const onStatus = ({ underReplicated }: RepairDocument): void =>
+      tell(`Replicas are missing for ${plural(underReplicated, 'version')}.`);
+    const end = flags['no-wait'] ? undefined : await this.untilCopied(flags, { stillMax: 5 * patientCount, onStatus });
+    const underReplicated = end?.underReplicated;
+    if (underReplicated) process.exitCode = 1;
+    const answer = document('grp.dfs.setrep/1', { replicas, prefix, ...counts, ...defined({ underReplicated }) });
+    const status = `${invocation()} dfs repair --status`;
+    return this.show(answer, () =>
+      [
+        changed === 0
+          ? `No version needs a change.`
+          : `Set the replication factor of ${plural(changed, 'version')} to ${replicas}.`,
+        higher > 0 && `Left ${plural(higher, 'version')} at a higher factor. To change that, add --lower.`,
+        underReplicated === undefined && `The store makes the replicas now. To watch it: ${status}`,
+        underReplicated === 0 && changed > 0 && 'All replicas are stored.',
+        underReplicated && `Replicas are still missing for ${plural(underReplicated, 'version')}. See why: ${status}`,
+      ]
+        .filter(Boolean)
+        .join('\n'),
+    );
+  },
+});
+
 const watchMsDefault = 500;
 
 const jsonBytesMax = 8_388_608;
@@ -503,6 +582,7 @@ export const dfsCommands = {
   'dfs:put': DfsPut,
   'dfs:restore': DfsRestore,
   'dfs:restore-version': DfsRestoreVersion,
+  'dfs:setrep': DfsSetrep,
   'dfs:rm': removeCommand('rm', 'Remove a file from the store'),
   'dfs:delete': removeCommand('delete', 'The same as "dfs rm"'),
   'dfs:repair': command(DfsCommand, {

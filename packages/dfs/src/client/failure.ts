@@ -1,5 +1,5 @@
-import type { LogFields } from '@grp/core';
-import type { DfsErrorCode } from '../errors.ts';
+import type { GrpError, LogFields } from '@grp/core';
+import { dfsError, type DfsErrorCode } from '../errors.ts';
 import type { MetaReply } from '../messages.ts';
 
 /** Why a put or get has failed. `dfsError` converts it to an error. */
@@ -27,4 +27,12 @@ export function finalFailure(reply: MetaReply, version?: number): Failure | unde
     default:
       return undefined;
   }
+}
+
+/** The error of a request that was repeated in vain. @param last the last reply; undefined: no node has answered */
+export function unansweredError(last: MetaReply | undefined, timeoutMs: number): GrpError {
+  const failure = last?.kind === 'failed' ? last : undefined;
+  // A store that is busy, or waits for one server before it raises its format level, does have a majority.
+  const hint = failure?.code === 'DFS_BUSY' ? 'The file store runs. Remove this cause, and try again.' : undefined;
+  return dfsError('DFS_META_UNREACHABLE', { context: { timeoutMs, problem: failure?.message ?? 'no answer' }, hint });
 }

@@ -31,6 +31,8 @@ export function applyCommand(state: MetaState, command: Command): Result {
       return done;
     case 'annotate':
       return applyAnnotate(state, command);
+    case 'set-replicas':
+      return applySetReplicas(state, command);
     default:
       return applyPurge(state, command);
   }
@@ -222,6 +224,16 @@ function applyAnnotate(state: MetaState, { name, version, attributes }: CommandO
   state.blobs.set({ ...record, attributes });
   state.hasDetails = true;
   return { kind: 'committed', version, holders: record.holders };
+}
+
+function applySetReplicas(state: MetaState, { replicas, blobs }: CommandOf<'set-replicas'>): Result {
+  for (const blob of blobs) {
+    const record = state.blobs.get(blob);
+    if (record === undefined) continue;
+    state.blobs.set({ ...record, replicas });
+    state.inline.settle({ ...record, replicas });
+  }
+  return done;
 }
 
 function applyPurge(state: MetaState, { name, version }: CommandOf<'purge'>): Result {

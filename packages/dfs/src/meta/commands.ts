@@ -4,6 +4,7 @@ import {
   decodeShape,
   encodeShape,
   hex,
+  hexes,
   list,
   message,
   nested,
@@ -95,6 +96,8 @@ const commandShape = union({
   annotate: [10, message({ name: text(1), version: uint(2), attributes: text(3) })],
   /** As `down`, and the server leaves the list. Needs format level 4. */
   'forget-server': [11, message({ node: text(1) })],
+  /** Needs format level 5. */
+  'set-replicas': [12, message({ replicas: uint(1), blobs: hexes(2) })],
 });
 
 /** A command in the metadata log. An entry has one or more of them. */
@@ -186,6 +189,8 @@ function sentence(command: Command, result: Result | undefined): string {
       return `${command.name} forgotten`;
     case 'forget-server':
       return `server ${command.node} forgotten`;
+    case 'set-replicas':
+      return `replication factor ${command.replicas} for ${command.blobs.length}`;
     default:
       return `${command.node} down`;
   }

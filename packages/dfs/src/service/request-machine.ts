@@ -217,6 +217,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
       if (command.kind === 'put') bytes += command.content?.length ?? 0;
       // A node does nothing else while it applies an entry, so a report of very many copies needs several.
       else if ('items' in command) bytes += command.items.length * itemBytes;
+      else if ('blobs' in command) bytes += command.blobs.length * itemBytes;
     }
     return count;
   }
@@ -343,6 +344,7 @@ function commandOf(request: MetaRequest, replicasDefault: number, wallMs: number
     case 'join':
     case 'annotate':
     case 'forget-server':
+    case 'set-replicas':
       return request;
     default:
       return undefined;

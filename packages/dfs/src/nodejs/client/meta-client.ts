@@ -19,7 +19,7 @@ import type { Peers } from '../net/peer.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
 import type { YoungGarbage } from './young-garbage.ts';
-import { finalFailure, type Failure } from '../../client/failure.ts';
+import { finalFailure, unansweredError, type Failure } from '../../client/failure.ts';
 import { dfsError } from '../../errors.ts';
 
 /** What the parts of a client share. */
@@ -107,9 +107,8 @@ export class MetaClient {
       if (reply?.kind === kind) return reply as Extract<MetaReply, { kind: Kind }>;
       const final = reply && finalFailure(reply);
       if (final !== undefined) throw failureOf(final, name);
-      const problem = reply?.kind === 'failed' ? reply.message : 'no answer';
       const pauseMs = backoff.next();
-      if (clock.now() + pauseMs >= until) throw dfsError('DFS_META_UNREACHABLE', { context: { timeoutMs, problem } });
+      if (clock.now() + pauseMs >= until) throw unansweredError(reply, timeoutMs);
       await sleep(clock, pauseMs);
     }
   }

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file grp/dfs/v1/service.proto.
  */
 export const file_grp_dfs_v1_service: GenFile = /*@__PURE__*/
-  fileDesc("ChhncnAvZGZzL3YxL3NlcnZpY2UucHJvdG8SCmdycC5kZnMudjEi7AYKB1JlcXVlc3QSJwoIb3Blbl9wdXQYASABKAsyEy5ncnAuZGZzLnYxLk9wZW5QdXRIABIrCgpjb21taXRfcHV0GAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXRQdXRIABItCgthYmFuZG9uX3B1dBgDIAEoCzIWLmdycC5kZnMudjEuQWJhbmRvblB1dEgAEi0KC2FkZF9ob2xkZXJzGAQgASgLMhYuZ3JwLmRmcy52MS5BZGRIb2xkZXJzSAASJAoGbG9va3VwGAUgASgLMhIuZ3JwLmRmcy52MS5Mb29rdXBIABIgCgRsaXN0GAYgASgLMhAuZ3JwLmRmcy52MS5MaXN0SAASKAoIdmVyc2lvbnMYByABKAsyFC5ncnAuZGZzLnYxLlZlcnNpb25zSAASJAoGcmVtb3ZlGAggASgLMhIuZ3JwLmRmcy52MS5SZW1vdmVIABIgCgRzdGF0GAkgASgLMhAuZ3JwLmRmcy52MS5TdGF0SAASJgoHc2VydmVycxgKIAEoCzITLmdycC5kZnMudjEuU2VydmVyc0gAEjgKDXJlcGFpcl9zdGF0dXMYCyABKAsyHy5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcXVlc3RIABItCgtob2xkX3JlcG9ydBgMIAEoCzIWLmdycC5kZnMudjEuSG9sZFJlcG9ydEgAEisKCnJvdF9yZXBvcnQYDSABKAsyFS5ncnAuZGZzLnYxLlJvdFJlcG9ydEgAEiAKBGpvaW4YDiABKAsyEC5ncnAuZGZzLnYxLkpvaW5IABIqCgloZWFydGJlYXQYDyABKAsyFS5ncnAuZGZzLnYxLkhlYXJ0YmVhdEgAEiQKBmJyb3dzZRgQIAEoCzISLmdycC5kZnMudjEuQnJvd3NlSAASKAoIYW5ub3RhdGUYESABKAsyFC5ncnAuZGZzLnYxLkFubm90YXRlSAASMQoNZm9yZ2V0X3NlcnZlchgSIAEoCzIYLmdycC5kZnMudjEuRm9yZ2V0U2VydmVySAASKwoKa2VlcF9ibG9icxgeIAEoCzIVLmdycC5kZnMudjEuS2VlcEJsb2JzSAASLwoMY2hlY2tfY29waWVzGB8gASgLMhcuZ3JwLmRmcy52MS5DaGVja0NvcGllc0gAQgYKBGtpbmQi/QYKBVJlcGx5EioKCXBsYWNlbWVudBgBIAEoCzIVLmdycC5kZnMudjEuUGxhY2VtZW50SAASKgoJY29tbWl0dGVkGAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXR0ZWRIABIoCghjb25mbGljdBgDIAEoCzIULmdycC5kZnMudjEuQ29uZmxpY3RIABItCgtzdGFsZV9lcG9jaBgEIAEoCzIWLmdycC5kZnMudjEuU3RhbGVFcG9jaEgAEiwKCnRvbWJzdG9uZWQYBSABKAsyFi5ncnAuZGZzLnYxLlRvbWJzdG9uZWRIABIrCgpub3RfbGVhZGVyGAYgASgLMhUuZ3JwLmRmcy52MS5Ob3RMZWFkZXJIABIkCgZmYWlsZWQYByABKAsyEi5ncnAuZGZzLnYxLkZhaWxlZEgAEiIKBWZvdW5kGAggASgLMhEuZ3JwLmRmcy52MS5Gb3VuZEgAEikKCW5vdF9mb3VuZBgJIAEoCzIULmdycC5kZnMudjEuTm90Rm91bmRIABIkCgZsaXN0ZWQYCiABKAsyEi5ncnAuZGZzLnYxLkxpc3RlZEgAEjUKD3ZlcnNpb25zX2xpc3RlZBgLIAEoCzIaLmdycC5kZnMudjEuVmVyc2lvbnNMaXN0ZWRIABIzCg5zZXJ2ZXJzX2xpc3RlZBgMIAEoCzIZLmdycC5kZnMudjEuU2VydmVyc0xpc3RlZEgAEjwKE3JlcGFpcl9zdGF0dXNfcmVwbHkYDSABKAsyHS5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcGx5SAASIAoEZG9uZRgOIAEoCzIQLmdycC5kZnMudjEuRG9uZUgAEigKCHVud2FudGVkGA8gASgLMhQuZ3JwLmRmcy52MS5VbndhbnRlZEgAEiQKBmpvaW5lZBgQIAEoCzISLmdycC5kZnMudjEuSm9pbmVkSAASKAoIZXhwZWxsZWQYESABKAsyFC5ncnAuZGZzLnYxLkV4cGVsbGVkSAASIgoFYWxpdmUYEiABKAsyES5ncnAuZGZzLnYxLkFsaXZlSAASJgoHYnJvd3NlZBgTIAEoCzITLmdycC5kZnMudjEuQnJvd3NlZEgAEjMKDmNvcGllc19jaGVja2VkGBQgASgLMhkuZ3JwLmRmcy52MS5Db3BpZXNDaGVja2VkSABCBgoEa2luZCI3CgNBY2sSDAoEbm9kZRgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBINCgVlcG9jaBgDIAEoBCJsCgpGaWxlU2VydmVyEgoKAmlkGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg8KB2FkZHJlc3MYAyABKAkSDAoEem9uZRgEIAEoCRISCgpmcmVlX2J5dGVzGAUgASgEEgoKAnVwGAYgASgIIngKClNlcnZlclZpZXcSDQoFZXBvY2gYASABKAQSJwoHc2VydmVycxgCIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIdChByZXBsaWNhc19kZWZhdWx0GAMgASgESACIAQFCEwoRX3JlcGxpY2FzX2RlZmF1bHQiJgoFUGFydHMSDgoGcHJlZml4GAEgASgJEg0KBWJ5dGVzGAIgASgEIowCCghNYW5pZmVzdBIMCgRuYW1lGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSEQoEYmxvYhgDIAEoDEgAiAEBEg0KBWJ5dGVzGAQgASgEEg4KBnNoYTI1NhgFIAEoDBIPCgdob2xkZXJzGAYgAygJEhAKCHJlcGxpY2FzGAcgASgEEgoKAmF0GAggASgEEhMKBmF1dGhvchgJIAEoCUgBiAEBEhcKCmF0dHJpYnV0ZXMYCiABKAlIAogBARIlCgVwYXJ0cxgLIAEoCzIRLmdycC5kZnMudjEuUGFydHNIA4gBAUIHCgVfYmxvYkIJCgdfYXV0aG9yQg0KC19hdHRyaWJ1dGVzQggKBl9wYXJ0cyLwAQoHT3BlblB1dBIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSFQoIcmVwbGljYXMYAyABKARIAIgBARIRCgRrZWVwGAQgASgESAGIAQESFwoKYnl0ZXNfaGludBgFIAEoBEgCiAEBEg0KBWF2b2lkGAYgAygJEhcKCmlmX3ZlcnNpb24YByABKARIA4gBARIWCglpZl9hYnNlbnQYCCABKAhIBIgBAUILCglfcmVwbGljYXNCBwoFX2tlZXBCDQoLX2J5dGVzX2hpbnRCDQoLX2lmX3ZlcnNpb25CDAoKX2lmX2Fic2VudCKRBAoJQ29tbWl0UHV0EgwKBG5hbWUYASABKAkSEgoKcmVxdWVzdF9pZBgCIAEoCRIMCgRibG9iGAMgASgMEg0KBWVwb2NoGAQgASgEEg0KBWJ5dGVzGAUgASgEEg4KBnNoYTI1NhgGIAEoDBIdCgRhY2tzGAcgAygLMg8uZ3JwLmRmcy52MS5BY2sSFQoIcmVwbGljYXMYCCABKARIAIgBARIRCgRrZWVwGAkgASgESAGIAQESFwoKaWZfdmVyc2lvbhgKIAEoBEgCiAEBEhYKCWlmX2Fic2VudBgLIAEoCEgDiAEBEhQKB2NvbnRlbnQYDCABKAxIBIgBARITCgZhdXRob3IYDSABKAlIBYgBARIXCgphdHRyaWJ1dGVzGA4gASgJSAaIAQESJQoFcGFydHMYDyABKAsyES5ncnAuZGZzLnYxLlBhcnRzSAeIAQESFQoIcGFydHNfb2YYECABKAlICIgBARIVCghwYXJ0c19hdBgRIAEoBEgJiAEBEg8KAmF0GBIgASgESAqIAQFCCwoJX3JlcGxpY2FzQgcKBV9rZWVwQg0KC19pZl92ZXJzaW9uQgwKCl9pZl9hYnNlbnRCCgoIX2NvbnRlbnRCCQoHX2F1dGhvckINCgtfYXR0cmlidXRlc0IICgZfcGFydHNCCwoJX3BhcnRzX29mQgsKCV9wYXJ0c19hdEIFCgNfYXQiKwoKQWJhbmRvblB1dBIMCgRibG9iGAEgASgMEg8KB2hvbGRlcnMYAiADKAkiNQoHSG9sZGluZxIMCgRibG9iGAEgASgMEhwKA2FjaxgCIAEoCzIPLmdycC5kZnMudjEuQWNrIjAKCkFkZEhvbGRlcnMSIgoFaXRlbXMYASADKAsyEy5ncnAuZGZzLnYxLkhvbGRpbmciigEKBkxvb2t1cBIMCgRuYW1lGAEgASgJEhQKB3ZlcnNpb24YAiABKARIAIgBARIXCgppbmxpbmVfbWF4GAMgASgESAGIAQESGAoLcmVhZHNfcGFydHMYBCABKAhIAogBAUIKCghfdmVyc2lvbkINCgtfaW5saW5lX21heEIOCgxfcmVhZHNfcGFydHMiQwoETGlzdBIOCgZwcmVmaXgYASABKAkSEgoFYWZ0ZXIYAiABKAlIAIgBARINCgVsaW1pdBgDIAEoBEIICgZfYWZ0ZXIiPQoIQW5ub3RhdGUSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEhIKCmF0dHJpYnV0ZXMYAyABKAkiKgoJS2VlcEJsb2JzEg4KBnJlYWRlchgBIAEoDBINCgVibG9icxgCIAMoDCIrCgtDaGVja0NvcGllcxISCgVjaGVjaxgBIAEoCUgAiAEBQggKBl9jaGVjayJmCg1Db3BpZXNDaGVja2VkEg4KBmNvcGllcxgBIAEoBBIPCgdkYW1hZ2VkGAIgASgEEhIKCmxvc3RfZmlsZXMYAyABKAQSFAoHcHJvYmxlbRgEIAEoCUgAiAEBQgoKCF9wcm9ibGVtIhwKDEZvcmdldFNlcnZlchIMCgRub2RlGAEgASgJIrsBCgZCcm93c2USDgoGcHJlZml4GAEgASgJEhIKBWFmdGVyGAIgASgJSACIAQESGgoNYWZ0ZXJfdmVyc2lvbhgDIAEoBEgBiAEBEhYKCWRlbGltaXRlchgEIAEoCUgCiAEBEg0KBWxpbWl0GAUgASgEEhQKB2hpc3RvcnkYBiABKAhIA4gBAUIICgZfYWZ0ZXJCEAoOX2FmdGVyX3ZlcnNpb25CDAoKX2RlbGltaXRlckIKCghfaGlzdG9yeSJHCghWZXJzaW9ucxIMCgRuYW1lGAEgASgJEg0KBWxpbWl0GAIgASgEEhMKBmJlZm9yZRgDIAEoBEgAiAEBQgkKB19iZWZvcmUizAEKBlJlbW92ZRIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSFwoKaWZfdmVyc2lvbhgDIAEoBEgAiAEBEhcKCmF0dHJpYnV0ZXMYBCABKAlIAYgBARIRCgRrZWVwGAUgASgESAKIAQESEgoFZXJhc2UYBiABKARIA4gBARIPCgJhdBgHIAEoBEgEiAEBQg0KC19pZl92ZXJzaW9uQg0KC19hdHRyaWJ1dGVzQgcKBV9rZWVwQggKBl9lcmFzZUIFCgNfYXQiFAoEU3RhdBIMCgRuYW1lGAEgASgJIgkKB1NlcnZlcnMiUQoTUmVwYWlyU3RhdHVzUmVxdWVzdBIRCgRub2RlGAEgASgJSACIAQESEwoGaW50ZW50GAIgASgJSAGIAQFCBwoFX25vZGVCCQoHX2ludGVudCJGCghIZWxkQmxvYhIMCgRibG9iGAEgASgMEg0KBWVwb2NoGAIgASgEEg0KBWJ5dGVzGAMgASgEEg4KBnNoYTI1NhgEIAEoDCKjAQoKSG9sZFJlcG9ydBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEg0KBWFzX29mGAMgASgEEhIKBWFmdGVyGAQgASgMSACIAQESFAoHdGhyb3VnaBgFIAEoDEgBiAEBEiMKBWJsb2JzGAYgAygLMhQuZ3JwLmRmcy52MS5IZWxkQmxvYkIICgZfYWZ0ZXJCCgoIX3Rocm91Z2giPAoJUm90UmVwb3J0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDAoEYmxvYhgDIAEoDCJVCgRKb2luEgwKBG5vZGUYASABKAkSDAoEbGlmZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBCLuAQoJSGVhcnRiZWF0EgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSEgoKZnJlZV9ieXRlcxgDIAEoBBIaCg1zdG9yZXNfaW5saW5lGAQgASgISACIAQESGgoNa2VlcHNfZGV0YWlscxgFIAEoCEgBiAEBEhgKC2lzX3JldGlyaW5nGAYgASgISAKIAQESFgoJaXNfY2xvc2VkGAcgASgISAOIAQFCEAoOX3N0b3Jlc19pbmxpbmVCEAoOX2tlZXBzX2RldGFpbHNCDgoMX2lzX3JldGlyaW5nQgwKCl9pc19jbG9zZWQiZwoJUGxhY2VtZW50EgwKBGJsb2IYASABKAwSDQoFZXBvY2gYAiABKAQSJwoHdGFyZ2V0cxgDIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIUCgx3cml0ZV9xdW9ydW0YBCABKAQiSQoJQ29tbWl0dGVkEg8KB3ZlcnNpb24YASABKAQSDwoHaG9sZGVycxgCIAMoCRIaChJzZXJ2ZXJzX2NoYW5nZWRfYXQYAyABKAQiLAoIQ29uZmxpY3QSDwoHdmVyc2lvbhgBIAEoBBIPCgdkZWxldGVkGAIgASgIIkEKClN0YWxlRXBvY2gSJAoEdmlldxgBIAEoCzIWLmdycC5kZnMudjEuU2VydmVyVmlldxINCgV2YWxpZBgCIAMoCSIMCgpUb21ic3RvbmVkIisKCU5vdExlYWRlchITCgZsZWFkZXIYASABKAlIAIgBAUIJCgdfbGVhZGVyIkAKBkZhaWxlZBIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSFwoPb3V0Y29tZV91bmtub3duGAMgASgIInoKBUZvdW5kEiYKCG1hbmlmZXN0GAEgASgLMhQuZ3JwLmRmcy52MS5NYW5pZmVzdBInCgdob2xkZXJzGAIgAygLMhYuZ3JwLmRmcy52MS5GaWxlU2VydmVyEhQKB2NvbnRlbnQYAyABKAxIAIgBAUIKCghfY29udGVudCIyCghOb3RGb3VuZBIXCgpkZWxldGVkX2F0GAEgASgESACIAQFCDQoLX2RlbGV0ZWRfYXQiWAoLRmlsZVN1bW1hcnkSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEg0KBWJ5dGVzGAMgASgEEgoKAmF0GAQgASgEEg8KB2hvbGRlcnMYBSADKAkiPgoGTGlzdGVkEiYKBWZpbGVzGAEgAygLMhcuZ3JwLmRmcy52MS5GaWxlU3VtbWFyeRIMCgRtb3JlGAIgASgIIlEKB0Jyb3dzZWQSJgoIdmVyc2lvbnMYASADKAsyFC5ncnAuZGZzLnYxLk1hbmlmZXN0EhAKCHByZWZpeGVzGAIgAygJEgwKBG1vcmUYAyABKAgiOAoOVmVyc2lvbnNMaXN0ZWQSJgoIdmVyc2lvbnMYASADKAsyFC5ncnAuZGZzLnYxLk1hbmlmZXN0IlUKDVNlcnZlcnNMaXN0ZWQSJAoEdmlldxgBIAEoCzIWLmdycC5kZnMudjEuU2VydmVyVmlldxITCgZsZWFkZXIYAiABKAlIAIgBAUIJCgdfbGVhZGVyIo0CCgxSZXBhaXJTdGF0dXMSDAoEaWRsZRgBIAEoCBINCgVmaWxlcxgCIAEoBBIQCgh2ZXJzaW9ucxgDIAEoBBINCgVibG9icxgEIAEoBBIYChB1bmRlcl9yZXBsaWNhdGVkGAUgASgEEgwKBGxvc3QYBiABKAQSDwoHY29weWluZxgHIAEoBBITCgtjb3BpZXNfZG9uZRgIIAEoBBIXCg9jb3B5X2J5dGVzX2RvbmUYCSABKAQSGQoRZGVsZXRpb25zX3BlbmRpbmcYCiABKAQSFAoMcm90X3JlcG9ydGVkGAsgASgEEicKB3NlcnZlcnMYDCADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXIingEKCURlcGFydHVyZRIQCgh2ZXJzaW9ucxgBIAEoBBITCgtsYXN0X2NvcGllcxgCIAEoBBINCgVieXRlcxgDIAEoBBINCgVuYW1lcxgEIAMoCRIUCgd3YWl0X21zGAUgASgESACIAQESFwoPc2VydmVyc19taXNzaW5nGAYgASgEEhEKCWlzX2Nsb3NlZBgHIAEoCEIKCghfd2FpdF9tcyJ6ChFSZXBhaXJTdGF0dXNSZXBseRIoCgZzdGF0dXMYASABKAsyGC5ncnAuZGZzLnYxLlJlcGFpclN0YXR1cxItCglkZXBhcnR1cmUYAiABKAsyFS5ncnAuZGZzLnYxLkRlcGFydHVyZUgAiAEBQgwKCl9kZXBhcnR1cmUiBgoERG9uZSIoCghVbndhbnRlZBINCgVlcG9jaBgBIAEoBBINCgVibG9icxgCIAMoDCIdCgZKb2luZWQSEwoLaW5jYXJuYXRpb24YASABKAQiCgoIRXhwZWxsZWQiGAoJU2VydmVySWRzEgsKA2lkcxgBIAMoCSJRCgVBbGl2ZRINCgVlcG9jaBgBIAEoBBIsCghyZXRpcmluZxgCIAEoCzIVLmdycC5kZnMudjEuU2VydmVySWRzSACIAQFCCwoJX3JldGlyaW5nYgZwcm90bzM");
+  fileDesc("ChhncnAvZGZzL3YxL3NlcnZpY2UucHJvdG8SCmdycC5kZnMudjEinQcKB1JlcXVlc3QSJwoIb3Blbl9wdXQYASABKAsyEy5ncnAuZGZzLnYxLk9wZW5QdXRIABIrCgpjb21taXRfcHV0GAIgASgLMhUuZ3JwLmRmcy52MS5Db21taXRQdXRIABItCgthYmFuZG9uX3B1dBgDIAEoCzIWLmdycC5kZnMudjEuQWJhbmRvblB1dEgAEi0KC2FkZF9ob2xkZXJzGAQgASgLMhYuZ3JwLmRmcy52MS5BZGRIb2xkZXJzSAASJAoGbG9va3VwGAUgASgLMhIuZ3JwLmRmcy52MS5Mb29rdXBIABIgCgRsaXN0GAYgASgLMhAuZ3JwLmRmcy52MS5MaXN0SAASKAoIdmVyc2lvbnMYByABKAsyFC5ncnAuZGZzLnYxLlZlcnNpb25zSAASJAoGcmVtb3ZlGAggASgLMhIuZ3JwLmRmcy52MS5SZW1vdmVIABIgCgRzdGF0GAkgASgLMhAuZ3JwLmRmcy52MS5TdGF0SAASJgoHc2VydmVycxgKIAEoCzITLmdycC5kZnMudjEuU2VydmVyc0gAEjgKDXJlcGFpcl9zdGF0dXMYCyABKAsyHy5ncnAuZGZzLnYxLlJlcGFpclN0YXR1c1JlcXVlc3RIABItCgtob2xkX3JlcG9ydBgMIAEoCzIWLmdycC5kZnMudjEuSG9sZFJlcG9ydEgAEisKCnJvdF9yZXBvcnQYDSABKAsyFS5ncnAuZGZzLnYxLlJvdFJlcG9ydEgAEiAKBGpvaW4YDiABKAsyEC5ncnAuZGZzLnYxLkpvaW5IABIqCgloZWFydGJlYXQYDyABKAsyFS5ncnAuZGZzLnYxLkhlYXJ0YmVhdEgAEiQKBmJyb3dzZRgQIAEoCzISLmdycC5kZnMudjEuQnJvd3NlSAASKAoIYW5ub3RhdGUYESABKAsyFC5ncnAuZGZzLnYxLkFubm90YXRlSAASMQoNZm9yZ2V0X3NlcnZlchgSIAEoCzIYLmdycC5kZnMudjEuRm9yZ2V0U2VydmVySAASLwoMc2V0X3JlcGxpY2FzGBMgASgLMhcuZ3JwLmRmcy52MS5TZXRSZXBsaWNhc0gAEisKCmtlZXBfYmxvYnMYHiABKAsyFS5ncnAuZGZzLnYxLktlZXBCbG9ic0gAEi8KDGNoZWNrX2NvcGllcxgfIAEoCzIXLmdycC5kZnMudjEuQ2hlY2tDb3BpZXNIAEIGCgRraW5kIv0GCgVSZXBseRIqCglwbGFjZW1lbnQYASABKAsyFS5ncnAuZGZzLnYxLlBsYWNlbWVudEgAEioKCWNvbW1pdHRlZBgCIAEoCzIVLmdycC5kZnMudjEuQ29tbWl0dGVkSAASKAoIY29uZmxpY3QYAyABKAsyFC5ncnAuZGZzLnYxLkNvbmZsaWN0SAASLQoLc3RhbGVfZXBvY2gYBCABKAsyFi5ncnAuZGZzLnYxLlN0YWxlRXBvY2hIABIsCgp0b21ic3RvbmVkGAUgASgLMhYuZ3JwLmRmcy52MS5Ub21ic3RvbmVkSAASKwoKbm90X2xlYWRlchgGIAEoCzIVLmdycC5kZnMudjEuTm90TGVhZGVySAASJAoGZmFpbGVkGAcgASgLMhIuZ3JwLmRmcy52MS5GYWlsZWRIABIiCgVmb3VuZBgIIAEoCzIRLmdycC5kZnMudjEuRm91bmRIABIpCglub3RfZm91bmQYCSABKAsyFC5ncnAuZGZzLnYxLk5vdEZvdW5kSAASJAoGbGlzdGVkGAogASgLMhIuZ3JwLmRmcy52MS5MaXN0ZWRIABI1Cg92ZXJzaW9uc19saXN0ZWQYCyABKAsyGi5ncnAuZGZzLnYxLlZlcnNpb25zTGlzdGVkSAASMwoOc2VydmVyc19saXN0ZWQYDCABKAsyGS5ncnAuZGZzLnYxLlNlcnZlcnNMaXN0ZWRIABI8ChNyZXBhaXJfc3RhdHVzX3JlcGx5GA0gASgLMh0uZ3JwLmRmcy52MS5SZXBhaXJTdGF0dXNSZXBseUgAEiAKBGRvbmUYDiABKAsyEC5ncnAuZGZzLnYxLkRvbmVIABIoCgh1bndhbnRlZBgPIAEoCzIULmdycC5kZnMudjEuVW53YW50ZWRIABIkCgZqb2luZWQYECABKAsyEi5ncnAuZGZzLnYxLkpvaW5lZEgAEigKCGV4cGVsbGVkGBEgASgLMhQuZ3JwLmRmcy52MS5FeHBlbGxlZEgAEiIKBWFsaXZlGBIgASgLMhEuZ3JwLmRmcy52MS5BbGl2ZUgAEiYKB2Jyb3dzZWQYEyABKAsyEy5ncnAuZGZzLnYxLkJyb3dzZWRIABIzCg5jb3BpZXNfY2hlY2tlZBgUIAEoCzIZLmdycC5kZnMudjEuQ29waWVzQ2hlY2tlZEgAQgYKBGtpbmQiNwoDQWNrEgwKBG5vZGUYASABKAkSEwoLaW5jYXJuYXRpb24YAiABKAQSDQoFZXBvY2gYAyABKAQibAoKRmlsZVNlcnZlchIKCgJpZBgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBIPCgdhZGRyZXNzGAMgASgJEgwKBHpvbmUYBCABKAkSEgoKZnJlZV9ieXRlcxgFIAEoBBIKCgJ1cBgGIAEoCCJ4CgpTZXJ2ZXJWaWV3Eg0KBWVwb2NoGAEgASgEEicKB3NlcnZlcnMYAiADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISHQoQcmVwbGljYXNfZGVmYXVsdBgDIAEoBEgAiAEBQhMKEV9yZXBsaWNhc19kZWZhdWx0IiYKBVBhcnRzEg4KBnByZWZpeBgBIAEoCRINCgVieXRlcxgCIAEoBCKMAgoITWFuaWZlc3QSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEhEKBGJsb2IYAyABKAxIAIgBARINCgVieXRlcxgEIAEoBBIOCgZzaGEyNTYYBSABKAwSDwoHaG9sZGVycxgGIAMoCRIQCghyZXBsaWNhcxgHIAEoBBIKCgJhdBgIIAEoBBITCgZhdXRob3IYCSABKAlIAYgBARIXCgphdHRyaWJ1dGVzGAogASgJSAKIAQESJQoFcGFydHMYCyABKAsyES5ncnAuZGZzLnYxLlBhcnRzSAOIAQFCBwoFX2Jsb2JCCQoHX2F1dGhvckINCgtfYXR0cmlidXRlc0IICgZfcGFydHMi8AEKB09wZW5QdXQSDAoEbmFtZRgBIAEoCRISCgpyZXF1ZXN0X2lkGAIgASgJEhUKCHJlcGxpY2FzGAMgASgESACIAQESEQoEa2VlcBgEIAEoBEgBiAEBEhcKCmJ5dGVzX2hpbnQYBSABKARIAogBARINCgVhdm9pZBgGIAMoCRIXCgppZl92ZXJzaW9uGAcgASgESAOIAQESFgoJaWZfYWJzZW50GAggASgISASIAQFCCwoJX3JlcGxpY2FzQgcKBV9rZWVwQg0KC19ieXRlc19oaW50Qg0KC19pZl92ZXJzaW9uQgwKCl9pZl9hYnNlbnQikQQKCUNvbW1pdFB1dBIMCgRuYW1lGAEgASgJEhIKCnJlcXVlc3RfaWQYAiABKAkSDAoEYmxvYhgDIAEoDBINCgVlcG9jaBgEIAEoBBINCgVieXRlcxgFIAEoBBIOCgZzaGEyNTYYBiABKAwSHQoEYWNrcxgHIAMoCzIPLmdycC5kZnMudjEuQWNrEhUKCHJlcGxpY2FzGAggASgESACIAQESEQoEa2VlcBgJIAEoBEgBiAEBEhcKCmlmX3ZlcnNpb24YCiABKARIAogBARIWCglpZl9hYnNlbnQYCyABKAhIA4gBARIUCgdjb250ZW50GAwgASgMSASIAQESEwoGYXV0aG9yGA0gASgJSAWIAQESFwoKYXR0cmlidXRlcxgOIAEoCUgGiAEBEiUKBXBhcnRzGA8gASgLMhEuZ3JwLmRmcy52MS5QYXJ0c0gHiAEBEhUKCHBhcnRzX29mGBAgASgJSAiIAQESFQoIcGFydHNfYXQYESABKARICYgBARIPCgJhdBgSIAEoBEgKiAEBQgsKCV9yZXBsaWNhc0IHCgVfa2VlcEINCgtfaWZfdmVyc2lvbkIMCgpfaWZfYWJzZW50QgoKCF9jb250ZW50QgkKB19hdXRob3JCDQoLX2F0dHJpYnV0ZXNCCAoGX3BhcnRzQgsKCV9wYXJ0c19vZkILCglfcGFydHNfYXRCBQoDX2F0IisKCkFiYW5kb25QdXQSDAoEYmxvYhgBIAEoDBIPCgdob2xkZXJzGAIgAygJIjUKB0hvbGRpbmcSDAoEYmxvYhgBIAEoDBIcCgNhY2sYAiABKAsyDy5ncnAuZGZzLnYxLkFjayIwCgpBZGRIb2xkZXJzEiIKBWl0ZW1zGAEgAygLMhMuZ3JwLmRmcy52MS5Ib2xkaW5nIooBCgZMb29rdXASDAoEbmFtZRgBIAEoCRIUCgd2ZXJzaW9uGAIgASgESACIAQESFwoKaW5saW5lX21heBgDIAEoBEgBiAEBEhgKC3JlYWRzX3BhcnRzGAQgASgISAKIAQFCCgoIX3ZlcnNpb25CDQoLX2lubGluZV9tYXhCDgoMX3JlYWRzX3BhcnRzIkMKBExpc3QSDgoGcHJlZml4GAEgASgJEhIKBWFmdGVyGAIgASgJSACIAQESDQoFbGltaXQYAyABKARCCAoGX2FmdGVyIj0KCEFubm90YXRlEgwKBG5hbWUYASABKAkSDwoHdmVyc2lvbhgCIAEoBBISCgphdHRyaWJ1dGVzGAMgASgJIioKCUtlZXBCbG9icxIOCgZyZWFkZXIYASABKAwSDQoFYmxvYnMYAiADKAwiKwoLQ2hlY2tDb3BpZXMSEgoFY2hlY2sYASABKAlIAIgBAUIICgZfY2hlY2siZgoNQ29waWVzQ2hlY2tlZBIOCgZjb3BpZXMYASABKAQSDwoHZGFtYWdlZBgCIAEoBBISCgpsb3N0X2ZpbGVzGAMgASgEEhQKB3Byb2JsZW0YBCABKAlIAIgBAUIKCghfcHJvYmxlbSIcCgxGb3JnZXRTZXJ2ZXISDAoEbm9kZRgBIAEoCSIuCgtTZXRSZXBsaWNhcxIQCghyZXBsaWNhcxgBIAEoBBINCgVibG9icxgCIAMoDCK7AQoGQnJvd3NlEg4KBnByZWZpeBgBIAEoCRISCgVhZnRlchgCIAEoCUgAiAEBEhoKDWFmdGVyX3ZlcnNpb24YAyABKARIAYgBARIWCglkZWxpbWl0ZXIYBCABKAlIAogBARINCgVsaW1pdBgFIAEoBBIUCgdoaXN0b3J5GAYgASgISAOIAQFCCAoGX2FmdGVyQhAKDl9hZnRlcl92ZXJzaW9uQgwKCl9kZWxpbWl0ZXJCCgoIX2hpc3RvcnkiRwoIVmVyc2lvbnMSDAoEbmFtZRgBIAEoCRINCgVsaW1pdBgCIAEoBBITCgZiZWZvcmUYAyABKARIAIgBAUIJCgdfYmVmb3JlIswBCgZSZW1vdmUSDAoEbmFtZRgBIAEoCRISCgpyZXF1ZXN0X2lkGAIgASgJEhcKCmlmX3ZlcnNpb24YAyABKARIAIgBARIXCgphdHRyaWJ1dGVzGAQgASgJSAGIAQESEQoEa2VlcBgFIAEoBEgCiAEBEhIKBWVyYXNlGAYgASgESAOIAQESDwoCYXQYByABKARIBIgBAUINCgtfaWZfdmVyc2lvbkINCgtfYXR0cmlidXRlc0IHCgVfa2VlcEIICgZfZXJhc2VCBQoDX2F0IhQKBFN0YXQSDAoEbmFtZRgBIAEoCSIJCgdTZXJ2ZXJzIlEKE1JlcGFpclN0YXR1c1JlcXVlc3QSEQoEbm9kZRgBIAEoCUgAiAEBEhMKBmludGVudBgCIAEoCUgBiAEBQgcKBV9ub2RlQgkKB19pbnRlbnQiRgoISGVsZEJsb2ISDAoEYmxvYhgBIAEoDBINCgVlcG9jaBgCIAEoBBINCgVieXRlcxgDIAEoBBIOCgZzaGEyNTYYBCABKAwiowEKCkhvbGRSZXBvcnQSDAoEbm9kZRgBIAEoCRITCgtpbmNhcm5hdGlvbhgCIAEoBBINCgVhc19vZhgDIAEoBBISCgVhZnRlchgEIAEoDEgAiAEBEhQKB3Rocm91Z2gYBSABKAxIAYgBARIjCgVibG9icxgGIAMoCzIULmdycC5kZnMudjEuSGVsZEJsb2JCCAoGX2FmdGVyQgoKCF90aHJvdWdoIjwKCVJvdFJlcG9ydBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEgwKBGJsb2IYAyABKAwiVQoESm9pbhIMCgRub2RlGAEgASgJEgwKBGxpZmUYAiABKAkSDwoHYWRkcmVzcxgDIAEoCRIMCgR6b25lGAQgASgJEhIKCmZyZWVfYnl0ZXMYBSABKAQi7gEKCUhlYXJ0YmVhdBIMCgRub2RlGAEgASgJEhMKC2luY2FybmF0aW9uGAIgASgEEhIKCmZyZWVfYnl0ZXMYAyABKAQSGgoNc3RvcmVzX2lubGluZRgEIAEoCEgAiAEBEhoKDWtlZXBzX2RldGFpbHMYBSABKAhIAYgBARIYCgtpc19yZXRpcmluZxgGIAEoCEgCiAEBEhYKCWlzX2Nsb3NlZBgHIAEoCEgDiAEBQhAKDl9zdG9yZXNfaW5saW5lQhAKDl9rZWVwc19kZXRhaWxzQg4KDF9pc19yZXRpcmluZ0IMCgpfaXNfY2xvc2VkImcKCVBsYWNlbWVudBIMCgRibG9iGAEgASgMEg0KBWVwb2NoGAIgASgEEicKB3RhcmdldHMYAyADKAsyFi5ncnAuZGZzLnYxLkZpbGVTZXJ2ZXISFAoMd3JpdGVfcXVvcnVtGAQgASgEIkkKCUNvbW1pdHRlZBIPCgd2ZXJzaW9uGAEgASgEEg8KB2hvbGRlcnMYAiADKAkSGgoSc2VydmVyc19jaGFuZ2VkX2F0GAMgASgEIiwKCENvbmZsaWN0Eg8KB3ZlcnNpb24YASABKAQSDwoHZGVsZXRlZBgCIAEoCCJBCgpTdGFsZUVwb2NoEiQKBHZpZXcYASABKAsyFi5ncnAuZGZzLnYxLlNlcnZlclZpZXcSDQoFdmFsaWQYAiADKAkiDAoKVG9tYnN0b25lZCIrCglOb3RMZWFkZXISEwoGbGVhZGVyGAEgASgJSACIAQFCCQoHX2xlYWRlciJACgZGYWlsZWQSDAoEY29kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEhcKD291dGNvbWVfdW5rbm93bhgDIAEoCCJ6CgVGb3VuZBImCghtYW5pZmVzdBgBIAEoCzIULmdycC5kZnMudjEuTWFuaWZlc3QSJwoHaG9sZGVycxgCIAMoCzIWLmdycC5kZnMudjEuRmlsZVNlcnZlchIUCgdjb250ZW50GAMgASgMSACIAQFCCgoIX2NvbnRlbnQiMgoITm90Rm91bmQSFwoKZGVsZXRlZF9hdBgBIAEoBEgAiAEBQg0KC19kZWxldGVkX2F0IlgKC0ZpbGVTdW1tYXJ5EgwKBG5hbWUYASABKAkSDwoHdmVyc2lvbhgCIAEoBBINCgVieXRlcxgDIAEoBBIKCgJhdBgEIAEoBBIPCgdob2xkZXJzGAUgAygJIj4KBkxpc3RlZBImCgVmaWxlcxgBIAMoCzIXLmdycC5kZnMudjEuRmlsZVN1bW1hcnkSDAoEbW9yZRgCIAEoCCJRCgdCcm93c2VkEiYKCHZlcnNpb25zGAEgAygLMhQuZ3JwLmRmcy52MS5NYW5pZmVzdBIQCghwcmVmaXhlcxgCIAMoCRIMCgRtb3JlGAMgASgIIjgKDlZlcnNpb25zTGlzdGVkEiYKCHZlcnNpb25zGAEgAygLMhQuZ3JwLmRmcy52MS5NYW5pZmVzdCJVCg1TZXJ2ZXJzTGlzdGVkEiQKBHZpZXcYASABKAsyFi5ncnAuZGZzLnYxLlNlcnZlclZpZXcSEwoGbGVhZGVyGAIgASgJSACIAQFCCQoHX2xlYWRlciKNAgoMUmVwYWlyU3RhdHVzEgwKBGlkbGUYASABKAgSDQoFZmlsZXMYAiABKAQSEAoIdmVyc2lvbnMYAyABKAQSDQoFYmxvYnMYBCABKAQSGAoQdW5kZXJfcmVwbGljYXRlZBgFIAEoBBIMCgRsb3N0GAYgASgEEg8KB2NvcHlpbmcYByABKAQSEwoLY29waWVzX2RvbmUYCCABKAQSFwoPY29weV9ieXRlc19kb25lGAkgASgEEhkKEWRlbGV0aW9uc19wZW5kaW5nGAogASgEEhQKDHJvdF9yZXBvcnRlZBgLIAEoBBInCgdzZXJ2ZXJzGAwgAygLMhYuZ3JwLmRmcy52MS5GaWxlU2VydmVyIp4BCglEZXBhcnR1cmUSEAoIdmVyc2lvbnMYASABKAQSEwoLbGFzdF9jb3BpZXMYAiABKAQSDQoFYnl0ZXMYAyABKAQSDQoFbmFtZXMYBCADKAkSFAoHd2FpdF9tcxgFIAEoBEgAiAEBEhcKD3NlcnZlcnNfbWlzc2luZxgGIAEoBBIRCglpc19jbG9zZWQYByABKAhCCgoIX3dhaXRfbXMiegoRUmVwYWlyU3RhdHVzUmVwbHkSKAoGc3RhdHVzGAEgASgLMhguZ3JwLmRmcy52MS5SZXBhaXJTdGF0dXMSLQoJZGVwYXJ0dXJlGAIgASgLMhUuZ3JwLmRmcy52MS5EZXBhcnR1cmVIAIgBAUIMCgpfZGVwYXJ0dXJlIgYKBERvbmUiKAoIVW53YW50ZWQSDQoFZXBvY2gYASABKAQSDQoFYmxvYnMYAiADKAwiHQoGSm9pbmVkEhMKC2luY2FybmF0aW9uGAEgASgEIgoKCEV4cGVsbGVkIhgKCVNlcnZlcklkcxILCgNpZHMYASADKAkiUQoFQWxpdmUSDQoFZXBvY2gYASABKAQSLAoIcmV0aXJpbmcYAiABKAsyFS5ncnAuZGZzLnYxLlNlcnZlcklkc0gAiAEBQgsKCV9yZXRpcmluZ2IGcHJvdG8z");
 
 /**
  * @generated from message grp.dfs.v1.Request
@@ -132,6 +132,12 @@ export type Request = Message<"grp.dfs.v1.Request"> & {
      */
     value: ForgetServer;
     case: "forgetServer";
+  } | {
+    /**
+     * @generated from field: grp.dfs.v1.SetReplicas set_replicas = 19;
+     */
+    value: SetReplicas;
+    case: "setReplicas";
   } | {
     /**
      * @generated from field: grp.dfs.v1.KeepBlobs keep_blobs = 30;
@@ -910,6 +916,30 @@ export const ForgetServerSchema: GenMessage<ForgetServer> = /*@__PURE__*/
   messageDesc(file_grp_dfs_v1_service, 18);
 
 /**
+ * Sets the replication factor of the versions with these blobs, at most 1,000. Needs format level 5.
+ *
+ * @generated from message grp.dfs.v1.SetReplicas
+ */
+export type SetReplicas = Message<"grp.dfs.v1.SetReplicas"> & {
+  /**
+   * @generated from field: uint64 replicas = 1;
+   */
+  replicas: bigint;
+
+  /**
+   * @generated from field: repeated bytes blobs = 2;
+   */
+  blobs: Uint8Array[];
+};
+
+/**
+ * Describes the message grp.dfs.v1.SetReplicas.
+ * Use `create(SetReplicasSchema)` to create a new message.
+ */
+export const SetReplicasSchema: GenMessage<SetReplicas> = /*@__PURE__*/
+  messageDesc(file_grp_dfs_v1_service, 19);
+
+/**
  * @generated from message grp.dfs.v1.Browse
  */
 export type Browse = Message<"grp.dfs.v1.Browse"> & {
@@ -949,7 +979,7 @@ export type Browse = Message<"grp.dfs.v1.Browse"> & {
  * Use `create(BrowseSchema)` to create a new message.
  */
 export const BrowseSchema: GenMessage<Browse> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 19);
+  messageDesc(file_grp_dfs_v1_service, 20);
 
 /**
  * @generated from message grp.dfs.v1.Versions
@@ -978,7 +1008,7 @@ export type Versions = Message<"grp.dfs.v1.Versions"> & {
  * Use `create(VersionsSchema)` to create a new message.
  */
 export const VersionsSchema: GenMessage<Versions> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 20);
+  messageDesc(file_grp_dfs_v1_service, 21);
 
 /**
  * @generated from message grp.dfs.v1.Remove
@@ -1031,7 +1061,7 @@ export type Remove = Message<"grp.dfs.v1.Remove"> & {
  * Use `create(RemoveSchema)` to create a new message.
  */
 export const RemoveSchema: GenMessage<Remove> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 21);
+  messageDesc(file_grp_dfs_v1_service, 22);
 
 /**
  * @generated from message grp.dfs.v1.Stat
@@ -1048,7 +1078,7 @@ export type Stat = Message<"grp.dfs.v1.Stat"> & {
  * Use `create(StatSchema)` to create a new message.
  */
 export const StatSchema: GenMessage<Stat> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 22);
+  messageDesc(file_grp_dfs_v1_service, 23);
 
 /**
  * @generated from message grp.dfs.v1.Servers
@@ -1061,7 +1091,7 @@ export type Servers = Message<"grp.dfs.v1.Servers"> & {
  * Use `create(ServersSchema)` to create a new message.
  */
 export const ServersSchema: GenMessage<Servers> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 23);
+  messageDesc(file_grp_dfs_v1_service, 24);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatusRequest
@@ -1087,7 +1117,7 @@ export type RepairStatusRequest = Message<"grp.dfs.v1.RepairStatusRequest"> & {
  * Use `create(RepairStatusRequestSchema)` to create a new message.
  */
 export const RepairStatusRequestSchema: GenMessage<RepairStatusRequest> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 24);
+  messageDesc(file_grp_dfs_v1_service, 25);
 
 /**
  * @generated from message grp.dfs.v1.HeldBlob
@@ -1119,7 +1149,7 @@ export type HeldBlob = Message<"grp.dfs.v1.HeldBlob"> & {
  * Use `create(HeldBlobSchema)` to create a new message.
  */
 export const HeldBlobSchema: GenMessage<HeldBlob> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 25);
+  messageDesc(file_grp_dfs_v1_service, 26);
 
 /**
  * @generated from message grp.dfs.v1.HoldReport
@@ -1161,7 +1191,7 @@ export type HoldReport = Message<"grp.dfs.v1.HoldReport"> & {
  * Use `create(HoldReportSchema)` to create a new message.
  */
 export const HoldReportSchema: GenMessage<HoldReport> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 26);
+  messageDesc(file_grp_dfs_v1_service, 27);
 
 /**
  * @generated from message grp.dfs.v1.RotReport
@@ -1188,7 +1218,7 @@ export type RotReport = Message<"grp.dfs.v1.RotReport"> & {
  * Use `create(RotReportSchema)` to create a new message.
  */
 export const RotReportSchema: GenMessage<RotReport> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 27);
+  messageDesc(file_grp_dfs_v1_service, 28);
 
 /**
  * @generated from message grp.dfs.v1.Join
@@ -1225,7 +1255,7 @@ export type Join = Message<"grp.dfs.v1.Join"> & {
  * Use `create(JoinSchema)` to create a new message.
  */
 export const JoinSchema: GenMessage<Join> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 28);
+  messageDesc(file_grp_dfs_v1_service, 29);
 
 /**
  * @generated from message grp.dfs.v1.Heartbeat
@@ -1280,7 +1310,7 @@ export type Heartbeat = Message<"grp.dfs.v1.Heartbeat"> & {
  * Use `create(HeartbeatSchema)` to create a new message.
  */
 export const HeartbeatSchema: GenMessage<Heartbeat> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 29);
+  messageDesc(file_grp_dfs_v1_service, 30);
 
 /**
  * @generated from message grp.dfs.v1.Placement
@@ -1312,7 +1342,7 @@ export type Placement = Message<"grp.dfs.v1.Placement"> & {
  * Use `create(PlacementSchema)` to create a new message.
  */
 export const PlacementSchema: GenMessage<Placement> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 30);
+  messageDesc(file_grp_dfs_v1_service, 31);
 
 /**
  * @generated from message grp.dfs.v1.Committed
@@ -1339,7 +1369,7 @@ export type Committed = Message<"grp.dfs.v1.Committed"> & {
  * Use `create(CommittedSchema)` to create a new message.
  */
 export const CommittedSchema: GenMessage<Committed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 31);
+  messageDesc(file_grp_dfs_v1_service, 32);
 
 /**
  * @generated from message grp.dfs.v1.Conflict
@@ -1361,7 +1391,7 @@ export type Conflict = Message<"grp.dfs.v1.Conflict"> & {
  * Use `create(ConflictSchema)` to create a new message.
  */
 export const ConflictSchema: GenMessage<Conflict> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 32);
+  messageDesc(file_grp_dfs_v1_service, 33);
 
 /**
  * @generated from message grp.dfs.v1.StaleEpoch
@@ -1383,7 +1413,7 @@ export type StaleEpoch = Message<"grp.dfs.v1.StaleEpoch"> & {
  * Use `create(StaleEpochSchema)` to create a new message.
  */
 export const StaleEpochSchema: GenMessage<StaleEpoch> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 33);
+  messageDesc(file_grp_dfs_v1_service, 34);
 
 /**
  * @generated from message grp.dfs.v1.Tombstoned
@@ -1396,7 +1426,7 @@ export type Tombstoned = Message<"grp.dfs.v1.Tombstoned"> & {
  * Use `create(TombstonedSchema)` to create a new message.
  */
 export const TombstonedSchema: GenMessage<Tombstoned> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 34);
+  messageDesc(file_grp_dfs_v1_service, 35);
 
 /**
  * @generated from message grp.dfs.v1.NotLeader
@@ -1413,7 +1443,7 @@ export type NotLeader = Message<"grp.dfs.v1.NotLeader"> & {
  * Use `create(NotLeaderSchema)` to create a new message.
  */
 export const NotLeaderSchema: GenMessage<NotLeader> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 35);
+  messageDesc(file_grp_dfs_v1_service, 36);
 
 /**
  * @generated from message grp.dfs.v1.Failed
@@ -1440,7 +1470,7 @@ export type Failed = Message<"grp.dfs.v1.Failed"> & {
  * Use `create(FailedSchema)` to create a new message.
  */
 export const FailedSchema: GenMessage<Failed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 36);
+  messageDesc(file_grp_dfs_v1_service, 37);
 
 /**
  * @generated from message grp.dfs.v1.Found
@@ -1469,7 +1499,7 @@ export type Found = Message<"grp.dfs.v1.Found"> & {
  * Use `create(FoundSchema)` to create a new message.
  */
 export const FoundSchema: GenMessage<Found> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 37);
+  messageDesc(file_grp_dfs_v1_service, 38);
 
 /**
  * @generated from message grp.dfs.v1.NotFound
@@ -1486,7 +1516,7 @@ export type NotFound = Message<"grp.dfs.v1.NotFound"> & {
  * Use `create(NotFoundSchema)` to create a new message.
  */
 export const NotFoundSchema: GenMessage<NotFound> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 38);
+  messageDesc(file_grp_dfs_v1_service, 39);
 
 /**
  * @generated from message grp.dfs.v1.FileSummary
@@ -1523,7 +1553,7 @@ export type FileSummary = Message<"grp.dfs.v1.FileSummary"> & {
  * Use `create(FileSummarySchema)` to create a new message.
  */
 export const FileSummarySchema: GenMessage<FileSummary> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 39);
+  messageDesc(file_grp_dfs_v1_service, 40);
 
 /**
  * @generated from message grp.dfs.v1.Listed
@@ -1545,7 +1575,7 @@ export type Listed = Message<"grp.dfs.v1.Listed"> & {
  * Use `create(ListedSchema)` to create a new message.
  */
 export const ListedSchema: GenMessage<Listed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 40);
+  messageDesc(file_grp_dfs_v1_service, 41);
 
 /**
  * @generated from message grp.dfs.v1.Browsed
@@ -1572,7 +1602,7 @@ export type Browsed = Message<"grp.dfs.v1.Browsed"> & {
  * Use `create(BrowsedSchema)` to create a new message.
  */
 export const BrowsedSchema: GenMessage<Browsed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 41);
+  messageDesc(file_grp_dfs_v1_service, 42);
 
 /**
  * @generated from message grp.dfs.v1.VersionsListed
@@ -1589,7 +1619,7 @@ export type VersionsListed = Message<"grp.dfs.v1.VersionsListed"> & {
  * Use `create(VersionsListedSchema)` to create a new message.
  */
 export const VersionsListedSchema: GenMessage<VersionsListed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 42);
+  messageDesc(file_grp_dfs_v1_service, 43);
 
 /**
  * @generated from message grp.dfs.v1.ServersListed
@@ -1613,7 +1643,7 @@ export type ServersListed = Message<"grp.dfs.v1.ServersListed"> & {
  * Use `create(ServersListedSchema)` to create a new message.
  */
 export const ServersListedSchema: GenMessage<ServersListed> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 43);
+  messageDesc(file_grp_dfs_v1_service, 44);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatus
@@ -1685,7 +1715,7 @@ export type RepairStatus = Message<"grp.dfs.v1.RepairStatus"> & {
  * Use `create(RepairStatusSchema)` to create a new message.
  */
 export const RepairStatusSchema: GenMessage<RepairStatus> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 44);
+  messageDesc(file_grp_dfs_v1_service, 45);
 
 /**
  * The versions that would have too few copies without one server.
@@ -1738,7 +1768,7 @@ export type Departure = Message<"grp.dfs.v1.Departure"> & {
  * Use `create(DepartureSchema)` to create a new message.
  */
 export const DepartureSchema: GenMessage<Departure> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 45);
+  messageDesc(file_grp_dfs_v1_service, 46);
 
 /**
  * @generated from message grp.dfs.v1.RepairStatusReply
@@ -1760,7 +1790,7 @@ export type RepairStatusReply = Message<"grp.dfs.v1.RepairStatusReply"> & {
  * Use `create(RepairStatusReplySchema)` to create a new message.
  */
 export const RepairStatusReplySchema: GenMessage<RepairStatusReply> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 46);
+  messageDesc(file_grp_dfs_v1_service, 47);
 
 /**
  * @generated from message grp.dfs.v1.Done
@@ -1773,7 +1803,7 @@ export type Done = Message<"grp.dfs.v1.Done"> & {
  * Use `create(DoneSchema)` to create a new message.
  */
 export const DoneSchema: GenMessage<Done> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 47);
+  messageDesc(file_grp_dfs_v1_service, 48);
 
 /**
  * @generated from message grp.dfs.v1.Unwanted
@@ -1795,7 +1825,7 @@ export type Unwanted = Message<"grp.dfs.v1.Unwanted"> & {
  * Use `create(UnwantedSchema)` to create a new message.
  */
 export const UnwantedSchema: GenMessage<Unwanted> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 48);
+  messageDesc(file_grp_dfs_v1_service, 49);
 
 /**
  * @generated from message grp.dfs.v1.Joined
@@ -1812,7 +1842,7 @@ export type Joined = Message<"grp.dfs.v1.Joined"> & {
  * Use `create(JoinedSchema)` to create a new message.
  */
 export const JoinedSchema: GenMessage<Joined> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 49);
+  messageDesc(file_grp_dfs_v1_service, 50);
 
 /**
  * @generated from message grp.dfs.v1.Expelled
@@ -1825,7 +1855,7 @@ export type Expelled = Message<"grp.dfs.v1.Expelled"> & {
  * Use `create(ExpelledSchema)` to create a new message.
  */
 export const ExpelledSchema: GenMessage<Expelled> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 50);
+  messageDesc(file_grp_dfs_v1_service, 51);
 
 /**
  * @generated from message grp.dfs.v1.ServerIds
@@ -1842,7 +1872,7 @@ export type ServerIds = Message<"grp.dfs.v1.ServerIds"> & {
  * Use `create(ServerIdsSchema)` to create a new message.
  */
 export const ServerIdsSchema: GenMessage<ServerIds> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 51);
+  messageDesc(file_grp_dfs_v1_service, 52);
 
 /**
  * @generated from message grp.dfs.v1.Alive
@@ -1866,5 +1896,5 @@ export type Alive = Message<"grp.dfs.v1.Alive"> & {
  * Use `create(AliveSchema)` to create a new message.
  */
 export const AliveSchema: GenMessage<Alive> = /*@__PURE__*/
-  messageDesc(file_grp_dfs_v1_service, 52);
+  messageDesc(file_grp_dfs_v1_service, 53);
 
