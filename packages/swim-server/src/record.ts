@@ -12,6 +12,7 @@ export function tapDatagrams(
   return {
     self: transport.self,
     maxPayloadBytes: transport.maxPayloadBytes,
+    pathPayloadBytes: transport.pathPayloadBytes,
     delivery: transport.delivery,
     send(to, payload) {
       recorder.departure('swim', to, described(payload));

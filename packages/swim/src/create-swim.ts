@@ -28,6 +28,8 @@ import {
 } from '@grp/core/edge';
 import {
   compoundOverheadBytes,
+  crcOverheadBytes,
+  partOverheadBytes,
   datagramOverheadBytes,
   openDatagram,
   sealDatagram,
@@ -53,7 +55,7 @@ import { swimError } from './errors.ts';
 import { SwimMachine } from './machine.ts';
 import { Requests } from './requests.ts';
 import { userEventBytes } from './serf/events.ts';
-import { eventBytesMax, queryBytesMax, responseBytes, responseBytesMax } from './serf/limits.ts';
+import { eventBytesMax, passOnBytesMax, queryBytesMax, responseBytes, responseBytesMax } from './serf/limits.ts';
 import { StreamEdge } from './streams.ts';
 import { metaBytesMax, writeMeta } from './members.ts';
 
@@ -116,7 +118,7 @@ export class SwimNode implements OpenedSwim {
       incarnation: Math.floor(this.#startedAt / 1_000),
       config: this.#config,
       random: random.fork(`swim:${name}`),
-      datagramBytes: transport.maxPayloadBytes - this.#overheadBytes - compoundOverheadBytes,
+      datagramBytes: gossipBytes(transport, this.#overheadBytes + compoundOverheadBytes),
       wallMs: (at) => wallOrigin + at,
       keyring,
     });
@@ -437,3 +439,12 @@ const ownHint =
   'The other members answer this node but do not reach it at the address that it advertises, so it is down in their lists. Advertise an address of this host that they reach, and allow UDP and TCP to its port.';
 const joinerHint =
   'This member joined from another host than it advertises, and never answered there. Start it with an advertised address that the other hosts reach.';
+
+/** The room for messages in a datagram. With a long label, it exceeds what every path carries, so that each message fits. */
+function gossipBytes(
+  { maxPayloadBytes, pathPayloadBytes = maxPayloadBytes }: Transport,
+  overheadBytes: number,
+): number {
+  const longest = passOnBytesMax + partOverheadBytes + crcOverheadBytes;
+  return Math.min(maxPayloadBytes - overheadBytes, Math.max(pathPayloadBytes - overheadBytes, longest));
+}

@@ -29,6 +29,10 @@ export interface MemberRecord {
   heardAt: Millis;
   /** It was declared down in a wide outage. This node may be cut off itself, so it tells nobody. */
   isUnconfirmed: boolean;
+  /** Its last direct ack shows that it does not know the source address of this node's datagrams. */
+  doesNotKnowUs: boolean;
+  /** Its last answer was no direct ack, perhaps because the ping was too short for an unknown source. */
+  wasIndirect: boolean;
   roundTrip: RoundTrip | undefined;
   /**
    * Whether the member's host has refused a connection since its start (`seen`). Usually, the process has ended then.
@@ -198,6 +202,8 @@ export class MemberList {
       changedAt: now,
       heardAt: now,
       isUnconfirmed: false,
+      doesNotKnowUs: false,
+      wasIndirect: false,
       roundTrip: undefined,
       refusal: 'none',
       probedCycle: 0,

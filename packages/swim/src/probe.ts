@@ -123,16 +123,20 @@ export function onPing(swim: SwimState, ping: Extract<Message, { type: 'ping' }>
   const { self, list } = swim;
   if (ping.node !== '' && ping.node !== self.name) return drop(swim, 'misdirected');
   const member = list.at(from);
+  // If both hosts have several addresses, each may see the other's datagrams come from an unknown one. An ack to the
+  // advertised address takes the same path as the rest, and so proves its source.
+  const asker = member ?? (ping.source && list.get(ping.source.name));
+  const to = asker?.doesNotKnowUs === true ? asker.address : from;
   if (member === undefined) {
     // The address is unproven: it gets no more bytes than it sent, so that nobody can aim us at a third party.
     const bare = encodeMessage({ type: 'ack', sequence: ping.sequence, payload: new Uint8Array(0) });
-    if (bare.length <= bytes) sendDatagram(swim, from, [bare], { piggyback: false });
+    if (bare.length <= bytes) sendDatagram(swim, to, [bare], { piggyback: false });
     else drop(swim, 'unproven-address');
     return;
   }
   const payload = ackPayload(swim, member, ping.sequence);
   const ack = encodeMessage({ type: 'ack', sequence: ping.sequence, payload });
-  sendDatagram(swim, from, [ack], { piggyback: true });
+  sendDatagram(swim, to, [ack], { piggyback: true });
 }
 
 function ackPayload(swim: SwimState, member: MemberRecord, sequence: number): Uint8Array {
@@ -344,8 +348,11 @@ function onAnswer(swim: SwimState, target: MemberRecord, payload: Uint8Array, ro
   // A member that has restarted without seeds knows nobody, so it sends no digest. Its acks over UDP are empty. Those over
   // TCP say how long it has been running.
   const doesNotKnowUs = payload.length === 0 && roundTripMs !== undefined;
+  if (roundTripMs !== undefined) target.doesNotKnowUs = doesNotKnowUs;
   const hasRestarted = (readAge(payload) ?? Infinity) < swim.now - target.changedAt;
-  if ((doesNotKnowUs || hasRestarted) && !exchanges) onDifference(swim, target);
+  // The indirect answer before has already shown whether it has restarted.
+  if (((doesNotKnowUs && !target.wasIndirect) || hasRestarted) && !exchanges) onDifference(swim, target);
+  target.wasIndirect = roundTripMs === undefined;
   const said = decodeAckPayload(payload);
   if (said === undefined) return;
   if (said.coordinate !== undefined && roundTripMs !== undefined)
