@@ -105,6 +105,8 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   #problem: string | undefined;
   /** The server that has named the cause, until it refuses for another reason or is gone. */
   #causeFrom: string | undefined;
+  /** The leader that a server has named last, and why the last attempt at it has failed, if it has not answered. */
+  #named: { readonly leader: string; readonly by: string; problem?: string } | undefined;
   #now: Millis = 0;
   #effects: FailoverEffect[] = [];
 
@@ -148,11 +150,26 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     this.#isMinority ||= noQuorum;
   }
 
+  #noteLeader(server: string, { outcome, problem, leader }: Setback): void {
+    if (outcome !== 'refused') {
+      if (server === this.#named?.leader) this.#named.problem = problem;
+    } else if (leader === undefined || leader === server) this.#named = undefined;
+    else if (leader !== this.#named?.leader) this.#named = { leader, by: server };
+  }
+
+  /** The refusals of followers would hide that only the leader's address fails, as it does behind a NAT. */
+  #leaderProblem(): string | undefined {
+    if (this.#named === undefined || this.#causeFrom !== undefined || this.#isMinority) return undefined;
+    const { leader, by, problem = this.#silent.has(leader) ? 'it did not answer in time' : undefined } = this.#named;
+    return problem && `${by} says that the leader is at ${leader}, but ${problem}`;
+  }
+
   #take(server: string, setback: Setback): void {
     if (!this.#silent.delete(server)) return;
     const { servers, isRepeatable } = this.#options;
     const { outcome, leader, retryAfterMs = 0 } = setback;
     this.#noteProblem(server, setback);
+    this.#noteLeader(server, setback);
     if (outcome === 'refused') servers.lead(leader === server ? undefined : leader);
     else servers.failed(server);
     if (outcome === 'unknown' && !isRepeatable) return this.#giveUp('unknown');
@@ -203,7 +220,10 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     const silent = [...this.#silent].join(' and ');
     const isUnknown = silent !== '' && !this.#options.isRepeatable;
     // The answer of a server is a better reason than its silence.
-    const problem = this.#problem ?? (silent === '' ? 'there is no server to ask' : `${silent} did not answer in time`);
+    const problem =
+      this.#leaderProblem() ??
+      this.#problem ??
+      (silent === '' ? 'there is no server to ask' : `${silent} did not answer in time`);
     const usual = isUnknown ? 'unknown' : this.#isMinority ? 'no-quorum' : 'unreachable';
     this.#isOver = true;
     this.#effects.push({ type: 'give-up', reason: reason ?? usual, problem });

@@ -194,6 +194,20 @@ describe('the failover policy', () => {
     expect(machine.step([wake], 5_000)).toEqual([{ type: 'give-up', reason, problem }]);
   });
 
+  test.each([
+    [setback('unreached', { problem: 'x:1 refuses' }), 'a:1 says that the leader is at x:1, but x:1 refuses'],
+    [undefined, 'a:1 says that the leader is at x:1, but it did not answer in time'],
+  ])('a leader that cannot be reached is the reason, not the refusals of its followers: %#', (failure, problem) => {
+    const servers = new FailoverServers({ servers: [a], random });
+    const machine = new FailoverMachine({ servers, random, ...timings, deadline: 5_000, isRepeatable: true });
+    const redirect = { type: 'setback', server: a, setback: setback('refused', { leader: 'x:1' }) } as const;
+    machine.step([{ type: 'start' }, redirect], 0);
+    if (failure !== undefined) machine.step([{ type: 'setback', server: 'x:1', setback: failure }], 1);
+    machine.step([wake], 400);
+    machine.step([redirect], 401);
+    expect(machine.step([wake], 5_000)).toEqual([{ type: 'give-up', reason: 'unreachable', problem }]);
+  });
+
   test('the pause between two rounds never exceeds its bound', () => {
     const servers = new FailoverServers({ servers: [a], random });
     const machine = new FailoverMachine({ servers, random, ...timings, deadline: 600_000, isRepeatable: true });
