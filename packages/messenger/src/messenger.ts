@@ -2,6 +2,7 @@ import {
   Events,
   systemClock,
   systemRandom,
+  formatAddress,
   tryParseAddress,
   type Address,
   type Cancel,
@@ -232,6 +233,7 @@ class MessengerNode implements Messenger<unknown> {
       const text = `other hosts cannot reach ${this.#address}, so their messages need the tracker: listen on 0.0.0.0`;
       this.#events.emit({ type: 'trouble', group: '', code: 'MESSENGER_LOOPBACK', text });
     }
+    this.#announceObserved(observed);
     if (motd !== '') this.#events.emit({ type: 'motd', text: motd });
   }
 
@@ -400,7 +402,19 @@ class MessengerNode implements Messenger<unknown> {
     const isKnown = address === this.#address || isLoopback(address) || address === this.#seen?.address;
     const isSoon = this.#seen !== undefined && now - this.#seen.at < seenEveryMs;
     if (isKnown || isSoon || this.tracker.state !== 'ready' || tryParseAddress(address) === undefined) return;
-    this.#seen = { address, at: now };
+    this.#announce(address, now);
+  }
+
+  /** The host that the tracker sees, with the own port, is a second guess until a member reports the real source. */
+  #announceObserved(observed: Address): void {
+    const [own, seen] = [tryParseAddress(this.#address), tryParseAddress(observed)];
+    if (own === undefined || seen === undefined || own.host === seen.host || this.#seen !== undefined) return;
+    if (!isLoopback(this.#address) && !isLoopback(observed))
+      this.#announce(formatAddress(seen.host, own.port), -Infinity);
+  }
+
+  #announce(address: Address, at: number): void {
+    this.#seen = { address, at };
     this.tracker.request('address', { reflexive: address }, { timeoutMs: seenEveryMs }).catch(() => {
       // without this address, members reach it through the tracker
     });

@@ -25,6 +25,7 @@ import {
 import { sealTransport } from '@grp/link';
 import { followName, nodeCrypto, storedSeed, tlsStreams, type TlsClientOptions } from '@grp/tracker/node';
 import { nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
+import { chooseHostAddress, isWildcard } from '@grp/transport-udp/internal';
 import { isLoopback } from './addresses.ts';
 import type { Messenger, MessengerEvent, StopOptions } from './api.ts';
 import { commonChecks } from './checks.ts';
@@ -126,13 +127,8 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
   const seed = dataDir === undefined ? ownSeed : await storedSeed(dataDir, given.nick);
   const signer = seed && crypto.signer(seed);
   const tracker = await resolveTracker(wanted);
-  const { host } = parseAddress(tracker);
-  const [everywhere, loopback] = isIP(host) === 6 ? ['[::]:0', '::1'] : ['0.0.0.0:0', '127.0.0.1'];
   const network = await openNetwork({
-    // Also beside the tracker, because members on other hosts must reach this one. They replace its loopback address by
-    // the tracker's, which is right for each of them even if this host has several.
-    bind: bind ?? everywhere,
-    advertise: advertise ?? (bind === undefined && isLoopback(tracker) ? loopback : undefined),
+    ...(await socketAddresses(tracker, bind, advertise)),
     connect: true,
     connectedSends,
     connectedPeersMax,
@@ -176,6 +172,19 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
     await network.close();
     throw cause;
   }
+}
+
+async function socketAddresses(tracker: Address, given: string | undefined, advertise: string | undefined) {
+  const { host } = parseAddress(tracker);
+  // Also beside the tracker, because members on other hosts must reach this one. They replace its loopback address by
+  // the tracker's, which is right for each of them even if this host has several.
+  const [everywhere, loopback] = isIP(host) === 6 ? ['[::]:0', '::1'] : ['0.0.0.0:0', '127.0.0.1'];
+  const bind = given ?? everywhere;
+  const bound = parseAddress(bind).host;
+  if (advertise !== undefined || !isWildcard(bound)) return { bind, advertise };
+  if (given === undefined && isLoopback(tracker)) return { bind, advertise: loopback };
+  const chosen = await chooseHostAddress({ family: isIP(bound) === 6 ? 6 : 4, peers: async () => [host] });
+  return { bind, advertise: chosen?.host };
 }
 
 async function resolveTracker(text: string): Promise<Address> {

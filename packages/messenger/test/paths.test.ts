@@ -1,7 +1,7 @@
 import { below, chance, sample } from '@grp/core';
 import { seededRandom } from '@grp/sim';
 import { expect, test } from 'vitest';
-import { openRoom, screen, viewOf, type Room } from './support/world.ts';
+import { messengerPort, openRoom, screen, viewOf, type Room } from './support/world.ts';
 
 const names = ['ann', 'bob', 'eve', 'joe'];
 const orders = ['total', 'isis', 'fifo'] as const;
@@ -74,4 +74,17 @@ test('a group with the order isis agrees on numbers, also without its creator an
     ordering: { numbers: { agreed: expect.toSatisfy((n: number) => n > 0) } },
   });
   expect(eve.messenger.group('pub').ordering.numbers.agreed).toBe(0);
+});
+
+test('members that give addresses which nobody reaches talk directly, at those that the tracker has seen', async () => {
+  const room = await openRoom();
+  for (const [index, name] of ['ann', 'bob'].entries()) {
+    const { messenger } = await room.add(name, { address: `192.168.${index}.20:${messengerPort}` });
+    await room.settle(messenger.join('tea'));
+  }
+  await room.world.run(3_000);
+  room.world.crash('tracker');
+  room.chatter('ann').messenger.send('tea', 'hello');
+  await room.world.run(3_000);
+  expect(screen(room.chatter('bob'), 'tea')).toEqual(['ann: hello']);
 });
