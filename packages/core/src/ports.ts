@@ -36,6 +36,8 @@ export interface Transport {
   readonly self: Address;
   /** The largest payload, in bytes, that is sent in one datagram; a longer one is dropped and counted. */
   readonly maxPayloadBytes: number;
+  /** The largest payload that every path is expected to carry, if that is less. Protocols that split data use it. */
+  readonly pathPayloadBytes?: number | undefined;
   readonly delivery: 'best-effort' | 'fifo';
   send(to: Address, payload: Uint8Array): void;
   /** The listener can keep the payload. There is only one listener; another call replaces it. */

@@ -150,7 +150,7 @@ function createMember(context: GmsContext, worker: Worker) {
     random: random.fork('gms-links'),
     logger,
     defer,
-    config: own.link ?? {},
+    config: { announcesAddress: true, ...own.link },
   });
   const judge = detectorOf(context, carried);
   const { detector } = judge;

@@ -1,4 +1,4 @@
-import { defineConfig, setting, type ConfigOf } from '@grp/core';
+import { defineConfig, flag, setting, type ConfigOf } from '@grp/core';
 
 /** Every limit and timing of the links of one node: unit, bounds and the reason of each default. */
 export const linkConfig = defineConfig(
@@ -13,7 +13,7 @@ export const linkConfig = defineConfig(
     windowBytesInitial: setting(65_536, 'bytes in flight', [256, 16_777_216]),
     /** Allows 84 Mbit/s at a round trip of 100 ms. It is half of the socket buffer that transport-udp requests. */
     windowBytesMax: setting(1_048_576, 'bytes in flight', [256, 268_435_456]),
-    /** Limits the memory of both sides. At 1,400 bytes per datagram, windowBytesMax is reached first. */
+    /** Limits the memory of both sides. At 1,200 bytes per datagram, windowBytesMax is reached first. */
     windowPacketsMax: setting(2_048, 'datagrams in flight', [8, 32_768]),
     /** Messages that arrived after a gap wait here. If they do not fit, the peer sends them again. */
     reorderBytesMax: setting(4_194_304, 'bytes per peer', [4_096, 1_073_741_824]),
@@ -47,6 +47,11 @@ export const linkConfig = defineConfig(
      * save little.
      */
     streamAfterBytes: setting(262_144, 'bytes', [1, 1_073_741_824]),
+    /**
+     * Nodes with this setting know each other by their advertised addresses, whichever address a datagram comes from.
+     * Groups need this on hosts with several addresses, and turn it on.
+     */
+    announcesAddress: flag(false),
     /** Time to send queued messages. A transport must close within a second. */
     closeMs: setting(500, 'ms', [0, 900]),
   },

@@ -2,9 +2,10 @@ import { Deadlines, type Address, type Clock, type Millis, type Random } from '@
 import type { LinkSettings } from './config.ts';
 import { EventQueue } from './event-queue.ts';
 import { ChunkPool } from './packer.ts';
-import { Peer, type Node, type Session } from './peer.ts';
+import { pathOf, Peer, sideName, type Node, type Session } from './peer.ts';
 import {
   ackBytes,
+  addressHash,
   dataHeaderBytes,
   decodeGreeting,
   encodeGreeting,
@@ -27,6 +28,8 @@ const pacePeers = 16;
 const paceMax = 20;
 
 export interface EngineOptions extends Pick<Node, 'datagramBytes' | 'transmit'> {
+  /** The advertised address. */
+  readonly self: Address | undefined;
   readonly settings: LinkSettings;
   readonly random: Random;
 }
@@ -76,6 +79,9 @@ export interface LinkStats {
  * Two nodes agree on a session like this: a node that has something to send sends a hello with a new id. The peer answers
  * with its own id, and keeps its old session until a packet arrives that proves that the sender knows both ids. So a
  * forged or replayed hello ends no session, and an unknown sender never gets more bytes than it sent.
+ *
+ * A packet belongs to the session whose ids it has, whichever address it comes from. A hello may name the sender's
+ * advertised address. The answer then goes there, so only a node that receives at this address gets a session under it.
  */
 export class Engine {
   readonly events = new EventQueue();
@@ -85,9 +91,12 @@ export class Engine {
   readonly #settings: LinkSettings;
   readonly #random: Random;
   readonly #node: Node;
+  /** Undefined: this node announces no address, and ignores those of others. */
+  readonly #self: Address | undefined;
   readonly #pending = new Map<Address, Pending>(); // the oldest first
 
-  constructor({ settings, random, datagramBytes, transmit }: EngineOptions) {
+  constructor({ self, settings, random, datagramBytes, transmit }: EngineOptions) {
+    this.#self = settings.announcesAddress ? self : undefined;
     this.#settings = settings;
     this.#random = random;
     this.#node = {
@@ -160,7 +169,7 @@ export class Engine {
     if (type !== packetTypes.data && type !== packetTypes.ack) return this.#receiveControl(from, known, packet, now);
     if (packet.length < (type === packetTypes.data ? dataHeaderBytes : ackBytes))
       return this.#drop(known, 'receive.short');
-    const peer = known?.session !== undefined && fits(known.session, packet) ? known : this.#prove(from, packet, now);
+    const peer = known?.session !== undefined && fits(known.session, packet) ? known : this.#peerOf(from, packet, now);
     if (peer === undefined) return;
     if (!peer.isProven) {
       peer.isProven = true;
@@ -221,20 +230,29 @@ export class Engine {
     else peer.drop(reason);
   }
 
-  #receiveControl(from: Address, peer: Peer | undefined, packet: Uint8Array, now: Millis): void {
-    const type = (packet[offsets.type] as number) & 0xf0;
-    if (type === packetTypes.reset) {
+  /** Takes time in proportion to the number of peers, so it is not used if the source of a packet is enough. */
+  #find(test: (peer: Peer) => boolean): Peer | undefined {
+    for (const peer of this.peers.values()) if (test(peer)) return peer;
+    return undefined;
+  }
+
+  #receiveControl(from: Address, known: Peer | undefined, packet: Uint8Array, now: Millis): void {
+    if (((packet[offsets.type] as number) & 0xf0) === packetTypes.reset) {
       // The peer does not know this session.
-      if (peer?.session === undefined || !sameId(peer.session.outgoing, readId(packet, offsets.key)))
-        return this.#drop(peer, 'receive.stale');
+      const key = readId(packet, offsets.key);
+      const peer = this.#find(({ session }) => session !== undefined && sameId(session.outgoing, key));
+      if (peer === undefined) return this.#drop(known, 'receive.stale');
       peer.leave(now);
       if (peer.send.heldBytes > 0) this.#begin(peer, now);
       return;
     }
-    const greeting = type === packetTypes.hello || type === packetTypes.welcome ? decodeGreeting(packet) : undefined;
-    if (greeting === undefined) this.#drop(peer, 'receive.malformed');
-    else if (greeting.type === 'hello') this.#onHello(from, peer, greeting, now);
-    else this.#onWelcome(peer, greeting, now);
+    const greeting = decodeGreeting(packet);
+    if (greeting === undefined) this.#drop(known, 'receive.malformed');
+    else if (greeting.type === 'welcome') this.#onWelcome(known, greeting, now);
+    else {
+      const name = this.#nameOf(from, greeting);
+      if (name !== undefined) this.#onHello(name, greeting, now);
+    }
   }
 
   /** The first hello goes out at once. After repeated refusals, the next one waits longer. */
@@ -256,13 +274,25 @@ export class Engine {
     peer.greetedAt = now;
     peer.greetCount = Math.min(peer.greetCount + 1, 20);
     peer.watch(now);
-    this.#say('hello', peer.address, peer.local, { low: 0, high: 0 });
+    const hello = { type: 'hello', source: peer.local, destination: { low: 0, high: 0 } } as const;
+    if (this.#self === undefined) return this.#say(peer.address, hello);
+    this.#say(peer.address, { ...hello, name: { address: this.#self, dialled: addressHash(peer.address) } });
+    this.#say(peer.address, { ...hello, name: 'doubled' }); // for peers that ignore named hellos
   }
 
-  #onHello(from: Address, peer: Peer | undefined, { source, windowPackets }: Greeting, now: Millis): void {
+  /** The name by which the user knows the sender of a hello. Undefined: the other hello of the pair counts. */
+  #nameOf(from: Address, { name }: Greeting): Address | undefined {
+    if (this.#self === undefined) return typeof name === 'object' ? undefined : from;
+    if (typeof name !== 'object') return name === 'doubled' ? undefined : from;
+    if (name.dialled === addressHash(this.#self)) return name.address;
+    return from === name.address ? sideName(from, name.dialled) : from;
+  }
+
+  #onHello(from: Address, { source, windowPackets }: Greeting, now: Millis): void {
+    const peer = this.peers.get(from);
     if (peer?.session !== undefined && sameId(peer.session.remote, source)) {
       if (peer.isProven) peer.drop('receive.stale');
-      else this.#say('welcome', from, peer.session.local, source);
+      else this.#say(from, { type: 'welcome', source: peer.session.local, destination: source });
       return;
     }
     let pending = this.#pendingOf(from, now);
@@ -274,11 +304,14 @@ export class Engine {
       const [oldest] = this.#pending.keys();
       if (this.#pending.size > this.#settings.pendingMax) this.#pending.delete(oldest as Address);
     }
-    this.#say('welcome', from, pending.session.local, source);
+    this.#say(from, { type: 'welcome', source: pending.session.local, destination: source });
   }
 
-  #onWelcome(peer: Peer | undefined, { source, destination, windowPackets }: Greeting, now: Millis): void {
-    if (peer?.state !== 'greeting' || !sameId(destination, peer.local)) return this.#drop(peer, 'receive.stale');
+  #onWelcome(known: Peer | undefined, { source, destination, windowPackets }: Greeting, now: Millis): void {
+    const isGreeter = ({ state, local }: Peer): boolean => state === 'greeting' && sameId(destination, local);
+    // A peer that knows this node by its source keeps one session with it, even if it is dialled at two addresses.
+    const peer = known === undefined || this.#self !== undefined ? this.#find(isGreeter) : known;
+    if (peer === undefined || !isGreeter(peer)) return this.#drop(known, 'receive.stale');
     this.#open(peer, sessionOf(peer.local, source), windowPackets);
     // The first round trip. Without it, an early loss would wait for the initial timeout. Only measured if one hello
     // was sent (Karn's algorithm).
@@ -289,17 +322,22 @@ export class Engine {
   }
 
   /**
-   * Handles a packet that belongs to no session. It is either the expected proof, or it belongs to a session that has
-   * ended here.
+   * Finds the peer of a packet that does not belong to a session with its source. It comes from another address of a
+   * peer, is the expected proof, or belongs to a session that has ended here.
    */
-  #prove(from: Address, packet: Uint8Array, now: Millis): Peer | undefined {
-    const pending = this.#pendingOf(from, now);
-    if (pending === undefined || !fits(pending.session, packet)) {
-      this.#drop(this.peers.get(from), 'receive.unknown-session');
-      this.#node.transmit(from, encodeReset(readId(packet, offsets.key)));
-      return undefined;
-    }
-    const peer = this.peers.get(from) ?? this.#makePeer(from, now);
+  #peerOf(from: Address, packet: Uint8Array, now: Millis): Peer | undefined {
+    const known = this.#find(({ session }) => session !== undefined && fits(session, packet));
+    if (known !== undefined) return known;
+    for (const [name, pending] of this.#pending)
+      if (fits(pending.session, packet) && this.#pendingOf(name, now) === pending)
+        return this.#prove(name, pending, now);
+    this.#drop(this.peers.get(from), 'receive.unknown-session');
+    this.#node.transmit(from, encodeReset(readId(packet, offsets.key)));
+    return undefined;
+  }
+
+  #prove(name: Address, pending: Pending, now: Millis): Peer | undefined {
+    const peer = this.peers.get(name) ?? this.#makePeer(name, now);
     if (peer === undefined) {
       this.#drop(undefined, 'receive.peers-full');
       return undefined;
@@ -319,9 +357,8 @@ export class Engine {
     peer.send.peerPackets = windowPackets;
   }
 
-  #say(type: Greeting['type'], to: Address, source: Id, destination: Id): void {
-    const { windowPacketsMax: windowPackets } = this.#settings;
-    this.#node.transmit(to, encodeGreeting({ type, source, destination, windowPackets }));
+  #say(to: Address, greeting: Omit<Greeting, 'windowPackets'>): void {
+    this.#node.transmit(pathOf(to), encodeGreeting({ ...greeting, windowPackets: this.#settings.windowPacketsMax }));
   }
 
   #pendingOf(from: Address, now: Millis): Pending | undefined {

@@ -162,7 +162,8 @@ class LinkDriver implements OpenedLinks {
     this.#defer = defer;
     this.self = transport.self;
     this.maxPayloadBytes = this.#settings.maxPayloadBytes;
-    this.frameBytes = frameBytesOf(transport.maxPayloadBytes);
+    const datagramBytes = Math.min(transport.maxPayloadBytes, transport.pathPayloadBytes ?? Infinity);
+    this.frameBytes = frameBytesOf(datagramBytes);
     this.#onListenerError = (cause) => {
       logger.log('error', 'link.listener-failed', { reason: causeText(cause) });
       report(callbackError('A listener of the links', cause));
@@ -174,7 +175,8 @@ class LinkDriver implements OpenedLinks {
     this.#troubles = new Events(this.#onListenerError);
     this.#engine = new Engine({
       settings: this.#settings,
-      datagramBytes: transport.maxPayloadBytes,
+      self: transport.self,
+      datagramBytes,
       random,
       transmit: (to, packet) => transport.send(to, packet),
     });

@@ -49,6 +49,21 @@ export interface Session {
   readonly incoming: Id;
 }
 
+const sideMark = ' via ';
+
+/**
+ * The name of a peer that has dialled another address of this node than the advertised one, such as that of a seed. The
+ * peer takes that address for another node, so this side session must not replace the one between the advertised addresses.
+ */
+export function sideName(source: Address, dialled: number): Address {
+  return `${source}${sideMark}${dialled.toString(16)}` as Address;
+}
+
+/** Where the datagrams for a peer go. */
+export function pathOf(name: Address): Address {
+  return name.split(sideMark, 1)[0] as Address;
+}
+
 const never: Millis = Infinity;
 const nothing: Id = { low: 0, high: 0 };
 const ack = new Uint8Array(ackBytes + sackBitsMax / 8);
@@ -59,7 +74,9 @@ const plainAck = ack.subarray(0, ackBytes);
  * peer answers. `open`: there is a session. `isProven`: the peer has used the session, so both sides have it.
  */
 export class Peer {
+  /** The name by which the user knows it. */
   readonly address: Address;
+  readonly path: Address;
   readonly counters = { packetsSent: 0, packetsReceived: 0, messagesSent: 0, messagesDelivered: 0, resets: 0 };
   readonly drops = new Map<string, number>();
   readonly #node: Node;
@@ -89,6 +106,7 @@ export class Peer {
 
   constructor(address: Address, node: Node, now: Millis) {
     this.address = address;
+    this.path = pathOf(address);
     this.#node = node;
     this.heardAt = now;
     this.send = new SendWindow(node.settings, node.datagramBytes, node.pool);
@@ -202,7 +220,7 @@ export class Peer {
 
   /** Tells the peer that its session is over here. */
   dismiss(): void {
-    if (this.session !== undefined) this.#node.transmit(this.address, encodeReset(this.session.incoming));
+    if (this.session !== undefined) this.#node.transmit(this.path, encodeReset(this.session.incoming));
   }
 
   /**
@@ -268,7 +286,7 @@ export class Peer {
 
   readonly #transmit = (packet: Uint8Array): void => {
     this.counters.packetsSent++;
-    this.#node.transmit(this.address, packet);
+    this.#node.transmit(this.path, packet);
   };
 
   #makeReceive(): ReceiveWindow {

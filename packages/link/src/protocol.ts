@@ -4,6 +4,7 @@
  * @module
  */
 import type { Address, Machine, Millis, Random, Wake } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
 import { linkConfig, type LinkSettings } from './config.ts';
 import { Engine, type LinkStats } from './engine.ts';
 import type { LinkListeners, Trouble } from './event-queue.ts';
@@ -32,6 +33,8 @@ export interface LinkMachineOptions {
   readonly random: Random;
   /** The longest datagram that the transport takes, in bytes; at least 64. */
   readonly datagramBytes: number;
+  /** The advertised address. Needed with the setting `announcesAddress`. */
+  readonly self?: Address;
   readonly config?: Partial<LinkSettings>;
 }
 
@@ -50,9 +53,12 @@ export class LinkMachine implements Machine<LinkInput, LinkEffect> {
   };
 
   /** @throws GrpError CONFIG_INVALID */
-  constructor({ random, datagramBytes, config }: LinkMachineOptions) {
+  constructor({ random, datagramBytes, self, config }: LinkMachineOptions) {
+    const settings = linkConfig.resolve(config);
+    if (settings.announcesAddress) checkValue('new LinkMachine', 'self', self, is.string);
     this.#engine = new Engine({
-      settings: linkConfig.resolve(config),
+      settings,
+      self,
       datagramBytes,
       random,
       transmit: (to, packet) => void this.#effects.push({ type: 'transmit', to, payload: packet.slice() }),

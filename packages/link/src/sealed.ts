@@ -31,6 +31,7 @@ export function sealTransport(options: SealOptions): RefusingTransport {
   return {
     self: transport.self,
     maxPayloadBytes,
+    pathPayloadBytes: (transport.pathPayloadBytes ?? transport.maxPayloadBytes) - overheadBytes,
     delivery: 'best-effort',
     send(to, payload) {
       if (!(payload instanceof Uint8Array)) checkValue('transport.send', 'the payload', payload, is.bytes);

@@ -1,10 +1,19 @@
 // The packets of PROTOCOL.md. Numbers are little-endian. No reader throws, whatever the bytes are.
+import type { Address } from '@grp/core';
+import { fnv1a, fromUtf8, utf8 } from '@grp/core/wire';
 
 /** First byte of every packet. */
 export const protocolVersion = 1;
 
 /** Second byte: the high half is the type, the low half belongs to data. */
-export const packetTypes = { data: 0x10, ack: 0x20, hello: 0x30, welcome: 0x40, reset: 0x50 } as const;
+export const packetTypes = {
+  data: 0x10,
+  ack: 0x20,
+  hello: 0x30,
+  welcome: 0x40,
+  reset: 0x50,
+  namedHello: 0x60,
+} as const;
 
 /** Low bits of a data or ack packet's second byte. */
 export const packetFlags = {
@@ -29,6 +38,9 @@ export const offsets = {
   window: 2,
   source: 4,
   destination: 12,
+  isDoubled: 20,
+  dialled: 20,
+  address: 24,
 } as const;
 
 export const dataHeaderBytes = offsets.frames;
@@ -97,10 +109,28 @@ export interface Greeting {
   readonly destination: Id;
   /** How many packets the sender of the greeting has room for. */
   readonly windowPackets: number;
+  /** Only in a hello. `doubled`: the sender also sends a named hello, which counts instead of this one. */
+  readonly name?: SenderName | 'doubled' | undefined;
 }
 
-export function encodeGreeting({ type, source, destination, windowPackets }: Greeting): Uint8Array {
-  const bytes = new Uint8Array(helloBytes);
+/** What a named hello says in addition. */
+export interface SenderName {
+  /** The advertised address of the sender. */
+  readonly address: Address;
+  /** `addressHash` of the address that it has dialled. */
+  readonly dialled: number;
+}
+
+export function addressHash(address: Address): number {
+  return fnv1a(address);
+}
+
+/** An IPv6 address with zone and port fits. No spaces, which only the names of side sessions have. */
+const announced = /^[!-~]{1,100}$/;
+
+export function encodeGreeting({ type, source, destination, windowPackets, name }: Greeting): Uint8Array {
+  const address = utf8(typeof name === 'object' ? name.address : '');
+  const bytes = new Uint8Array(helloBytes + address.length);
   bytes[offsets.version] = protocolVersion;
   bytes[offsets.type] = packetTypes[type];
   writeU16(bytes, offsets.window, windowPackets);
@@ -108,20 +138,33 @@ export function encodeGreeting({ type, source, destination, windowPackets }: Gre
   writeI32(bytes, offsets.source + 4, source.high);
   writeI32(bytes, offsets.destination, destination.low);
   writeI32(bytes, offsets.destination + 4, destination.high);
+  if (name === 'doubled') bytes[offsets.isDoubled] = 1;
+  else if (name !== undefined) {
+    bytes[offsets.type] = packetTypes.namedHello;
+    writeI32(bytes, offsets.dialled, name.dialled);
+    bytes.set(address, offsets.address);
+  }
   return bytes;
 }
 
 /** Undefined: not a valid greeting. The caller has checked the version. */
 export function decodeGreeting(bytes: Uint8Array): Greeting | undefined {
-  if (bytes.length !== helloBytes) return undefined;
+  const type = (bytes[offsets.type] as number) & 0xf0;
+  const isNamed = type === packetTypes.namedHello;
+  if (!isNamed && type !== packetTypes.hello && type !== packetTypes.welcome) return undefined;
+  if (isNamed ? bytes.length <= helloBytes : bytes.length !== helloBytes) return undefined;
   const windowPackets = readU16(bytes, offsets.window);
   if (windowPackets === 0) return undefined;
-  return {
-    type: bytes[offsets.type] === packetTypes.hello ? 'hello' : 'welcome',
+  const common = {
     windowPackets,
     source: readId(bytes, offsets.source),
     destination: readId(bytes, offsets.destination),
   };
+  if (type === packetTypes.welcome) return { type: 'welcome', ...common };
+  if (!isNamed) return { type: 'hello', ...common, ...(bytes[offsets.isDoubled] === 1 && { name: 'doubled' }) };
+  const address = (fromUtf8(bytes.subarray(offsets.address)) ?? '') as Address;
+  const name = { address, dialled: readI32(bytes, offsets.dialled) >>> 0 };
+  return announced.test(address) ? { type: 'hello', ...common, name } : undefined;
 }
 
 export function encodeReset(key: Id): Uint8Array {

@@ -23,6 +23,7 @@ export interface DatagramOptions {
   /** Peers with much traffic get a socket of their own, bound to this address, too, so that they see one address. */
   readonly connected: { readonly local: Endpoint; readonly clock: Clock } | undefined;
   readonly self: Address;
+  readonly pathPayloadBytes?: number;
   readonly family: Family;
   readonly origins: Origins;
   readonly meter: BandwidthMeter;
@@ -65,6 +66,7 @@ const watchedMax = 4_096;
 export class UdpTransport implements RefusingTransport {
   readonly self: Address;
   readonly maxPayloadBytes: number;
+  readonly pathPayloadBytes: number | undefined;
   readonly delivery = 'best-effort';
   readonly #options: DatagramOptions;
   readonly #endpoints = new Endpoints();
@@ -83,6 +85,7 @@ export class UdpTransport implements RefusingTransport {
     this.#options = options;
     this.self = self;
     this.maxPayloadBytes = settings.datagramBytesMax;
+    this.pathPayloadBytes = options.pathPayloadBytes;
     socket.on('error', (cause) => meter.drop(`receive.${systemCode(cause)}`));
     socket.on('message', (message, origin) => this.#receive(message, origin));
     this.#shared = new Outlet(socket, this.maxPayloadBytes, (error) => {

@@ -179,6 +179,7 @@ function faultTransport(inner: Transport | RefusingTransport, state: FaultState,
     delivery: 'best-effort',
     self: inner.self,
     maxPayloadBytes: inner.maxPayloadBytes,
+    pathPayloadBytes: inner.pathPayloadBytes,
     send(to, payload) {
       if (typeof to !== 'string' || !(payload instanceof Uint8Array)) checkSend(to, payload);
       if (blocked.has(to)) return drop('blocked');

@@ -1,4 +1,3 @@
-import { networkInterfaces } from 'node:os';
 import {
   BandwidthMeter,
   formatAddress,
@@ -10,10 +9,11 @@ import {
 } from '@grp/core';
 import { checkOptions, checkValue, Ending, guardedLogger, is, opening, reporterOf } from '@grp/core/edge';
 import { checkOpenOptions } from './edge.ts';
-import { allowList, Origins, canonicalHost, type Endpoint, type Family } from './endpoints.ts';
+import { allowList, Origins, canonicalHost, isLoopback, isWildcard, type Endpoint, type Family } from './endpoints.ts';
+import { chooseHostAddress, hostAddresses, type HostFacts } from './host-address.ts';
 import { bindPair, sharedPort } from './bind.ts';
 import { UdpTransport, type RefusingTransport } from './datagrams.ts';
-import { networkConfig, type NetworkOptions, type NetworkSettings } from './options.ts';
+import { networkConfig, pathBytes, type NetworkOptions, type NetworkSettings } from './options.ts';
 import { TcpStreams } from './streams.ts';
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
@@ -62,7 +62,7 @@ async function bindNetwork(options: Omit<NetworkOptions, 'signal'>): Promise<Ope
   const settings: NetworkSettings = networkConfig.resolve(numbers);
   const origins = new Origins(allowList(allow));
   const wanted = await resolveBind(bind);
-  const advertised = await resolveAdvertised(advertise, wanted, interfaceAddresses);
+  const advertised = await resolveAdvertised(advertise, wanted);
   // Other systems do not pass each datagram to the socket that is connected to its sender.
   const isShared = settings.connect && process.platform === 'linux';
   const { udp, tcp, port } = await (isShared ? bindPair(wanted, sharedPort) : bindPair(wanted));
@@ -73,7 +73,9 @@ async function bindNetwork(options: Omit<NetworkOptions, 'signal'>): Promise<Ope
   const shared = { self, family, origins, meter, logger, report, settings };
   const streams = new TcpStreams({ ...shared, server: tcp, localHost, clock });
   const connected = isShared ? { clock, local: { host, port, family } } : undefined;
-  const transport = new UdpTransport({ ...shared, socket: udp, connected });
+  const isPathKnown = isLoopback(host) || numbers.datagramBytesMax !== undefined;
+  const pathPayloadBytes = isPathKnown ? settings.datagramBytesMax : pathBytes;
+  const transport = new UdpTransport({ ...shared, socket: udp, connected, pathPayloadBytes });
   const ending = new Ending();
   const close = (): Promise<void> => ending.end(() => Promise.all([transport.close(), streams.close()]));
   return {
@@ -86,17 +88,6 @@ async function bindNetwork(options: Omit<NetworkOptions, 'signal'>): Promise<Ope
     closed: ending.closed,
     [Symbol.asyncDispose]: close,
   };
-}
-
-function interfaceAddresses(): readonly InterfaceAddress[] {
-  return Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
-}
-
-/** One address of an interface of this host, from `os.networkInterfaces()`. */
-export interface InterfaceAddress {
-  readonly address: string;
-  readonly family: string;
-  readonly internal: boolean;
 }
 
 /**
@@ -115,10 +106,10 @@ export async function resolveBind(bind: string): Promise<Endpoint> {
 export async function resolveAdvertised(
   advertise: string | undefined,
   bound: Endpoint,
-  interfaces: () => readonly InterfaceAddress[],
+  facts?: HostFacts,
 ): Promise<(port: number) => Address> {
   if (advertise === undefined) {
-    const host = isWildcard(bound.host) ? pickInterface(bound, interfaces()) : bound.host;
+    const host = isWildcard(bound.host) ? await ownHost(bound, facts) : bound.host;
     return (port) => formatAddress(host, port);
   }
   const given = isIP(advertise) === 6 ? { host: advertise, port: 0 } : parseAddress(advertise, 0);
@@ -152,11 +143,6 @@ export async function resolveAddress(text: string, options: ResolveAddressOption
   return formatAddress((await resolveHost(host, family)).host, port);
 }
 
-/** True for `0.0.0.0` and `::`. */
-function isWildcard(host: string): boolean {
-  return host === '0.0.0.0' || host === '::';
-}
-
 async function resolveHost(host: string, preferred: Family = 4): Promise<{ host: string; family: Family }> {
   const canonical = canonicalHost(host);
   if (canonical !== undefined) return { host: canonical, family: isIP(canonical) as Family };
@@ -170,12 +156,13 @@ async function resolveHost(host: string, preferred: Family = 4): Promise<{ host:
   throw networkError('NETWORK_HOST_UNKNOWN', { context: { host, reason: 'no addresses' } });
 }
 
-function pickInterface({ host, family }: Endpoint, interfaces: readonly InterfaceAddress[]): string {
-  const name = `IPv${family}`;
-  const usable = interfaces.filter((one) => one.family === name && !one.internal);
-  // A link-local address needs the name of an interface, which differs from host to host.
-  const local = /^(?:fe[89ab]|169\.254\.)/i;
-  const best = usable.find((one) => !local.test(one.address));
-  if (best === undefined) throw networkError('NETWORK_ADVERTISE_UNKNOWN', { context: { host, family: name } });
-  return best.address;
+async function ownHost({ host, family }: Endpoint, facts: HostFacts | undefined): Promise<string> {
+  const chosen = await chooseHostAddress({ family }, facts);
+  if (chosen !== undefined) return chosen.host;
+  const other = family === 4 ? '[::]' : '0.0.0.0';
+  const hasOther = hostAddresses(facts).length > 0;
+  throw networkError('NETWORK_ADVERTISE_UNKNOWN', {
+    context: { host, family: `IPv${family}` },
+    ...(hasOther && { hint: `It has only IPv${family === 4 ? 6 : 4}: bind to ${other} instead.` }),
+  });
 }

@@ -8,9 +8,15 @@ import {
   type OpenOptions,
 } from '@grp/core';
 
+/** Every path carries a datagram of this size, also a tunnel that drops longer ones in silence (RFC 9000 §14). */
+export const pathBytes = 1_200;
+
 /** The settings of a network. */
 export const networkConfig = defineConfig({
-  /** With headers, it fits into an Ethernet frame of 1,500 bytes and most tunnels. memberlist has the same limit. */
+  /**
+   * With headers, it fits into an Ethernet frame of 1,500 bytes. memberlist has the same limit. Unless you set it, or
+   * bind to loopback, links and swim send at most 1,200 bytes, which also pass tunnels.
+   */
   datagramBytesMax: setting(1_400, 'bytes', [64, 65_507]),
   /**
    * The default of Linux is 208 KiB, which about 90 datagrams fill. If the system grants less than requested, this is

@@ -1,7 +1,55 @@
+import type { NetworkInterfaceInfo } from 'node:os';
 import { describe, expect, test } from 'vitest';
 import { allowList, canonicalHost, Endpoints, Origins } from '../src/endpoints.ts';
-import { resolveAdvertised, resolveBind, type InterfaceAddress } from '../src/network.ts';
+import { chooseHostAddress, isBridge, type HostFacts } from '../src/host-address.ts';
+import { resolveAdvertised, resolveBind } from '../src/network.ts';
 import { address } from './helpers.ts';
+
+const interfaces = {
+  lo: ['127.0.0.1/8', '::1/128'],
+  docker0: ['172.17.0.1/16', 'fe80::1/64'],
+  eth0: ['169.254.3.4/16', '10.0.0.5/24', 'fd00:1::5/64'],
+  eth1: ['192.0.2.5/24'],
+  vpn0: ['100.64.0.5/32'],
+};
+const routes = { '10.0.0.': '10.0.0.5', '172.17.': '172.17.0.1', '100.': '100.64.0.5', '198.': '192.0.2.5' };
+
+function factsOf(links: Readonly<Record<string, readonly string[]>>, defaultLink?: string): HostFacts {
+  const infoOf = (link: string, cidr: string) =>
+    ({ address: cidr.split('/')[0], cidr, internal: link === 'lo' }) as NetworkInterfaceInfo;
+  return {
+    interfaces: () =>
+      Object.fromEntries(Object.entries(links).map(([link, all]) => [link, all.map((cidr) => infoOf(link, cidr))])),
+    sourceTo: async (host) => Object.entries(routes).find(([prefix]) => host.startsWith(prefix))?.[1],
+    defaultLink: async () => defaultLink,
+  };
+}
+
+describe('a host with several addresses chooses', () => {
+  test.each([
+    ['the route to a peer', ['100.64.7.7'], undefined, '100.64.0.5', 'the route to 100.64.7.7 uses it'],
+    ['a peer in its own network first', ['198.51.100.1', '10.0.0.9'], undefined, '10.0.0.5', 'route to 10.0.0.9'],
+    ['a bridge if the peers are containers', ['172.17.0.9'], undefined, '172.17.0.1', 'route'],
+    ['its own address if it is the only seed', ['10.0.0.5'], undefined, '10.0.0.5', 'among the seeds'],
+    ['the default route without peers', [], undefined, '192.0.2.5', 'default route'],
+    ['the default route if no peer helps', ['127.0.1.1', '172.17.0.1', 'fd00:1::9'], undefined, '192.0.2.5', 'default'],
+    ['the address by which it is known', ['10.0.0.9'], '100.64.0.5', '100.64.0.5', 'knows this node'],
+    ['anew if it has lost that address', ['10.0.0.9'], '10.7.7.7', '10.0.0.5', 'route'],
+  ])('%s', async (_, peers, kept, host, because) => {
+    const chosen = await chooseHostAddress({ family: 4, kept, peers: async () => peers }, factsOf(interfaces, 'eth1'));
+    expect(chosen).toMatchObject({ host, because: expect.stringContaining(because) as string });
+  });
+
+  test('no bridge of containers, which it knows by name', () => {
+    expect(['docker0', 'br-0a1b2c', 'virbr0', 'cni0', 'podman1'].filter(isBridge)).toHaveLength(5);
+    expect(['eth0', 'br0', 'bond0', 'wg0', 'enp3s0', 'wlan0'].filter(isBridge)).toEqual([]);
+  });
+});
+
+test('a host with one address does not wait for the names of its peers', async () => {
+  const peers = (): Promise<string[]> => new Promise(() => {});
+  expect(await chooseHostAddress({ family: 6, peers }, factsOf(interfaces))).toMatchObject({ host: 'fd00:1::5' });
+});
 
 describe('allow-list', () => {
   test.each([
@@ -69,33 +117,26 @@ describe('endpoints', () => {
 describe('what peers are told', () => {
   const any = { host: '0.0.0.0', port: 0, family: 4 } as const;
   const any6 = { host: '::', port: 0, family: 6 } as const;
-  const one = (text: string, internal = false): InterfaceAddress => ({
-    address: text,
-    family: text.includes(':') ? 'IPv6' : 'IPv4',
-    internal,
-  });
-  const interfaces = [
-    one('127.0.0.1', true),
-    one('169.254.3.4'),
-    one('fe80::1'),
-    one('10.1.2.3'),
-    one('fd00::2'),
-    one('10.9.9.9'),
-  ];
 
   test('is the bound address, or the first real one of the family for a wildcard', async () => {
     const bound = await resolveBind('[0:0::1]:7946');
     expect(bound).toEqual({ host: '::1', port: 7_946, family: 6 });
-    expect((await resolveAdvertised(undefined, bound, () => []))(7_946)).toBe('[::1]:7946');
-    expect((await resolveAdvertised(undefined, any, () => interfaces))(5)).toBe('10.1.2.3:5');
-    expect((await resolveAdvertised(undefined, any6, () => interfaces))(5)).toBe('[fd00::2]:5');
+    expect((await resolveAdvertised(undefined, bound))(7_946)).toBe('[::1]:7946');
+    expect((await resolveAdvertised(undefined, any, factsOf(interfaces, 'eth1')))(5)).toBe('10.0.0.5:5');
+    expect((await resolveAdvertised(undefined, any6, factsOf(interfaces)))(5)).toBe('[fd00:1::5]:5');
   });
 
   test('must be said when no interface has one', async () => {
-    await expect(resolveAdvertised(undefined, any6, () => interfaces.slice(0, 4))).rejects.toMatchObject({
+    await expect(resolveAdvertised(undefined, any6, factsOf({ lo: interfaces.lo }))).rejects.toMatchObject({
       code: 'NETWORK_ADVERTISE_UNKNOWN',
       message: 'This host has no IPv6 address that other nodes could use.',
       hint: expect.stringContaining('advertise') as string,
+    });
+  });
+
+  test('suggests [::] on a host that has only IPv6', async () => {
+    await expect(resolveAdvertised(undefined, any, factsOf({ eth0: ['fd00::2/64'] }))).rejects.toMatchObject({
+      hint: 'It has only IPv6: bind to [::] instead.',
     });
   });
 
@@ -106,11 +147,11 @@ describe('what peers are told', () => {
     ['fd00::7', any6, '[fd00::7]:5'],
     ['[fd00::7]:9', any6, '[fd00::7]:9'],
   ])('may be said: %s', async (advertise, bound, expected) => {
-    expect((await resolveAdvertised(advertise, bound, () => []))(5)).toBe(expected);
+    expect((await resolveAdvertised(advertise, bound))(5)).toBe(expected);
   });
 
   test.each([['[::1]:9'], ['0.0.0.0:9']])('cannot be %s', async (advertise) => {
-    await expect(resolveAdvertised(advertise, any, () => [])).rejects.toMatchObject({
+    await expect(resolveAdvertised(advertise, any)).rejects.toMatchObject({
       code: 'NETWORK_ADVERTISE_INVALID',
     });
   });

@@ -45,7 +45,7 @@ export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGro
   const checked = checkOpenOptions('openGroup', options, checks);
   const { name, group, delivery, quorum, state, hasUniqueNames, config, codec, id: givenId, ...given } = checked;
   const { clock = systemClock(), onError } = given;
-  const own = await openLinks({ ...given, streams: true });
+  const own = await openLinks({ ...given, streams: true, config: { announcesAddress: true } });
   const id = givenId ?? `${name ?? own.self}#${Math.round(clock.wallMs())}`;
   const detector = createHeartbeatDetector({ links: own, id, clock });
   const defer = (callback: () => void): void => void setImmediate(callback);

@@ -129,7 +129,7 @@ async function open<Message>(options: OpenOrderingOptions): Promise<OpenedOrderi
   const { clock = systemClock() } = given;
   const logger = guardedLogger(given.logger);
   const members = wanted?.map((member) => (typeof member === 'string' ? member : { ...member }));
-  const links = await openLinks({ ...given, logger, onError });
+  const links = await openLinks({ ...given, config: { announcesAddress: true }, logger, onError });
   let group: Ordering | undefined;
   const release = async (): Promise<void> => {
     group?.close();
