@@ -159,7 +159,8 @@ export interface Ordering {
   send(payload: Uint8Array): boolean;
   /**
    * Starts the next view. First, the members agree on what the last view delivered. If another view follows meanwhile,
-   * they start again with that one. A view is ignored if its number is not greater than the last one.
+   * they start again with that one. A view is ignored if its number is not greater than the last one. If that
+   * number was used with other members, a warning says so.
    * @throws GrpError ORDERING_VIEW_INVALID, ORDERING_CLOSED
    */
   setView(view: OrderingViewInput): void;

@@ -8,6 +8,7 @@ import {
   type Cancel,
   type Clock,
   type Driver,
+  type GrpError,
   type IterateOptions,
   type Logger,
   type Machine,
@@ -24,10 +25,13 @@ import {
   openChecks,
   reporterOf,
   required,
+  Stalls,
   waitChecks,
+  warnThrough,
   within,
   type OptionChecks,
   type Report,
+  type Stall,
 } from '@grp/core/edge';
 import type {
   Delivery,
@@ -49,6 +53,7 @@ import { OrderingMachine } from './machine.ts';
 import { decodeMessage, encodeMessage, membersMax, type Message } from './messages.ts';
 import { hasRoom } from './sequencer.ts';
 import type { Effect, Input } from './state.ts';
+import { digestOf } from './terms.ts';
 
 /** What ordered delivery runs on. */
 export interface OrderingOptions extends Pick<OpenOptions, 'onError'> {
@@ -97,6 +102,11 @@ export function createOrdering(options: OrderingOptions): Ordering {
 
 type NodeEffect = Effect | { readonly type: 'end' };
 
+/** The views whose members `setView` remembers. */
+const usedViewsMax = 64;
+
+const stallHint = 'If a member has crashed, set a view without it. All members need the same view.';
+
 export class OrderingNode implements Ordering {
   readonly self: OrderingMember;
   readonly order: Order;
@@ -107,6 +117,10 @@ export class OrderingNode implements Ordering {
   readonly #clock: Clock;
   readonly #report: Report;
   readonly #logger: Logger;
+  readonly #warn: (warning: GrpError) => void;
+  readonly #stalls: Stalls;
+  /** A digest of the members of the latest views, by number. */
+  readonly #usedViews = new Map<number, number>();
   readonly #config: OrderingConfig;
   readonly #machine: OrderingMachine;
   readonly #driver: Driver<Input>;
@@ -134,12 +148,14 @@ export class OrderingNode implements Ordering {
     this.#links = links;
     this.#clock = clock;
     this.#logger = logger;
+    this.#warn = (warning) => warnThrough(options.logger, 'ordering.warning', warning);
+    this.#stalls = new Stalls(clock, options.logger, 'ordering.stalled');
     this.#report = reporterOf({ onError, logger }, 'ordering.listener');
     this.#config = orderingConfig.resolve(config);
     this.#machine = new OrderingMachine({ self: { ...this.self }, order, sequencer, config });
     this.#events = new Listeners(['deliver', ...commonEvents], this.#report);
     this.#driver = drive<Input, NodeEffect>({
-      machine: defer === undefined || links.flush === undefined ? this.#machine : this.#flushing(),
+      machine: this.#watched(defer !== undefined && links.flush !== undefined),
       clock,
       perform: (effect) => this.#perform(effect),
       onFatal: (cause) => this.#fail(cause),
@@ -182,6 +198,7 @@ export class OrderingNode implements Ordering {
   setView(view: OrderingViewInput): void {
     this.#checkOpen();
     checkView(view);
+    this.#noteUse(view);
     this.#push({ type: 'view', view: copyOf(view) });
   }
 
@@ -234,11 +251,20 @@ export class OrderingNode implements Ordering {
   #end(error?: Error): void {
     const release = (): void => {
       this.#driver.stop();
+      this.#stalls.stop();
       this.#rejectWaiting(orderingError('ORDERING_CLOSED'));
       this.#events.close();
       for (const cancel of this.#cancels) cancel();
     };
     this.#ending.end(release, error).catch(() => {}); // `closed` has the error
+  }
+
+  #noteUse({ number, members }: OrderingView): void {
+    const used = this.#usedViews;
+    const digest = digestOf(members.flatMap(({ id, address }) => [id, address]));
+    if (!used.has(number)) used.set(number, digest);
+    else if (used.get(number) !== digest) this.#warn(orderingError('ORDERING_VIEW_REUSED', { context: { number } }));
+    if (used.size > usedViewsMax) used.delete(used.keys().next().value as number);
   }
 
   #show(view: OrderingView): OrderingView {
@@ -269,6 +295,10 @@ export class OrderingNode implements Ordering {
         return this.#events.emit('excluded', { number: effect.number });
       case 'gap':
         return this.#events.emit('gap', effect.gap);
+      case 'disagreement': {
+        const { number, peer, difference } = effect;
+        return this.#warn(orderingError('ORDERING_MEMBERS_DISAGREE', { context: { number, peer, difference } }));
+      }
       case 'settled':
         return this.#settle(effect.sequence);
     }
@@ -279,13 +309,23 @@ export class OrderingNode implements Ordering {
     return this.#driver.push(input);
   }
 
-  // A turn has ended already when a deferred step runs: what it sends need not wait for the end of the next one.
-  #flushing(): Machine<Input, NodeEffect> {
+  /** @param flushes a turn has ended already when a deferred step runs: what it sends need not wait for the next one */
+  #watched(flushes: boolean): Machine<Input, NodeEffect> {
     const machine = this.#machine;
+    let before: number | undefined;
+    const describe = (): Stall | undefined => {
+      const { waitsFor } = machine;
+      return waitsFor === undefined ? undefined : { what: `The member ${this.self.id}`, waitsFor, hint: stallHint };
+    };
     return {
       step: (inputs, now) => {
         this.#isStepDue = false;
-        return [...machine.step(inputs, now), { type: 'end' }];
+        const effects = machine.step(inputs, now);
+        const { progress } = machine;
+        if (progress !== before) this.#stalls.progress();
+        before = progress;
+        this.#stalls.set(describe, progress !== undefined);
+        return flushes ? [...effects, { type: 'end' }] : effects;
       },
       nextDeadline: () => machine.nextDeadline(),
     };
@@ -365,6 +405,16 @@ export const orderingError = defineErrors({
     kind: 'usage',
     message: 'The view $number is invalid: $reason.',
     hint: 'A view has a higher number than the one before, and 1 to 256 members with different ids and addresses.',
+  },
+  ORDERING_VIEW_REUSED: {
+    kind: 'usage',
+    message: 'The view $number was ignored, because this number was used before with other members.',
+    hint: 'Give each list of members a higher number than the one before.',
+  },
+  ORDERING_MEMBERS_DISAGREE: {
+    kind: 'conflict',
+    message: 'In view $number, the member at $peer $difference.',
+    hint: 'Give all members the same list in the same order, and the same settings. Otherwise they may wait for ever, or deliver differently.',
   },
   ORDERING_PAYLOAD_TOO_LARGE: {
     kind: 'usage',

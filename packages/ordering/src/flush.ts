@@ -14,6 +14,7 @@ import {
 import { holdRound, type HeldRound, type SenderLog } from './orders.ts';
 import { fits } from './receiving.ts';
 import { FlushState, paceMembers, refuse, transmit, type Epoch, type MemberState } from './state.ts';
+import { tellTerms } from './terms.ts';
 import { install } from './views.ts';
 
 // The change to the next view. Its first member leads three steps. It collects the states of all members. It sends the cut, and
@@ -46,11 +47,18 @@ function othersOf({ members }: OrderingView): readonly Address[] {
 
 /** The members that have not answered yet. */
 export function waitingFor(state: MemberState): readonly NodeId[] {
-  const { target, cut, states, ready } = state.flush;
+  const { target } = state.flush;
+  return target === undefined ? [] : unanswered(state, target).map(({ id }) => id);
+}
+
+function unanswered(state: MemberState, target: OrderingView): readonly OrderingMember[] {
+  const { cut, states, ready } = state.flush;
   const heard = cut === undefined ? states : ready;
-  const members = target?.members ?? [];
-  const isLeader = target !== undefined && leads(state, target);
-  return members.filter((_, rank) => (isLeader ? !heard.has(rank) : rank === 0)).map(({ id }) => id);
+  return target.members.filter((_, rank) => (leads(state, target) ? !heard.has(rank) : rank === 0));
+}
+
+function awaited(state: MemberState, target: OrderingView): readonly Address[] {
+  return unanswered(state, target).flatMap(({ id, address }) => (id === state.self.id ? [] : [address]));
 }
 
 /** The `flush` timer: repeats messages that have no answer. */
@@ -59,6 +67,8 @@ export function retryFlush(state: MemberState): void {
   if (target === undefined) return;
   state.timers.set('flush', state.now + state.config.flushRetryMs * Math.max(1, target.members.length / paceMembers));
   askAgain(state);
+  // After 1, 2, 4, … retries. Members that all take themselves for the leader send nothing else that would be compared.
+  if (Number.isInteger(Math.log2(state.flush.retryCount++))) tellTerms(state, target, awaited(state, target));
   if (stored?.view.number === target.number) tellReady(state, target, stored.position);
   else if (prepare !== undefined) fetchMissing(state, target, prepare);
 }
@@ -109,7 +119,9 @@ function tellReady(state: MemberState, { number: view }: OrderingView, position:
   tellLeader(state, { type: 'ready', view, position });
 }
 
-function tellState(state: MemberState, { number: view }: OrderingView): void {
+function tellState(state: MemberState, target: OrderingView): void {
+  const { number: view } = target;
+  if (!leads(state, target)) tellTerms(state, target, awaited(state, target));
   const { epoch, order, flush, isAble } = state;
   const heard = (epoch?.logs.findLastIndex(({ have }) => have > 0) ?? -1) + 1; // most members of a large group are silent
   if (isAble) tellLeader(state, { type: 'able', view });

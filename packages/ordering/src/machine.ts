@@ -6,6 +6,7 @@ import { acknowledge, askForGaps, remind, tellAgain } from './receiving.ts';
 import { catchUp, onFull, onWritable, resendDue, tellStable } from './sending.ts';
 import { hasRoom, submitAgain } from './sequencer.ts';
 import { MemberState, refuse, type Effect, type Epoch, type Input, type TimerName } from './state.ts';
+import { onTerms } from './terms.ts';
 import { dropEarly, loseOwn, receiveOrdered, settle } from './views.ts';
 
 /** Options of `OrderingMachine`. */
@@ -49,6 +50,16 @@ export class OrderingMachine implements Machine<Input, Effect> {
   /** Own messages that wait to be sent. */
   get outbox(): { readonly messages: number; readonly bytes: number } {
     return { messages: this.#state.outbox.length, bytes: this.#state.outboxBytes };
+  }
+
+  /** Changes when that advances for which this member waits. Undefined: it waits for nothing. */
+  get progress(): number | undefined {
+    return progressOf(this.#state);
+  }
+
+  /** What it waits for, in words. Undefined: the program holds it. */
+  get waitsFor(): string | undefined {
+    return waitsFor(this.#state);
   }
 
   step(inputs: readonly (Input | Wake)[], now: Millis): readonly Effect[] {
@@ -115,6 +126,8 @@ function receive(state: MemberState, { from, message }: Extract<Input, { readonl
     case 'stable':
     case 'submit':
       return receiveOrdered(state, from, message);
+    case 'terms':
+      return onTerms(state, from, message);
     default:
       onFlushMessage(state, from, message);
   }
@@ -202,8 +215,33 @@ function sum<Item>(items: readonly Item[], of: (item: Item) => number): number {
   return items.reduce((total, item) => total + of(item), 0);
 }
 
-/** The members that have not delivered all messages of this one. */
-function lagging(epoch: Epoch | undefined): OrderingStatistics['waitingFor'] {
-  const late = epoch?.receivers.filter(({ marks }) => marks.delivered < epoch.own.have) ?? [];
+// Own messages come first, because the deliveries of others do not help a program that waits for `settled`.
+function progressOf({ flush, epoch, outbox, lastSequence, position }: MemberState): number | undefined {
+  if (flush.target !== undefined) return -1;
+  if (epoch === undefined) return outbox.length > 0 ? -1 : undefined;
+  const { submissions, stable, own, held } = epoch;
+  if (submissions !== undefined && submissions.settled < lastSequence) return submissions.settled;
+  if (outbox.length > 0 || stable < own.have) return stable;
+  return held > 0 ? position : undefined;
+}
+
+function waitsFor(state: MemberState): string | undefined {
+  const { flush, epoch, isHeld } = state;
+  if (flush.target !== undefined) return `${waitingFor(state).join(', ')} to install view ${flush.target.number}`;
+  if (epoch === undefined) return 'a call of setView with a view that contains it';
+  if (isHeld && epoch.sequencer !== undefined) return undefined;
+  // In total order, one member without the messages keeps all others from delivering them.
+  const without = lagging(epoch, 'have');
+  const late = without.length > 0 ? without : lagging(epoch);
+  if (late.length > 0) return `${late.join(', ')} to deliver its messages`;
+  const { members } = epoch.view;
+  if (epoch.isSequenced) return `the sequencer ${members[0]?.id}, or for a member that the sequencer waits for`;
+  const senders = members.filter((_, rank) => (epoch.logs[rank]?.heldBack().rounds ?? 0) > 0);
+  return `${senders.map(({ id }) => id).join(', ')}, whose messages it cannot deliver yet, or for a member that they wait for`;
+}
+
+/** The members that have not delivered, or not received, all messages of this one. */
+function lagging(epoch: Epoch | undefined, mark: 'delivered' | 'have' = 'delivered'): OrderingStatistics['waitingFor'] {
+  const late = epoch?.receivers.filter(({ marks }) => marks[mark] < epoch.own.have) ?? [];
   return late.flatMap(({ rank }) => epoch?.view.members[rank]?.id ?? []);
 }

@@ -150,6 +150,15 @@ const bodies = {
   /** `position`: messages delivered by the group at the end of the cut; 0: not counted by this member. */
   ready: record({ position: number }),
   install: record({ position: number }),
+  /** What the sender has for this view: see `terms.ts`. */
+  terms: record({
+    isAnswer: number,
+    memberSet: number,
+    memberList: number,
+    order: number,
+    sequencer: number,
+    settings: list(number, 64),
+  }),
 };
 
 type Kind = keyof typeof bodies;
@@ -170,6 +179,7 @@ const codes: Readonly<Record<Kind, number>> = {
   install: 14,
   able: 15,
   submit: 16,
+  terms: 18,
 };
 /** A `prepare` for a view with a sequencer. */
 const sequencedPrepare = 17;
@@ -183,9 +193,9 @@ export type MessageOf<Type extends Kind> = Type extends Kind
 /** The cut of the last view. `isSequenced`: the first member of the next view is its sequencer. */
 export type PrepareMessage = MessageOf<'prepare'> & { readonly isSequenced?: boolean | undefined };
 export type OrderMessage = MessageOf<'data' | 'propose' | 'final' | 'ack' | 'stable' | 'submit'>;
-export type FlushMessage = MessageOf<Exclude<Kind, OrderMessage['type'] | 'prepare'>> | PrepareMessage;
+export type FlushMessage = MessageOf<Exclude<Kind, OrderMessage['type'] | 'prepare' | 'terms'>> | PrepareMessage;
 /** Any message between members. */
-export type Message = OrderMessage | FlushMessage;
+export type Message = OrderMessage | FlushMessage | MessageOf<'terms'>;
 
 /** How many rounds of a sender a receiver has. It tells the sender. */
 export type Marks = RecordOf<typeof marks>;

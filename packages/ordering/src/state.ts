@@ -40,6 +40,8 @@ export class MemberState {
   /** The greatest known view number. */
   lastView = 0;
   isExcluded = false;
+  /** The last view about which a difference was reported. */
+  disagreedIn = 0;
   /** Own messages that other members may have delivered, and that are not sent again. */
   unknownCount = 0;
   /** With a sequencer: this member orders nothing. */
@@ -262,6 +264,8 @@ export class FlushState {
   target: OrderingView | undefined;
   ranks: ReadonlyMap<Address, number> = new Map();
   startedAt: Millis = 0;
+  /** How often the timer `flush` has ended for this target. */
+  retryCount = 0;
   /** The cut of the target, once it has arrived. */
   prepare: PrepareMessage | undefined;
   /** The last complete cut. */
@@ -319,5 +323,7 @@ export type Effect =
   /** This member is not in the new view. */
   | { readonly type: 'excluded'; readonly number: number }
   | { readonly type: 'gap'; readonly gap: Gap }
+  /** A peer has other members or settings for this view. `difference` is the rest of a sentence about the peer. */
+  | { readonly type: 'disagreement'; readonly number: number; readonly peer: Address; readonly difference: string }
   /** All own messages up to this one have been delivered by all members. */
   | { readonly type: 'settled'; readonly sequence: number };

@@ -38,6 +38,16 @@ const messages: Readonly<Record<string, Message>> = {
     senders: [],
     isSequenced: true,
   },
+  terms: {
+    type: 'terms',
+    view: 3,
+    isAnswer: 1,
+    memberSet: 7,
+    memberList: 9,
+    order: 2,
+    sequencer: 0,
+    settings: [1_024],
+  },
 };
 const cases: Readonly<Record<string, Case>> = Object.fromEntries(
   Object.entries(messages).map(([name, value]) => [
