@@ -54,8 +54,7 @@ function open(count: number) {
     },
   };
   const state = { serving: true, password: 'forgotten' };
-  const common = { host: '127.0.0.1', token: () => undefined, tls: undefined, config: hostConfig.resolve({}) };
-  const server = createServer({ ...common, clock: new ManualClock(), logger: recordingLogger() });
+  const server = createServer({ config: hostConfig.resolve({}), clock: new ManualClock(), logger: recordingLogger() });
   const resetPassword = async (name: string, password: string): Promise<void> => {
     if (name !== 'ann') throw chatError('CHAT_USER_UNKNOWN');
     state.password = password;

@@ -534,6 +534,7 @@ const warningRules: Readonly<
   replicas: [(name) => `${name} has found replicas that differ`, 'compare them:', 'grp raft verify'],
   'other-group': [(name) => `${name} has met another group`, 'see its state:', 'grp node status'],
   unfounded: [(name) => `A new role of ${name} does not work yet`, 'see its state:', 'grp node status'],
+  'open-clients': [(name) => `${name} accepts clients from all networks`, 'see its ports:', 'grp node status'],
   certificate: [
     (name) => `${name} needs a new certificate`,
     'replace the files of --tls-cert and --tls-key, and let the node read them:',

@@ -142,12 +142,12 @@ interface Query {
 export function overviewRoutes(app: FastifyInstance, parts: OverviewParts): void {
   const { history, admits, tokenOf } = parts;
   const overview = createOverview(parts);
-  app.get('/v1/cluster/overview', async ({ headers }, reply) => {
+  app.get('/v1/cluster/overview', { config: { right: 'read' } }, async ({ headers }, reply) => {
     return compressed(reply, asDocument('cluster.overview', await overview.state(tokenOf(headers.authorization))));
   });
   app.get<{ Querystring: Query }>(
     '/v1/cluster/history',
-    { schema: query },
+    { schema: query, config: { right: 'read' } },
     async ({ headers, query: asked }, reply) => {
       const { kind = 'events', since = '0', node } = asked;
       const token = tokenOf(headers.authorization);
@@ -162,7 +162,7 @@ export function overviewRoutes(app: FastifyInstance, parts: OverviewParts): void
   );
   app.get<{ Querystring: Query }>(
     '/v1/cluster/self/history',
-    { schema: query, config: { admits } },
+    { schema: query, config: { right: 'read', admits } },
     async ({ query: { kind = 'events', since = '0' } }) =>
       asDocument('cluster.self', { documents: { history: history.since(kind, Number(since), ownBytesMax) } }),
   );

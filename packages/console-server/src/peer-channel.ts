@@ -12,6 +12,7 @@ import {
   type StreamHandlers,
   type Streams,
 } from '@grp/core';
+import type { TokenCheck } from '@grp/core/edge';
 import type { EventHub, Subscription } from '@grp/host/api';
 import { sealStreams, type SealStreamsOptions } from '@grp/transport-udp';
 import {
@@ -33,6 +34,9 @@ interface ChannelParts {
   readonly clock: Clock;
   readonly name: () => string;
   readonly token: () => string | undefined;
+  /** The tokens with which others may read. */
+  readonly readers: () => readonly string[];
+  readonly tokens: Pick<TokenCheck, 'onWithdrawn'>;
   /** Answers a GET of this node's HTTP API. */
   readonly get: (path: string) => Promise<{ readonly statusCode: number; readonly body: string }>;
   readonly hub: EventHub;
@@ -154,6 +158,7 @@ function answerQuestion(stream: ByteStream, parts: ChannelParts): StreamHandlers
   let asked = Buffer.alloc(0);
   let isAsked = false;
   let events: Subscription | undefined;
+  let cancelCheck = (): void => {};
   const write = (text: string): boolean => stream.write(Buffer.from(text));
   const finish = (status: number, body = ''): void => {
     write(`${status}\n${body}`);
@@ -172,6 +177,9 @@ function answerQuestion(stream: ByteStream, parts: ChannelParts): StreamHandlers
     events = hub.subscribe({ write, end: () => stream.end(), destroy: () => stream.abort() }, undefined);
     if (events === undefined) return finish(429);
     cancelLimit();
+    cancelCheck = parts.tokens.onWithdrawn(() => {
+      if (refusalOf(path, question, parts) !== undefined) stream.abort();
+    });
     write('200\n');
   };
   return {
@@ -186,6 +194,7 @@ function answerQuestion(stream: ByteStream, parts: ChannelParts): StreamHandlers
     onDrain: () => events?.drained(),
     onClose() {
       cancelLimit();
+      cancelCheck();
       events?.cancel();
     },
   };
@@ -198,11 +207,12 @@ function answerQuestion(stream: ByteStream, parts: ChannelParts): StreamHandlers
 function refusalOf(
   path: string,
   { node, proof }: Readonly<Record<string, unknown>>,
-  { keyring, name, token, clock }: ChannelParts,
+  { keyring, name, token, readers, clock }: ChannelParts,
 ): number | undefined {
   if (node !== name()) return 421;
   if (keyring !== undefined) return undefined;
   if (token() === undefined) return confidential.test(path) ? 403 : undefined;
   const request = { method: 'GET', path, node: name() };
-  return typeof proof === 'string' && isProvenPeer(proof, token(), request, clock.wallMs()) ? undefined : 401;
+  const isProven = (known: string) => typeof proof === 'string' && isProvenPeer(proof, known, request, clock.wallMs());
+  return readers().some(isProven) ? undefined : 401;
 }

@@ -17,13 +17,15 @@ import { clusterEventRoutes, clusterRoutes, localDocuments, peerAdmission, token
 /** Opens the console of a node: its page, and the routes with data of the whole cluster. */
 export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: ConsoleOptions): RunningRole<undefined> {
   const { options, clock, token, host } = context;
+  const { tokens } = context.clients;
+  const admission = { token, readers: () => tokens.secretsWith('read'), name: () => context.name, clock };
   const { events: hub, history } = host;
   const { config, keyring, handshakes, given } = options;
   const { eventClientsMax } = config;
   const api = context.service(httpApi);
   invariant(api !== undefined, 'the HTTP API is opened before the roles that need it');
   const { app } = api;
-  const name = (): string => context.name;
+  const { name } = admission;
   const self = () => ({ name: context.name, http: api.url });
   const peers = (): readonly PeerAddress[] => peersOf(context);
   const groups = (): readonly string[] => host.groups().map((group) => group.name);
@@ -35,7 +37,7 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
   const { keyFile, tokenFile } = given;
   const settings = { keyFile: keyFile && resolve(keyFile), tokenFile: tokenFile && resolve(tokenFile), dfsReplicas };
   const get = (url: string) => app.inject({ url, headers: defined({ authorization: token() && `Bearer ${token()}` }) });
-  const channel = openPeerChannel({ ports: host.statusStreams, keyring, handshakes, clock, name, token, get, hub });
+  const channel = openPeerChannel({ ...admission, ports: host.statusStreams, keyring, handshakes, tokens, get, hub });
   const local = async (shown: string | undefined) => ({
     ...(await localDocuments(app, { clock, token: shown, groups: groups() })),
     'node.settings': settings,
@@ -51,9 +53,9 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
   return {
     routes() {
       const disk = () => diskContents(context.dataDir?.folder);
-      clusterRoutes(app, { cluster, clock, token, name, groups, disk, hub, eventClientsMax, recording: given.record });
+      clusterRoutes(app, { ...admission, cluster, groups, disk, hub, eventClientsMax, recording: given.record });
       clusterEventRoutes(app, events, eventClientsMax);
-      const admits = peerAdmission({ token, name, clock });
+      const admits = peerAdmission(admission);
       overviewRoutes(app, {
         cluster,
         clock,

@@ -64,6 +64,8 @@ interface RouteParts extends Pick<LocalOptions, 'disk'> {
   readonly cluster: ClusterView;
   readonly clock: Clock;
   readonly token: () => string | undefined;
+  /** The tokens with which others may read. */
+  readonly readers: () => readonly string[];
   readonly name: () => string;
   /** The names of this node's raft groups. */
   readonly groups?: () => readonly string[];
@@ -94,7 +96,7 @@ const stretchSchema = {
 function recordingRoutes(
   app: FastifyInstance,
   { cluster, token, name, recording }: RouteParts,
-  config: { readonly admits: (request: FastifyRequest) => boolean },
+  config: { readonly right: 'read'; readonly admits: (request: FastifyRequest) => boolean },
 ): void {
   interface Query {
     readonly from?: string;
@@ -122,16 +124,18 @@ function recordingRoutes(
   });
 }
 
-/** Another node proves that it knows the token instead of sending it. */
-export function peerAdmission({ token, name, clock }: Pick<RouteParts, 'token' | 'name' | 'clock'>) {
+/** Another node proves that it knows a token instead of sending it. */
+export function peerAdmission({ readers, name, clock }: Pick<RouteParts, 'readers' | 'name' | 'clock'>) {
   return ({ method, url, headers }: FastifyRequest): boolean =>
-    isProvenPeer(headers.authorization, token(), { method, path: url, node: name() }, clock.wallMs());
+    readers().some((token) =>
+      isProvenPeer(headers.authorization, token, { method, path: url, node: name() }, clock.wallMs()),
+    );
 }
 
 /** `/v1/cluster/self`: all documents and events of this node. `/v1/cluster/nodes`: the documents of all nodes. */
 export function clusterRoutes(app: FastifyInstance, parts: RouteParts): void {
   const { cluster, clock, token, hub, eventClientsMax } = parts;
-  const config = { admits: peerAdmission(parts) };
+  const config = { right: 'read', admits: peerAdmission(parts) } as const;
   recordingRoutes(app, parts, config);
   interface Query {
     readonly members?: 'true' | 'false';
@@ -159,7 +163,7 @@ export function clusterRoutes(app: FastifyInstance, parts: RouteParts): void {
 
 /** `/v1/cluster/events`: the events of all nodes, each with the name of its node (server-sent events). */
 export function clusterEventRoutes(app: FastifyInstance, events: ClusterEvents, eventClientsMax: number): void {
-  app.get('/v1/cluster/events', { exposeHeadRoute: false }, async ({ headers }, reply) =>
+  app.get('/v1/cluster/events', { exposeHeadRoute: false, config: { right: 'read' } }, async ({ headers }, reply) =>
     streamEvents(reply, {
       subscribe: (sink) => events.subscribe(sink, tokenOf(headers.authorization)),
       max: eventClientsMax,

@@ -39,6 +39,7 @@ async function consoleApi(options: TestApiOptions = {}, parts: Partial<ClusterPa
     ...parts,
   });
   clusterRoutes(api.server.app, {
+    readers: () => api.tokens.secretsWith('read'),
     cluster: view,
     clock: systemClock(),
     token: () => options.token,

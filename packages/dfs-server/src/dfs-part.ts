@@ -120,7 +120,7 @@ export class DfsPart {
     store: BlobStore,
     marks: Readonly<Record<'newDisk' | 'unnamed', string>>,
   ) {
-    const { name, clock, random, logger, options, own, recorder, report: onError } = context;
+    const { name, clock, random, logger, own, recorder, report: onError } = context;
     this.#context = context;
     const streams = encrypted(context, context.network.streams);
     this.#streams = streams;
@@ -162,10 +162,12 @@ export class DfsPart {
     this.client = this.#openClient();
     this.objects = { client: this.#openClient({ anyNames: true }), group: this.group };
     const objects = guardingQuotas(this.#openObjectStore(), levels);
+    // S3 clients sign their requests, and most cannot send a certificate.
+    const listener = context.clients.listener('s3', { asksCertificate: false });
     this.s3 =
       own.s3 === undefined
         ? undefined
-        : new S3Server({ store: objects, clock, logger, onError, domains, tls: options.tls, config: own.s3Server });
+        : new S3Server({ store: objects, clock, logger, onError, domains, listener, config: own.s3Server });
     // The S3 server at once knows the changes that are made here.
     this.access = this.s3?.access ?? new Access(objects, clock);
     this.#local = { client: this.#openLocalClient(), group: this.group };

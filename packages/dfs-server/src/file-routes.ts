@@ -156,6 +156,18 @@ export function takesObjects(request: FastifyRequest, userOf?: unknown): boolean
   return userOf === undefined && headerOf(request, 'grp-objects') === 'true';
 }
 
+/** The files of the chat's rooms. Each room has a directory with its id, such as `.rooms/general/`. */
+export const roomsFolder = '.rooms/';
+
+/** Files of rooms are private messages, and objects can have the secrets of S3 keys. So may a name that is invalid. */
+function isConfidential(request: FastifyRequest): boolean {
+  try {
+    return takesObjects(request) || nameInUrl(request.url).startsWith(roomsFolder);
+  } catch {
+    return true;
+  }
+}
+
 /** `/v1/dfs/files/NAME`: reads and writes files as streams. */
 export function fileRoutes(app: FastifyInstance, parts: FileParts): void {
   const { transfers, clock } = parts;
@@ -172,7 +184,7 @@ export function fileRoutes(app: FastifyInstance, parts: FileParts): void {
     scope.removeAllContentTypeParsers();
     scope.addContentTypeParser('*', (_request, _payload, done) => done(null));
     const path = `${filesPath}*`;
-    const reads = inQuery({ flags: fileQuery.get });
+    const reads = { ...inQuery({ flags: fileQuery.get }), config: { right: 'read', isConfidential } as const };
     const puts = { ...inQuery({ flags: fileQuery.put }), config: { streams: true } };
     scope.put<Taking<'put'>>(path, puts, async (request, reply) => {
       transfers.begin(request, reply, clock);

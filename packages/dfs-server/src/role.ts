@@ -17,7 +17,7 @@ import { inventoryRoute } from './inventory.ts';
 import { markNewDisk } from './new-disk.ts';
 import type { DfsRoleOptions } from './options.ts';
 import { dfsApi } from './routes.ts';
-import { s3Api } from './s3-routes.ts';
+import { endKeys, s3Api } from './s3-routes.ts';
 import { dfsCapacities, limitedMeta } from './state.ts';
 
 const folder = 'dfs';
@@ -48,7 +48,6 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
     ...(s3 && { listen: async () => s3.endpoints, status: () => ({ s3: s3.summary() }) }),
     start: () => part.start(),
     stop: (how) => part.stop(how),
-    reload: (tls) => part.s3?.setTls(tls),
     started: () => part.hasStarted,
     notReady: () => part.notReady(),
     warning: () => part.unnamed.warning() ?? part.registration.warning() ?? part.limits.warning(),
@@ -69,6 +68,7 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
       followRights(fastifyOf(router), part.access, userOf);
       dfsRoutes(fastifyOf(router), part, { ...context, userOf });
     },
+    endKeys: (isClosed) => endKeys(part.access, isClosed),
     metrics: (registry) => dfsMetrics(part, registry),
   };
 }

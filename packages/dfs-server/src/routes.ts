@@ -34,6 +34,7 @@ export const fileQuery = {
 /** `/v1/dfs/…`, except the content of files and the inventory, which are streams. */
 export const dfsApi = {
   ls: get('/v1/dfs/ls', {
+    right: 'read',
     aliases: ['/v1/dfs/list', '/v1/dfs/files'],
     summary: 'List files and the nodes that store them',
     description: 'Lists the files whose names start with PREFIX, in alphabetical order.',
@@ -63,6 +64,7 @@ export const dfsApi = {
   }),
   versions: get('/v1/dfs/versions', {
     summary: 'List the versions of a file, newest first',
+    right: 'read',
     description: `VERSION is the number for "dfs get --version". It never changes, and has gaps because all files share one counter. ORDER counts the versions that the store still keeps, from the oldest one.
 Removing a file also creates a version. To save several: grp dfs get-versions NAME N FOLDER`,
     examples: {
@@ -83,6 +85,7 @@ Removing a file also creates a version. To save several: grp dfs get-versions NA
   }),
   stat: get('/v1/dfs/stat', {
     summary: "Show a file's version, checksum and copies",
+    right: 'read',
     description:
       'A copy is live or down. With --verify, the nodes read their copies, which can then also be missing or altered.',
     examples: {
@@ -112,6 +115,7 @@ Removing a file also creates a version. To save several: grp dfs get-versions NA
   }),
   store: get('/v1/dfs/store', {
     summary: 'Show what one node stores',
+    right: 'read',
     description: 'Shows the content on the disk of the node in --node, with the file names that it knows.',
     examples: {
       'The third node': 'grp dfs store --node n3',
@@ -133,6 +137,7 @@ Removing a file also creates a version. To save several: grp dfs get-versions NA
   }),
   repair: get('/v1/dfs/repair', {
     summary: 'Show the state of the repair',
+    right: 'read',
     flags: { local: toggle('') },
     ignoresUnknown: true,
     answer: (dfs: DfsRequests, input, { signal }) => dfs.repair({ ...input, signal }),

@@ -61,6 +61,36 @@ function bucketsText(buckets: readonly (BucketDocument & Partial<BucketSpace>)[]
   ]);
 }
 
+/** `RO=none` or `bob=none` must not look like a success while `ro` or `@bob` keeps the right. */
+function checkTakenBack({ name, rights = {} }: Bucket, allow: Readonly<Record<string, string>>): void {
+  const plain = (user: string): string => user.toLowerCase().replace(/^@/, '');
+  for (const [user, right] of Object.entries(allow)) {
+    if (right !== 'none' || Object.hasOwn(rights, user)) continue;
+    const meant = Object.keys(rights).find((other) => plain(other) === plain(user) && !Object.hasOwn(allow, other));
+    if (meant === undefined) continue;
+    throw new GrpError({
+      code: 'NODE_REQUEST_INVALID',
+      kind: 'usage',
+      message: `${JSON.stringify(user)} has no right to the bucket ${name}, but ${JSON.stringify(meant)} has one.`,
+      hint: `To take it back: --allow ${meant}=none`,
+    });
+  }
+}
+
+/** Removes the keys of closed accounts of the chat, whose user is `@NAME`. Resolves with their ids. */
+export async function endKeys(access: Access, isClosed: (account: string) => boolean): Promise<readonly string[]> {
+  const ids = (await access.keys())
+    .filter(({ user }) => user.startsWith('@') && isClosed(user.slice(1)))
+    .map(({ id }) => id);
+  for (const id of ids) {
+    await access.removeKey(id).catch((cause: unknown) => {
+      // Another node was faster.
+      if (!(cause instanceof GrpError) || cause.code !== 'S3_KEY_UNKNOWN') throw cause;
+    });
+  }
+  return ids;
+}
+
 const right = { type: 'string', enum: ['read', 'write', 'owner', 'none'] };
 const rightsSchema = { type: 'object', maxProperties: 64, additionalProperties: right } as const;
 
@@ -91,6 +121,7 @@ export const s3Api = {
   }),
   key: post('/v1/dfs/key', {
     summary: 'Create a key for an S3 client',
+    logs: ['user', 'readOnly'],
     description:
       'The key belongs to a person or a program, who can have several. The secret is shown only once. Take a key back with "dfs revoke".',
     examples: {
@@ -114,6 +145,7 @@ export const s3Api = {
   }),
   revoke: post('/v1/dfs/revoke', {
     summary: 'Take back a key of an S3 client',
+    logs: ['id'],
     description: 'From then on, requests with this key fail.',
     examples: {
       'A key from "dfs keys"': 'grp dfs revoke GRP0123456789ABCDEFG',
@@ -128,6 +160,7 @@ export const s3Api = {
   }),
   buckets: get('/v1/dfs/buckets', {
     summary: 'List the buckets of S3 clients',
+    right: 'read',
     description: `Shows who owns each bucket, who else may use it, whether it keeps all versions, and how much it contains. Each copy takes as much space.
 UNFINISHED are uploads that were not completed. They are deleted after 7 days.`,
     examples: { 'All of them': 'grp dfs buckets', 'For a script': 'grp dfs buckets --json' },
@@ -144,6 +177,7 @@ UNFINISHED are uploads that were not completed. They are deleted after 7 days.`,
   }),
   bucket: post('/v1/dfs/bucket', {
     summary: 'Create a bucket, or change who may use it',
+    logs: ['name', 'owner', 'allow'],
     description: `Files whose names begin with NAME/ are the objects of the bucket, also those that exist already.
 People and programs are those that have keys. "*" is everybody, also without a key.`,
     examples: {
@@ -164,6 +198,7 @@ People and programs are those that have keys. "*" is everybody, also without a k
       const limit = quota === undefined ? {} : { quota: bytesOf(quota) };
       if (owner !== undefined) await access.createBucket({ name, owner }, true);
       const bucket = await access.changeBucket(name, (known) => {
+        checkTakenBack(known, allow);
         const rights = Object.entries({ ...known.rights, ...allow }).filter(([, right]) => right !== 'none');
         const versioning =
           versions === 'on' ? 'Enabled' : known.versioning && versions === 'off' ? 'Suspended' : undefined;

@@ -226,9 +226,13 @@ async function stopMember({ clock, logger }: GmsContext, group: GroupHandle, how
 export function gmsRoutes(app: Router, options: GmsRouteOptions): void {
   const { tail, tailClientsMax: max } = options;
   serve(app, gmsApi, options);
-  app.get('/v1/gms/tail', { ...inQuery({}), exposeHeadRoute: false }, async (_request, reply) => {
-    streamEvents(reply, { subscribe: (sink) => tail.subscribe(sink, undefined), max, format: tail.format });
-  });
+  app.get(
+    '/v1/gms/tail',
+    { ...inQuery({}), exposeHeadRoute: false, config: { right: 'read' } },
+    async (_request, reply) => {
+      streamEvents(reply, { subscribe: (sink) => tail.subscribe(sink, undefined), max, format: tail.format });
+    },
+  );
 }
 
 /** What has happened here since the start. */

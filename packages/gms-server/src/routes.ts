@@ -138,10 +138,12 @@ function partFailure(cause: unknown, context: Readonly<Record<'sent' | 'count' |
 export const gmsApi = {
   view: get('/v1/gms/view', {
     summary: 'Show the members of the group',
+    right: 'metrics',
     answer: ({ facts }: GmsRouteOptions) => viewDocument(facts),
   }),
   workers: get('/v1/gms/workers', {
     summary: 'Show the colour that this node has in the demonstration of a group',
+    right: 'metrics',
     answer: ({ facts }: GmsRouteOptions) => workerDocument(facts),
   }),
   mcast: post('/v1/gms/mcast', {

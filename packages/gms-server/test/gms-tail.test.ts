@@ -19,8 +19,7 @@ function open(given: Parameters<typeof hostConfig.resolve>[0] = {}) {
   const config = hostConfig.resolve(given);
   const clock = new ManualClock();
   const tail = new EventHub(clock, config, tailLines);
-  const common = { host: '127.0.0.1', token: () => undefined, tls: undefined };
-  const server = createServer({ ...common, config, clock, logger: recordingLogger() });
+  const server = createServer({ config, clock, logger: recordingLogger() });
   gmsRoutes(server.app, {
     facts: {} as never,
     tail,

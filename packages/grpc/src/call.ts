@@ -40,7 +40,7 @@ export interface CallOptions {
   readonly later: (work: () => void) => void;
   /** Whether this client has used up its time, so that further messages must wait. */
   readonly isLate: () => boolean;
-  readonly errorOf: (cause: unknown, path: string) => GrpcStatus;
+  readonly errorOf: (cause: unknown, path: string, peer?: string) => GrpcStatus;
 }
 
 /** One call of a client. */
@@ -118,7 +118,8 @@ export class GrpcCall implements StreamHandlers {
   }
 
   fail(cause: unknown): void {
-    if (!this.isOver) this.end(cause instanceof StatusError ? cause.status : this.#options.errorOf(cause, this.path));
+    if (!this.isOver)
+      this.end(cause instanceof StatusError ? cause.status : this.#options.errorOf(cause, this.path, this.peer));
   }
 
   /** Makes the response in the client's turn, and sends it. */

@@ -4,7 +4,16 @@ import type { RequestListener, Server as HttpServer } from 'node:http';
 import { createServer, isIP, type AddressInfo, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
 import { parseAddress, type Address, type Cancel, type Clock, type Millis } from '@grp/core';
-import { checkOptions, checkValue, is, required, secret, type OptionChecks } from '@grp/core/edge';
+import {
+  checkOptions,
+  checkValue,
+  is,
+  required,
+  secret,
+  type ClientListener,
+  type ClientPort,
+  type OptionChecks,
+} from '@grp/core/edge';
 import { type CallHandlers, type CallOptions, GrpcCall } from './call.ts';
 import { type GrpcStatus, StatusError, status } from './status.ts';
 import { Http2Connection, outputBytes, turnMs } from './http2/connection.ts';
@@ -28,6 +37,8 @@ export type GrpcMethods = ReadonlyMap<string, GrpcMethod>;
 export interface GrpcServerOptions {
   readonly clock: Clock;
   readonly tls?: GrpcServerTls | undefined;
+  /** The listener of a node. With it, the server opens no socket of its own, and the listener does TLS. */
+  readonly listener?: ClientListener<Socket> | undefined;
   /** The largest message that a client may send. */
   readonly requestBytesMax: number;
   /** The most open connections (default 10,000). Further ones are closed. */
@@ -37,8 +48,11 @@ export interface GrpcServerOptions {
   readonly methods: GrpcMethods;
   /** Answers requests of HTTP/1.1 on the same port. Without it, such clients are refused. */
   readonly http1?: RequestListener | undefined;
-  /** The status for the error of a failed call. Not used for a `StatusError`, which has its own. */
-  readonly errorOf: (cause: unknown, path: string) => GrpcStatus;
+  /**
+   * The status for the error of a failed call. Not used for a `StatusError`, which has its own.
+   * @param peer the client's IP address
+   */
+  readonly errorOf: (cause: unknown, path: string, peer?: string) => GrpcStatus;
 }
 
 const tlsCheck = secret(is.recordOf(is.anything));
@@ -47,6 +61,7 @@ const amountCheck = is.numeric(is.number({ min: 0, max: Infinity }));
 const optionChecks: OptionChecks<GrpcServerOptions> = {
   clock: required(is.objectWith('now', 'wakeAt')),
   tls: tlsCheck,
+  listener: is.objectWith('listen'),
   requestBytesMax: amountCheck,
   connectionsMax: amountCheck,
   waitingBytesMax: amountCheck,
@@ -67,6 +82,8 @@ export class GrpcServer {
   readonly #options: GrpcServerOptions;
   /** One for each address of the host's name. */
   readonly #servers: (Server | TlsServer)[] = [];
+  /** Instead of `#servers`, with the option `listener`. */
+  #port: ClientPort | undefined;
   #tls: GrpcServerTls | undefined;
   readonly #connections = new Set<GrpcConnection>();
   /** All sockets, also those that have sent nothing. */
@@ -91,6 +108,16 @@ export class GrpcServer {
   /** Listens on all addresses of the host's name. Port 0 takes a free one. Rejects with the error of the system. */
   async start(bind: Address): Promise<{ readonly port: number }> {
     const { host, port: wanted } = parseAddress(bind);
+    const { listener, connectionsMax = connectionsMaxDefault } = this.#options;
+    if (listener !== undefined) {
+      const accept = (socket: Socket): void => this.#accept(socket);
+      this.#port = await listener.listen(
+        { host, port: wanted },
+        { accept, protocols: this.#protocols, connectionsMax },
+      );
+      this.#look();
+      return { port: this.#port.port };
+    }
     const addresses = isIP(host) === 0 ? (await lookup(host, { all: true })).map(({ address }) => address) : [host];
     const missing: unknown[] = [];
     let port = wanted;
@@ -118,12 +145,18 @@ export class GrpcServer {
     for (const server of this.#servers) if ('setSecureContext' in server) server.setSecureContext(contextOf(tls));
   }
 
+  /** The calls that have not ended. */
+  calls(): readonly GrpcCall[] {
+    return [...this.#connections].flatMap((connection) => connection.calls());
+  }
+
   /** Waits up to `graceMs` for calls to end, then cancels them. */
   async close(graceMs: Millis): Promise<void> {
     checkValue('close', 'graceMs', graceMs ?? 0, is.either(amountCheck, is.number()));
     this.#cancelLook();
     const { clock } = this.#options;
     const closed = this.#servers.map((server) => new Promise((resolve) => void server.close(resolve)));
+    if (this.#port !== undefined) closed.push(this.#port.close());
     for (const connection of this.#connections) connection.shutDown();
     if (this.#connections.size > 0) {
       await new Promise<void>((resolve) => {
@@ -135,14 +168,19 @@ export class GrpcServer {
       });
     }
     for (const socket of this.#sockets) socket.destroy();
+    this.#port?.abort();
     this.#http1?.close();
     await Promise.all(closed);
   }
 
+  /** Clients of gRPC offer only HTTP/2. Others, such as curl, offer both and must get HTTP/1.1. */
+  get #protocols(): string[] {
+    return this.#http1 === undefined ? ['h2'] : ['http/1.1', 'h2'];
+  }
+
   async #listen(host: string, port: number): Promise<number> {
     const accept = (socket: Socket): void => this.#accept(socket);
-    const ALPNProtocols = this.#http1 === undefined ? ['h2'] : ['h2', 'http/1.1'];
-    const options = { ALPNProtocols, handshakeTimeout: handshakeMs, noDelay: true };
+    const options = { ALPNProtocols: this.#protocols, handshakeTimeout: handshakeMs, noDelay: true };
     const server =
       this.#tls === undefined
         ? createServer({ noDelay: true }, accept)
@@ -338,6 +376,10 @@ class GrpcConnection {
     socket.on('error', () => {});
     socket.on('close', () => this.#http2.close());
     this.#schedule();
+  }
+
+  calls(): readonly GrpcCall[] {
+    return this.#http2.handlers().filter((call): call is GrpcCall => call instanceof GrpcCall && !call.isOver);
   }
 
   /** Accepts no new calls, and ends the connection after the last one. */

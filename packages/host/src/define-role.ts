@@ -41,6 +41,7 @@ const portChecks: OptionChecks<RolePort> = {
   offset: is.anything,
   protectedBy: is.oneOf('key', 'tls'),
   isOpenedByRole: is.boolean,
+  isForClients: is.boolean,
   isInClusterFile: is.boolean,
   answersStatus: is.boolean,
   connects: is.boolean,

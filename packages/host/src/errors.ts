@@ -36,8 +36,8 @@ export const nodeError = defineErrors({
   NODE_OPTION_INVALID: { kind: 'usage', message: '$option: $problem.' },
   NODE_TOKEN_NEEDED: {
     kind: 'usage',
-    message: 'Other hosts can reach the HTTP API on $host, so it needs a token.',
-    hint: 'Set --token-file (and --tls-cert and --tls-key), or listen on 127.0.0.1.',
+    message: 'Other hosts can reach the HTTP API on $host, so it needs a token or client certificates.',
+    hint: 'Set --token-file or --tls-client-ca (and --tls-cert and --tls-key), or listen on 127.0.0.1.',
   },
   NODE_FILE_UNREADABLE: { kind: 'not-found', message: 'Cannot read $file: $problem.', hint: 'Check the path.' },
   NODE_FILE_PERMISSIONS: {
@@ -48,11 +48,11 @@ export const nodeError = defineErrors({
   NODE_KEY_INVALID: {
     kind: 'usage',
     message: 'Line $line of $file is not a key: it needs 16, 24 or 32 bytes in base64 or hex.',
-    hint: 'To create one: (umask 077; head -c 32 /dev/urandom | base64 > $file)',
+    hint: 'Each line is TOKEN [name=NAME] [right=all|read|metrics]. To create a file: (umask 077; head -c 32 /dev/urandom | base64 > $file)',
   },
   NODE_TOKEN_INVALID: {
     kind: 'usage',
-    message: '$file contains no valid token: it needs one line of 16 to 512 visible characters.',
+    message: 'The token file $file is invalid: $problem.',
     hint: 'To create one: (umask 077; head -c 32 /dev/urandom | base64 > $file)',
   },
   NODE_TLS_INVALID: {
@@ -265,6 +265,11 @@ export const httpError = defineErrors({
     kind: 'denied',
     message: 'A valid bearer token is needed.',
     hint: "Send the header authorization: Bearer TOKEN, with the token from the node's token file.",
+  },
+  NODE_RIGHT_MISSING: {
+    kind: 'denied',
+    message: 'The token $name may not do this: it needs the right $right.',
+    hint: "Use another token, or change its right in the node's token file.",
   },
   NODE_EVENTS_FULL: {
     kind: 'failure',

@@ -3,7 +3,7 @@ import { performance } from 'node:perf_hooks';
 import type { HandshakeReport } from '@grp/transport-udp';
 import type { RoleCapacity } from './capacity.ts';
 import type { DiskStatus } from './data-dir.ts';
-import { Registry } from './metrics.ts';
+import { Registry, type Sample } from './metrics.ts';
 import { processLimits } from './process-limits.ts';
 import type { NodeWarning, NotReady } from './status.ts';
 
@@ -16,6 +16,7 @@ interface NodeMetricsOptions {
   readonly warnings: () => readonly NodeWarning[];
   readonly capacities?: () => readonly RoleCapacity[];
   readonly connectionsRefused?: () => number;
+  readonly clientsRefused?: () => readonly Sample[];
   readonly timerDelayMs: () => number;
   /** The disk of the data folder, if there is one. */
   readonly disk: () => DiskStatus | undefined;
@@ -56,12 +57,7 @@ export function createMetrics(options: NodeMetricsOptions, registry = new Regist
       (all) => all.map(({ role, name, max }) => [{ role, limit: name }, max]),
     ],
   });
-  registry.add(() => options.connectionsRefused?.(), {
-    grp_node_connections_refused_total: [
-      'Connections that were closed to keep file descriptors free.',
-      (count) => count,
-    ],
-  });
+  refusalMetrics(options, registry);
   registry.add(() => options.handshakes?.(), {
     grp_node_handshakes_total: [
       'Encrypted streams by handshake: tls, old, or old-refused if the old one is switched off.',
@@ -97,6 +93,21 @@ export function createMetrics(options: NodeMetricsOptions, registry = new Regist
   });
   processMetrics(registry);
   return registry;
+}
+
+function refusalMetrics(options: NodeMetricsOptions, registry: Registry): void {
+  registry.add(() => options.connectionsRefused?.(), {
+    grp_node_connections_refused_total: [
+      'Connections that were closed to keep file descriptors free.',
+      (count) => count,
+    ],
+  });
+  registry.add(() => options.clientsRefused?.(), {
+    grp_node_clients_refused_total: [
+      'Refused connections and requests of clients, by port and reason: network, tls, certificate, no-token, wrong-token, right or denied.',
+      (samples) => samples,
+    ],
+  });
 }
 
 function processMetrics(registry: Registry): void {

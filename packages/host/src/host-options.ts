@@ -69,6 +69,7 @@ export const commonChecks: OptionChecks<CommonOptions> = {
   duplicate: is.anything,
   seed: is.either(is.number(), is.name),
   allow: is.listOf(is.string),
+  allowClients: is.listOf(is.string),
   clusterConfig: file,
   bootstrap: is.flag,
   raftPlaintext: is.oneOf('auto', 'accept', 'refuse'),

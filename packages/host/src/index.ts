@@ -7,6 +7,7 @@
  * @module
  */
 export { defineConfig, flag, fractional, GrpError, setting } from '@grp/core';
+export type { ClientListener, ClientPort, TokenRight } from '@grp/core/edge';
 export { asDocument } from './api/documents.ts';
 export { choice, optional, pairs, text, texts, toggle, whole, type Field } from './api/fields.ts';
 export { get, post, type Route } from './api/route.ts';
@@ -19,6 +20,7 @@ export type { HttpReply, HttpRequest, Router } from './http/router.ts';
 export { serve } from './http/serve.ts';
 export type { ClusterMember, Membership } from './membership.ts';
 export type { Registry } from './metrics.ts';
+export type { Clients } from './options.ts';
 export type { Impaired, RolePort, RoleStop, Unready } from './ports.ts';
 export type { Replicated, ReplicatedMachine } from './raft/replicate.ts';
 export type { Role, RoleContext, RoleDefinition, RoleFactory } from './role.ts';

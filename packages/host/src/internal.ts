@@ -27,7 +27,9 @@ export { arrangeRoles, isReplicated, listedRoles, withDefault } from './role-lis
 export type { OfflineState } from './role.ts';
 export { checkSettings, checksOf, optionsOfSection, tablesOf, type DeclaredOptions } from './role-options.ts';
 export type { Endpoints, Forgetting, Obstacle, Peer, RetireProgress } from './running-role.ts';
-export { keyFingerprint, parseKey, readKeyFile, readTokenFile, type TlsFiles } from './secrets.ts';
+export { keyFingerprint, parseKey, readKeyFile, readTokenFile } from './secrets.ts';
+export type { TlsFiles } from './clients/tls-files.ts';
+export { Tokens } from './clients/tokens.ts';
 export type { NodeState } from './status.ts';
 export { settlesWithin } from './waiting.ts';
 export { realParts, assembleHost } from './create-host.ts';

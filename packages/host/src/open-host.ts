@@ -3,6 +3,7 @@ import { checkValue, is, reporterOf, within, type Report } from '@grp/core/edge'
 import manifest from '../package.json' with { type: 'json' };
 import { unprotectedPorts } from './addresses.ts';
 import type { RoleCapacity } from './capacity.ts';
+import { ClientPorts } from './clients/client-ports.ts';
 import { ConnectionGuard } from './connection-guard.ts';
 import { forbiddenIn, type DataDir, type DataDisk } from './data-dir.ts';
 import { nodeError } from './errors.ts';
@@ -22,7 +23,7 @@ import type { Departure } from './raft/departure.ts';
 import type { HostedGroup } from './raft/hosted-group.ts';
 import type { RaftHost } from './raft/raft-host.ts';
 import { noteEvent, type Recorder } from './record.ts';
-import { followSecrets, type LiveSecrets } from './reload.ts';
+import { secretsReload } from './reload.ts';
 import { blamed, guardRole, onceEach } from './role-guard.ts';
 import { isReplicated, listedRoles } from './role-list.ts';
 import type { HostControl, Role, RoleContext, ServiceOf } from './role.ts';
@@ -70,7 +71,7 @@ export class OpenHost {
   readonly #events: EventHub;
   readonly #listeners: Events<HostEvent>;
   readonly #report: Report;
-  readonly #secrets: LiveSecrets;
+  readonly #clients: ClientPorts;
   readonly #lifecycle: Lifecycle;
   readonly #readiness: Readiness;
   readonly #seeds: SeedWatch;
@@ -103,7 +104,7 @@ export class OpenHost {
     this.#events = new EventHub(clock, config);
     this.#report = reporterOf({ onError: given.onError, logger });
     this.#listeners = hostEvents(this.#report);
-    this.#secrets = followSecrets(options, () => this.#roles.values());
+    this.#clients = new ClientPorts(options, clock, () => this.#allPorts());
     this.#lifecycle = new Lifecycle({
       clock,
       logger,
@@ -132,7 +133,8 @@ export class OpenHost {
       groups: () => this.#groups(),
       capacities: () => this.#capacities(),
       disk,
-      tls: this.#secrets.tls,
+      tls: () => this.#clients.tls(),
+      openClients: () => this.#clients.warning(),
       isAwaited: (role) => this.#isAwaited(role),
       silentSeeds: () => this.#seeds.silent(),
       retirement: () => this.#departure?.warning(),
@@ -157,6 +159,7 @@ export class OpenHost {
       warnings: () => this.#readiness.warnings(),
       capacities: () => this.#capacities(),
       connectionsRefused: () => this.#connections?.refusedCount ?? 0,
+      clientsRefused: () => this.#clients.refusals(),
       timerDelayMs: () => this.#readiness.process.delayMs,
       disk: () => disk?.status(),
       handshakes: () => options.keyring && options.handshakes.meter.report(),
@@ -177,11 +180,14 @@ export class OpenHost {
     const control = this.#control();
     this.#connections?.start();
     opened.push({ what: 'connection guard', run: async () => this.#connections?.stop() });
+    this.#clients.start();
+    opened.push({ what: 'ports for clients', run: () => this.#clients.stop() });
     for (const role of options.roles) await this.#openRole(role, control);
     opened.push({ what: 'event streams', run: async () => this.#events.close() });
     history.watch();
     for (const role of this.#all())
       this.#endpoints = { ...this.#endpoints, ...(await this.#unlessCancelled(role.listen?.())) };
+    this.#clients.noteOpened();
     this.#logListening();
     this.#readiness.watch();
     opened.push({ what: 'readiness', run: async () => this.#readiness.stop() });
@@ -189,7 +195,11 @@ export class OpenHost {
       name,
       service: this.#service,
       status: () => this.#status(),
-      reload: this.#secrets.reload,
+      reload: secretsReload(options, {
+        clients: this.#clients,
+        clock: this.#resources.parts.clock,
+        roles: () => this.#all(),
+      }),
       lifecycle: this.#lifecycle,
       events: this.#listeners,
       clock: this.#resources.parts.clock,
@@ -283,7 +293,8 @@ export class OpenHost {
       dataDir,
       membership: this.#membership,
       recorder,
-      token: this.#secrets.token,
+      token: () => this.#clients.tokens.own(),
+      clients: this.#clients,
       publish: (event) => {
         checkValue('context.publish', 'event', event, isEvent);
         this.#publish(event);
@@ -439,7 +450,7 @@ export class OpenHost {
     const urls = this.#urls();
     const ports = Object.entries(this.#allPorts()).filter(([name]) => !(name in urls));
     options.logger.log('info', 'node.listening', { ...urls, ...Object.fromEntries(ports) });
-    const unprotected = unprotectedPorts(options, this.#ports);
+    const unprotected = unprotectedPorts({ ...options, hostOf: (role) => this.#clients.hostOf(role) }, this.#ports);
     if (unprotected !== undefined) options.logger.log('warn', 'node.unprotected', unprotected);
     for (const [name, { exposes }] of Object.entries(this.#endpoints)) {
       if (exposes === undefined) continue;

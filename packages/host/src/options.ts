@@ -1,16 +1,18 @@
+import type { Socket } from 'node:net';
 import type { Clock, ConfigOf, HostPort, Keyring, Logger, NodeId, OpenOptions, Random } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
-import type { Report } from '@grp/core/edge';
+import type { ClientListener, Report, Token } from '@grp/core/edge';
 import type { RaftConfig } from '@grp/raft';
 import type { LogConfig } from '@grp/storage';
 import type { FaultSettings, HandshakeMeter, Network, NetworkSettings } from '@grp/transport-udp';
+import type { TlsFiles } from './clients/tls-files.ts';
+import type { Tokens } from './clients/tokens.ts';
 import type { HostConfig, hostConfig } from './config.ts';
 import type { DataDir } from './data-dir.ts';
 import type { NodeEventBody } from './http/events.ts';
 import type { Membership } from './membership.ts';
 import type { HostParts, RolePort } from './ports.ts';
 import type { Recorder } from './record.ts';
-import type { TlsFiles } from './secrets.ts';
 
 /**
  * Whether unencrypted raft streams are accepted. `auto`: from servers of a group that existed before the key, until
@@ -85,7 +87,10 @@ export interface CommonOptions extends OpenOptions {
    * (default: that of systemd or Kubernetes, if they run this node).
    */
   readonly startCommand?: string | undefined;
-  /** A bearer token that HTTP clients must send. Needed where HTTP is reachable from other hosts. */
+  /**
+   * A file with the tokens that clients of the HTTP API and of `kv` must send, one in each line:
+   * `TOKEN [name=NAME] [right=all|read|metrics]`. If other hosts reach the HTTP API, it needs this or `tlsClientCa`.
+   */
   readonly tokenFile?: string | undefined;
   /** For tests: the share of sent datagrams that are lost, from 0 to 1. */
   readonly loss?: number | undefined;
@@ -95,8 +100,10 @@ export interface CommonOptions extends OpenOptions {
   readonly duplicate?: number | undefined;
   /** With the same seed and `name`, the same datagrams are lost or repeated (default: random). */
   readonly seed?: number | undefined;
-  /** CIDR ranges from which the node accepts datagrams and streams (default: all). */
+  /** CIDR ranges from which the ports between nodes, and that of the tracker, accept traffic (default: all). */
   readonly allow?: readonly string[] | undefined;
+  /** CIDR ranges from which all ports for clients accept connections (default: all). Loopback is always accepted. */
+  readonly allowClients?: readonly string[] | undefined;
   /**
    * The file that names the first servers of the replicated groups, `cluster_config.json`; `name` says which one this
    * is, and its entry contains its addresses. Without this file, a node without seeds creates a group alone, and a node
@@ -146,12 +153,31 @@ export interface ResolvedOptions<Role extends ListedRole = ListedRole> {
   readonly keyring: Keyring | undefined;
   /** Options of `sealStreams` that all ports of the node share. */
   readonly handshakes: { readonly oldHandshake: 'accept' | 'refuse'; readonly meter: HandshakeMeter };
+  /** The DNS names in the options `advertise`, `bind` and `http`. */
+  readonly names: readonly string[];
+  /** The tokens at the start, and the one of them that the node itself uses. */
+  readonly tokens: readonly Token[];
   readonly token: string | undefined;
   readonly tls: TlsFiles | undefined;
   /** The authority that signed the certificates of the other nodes; undefined: those that Node.js trusts. */
   readonly trust: Buffer | undefined;
   readonly config: ConfigOf<typeof hostConfig.table>;
   readonly logger: Logger;
+}
+
+/** The listener of a node for its clients. It checks their networks, does TLS, and records refusals. */
+export interface Clients {
+  /**
+   * The listener for one port. The node closes the port when it stops.
+   * @param name for the log and the metrics, such as the name of the role
+   * @param options `asksCertificate`: whether clients need a certificate if the node has `tlsClientCa` (default true)
+   */
+  listener(name: string, options?: { readonly asksCertificate?: boolean }): ClientListener<Socket>;
+  readonly tokens: Omit<Tokens, 'replace'>;
+  /** The current TLS files; undefined: the node has no TLS. */
+  tls(): TlsFiles | undefined;
+  /** An address of this node as clients are told it: with the node's DNS name, if its certificate has that name. */
+  named(address: string | null): string | null;
 }
 
 /** The parts of a node that its roles and raft groups use. */
@@ -171,7 +197,8 @@ export interface HostContext {
   readonly membership: Membership | undefined;
   /** Records messages and events, if the node was started with `record`. */
   readonly recorder: Recorder | undefined;
-  /** The current token of the HTTP API. It can change while the node runs. */
+  readonly clients: Clients;
+  /** The first of the current tokens with the greatest right. It can change while the node runs. */
   readonly token: () => string | undefined;
   /** Sends an event to the event stream. */
   readonly publish: (event: NodeEventBody) => void;

@@ -9,6 +9,8 @@ export interface RolePort {
   readonly protectedBy?: 'key' | 'tls';
   /** The role listens itself, at `options.portOf(name)`, so simulated faults do not affect it. */
   readonly isOpenedByRole?: boolean;
+  /** `allowClients` covers it (default: if `protectedBy` is `tls`; without `protectedBy`, if the role opens it). */
+  readonly isForClients?: boolean;
   /** It is the address for clients in the cluster file. */
   readonly isInClusterFile?: boolean;
   /** Other nodes know this node by this port, and can ask for its status there. */
@@ -119,6 +121,8 @@ export const warningCodes = [
   /** A new role waits until enough nodes have it. */
   'unfounded',
   'retiring',
+  /** `allow` is set, but all networks reach the ports for clients. */
+  'open-clients',
 ] as const;
 
 /** A problem of a role that still works. */

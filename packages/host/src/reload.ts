@@ -1,37 +1,51 @@
-import type { Keyring } from '@grp/core';
+import type { Clock, Keyring } from '@grp/core';
 import { hexOf } from '@grp/core/wire';
+import type { ClientPorts } from './clients/client-ports.ts';
+import { checkRenewal, readTls } from './clients/tls-files.ts';
 import type { ResolvedOptions } from './options.ts';
 import type { RunningRole } from './running-role.ts';
-import { readKeyFile, readTls, readTokenFile, type TlsFiles } from './secrets.ts';
+import { readKeyFile, readTokens } from './secrets.ts';
 
-/** The secrets of a node that can change while it runs. */
-export type LiveSecrets = ReturnType<typeof followSecrets>;
+interface ReloadParts {
+  readonly clients: ClientPorts;
+  readonly clock: Clock;
+  readonly roles: () => Iterable<Pick<RunningRole, 'reload'>>;
+}
 
-/** Keeps the current token and certificate. A node that started without token, TLS or key stays without it. */
-export function followSecrets(options: ResolvedOptions, roles: () => Iterable<Pick<RunningRole, 'reload'>>) {
+/**
+ * Returns the function that reads the files with secrets again. If one is invalid, nothing changes, and it throws as
+ * `createHost` does. A node that started without token, TLS or key stays without it.
+ */
+export function secretsReload(options: ResolvedOptions, { clients, clock, roles }: ReloadParts): () => Promise<void> {
   const { given, keyring, logger } = options;
   const { keyFile, tokenFile } = given;
-  let { token, tls } = options;
   /** The keys that the key file had when it was last read. */
   let known = textOf(keyring?.keys());
-  return {
-    token: (): string | undefined => token,
-    tls: (): TlsFiles | undefined => tls,
-    /** Reads the files again. If one is invalid, nothing changes. @throws GrpError as `createHost` for these files */
-    reload: async (): Promise<void> => {
-      const keys = keyFile === undefined ? undefined : await readKeyFile(keyFile);
-      const nextToken = tokenFile === undefined ? undefined : await readTokenFile(tokenFile);
-      tls = await readTls(given);
-      token = nextToken;
-      // Keys may have been changed in the running cluster since the start. If the file has not changed, they stay.
-      // Otherwise, a reload that is only meant for the log would restore old keys.
-      const hasNewKeys = keys !== undefined && textOf(keys) !== known;
-      if (hasNewKeys && keyring !== undefined) replaceKeys(keyring, keys);
-      known = textOf(keys);
-      if (tls !== undefined) for (const role of roles()) role.reload?.(tls);
-      logger.log('info', 'node.reloaded', { keys: hasNewKeys, token: token !== undefined, tls: tls !== undefined });
-    },
+  const reload = async (): Promise<void> => {
+    const keys = keyFile === undefined ? undefined : await readKeyFile(keyFile);
+    const tokens = tokenFile === undefined ? [] : await readTokens(tokenFile);
+    const [old, tls] = [clients.tls(), await readTls(given)];
+    if (old !== undefined && tls !== undefined) checkRenewal(old, tls, clock.wallMs());
+    // Keys may have been changed in the running cluster since the start. If the file has not changed, they stay.
+    // Otherwise, a reload that is only meant for the log would restore old keys.
+    const hasNewKeys = keys !== undefined && textOf(keys) !== known;
+    if (hasNewKeys && keyring !== undefined) replaceKeys(keyring, keys);
+    known = textOf(keys);
+    const withdrawn = clients.tokens.replace(tokens);
+    if (tls !== undefined) {
+      clients.setTls(tls);
+      for (const role of roles()) role.reload?.(tls);
+    }
+    logger.log('info', 'node.reloaded', {
+      keys: hasNewKeys,
+      token: tokens.length > 0,
+      tls: tls !== undefined,
+      ...(withdrawn.length > 0 && { withdrawn: withdrawn.join(',') }),
+    });
   };
+  // One after the other, so that a slow reload does not bring back what a later one has withdrawn.
+  let last = Promise.resolve();
+  return () => (last = last.then(reload, reload));
 }
 
 /** Replaces the keys in the keyring. The first one becomes the primary key. */

@@ -1,8 +1,12 @@
-import { Keyring, type HostPort } from '@grp/core';
+import { isIP } from 'node:net';
+import { Keyring, tryParseAddress, type HostPort } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
 import { guardedLogger, keyBytes } from '@grp/core/edge';
 import { HandshakeMeter } from '@grp/transport-udp';
+import { allowList } from '@grp/transport-udp/internal';
 import { ownAddresses, readCluster, roleAddresses } from './addresses.ts';
+import { readTls, readTrust } from './clients/tls-files.ts';
+import { Tokens } from './clients/tokens.ts';
 import { hostConfig } from './config.ts';
 import { invalidOption } from './define-role.ts';
 import { nodeError } from './errors.ts';
@@ -17,7 +21,7 @@ import { blamed } from './role-guard.ts';
 import { arrangeRoles, isReplicated, portsOf } from './role-list.ts';
 import { checkSettings } from './role-options.ts';
 import type { Role } from './role.ts';
-import { readKeyFile, readTls, readTokenFile, readTrust } from './secrets.ts';
+import { readKeyFile, readTokens } from './secrets.ts';
 
 /** Checks everything that can be checked before a socket is opened. @throws GrpError naming the option */
 export async function resolveOptions(
@@ -39,8 +43,10 @@ export async function resolveOptions(
   );
   checkPorts(base, Math.max(...Array.from(ports.values(), ({ offset }) => offset)));
   checkExpect(given, roles, cluster);
-  const token = given.tokenFile === undefined ? undefined : await readTokenFile(given.tokenFile);
-  if (token === undefined && !isLoopback(http.host))
+  allowList(given.allowClients); // throws for an invalid range
+  const tokens = given.tokenFile === undefined ? [] : await readTokens(given.tokenFile);
+  const tls = await readTls(given);
+  if (tokens.length === 0 && tls?.ca === undefined && !isLoopback(http.host))
     throw nodeError('NODE_TOKEN_NEEDED', { context: { host: http.host } });
   const { hostOf, portOf } = roleAddresses(given, base, cluster, ports);
   const options = {
@@ -53,8 +59,10 @@ export async function resolveOptions(
     cluster,
     hostOf: (role: string) => (given.bind === undefined ? listenAt(hostOf(role)) : hostOf(role)),
     portOf,
-    token,
-    tls: await readTls(given),
+    names: namesOf(asked, http),
+    tokens,
+    token: new Tokens(tokens).own(),
+    tls,
     keyring: await keyringOf(given, parts),
     handshakes: handshakesOf(given),
     trust: await readTrust(given),
@@ -68,6 +76,12 @@ export async function resolveOptions(
     });
   }
   return options;
+}
+
+/** The DNS names that the operator has given to this node. */
+function namesOf({ advertise, bind }: HostOptions, http: HostPort): readonly string[] {
+  const hosts = [advertise, bind].flatMap((address) => tryParseAddress(address ?? '', 1)?.host ?? []);
+  return [...hosts, http.host].filter((host) => isIP(host) === 0);
 }
 
 function checkSeeds(seeds: readonly string[]): readonly string[] {

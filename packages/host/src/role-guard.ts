@@ -94,6 +94,7 @@ const guards: Readonly<Record<Hook, 'called' | 'added' | 'told' | 'ending' | Fin
   started: [asGiven, () => false],
   routes: 'added',
   userRoutes: 'added',
+  endKeys: 'called',
   metrics: 'added',
   summary: [summaryIn, (cause) => failure(cause).reason],
   status: [fieldsIn, () => ({})],

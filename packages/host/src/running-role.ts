@@ -1,11 +1,11 @@
 import type { Address } from '@grp/core';
 import type { GroupReports } from '@grp/core/judgement';
 import type { Capacity } from './capacity.ts';
+import type { TlsFiles } from './clients/tls-files.ts';
 import type { DiskContents } from './disk-contents.ts';
 import type { HttpRequest, Router } from './http/router.ts';
 import type { Registry } from './metrics.ts';
 import type { Impaired, RoleStop, Unready } from './ports.ts';
-import type { TlsFiles } from './secrets.ts';
 
 /** A live member, as stored for the next start. */
 export interface Peer {
@@ -64,7 +64,7 @@ export interface RunningRole<Service = unknown> {
   stop?(how: RoleStop): Promise<void>;
   /** Releases what is still needed while other roles stop. */
   close?(): Promise<void> | void;
-  /** Uses new TLS files for new connections. */
+  /** Uses new TLS files for new connections. Ports from `context.clients` do this themselves. */
   reload?(tls: TlsFiles): void;
 
   // Its findings. Call `noteReady` of the context when they change; otherwise, the host looks once a second.
@@ -83,6 +83,8 @@ export interface RunningRole<Service = unknown> {
   routes?(router: Router): void;
   /** Routes for people who are logged in at a front end. */
   userRoutes?(router: Router, userOf: (request: HttpRequest) => string): void;
+  /** Ends the credentials that it has given to closed accounts of the chat. Resolves with their ids. */
+  endKeys?(isClosed: (account: string) => boolean): Promise<readonly string[]>;
   metrics?(registry: Registry): void;
   /** A few words for its row in the console, such as `12 queues`. */
   summary?(): string;

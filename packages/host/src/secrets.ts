@@ -1,11 +1,7 @@
-import { createHash, createPrivateKey, X509Certificate } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
-import { createSecureContext } from 'node:tls';
-import type { GrpError } from '@grp/core';
-import { checkValue, is, secret } from '@grp/core/edge';
-import { readSecret, unreadable } from './data-dir.ts';
+import { createHash } from 'node:crypto';
+import { checkValue, is, parseTokens, secret, type Token } from '@grp/core/edge';
+import { readSecret } from './data-dir.ts';
 import { nodeError } from './errors.ts';
-import type { Impaired } from './ports.ts';
 
 const keySizes: readonly number[] = [16, 24, 32];
 
@@ -54,101 +50,16 @@ export function keyFingerprint(key: string): string {
 }
 
 /**
- * Reads the bearer token from the first line of a file: 16 to 512 visible ASCII characters.
+ * Reads the first token of a token file, which is the one for clients.
  * @throws GrpError NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS, NODE_TOKEN_INVALID
  */
 export async function readTokenFile(file: string): Promise<string> {
-  const token = (await readSecret(file)).trim();
-  if (!/^[\u0021-\u007E]{16,512}$/.test(token)) throw nodeError('NODE_TOKEN_INVALID', { context: { file } });
-  return token;
+  return (await readTokens(file))[0].secret;
 }
 
-/** The options that name TLS files, all in PEM. */
-interface TlsOptions {
-  readonly tlsCert?: string | undefined;
-  readonly tlsKey?: string | undefined;
-  readonly tlsCa?: string | undefined;
-  readonly tlsClientCa?: string | undefined;
-  readonly tlsTrust?: string | undefined;
-}
-
-/** The certificate and key for HTTP, chat and tracker. */
-export interface TlsFiles {
-  readonly cert: Buffer;
-  readonly key: Buffer;
-  /** Clients must present a certificate that this authority has signed. */
-  readonly ca: Buffer | undefined;
-}
-
-/** @throws GrpError NODE_OPTION_INVALID, NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS, NODE_TLS_INVALID */
-export async function readTls(options: TlsOptions): Promise<TlsFiles | undefined> {
-  const { tlsCert, tlsKey, tlsCa, tlsClientCa = tlsCa } = options;
-  if (tlsCert === undefined && tlsKey === undefined) {
-    if (tlsClientCa === undefined) return undefined;
-    const option = tlsCa === undefined ? 'tlsClientCa' : 'tlsCa';
-    throw missing(
-      option,
-      'it says whose clients are let in, so the node must serve TLS: tlsCert and tlsKey are missing',
-    );
-  }
-  if (tlsKey === undefined) throw missing('tlsCert', 'tlsKey is missing: the private key of the certificate');
-  if (tlsCert === undefined) throw missing('tlsKey', 'tlsCert is missing: the certificate of the key');
-  const cert = await readCertificates(tlsCert);
-  const key = Buffer.from(await readSecret(tlsKey));
-  const ca = tlsClientCa === undefined ? undefined : await readCertificates(tlsClientCa);
-  let privateKey;
-  try {
-    privateKey = createPrivateKey(key);
-  } catch {
-    const isSealed = key.includes('ENCRYPTED');
-    throw invalid(`${tlsKey} has no private key in PEM${isSealed ? ' without a passphrase' : ''}`);
-  }
-  let certificate;
-  try {
-    certificate = new X509Certificate(cert);
-    createSecureContext({ cert, key });
-  } catch (cause) {
-    if (certificate?.checkPrivateKey(privateKey) === false)
-      throw invalid(`the key in ${tlsKey} is not that of the certificate in ${tlsCert}`);
-    throw invalid(`${tlsCert}: ${cause instanceof Error ? cause.message : 'unknown'}`);
-  }
-  return { cert, key, ca };
-}
-
-const dayMs = 86_400_000;
-
-/** A certificate must be renewed in the last fifth of its time, at the latest 14 days before its end. */
-export function certificateWarning({ cert }: TlsFiles, wallMs: number): Impaired | undefined {
-  const { validFrom, validTo } = new X509Certificate(cert);
-  const [from, to] = [Date.parse(validFrom), Date.parse(validTo)];
-  if (to - wallMs > Math.min(14 * dayMs, (to - from) / 5)) return undefined;
-  const end = `${new Date(to).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
-  const reason = `its certificate ${wallMs < to ? `ends at ${end}` : `ended at ${end}, so clients refuse it`}`;
-  return { code: 'certificate', reason };
-}
-
-/** Reads the authority that signed the certificates of the other nodes. @throws GrpError as `readTls` */
-export async function readTrust({ tlsCa, tlsTrust = tlsCa }: TlsOptions): Promise<Buffer | undefined> {
-  return tlsTrust === undefined ? undefined : readCertificates(tlsTrust);
-}
-
-async function readCertificates(file: string): Promise<Buffer> {
-  const bytes = await readFile(file).catch(unreadable(file));
-  const text = bytes.toString('latin1');
-  if (/-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----/.test(text)) return bytes;
-  const holds = text.includes('PRIVATE KEY-----')
-    ? 'it holds a private key'
-    : text.includes('\0')
-      ? 'it is UTF-16 or binary: save it as plain text'
-      : 'nothing in it begins with -----BEGIN CERTIFICATE-----';
-  throw invalid(`${file} has no certificate in PEM; ${holds}`);
-}
-
-function missing(option: string, problem: string): GrpError {
-  const hint = 'On the command line: --tls-cert FILE --tls-key FILE.';
-  return nodeError('NODE_OPTION_INVALID', { context: { option, problem }, hint });
-}
-
-function invalid(problem: string): GrpError {
-  return nodeError('NODE_TLS_INVALID', { context: { problem } });
+/** Reads all tokens of a file. @throws GrpError as `readTokenFile` */
+export async function readTokens(file: string): Promise<readonly [Token, ...Token[]]> {
+  return parseTokens(await readSecret(file), (problem) =>
+    nodeError('NODE_TOKEN_INVALID', { context: { file, problem } }),
+  );
 }

@@ -2,13 +2,13 @@ import { readFileSync } from 'node:fs';
 import type { Cancel, Clock, Logger, Millis, NodeId } from '@grp/core';
 import type { HandshakeReport } from '@grp/transport-udp';
 import { CapacityLog, capacityWarning, type RoleCapacity } from './capacity.ts';
+import { certificateWarning, type TlsFiles } from './clients/tls-files.ts';
 import type { DataDisk, DiskStatus } from './data-dir.ts';
 import type { NodeEventBody } from './http/events.ts';
 import type { NodeFaults } from './networks.ts';
 import type { Impaired, Unready } from './ports.ts';
 import { residentBytes } from './process-limits.ts';
 import { isRoleReady, type RunningRole } from './running-role.ts';
-import { certificateWarning, type TlsFiles } from './secrets.ts';
 
 /** `starting`: the node was not started yet, or the first attempt to join is running. */
 export type NodeState = 'starting' | 'running' | 'stopping' | 'stopped';
@@ -96,6 +96,8 @@ interface ReadinessParts {
   readonly disk: Pick<DataDisk, 'problem' | 'warning'> | undefined;
   /** The certificate that clients see now, if there is one. */
   readonly tls?: () => TlsFiles | undefined;
+  /** Says that ports for clients are more open than the options suggest. */
+  readonly openClients?: () => Impaired | undefined;
   /** Whether a role is being added to a working cluster, and waits for other nodes to get it. */
   readonly isAwaited?: (role: string) => boolean;
   readonly silentSeeds?: () => readonly string[] | undefined;
@@ -233,6 +235,7 @@ export class Readiness {
       ...capacities.map((one) => ({ role: one.role, found: capacityWarning(one) })),
       { role: 'disk', found: disk?.warning() } as const,
       { role: 'node', found: this.process.warning() } as const,
+      { role: 'node', found: this.#parts.openClients?.() } as const,
       { role: 'node', found: tls && certificateWarning(tls, clock.wallMs()) } as const,
     ];
     return this.#dated(

@@ -1,13 +1,14 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { systemRandom, type Aead, type Keyring } from '@grp/core';
+import { systemClock, systemRandom, type Aead, type Keyring } from '@grp/core';
 import { expect, test } from 'vitest';
+import { ClientPorts } from '../src/clients/client-ports.ts';
+import type { TlsFiles } from '../src/clients/tls-files.ts';
 import { defineRole } from '../src/define-role.ts';
 import type { HostOptions } from '../src/host.ts';
-import { followSecrets } from '../src/reload.ts';
+import { secretsReload } from '../src/reload.ts';
 import { resolveOptions } from '../src/resolve-options.ts';
-import type { TlsFiles } from '../src/secrets.ts';
-import { testCertificate, testKey } from '@grp/testkit/certificate';
+import { nextCert, nextKey, testCertificate, testKey } from '@grp/testkit/certificate';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 const aead: Aead = { seal: (_key, _nonce, plaintext) => plaintext, open: (_key, _nonce, sealed) => sealed };
@@ -17,8 +18,10 @@ async function reloading(given: Partial<HostOptions>) {
   const idle = defineRole({ name: 'idle', summary: '', open: () => ({}) });
   const options = await resolveOptions({ roles: [idle()], ...given }, { aead, random: systemRandom() });
   const seen: TlsFiles[] = [];
-  const secrets = followSecrets(options, () => [{ reload: (tls: TlsFiles) => void seen.push(tls) }, {}]);
-  return { options, seen, secrets, reload: secrets.reload };
+  const clock = systemClock();
+  const clients = new ClientPorts(options, clock, () => ({}));
+  const roles = () => [{ reload: (tls: TlsFiles) => void seen.push(tls) }, {}];
+  return { options, seen, clients, reload: secretsReload(options, { clients, clock, roles }) };
 }
 
 function secret(file: string, ...lines: (string | Buffer)[]): Promise<void> {
@@ -74,13 +77,14 @@ test('a new token and a new certificate reach the roles', async () => {
   await secret(tokenFile, 'the-token-of-yesterday');
   await secret(tlsCert, testCertificate);
   await secret(tlsKey, testKey);
-  const { seen, secrets, reload } = await reloading({ tokenFile, tlsCert, tlsKey });
+  const { seen, clients, reload } = await reloading({ tokenFile, tlsCert, tlsKey });
   await secret(tokenFile, 'the-token-of-today');
-  await secret(tlsCert, '# renewed', testCertificate);
+  await secret(tlsCert, nextCert.toString());
+  await secret(tlsKey, nextKey.toString());
   await reload();
-  expect(secrets.token()).toBe('the-token-of-today');
-  expect(secrets.tls()?.cert.toString()).toContain('# renewed');
-  expect(seen).toEqual([secrets.tls()]);
+  expect(clients.tokens.own()).toBe('the-token-of-today');
+  expect(clients.tls()?.cert).toEqual(nextCert);
+  expect(seen).toEqual([clients.tls()]);
 });
 
 test('if one file is wrong, nothing changes', async () => {
@@ -88,10 +92,10 @@ test('if one file is wrong, nothing changes', async () => {
   const [keyFile, tokenFile] = [join(folder, 'key'), join(folder, 'token')];
   await secret(keyFile, first);
   await secret(tokenFile, 'the-token-of-yesterday');
-  const { options, secrets, reload } = await reloading({ keyFile, tokenFile });
+  const { options, clients, reload } = await reloading({ keyFile, tokenFile });
   await secret(keyFile, second);
   await secret(tokenFile, 'short');
   await expect(reload()).rejects.toMatchObject({ code: 'NODE_TOKEN_INVALID' });
   expect(options.keyring?.keys().map((key) => key[0])).toEqual([1]);
-  expect(secrets.token()).toBe('the-token-of-yesterday');
+  expect(clients.tokens.own()).toBe('the-token-of-yesterday');
 });

@@ -34,7 +34,8 @@ export function eventRoutes(app: Router, hub: EventHub, eventClientsMax: number,
   interface Query {
     readonly kinds?: string;
   }
-  app.get<{ Querystring: Query }>('/v1/events', { schema, exposeHeadRoute: false }, async (request, reply) => {
+  const options = { schema, exposeHeadRoute: false, config: { right: 'read' } } as const;
+  app.get<{ Querystring: Query }>('/v1/events', options, async (request, reply) => {
     const kinds = parseKinds(request.query.kinds, [...new Set([...usualKinds, ...roles])]);
     streamEvents(reply, { subscribe: (sink) => hub.subscribe(sink, kinds), max: eventClientsMax });
   });

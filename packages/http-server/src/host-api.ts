@@ -1,7 +1,7 @@
 // Lets the declarations name the type of a verdict.
 // oxlint-disable-next-line import/no-empty-named-blocks, unicorn/require-module-specifiers -- see above
 import type {} from '@grp/core/judgement';
-import type { HostStatus } from '@grp/host';
+import type { HostStatus, TokenRight } from '@grp/host';
 import { asDocument, get, number, optional, post, text, texts, toggle, whole, type Registry } from '@grp/host/api';
 import type { FaultSet } from '@grp/host/internal';
 import type { Departure } from '@grp/host/raft';
@@ -16,10 +16,12 @@ const probability = number(0, 1);
 export const hostApi = {
   status: get('/v1/node/status', {
     summary: 'Show the state of a node, and why it is not ready',
+    right: 'metrics',
     answer: (node: NodeHandle) => asDocument('node.status', node.status()),
   }),
   api: get('/v1/node/api', {
     summary: 'List the requests of the HTTP API of one node, and what each takes',
+    right: 'metrics',
     description:
       'A GET takes its values in the query, a POST in a JSON object. Values with a question mark are optional. With --json, each request also has the JSON Schema of its values.',
     examples: {
@@ -37,6 +39,7 @@ export const hostApi = {
   }),
   stop: post('/v1/node/stop', {
     summary: 'Stop a node gracefully',
+    logs: ['leave'],
     flags: { leave: toggle(''), timeoutMs },
     status: 202,
     answer: (node: NodeHandle, { leave = true, ...rest }) => {
@@ -46,24 +49,28 @@ export const hostApi = {
   }),
   checkStop: get('/v1/node/check-stop', {
     summary: 'Say whether a node may be stopped, or its disk be given up',
+    right: 'metrics',
     flags: { name },
     waitMs: 15_000,
     answer: async (node: NodeHandle, input) => (await node.departure()).check(input.name),
   }),
   retire: post('/v1/node/retire', {
     summary: 'Move the votes and files of a node to the others',
+    logs: ['name', 'cancel'],
     flags: { name, cancel: toggle('let the node take votes and files again') },
     waitMs: 15_000,
     answer: async (node: NodeHandle, input) => (await node.departure()).retire(input),
   }),
   forget: post('/v1/node/forget', {
     summary: 'Remove a dead node from every list and group',
+    logs: ['name'],
     args: { name: text('name of the node', 256) },
     waitMs: 30_000,
     answer: async (node: NodeHandle, input) => (await node.departure()).forget(input.name),
   }),
   leave: post('/v1/swim/leave', {
     summary: 'Let a node leave the cluster and stop',
+    logs: [],
     flags: { timeoutMs },
     status: 202,
     answer: (node: NodeHandle, input) => {
@@ -73,6 +80,7 @@ export const hostApi = {
   }),
   faults: get('/v1/node/faults', {
     summary: 'Show the faults that this node simulates in its own network',
+    right: 'metrics',
     answer: ({ faults }: NodeHandle) => asDocument('node.faults', faults.get()),
   }),
   changeFaults: post('/v1/node/faults', {
@@ -111,6 +119,8 @@ export interface RouteFacts {
   readonly path: string;
   readonly summary: string | undefined;
   readonly takes: RequestSchema | undefined;
+  /** The least right of a token; null: it needs no token. Nodes of 0.2.0 do not send it. */
+  readonly right?: TokenRight | null;
 }
 
 /** The functions of a node that the routes use. */

@@ -6,18 +6,20 @@ import { hostApi, type NodeHandle, type RequestSchema, type RouteFacts } from '.
 /** The probes, `/metrics`, `/v1` (the list of routes), `/v1/node/…`, and `/v1/swim/leave`, which stops the node. */
 export function nodeRoutes(app: FastifyInstance, node: Omit<NodeHandle, 'routes'>): void {
   const routes = listRoutes(app);
-  app.get('/v1', async () => asDocument('node.routes', { routes }));
+  app.get('/v1', { config: { right: 'metrics' } }, async () => asDocument('node.routes', { routes }));
   serve(app, hostApi, { ...node, routes: () => routes });
-  app.get('/livez', async () => asDocument('node.livez', { status: 'live' }));
+  // Orchestrators use the probes, which answer only yes or no.
+  app.get('/livez', { config: { isOpen: true } }, async () => asDocument('node.livez', { status: 'live' }));
   readyRoute(app, node);
-  app.get('/metrics', async (_request, reply) =>
+  app.get('/metrics', { config: { right: 'metrics' } }, async (_request, reply) =>
     reply.type(node.registry.contentType).send(await node.registry.metrics()),
   );
 }
 
 /** `?verbose` adds the reasons. If the node has a token, requests without it get only the status. */
 function readyRoute(app: FastifyInstance, node: Pick<NodeHandle, 'status' | 'isTrusted'>): void {
-  app.get<{ Querystring: { readonly verbose?: string } }>('/readyz', async (request, reply) => {
+  const options = { config: { isOpen: true } };
+  app.get<{ Querystring: { readonly verbose?: string } }>('/readyz', options, async (request, reply) => {
     const { ready, state, notReady } = node.status();
     const status = ready ? 'ready' : state;
     const isVerbose = request.query.verbose !== undefined && request.query.verbose !== 'false';
@@ -35,8 +37,9 @@ function listRoutes(app: FastifyInstance): readonly RouteFacts[] {
   const routes: RouteFacts[] = [];
   app.addHook('onRoute', ({ method, url: path, config, schema = {} }) => {
     const takes = (schema.body ?? schema.querystring) as RequestSchema | undefined;
+    const right = config?.isOpen === true ? null : (config?.right ?? 'all');
     for (const one of [method].flat())
-      if (one !== 'HEAD') routes.push({ method: one, path, summary: config?.summary, takes });
+      if (one !== 'HEAD') routes.push({ method: one, path, summary: config?.summary, takes, right });
   });
   return routes;
 }

@@ -128,12 +128,14 @@ export function pageRoutes(
   { page: name = 'index.html', others = () => [] }: PageOptions = {},
 ): void {
   const policy = (): string => pagePolicy(others());
-  app.get('/', async (_request, reply) => {
+  // The files contain no data, and a browser cannot send a token when it opens a URL.
+  const open = { config: { isOpen: true } };
+  app.get('/', open, async (_request, reply) => {
     const page = await files.find(name);
     if (page === undefined) throw httpError('NODE_CONSOLE_NONE');
     return send(reply, page, policy());
   });
-  app.get<{ Params: { readonly '*': string } }>('/assets/*', async (request, reply) => {
+  app.get<{ Params: { readonly '*': string } }>('/assets/*', open, async (request, reply) => {
     const { '*': name } = request.params;
     const file = await files.find(`assets/${name}`);
     if (file === undefined)

@@ -4,6 +4,7 @@ import { announcePort, httpOffset, isLoopback, listedRoles } from '@grp/host/int
 import type { FastifyInstance } from 'fastify';
 import { timeRequests } from './durations.ts';
 import { eventRoutes } from './event-routes.ts';
+import { guardApi, refusalOf, sentToken } from './guard.ts';
 import { nodeRoutes } from './host-routes.ts';
 import { createServer, listen, type Listening } from './server.ts';
 
@@ -19,13 +20,16 @@ const graceMs = 1_000;
 
 /** Serves the routes of the host and of all its roles. */
 export function openHttpRole(context: RoleContext): RunningRole<HttpApi> {
-  const { options, clock, logger, token, host, membership, report } = context;
+  const { options, clock, logger, clients, host, membership, report } = context;
   const { http: at, tls, config, given, base } = options;
-  const server = createServer({ host: at.host, token, tls, config, clock, logger, report });
+  const listener = clients.listener('http');
+  const guard = (app: FastifyInstance): void => guardApi(app, at.host, listener, logger);
+  const server = createServer({ guard, config, clock, logger, report });
+  listener.tokens.onWithdrawn(() => server.abort((request) => refusalOf(request, listener) !== undefined));
   const { app } = server;
   let listening: Listening = { port: 0, url: '' };
   timeRequests(app, host.registry);
-  nodeRoutes(app, { ...host, isTrusted: (request) => server.isTrusted(request) });
+  nodeRoutes(app, { ...host, isTrusted: (request) => !listener.tokens.refusalOf(sentToken(request), 'metrics') });
   eventRoutes(app, host.events, config.eventClientsMax, listedRoles(options));
   return {
     service: {
@@ -36,7 +40,7 @@ export function openHttpRole(context: RoleContext): RunningRole<HttpApi> {
     },
     async listen() {
       host.routes(app);
-      listening = await listen(app, at, tls === undefined ? 'http' : 'https');
+      listening = await listen(app, at, listener);
       const isPlain = tls === undefined && !isLoopback(at.host);
       return { http: { ...listening, ...(isPlain && { exposes: 'The token' }) } };
     },
@@ -46,7 +50,6 @@ export function openHttpRole(context: RoleContext): RunningRole<HttpApi> {
       if (listening.port !== parseAddress(membership.self.address).port + httpOffset)
         announcePort(membership, 'http', listening.port, logger);
     },
-    reload: (files) => server.setTls(files),
     close: () => server.close(graceMs),
   };
 }

@@ -1,120 +1,19 @@
-import { hash, timingSafeEqual } from 'node:crypto';
-import type { AddressInfo } from 'node:net';
-import { Server as TlsServer, type SecureContextOptions } from 'node:tls';
+import type { Socket } from 'node:net';
 import { AjvCompiler, type BuildCompilerFromPool } from '@fastify/ajv-compiler';
-import {
-  defineErrors,
-  formatAddress,
-  GrpError,
-  httpStatuses,
-  tryParseAddress,
-  type Clock,
-  type HostPort,
-  type Logger,
-} from '@grp/core';
-import { callbackError, type Report } from '@grp/core/edge';
-import type { HostConfig, HttpRequest } from '@grp/host';
+import { defineErrors, formatAddress, GrpError, httpStatuses, type Clock, type HostPort, type Logger } from '@grp/core';
+import { callbackError, type ClientListener, type ClientPort, type Report } from '@grp/core/edge';
+import type { HostConfig } from '@grp/host';
 import { httpError } from '@grp/host/api';
-import {
-  isLoopback,
-  listenError,
-  refuseSlow,
-  refuseUnreadable,
-  settlesWithin,
-  type TlsFiles,
-} from '@grp/host/internal';
+import { listenError, refuseSlow, refuseUnreadable, settlesWithin } from '@grp/host/internal';
 import { fastify, type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
-    /** Accepts a GET or HEAD without the token, for example from another node with a proof. */
-    readonly admits?: (request: FastifyRequest) => boolean;
     /** The description of the route, for `GET /v1`. */
     readonly summary?: string;
     /** The body has no time limit. */
     readonly streams?: boolean;
   }
-}
-
-// Paths without a token. Orchestrators use the probes, which answer only yes or no. The files of the console contain no
-// data, and a browser cannot send a token when it opens a URL.
-const openPaths: ReadonlySet<string> = new Set(['/livez', '/readyz', '/', '/assets/*']);
-
-/**
- * Checks every request, also to unknown routes. Other web pages in the operator's browser must not reach the node. So
- * requests from other origins are refused (Origin and Sec-Fetch-Site), and on loopback also requests with another host
- * name (DNS rebinding). With a token, all routes except the probes and the files of the console need it. Without one,
- * pages in a browser can only read.
- * @param host on which HTTP listens, as given
- * @param token called for each request, because the token can change
- */
-function guard(app: FastifyInstance, host: string, token: () => string | undefined): void {
-  const checkHost = isLoopback(host);
-  app.addHook('onRequest', async (request, reply) => {
-    const { headers } = request;
-    const expected = token();
-    if (checkHost && !isLocalName(headers.host)) throw httpError('NODE_HOST_REFUSED');
-    const isForeignLink = isCrossSite(headers['sec-fetch-site']) && !isLink(request);
-    if ((isForeignLink || !isSameOrigin(headers.origin, headers.host)) && !isLivenessProbe(request))
-      throw httpError('NODE_ORIGIN_REFUSED');
-    if (expected === undefined && isChangeByPage(request)) throw httpError('NODE_PAGE_READ_ONLY');
-    if (expected === undefined || openPaths.has(request.routeOptions.url ?? '')) return;
-    const isRead = request.method === 'GET' || request.method === 'HEAD';
-    if (isRead && request.routeOptions.config.admits?.(request) === true) return;
-    if (!sendsToken(request, expected)) {
-      reply.header('www-authenticate', 'Bearer realm="grp"');
-      throw httpError('NODE_TOKEN_REFUSED');
-    }
-  });
-}
-
-function sendsToken({ headers }: HttpRequest, expected: string): boolean {
-  const given = /^Bearer ([\u0021-\u007E]{1,512})$/i.exec(headers.authorization ?? '')?.[1];
-  // Digests have the same length, so that the time of the comparison does not depend on the sent token.
-  return given !== undefined && timingSafeEqual(digest(given), digest(expected));
-}
-
-function isLocalName(header: string | undefined): boolean {
-  const parsed = header === undefined ? undefined : tryParseAddress(header, 80);
-  return parsed !== undefined && isLoopback(parsed.host);
-}
-
-/** Whether a request comes from a page of this host and port, or not from a page. */
-export function isSameOrigin(origin: string | undefined, host: string | undefined): boolean {
-  if (origin === undefined) return true;
-  const match = /^https?:\/\/([^/]+)$/i.exec(origin);
-  return match?.[1] !== undefined && match[1].toLowerCase() === host?.toLowerCase();
-}
-
-/** Whether the browser has marked the request as coming from another origin. */
-export function isCrossSite(header: string | string[] | undefined): boolean {
-  return header !== undefined && header !== 'same-origin' && header !== 'none';
-}
-
-/**
- * Whether a user has followed a link to the console. This is allowed, because the page with the link cannot read the
- * answer.
- */
-export function isLink({ method, headers, routeOptions }: FastifyRequest): boolean {
-  const isTop = headers['sec-fetch-mode'] === 'navigate' && headers['sec-fetch-dest'] === 'document';
-  return isTop && method === 'GET' && routeOptions.url === '/';
-}
-
-/**
- * Whether the console of another node checks that this one is running. This is allowed, because a browser does not pass
- * the answer to pages of other origins.
- */
-export function isLivenessProbe({ method, routeOptions }: FastifyRequest): boolean {
-  return method === 'GET' && routeOptions.url === '/livez';
-}
-
-function isChangeByPage({ method, headers }: FastifyRequest): boolean {
-  const isPage = headers.origin !== undefined || headers['sec-fetch-site'] === 'same-origin';
-  return isPage && method !== 'GET' && method !== 'HEAD';
-}
-
-function digest(text: string): Buffer {
-  return hash('sha256', text, 'buffer');
 }
 
 // Errors with a more exact HTTP status than that of their kind.
@@ -234,53 +133,59 @@ export interface Listening {
 /** A host that reaches a server on this one that listens on all addresses. */
 const everywhere: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' };
 
-/** Starts to listen. @throws GrpError NODE_PORT_IN_USE, NODE_ADDRESS_UNUSABLE */
-export async function listen(app: FastifyInstance, at: HostPort, scheme: 'http' | 'https'): Promise<Listening> {
-  try {
-    // Without `exclusive`, a worker of node:cluster would share the port with the other workers.
-    await app.listen({ host: at.host, port: at.port, exclusive: true });
-  } catch (cause) {
-    throw listenError(cause, at);
-  }
-  const { port } = app.server.address() as AddressInfo;
+/** Serves the connections of the node's listener. @throws GrpError NODE_PORT_IN_USE, NODE_ADDRESS_UNUSABLE */
+export async function listen(app: FastifyInstance, at: HostPort, listener: ClientListener<Socket>): Promise<Listening> {
+  const { server } = app;
+  let open: ClientPort | undefined;
+  app.addHook('onClose', async () => {
+    open?.abort();
+    await open?.close();
+  });
+  await app.ready();
+  const accept = (socket: Socket): void => void server.emit('connection', socket);
+  open = await listener
+    .listen(at, { accept, protocols: ['http/1.1'], connectionsMax: server.maxConnections })
+    .catch((cause: unknown) => {
+      throw listenError(cause, at);
+    });
+  const { port } = open;
+  // The server has no socket of its own. With these, it still times its requests, and plugins learn that it listens.
+  Object.assign(server, {
+    listen: () => process.nextTick(() => server.emit('listening')),
+    address: () => ({ address: at.host, family: at.host.includes(':') ? 'IPv6' : 'IPv4', port }),
+  });
+  await app.listen({ host: '127.0.0.1', port });
+  const scheme = listener.isSecure ? 'https' : 'http';
   return { port, url: `${scheme}://${formatAddress(everywhere[at.host] ?? at.host, port)}` };
 }
 
 interface ServerOptions {
-  readonly host: string;
-  /** Called for each request, because the token can change. */
-  readonly token: () => string | undefined;
-  readonly tls: TlsFiles | undefined;
   readonly config: HostConfig;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Gets the errors of routes that are no errors of grp. */
   readonly report?: Report;
-  /** Replaces the check of the token. */
+  /** Adds the checks that all requests must pass. */
   readonly guard?: (app: FastifyInstance) => void;
   /** A proxy in front of the server sends the client's address and the host name. */
   readonly trustProxy?: boolean;
 }
 
-/**
- * Creates the server, with strictly checked JSON bodies, uniform errors, limits, and the token check for all routes.
- */
+/** Creates the server, with strictly checked JSON bodies, uniform errors and limits. */
 export function createServer(options: ServerOptions) {
   const { config, clock, logger } = options;
   const app = build(options);
   app.removeContentTypeParser('text/plain');
-  const { token } = options;
-  if (options.guard === undefined) guard(app, options.host, token);
-  else options.guard(app);
+  options.guard?.(app);
   handleFailures(app, options);
 
-  let openCount = 0;
+  const open = new Set<FastifyReply>();
   let onIdle = (): void => {};
   app.addHook('onRequest', async (_request, reply) => {
-    openCount++;
+    open.add(reply);
     reply.raw.once('close', () => {
-      openCount--;
-      if (openCount === 0) onIdle();
+      open.delete(reply);
+      if (open.size === 0) onIdle();
     });
     reply.headers({ 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' });
   });
@@ -299,24 +204,19 @@ export function createServer(options: ServerOptions) {
     close(graceMs: number): Promise<void> {
       closing ??= (async () => {
         const idle = new Promise<void>((resolve) => (onIdle = resolve));
-        if (openCount > 0) await settlesWithin(clock, idle, { ms: graceMs });
+        if (open.size > 0) await settlesWithin(clock, idle, { ms: graceMs });
         await app.close();
       })();
       return closing;
     },
-    /** Whether a request may see everything: it sends the token, or none is needed. */
-    isTrusted(request: HttpRequest): boolean {
-      const expected = token();
-      return expected === undefined || sendsToken(request, expected);
-    },
-    /** Uses new TLS files for new connections, if the server uses TLS. */
-    setTls(tls: TlsFiles): void {
-      if (app.server instanceof TlsServer) app.server.setSecureContext(secureContext(tls));
+    /** Ends the connections of the unfinished requests that match. */
+    abort(matches: (request: FastifyRequest) => boolean): void {
+      for (const { request, raw } of open) if (matches(request)) raw.destroy();
     },
   };
 }
 
-function build({ tls, config, trustProxy = false }: ServerOptions): FastifyInstance {
+function build({ config, trustProxy = false }: ServerOptions): FastifyInstance {
   const common = {
     bodyLimit: config.bodyBytesMax,
     trustProxy,
@@ -334,14 +234,7 @@ function build({ tls, config, trustProxy = false }: ServerOptions): FastifyInsta
   } as const;
   // How often Node.js checks for slow requests; the default is 30 s.
   const connectionsCheckingInterval = Math.min(5_000, Math.ceil(config.requestTimeoutMs / 2));
-  if (tls === undefined) return fastify({ ...common, http: { connectionsCheckingInterval } });
-  const clients = tls.ca && { requestCert: true, rejectUnauthorized: true };
-  const https = { connectionsCheckingInterval, ...secureContext(tls), ...clients };
-  return fastify({ ...common, https });
-}
-
-function secureContext({ cert, key, ca }: TlsFiles): SecureContextOptions {
-  return { cert, key, minVersion: 'TLSv1.2', ...(ca === undefined ? {} : { ca }) };
+  return fastify({ ...common, http: { connectionsCheckingInterval } });
 }
 
 /** Disconnects clients that need longer for a body, except on routes with `config: { streams: true }`. */

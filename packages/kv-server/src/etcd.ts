@@ -31,7 +31,7 @@ const snapshotTimeoutMs = 600_000;
 
 /**
  * The server for etcd's clients. It serves the same store as the HTTP API, so it listens on the same host and needs the
- * same token.
+ * same tokens.
  */
 export function etcdServer(context: RoleContext, { group, service }: EtcdServerParts): EtcdServer {
   const { options, clock, logger } = context;
@@ -41,9 +41,7 @@ export function etcdServer(context: RoleContext, { group, service }: EtcdServerP
     cluster: etcdCluster(group),
     clock,
     logger,
-    tls: options.tls,
-    token: context.token,
-    onError: context.report,
+    listener: context.clients.listener('kv'),
   });
 }
 

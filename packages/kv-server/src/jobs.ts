@@ -26,8 +26,9 @@ export function jobRoutes(app: Router, kv: Kv, clock: Clock): void {
       await changeJob(kv, name, action, { now: clock.wallMs(), signal: goneSignal(reply) });
       return asDocument('job.change', { name, action });
     });
-  app.get('/v1/jobs', async () => asDocument('job.ls', { jobs: await listJobs(copyOf(kv)) }));
-  app.get<{ Params: { readonly name: string } }>('/v1/jobs/:name', async ({ params: { name } }) =>
+  const reads = { config: { right: 'read' } } as const;
+  app.get('/v1/jobs', reads, async () => asDocument('job.ls', { jobs: await listJobs(copyOf(kv)) }));
+  app.get<{ Params: { readonly name: string } }>('/v1/jobs/:name', reads, async ({ params: { name } }) =>
     asDocument('job.runs', { name, runs: await listRuns(copyOf(kv), name) }),
   );
 }

@@ -122,7 +122,6 @@ export async function openKvRole(
       await limits.stop();
       await group.stop(how);
     },
-    reload: (tls) => etcd.setTls(tls),
     routes(app) {
       kvRoutes(app, { service, log, machine, group, clock });
       jobRoutes(app, kv, clock);

@@ -33,6 +33,7 @@ const fullHint = 'Free some space on its disk, or enlarge it. An unanswered writ
 const diskLookMs = 1_000;
 /** Enough for keys and values in base64. */
 const bodyLimit = 2_000_000;
+const readRequests: readonly string[] = ['range', 'lease-time-to-live', 'leases'];
 
 /** Its signal follows `given`, and also aborts when a full disk has stopped the group. */
 function watchDisk(group: HostedGroup, clock: Clock, given: AbortSignal) {
@@ -58,7 +59,8 @@ function watchDisk(group: HostedGroup, clock: Clock, given: AbortSignal) {
 /** `/v1/kv/…`: every server accepts all requests. */
 export function kvRoutes(app: Router, { service, log, machine, group, clock }: KvRouteOptions): void {
   for (const name of kvRequestNames) {
-    app.post<{ Body: JsonObject | null }>(`/v1/kv/${name}`, { bodyLimit }, async (request, reply) => {
+    const config = { right: readRequests.includes(name) ? 'read' : 'all' } as const;
+    app.post<{ Body: JsonObject | null }>(`/v1/kv/${name}`, { bodyLimit, config }, async (request, reply) => {
       const { signal, ranOut, ms } = patienceOf(request, reply, clock);
       const disk = watchDisk(group, clock, signal);
       const options = { signal: disk.signal, timeoutMs: Math.min(ms * share, timeoutMsMax) };
@@ -84,14 +86,14 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
       }
     });
   }
-  app.post<{ Body: JsonObject | null }>('/v1/kv/watch', async ({ body }, reply) => {
+  app.post<{ Body: JsonObject | null }>('/v1/kv/watch', { config: { right: 'read' } }, async ({ body }, reply) => {
     if (log.differs()) throw kvError('KV_UNAVAILABLE', { context: { problem: log.notReady() ?? '' } });
     const hasLeader = (): boolean => log.leaderTerm() !== undefined;
     const lines = watchLines(service, body ?? {}, { clock, signal: goneSignal(reply), hasLeader });
     const first = await lines.next(); // an invalid request can still get an error status
     return reply.type('application/x-ndjson').send(Readable.from(following(first, lines)));
   });
-  app.get('/v1/kv/status', async () => {
+  app.get('/v1/kv/status', { config: { right: 'metrics' } }, async () => {
     const { store, leases } = machine.state;
     const { revision, compactedRevision, keyCount: keys, bytes } = store;
     const members = log.members();

@@ -216,7 +216,7 @@ test('batches and their answers are as the schema has them', () => {
 test('a transaction of plain puts has the same answer and the same errors as any other one', async () => {
   const answer = async (keys: readonly string[], compare: { readonly key: Uint8Array<ArrayBuffer> }[]) => {
     const { service } = localService();
-    const calls = kvCalls({ service, cluster: aloneInCluster, token: () => undefined, scheme: 'http' });
+    const calls = kvCalls({ service, cluster: aloneInCluster, tokens: undefined as never, scheme: 'http' });
     const success = keys.map((key) => ({
       request: { case: 'requestPut', value: { key: utf8(key), value: utf8('v') } } as const,
     }));

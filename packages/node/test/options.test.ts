@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Keyring, systemRandom, type Aead } from '@grp/core';
 import { httpOffset, resolveOptions, listedRoles } from '@grp/host/internal';
 import { portsTag } from '@grp/swim-server/internal';
-import { testCertificate, testKey } from '@grp/testkit/certificate';
+import { nextCert, testCertificate, testKey } from '@grp/testkit/certificate';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
 import type { NodeOptions, RoleName } from '../src/options.ts';
@@ -99,13 +99,12 @@ test.each([
   [{ tlsKey: 'key' }, 'tlsCert is missing'],
   [{ tlsCa: 'cert' }, 'tlsCert and tlsKey are missing'],
   [{ tlsClientCa: 'cert' }, 'tlsCert and tlsKey are missing'],
-  [{ tlsCert: 'text', tlsKey: 'key' }, 'text has no certificate in PEM'],
-  [{ tlsCert: 'key', tlsKey: 'key' }, 'key has no certificate in PEM; it holds a private key'],
-  [{ tlsCert: 'utf16', tlsKey: 'key' }, 'utf16 has no certificate in PEM; it is UTF-16'],
-  [{ tlsCert: 'cert', tlsKey: 'cert' }, 'has no private key in PEM'],
+  [{ tlsCert: 'text', tlsKey: 'key' }, 'text has no valid certificate'],
+  [{ tlsCert: 'key', tlsKey: 'key' }, 'key has no valid certificate: it has a private key instead'],
+  [{ tlsCert: 'cert', tlsKey: 'cert' }, 'has no private key'],
   [{ tlsCert: 'cert', tlsKey: 'other' }, 'is not that of the certificate in'],
   [{ tlsCert: 'cert', tlsKey: 'open' }, 'open contains a secret, but other users can read or write it'],
-  [{ tlsTrust: 'key' }, 'key has no certificate in PEM'],
+  [{ tlsTrust: 'key' }, 'key has no valid certificate'],
 ])('TLS options %j are refused: %s', async (given, problem) => {
   const folder = await temporaryFolder();
   const otherKey = generateKeyPairSync('ec', { namedCurve: 'prime256v1' }).privateKey;
@@ -115,7 +114,6 @@ test.each([
     open: testKey,
     other: otherKey.export({ format: 'pem', type: 'pkcs8' }),
     text: 'no PEM',
-    utf16: Buffer.from(testCertificate, 'utf16le'),
   };
   for (const [name, content] of Object.entries(files))
     await writeFile(join(folder, name), content, { mode: name === 'open' ? 0o644 : 0o600 });
@@ -127,14 +125,14 @@ test('one authority for clients and for other nodes, or one for each', async () 
   const folder = await temporaryFolder();
   const [cert, key, second] = ['cert', 'key', 'second'].map((name) => join(folder, name)) as [string, string, string];
   await writeFile(cert, testCertificate);
-  await writeFile(second, `# another\n${testCertificate}`);
+  await writeFile(second, nextCert.toString());
   await writeFile(key, testKey, { mode: 0o600 });
   const tls = { tlsCert: cert, tlsKey: key };
   const read = async (options: Partial<NodeOptions>) => {
     const { tls: files, trust } = await resolve(options);
     return [files?.ca?.toString(), trust?.toString()];
   };
-  const [first, other] = [testCertificate, `# another\n${testCertificate}`];
+  const [first, other] = [testCertificate, nextCert.toString()];
   expect(await read({ ...tls, tlsCa: cert })).toEqual([first, first]);
   expect(await read({ ...tls, tlsClientCa: cert })).toEqual([first, undefined]);
   expect(await read({ ...tls, tlsTrust: second })).toEqual([undefined, other]);

@@ -42,6 +42,8 @@ async function asker(node: Node, { keyring, token }: { readonly keyring?: Keyrin
     clock,
     name: () => 'bob',
     token: () => token,
+    readers: () => [],
+    tokens: { onWithdrawn: () => () => {} },
     get: () => Promise.reject(new Error('nobody asks bob')),
     hub: new EventHub(clock, nodeConfig.resolve({})),
   }) as PeerChannel;

@@ -15,8 +15,7 @@ function open() {
       read: async (read: () => unknown) => (log.reads++, read()),
     },
   });
-  const common = { host: '127.0.0.1', token: () => undefined, tls: undefined, config: hostConfig.resolve({}) };
-  const { app } = createServer({ ...common, clock: new ManualClock(), logger: recordingLogger() });
+  const { app } = createServer({ config: hostConfig.resolve({}), clock: new ManualClock(), logger: recordingLogger() });
   openMapRole({ raft: () => ({ open: groupOf }) } as unknown as RoleContext).routes?.(app);
   onTestFinished(() => app.close());
   const ask = (payload: object) =>

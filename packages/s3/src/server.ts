@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Server as TlsServer } from 'node:https';
+import type { Socket } from 'node:net';
 import { finished } from 'node:stream/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import {
@@ -31,6 +32,8 @@ import {
   reporterOf,
   required,
   secret,
+  type ClientListener,
+  type ClientPort,
   type OptionChecks,
   type Report,
 } from '@grp/core/edge';
@@ -79,6 +82,8 @@ export interface S3ServerOptions extends OpenOptions {
   readonly domains?: readonly string[] | undefined;
   /** In PEM. Without them, the server speaks plain HTTP. */
   readonly tls?: { readonly cert: string | Buffer; readonly key: string | Buffer } | undefined;
+  /** The listener of a node. With it, the server opens no socket of its own, and the listener does TLS. */
+  readonly listener?: ClientListener<Socket> | undefined;
 }
 
 // Node.js gets the whole object, so it may have further options of TLS.
@@ -96,6 +101,7 @@ const serverChecks: OptionChecks<S3ServerOptions> = {
   config: is.recordOf(is.anything),
   domains: is.listOf(is.string),
   tls: isTls,
+  listener: is.objectWith('listen'),
 };
 
 const isHost = is.such('a host name or an IP address', (host) => typeof host === 'string' && host.length <= 255);
@@ -131,6 +137,7 @@ function targetOf(
 const keyBytesMax = 1_024;
 /** Content that is read after an error, so that the client reads the answer instead of failing to send. */
 const drainMs = 1_000;
+const keyLookMs = 1_000;
 const expiryMs = 3_600_000;
 /** Clients wait 30 s or more for the next byte of an answer. */
 const silenceMsMax = 10_000;
@@ -165,16 +172,21 @@ export class S3Server implements Closable, Listenable<S3Event> {
   readonly #domains: readonly string[];
   readonly #server: Server;
   readonly #hasTls: boolean;
+  readonly #listener: ClientListener<Socket> | undefined;
+  #port: ClientPort | undefined;
   readonly #requests = new Map<string, number>();
   readonly #closed = new AbortController();
   readonly #signingKeys: SigningKeys = new Map();
   readonly #md5Thread = new Md5Thread();
+  /** The id of the key of each request that runs. */
+  readonly #signed = new Map<ServerResponse, string>();
   #running = 0;
 
   /** @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN, CONFIG_INVALID */
   constructor(given: S3ServerOptions) {
     const checked = checkOptions('new S3Server', given, serverChecks, { meant: { cert: 'tls', https: 'tls' } });
-    const { store, clock = systemClock(), config, domains = [], tls, signal, onError } = checked;
+    const { store, clock = systemClock(), config, domains = [], listener, signal, onError } = checked;
+    const tls = listener === undefined ? checked.tls : undefined;
     signal?.throwIfAborted();
     this.#report = reporterOf({ onError });
     this.#events = new Events((cause) => this.#report(callbackError('A listener', cause)), ['request']);
@@ -183,6 +195,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     this.#config = s3Config.resolve(config);
     this.#s3 = { store, access: this.access, clock, silenceMsMax: Math.min(silenceMsMax, this.#config.stallMs / 2) };
     this.#hasTls = tls !== undefined;
+    this.#listener = listener;
     this.#logger = guardedLogger(checked.logger);
     this.#domains = [...domains.map((name) => name.toLowerCase()), 'localhost'];
     // Large objects take longer than the usual limit for a request, so only connections without data are closed.
@@ -203,10 +216,18 @@ export class S3Server implements Closable, Listenable<S3Event> {
   async listen(host: string, port: number): Promise<number> {
     if (host !== undefined) checkValue('listen', 'host', host, isHost);
     checkValue('listen', 'port', port, isPort);
+    if (this.#listener !== undefined) {
+      const accept = (socket: Socket): void => void this.#server.emit('connection', socket);
+      const service = { accept, protocols: ['http/1.1'], connectionsMax: this.#config.connectionsMax };
+      this.#port = await this.#listener.listen({ host, port }, service);
+      this.#server.emit('listening'); // from now on, it ends slow requests
+      this.#begin();
+      return this.#port.port;
+    }
     await once(this.#server.listen({ host, port }), 'listening');
     // For example, the process has no descriptor for a new connection. The server goes on.
     this.#server.on('error', (cause) => this.#report(callbackError('Accepting a connection', cause)));
-    void this.#expire();
+    this.#begin();
     return (this.#server.address() as { readonly port: number }).port;
   }
 
@@ -234,9 +255,10 @@ export class S3Server implements Closable, Listenable<S3Event> {
   async close(graceMs = 0): Promise<void> {
     checkValue('close', 'graceMs', graceMs, is.number({ min: -Infinity, max: Infinity }));
     this.#closed.abort();
-    const closed = new Promise((resolve) => this.#server.close(resolve));
+    const closed = Promise.all([new Promise((resolve) => this.#server.close(resolve)), this.#port?.close()]);
     if (graceMs > 0) await Promise.race([closed, pause(Math.min(graceMs, timerMsMax), undefined, { ref: false })]);
     this.#server.closeAllConnections();
+    this.#port?.abort();
     await closed;
     await this.#ending.end(async () => {
       await this.#md5Thread.close();
@@ -246,6 +268,25 @@ export class S3Server implements Closable, Listenable<S3Event> {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #begin(): void {
+    void this.#expire();
+    void this.#endRevoked();
+  }
+
+  /** Ends long uploads and downloads whose key was removed, on whichever server. */
+  async #endRevoked(): Promise<void> {
+    const { signal } = this.#closed;
+    while (!signal.aborted) {
+      const before = [...this.#signed];
+      await pause(keyLookMs, undefined, { signal, ref: false }).catch(() => {});
+      for (const [response, id] of before) {
+        if (signal.aborted || !this.#signed.has(response)) continue;
+        // If the store cannot answer now, the next look asks again.
+        if ((await this.access.key(id).catch(() => null)) === undefined) response.destroy();
+      }
+    }
   }
 
   /** Looks for abandoned uploads now and every hour. All servers do it, which does no harm. */
@@ -294,6 +335,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
         await this.#refuse(request, response, this.#refusal(request, cause, id, gone.signal));
     } finally {
       this.#running--;
+      this.#signed.delete(response);
       // Node.js accepts only known methods, so there are few kinds.
       const kind = `${request.method} ${response.statusCode}`;
       this.#requests.set(kind, (this.#requests.get(kind) ?? 0) + 1);
@@ -331,13 +373,15 @@ export class S3Server implements Closable, Listenable<S3Event> {
       if (key === undefined) throw new S3Error('InvalidAccessKeyId', `There is no key ${authorization.keyId}.`);
       signer = checkSignature(sent, authorization, key.secret, this.#signingKeys);
       accessKey = key;
+      this.#signed.set(response, key.id);
       if (authorization.isPresigned) headers = headersFor(sent, authorization, headers);
     }
     if (Buffer.byteLength(target.key) > keyBytesMax)
       throw new S3Error('KeyTooLongError', `The key of an object has at most ${keyBytesMax} bytes.`);
     const body = request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
     const payload = new Payload({ body, headers, authorization, signer, onRead, md5Thread: this.#md5Thread });
-    const scheme = this.#hasTls || headers['x-forwarded-proto'] === 'https' ? 'https' : 'http';
+    const isSecure = this.#listener?.isSecure ?? this.#hasTls;
+    const scheme = isSecure || headers['x-forwarded-proto'] === 'https' ? 'https' : 'http';
     const call: Call = {
       method,
       ...target,
@@ -389,6 +433,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
   /** The answer for an error. Logs those of the server, unless the client has caused them by leaving. */
   #refusal(request: IncomingMessage, cause: unknown, id: string, gone: AbortSignal): Refusal {
     const { code, message, status, headers } = s3ErrorOf(cause);
+    if (status === 403) this.#listener?.refused(request.socket.remoteAddress, 'denied', code);
     if (status >= 500 && !gone.aborted) {
       const problem = cause instanceof Error ? (cause.stack ?? cause.message) : causeText(cause);
       this.#logger.log(code === 'InternalError' ? 'error' : 'debug', 's3.failed', { code, request: id, problem });

@@ -24,10 +24,12 @@ const eventBytesMax = 8_192;
 export const swimApi = {
   members: get('/v1/swim/members', {
     summary: 'Show the member list of a node',
+    right: 'metrics',
     answer: (swim: SwimRequests) => swim.members(),
   }),
   health: get('/v1/swim/health', {
     summary: 'Show how overloaded a node is, from 0 (not at all) to 8',
+    right: 'metrics',
     answer: ({ swim }: SwimRequests) => asDocument('swim.health', swim.health()),
     description: 'The score rises when the node misses answers or must refute suspicions. Its probes then wait longer.',
     examples: { 'The first local node': 'grp swim health', 'For a script': 'grp swim health --node n2 --json' },
@@ -39,6 +41,7 @@ export const swimApi = {
   }),
   bandwidth: get('/v1/swim/bandwidth', {
     summary: 'Show how much data the membership sends and receives',
+    right: 'metrics',
     description: 'In total, by message type and by member, since the start or the last "swim reset".',
     examples: { 'The first local node': 'grp swim bandwidth', 'For a script': 'grp swim bandwidth --node n2 --json' },
     answer: (swim: SwimRequests) => swim.bandwidth(),
@@ -59,6 +62,7 @@ export const swimApi = {
   }),
   rtt: get('/v1/swim/rtt', {
     summary: 'Show round-trip times to the other members',
+    right: 'metrics',
     description: 'Measured by probes, or estimated from network coordinates.',
     examples: {
       'From the first local node': 'grp swim rtt',
@@ -76,6 +80,7 @@ export const swimApi = {
   }),
   join: post('/v1/swim/join', {
     summary: 'Let a running node join a cluster',
+    logs: ['seeds'],
     description:
       'One seed that answers is enough. If the node already belongs to a cluster, both clusters become one. Exit code 5: no seed answered.',
     examples: {
@@ -94,6 +99,7 @@ export const swimApi = {
   }),
   tags: get('/v1/swim/tags', {
     summary: 'Show or change the tags of a member',
+    right: 'metrics',
     answer: ({ swim }: SwimRequests) => asDocument('swim.tags', { tags: swim.self.tags }),
   }),
   changeTags: post('/v1/swim/tags', {
@@ -108,6 +114,7 @@ export const swimApi = {
   }),
   changeKeys: post('/v1/swim/keys', {
     summary: 'Install, use or remove a key on every member',
+    logs: ['action'],
     args: { action: choice('', ['install', 'use', 'remove']), key: text('', 64) },
     waitMs: 30_000,
     answer: (swim: SwimRequests, change) => swim.keys(change),

@@ -1,9 +1,9 @@
 import type { Address } from '@grp/core';
 import { hostConfig, serve, type HostConfig, type HostStatus } from '@grp/host';
 import { EventHub } from '@grp/host/api';
-import { createMetrics, FaultSet } from '@grp/host/internal';
+import { createMetrics, FaultSet, Tokens } from '@grp/host/internal';
 import { Departure } from '@grp/host/raft';
-import { eventRoutes, nodeRoutes, createServer } from '@grp/http-server/internal';
+import { eventRoutes, nodeRoutes, createServer, guardApi, sentToken } from '@grp/http-server/internal';
 import { swimApi } from '@grp/swim-server/api';
 import { swimMetrics, SwimRequests } from '@grp/swim-server/internal';
 import type { Faults, FaultSettings } from '@grp/transport-udp';
@@ -52,7 +52,9 @@ export function testApi({ host = '127.0.0.1', token, config: given = {} }: TestA
   const faults = new FakeFaults();
   const hub = new EventHub(clock, config);
   const state = { ready: true, joined: 0, stops: [] as unknown[] };
-  const server = createServer({ host, token: () => token, tls: undefined, config, clock, logger });
+  const tokens = new Tokens(token === undefined ? [] : [{ secret: token, name: 'test', right: 'all' }]);
+  const gate = { tokens, refused: () => {} };
+  const server = createServer({ guard: (app) => guardApi(app, host, gate, logger), config, clock, logger });
   const swimEvents: Record<string, number> = {};
   const notReady = (): HostStatus['notReady'] =>
     state.ready
@@ -94,7 +96,7 @@ export function testApi({ host = '127.0.0.1', token, config: given = {} }: TestA
     registry,
     departure: async () =>
       new Departure({ name: status().name, groups: () => [], roles: new Map(), members: () => [] }),
-    isTrusted: (request) => server.isTrusted(request),
+    isTrusted: (request) => tokens.refusalOf(sentToken(request), 'metrics') === undefined,
   });
   eventRoutes(server.app, hub, config.eventClientsMax);
   serve(server.app, swimApi, new SwimRequests({ swim, config, onJoined: () => state.joined++ }));
@@ -107,6 +109,7 @@ export function testApi({ host = '127.0.0.1', token, config: given = {} }: TestA
     server.app.inject({ ...options, headers: { host: '127.0.0.1:7953', ...options.headers } });
   return {
     server,
+    tokens,
     swim,
     faults,
     hub,

@@ -21,6 +21,6 @@ export const tracker = defineRole<TrackerRoleOptions, Tracker>({
   settings: { config: async () => (await import('@grp/tracker')).trackerConfig },
   options: {},
   // The network's limits are at least those of the tracker, so the tracker's own limits apply.
-  port: { offset: 3, streams: { maxStreams: 16_384, maxStreamsPerPeer: 2_048 } },
+  port: { offset: 3, isForClients: true, streams: { maxStreams: 16_384, maxStreamsPerPeer: 2_048 } },
   open: async (context, { config }) => (await import('./role.ts')).openTrackerRole(context, config),
 });

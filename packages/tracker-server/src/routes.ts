@@ -23,6 +23,7 @@ const reason = text('reason that the members see', 256, 'TEXT');
 export const trackerApi = {
   groups: get('/v1/tracker/groups', {
     summary: 'List the groups of a tracker',
+    right: 'read',
     description: 'Also lists secret groups.',
     examples: {
       'Of the tracker with this HTTP API': 'grp tracker groups --node 127.0.0.1:7953',
@@ -42,6 +43,7 @@ export const trackerApi = {
   }),
   members: get('/v1/tracker/members', {
     summary: 'List the members of a group',
+    right: 'read',
     description: 'The one that joined first comes first.',
     examples: {
       'The members of the group tea': 'grp tracker members tea',
@@ -62,6 +64,7 @@ export const trackerApi = {
   }),
   metrics: get('/v1/tracker/metrics', {
     summary: 'Show the traffic and latency of each group',
+    right: 'metrics',
     description: 'Members report their measurements when they leave a group.',
     examples: { 'All groups': 'grp tracker metrics', 'For a program': 'grp tracker metrics --json' },
     answer: ({ tracker }: TrackerRequests) => asDocument('tracker.metrics', tracker.metrics()),
@@ -94,6 +97,7 @@ export const trackerApi = {
   }),
   changePolicy: post('/v1/tracker/policy', {
     summary: 'Change who may join a group and who may speak in it (changes only the given rules)',
+    logs: ['group'],
     args: { group },
     flags: {
       access: choice('', ['open', 'key', 'invite', 'allow']),
@@ -108,6 +112,7 @@ export const trackerApi = {
   }),
   kick: post('/v1/tracker/kick', {
     summary: 'Remove a member from a group',
+    logs: ['group', 'nick'],
     description: 'The other members are told. The member can join again; to prevent this, use "tracker ban".',
     examples: {
       'Remove eve from the group tea': 'grp tracker kick tea eve --reason "too loud"',
@@ -120,6 +125,7 @@ export const trackerApi = {
   }),
   ban: post('/v1/tracker/ban', {
     summary: 'Ban somebody from a group',
+    logs: ['group', 'nick'],
     description:
       'Bans nick, key and address, so it also keeps out other people at that address, except moderators. The other members are told. "tracker unban" lifts the ban.',
     examples: {
@@ -138,6 +144,7 @@ export const trackerApi = {
   }),
   unban: post('/v1/tracker/unban', {
     summary: 'Lift the ban of somebody',
+    logs: ['group', 'nick'],
     description: 'Also for the key and the address that were banned with this nick. "tracker policy" lists the bans.',
     examples: {
       'Let eve into the group tea again': 'grp tracker unban tea eve',
@@ -149,6 +156,7 @@ export const trackerApi = {
   }),
   invite: post('/v1/tracker/invite', {
     summary: 'Invite somebody to a group',
+    logs: ['group', 'nick'],
     description:
       'For groups with the policy invite. The invitation is valid until "tracker uninvite" or a ban ends it.',
     examples: {
@@ -161,6 +169,7 @@ export const trackerApi = {
   }),
   uninvite: post('/v1/tracker/uninvite', {
     summary: 'Take back an invitation',
+    logs: ['group', 'nick'],
     description: 'A member that has already joined stays. To remove it, use "tracker kick".',
     examples: {
       'Eve may no longer join the group tea': 'grp tracker uninvite tea eve',
@@ -172,6 +181,7 @@ export const trackerApi = {
   }),
   role: post('/v1/tracker/role', {
     summary: 'Give a member of a group a role',
+    logs: ['group', 'nick', 'role'],
     description: 'For example, for a group whose owner has lost the key. The member must be in the group.',
     examples: {
       'Ann owns the group tea': 'grp tracker role tea ann owner',
@@ -183,6 +193,7 @@ export const trackerApi = {
   }),
   drop: post('/v1/tracker/drop', {
     summary: 'Delete a group of a tracker',
+    logs: ['group'],
     description: 'Removes its members, and forgets its policy, roles and bans. Whoever joins next creates it again.',
     examples: {
       'Delete the group tea': 'grp tracker drop tea',

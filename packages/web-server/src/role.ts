@@ -1,4 +1,4 @@
-import { defined, formatAddress, parseAddress, tryParseAddress } from '@grp/core';
+import { defined, formatAddress, GrpError, parseAddress, tryParseAddress } from '@grp/core';
 import type { Membership, RoleContext, RunningRole } from '@grp/host';
 import { httpError, portOfRole } from '@grp/host/api';
 import { announcePort, reachableHost, type ResolvedOptions } from '@grp/host/internal';
@@ -36,11 +36,9 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
   const { behindProxy = false } = own;
   const at = parseAddress(own.address);
   const scheme = tls === undefined ? 'http' : 'https';
+  // Users of the page have no client certificates.
+  const listener = context.clients.listener('web', { asksCertificate: false });
   const server = createServer({
-    host: at.host,
-    token: () => undefined,
-    // Users of the page have no client certificates.
-    tls: tls && { ...tls, ca: undefined },
     config,
     clock,
     logger,
@@ -49,6 +47,9 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
     trustProxy: behindProxy,
   });
   const { app } = server;
+  app.addHook('onError', async ({ ip }, _reply, cause) => {
+    if (cause instanceof GrpError && cause.kind === 'denied') listener.refused(ip, 'denied', cause.code);
+  });
   // For browsers whose node has stopped.
   const others = () =>
     othersWith(membership, 'web')
@@ -74,7 +75,7 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
   let port = 0;
   return {
     async listen() {
-      const listening = await listen(app, at, scheme);
+      const listening = await listen(app, at, listener);
       port = listening.port;
       const isEverywhere = at.host === '0.0.0.0' || at.host === '::';
       const advertised = tryParseAddress(given.advertise ?? '') ?? (await reachableHost(at.host));
@@ -88,7 +89,6 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
     start() {
       if (membership !== undefined) announcePort(membership, 'web', port, logger);
     },
-    reload: (next) => server.setTls({ ...next, ca: undefined }),
     async close() {
       await server.close(closeGraceMs);
       chat.close();

@@ -3,6 +3,9 @@
  *
  * @module
  */
+export { includesRight, parseTokens, tokenRights } from './access.ts';
+export type { ClientListener, ClientPort, ClientService, RefusalReason } from './access.ts';
+export type { Token, TokenCheck, TokenRefusal, TokenRight } from './access.ts';
 export { checkOptions, checkValue, is, nearestName, required, secret, tagOf } from './checks.ts';
 export type { Check, OptionChecks, OptionRules } from './checks.ts';
 export { edgeError } from './errors.ts';

@@ -57,7 +57,7 @@ export function fileApi() {
     askAt: async (address: string) => (address === 'n4' ? gone() : { kind: address === 'n2' ? 'done' : 'failed' }),
   };
   const part = { ...source, ...others, local: source, scrubber: { hurry() {} } } as unknown as DfsPart;
-  const server = createServer({ host: '127.0.0.1', token: () => undefined, tls: undefined, config, clock, logger });
+  const server = createServer({ config, clock, logger });
   const context = { config: dfsServerConfig.resolve({}), clock, logger, recorder: undefined, name: 'n1' };
   server.app.addHook('onRequest', async ({ raw: { socket } }) => {
     // What is asked from within has none of these.

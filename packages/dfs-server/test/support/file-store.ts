@@ -65,7 +65,7 @@ export async function openStore() {
     });
   }
   const client = new DfsClient({ servers: addresses, local: (asked) => service.answer(asked) });
-  const http = createServer({ host: '127.0.0.1', token: () => undefined, tls: undefined, config, clock, logger });
+  const http = createServer({ config, clock, logger });
   const group = { serving: true, raft: { status: () => ({ leader: 'n1' }) } };
   const context = { config: dfsServerConfig.resolve({}), clock, logger, recorder: undefined, name: 'n1' };
   dfsRoutes(http.app, { client, group } as unknown as DfsPart, context);

@@ -103,6 +103,11 @@ export class Http2Connection implements StreamHost {
     return this.#isOver || (this.#isClosing && this.#streams.size === 0);
   }
 
+  /** What serves the open streams. */
+  handlers(): readonly Http2Stream['handlers'][] {
+    return Array.from(this.#streams.values(), ({ handlers }) => handlers);
+  }
+
   /** Takes bytes of the client, for `proceed`. */
   receive(bytes: Buffer): void {
     this.#reader.push(bytes);

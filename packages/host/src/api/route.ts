@@ -1,4 +1,12 @@
-import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/edge';
+import {
+  checkOptions,
+  checkValue,
+  is,
+  required,
+  tokenRights,
+  type OptionChecks,
+  type TokenRight,
+} from '@grp/core/edge';
 import { isField, type Fields, type Input } from './fields.ts';
 
 type Path = `/v1/${string}/${string}`;
@@ -25,6 +33,10 @@ export interface Route<Role, Args extends Fields, Flags extends Fields, Answer> 
   readonly waitMs?: number;
   /** Only the leader of the raft group can answer, so the command looks for it. Default: every node can answer. */
   readonly asks?: 'leader';
+  /** The least right of a token that may send it (default `all`). */
+  readonly right?: TokenRight;
+  /** Logs each request that succeeds, with the name of its token and these values. They must not be secrets. */
+  readonly logs?: readonly string[];
   /** The status of the answer (default 200). 202: the work has started but is not finished. */
   readonly status?: number;
   readonly bodyBytesMax?: number;
@@ -86,6 +98,8 @@ const entryChecks: OptionChecks<Entry<never, Fields, Fields, never>> = {
   flags: is.recordOf(isField),
   waitMs: is.duration,
   asks: is.oneOf('leader'),
+  right: is.oneOf(...tokenRights),
+  logs: is.listOf(is.string),
   status: is.whole({ min: 100, max: 599 }),
   bodyBytesMax: is.whole({ min: 1 }),
   ignoresUnknown: is.boolean,

@@ -1,4 +1,5 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
+import type { TokenRight } from '@grp/core/edge';
 
 /** The types of a request's parts. */
 interface RequestTypes {
@@ -37,7 +38,8 @@ interface RouteOptions {
   readonly bodyLimit?: number;
   /** Whether a GET route also answers HEAD (default true). */
   readonly exposeHeadRoute?: boolean;
-  readonly config?: { readonly summary?: string };
+  /** As in a `Route`. */
+  readonly config?: { readonly summary?: string; readonly right?: TokenRight; readonly logs?: readonly string[] };
   readonly preValidation?: (request: HttpRequest) => Promise<void>;
 }
 

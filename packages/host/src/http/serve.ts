@@ -1,4 +1,4 @@
-import type { Clock } from '@grp/core';
+import { defined, type Clock } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { checkValue, guarded, is, warn } from '@grp/core/edge';
 import type { Field, Fields } from '../api/fields.ts';
@@ -132,7 +132,7 @@ export function serve<Role>(router: Router, api: Api<Role>, role: Role, clock?: 
   checkValue('serve', 'api', api, isApi);
   if (clock !== undefined) checkValue('serve', 'clock', clock, is.objectWith('now', 'wakeAt'));
   for (const route of Object.values(api)) {
-    const { method, path, aliases = [], summary, status = 200, bodyBytesMax: bodyLimit, answer } = route;
+    const { method, path, aliases = [], summary, right, logs, status = 200, bodyBytesMax: bodyLimit, answer } = route;
     const handler = async (request: HttpRequest, reply: HttpReply): Promise<unknown> => {
       const onAnswered = (run: () => void) =>
         void reply.raw.once('finish', guarded(warn, `onAnswered of ${path}`, run));
@@ -143,7 +143,11 @@ export function serve<Role>(router: Router, api: Api<Role>, role: Role, clock?: 
     const takesNothing = route.args === undefined && route.flags === undefined;
     const input =
       method === 'GET' ? inQuery({ ignoresUnknown: takesNothing, ...route }) : { schema: { body: inputSchema(route) } };
-    const options = { ...input, config: { summary }, ...(bodyLimit !== undefined && { bodyLimit }) };
+    const options = {
+      ...input,
+      config: { summary, ...defined({ right, logs }) },
+      ...(bodyLimit !== undefined && { bodyLimit }),
+    };
     for (const url of [path, ...aliases]) router[method === 'GET' ? 'get' : 'post'](url, options, handler);
   }
 }

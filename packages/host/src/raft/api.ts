@@ -18,6 +18,7 @@ const changeMs = 10_000;
 export const raftApi = {
   status: get('/v1/raft/status', {
     summary: 'Show the state of a server in a raft group',
+    right: 'metrics',
     description:
       'commitIndex: the last entry that is known to be on a majority. appliedIndex: the last entry in the state machine. lastIndex: the end of the log.',
     examples: {
@@ -31,6 +32,7 @@ export const raftApi = {
   }),
   add: post('/v1/raft/add', {
     asks: 'leader',
+    logs: ['group', 'id', 'address'],
     summary: 'Add a server to a raft group',
     args: { id, address: text('its peer address', 300, 'H:P') },
     flags: { group, timeoutMs },
@@ -40,6 +42,7 @@ export const raftApi = {
   }),
   promote: post('/v1/raft/promote', {
     asks: 'leader',
+    logs: ['group', 'id'],
     summary: 'Let a learner vote',
     description:
       'Needed after "raft add" and "raft demote"; the leader promotes other learners by itself. Exit code 6: the server is not up to date yet.',
@@ -55,6 +58,7 @@ export const raftApi = {
   }),
   demote: post('/v1/raft/demote', {
     asks: 'leader',
+    logs: ['group', 'id'],
     summary: 'Take the vote of a server, and keep it as a learner',
     description:
       'The server keeps a copy of the data, and gets no vote until "raft promote". If the group has another learner, the leader may give it the vote.',
@@ -70,6 +74,7 @@ export const raftApi = {
   }),
   remove: post('/v1/raft/remove', {
     asks: 'leader',
+    logs: ['group', 'id'],
     summary: 'Remove a server from a raft group',
     description:
       'The server no longer votes or receives the log, and is not added again by itself. If the leader is removed, another server takes over.',
@@ -86,6 +91,7 @@ export const raftApi = {
   }),
   transfer: post('/v1/raft/transfer', {
     asks: 'leader',
+    logs: ['group', 'id'],
     summary: 'Let another server lead a raft group',
     description:
       'Takes some milliseconds, during which requests wait. A server of higher priority may take over again. Exit code 6: no server took over.',

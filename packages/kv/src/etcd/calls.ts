@@ -1,5 +1,5 @@
-import { hash, timingSafeEqual } from 'node:crypto';
 import { crc32 } from 'node:zlib';
+import type { TokenCheck } from '@grp/core/edge';
 import { ByteReader, ByteWriter, create, decodeShape, encodeShape, type Shape } from '@grp/core/wire';
 import { type GrpcStatus, status, StatusError } from '@grp/grpc';
 import type { AtRevision } from '../backend.ts';
@@ -24,8 +24,7 @@ import { emptyResponse, idOf, type Response, responseOf } from './responses.ts';
 export interface CallParts {
   readonly service: KvService;
   readonly cluster: EtcdCluster;
-  /** The token that clients need; undefined: none. */
-  readonly token: () => string | undefined;
+  readonly tokens: TokenCheck;
   /** How clients reach the servers. */
   readonly scheme: 'http' | 'https';
 }
@@ -269,30 +268,20 @@ export function clusterCalls({ service, cluster, scheme }: CallParts): Readonly<
   };
 }
 
-/** The service `etcdserverpb.Auth`: the password is the token of the node's HTTP API, with any user name. */
-export function authCalls({ service, token }: CallParts): Readonly<Record<string, UnaryCall>> {
+/** The service `etcdserverpb.Auth`: the password is a token of the node's HTTP API, with any user name. */
+export function authCalls({ service, tokens }: CallParts): Readonly<Record<string, UnaryCall>> {
   return {
     async Authenticate(bytes) {
       const { name, password } = decode(etcd.AuthenticateRequest, bytes);
-      const expected = token();
-      if (expected === undefined) refuse(etcdErrors.authNotEnabled);
+      if (!tokens.isNeeded) refuse(etcdErrors.authNotEnabled);
       if (name === '') refuse(etcdErrors.userEmpty);
-      if (!isSameSecret(password, expected)) refuse(etcdErrors.authFailed);
-      return responseOf(service.revision, etcd.AuthenticateResponse, { token: expected });
+      if (tokens.refusalOf(password, 'metrics') !== undefined) refuse(etcdErrors.authFailed);
+      return responseOf(service.revision, etcd.AuthenticateResponse, { token: password });
     },
     async AuthStatus() {
-      return responseOf(service.revision, etcd.AuthStatusResponse, { enabled: token() !== undefined });
+      return responseOf(service.revision, etcd.AuthStatusResponse, { enabled: tokens.isNeeded });
     },
   };
-}
-
-/** Digests have the same length, so that the time of the comparison does not depend on the sent text. */
-export function isSameSecret(given: string, expected: string): boolean {
-  return timingSafeEqual(digest(given), digest(expected));
-}
-
-function digest(text: string): Buffer {
-  return hash('sha256', text, 'buffer');
 }
 
 /** A number that is the same on all servers which have the same keys and values at this revision. */

@@ -30,6 +30,7 @@ export const etcdErrors = {
   authFailed: invalidArgument('etcdserver: authentication failed, invalid user ID or password'),
   userEmpty: invalidArgument('etcdserver: user name is empty'),
   invalidToken: { code: status.UNAUTHENTICATED, details: 'etcdserver: invalid auth token' },
+  permissionDenied: { code: status.PERMISSION_DENIED, details: 'etcdserver: permission denied' },
   noLeader: { code: status.UNAVAILABLE, details: 'etcdserver: no leader' },
   /** After `noLeader`, etcd's client for Go gives up a watch. After any other text, it continues at the next server. */
   noLeaderHere: { code: status.UNAVAILABLE, details: 'etcdserver: this server has no leader, so ask another one' },

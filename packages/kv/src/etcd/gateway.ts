@@ -3,6 +3,7 @@ import { decodeShape, encodeShape, list, message, nested, optional, type Shape }
 import { StatusError, status, type GrpcStatus } from '@grp/grpc';
 import { jsonOf, messageOf, type JsonObject } from '../http/documents.ts';
 import * as kv from '../messages.ts';
+import type { Asking } from './admission.ts';
 import { apiVersion, type UnaryCall } from './calls.ts';
 import type { Response } from './responses.ts';
 import { etcdErrors } from './errors.ts';
@@ -14,8 +15,10 @@ import * as etcd from './messages.ts';
 export interface GatewayParts {
   /** By their path in gRPC. */
   readonly calls: ReadonlyMap<string, UnaryCall>;
-  /** @throws StatusError */
-  readonly admit: (path: string, metadata: ReadonlyMap<string, string>) => void;
+  /** Keeps the call under watch until its response closes. @throws StatusError */
+  readonly admit: (call: Asking, response: ServerResponse) => void;
+  /** A call has failed. */
+  readonly onFailed: (cause: unknown, peer: string) => void;
   /** The response of a call with its header. */
   readonly encode: (response: Response) => readonly Uint8Array[];
   readonly watch: (
@@ -79,11 +82,13 @@ const httpStatuses: Readonly<Record<number, number>> = {
   [status.UNIMPLEMENTED]: 501,
   [status.UNAVAILABLE]: 503,
   [status.UNAUTHENTICATED]: 401,
+  [status.PERMISSION_DENIED]: 403,
 };
 
 export function gateway(parts: GatewayParts): RequestListener {
   return (request, response) => {
     answer(parts, request, response).catch((cause: unknown) => {
+      parts.onFailed(cause, request.socket.remoteAddress ?? '');
       if (response.headersSent) return void response.destroy();
       const { code, details } = cause instanceof StatusError ? cause.status : parts.errorOf(cause, request.url ?? '');
       return send(response, httpStatuses[code] ?? 500, { error: details, message: details, code });
@@ -107,7 +112,7 @@ async function answer(parts: GatewayParts, request: IncomingMessage, response: S
   if (method !== 'POST') throw refusal(status.UNIMPLEMENTED, `${method} is not supported; use POST`);
   if (mayBeOfPage(headers))
     throw refusal(status.INVALID_ARGUMENT, 'requests must not come from a web page; use the type application/json');
-  parts.admit(`/${path}`, metadataOf(headers));
+  parts.admit({ path: `/${path}`, metadata: metadataOf(headers), peer: request.socket.remoteAddress ?? '' }, response);
   const bytes = encodeShape(requestShape, messageOf(requestShape, await bodyOf(request, parts.requestBytesMax), true));
   if (path === watchPath) return follow(parts, bytes, response);
   const gone = new AbortController();

@@ -1,3 +1,5 @@
+import type { ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import { GrpError, type Address, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
 import {
   callbackError,
@@ -8,6 +10,7 @@ import {
   openChecks,
   reporterOf,
   required,
+  type ClientListener,
   type Report,
   secret,
   type OptionChecks,
@@ -28,6 +31,7 @@ import { clockCheck } from '../client/options.ts';
 import { kvError } from '../errors.ts';
 import { leaderlessMs } from '../http/documents.ts';
 import type { KvService } from '../service.ts';
+import { gateOf, isOpen, refusalOf, type Asking, type Gate } from './admission.ts';
 import * as calls from './calls.ts';
 import type { CallParts, LateAnswer, StreamedCall, UnaryCall } from './calls.ts';
 import { gateway } from './gateway.ts';
@@ -50,6 +54,8 @@ export interface EtcdServerOptions {
   readonly tls?: EtcdServerTls | undefined;
   /** The password that clients need, with any user name (default: none). Asked for each call: it may change. */
   readonly token?: (() => string | undefined) | undefined;
+  /** The listener of a node, instead of `tls` and `token`. With it, the server opens no socket of its own. */
+  readonly listener?: ClientListener<Socket> | undefined;
   /** Gets the errors of `token`. Default: a process warning. */
   readonly onError?: ((error: GrpError) => void) | undefined;
 }
@@ -62,6 +68,7 @@ const checks: OptionChecks<EtcdServerOptions> = {
   logger: openChecks.logger,
   tls: secret(is.recordOf(is.anything)),
   token: secret(is.function),
+  listener: is.objectWith('listen'),
   onError: openChecks.onError,
 };
 
@@ -71,25 +78,15 @@ const watchesPerStreamMax = 100_000;
 /** Renewals of leases that one client waits for. */
 const renewalsMax = 10_000;
 const graceMsDefault = 300;
-/** The metadata in which clients send what `Authenticate` gave them. */
-const tokenKey = 'token';
 /** With this metadata, a client wants an error when the server has no leader, so that it can ask another one. */
 const leaderKey = 'hasleader';
+const loginPath = '/etcdserverpb.Auth/Authenticate';
 const leaderLookMs: Millis = 500;
 /** Renewals of leases fail earlier than other calls without a leader, so that a lease of 8 s can be renewed elsewhere in time. */
 const renewalLeaderlessMs: Millis = 1_000;
 
 function needsLeader({ metadata }: { readonly metadata: ReadonlyMap<string, string> }): boolean {
   return metadata.get(leaderKey) === 'true';
-}
-
-/** The methods that need no token, as in etcd 3.5.17. Patroni lists the members before it logs in. */
-const openPaths = new Set(
-  ['Auth/Authenticate', 'Auth/AuthStatus', 'Cluster/MemberList'].map((name) => `/etcdserverpb.${name}`),
-);
-
-function isOpen(path: string): boolean {
-  return openPaths.has(path);
 }
 
 /** If the program's function fails, the call is refused. */
@@ -112,6 +109,9 @@ export class EtcdServer {
   readonly #logger: Logger;
   readonly #server: GrpcServer;
   readonly #parts: CallParts;
+  readonly #gate: Gate;
+  /** The open calls in JSON. */
+  readonly #jsonCalls = new Map<ServerResponse, Asking>();
   readonly #events = new EventCodec();
   readonly #methods = new Map<string, GrpcMethod>();
   readonly #unary = new Map<string, UnaryCall>();
@@ -124,17 +124,25 @@ export class EtcdServer {
 
   constructor(given: EtcdServerOptions) {
     const options = checkOptions('new EtcdServer', given, checks);
-    const { service, cluster, clock, tls, logger, onError } = options;
-    const token = tokenOf(options, reporterOf({ onError }));
+    const { service, cluster, clock, tls, listener, logger, onError } = options;
+    this.#gate = listener ?? gateOf(tokenOf(options, reporterOf({ onError })));
+    const { tokens } = this.#gate;
+    tokens.onWithdrawn(() => this.#endWithdrawn());
     this.#options = options;
     this.#logger = guardedLogger(logger);
-    const scheme = tls === undefined ? 'http' : 'https';
-    const parts = { service, cluster, token, scheme } as const;
+    const scheme = (listener?.isSecure ?? tls !== undefined) ? 'https' : 'http';
+    const parts = { service, cluster, tokens, scheme } as const;
     this.#parts = parts;
     const errorOf = (cause: unknown, path: string): GrpcStatus => this.#errorOf(cause, path);
     const http1 = gateway({
       calls: this.#unary,
-      admit: (path, metadata) => isOpen(path) || this.#admit({ metadata }),
+      admit: (call, response) => {
+        if (isOpen(call.path)) return;
+        this.#admit(call);
+        this.#jsonCalls.set(response, call);
+        response.once('close', () => this.#jsonCalls.delete(response));
+      },
+      onFailed: (cause, peer) => this.#noteLogin(cause, peer),
       encode: (response) => this.#encode(response),
       watch: (write, fail) => this.#newWatch((...parts) => write(Buffer.concat(parts)), fail),
       errorOf,
@@ -142,7 +150,7 @@ export class EtcdServer {
       isServing: () => cluster.status() !== undefined,
       requestBytesMax,
     });
-    this.#server = new GrpcServer({ clock, tls, requestBytesMax, methods: this.#methods, errorOf, http1 });
+    this.#server = new GrpcServer({ clock, tls, listener, requestBytesMax, methods: this.#methods, errorOf, http1 });
     const { lock, election } = calls.lockCalls(parts);
     this.#serve('etcdserverpb.KV', calls.kvCalls(parts));
     this.#serve('etcdserverpb.Lease', calls.leaseCalls(parts));
@@ -151,6 +159,18 @@ export class EtcdServer {
     this.#serve('etcdserverpb.Auth', calls.authCalls(parts));
     this.#serve('v3lockpb.Lock', lock);
     this.#serve('v3electionpb.Election', election);
+    const login = this.#unary.get(loginPath) as UnaryCall;
+    this.#methods.set(loginPath, (call) =>
+      serveUnary(call, (request, gone) =>
+        login(request, gone).then(
+          (response) => this.#encode(response as Response),
+          (cause: unknown) => {
+            this.#noteLogin(cause, call.peer);
+            throw cause;
+          },
+        ),
+      ),
+    );
     this.#unary.set('/etcdserverpb.Lease/LeaseKeepAlive', async (request) => {
       this.#admitRenewal();
       return calls.renewLease(parts, request);
@@ -293,18 +313,29 @@ export class EtcdServer {
     });
   }
 
-  /** @throws StatusError for a client without the token */
-  #admitUser({ metadata }: { readonly metadata: ReadonlyMap<string, string> }): void {
-    const expected = this.#parts.token();
-    if (expected !== undefined) {
-      const given = metadata.get(tokenKey) ?? metadata.get('authorization');
-      if (given === undefined) throw new StatusError(etcdErrors.userEmpty);
-      if (!calls.isSameSecret(given, expected)) throw new StatusError(etcdErrors.invalidToken);
+  /** @throws StatusError for a client whose token is not enough */
+  #admitUser(call: Asking): void {
+    const refusal = refusalOf(this.#gate, call);
+    if (refusal !== undefined) throw refusal;
+  }
+
+  /** Records the error of a call if it is a wrong password. */
+  #noteLogin(cause: unknown, peer: string): void {
+    if (cause instanceof StatusError && cause.status.details === etcdErrors.authFailed.details)
+      this.#gate.refused(peer, 'wrong-token', loginPath);
+  }
+
+  /** Ends the open calls whose token is no longer enough. Other calls on their connections continue. */
+  #endWithdrawn(): void {
+    for (const call of this.#server.calls()) {
+      const refusal = refusalOf(this.#gate, call);
+      if (refusal !== undefined) call.fail(refusal);
     }
+    for (const [response, call] of this.#jsonCalls) if (refusalOf(this.#gate, call) !== undefined) response.destroy();
   }
 
   /** @throws StatusError as `admitUser`, and for a client that needs a leader when there is none */
-  #admit(call: { readonly metadata: ReadonlyMap<string, string> }): void {
+  #admit(call: Asking): void {
     this.#admitUser(call);
     if (needsLeader(call) && !this.#hasLeader()) throw new StatusError(etcdErrors.noLeader);
   }

@@ -1,0 +1,128 @@
+// The TLS files of a node: how they are read, and tried before they are used.
+import { X509Certificate } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { duplexPair } from 'node:stream';
+import { connect, createServer, type SecureContextOptions } from 'node:tls';
+import { causeText, type GrpError } from '@grp/core';
+import { readSecret, unreadable } from '../data-dir.ts';
+import { nodeError } from '../errors.ts';
+import type { Impaired } from '../ports.ts';
+import { certificatesIn, chainFor, privateKeyIn, splitPem } from './pem.ts';
+
+/** The options that name TLS files. */
+interface TlsOptions {
+  readonly tlsCert?: string | undefined;
+  readonly tlsKey?: string | undefined;
+  readonly tlsCa?: string | undefined;
+  readonly tlsClientCa?: string | undefined;
+  readonly tlsTrust?: string | undefined;
+}
+
+/** The certificate and key of the ports for clients, in PEM. */
+export interface TlsFiles {
+  readonly cert: Buffer;
+  readonly key: Buffer;
+  /** Clients must present a certificate that this authority has signed. */
+  readonly ca: Buffer | undefined;
+}
+
+/** @throws GrpError NODE_OPTION_INVALID, NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS, NODE_TLS_INVALID */
+export async function readTls(options: TlsOptions): Promise<TlsFiles | undefined> {
+  const { tlsCert, tlsKey, tlsCa, tlsClientCa = tlsCa } = options;
+  if (tlsCert === undefined && tlsKey === undefined) {
+    if (tlsClientCa === undefined) return undefined;
+    const option = tlsCa === undefined ? 'tlsClientCa' : 'tlsCa';
+    throw missing(
+      option,
+      'it says whose clients are let in, so the node must serve TLS: tlsCert and tlsKey are missing',
+    );
+  }
+  if (tlsKey === undefined) throw missing('tlsCert', 'tlsKey is missing: the private key of the certificate');
+  if (tlsCert === undefined) throw missing('tlsKey', 'tlsCert is missing: the certificate of the key');
+  const certificates = await readCertificates(tlsCert);
+  const key = privateKeyIn(await readSecret(tlsKey), (problem) => invalid(`${tlsKey} has no private key: ${problem}`));
+  const ca = tlsClientCa === undefined ? undefined : await readCertificates(tlsClientCa);
+  const chain = chainFor(certificates.toString(), key);
+  if (chain === undefined) throw invalid(`the key in ${tlsKey} is not that of the certificate in ${tlsCert}`);
+  const files = { cert: Buffer.from(chain), key: Buffer.from(key), ca };
+  await shakeHands(files).catch((cause: unknown) => {
+    throw invalid(`no handshake succeeds with ${tlsCert}: ${causeText(cause)}`);
+  });
+  return files;
+}
+
+/** Reads the authority that signed the certificates of the other nodes. @throws GrpError as `readTls` */
+export async function readTrust({ tlsCa, tlsTrust = tlsCa }: TlsOptions): Promise<Buffer | undefined> {
+  return tlsTrust === undefined ? undefined : readCertificates(tlsTrust);
+}
+
+async function readCertificates(file: string): Promise<Buffer> {
+  const bytes = await readFile(file).catch(unreadable(file));
+  return Buffer.from(certificatesIn(bytes, (problem) => invalid(`${file} has no valid certificate: ${problem}`)));
+}
+
+/** The options of a TLS server with these files. */
+export function contextOf({ cert, key, ca }: TlsFiles): SecureContextOptions {
+  return { cert, key, minVersion: 'TLSv1.2', ...(ca && { ca }) };
+}
+
+/** A handshake in memory. It only shows that the server works, so its client checks no certificate. */
+async function shakeHands(files: TlsFiles): Promise<void> {
+  const [near, far] = duplexPair();
+  try {
+    await new Promise((resolve, reject) => {
+      createServer(contextOf(files), resolve).on('tlsClientError', reject).emit('connection', far);
+      connect({ socket: near, rejectUnauthorized: false }).on('error', reject);
+    });
+  } finally {
+    for (const side of [near, far]) side.destroy();
+  }
+}
+
+const serverAuth = '1.3.6.1.5.5.7.3.1';
+
+/** Why clients that check certificates cannot connect, although a handshake succeeds. */
+function lockoutsOf({ cert, ca }: TlsFiles, wallMs: number): Readonly<Record<string, boolean>> {
+  const { validFrom, validTo, keyUsage } = new X509Certificate(cert);
+  return {
+    'the new certificate has expired': wallMs > Date.parse(validTo),
+    'the new certificate is not valid yet by the clock of this host': wallMs < Date.parse(validFrom),
+    'the new certificate is not for servers':
+      (keyUsage as readonly string[] | undefined)?.includes(serverAuth) === false,
+    'the file of the client CA has no root certificate':
+      ca !== undefined && !authoritiesIn(ca).some(({ issuer, subject }) => issuer === subject),
+  };
+}
+
+/** Refuses new files that would lock out the clients of the old ones. @throws GrpError NODE_TLS_INVALID */
+export function checkRenewal(old: TlsFiles, next: TlsFiles, wallMs: number): void {
+  const before = lockoutsOf(old, wallMs);
+  for (const [problem, holds] of Object.entries(lockoutsOf(next, wallMs)))
+    if (holds && before[problem] !== true) throw invalid(problem);
+}
+
+/** The certificates in the file of a CA. */
+export function authoritiesIn(ca: Buffer): readonly X509Certificate[] {
+  return splitPem(ca.toString()).map((block) => new X509Certificate(block));
+}
+
+const dayMs = 86_400_000;
+
+/** A certificate must be renewed in the last fifth of its time, at the latest 14 days before its end. */
+export function certificateWarning({ cert }: TlsFiles, wallMs: number): Impaired | undefined {
+  const { validFrom, validTo } = new X509Certificate(cert);
+  const [from, to] = [Date.parse(validFrom), Date.parse(validTo)];
+  if (to - wallMs > Math.min(14 * dayMs, (to - from) / 5)) return undefined;
+  const end = `${new Date(to).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
+  const reason = `its certificate ${wallMs < to ? `ends at ${end}` : `ended at ${end}, so clients refuse it`}`;
+  return { code: 'certificate', reason };
+}
+
+function missing(option: string, problem: string): GrpError {
+  const hint = 'On the command line: --tls-cert FILE --tls-key FILE.';
+  return nodeError('NODE_OPTION_INVALID', { context: { option, problem }, hint });
+}
+
+function invalid(problem: string): GrpError {
+  return nodeError('NODE_TLS_INVALID', { context: { problem } });
+}
