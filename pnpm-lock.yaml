@@ -253,6 +253,12 @@ importers:
       '@grp/lab':
         specifier: workspace:^
         version: link:../lab
+      '@grp/link':
+        specifier: workspace:^
+        version: link:../link
+      '@grp/memberlist-wire':
+        specifier: workspace:^
+        version: link:../memberlist-wire
       '@grp/messenger':
         specifier: workspace:^
         version: link:../messenger
@@ -265,6 +271,9 @@ importers:
       '@grp/tracker':
         specifier: workspace:^
         version: link:../tracker
+      '@grp/transport-udp':
+        specifier: workspace:^
+        version: link:../transport-udp
       '@inquirer/password':
         specifier: 'catalog:'
         version: 5.3.0(@types/node@24.19.2)
@@ -305,9 +314,6 @@ importers:
       '@grp/sim':
         specifier: workspace:^
         version: link:../sim
-      '@grp/transport-udp':
-        specifier: workspace:^
-        version: link:../transport-udp
 
   packages/console:
     dependencies:

@@ -1,16 +1,17 @@
 import { readFile, open, rm, stat, statfs } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isIPv6, SocketAddress, connect } from 'node:net';
+import { isIPv6, SocketAddress } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { createCipheriv, randomBytes, randomUUID, type CipherGCMTypes } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import { dirname, join, resolve } from 'node:path';
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
-import { lookup } from 'node:dns/promises';
 import { GrpError, formatAddress, parseAddress, sanitizeText } from '@grp/core';
-import { httpModule, type ClusterOverview } from '@grp/node/api';
+import type { ClusterOverview } from '@grp/node/api';
+import { hostAddresses, isLoopback, isWildcard, pathBytes } from '@grp/transport-udp/internal';
 import type { NodeStatusDocument } from './client/http-client.ts';
 import { portsPerNode, takenPort } from './cluster/up.ts';
+import { ok, problem, warning, type Finding } from './doctor-finding.ts';
 import { command, GrpCommand, type GlobalFlags } from './frame/base.ts';
 import { list, text } from './frame/flags.ts';
 import { document } from './frame/output.ts';
@@ -62,54 +63,15 @@ async function checkClock(): Promise<Finding> {
   return warning('clock', `The clock jumped by ${Math.round(driftMs)} ms within ${clockSampleMs} ms.`, fix);
 }
 
-/** The result of a check, and what to do about a problem. */
-interface Finding {
-  /** Stable name of the check. */
-  readonly check: string;
-  readonly status: 'ok' | 'warning' | 'problem';
-  readonly message: string;
-  /** What to do, in one line. Only missing if the status is ok. */
-  readonly fix?: string;
-}
-
-/** A check without a problem. */
-function ok(check: string, message: string): Finding {
-  return { check, status: 'ok', message };
-}
-
-/** Something works, but not well. */
-function warning(check: string, message: string, fix: string): Finding {
-  return { check, status: 'warning', message, fix };
-}
-
-/** Something does not work. */
-function problem(check: string, message: string, fix: string): Finding {
-  return { check, status: 'problem', message, fix };
-}
-
 /** An IP address in its canonical form, without the zone. Other texts are not changed. */
 export function canonical(host: string): string {
   const [plain = ''] = host.split('%');
   return isIPv6(plain) ? new SocketAddress({ address: plain, family: 'ipv6' }).address : host;
 }
 
-/** Whether sockets that are bound to this address listen on all of them. */
-export function isWildcard(host: string): boolean {
-  return host === '0.0.0.0' || canonical(host) === '::';
-}
-
-/** Whether only this machine reaches the address. */
-export function isLoopback(host: string): boolean {
-  return host === 'localhost' || canonical(host) === '::1' || host.startsWith('127.');
-}
-
 /** The addresses of this machine that others may reach, for a hint. */
 function ownAddresses(): string {
-  const found = Object.entries(networkInterfaces()).flatMap(([link, addresses = []]) =>
-    addresses
-      .filter(({ address, internal }) => !internal && !/^fe[89ab]/i.test(address))
-      .map(({ address }) => `${address} (${link})`),
-  );
+  const found = hostAddresses().map(({ host, link }) => `${host} (${link})`);
   return found.length === 0 ? 'none but loopback' : found.join(', ');
 }
 
@@ -220,8 +182,8 @@ function looksMade(key: Uint8Array): boolean {
   return different < key.length / 3 || printable || counting;
 }
 
-/** The longest datagram of grp with its UDP header. */
-const datagramBytes = 1_408;
+/** The longest datagram of links and swim, with its UDP header. */
+const datagramBytes = pathBytes + 8;
 
 /** Checks whether the network interface of an address can send the datagrams of grp without fragments. */
 export async function checkMtu(
@@ -247,13 +209,13 @@ export async function checkMtu(
   }
   // If the node listens on all addresses, its peers may be reachable through another interface.
   if (every && small.length > 0 && small.length < names.length)
-    return ok('mtu', `Datagrams of 1,400 bytes are split on ${small.join(', ')}, and whole on the others.`);
+    return ok('mtu', `Datagrams of 1,200 bytes are split on ${small.join(', ')}, and whole on the others.`);
   if (names.length === 0) return ok('mtu', 'This machine has no network except loopback.');
   if (small.length === 0)
-    return ok('mtu', `The network of ${host} carries datagrams of 1,400 bytes without splitting them.`);
+    return ok('mtu', `The network of ${host} carries datagrams of 1,200 bytes without splitting them.`);
   return warning(
     'mtu',
-    `The network carries packets of at most ${small.join(', ')} bytes. Datagrams of 1,400 bytes are split, and one lost part loses all of them.`,
+    `The network carries packets of at most ${small.join(', ')} bytes. Datagrams of 1,200 bytes are split, and one lost part loses all of them.`,
     `As root: ip link set ${(small[0] ?? '').split(' ')[0] ?? 'LINK'} mtu 1500, if the network below carries that (a tunnel may not)`,
   );
 }
@@ -451,160 +413,9 @@ async function hears(socket: Socket, withinMs: number): Promise<boolean> {
   );
 }
 
-// A memberlist ping for any member: type 0, then a MessagePack map {SeqNo: 1, Node: "", SourceNode: ""}. The last field
-// makes it longer, because members send unknown senders no more bytes than they received.
-const ping = Buffer.from('\u0000\u0083\u00A5SeqNo\u0001\u00A4Node\u00A0\u00AASourceNode\u00A0', 'latin1');
-
-const longBytes = 1_400;
-// A further field, which members ignore: "Pad", with bytes of the missing length.
-const padHead = Buffer.from('\u00A3Pad\u00C5', 'latin1');
-/** Version, nonce and tag of an encrypted datagram. */
-const sealBytes = 29;
-
-/** A short ping, and one of the maximal length. Members with a cluster key answer only encrypted ones. */
-function pingsWith(key: Uint8Array | undefined): readonly [short: Buffer, long: Buffer] {
-  const padBytes = longBytes - ping.length - padHead.length - 2 - (key === undefined ? 0 : sealBytes);
-  const length = Buffer.from([padBytes >> 8, padBytes & 0xff]);
-  const padded = Buffer.concat([Buffer.from([0, 0x84]), ping.subarray(2), padHead, length, Buffer.alloc(padBytes)]);
-  if (key === undefined) return [ping, padded];
-  const seal = (plain: Buffer): Buffer => {
-    const nonce = randomBytes(12);
-    const cipher = createCipheriv(`aes-${key.length * 8}-gcm` as CipherGCMTypes, key, nonce);
-    return Buffer.concat([Buffer.from([1]), nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
-  };
-  return [seal(ping), seal(padded)];
-}
-
-/** Checks whether a peer can be reached: first its name, then TCP, then UDP. */
-export async function checkPeer(
-  text: string,
-  timeoutMs: number,
-  family: 4 | 6 = 4,
-  key?: Uint8Array,
-): Promise<readonly Finding[]> {
-  const { host, port } = parseAddress(text, 7_946);
-  let address: string;
-  try {
-    const found = await lookup(host, { all: true });
-    // A node talks to peers over the protocol of its own address.
-    address = (found.find((one) => one.family === family) ?? found[0])?.address ?? host;
-  } catch {
-    return [problem('peer-name', `${host} has no address.`, 'Check the name, or use the IP address.')];
-  }
-  return Promise.all([
-    peerTcp(address, port, timeoutMs),
-    peerUdp(address, port, timeoutMs, key),
-    checkSkew(address, port, timeoutMs),
-  ]);
-}
-
-async function peerTcp(host: string, port: number, timeoutMs: number): Promise<Finding> {
-  const where = formatAddress(host, port);
-  const signal = AbortSignal.timeout(timeoutMs);
-  const socket = connect({ host, port });
-  try {
-    await once(socket, 'connect', { signal });
-    return ok('peer-tcp', `TCP reaches ${where}.`);
-  } catch (cause) {
-    const { code, message } = cause as NodeJS.ErrnoException;
-    const [reason, fix] = signal.aborted
-      ? [`no answer within ${timeoutMs} ms`, 'Probably a firewall drops it. Allow TCP to this port on the peer.']
-      : [code ?? message, 'Is the peer running, and is this the port of its role swim?'];
-    return problem('peer-tcp', `TCP to ${where}: ${reason}.`, fix);
-  } finally {
-    socket.destroy();
-  }
-}
-
-async function peerUdp(host: string, port: number, timeoutMs: number, key?: Uint8Array): Promise<Finding> {
-  const [short, long] = pingsWith(key);
-  const where = formatAddress(host, port);
-  const six = host.includes(':');
-  const socket = createSocket(six ? 'udp6' : 'udp4');
-  try {
-    // A connected socket reports refusals, which arrive by ICMP.
-    socket.connect(port, host);
-    await once(socket, 'connect');
-    const heard = hears(socket, timeoutMs);
-    socket.send(short);
-    if (await heard) return await longPing(socket, where, timeoutMs, [short, long]);
-    return warning(
-      'peer-udp',
-      `UDP to ${where}: no answer to a ping within ${timeoutMs} ms.`,
-      `Allow UDP to this port on the peer, both ways. A peer does not answer either if it is frozen, has a label, or has ${key === undefined ? 'a cluster key: give it in --key-file' : 'another cluster key'}.`,
-    );
-  } catch (cause) {
-    const refused = (cause as NodeJS.ErrnoException).code === 'ECONNREFUSED';
-    const fix = refused
-      ? 'Is the peer running, and is this the port of its role swim?'
-      : 'This machine has no route to the peer: check the network, and whether both use IPv4 or both IPv6.';
-    return problem('peer-udp', `UDP to ${where}: ${(cause as Error).message}.`, fix);
-  } finally {
-    socket.close();
-  }
-}
-
-/** Sends a ping of the maximal length, because a tunnel on the path may only forward short datagrams. */
-async function longPing(
-  socket: Socket,
-  where: string,
-  timeoutMs: number,
-  [short, long]: ReturnType<typeof pingsWith>,
-): Promise<Finding> {
-  const heard = hears(socket, timeoutMs);
-  socket.send(long);
-  if (await heard)
-    return ok('peer-udp', `UDP reaches ${where}: it answered pings of ${short.length} and ${longBytes} bytes.`);
-  return warning(
-    'peer-udp',
-    `UDP to ${where}: it answered a short ping, but not one of ${longBytes} bytes.`,
-    'The network drops long datagrams. Find the path MTU with tracepath, or increase that of the tunnel.',
-  );
-}
-
-const httpOffset = 7;
-/** HTTP dates have whole seconds. */
-const skewMsMax = 2_000;
-
-/** Compares a peer's clock with the local one, by the `Date` header of the peer's HTTP API, if it can be reached. */
-export async function checkSkew(host: string, swimPort: number, timeoutMs: number): Promise<Finding> {
-  const where = formatAddress(host, swimPort + httpOffset);
-  const answer = (await dateOf(`http://${where}`, timeoutMs)) ?? (await dateOf(`https://${where}`, timeoutMs));
-  if (answer === undefined)
-    return ok('clock-skew', `The HTTP API at ${where} is not reachable, so its clock is not compared.`);
-  // The header was created during the request, and was rounded down to a second.
-  const early = answer.sentAt - (answer.theirMs + 1_000);
-  const late = answer.theirMs - answer.heardAt;
-  const skewMs = Math.max(0, early, late);
-  if (skewMs <= skewMsMax) return ok('clock-skew', `The clock of ${where} agrees with ours within two seconds.`);
-  return warning(
-    'clock-skew',
-    `The clock of ${where} is ${late > early ? 'ahead of' : 'behind'} ours by ${Math.round(skewMs / 1_000)} s.`,
-    'Synchronize both with: timedatectl set-ntp true. Certificates, sessions and logs depend on the clock.',
-  );
-}
-
-/** The time in the answer of a node, and when it was asked and heard. */
-function dateOf(url: string, timeoutMs: number) {
-  return new Promise<{ theirMs: number; sentAt: number; heardAt: number } | undefined>((resolve) => {
-    const sentAt = Date.now();
-    // The certificate need not be checked, because the request has no secrets, and only the time is read.
-    const options = { timeout: timeoutMs, rejectUnauthorized: false };
-    const question = httpModule(url).request(`${url}/livez`, options, ({ headers }) => {
-      const theirMs = Date.parse(headers.date ?? '');
-      question.destroy();
-      resolve(Number.isNaN(theirMs) ? undefined : { theirMs, sentAt, heardAt: Date.now() });
-    });
-    question.on('timeout', () => question.destroy());
-    question.on('error', () => resolve(undefined));
-    question.on('close', () => resolve(undefined));
-    question.end();
-  });
-}
-
 export const Doctor = command(GrpCommand, {
   summary: 'Find out why grp does not work here',
-  description: `Checks Node.js, network, ports, disk, clock, key file and open-file limit, and a node that is running here, with its cluster. For each --peer, also name, TCP, UDP and clock. Each problem comes with a solution.
+  description: `Checks Node.js, network, ports, disk, clock, key file and open-file limit, and a node that is running here, with its cluster. For each --peer, also its name, each port of its roles, a long datagram, and its clock. Each problem comes with a solution.
 Writes and removes a small file in --data-dir, and changes nothing else. Exit code 1: something does not work.`,
   examples: {
     'This machine, for a node with defaults': 'grp doctor',
@@ -633,7 +444,10 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
       checkFileLimit(),
       checkClock(),
       ...(flags['key-file'] === undefined ? [] : [checkKeyFile(flags['key-file'])]),
-      ...peers.map((peer) => checkPeer(peer, flags.timeout ?? 2_000, isIPv6(host) ? 6 : 4, key)),
+      ...peers.map(async (peer) => {
+        const { checkPeer } = await import('./doctor-peer.ts');
+        return checkPeer(peer, flags.timeout ?? 2_000, isIPv6(host) ? 6 : 4, key);
+      }),
     ]);
     const elsewhere = peers.filter((peer) => !isLoopback(parseAddress(peer, 7_946).host));
     const unreachable =

@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net';
 import { createNode } from '@grp/node';
 import { afterEach, expect, test } from 'vitest';
 import { cert, key } from '@grp/testkit/certificate';
-import { checkPeer, checkSkew } from '../src/doctor.ts';
+import { checkPeer, checkSkew } from '../src/doctor-peer.ts';
 
 const open: (Server | Socket)[] = [];
 afterEach(() => {
@@ -54,13 +54,19 @@ test('without HTTP clocks are not compared', async () => {
   });
 });
 
-test('a peer with a cluster key answers the pings of a doctor that has the key', async () => {
+test('a peer with a cluster key names its roles and answers the datagrams of a doctor that has the key', async () => {
   const [clusterKey, keyFile] = [randomBytes(32), join(mkdtempSync(join(tmpdir(), 'grp-doctor-')), 'key')];
   writeFileSync(keyFile, clusterKey.toString('base64'), { mode: 0o600 });
-  await using node = await createNode({ roles: ['swim'], bind: '127.0.0.1:0', keyFile });
+  await using node = await createNode({ roles: ['swim', 'gms'], bind: '127.0.0.1:0', keyFile });
   await node.start();
   const findings = await checkPeer(`127.0.0.1:${node.status().ports.swim}`, 10_000, 4, clusterKey);
-  expect(findings.find(({ check }) => check === 'peer-udp')).toMatchObject({ status: 'ok' });
+  const { swim, gms } = node.status().ports;
+  expect(findings.filter(({ check }) => check !== 'clock-skew').map(({ message }) => message)).toEqual([
+    `TCP reaches 127.0.0.1:${swim} (swim).`,
+    `UDP reaches 127.0.0.1:${swim} (swim), also with 1200 bytes.`,
+    `TCP reaches 127.0.0.1:${gms} (gms).`,
+    `UDP reaches 127.0.0.1:${gms} (gms), also with 1200 bytes.`,
+  ]);
 });
 
 test('a path that carries short datagrams alone is found', async () => {
@@ -72,8 +78,8 @@ test('a path that carries short datagrams alone is found', async () => {
   await new Promise<void>((resolve) => socket.bind(0, '127.0.0.1', resolve));
   const findings = await checkPeer(`127.0.0.1:${socket.address().port}`, 500);
   expect(findings.find(({ check }) => check === 'peer-udp')).toMatchObject({
-    status: 'warning',
-    message: expect.stringContaining('not one of 1400 bytes'),
+    status: 'problem',
+    message: expect.stringContaining('not one of 1200 bytes'),
     fix: expect.stringContaining('MTU'),
   });
 });

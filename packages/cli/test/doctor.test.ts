@@ -2,10 +2,9 @@ import { chmodSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { isLoopback, isWildcard } from '@grp/transport-udp/internal';
 import {
   canonical,
-  isLoopback,
-  isWildcard,
   checkFileLimit,
   checkRuntime,
   checkDisk,
@@ -83,7 +82,8 @@ describe('a key file', () => {
 test.each([
   ['1500', 'ok'],
   ['65536', 'ok'],
-  ['1280', 'warning'],
+  ['1280', 'ok'],
+  ['1200', 'warning'],
   ['', 'ok'],
 ])('a link of %s bytes: %s', async (mtu, status) => {
   const finding = await checkMtu('127.0.0.1', async () => mtu);

@@ -1,11 +1,20 @@
 import type { Address, Keyring, Transport } from '@grp/core';
 import { checkOptions, checkValue, guarded, is, required, secret, warn } from '@grp/core/edge';
 import type { RefusingTransport } from './links.ts';
+import { packetTypes, protocolVersion } from './wire.ts';
 
 /** Nonce and tag of AES-GCM. */
 const overheadBytes = 28;
 // Part of every seal, so that messages that another protocol has sealed with the same key are rejected here.
 const purpose = new TextEncoder().encode('grp datagram 1');
+
+/** A datagram of this length, at least 64 bytes, that all links answer with a short one. It tests a path. */
+export function probeDatagram(bytes: number, keyring: Keyring | undefined): Uint8Array {
+  // Data of a session that does not exist.
+  const packet = new Uint8Array(keyring === undefined ? bytes : bytes - overheadBytes);
+  packet.set([protocolVersion, packetTypes.data]);
+  return keyring?.seal(packet, purpose) ?? packet;
+}
 
 /** Which datagrams are sealed, and with what keys. */
 export interface SealOptions {
