@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { causeText, defined, parseRecord, type Cancel, type Millis } from '@grp/core';
+import { causeText, defined, isRecord, parseRecord, type Cancel, type Millis } from '@grp/core';
 import { makeFolder } from '@grp/storage/node';
 import { readOwnText, writeAtomically } from './data-dir.ts';
 import { nodeError } from './errors.ts';
@@ -8,6 +8,7 @@ import type { Impaired, Unready } from './ports.ts';
 import { differenceWarning } from './raft/differences.ts';
 import type { HostedGroup } from './raft/hosted-group.ts';
 import { checksum, logFolder, readIdentity } from './raft/identity.ts';
+import type { ServerFacts } from './raft/questions.ts';
 import type { RaftHost } from './raft/raft-host.ts';
 import type { RoleContext } from './role.ts';
 
@@ -28,7 +29,10 @@ const patienceMs: Millis = 5_000;
 const firstFile = 'first-limits.json';
 const schema = 'grp.raft.first-limits/1';
 
-/** Opens a raft group whose limits are in its log. A leader writes those that it was given there. */
+/**
+ * Opens a raft group whose limits are in its log. A leader writes those that it was given there. That raises the format
+ * level, so a log of release 0.1.0 does without as long as all servers have the limits with which it began.
+ */
 export class AgreedLimits {
   readonly group: HostedGroup;
   readonly #context: Context;
@@ -36,6 +40,8 @@ export class AgreedLimits {
   readonly #state: LimitedState;
   readonly #wanted: Limits | undefined;
   #isSettled: boolean;
+  /** Its directory was empty at the start. Any other group only seems empty until it has read its log. */
+  #isNew = false;
   #leaderSince: Millis | undefined;
   #isProposing = false;
   /** Why the last attempt has failed. */
@@ -63,18 +69,21 @@ export class AgreedLimits {
     state.onFirst = () => void this.group.running.then(() => this.group.raft.snapshot()).catch(() => {});
     state.onDiverged = (leaders) => this.#refuse(leaders, state.limits);
     this.group.on(({ type }) => type === 'role' && this.#lookIn(0));
+    if (options.wasGivenBefore === true)
+      this.group.firstLimits = { own: () => this.#unusual(state.first), heard: (theirs) => this.#adopt(theirs) };
   }
 
   /** Call it before the group starts. @throws GrpError NODE_DATA_DIR_UNUSABLE */
   async prepare(): Promise<void> {
     const { wasGivenBefore, table } = this.#options;
     if (wasGivenBefore !== true) return;
-    const text = await readOwnText(join(this.#folder, firstFile), 65_536);
-    if (text !== undefined) return this.#state.beginWith(this.#firstIn(text));
+    const kept = await readFirstLimits(this.#folder);
+    if (kept !== undefined) return this.#state.beginWith(kept);
     const isOld = (await readIdentity(this.#folder)) !== undefined;
     const first = (isOld ? this.#wanted : undefined) ?? table.defaults;
     await this.#keepFirst(first);
     this.#state.beginWith(first);
+    this.#isNew = !isOld;
   }
 
   async stop(): Promise<void> {
@@ -105,16 +114,56 @@ export class AgreedLimits {
 
   /** The limits that this server would write to the log; undefined: the log has them. */
   #missing(): Limits | undefined {
-    const { limits, isInLog } = this.#state;
+    const { limits } = this.#state;
     const target = this.#wanted ?? limits;
-    const known = isInLog ? [limits] : [limits, this.#options.table.defaults];
-    return known.some((one) => differing(target, one).length > 0) ? target : undefined;
+    const isMissing = differing(target, limits).length > 0 || (this.#isOutsideLog && this.#hasOtherServer(limits));
+    return isMissing ? target : undefined;
+  }
+
+  /** Whether the state has limits that are no defaults, although the log has none. */
+  get #isOutsideLog(): boolean {
+    return !this.#state.isInLog && differing(this.#state.limits, this.#options.table.defaults).length > 0;
+  }
+
+  /** Whether a server may apply entries with other limits. One of release 0.1.0, which tells no time, has its options. */
+  #hasOtherServer(limits: Limits): boolean {
+    const { keeper } = this.group;
+    return keeper.servers().some((id) => {
+      const facts = keeper.peer(id)?.facts as ServerFacts | undefined;
+      if (facts?.wallMs === undefined) return false;
+      const theirs = this.#resolved(facts.firstLimits);
+      // A server without entries may still take ours.
+      return theirs === undefined || (facts.view?.lastIndex !== 0 && differing(limits, theirs).length > 0);
+    });
+  }
+
+  /** A new server takes the first limits of the group before it gets any entry. */
+  #adopt(told: unknown): void {
+    const isEmpty = this.group.isEmpty && (this.#isNew || this.group.serving);
+    if (!isEmpty || this.#isStopped || this.#isOutsideLog) return;
+    const theirs = this.#resolved(told);
+    if (theirs === undefined || differing(theirs, this.#state.first).length === 0) return;
+    this.#state.beginWith(theirs);
+    this.#writing = this.#keepFirst(theirs).catch(this.#context.fail);
+  }
+
+  #unusual(limits: Limits): object {
+    return Object.fromEntries(differing(limits, this.#options.table.defaults).map((name) => [name, limits[name]]));
+  }
+
+  /** Undefined: another server has told no limits, or some that this release does not know. */
+  #resolved(told: unknown): Limits | undefined {
+    try {
+      return isRecord(told) ? this.#options.table.resolve(told) : undefined;
+    } catch {
+      return undefined;
+    }
   }
 
   #lookIn(ms: Millis): void {
     const { clock } = this.#context;
     this.#cancelLook();
-    const isDone = this.#isSettled && this.#missing() === undefined;
+    const isDone = this.#isSettled && !this.#isOutsideLog && this.#missing() === undefined;
     if (this.#isStopped || isDone) return;
     this.#cancelLook = clock.wakeAt(clock.now() + ms, () => this.#look());
   }
@@ -171,14 +220,17 @@ export class AgreedLimits {
       `${JSON.stringify({ schema, limits, checksum: checksum(JSON.stringify(limits)) })}\n`,
     );
   }
+}
 
-  #firstIn(text: string): Limits {
-    const document = parseRecord(text);
-    const isWhole = document?.['checksum'] === checksum(JSON.stringify(document?.['limits'] ?? {}));
-    if (document?.['schema'] === schema && isWhole) return this.#options.table.resolve(document['limits'] ?? {});
-    const context = { folder: this.#folder, problem: `${firstFile} in it is damaged` };
-    throw nodeError('NODE_DATA_DIR_UNUSABLE', { context, hint: 'Copy this file from another server.' });
-  }
+/** The first limits of the group in this directory; undefined: it has no such file. @throws GrpError NODE_DATA_DIR_UNUSABLE */
+export async function readFirstLimits(folder: string): Promise<{} | undefined> {
+  const text = await readOwnText(join(folder, firstFile), 65_536);
+  if (text === undefined) return undefined;
+  const document = parseRecord(text);
+  const limits = document?.['limits'] ?? {};
+  if (document?.['schema'] === schema && document['checksum'] === checksum(JSON.stringify(limits))) return limits;
+  const context = { folder, problem: `${firstFile} in it is damaged` };
+  throw nodeError('NODE_DATA_DIR_UNUSABLE', { context, hint: 'Copy this file from another server.' });
 }
 
 function differenceText(own: Limits, other: Limits, where: string): string {

@@ -84,10 +84,15 @@ export class LimitedState implements StateMachine {
     return this.#isInLog;
   }
 
-  /** Sets the limits for the entries before the first one with limits. Call it before the log is read. */
-  beginWith(limits: Limits): void {
-    this.#first = limits;
-    this.#use(limits);
+  /** The limits for the entries before the first one with limits. */
+  get first(): Limits {
+    return this.#first;
+  }
+
+  /** Sets the first limits. Call it before the log is read. @throws GrpError CONFIG_INVALID */
+  beginWith(limits: {}): void {
+    this.#first = this.#parts.table.resolve(limits);
+    this.#use(this.#first);
   }
 
   /** The entry that changes the present limits to these. */

@@ -1,7 +1,9 @@
 // The limits of the store are in its log.
-import { rm } from 'node:fs/promises';
+import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createHost, defineRole } from '@grp/host';
+import { goOnFromSurvivor } from '@grp/host/recovery';
+import { levelMark } from '@grp/storage/node';
 import { swim } from '@grp/swim-server';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
@@ -45,20 +47,57 @@ test('a server with other limits uses those of the log, and says so', async () =
   expect((await host.service(kv)?.get('long', { local: true }))?.value).toBe(long);
 });
 
-test('a store of release 0.1.0 keeps the limits of its options for its entries, also on a new server', async () => {
-  const [first, second] = [await place(), await place()];
-  const limits = { valueBytesMax: 10 };
+/** A store as release 0.1.0 leaves it: without limits in its log, and without the file. It would have refused the put. */
+async function releasedStore() {
+  const at = await place();
   {
-    // Such a store has neither limits in its log nor the file. It would have refused this put.
-    await using store = await openKv(first);
+    await using store = await openKv(at);
     await store.put('refused', long);
   }
-  await rm(join(first.dataDir, 'raft', 'kv', 'first-limits.json'));
+  await rm(firstFile(at));
+  return at;
+}
+
+const limits = { valueBytesMax: 10 };
+const firstFile = ({ dataDir }: { dataDir: string }): string => join(dataDir, 'raft', 'kv', 'first-limits.json');
+const levelOf = ({ dataDir }: { dataDir: string }): number => levelMark(join(dataDir, 'raft', 'kv')).read();
+
+test('a store of release 0.1.0 keeps its limits and its format level, also with a new server', async () => {
+  const [first, second] = [await releasedStore(), await place()];
   await using old = await openKv({ ...first, limits });
   await old.put('short', 'x');
-  await using added = await openKv({ ...second, limits, join: [first.bind], onError: () => {} });
+  await using added = await openKv({ ...second, join: [first.bind] });
+  await expect.poll(async () => (await added.get('short', { local: true }))?.value, patient).toBe('x');
   expect([await old.get('refused'), await added.get('refused', { local: true })]).toEqual([undefined, undefined]);
-  expect((await added.get('short'))?.value).toBe('x');
+  expect([levelOf(first), levelOf(second)]).toEqual([1, 1]);
+});
+
+test('the limits enter the log if a server has applied entries with other ones, and that server starts again', async () => {
+  const [first, at] = [await place(), await place()];
+  const second = { ...at, join: [first.bind], neverVote: true, onError: () => {} };
+  {
+    await using store = await openKv(first);
+    await store.put('refused', long);
+    await using other = await openKv(second);
+    await expect.poll(() => other.get('refused', { local: true }), patient).toBeDefined();
+  }
+  await rm(firstFile(first));
+  await using old = await openKv({ ...first, limits });
+  await old.put('short', 'x');
+  await using diverged = await openKv(second);
+  await expect.poll(() => readFile(firstFile(at), 'utf8'), patient).toContain('"valueBytesMax":10,');
+  await diverged.close();
+  await using again = await openKv(second);
+  await expect.poll(async () => (await again.get('short', { local: true }))?.value, patient).toBe('x');
+  expect([await again.get('refused', { local: true }), levelOf(first)]).toEqual([undefined, 4]);
+});
+
+test('a recovery applies the entries with limits that are not in the log', async () => {
+  const at = await releasedStore();
+  await (await openKv({ ...at, limits })).close();
+  await goOnFromSurvivor({ dataDir: at.dataDir, confirm: async () => {} }, [kv]);
+  await using store = await openKv(at);
+  expect(await store.get('refused')).toBeUndefined();
 });
 
 test('openKv gives config to the host and the store, takes the names of createNode, and can be cancelled', async () => {

@@ -92,6 +92,8 @@ export class HostedGroup {
   #isStopped = false;
   readonly #listeners: ((event: RaftEvent) => void)[] = [];
   leaderChanges = 0;
+  /** Tells the other servers the first limits of the state, and learns theirs. */
+  firstLimits: { own(): object; heard(theirs: unknown): void } | undefined;
 
   constructor(parts: GroupParts, network: RaftNetwork, name: string, stateMachine: StateMachine) {
     const { dataDir, logger, options, clock, membership, contacts, clientRole } = parts;
@@ -403,6 +405,7 @@ export class HostedGroup {
 
   /** Answers another node with the facts of this server, and what it knows about the other one. */
   factsFor(question: PeerQuestion): ServerFacts {
+    this.firstLimits?.heard((question.from as ServerFacts | undefined)?.firstLimits);
     return this.#described(this.keeper.answer(question));
   }
 
@@ -437,9 +440,11 @@ export class HostedGroup {
           isDiskFull: this.#parts.isDiskFull?.(),
           isAside: this.overseer.check.isAside,
         }),
-        ask: (to, { from, ...question }) => {
+        ask: async (to, { from, ...question }) => {
           const described = { ...question, from: from && this.#described(from) };
-          return this.ask(to, { ask: 'server', group: this.wireName, ...described }, answerTimeoutMs);
+          const facts = await this.ask(to, { ask: 'server', group: this.wireName, ...described }, answerTimeoutMs);
+          this.firstLimits?.heard(facts.firstLimits);
+          return facts;
         },
         save: (memory) => this.#files.saveMemory(memory),
         learn: (id, address) => this.#directory.heard(id, address),
@@ -584,6 +589,7 @@ export class HostedGroup {
       hasSwim: membership !== undefined,
       ...this.budget?.facts,
       wallMs: this.#parts.clock.wallMs(),
+      firstLimits: this.firstLimits?.own(),
     };
   }
 

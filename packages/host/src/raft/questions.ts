@@ -44,6 +44,8 @@ export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   readonly budgetBytes?: number;
   /** Its clock when it sent these facts, in Unix ms. Release 0.1.0 does not tell. */
   readonly wallMs?: number;
+  /** Of the limits for entries before the first one with limits, those that are no defaults. 0.2.0 does not tell. */
+  readonly firstLimits?: unknown;
 }
 
 /** The leader's answer to a change or a transfer: the document for the operator, or an error. */

@@ -5,7 +5,9 @@ import { defined, silentLogger, systemClock, systemRandom } from '@grp/core';
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import type { SnapshotPieces } from '@grp/raft';
 import { openLog, type Log } from '@grp/storage';
+import { readFirstLimits } from '../agreed-limits.ts';
 import { openDataDirAsOwner } from '../data-dir.ts';
+import { LimitedState } from '../limited-state.ts';
 import type { OfflineState, ReplicatedFacts, Role } from '../role.ts';
 import { contentOf, firstPart, raftFactsOf, readBackup, recoveryError, type RaftBackupFacts } from './backup.ts';
 import {
@@ -196,6 +198,7 @@ export async function goOnFromSurvivor(
     const identity = await readIdentity(folder);
     if (identity === undefined) throw noServer(path, group, [group]);
     const { id, bootstrap } = identity;
+    if (stateMachine instanceof LimitedState) stateMachine.beginWith((await readFirstLimits(folder)) ?? {});
     const lineage = newLineage();
     let facts: SurvivorFacts | undefined;
     await withLog(folder, (log) =>
