@@ -16,9 +16,17 @@ function growthOf(view: ChatView, change: Change | undefined): number {
   return wanted?.type === 'room' && view.room(wanted.name) !== undefined ? 0 : overheadBytes + change.value.room.length;
 }
 
+/** An account or a room, with its sessions, members and invitations. */
+const recordHeapBytes = 1_000;
+
 export function sizedChat(view: () => ChatView): SizedState {
   return {
     usedBytes: () => view().sizeBytes,
+    // Messages lie in pages outside the heap, and have only their places in it.
+    heapBytes() {
+      const { sizeBytes, accountCount, roomCount } = view();
+      return Math.min(sizeBytes, (accountCount + roomCount) * recordHeapBytes + Math.ceil(sizeBytes / 8));
+    },
     admit: (command, { take }) => (take(growthOf(view(), decodeCommand(command)?.change)) ? undefined : {}),
     isRepeated: (command) => view().hasTakenEffect(decodeCommand(command)?.requestId ?? ''),
   };

@@ -27,8 +27,9 @@ export interface RoleCapacity extends Capacity {
  */
 export function memoryCapacity(name: string, budget: BudgetStatus | undefined, remove: string): readonly Capacity[] {
   if (budget === undefined) return [];
-  const { usedBytes: used, maxBytes, server } = budget;
-  const wayOut = `${remove}, or give ${server} more memory, because it has the least`;
+  const { limit, usedBytes: used, maxBytes, server } = budget;
+  const more = limit === 'heap' ? 'more heap (--max-old-space-size)' : 'more memory';
+  const wayOut = `${remove}, or give ${server} ${more}, because it has the least`;
   return [{ name, used, max: Math.max(1, maxBytes), unit: 'bytes', wayOut }];
 }
 
@@ -39,13 +40,19 @@ export function fullest(first: Capacity, ...others: readonly Capacity[]): Capaci
 
 const nearShare = 0.8;
 
-export function capacityWarning({ name, used, max, unit, wayOut }: Capacity): Impaired | undefined {
+/** A store refuses a large value a little before its last byte. */
+function isFull({ used, max, unit }: Capacity): boolean {
+  return used >= max - (unit === 'bytes' ? Math.min(1_048_576, max / 20) : 0);
+}
+
+export function capacityWarning(capacity: Capacity): Impaired | undefined {
+  const { name, used, max, unit, wayOut } = capacity;
   if (used < max * nearShare) return undefined;
   const text = unit === 'bytes' ? bytesText : String;
-  const state = used < max ? 'near' : 'at';
+  const state = isFull(capacity) ? `at its limit for ${name} and full` : `near its limit for ${name}`;
   return {
     code: `${name}-limit`,
-    reason: `it is ${state} its limit for ${name}, with ${text(used)} of ${text(max)}; ${wayOut}`,
+    reason: `it is ${state}, with ${text(used)} of ${text(max)}; ${wayOut}`,
   };
 }
 
@@ -64,10 +71,10 @@ export class CapacityLog {
   note(capacities: readonly RoleCapacity[], now: Millis): void {
     for (const [key, at] of this.#seenAt) if (now > at + quietMs) this.#seenAt.delete(key);
     for (const capacity of capacities) {
-      const { role, name: limit, used, max } = capacity;
+      const { role, name: limit } = capacity;
       const reason = capacityWarning(capacity)?.reason;
       if (reason === undefined) continue;
-      const key = `${role} ${limit} ${used < max}`;
+      const key = `${role} ${limit} ${isFull(capacity)}`;
       if (!this.#seenAt.has(key)) this.#logger.log('warn', 'node.limit', { role, limit, reason });
       this.#seenAt.set(key, now);
     }

@@ -25,7 +25,7 @@ export function bytesOf(key: string): Uint8Array<ArrayBuffer> {
 export type Content = string | Uint8Array;
 
 /** An array needs 200 bytes more than its content, so smaller values are kept like keys. */
-const textBytesMax = 256;
+export const textBytesMax = 256;
 
 const scratch = Buffer.alloc(textBytesMax);
 const scratchViews = Array.from({ length: textBytesMax + 1 }, (_, length) => scratch.subarray(0, length));

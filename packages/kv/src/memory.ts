@@ -1,28 +1,38 @@
 // The store's part in keeping it within the memory of its servers. Only the leader of the log uses it, before it proposes.
-import type { Allowance, Shortfall, SizedState } from '@grp/core/edge';
+import type { Allowance, MemorySize, Shortfall, SizedState } from '@grp/core/edge';
 import { keyOf } from './bytes.ts';
 import * as codec from './codec.ts';
+import { leaseText } from './leases.ts';
 import type { PutRequest, RequestOp, TxnRequest } from './messages.ts';
 import { unknownKind, type KvState } from './state.ts';
-import { sizeOf, type Store } from './store.ts';
+import { addMemory, type Store } from './store.ts';
 
 /** The memory for a lease, with its deadline. */
 const leaseBytes = 500;
 /** The history may use the memory that the keys leave free, and at least this share. */
-const historyShare = 1 / 8;
+const historyShare = 1 / 9;
+/** A compaction leaves this share of what the history may use, so that the next one does not follow at once. */
+const keptShare = 3 / 4;
+/** The keys of `@grp/jobs`. */
+const jobsPrefix = 'grp.jobs/';
+/** The keys with which `once` and `runCoordinator` note a run. */
+const runKey = /^cron\/|\.done$/;
+/** A longer value is data, and does not only name the holder of a lock or the time of a run. */
+const vitalBytesMax = 16_384;
 /** A command without a kind. Every release refuses it, and changes nothing. */
 const emptyCommand = new Uint8Array(0);
 
 /** @param hasAnswered whether the store remembers a request */
 export function sizedStore(state: () => KvState, hasAnswered: (requestId: Uint8Array) => boolean): SizedState {
-  const usedBytes = (): number => state().store.liveBytes + state().leases.size * leaseBytes;
+  const used = (kind: keyof MemorySize): number => state().store.memory.live[kind] + state().leases.size * leaseBytes;
   const isRepeated = (command: Uint8Array): boolean => {
     const isBatch = codec.commandsOfBatch(command) !== undefined;
     const requestId = isBatch ? codec.requestIdOf(command) : codec.decodeCommand(command)?.requestId;
     return requestId !== undefined && hasAnswered(requestId);
   };
   return {
-    usedBytes,
+    usedBytes: () => used('memoryBytes'),
+    heapBytes: () => used('heapBytes'),
     isRepeated,
     admit(command, allowance) {
       const { store } = state();
@@ -30,7 +40,10 @@ export function sizedStore(state: () => KvState, hasAnswered: (requestId: Uint8A
       // A repeated batch gets its first answer, in which some commands may be empty ones.
       if (batch !== undefined && isRepeated(command))
         return withEmpty(command, batch, () => fullAnswer(store, allowance));
-      const fits = (batch ?? [command]).map((one) => allowance.take(growthOf(store, one)));
+      const fits = (batch ?? [command]).map((one) => {
+        const growth = growthOf(store, one);
+        return allowance.take(growth.memoryBytes, growth);
+      });
       if (!fits.includes(false)) return undefined;
       const full = (): Uint8Array => fullAnswer(state().store, allowance);
       if (batch === undefined) return { answer: full };
@@ -38,13 +51,17 @@ export function sizedStore(state: () => KvState, hasAnswered: (requestId: Uint8A
       const kept = batch.map((one, at) => (fits[at] === true ? one : emptyCommand));
       return withEmpty(codec.encodeBatch(kept, codec.requestIdOf(command)), batch, full);
     },
-    tidying(maxBytes) {
+    tidying(room) {
       const { store } = state();
-      const historyMax = Math.max(maxBytes - usedBytes(), maxBytes * historyShare);
-      if (store.bytes - store.liveBytes <= historyMax) return undefined;
-      const revision = store.oldestWithin(historyMax / 2);
+      const { history } = store.memory;
+      const maxOf = (kind: keyof MemorySize): number => Math.max(room[kind] - used(kind), room[kind] * historyShare);
+      const [heapBytes, memoryBytes] = [maxOf('heapBytes'), maxOf('memoryBytes')];
+      if (history.heapBytes <= heapBytes && history.memoryBytes <= memoryBytes) return undefined;
+      const kept = { heapBytes: keptShare * heapBytes, memoryBytes: keptShare * memoryBytes };
+      const { revision, freedBytes } = store.compactionTo(kept);
       if (revision <= store.compactedRevision) return undefined;
-      return codec.encodeCommand({ case: 'compact', value: { revision: BigInt(revision), physical: false } });
+      const command = codec.encodeCommand({ case: 'compact', value: { revision: BigInt(revision), physical: false } });
+      return { command, freedBytes, what: `the history of keys before revision ${revision}` };
     },
   };
 }
@@ -65,31 +82,51 @@ function withEmpty(rest: Uint8Array, asked: readonly Uint8Array[], full: () => U
   };
 }
 
-function fullAnswer({ revision }: Store, { usedBytes, maxBytes, server }: Allowance): Uint8Array {
-  const facts = Object.entries({ bytes: usedBytes, max: maxBytes, server });
+function fullAnswer({ revision }: Store, { limit, usedBytes, maxBytes, server }: Allowance): Uint8Array {
+  const facts = Object.entries({ bytes: usedBytes, max: maxBytes, server, ...(limit && { limit }) });
   const context = facts.map(([key, value]) => ({ key, value: String(value) }));
   return codec.encodeAnswer(revision, { case: 'refusal', value: { code: 'KV_FULL', context } });
 }
 
-function growthOf(store: Store, command: Uint8Array): number {
+/** What a command adds. It is vital if all that grows belongs to leases, locks and jobs. */
+interface Growth extends MemorySize {
+  readonly isVital: boolean;
+}
+
+const noGrowth: Growth = { heapBytes: 0, memoryBytes: 0, isVital: true };
+
+function growthOf(store: Store, command: Uint8Array): Growth {
   const { request } = codec.decodeCommand(command) ?? {};
   if (request?.case === 'put') return growthOfPut(store, request.value);
   if (request?.case === 'txn') return growthOfTxn(store, request.value);
-  return request?.case === 'leaseGrant' ? leaseBytes : 0;
+  return request?.case === 'leaseGrant' ? { heapBytes: leaseBytes, memoryBytes: leaseBytes, isVital: true } : noGrowth;
 }
 
-function growthOfPut(store: Store, { key, value, ignoreValue }: PutRequest): number {
-  if (ignoreValue) return 0;
+function growthOfPut(store: Store, { key, value, lease, ignoreValue }: PutRequest): Growth {
+  if (ignoreValue) return noGrowth;
   const name = keyOf(key);
   const before = store.get(name);
-  return sizeOf({ key: name, content: value }) - (before === undefined ? 0 : sizeOf(before));
+  // A value that is no longer than before always passes, even if it moves into the heap.
+  if (before !== undefined && value.length <= before.content.length) {
+    const shrunkBytes = before.content.length - value.length;
+    return { ...noGrowth, memoryBytes: -shrunkBytes };
+  }
+  const growth = { heapBytes: 0, memoryBytes: 0 };
+  addMemory(growth, { key: name, content: value }, 1);
+  if (before !== undefined) addMemory(growth, before, -1);
+  const isOfLock = lease !== 0n && (name.endsWith(`/${leaseText(lease)}`) || runKey.test(name));
+  return { ...growth, isVital: name.startsWith(jobsPrefix) || (isOfLock && value.length <= vitalBytesMax) };
 }
 
 /** Commands in between may change which branch runs, so the larger one counts. */
-function growthOfTxn(store: Store, { success, failure }: TxnRequest): number {
-  const growthOfOp = ({ request }: RequestOp): number => {
+function growthOfTxn(store: Store, { success, failure }: TxnRequest): Growth {
+  const growthOfOp = ({ request }: RequestOp): Growth => {
     if (request.case === 'requestPut') return growthOfPut(store, request.value);
-    return request.case === 'requestTxn' ? growthOfTxn(store, request.value) : 0;
+    return request.case === 'requestTxn' ? growthOfTxn(store, request.value) : noGrowth;
   };
-  return Math.max(...[success, failure].map((branch) => branch.reduce((sum, op) => sum + growthOfOp(op), 0)));
+  const branches = [success, failure].map((branch) => branch.map(growthOfOp));
+  const larger = (kind: keyof MemorySize): number =>
+    Math.max(...branches.map((branch) => branch.reduce((sum, growth) => sum + growth[kind], 0)));
+  const isVital = branches.flat().every((growth) => growth.isVital);
+  return { heapBytes: larger('heapBytes'), memoryBytes: larger('memoryBytes'), isVital };
 }

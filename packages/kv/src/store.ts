@@ -1,5 +1,6 @@
 import { invariant } from '@grp/core';
-import { bytesOf, contentOf, isWithin, type Content, type KeyRange } from './bytes.ts';
+import type { MemorySize } from '@grp/core/edge';
+import { bytesOf, contentOf, isWithin, textBytesMax, type Content, type KeyRange } from './bytes.ts';
 import type { KvConfig } from './config.ts';
 import { kvError, skippedError } from './errors.ts';
 
@@ -19,8 +20,10 @@ export interface Version {
   previous: Version | undefined;
 }
 
-/** Memory for a version, without its key and value. */
+/** What a version counts in the limits of the log, without its key and value. It is part of the format. */
 const versionBytes = 200;
+/** What it takes in the heap, as measured with Node.js 24. A value that is an array adds the second figure. */
+const [versionHeapBytes, arrayHeapBytes] = [150, 180];
 
 /** A version in memory. */
 export class StoredVersion implements Version {
@@ -83,6 +86,8 @@ export class Store {
   /** The size of the existing keys. */
   liveBytes = 0;
   #historyBytes = 0;
+  /** The memory that the existing keys and their history really take. */
+  readonly memory = { live: { heapBytes: 0, memoryBytes: 0 }, history: { heapBytes: 0, memoryBytes: 0 } };
   #hasChanged = false;
   /** Revisions that a restore or a recovery has skipped, oldest first. */
   readonly #lost: { readonly first: number; readonly last: number }[] = [];
@@ -233,17 +238,25 @@ export class Store {
     }
   }
 
-  /** The revision for `compact` after which the history has at most about this size. */
+  /** @deprecated Use `compactionTo`. */
   oldestWithin(historyBytes: number): number {
-    let bytes = this.#historyBytes;
+    return this.compactionTo({ heapBytes: Infinity, memoryBytes: historyBytes }).revision;
+  }
+
+  /** The revision for `compact` after which the history takes at most about this memory, and what that frees. */
+  compactionTo(max: MemorySize): { readonly revision: number; readonly freedBytes: number } {
+    const { history } = this.memory;
+    const left = { ...history };
+    let revision = this.compactedRevision;
     for (let at = this.#start; at < this.#changes.length; at++) {
       const change = this.#changes[at] as StoredVersion;
-      if (change.revision === this.revision) break;
-      bytes -=
-        (change.previous === undefined ? 0 : sizeOf(change.previous)) + (change.version === 0 ? sizeOf(change) : 0);
-      if (bytes <= historyBytes) return change.revision + 1;
+      const fits = left.heapBytes <= max.heapBytes && left.memoryBytes <= max.memoryBytes;
+      if (change.revision === this.revision || (fits && change.revision >= revision)) break;
+      if (change.previous !== undefined && change.previous.version > 0) addMemory(left, change.previous, -1);
+      if (change.version === 0) addMemory(left, change, -1);
+      revision = change.revision + 1;
     }
-    return this.revision;
+    return { revision, freedBytes: history.memoryBytes - left.memoryBytes };
   }
 
   /**
@@ -299,14 +312,14 @@ export class Store {
   #add(added: StoredVersion): void {
     const { key, previous } = added;
     if (previous !== undefined && previous.version > 0) {
-      this.liveBytes -= sizeOf(previous);
-      this.#historyBytes += sizeOf(previous);
+      this.#countLive(previous, -1);
+      this.#countHistory(previous, 1);
     }
     if (added.version > 0) {
-      this.liveBytes += sizeOf(added);
+      this.#countLive(added, 1);
       if (previous?.version === 0) this.#deleted.delete(key);
     } else {
-      this.#historyBytes += sizeOf(added);
+      this.#countHistory(added, 1);
       this.#deleted.set(key, true);
     }
     this.#tips.set(key, added);
@@ -314,13 +327,23 @@ export class Store {
     this.#hasChanged = true;
   }
 
+  #countLive(version: StoredVersion, sign: number): void {
+    this.liveBytes += sign * sizeOf(version);
+    addMemory(this.memory.live, version, sign);
+  }
+
+  #countHistory(version: StoredVersion, sign: number): void {
+    this.#historyBytes += sign * sizeOf(version);
+    addMemory(this.memory.history, version, sign);
+  }
+
   /** Removes the version before a change when it can no longer be read. */
   #forget(change: StoredVersion): void {
-    if (change.previous !== undefined) this.#historyBytes -= sizeOf(change.previous);
+    if (change.previous !== undefined) this.#countHistory(change.previous, -1);
     if (change.version === 0 && this.#tips.get(change.key) === change) {
       this.#tips.delete(change.key);
       this.#deleted.delete(change.key);
-      this.#historyBytes -= sizeOf(change);
+      this.#countHistory(change, -1);
     }
     if (this.#captures > 0) this.#toCut.push(change);
     else change.previous = undefined;
@@ -351,7 +374,19 @@ export class Store {
   }
 }
 
-/** The memory that a version needs. */
+/** Adds the memory that a version really takes to a sum, or subtracts it. */
+export function addMemory(
+  sum: { heapBytes: number; memoryBytes: number },
+  { key, content }: Pick<StoredVersion, 'key' | 'content'>,
+  sign: number,
+): void {
+  const isOutside = content.length > textBytesMax;
+  const heapBytes = versionHeapBytes + key.length + (isOutside ? arrayHeapBytes : content.length);
+  sum.heapBytes += sign * heapBytes;
+  sum.memoryBytes += sign * (heapBytes + (isOutside ? content.length : 0));
+}
+
+/** The size of a version in the limits of the log. */
 export function sizeOf({ key, content }: Pick<StoredVersion, 'key' | 'content'>): number {
   return key.length + content.length + versionBytes;
 }

@@ -1,4 +1,5 @@
 // What the leader makes of commands when the memory of a server is full.
+import type { Allowance } from '@grp/core/edge';
 import { expect, test } from 'vitest';
 import { carriedOf } from '../src/batcher.ts';
 import { answersOfBatch, encodeBatch, encodeCommand, type CommandRequest } from '../src/codec.ts';
@@ -70,12 +71,30 @@ test('a request that has taken effect is known', () => {
   expect(machine.sized.isRepeated?.(command)).toBe(true);
 });
 
-test('the history gives way when the keys leave too little memory for it', () => {
+test.each([
+  ['a lease', grant(2n, 5), true],
+  ['the key of a lock', put('report/1', 'host', { lease: 1n }), true],
+  ['a run of a job', txn([], [op(put('grp.jobs/runs/a/01', 'x')), op(del('a'))], []), true],
+  ['another key with a lease', put('session/ann', '', { lease: 1n }), false],
+  ['a lock with much data', put('report/1', 'x'.repeat(20_000), { lease: 1n }), false],
+  ['data beside a lock', txn([], [op(put('report/1', '', { lease: 1n })), op(put('c', ''))], []), false],
+])('the reserve is only for leases, locks and jobs: %s', (_, request, passes) => {
+  const take: Allowance['take'] = (_bytes, how) => how?.isVital === true;
+  expect(store().sized.admit(encodeCommand(request, requestId), { ...none, take }) === undefined).toBe(passes);
+});
+
+test('long values lie outside the heap, and the history gives way only to the limit that it reaches', () => {
   const machine = new KvMachine();
-  for (let count = 0; count < 100; count++) apply(machine, put('a', 'x'.repeat(799)));
-  expect(machine.sized.tidying?.(100_000)).toBeUndefined();
-  machine.apply(machine.sized.tidying?.(21_000) as Uint8Array);
-  expect([machine.state.store.bytes, machine.sized.tidying?.(21_000)]).toEqual([11_000, undefined]);
+  const { sized } = machine;
+  for (let count = 0; count < 101; count++) apply(machine, put('a', 'x'.repeat(9_669)));
+  expect([sized.heapBytes?.(), sized.usedBytes()]).toEqual([331, 10_000]);
+  expect(sized.tidying?.({ heapBytes: 34_000, memoryBytes: 1_010_000 })).toBeUndefined();
+  expect(sized.tidying?.({ heapBytes: 33_000, memoryBytes: 1_010_000 })?.freedBytes).toBe(260_000);
+  const room = { heapBytes: 34_000, memoryBytes: 410_000 };
+  const { command = requestId, ...told } = sized.tidying?.(room) ?? {};
+  machine.apply(command);
+  expect(told).toEqual({ freedBytes: 700_000, what: 'the history of keys before revision 73' });
+  expect([machine.state.store.memory.history.memoryBytes, sized.tidying?.(room)]).toEqual([300_000, undefined]);
 });
 
 test('new limits count at once, also for the answers that are kept', () => {

@@ -47,6 +47,8 @@ const settings = defineConfig(
     applyBytesMax: setting(4_194_304, 'bytes', [1, 1_073_741_824]),
     /** Recent entries kept in memory for followers that are slightly behind. */
     cacheBytesMax: setting(16_777_216, 'bytes', [0, 4_294_967_296]),
+    /** The data that this server holds at most, in all its states. 0: calculated from its heap and its memory. */
+    memoryBudgetBytes: setting(0, 'bytes', [0, 1_099_511_627_776]),
     /** A snapshot is taken after this many entries, once they have half the size of the last snapshot. A restart replays them. */
     snapshotEntries: setting(100_000, 'entries', [1, 1_000_000_000]),
     /** A snapshot is also taken after this many bytes of entries, on the same condition. */

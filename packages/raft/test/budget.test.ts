@@ -1,7 +1,9 @@
-import { jsonCodec } from '@grp/core';
-import { expect, test } from 'vitest';
+import { jsonCodec, type Logger } from '@grp/core';
+import type { Allowance, SizedState } from '@grp/core/edge';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { expect, test, vi } from 'vitest';
 import { encodeMapCommand, MapStateMachine, type Raft } from '../src/index.ts';
-import { budgetOf, sizedMap } from '../src/protocol.ts';
+import { Budget, budgetOf, sizedMap } from '../src/protocol.ts';
 import { Deployment, names, type Code } from './support/deployment.ts';
 
 const mebibyte = 1_048_576;
@@ -77,10 +79,92 @@ test('a size that is no number is reported once on each server, and the group go
   );
 });
 
-test('the budget follows the heap or the container, whichever is less', () => {
-  const of = (heap: number, container = Infinity): number =>
-    budgetOf({ heapBytes: heap * mebibyte, containerBytes: container * mebibyte }) / mebibyte;
-  expect([of(332), of(4_096, 460), of(4_096, 128), of(16)]).toEqual([100, 100, 4, 1]);
+test('heap and memory each have their budget, and the setting replaces both', () => {
+  const of = (heap: number, memory: number, given = 0): number[] =>
+    Object.values(budgetOf({ heapBytes: heap * mebibyte, memoryBytes: memory * mebibyte }, given * mebibyte)).map(
+      (bytes: number) => bytes / mebibyte,
+    );
+  expect([of(282, 460), of(16, 128), of(16, 128, 7)]).toEqual([
+    [100, 100],
+    [1, 4],
+    [7, 7],
+  ]);
+});
+
+/** A leader with 10 MiB for the heap and 100 MiB in all, whose proposals are applied at once. `v` votes, and `l` does not. */
+function leaderWith(used: { heapBytes: number; memoryBytes: number }, tidying?: SizedState['tidying']) {
+  const log = vi.fn<Logger['log']>();
+  const clock = new ManualClock();
+  let ask: SizedState['admit'] = () => undefined;
+  const own = { heapBytes: 10 * mebibyte, memoryBytes: 100 * mebibyte };
+  const state = { usedBytes: () => used.memoryBytes, heapBytes: () => used.heapBytes, ...(tidying && { tidying }) };
+  const budget = new Budget(
+    { group: 'kv', name: 'a', ownBytes: () => own, clock, logger: { log } },
+    { ...state, admit: (...given) => ask(...given) },
+  );
+  const replica = {
+    status: () => ({ role: 'leader', configuration: { learners: ['l'] } }),
+    propose: (_: unknown, done: (ended: object) => void) => done({ type: 'done' }),
+  };
+  budget.attach({ id: 'a', replica: replica as never, isSettled: () => false });
+  const grow = (...[bytes, how]: Parameters<Allowance['take']>): boolean => {
+    let fits = false;
+    ask = (_, { take }) => void (fits = take(bytes, how));
+    budget.propose({ type: 'command', session: 0, sequence: 0, acknowledged: 0, command: longCommand }, () => {});
+    used.memoryBytes += fits ? bytes : 0;
+    used.heapBytes += fits ? (how?.heapBytes ?? bytes) : 0;
+    return fits;
+  };
+  return { budget, grow, clock, log };
+}
+const longCommand = new Uint8Array(mebibyte);
+
+test('what lies outside the heap counts only against the memory', () => {
+  const { budget, grow } = leaderWith({ heapBytes: 0, memoryBytes: 0 });
+  const outside = { heapBytes: 1 };
+  expect([grow(11 * mebibyte), grow(90 * mebibyte, outside), grow(11 * mebibyte, outside)]).toEqual([
+    false,
+    true,
+    false,
+  ]);
+  expect(budget.status).toEqual({ limit: 'memory', usedBytes: 90 * mebibyte, maxBytes: 100 * mebibyte, server: 'a' });
+  expect(grow(9.5 * mebibyte - 1)).toBe(true);
+  expect([grow(mebibyte), budget.facts.budgetBytes]).toEqual([false, 100 * mebibyte - 1]);
+});
+
+test.each([10, 50])('a full state of %i MiB has a limited reserve, and gets back what is given up', (size) => {
+  const used = { heapBytes: size * mebibyte, memoryBytes: size * mebibyte };
+  const { grow } = leaderWith(used);
+  const lock = () => grow(mebibyte / 2, { isVital: true });
+  expect([grow(1), lock(), lock(), lock()]).toEqual([false, true, true, false]);
+  used.heapBytes = used.memoryBytes -= mebibyte / 2;
+  expect([grow(1), lock(), lock()]).toEqual([false, true, false]);
+});
+
+test.each([
+  ['a learner that answers', 'l', 'answers', 'l'],
+  ['a voter that is down', 'v', 'silent', 'v'],
+  ['a learner that is down', 'l', 'silent', 'a'],
+])('a server with little memory sets the limit unless it is down and has no vote: %s', (_, id, reach, server) => {
+  const { budget } = leaderWith({ heapBytes: 0, memoryBytes: 0 });
+  budget.look({ servers: () => ['a', id], peer: () => ({ facts: { budgetBytes: 5 }, reach, heardAt: -60_000 }) });
+  expect(budget.status.server).toBe(server);
+});
+
+test('each loss of history is told with its size, and a server without peers keeps more', async () => {
+  const rooms: number[] = [];
+  const { budget, clock, log } = leaderWith({ heapBytes: 0, memoryBytes: 0 }, ({ heapBytes }) => {
+    const tidying = { command: longCommand, freedBytes: mebibyte, what: 'the past' };
+    return rooms.push(heapBytes / mebibyte) > 3 ? undefined : tidying;
+  });
+  const look = (...servers: string[]) => budget.look({ servers: () => servers, peer: () => undefined });
+  for (const servers of [['a'], ['a', 'v'], ['a', 'v']]) look(...servers);
+  await clock.advance(600_000);
+  look('a');
+  expect(rooms).toEqual([20, 11.25, 11.25, 20]);
+  expect(log.mock.calls.map(([, , fields]) => fields?.['message'])).toEqual(
+    ['1.0', '2.0'].map((size) => expect.stringContaining(`dropped the past, which frees ${size} MiB`)),
+  );
 });
 
 test('the map knows its size also after a restore, and only puts that grow need room', () => {

@@ -1,7 +1,17 @@
 // What a replicated state tells the leader of its log, so that the leader can keep it within the memory of all servers.
 
+/** An amount of memory, or a limit for it. */
+export interface MemorySize {
+  /** The part in the JavaScript heap. */
+  readonly heapBytes: number;
+  /** The heap and the rest, such as the content of typed arrays. */
+  readonly memoryBytes: number;
+}
+
 /** The size of a replicated state, and the size that all its servers can hold. */
 export interface BudgetStatus {
+  /** The limit to which the state is nearer. The two sizes refer to it. */
+  readonly limit?: 'heap' | 'memory';
   readonly usedBytes: number;
   readonly maxBytes: number;
   /** The server with the least memory, which sets `maxBytes`. */
@@ -12,8 +22,11 @@ export interface BudgetStatus {
 export interface Allowance extends BudgetStatus {
   /** Why growth is refused, as a clause for an error. */
   readonly problem: string;
-  /** Reserves memory for a part of the command. False: it does not fit. No growth always fits. */
-  readonly take: (bytes: number) => boolean;
+  /**
+   * Takes memory for a part of the command. False: it does not fit. No growth always fits.
+   * @param how `heapBytes`: how much of it is in the heap (default: all). `isVital`: it may use the reserve of a full state.
+   */
+  readonly take: (bytes: number, how?: { readonly heapBytes?: number; readonly isVital?: boolean }) => boolean;
 }
 
 /** What happens to a command that does not fit. */
@@ -27,10 +40,20 @@ export interface Shortfall {
 /** A replicated state in memory. These functions change nothing. */
 export interface SizedState {
   usedBytes(): number;
+  /** How much of `usedBytes` is in the heap (default: all). */
+  heapBytes?(): number;
   /** Asks for the memory that a command needs. Undefined: it fits. */
   admit(command: Uint8Array, allowance: Allowance): Shortfall | undefined;
   /** Whether the state knows this request, so that it would only repeat its answer. */
   isRepeated?(command: Uint8Array): boolean;
-  /** A command that drops what the state need not keep, such as its history. Undefined: this is not necessary. */
-  tidying?(maxBytes: number): Uint8Array | undefined;
+  /** Drops history so that it fits into `room` together with the state. Undefined: this is not necessary. */
+  tidying?(room: MemorySize): Tidying | undefined;
+}
+
+/** A command that drops history. */
+export interface Tidying {
+  readonly command: Uint8Array;
+  readonly freedBytes: number;
+  /** For the warning: `the history of keys before revision 7`. */
+  readonly what: string;
 }

@@ -5,6 +5,8 @@ import type { MetaState } from './state.ts';
 
 /** The memory for a version, without its name and attributes. */
 const versionBytes = 200;
+/** A file with one version has this much of it in typed arrays, like all names and attributes. */
+const outsideBytes = 160;
 /** A file with more versions keeps all of them, or nearly. */
 const versionsReadMax = 1_000;
 
@@ -13,6 +15,11 @@ export function sizedMeta(state: () => MetaState): SizedState {
     usedBytes() {
       const { versionCount, names, blobs } = state();
       return versionCount * versionBytes + names.textBytes + blobs.textBytes;
+    },
+    heapBytes() {
+      const { versionCount, files } = state();
+      // At least so many files have one version.
+      return versionCount * versionBytes - Math.max(0, 2 * files.size - versionCount) * outsideBytes;
     },
     admit(entry, { take, problem }) {
       const commands = decodeCommands(entry) ?? [];

@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { invariant, type Address } from '@grp/core';
-import type { SizedState } from '@grp/core/edge';
+import type { MemorySize, SizedState } from '@grp/core/edge';
 import { judgeGroup } from '@grp/core/judgement';
 import type { Message, RaftNetwork, RaftStatus, StateMachine } from '@grp/raft';
 import { Budget, budgetOf, JoiningNetwork, Overseer, type GroupLevel, type OverseenState } from '@grp/raft/protocol';
@@ -38,11 +38,12 @@ export class RaftHost {
   readonly #groups = new Map<string, HostedGroup>();
   readonly #contacts: Contacts;
   /** The states of all groups share this memory. */
-  readonly #budgetBytes = budgetOf(memoryLimits);
+  readonly #budget: MemorySize;
 
   constructor(parts: RaftContext) {
     const { network, clock, logger, recorder, options } = parts;
     this.#parts = parts;
+    this.#budget = budgetOf(memoryLimits, options.given.raft?.memoryBudgetBytes);
     const resolve = async (address: string): Promise<readonly Address[]> =>
       (await parts.parts.resolveSeeds([address], { defaultPort: defaultPort + raftPort.offset })).addresses;
     const { keyring, handshakes } = options;
@@ -97,7 +98,8 @@ export class RaftHost {
       },
       options,
     );
-    const ports = { group, name: this.#parts.name, ownBytes: () => this.#bytesLeftFor(group), clock, logger };
+    const isUnread = this.#parts.options.given.logger === undefined;
+    const ports = { group, name: this.#parts.name, ownBytes: () => this.#bytesLeftFor(group), clock, logger, isUnread };
     const budget = options.sized && new Budget(ports, options.sized);
     const hosted = new HostedGroup({ ...parts, overseer, budget }, this.#network, group, overseer.watch(machine));
     this.#groups.set(group, hosted);
@@ -116,10 +118,14 @@ export class RaftHost {
     return this.#opened(group).overseer.level;
   }
 
-  #bytesLeftFor(name: string): number {
-    let bytes = this.#budgetBytes;
-    for (const group of this.#groups.values()) if (group.name !== name) bytes -= group.budget?.usedBytes ?? 0;
-    return Math.max(0, Math.floor(bytes));
+  #bytesLeftFor(name: string): MemorySize {
+    let { heapBytes, memoryBytes } = this.#budget;
+    for (const group of this.#groups.values()) {
+      const used = group.name === name ? undefined : group.budget?.used;
+      heapBytes -= used?.heapBytes ?? 0;
+      memoryBytes -= used?.memoryBytes ?? 0;
+    }
+    return { heapBytes: Math.max(0, Math.floor(heapBytes)), memoryBytes: Math.max(0, Math.floor(memoryBytes)) };
   }
 
   #opened(name: string): HostedGroup {

@@ -1,14 +1,17 @@
 // Keeps a replicated state within the memory of its smallest server. The leader decides before it proposes, so the log
 // needs no new kind of entry, and servers of earlier releases are protected, too.
-import { nodeOfServer, type Clock, type Logger, type Millis } from '@grp/core';
+import { defineErrors, nodeOfServer, type Clock, type Logger, type Millis } from '@grp/core';
 import {
   callbackError,
   callNow,
   checkValue,
   is,
   required,
+  warnThrough,
+  type Allowance,
   type BudgetStatus,
   type Check,
+  type MemorySize,
   type Report,
   type Shortfall,
   type SizedState,
@@ -25,36 +28,80 @@ const idleHeapBytes = 32 * mebibyte;
 const idleBytes = 160 * mebibyte;
 
 /**
- * The size of all states together that a process can hold. A server that gets a snapshot has its state twice, and the
- * last third is for the history, requests and garbage.
+ * The size of all states together that a process can hold. A server that gets a snapshot has its state twice. The rest is for
+ * history, requests and garbage, of which more piles up outside the heap.
+ * @param givenBytes the setting `memoryBudgetBytes`
  */
-export function budgetOf(limits: { readonly heapBytes: number; readonly containerBytes?: number | undefined }): number {
-  const { heapBytes, containerBytes = Infinity } = limits;
-  // A container below the requirements still holds a small state.
-  const ofContainer = Math.max(containerBytes / 32, (containerBytes - idleBytes) / 3);
-  return Math.max(mebibyte, Math.floor(Math.min((heapBytes - idleHeapBytes) / 3, ofContainer)));
+export function budgetOf({ heapBytes, memoryBytes }: MemorySize, givenBytes = 0): MemorySize {
+  if (givenBytes > 0) return { heapBytes: givenBytes, memoryBytes: givenBytes };
+  const atLeast = (bytes: number): number => Math.max(mebibyte, Math.floor(bytes));
+  return {
+    heapBytes: atLeast(0.4 * (heapBytes - idleHeapBytes)),
+    // A container below the requirements still holds a small state.
+    memoryBytes: atLeast(Math.max(memoryBytes / 32, (memoryBytes - idleBytes) / 3)),
+  };
 }
 
 /** A command adds at most this many times its length to a state of grp. The grant of a lease comes nearest. */
 const growthMax = 64;
 const warnShare = 0.8;
+/** State and history together may take this many budgets. A server without peers never has its state twice. */
+const historyFactors = { withPeers: 9 / 8, alone: 2 };
+/** A learner that has been silent for this time is down. */
+const downMs: Millis = 5_000;
+/** Later losses of history are added up, and told after this time. */
+const quietMs: Millis = 600_000;
 const pollMs: Millis = 5;
 const noBytes = new Uint8Array(0);
+
+const budgetWarning = defineErrors({
+  RAFT_HISTORY_DROPPED: {
+    kind: 'failure',
+    message: 'The memory of $server is short, so the leader has dropped $what, which frees $size.',
+    hint: 'To keep more history, delete data, give that server more memory, or raise the setting memoryBudgetBytes.',
+  },
+});
 
 interface BudgetPorts {
   readonly group: string;
   /** The name of this server in errors. */
   readonly name: string;
   /** The size of this state that this server can hold now. */
-  readonly ownBytes: () => number;
+  readonly ownBytes: () => MemorySize;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Nobody reads the logger, so a loss of history is a warning of the process. */
+  readonly isUnread?: boolean;
 }
 
 /** The other servers of the group, and the facts that each has sent last. */
 interface Peers {
   servers(): readonly ServerId[];
-  peer(id: ServerId): { readonly facts: object | undefined } | undefined;
+  peer(
+    id: ServerId,
+  ): { readonly facts: object | undefined; readonly reach: string; readonly heardAt: Millis } | undefined;
+}
+
+/** What a server tells the others. Release 0.1.0 tells nothing, and 0.2.0 knows only `budgetBytes`. */
+export interface BudgetFacts {
+  /** The size at which the state is full if it grows in the heap. */
+  readonly budgetBytes: number;
+  readonly heapBudgetBytes: number;
+  readonly memoryBudgetBytes: number;
+}
+
+/** The server that has the least of one kind of memory. */
+interface Smallest {
+  readonly server: string;
+  readonly maxBytes: number;
+}
+
+const unlimited: Smallest = { server: '', maxBytes: Infinity };
+const nothing: MemorySize = { heapBytes: 0, memoryBytes: 0 };
+
+function smallerOf(known: Smallest, id: ServerId, told: unknown): Smallest {
+  const isSmaller = Number.isSafeInteger(told) && (told as number) >= 0 && (told as number) < known.maxBytes;
+  return isSmaller ? { server: nodeOfServer(id), maxBytes: told as number } : known;
 }
 
 /** The server whose proposals a budget judges. */
@@ -73,10 +120,16 @@ export class Budget {
   readonly #ports: BudgetPorts;
   readonly #state: SizedState;
   #server: Proposer | undefined;
-  #smallestPeer = { server: '', maxBytes: Infinity };
+  #smallestPeers = { heap: unlimited, memory: unlimited };
+  #isAlone = true;
   /** The growth of the commands that are proposed and not applied yet. */
-  #pendingBytes = 0;
+  readonly #pending = { heapBytes: 0, memoryBytes: 0 };
+  /** How much of the reserve is in use, and the size of the state with the last command that has used it. */
+  #reserve = { lentBytes: 0, atBytes: 0 };
   #isTidying = false;
+  /** The history that was dropped since the last warning. */
+  #dropped: { readonly freedBytes: number; readonly what: string } | undefined;
+  #quietUntil: Millis = -Infinity;
   #hasWarned = false;
 
   constructor(ports: BudgetPorts, state: SizedState) {
@@ -85,18 +138,24 @@ export class Budget {
   }
 
   get status(): BudgetStatus {
-    const maxBytes = this.#maxBytes;
-    const server = maxBytes === this.#smallestPeer.maxBytes ? this.#smallestPeer.server : this.#ports.name;
-    return { usedBytes: this.usedBytes, maxBytes, server };
+    const [used, max] = [this.used, this.#max];
+    // Compares the two shares without a division, because a limit can be 0.
+    const lead = used.heapBytes * max.memoryBytes - used.memoryBytes * max.heapBytes;
+    const limit = lead > 0 || (lead === 0 && max.heapBytes < max.memoryBytes) ? 'heap' : 'memory';
+    const [usedBytes, maxBytes] = [used[`${limit}Bytes`], max[`${limit}Bytes`]];
+    const peer = this.#smallestPeers[limit];
+    return { limit, usedBytes, maxBytes, server: maxBytes === peer.maxBytes ? peer.server : this.#ports.name };
   }
 
-  get usedBytes(): number {
-    return this.#state.usedBytes();
+  get used(): MemorySize {
+    const memoryBytes = this.#state.usedBytes();
+    return { heapBytes: this.#state.heapBytes?.() ?? memoryBytes, memoryBytes };
   }
 
-  /** The facts for the other servers. */
-  get facts(): { readonly budgetBytes: number } {
-    return { budgetBytes: this.#ports.ownBytes() };
+  get facts(): BudgetFacts {
+    const [used, { heapBytes, memoryBytes }] = [this.used, this.#ports.ownBytes()];
+    const budgetBytes = Math.min(memoryBytes, Math.floor(heapBytes + used.memoryBytes - used.heapBytes));
+    return { budgetBytes, heapBudgetBytes: heapBytes, memoryBudgetBytes: memoryBytes };
   }
 
   attach(server: Proposer): void {
@@ -105,21 +164,29 @@ export class Budget {
 
   /** Call it about once a second. A server that tells no budget, as those of 0.1.0 do, is taken to be like the others. */
   look(peers: Peers): void {
-    this.#smallestPeer = { server: '', maxBytes: Infinity };
-    for (const id of peers.servers()) {
-      const { budgetBytes: told } = (peers.peer(id)?.facts ?? {}) as { readonly budgetBytes?: unknown };
-      if (id === this.#server?.id || !Number.isSafeInteger(told) || (told as number) < 0) continue;
-      if ((told as number) < this.#smallestPeer.maxBytes)
-        this.#smallestPeer = { server: nodeOfServer(id), maxBytes: told as number };
+    const { clock, logger, group } = this.#ports;
+    const others = peers.servers().filter((id) => id !== this.#server?.id);
+    const learners = this.#server?.replica.status().configuration.learners ?? [];
+    let [heap, memory] = [unlimited, unlimited];
+    for (const id of others) {
+      const peer = peers.peer(id);
+      const isDown = peer === undefined || (peer.reach !== 'answers' && clock.now() - peer.heardAt > downMs);
+      if (isDown && learners.includes(id)) continue;
+      const told = (peer?.facts ?? {}) as Partial<Record<keyof BudgetFacts, unknown>>;
+      heap = smallerOf(heap, id, told.heapBudgetBytes ?? told.budgetBytes);
+      memory = smallerOf(memory, id, told.memoryBudgetBytes ?? told.budgetBytes);
     }
+    this.#smallestPeers = { heap, memory };
+    this.#isAlone = others.length === 0;
     const { status } = this;
     const isNear = status.usedBytes >= warnShare * status.maxBytes;
     if (isNear && !this.#hasWarned) {
-      const hint = `Delete data, or give ${status.server} more memory.`;
-      this.#ports.logger.log('warn', 'raft.memory-low', { group: this.#ports.group, ...status, hint });
+      const hint = `Delete data, or give ${status.server} more ${status.limit}.`;
+      logger.log('warn', 'raft.memory-low', { group, ...status, hint });
     }
     this.#hasWarned = isNear;
     this.#tidy();
+    this.#tellDropped();
   }
 
   /** Proposes as much of a command as fits. */
@@ -127,35 +194,61 @@ export class Budget {
     const { replica } = this.#server as Proposer;
     if (payload.type !== 'command') return replica.propose(payload, done);
     const { length } = payload.command;
-    // Far from the limit, no command is decoded.
-    const isFar = this.usedBytes + growthMax * (this.#pendingBytes + length) < this.#maxBytes;
-    if (isFar || replica.status().role !== 'leader') return this.#store(payload, length, done);
+    const [used, max] = [this.used, this.#max];
+    // Far from the limits, no command is decoded.
+    const freeBytes = Math.min(max.heapBytes - used.heapBytes, max.memoryBytes - used.memoryBytes);
+    const isFar = growthMax * (this.#pending.memoryBytes + length) < freeBytes;
+    if (isFar || replica.status().role !== 'leader')
+      return this.#store(payload, { heapBytes: length, memoryBytes: length }, done);
     const { status } = this;
     const problem = problemOf(status);
-    let takenBytes = 0;
-    const take = (bytes: number): boolean => {
-      if (bytes > 0 && status.usedBytes + this.#pendingBytes + takenBytes + bytes > status.maxBytes) return false;
-      takenBytes += Math.max(0, bytes);
+    let taken = nothing;
+    const take: Allowance['take'] = (bytes, { heapBytes = bytes, isVital = false } = {}) => {
+      if (bytes <= 0) return true;
+      const next = { heapBytes: taken.heapBytes + Math.max(0, heapBytes), memoryBytes: taken.memoryBytes + bytes };
+      const after = (kind: keyof MemorySize): number => used[kind] + this.#pending[kind] + next[kind];
+      const fits = after('memoryBytes') <= max.memoryBytes && (heapBytes <= 0 || after('heapBytes') <= max.heapBytes);
+      if (!fits && !(isVital && this.#lend(bytes, after('memoryBytes')))) return false;
+      taken = next;
       return true;
     };
     const shortfall = this.#state.admit(payload.command, { ...status, problem, take });
-    if (shortfall === undefined) return this.#store(payload, takenBytes, done);
+    if (shortfall === undefined) return this.#store(payload, taken, done);
     const { rest, answer } = shortfall;
     if (rest === undefined) return this.#refuse(payload, { shortfall, problem }, done);
     const { session, sequence, acknowledged } = payload;
-    return this.#store({ type: 'command', session, sequence, acknowledged, command: rest }, takenBytes, (ended) =>
+    return this.#store({ type: 'command', session, sequence, acknowledged, command: rest }, taken, (ended) =>
       done(ended.type === 'done' && answer !== undefined ? { ...ended, answer: answer(ended.answer) } : ended),
     );
   }
 
-  get #maxBytes(): number {
-    return Math.min(this.#ports.ownBytes(), this.#smallestPeer.maxBytes);
+  get #max(): MemorySize {
+    const [own, { heap, memory }] = [this.#ports.ownBytes(), this.#smallestPeers];
+    return {
+      heapBytes: Math.min(own.heapBytes, heap.maxBytes),
+      memoryBytes: Math.min(own.memoryBytes, memory.maxBytes),
+    };
   }
 
-  #store(payload: Command, bytes: number, done: (ended: Ended) => void): void {
-    this.#pendingBytes += bytes;
+  /**
+   * Takes memory from the reserve. That lies above the size of the full state, which can be far above its budget after an
+   * upgrade. Whatever the state shrinks by goes back to the reserve.
+   */
+  #lend(bytes: number, atBytes: number): boolean {
+    const shrunkBytes = Math.max(0, this.#reserve.atBytes - (atBytes - bytes));
+    const lentBytes = Math.max(0, this.#reserve.lentBytes - shrunkBytes) + bytes;
+    const { heapBytes, memoryBytes } = this.#max;
+    if (lentBytes > Math.max(mebibyte, Math.min(heapBytes, memoryBytes) / 32)) return false;
+    this.#reserve = { lentBytes, atBytes };
+    return true;
+  }
+
+  #store(payload: Command, { heapBytes, memoryBytes }: MemorySize, done: (ended: Ended) => void): void {
+    this.#pending.heapBytes += heapBytes;
+    this.#pending.memoryBytes += memoryBytes;
     this.#server?.replica.propose(payload, (ended) => {
-      this.#pendingBytes -= bytes;
+      this.#pending.heapBytes -= heapBytes;
+      this.#pending.memoryBytes -= memoryBytes;
       done(ended);
       if (ended.type === 'done') this.#tidy();
     });
@@ -190,17 +283,39 @@ export class Budget {
   }
 
   #tidy(): void {
-    const command = this.#isTidying ? undefined : this.#state.tidying?.(this.#maxBytes);
-    if (command === undefined || this.#server?.replica.status().role !== 'leader') return;
+    if (this.#isTidying || this.#state.tidying === undefined) return;
+    const [max, factor] = [this.#max, historyFactors[this.#isAlone ? 'alone' : 'withPeers']];
+    const tidying = this.#state.tidying({ heapBytes: factor * max.heapBytes, memoryBytes: factor * max.memoryBytes });
+    if (tidying === undefined || this.#server?.replica.status().role !== 'leader') return;
     this.#isTidying = true;
-    const payload: Command = { type: 'command', session: 0, sequence: 0, acknowledged: 0, command };
-    this.#server.replica.propose(payload, () => (this.#isTidying = false));
+    const { command, freedBytes, what } = tidying;
+    this.#server.replica.propose({ type: 'command', session: 0, sequence: 0, acknowledged: 0, command }, ({ type }) => {
+      this.#isTidying = false;
+      if (type !== 'done') return;
+      this.#dropped = { freedBytes: freedBytes + (this.#dropped?.freedBytes ?? 0), what };
+      this.#tellDropped();
+    });
+  }
+
+  #tellDropped(): void {
+    const { clock, logger, isUnread } = this.#ports;
+    if (this.#dropped === undefined || clock.now() < this.#quietUntil) return;
+    const context = { server: this.status.server, what: this.#dropped.what, size: sizeText(this.#dropped.freedBytes) };
+    warnThrough(
+      isUnread ? undefined : logger,
+      'raft.history-dropped',
+      budgetWarning('RAFT_HISTORY_DROPPED', { context }),
+    );
+    this.#dropped = undefined;
+    this.#quietUntil = clock.now() + quietMs;
   }
 }
 
-function problemOf({ usedBytes, maxBytes, server }: BudgetStatus): string {
-  const text = (bytes: number): string => `${(bytes / mebibyte).toFixed(1)} MiB`;
-  return `the memory of ${server} has room for ${text(maxBytes)}, and ${text(usedBytes)} are in use`;
+const sizeText = (bytes: number): string => `${(bytes / mebibyte).toFixed(1)} MiB`;
+
+function problemOf({ limit, usedBytes, maxBytes, server }: BudgetStatus): string {
+  const where = limit === 'heap' ? ' in its heap' : '';
+  return `the memory of ${server} has room for ${sizeText(maxBytes)}${where}, and ${sizeText(usedBytes)} are in use`;
 }
 
 /** The size of a program's state. With it, the leader refuses commands before a server runs out of memory. */

@@ -334,10 +334,10 @@ async function openParts<Command, Answer, Query>(
 }
 
 function openBudget<Command, Answer, Query>(
-  { id: name, group = 'raft', codec = jsonCodec, memory }: RaftServerOptions<Command, Answer, Query>,
+  { id: name, group = 'raft', codec = jsonCodec, memory, config }: RaftServerOptions<Command, Answer, Query>,
   { clock, logger, report }: Pick<Opening, 'clock' | 'logger' | 'report'>,
 ): Budget | undefined {
-  const bytes = budgetOf(memoryLimits);
+  const bytes = budgetOf(memoryLimits, config?.memoryBudgetBytes);
   const state = memory && sizedValues(memory, { decode: (command) => decoded(command, codec), report });
   return state && new Budget({ group, name, ownBytes: () => bytes, clock, logger }, state);
 }

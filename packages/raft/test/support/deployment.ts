@@ -10,7 +10,15 @@ import {
   type StateMemory,
   type VersionedStateMachine,
 } from '../../src/index.ts';
-import { Budget, JoiningNetwork, Overseer, sizedValues, valueMachine, type OverseenState } from '../../src/protocol.ts';
+import {
+  Budget,
+  budgetOf,
+  JoiningNetwork,
+  Overseer,
+  sizedValues,
+  valueMachine,
+  type OverseenState,
+} from '../../src/protocol.ts';
 
 const port = 7_950;
 const small = { segmentBytes: 65_536, firstSegmentBytes: 65_536, entryBytesMax: 4_096, batchBytesMax: 16_384 };
@@ -85,9 +93,14 @@ export class Deployment {
 
   #budget({ name, clock, logger }: Host, memory: StateMemory<never> | undefined, report: (error: GrpError) => void) {
     if (memory === undefined) return undefined;
-    const ports = { group: 'raft', name, clock, logger, ownBytes: () => this.budgets.get(name) ?? 2 ** 30 };
+    const ownBytes = () => budgetOf({ heapBytes: 0, memoryBytes: 0 }, this.budgets.get(name) ?? 2 ** 30);
+    const ports = { group: 'raft', name, clock, logger, ownBytes };
     const budget = new Budget(ports, sizedValues(memory, { decode: (bytes) => jsonCodec.decode(bytes), report }));
-    const peer = (id: string) => ({ facts: this.old.has(id) ? {} : this.world.node(id).budget?.facts });
+    const peer = (id: string) => ({
+      facts: this.old.has(id) ? {} : this.world.node(id).budget?.facts,
+      reach: 'answers',
+      heardAt: 0,
+    });
     const look = (): void =>
       void clock.wakeAt(clock.now() + 1_000, () => {
         budget.look({ servers: () => names, peer });

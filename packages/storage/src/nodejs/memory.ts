@@ -1,4 +1,5 @@
 // The memory that Node.js and the system allow this process.
+import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 
@@ -12,13 +13,43 @@ function heapBytesMax(): number {
   return given > 0 ? Math.min(given, reported) : Math.round(Math.max(reported * 0.75, reported - 192 * mebibyte));
 }
 
-function containerBytesMax(): number | undefined {
-  const bytes = process.constrainedMemory();
-  return bytes > 0 && bytes < totalmem() ? bytes : undefined;
+function readSystemFile(file: string): string {
+  try {
+    return readFileSync(file, 'utf8');
+  } catch {
+    return '';
+  }
 }
 
-/** The heap of this process for lasting objects, and the limit of its container, if it has one. */
-export const memoryLimits: { readonly heapBytes: number; readonly containerBytes: number | undefined } = {
-  heapBytes: heapBytesMax(),
-  containerBytes: containerBytesMax(),
-};
+/**
+ * With cgroup v1, Node.js reports the soft limit if it is the smaller one. That is a reservation, which a process may exceed.
+ * @param read gives the text of a file, or an empty one
+ */
+export function hardLimitOf(reportedBytes: number, read: (file: string) => string): number {
+  const path = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(read('/proc/self/cgroup'))?.[1] ?? '';
+  // A container sees its own group at the root.
+  const folder = [`/sys/fs/cgroup/memory${path}`, '/sys/fs/cgroup/memory'].find(
+    (one) => Number(read(`${one}/memory.soft_limit_in_bytes`)) === reportedBytes,
+  );
+  return (folder !== undefined && Number(read(`${folder}/memory.limit_in_bytes`))) || reportedBytes;
+}
+
+interface MemoryLimits {
+  /** The heap for lasting objects. */
+  readonly heapBytes: number;
+  /** Undefined: the process has no container with a limit. */
+  readonly containerBytes: number | undefined;
+  /** The limit of the container, or else the memory of the host. */
+  readonly memoryBytes: number;
+}
+
+function readLimits(): MemoryLimits {
+  const reported = process.constrainedMemory();
+  const memoryBytes = Math.min(reported > 0 ? hardLimitOf(reported, readSystemFile) : Infinity, totalmem());
+  // The heap of Bun grows as long as there is memory. The limit that it reports is none.
+  const heapBytes = process.versions['bun'] === undefined ? heapBytesMax() : memoryBytes;
+  return { heapBytes, containerBytes: memoryBytes < totalmem() ? memoryBytes : undefined, memoryBytes };
+}
+
+/** The limits of this process. */
+export const memoryLimits: MemoryLimits = readLimits();
