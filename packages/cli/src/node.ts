@@ -117,8 +117,12 @@ A role of your own is a module whose default export comes from defineRole of @gr
     'ready-file': text('file that the node writes when it works: {pid,name,http,ports}', 'FILE'),
     record: text('file for a recording of the node, for "lab replay" and "lab export"', 'FILE'),
     ...inGroup('security', {
-      allow: list('networks whose traffic is accepted, separated by commas (default: all)', 'CIDR'),
-      'tls-cert': text('TLS certificate of this node for HTTP, chat and tracker, in PEM', 'FILE'),
+      allow: list(
+        'networks that may reach the ports between nodes and the tracker, not the ports for clients (default: all)',
+        'CIDR',
+      ),
+      'allow-clients': list('networks that may reach any port for clients; loopback always may (default: all)', 'CIDR'),
+      'tls-cert': text('TLS certificate of this node for all ports for clients, in PEM', 'FILE'),
       'tls-key': text('its private key, in PEM (mode 600)', 'FILE'),
       'tls-client-ca': text('clients need a certificate of this CA (mTLS), in PEM', 'FILE'),
       'tls-trust': text('CA that this node trusts when it connects to others, in PEM', 'FILE'),
@@ -148,6 +152,7 @@ A role of your own is a module whose default export comes from defineRole of @gr
         join: flags.join,
         http: flags.http,
         allow: flags.allow,
+        allowClients: flags['allow-clients'],
         dataDir: flags['data-dir'],
         clusterConfig: flags['cluster-config'],
         priority: flags.priority,

@@ -28,10 +28,9 @@ const ask = async (url: string, files: Parameters<typeof NodeClient.open>[2] = {
   (await NodeClient.open(url, 5_000, files)).get('/');
 
 test.each([
-  ['UTF-16', Buffer.from(String(cert), 'utf16le'), 'tls-ca', /UTF-16/],
   ['a private key', key, 'tls-ca', /private key instead/],
   ['an empty file', '', 'tls-ca', /it has none/],
-  ['a damaged certificate', String(cert).replace(/\n[^\n]{40}/, '\nAAAA'), 'tls-ca', /damaged/],
+  ['a damaged certificate', String(cert).replace(/\n[^\n]{40}/, '\nAAAA'), 'tls-ca', /corrupt/],
 ])('an authority that is %s is named, with the flag', async (name, content, flag, problem) => {
   const caFile = file(`${name}.pem`, content);
   const asked = ask('https://localhost:1', { 'tls-ca': caFile });

@@ -1,6 +1,6 @@
-import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { connect } from 'node:tls';
+import { certificatesIn, chainFor, privateKeyIn } from '@grp/node/api';
 import { cliError, unreadable } from '../frame/errors.ts';
 import { readSecret } from '../frame/input.ts';
 
@@ -28,36 +28,23 @@ export async function readTls(files: TlsFiles): Promise<TlsMaterial> {
     const [given, missing] = key === undefined ? ['tls-cert', 'tls-key'] : ['tls-key', 'tls-cert'];
     throw cliError('CLI_TLS_PAIR', { context: { given, missing } });
   }
-  return {
-    ...(ca !== undefined && { ca: await readCertificates(ca, 'tls-ca') }),
-    ...(cert !== undefined && { cert: await readCertificates(cert, 'tls-cert') }),
-    ...(key !== undefined && { key: await readKey(key) }),
-  };
+  const trust = ca === undefined ? {} : { ca: await readCertificates(ca, 'tls-ca') };
+  if (cert === undefined || key === undefined) return trust;
+  const certificates = await readCertificates(cert, 'tls-cert');
+  const unusable = (problem: string): Error =>
+    cliError('CLI_TLS_FILE', {
+      context: { file: key, flag: 'tls-key', wanted: 'private key', block: 'PRIVATE KEY', problem },
+    });
+  const privateKey = privateKeyIn(await readSecret(key), unusable);
+  const chain = chainFor(certificates, privateKey);
+  if (chain === undefined) throw unusable(`it is not that of the certificate in ${cert}`);
+  return { ...trust, cert: chain, key: privateKey };
 }
 
 async function readCertificates(file: string, flag: string): Promise<string> {
-  const bytes = await readFile(file).catch(unreadable(file));
-  const unusable = (problem: string): Error =>
-    cliError('CLI_TLS_FILE', { context: { file, flag, wanted: 'certificate', block: 'CERTIFICATE', problem } });
-  if (bytes.includes(0)) throw unusable('it is not plain text (UTF-16, or DER instead of PEM)');
-  const text = bytes.toString('utf8');
-  const blocks = text.match(/-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----[^-]+-----END [^-]+-----/g) ?? [];
-  if (blocks.length === 0)
-    throw unusable(text.includes('PRIVATE KEY-----') ? 'it has a private key instead' : 'it has none');
-  try {
-    blocks.map((block) => new X509Certificate(block));
-  } catch (cause) {
-    throw unusable(`a certificate in it is damaged (${(cause as Error).message})`);
-  }
-  return text;
-}
-
-async function readKey(file: string): Promise<string> {
-  const text = await readSecret(file);
-  if (text.includes('PRIVATE KEY-----')) return text;
-  const problem = text.includes('CERTIFICATE-----') ? 'it has a certificate instead' : 'it has none';
-  const context = { file, flag: 'tls-key', wanted: 'private key', block: 'PRIVATE KEY', problem };
-  throw cliError('CLI_TLS_FILE', { context });
+  return certificatesIn(await readFile(file).catch(unreadable(file)), (problem) =>
+    cliError('CLI_TLS_FILE', { context: { file, flag, wanted: 'certificate', block: 'CERTIFICATE', problem } }),
+  );
 }
 
 /** A problem with TLS, in words for people, and its solution. */

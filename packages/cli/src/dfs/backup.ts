@@ -536,7 +536,7 @@ async function exportFile(
       signal,
       onFound: async () => {
         await makeFolder(dirname(path), { isPlain: true });
-        target = await openTarget(path, name, { isNameGiven: false });
+        target = await openTarget(path, name, { isPrivate: true, isNameGiven: false });
       },
       write: async (bytes) => {
         await target?.write(bytes);

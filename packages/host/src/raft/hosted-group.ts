@@ -572,9 +572,9 @@ export class HostedGroup {
   #addresses(): Pick<ServerFacts, 'client' | 'http'> {
     const { options, clientRole } = this.#parts;
     return {
-      client: ownClientAddress(this.#parts, this.#address, clientRole),
+      client: this.#parts.clients.named(ownClientAddress(this.#parts, this.#address, clientRole)),
       http: options.roles.some(({ definition }) => definition.provides === 'api')
-        ? httpAddress(options.http, this.#address)
+        ? this.#parts.clients.named(httpAddress(options.http, this.#address))
         : null,
     };
   }

@@ -35,8 +35,11 @@ export { nodeOfServer } from '@grp/core';
 export { gmsApi, type ViewDocument } from '@grp/gms-server/api';
 export {
   bytesText,
+  certificatesIn,
+  chainFor,
   httpModule,
   notReadyCodes,
+  privateKeyIn,
   raftApi,
   raftStatusText,
   readWhole,
