@@ -86,6 +86,11 @@ const texts = {
     message: 'The job $name now runs at the times of cron: $change.',
     hint: 'Check its next run with "grp job ls". This is said once.',
   },
+  JOB_CLOCK_SET_BACK: {
+    kind: 'conflict',
+    message: 'The clocks have gone back, so the job $name repeats its scheduled times until $time.',
+    hint: 'If a clock is wrong, correct it.',
+  },
   JOB_CLOCK_UNSET: {
     kind: 'failure',
     message: 'No job begins here, because the clock shows $time, so it has not been set.',

@@ -8,6 +8,7 @@ import {
   recordEnd,
   recordProblem,
   replaceWith,
+  wouldPause,
   type AttemptEnd,
   type JobSituation,
   type JobStep,
@@ -88,6 +89,8 @@ export type JobNotice =
   | { readonly type: 'taken-over'; readonly name: string; readonly host: string }
   /** The run of this host still works, and the next one has been waiting for long. */
   | { readonly type: 'overdue'; readonly name: string }
+  /** The clocks have gone back, so the scheduled times until `through` come again. */
+  | { readonly type: 'set-back'; readonly name: string; readonly through: Millis }
   | { readonly type: 'clock-unset'; readonly wall: Millis };
 
 /** A job begins to fail, or works again. */
@@ -108,6 +111,8 @@ export type JobsEffect =
 const clockMinMs = Date.UTC(2026, 0);
 /** Scheduled times of other hosts that are further in the future come from a wrong clock. */
 const clockErrorMaxMs = 3_600_000;
+/** A job that is ahead of the clocks waits this long before it goes back, because a newer clock may not be known here yet. */
+const setBackMs = 15_000;
 /** A stored clock shows when it was written, which is at most this long ago. */
 const storedMs = 30_000;
 /** A job fails if no host has begun its run after this time. A host that restarts is back sooner. */
@@ -147,6 +152,8 @@ interface Job {
   needsHostSince: Millis | undefined;
   /** Whether the last attempt on this host was overdue. A job that is always slow warns once. */
   wasOverdue: boolean;
+  /** Since when its last scheduled time is far ahead of the clocks. */
+  aheadSince: Millis | undefined;
   /** When to look again, in wall-clock time. */
   until: Millis;
 }
@@ -382,6 +389,8 @@ export class JobsMachine {
     const change = old && unannouncedChange(job, old, wanted);
     const record = change === undefined ? wanted : { ...wanted, rules: rulesVersion };
     const notices: JobNotice[] = change === undefined ? [] : [{ type: 'times-changed', name, change }];
+    if (old !== undefined && record.through < old.through)
+      notices.push({ type: 'set-back', name, through: old.through });
     if (hold === 'take' && isOpen(old?.run) && old.run.result === undefined && old.run.startedAt !== job.lastStart)
       notices.push({ type: 'taken-over', name, host: old.run.host });
     if (job.attempt === undefined && record.problem !== undefined && old?.problem === undefined)
@@ -429,6 +438,12 @@ export class JobsMachine {
       });
     // A clock was far ahead when this was stored. Without this, the job would pause until then.
     if (record.through > latest + clockErrorMaxMs) return replaceWith({ ...record, through: now });
+    const isAhead = only === undefined && wouldPause(timesOf(job, record), record, latest);
+    job.aheadSince = isAhead ? Math.min(job.aheadSince ?? now, now) : undefined;
+    if (job.aheadSince !== undefined) {
+      const until = job.aheadSince + setBackMs;
+      return now < until ? { type: 'wait', until } : replaceWith({ ...record, through: now });
+    }
     if (hasSchedule(record, job)) job.isTold = true;
     const step =
       only === undefined ? this.#nextOfSchedule(job, record, now) : this.#nextOfStart(job, record, only, now);
@@ -495,6 +510,7 @@ function newJob(definition: JobDefinition): Job {
     attempt: undefined,
     lastStart: undefined,
     needsHostSince: undefined,
+    aheadSince: undefined,
     wasOverdue: false,
     until: 0,
   };

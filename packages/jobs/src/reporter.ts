@@ -52,7 +52,10 @@ export class Reporter {
     else if (notice.type === 'overdue') this.#warn('job.overdue', jobError('JOB_OVERDUE', { context }));
     else if (notice.type === 'times-changed')
       this.#warn('job.times-changed', jobError('JOB_TIMES_CHANGED', { context }));
-    else
+    else if (notice.type === 'set-back') {
+      const time = new Date(notice.through).toISOString();
+      this.#warn('job.clock-set-back', jobError('JOB_CLOCK_SET_BACK', { context: { name: notice.name, time } }));
+    } else
       this.#warn(
         'job.clock-unset',
         jobError('JOB_CLOCK_UNSET', { context: { time: new Date(notice.wall).toISOString() } }),

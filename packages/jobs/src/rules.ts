@@ -8,7 +8,7 @@
 //
 // A run is open while it works or waits. A job has at most one open run, and a host holds it while it works.
 import { invariant, type Millis } from '@grp/core';
-import { lastTime, type Schedule } from './schedule.ts';
+import { hasFixedTimes, lastTime, type Schedule } from './schedule.ts';
 import {
   isOpen,
   throughOf,
@@ -85,6 +85,15 @@ export function dueRun(
   const next = schedule.next(Math.max(throughOf(record), now - lateMaxMs - 1)) ?? Infinity;
   if (next > now) return { next };
   return { next, at: missed === 'all' ? next : lastTime(schedule, next, now) };
+}
+
+/**
+ * Whether the clocks have gone back so far that a frequent job would pause for several runs. It then follows the clocks,
+ * as with cron. A job at fixed times does not, because people expect it once.
+ */
+export function wouldPause(schedule: Schedule, record: JobRecord, now: Millis): boolean {
+  const through = throughOf(record);
+  return through > now + onTimeMs && countBetween(schedule, now, through) > 1 && !hasFixedTimes(record.cron);
 }
 
 /** Another host works on the run. It is asked to stop at `stopAt`, when the next run is due. */

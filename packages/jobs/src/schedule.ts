@@ -53,6 +53,11 @@ export function periodOf(cron: string): Millis | undefined {
   return periodMs;
 }
 
+/** See `Calendar.isFixed`. @throws GrpError JOB_SCHEDULE_INVALID */
+export function hasFixedTimes(cron: string): boolean {
+  return periodOf(cron) === undefined && readCalendar(cron).isFixed;
+}
+
 /** The dates of a cron expression. A date is what the clocks of a zone show, counted as if it were UTC. */
 export interface Calendar {
   /** The first date after this one; Infinity: there is none. */

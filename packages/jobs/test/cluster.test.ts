@@ -105,6 +105,25 @@ describe('jobs in a cluster with faults', () => {
       expect([...cluster.succeeded.keys()].some((one) => one > at && one < at + 72 * hourMs)).toBe(true);
   });
 
+  test.each([
+    ['every 5 seconds', 50 * 60_000, true],
+    ['* * * * *', 10 * 60_000, true],
+    ['every 5 seconds', 20_000, false],
+    ['every 30 minutes', 50 * 60_000, false],
+    ['0-59 12 * * *', 10 * 60_000, false],
+  ])('the job "%s" after all clocks have gone back by %i ms repeats times: %s', (cron, backMs, repeats) => {
+    const job = { ...definition, cron, timeZone: 'UTC' };
+    const cluster = new SimulatedCluster({ definition: job, seed: 1, from: start, workMs: 100 });
+    for (const host of cluster.hosts) cluster.setClock(host, 0);
+    cluster.run(start + 21 * 60_000);
+    const last = Math.max(...cluster.succeeded.keys());
+    const times: number[] = [];
+    cluster.onAttempt = ({ attempt }) => void times.push(attempt?.run.at ?? 0);
+    for (const host of cluster.hosts) cluster.setClock(host, -backMs);
+    cluster.run(cluster.now + 3 * 60_000);
+    expect([times.some((at) => at <= last), cluster.problems]).toEqual([repeats, []]);
+  });
+
   test.runIf(isLong).each<[Mistake, string]>([
     ['lease-ends-early', 'overlap'],
     ['writes-without-condition', 'overlap'],
