@@ -3,8 +3,8 @@ import { serve, type Registry, type RoleContext, type RoleStop, type RunningRole
 import { byLabel, nodeError, type Sample } from '@grp/host/api';
 import { defaultPort, livingMembers, loadPeers, openPeersFile, settlesWithin, type Peer } from '@grp/host/internal';
 import { createSwim, type Swim, type SwimEvent } from '@grp/swim';
+import { Joiner } from '@grp/swim/internal';
 import { callNow } from '@grp/core/edge';
-import { Joiner } from './joiner.ts';
 import type { SwimRoleOptions } from './options.ts';
 import { portsTag } from './ports-tag.ts';
 import { noteMemberEvent, tapDatagrams } from './record.ts';
@@ -27,6 +27,7 @@ export async function openSwimRole(context: RoleContext, own: SwimRoleOptions): 
     clock,
     random: random.fork('join'),
     logger,
+    logPrefix: 'node',
     config: options.config,
     expect: options.given.expect,
     resolve: (seeds) => context.parts.resolveSeeds(seeds, { defaultPort }),

@@ -3,7 +3,7 @@ import { hostConfig } from '@grp/host';
 import { expect, test } from 'vitest';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
-import { Joiner, type JoinerOptions } from '../src/joiner.ts';
+import { Joiner, type JoinerOptions } from '@grp/swim/internal';
 import { FakeSwim, member } from '@grp/testkit/fake-swim';
 
 // Always the longest pause, so that the times below are exact but for one part in 2³².
@@ -22,6 +22,7 @@ function setUp(seeds: readonly string[], remembered: readonly string[] = [], ext
     clock,
     random: longest,
     logger,
+    logPrefix: 'node',
     config: hostConfig.defaults,
     onJoined: () => heard.joined++,
     onFatal: (error) => void heard.fatal.push(error),

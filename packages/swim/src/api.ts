@@ -87,6 +87,15 @@ export interface QueryResult {
   readonly responses: readonly { readonly from: string; readonly payload: Uint8Array }[];
 }
 
+/** The options of `join`. */
+export interface JoinOptions extends WaitOptions {
+  /**
+   * Tries again until a seed answers; `timeoutMs` then has no default. A member that is one of its own seeds continues
+   * alone after some seconds. Afterwards, the member keeps contacting seeds that are missing from its list.
+   */
+  readonly keepTrying?: boolean | undefined;
+}
+
 /** The seeds that answered, and those that did not. */
 export interface JoinResult {
   /** Seeds with which the list was exchanged. */
@@ -146,7 +155,7 @@ export interface Swim {
   /** Replaces this node's tags and tells everyone. @throws GrpError SWIM_TAGS_TOO_LONG (512 bytes encoded) */
   setTags(tags: Tags): void;
   /**
-   * Sends an event to every member, at least once and in no particular order.
+   * Sends an event to every member, in no particular order. In a burst, some can be lost.
    * @throws GrpError SWIM_EVENT_TOO_LONG (512 bytes)
    */
   sendEvent(name: string, payload: Uint8Array, options?: { readonly coalesce?: boolean }): void;
@@ -179,6 +188,8 @@ export interface Swim {
 
 /** What `openSwim` and `createSwim` return. `leave()` and `close()` release the sockets of `openSwim`. */
 export interface OpenedSwim extends Swim, AsyncDisposable {
+  /** As `Swim.join`, with the option `keepTrying`. */
+  join(seeds: readonly string[], options?: JoinOptions): Promise<JoinResult>;
   on: Listenable<SwimEvent>['on'];
   events(options?: IterateOptions): AsyncIterableIterator<SwimEvent>;
   /** `signal` and `timeoutMs` end the wait for the others. The member stops in any case. */

@@ -1,7 +1,7 @@
 // What a program may pass to a member.
 import type { WaitOptions } from '@grp/core';
 import { is, openChecks, required, secret, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
-import type { QueryOptions, SwimEvent } from './api.ts';
+import type { JoinOptions, QueryOptions, SwimEvent } from './api.ts';
 import type { SwimOptions, SwimPorts } from './config.ts';
 
 /** Numbers and booleans arrive as their text. */
@@ -14,6 +14,7 @@ export const tagsCheck: Check = is.recordOf(
   is.such('a string', (value) => value === undefined || value === null || textCheck.holds(value)),
 );
 export const seedsCheck: Check = is.listOf(is.string);
+export const joinChecks: OptionChecks<JoinOptions> = { ...waitChecks, keepTrying: is.flag };
 
 /** `query` brings the number into its range. */
 const amount = is.numeric(is.number({ min: -Infinity, max: Infinity }));

@@ -22,6 +22,7 @@ import {
   keyBytes,
   keyCheck,
   reporterOf,
+  Stalls,
   waitChecks,
   within,
   type Report,
@@ -38,6 +39,7 @@ import {
   type Wrapping,
 } from '@grp/memberlist-wire';
 import type {
+  JoinOptions,
   JoinResult,
   KeyReport,
   Member,
@@ -48,12 +50,22 @@ import type {
   SwimEvent,
   Tags,
 } from './api.ts';
-import { eventNames, optionChecks, portChecks, queryChecks, seedsCheck, tagsCheck, textCheck } from './checks.ts';
+import {
+  eventNames,
+  joinChecks,
+  optionChecks,
+  portChecks,
+  queryChecks,
+  seedsCheck,
+  tagsCheck,
+  textCheck,
+} from './checks.ts';
 import { swimConfig, type SwimConfig, type SwimOptions, type SwimPorts, swimPresets } from './config.ts';
 import type { Effect, Input } from './effects.ts';
 import { swimError } from './errors.ts';
+import { joinStall, LastingJoins } from './joiner.ts';
 import { SwimMachine } from './machine.ts';
-import { Requests } from './requests.ts';
+import { Requests, resolveLiteral } from './requests.ts';
 import { userEventBytes } from './serf/events.ts';
 import { eventBytesMax, passOnBytesMax, queryBytesMax, responseBytes, responseBytesMax } from './serf/limits.ts';
 import { StreamEdge } from './streams.ts';
@@ -90,6 +102,8 @@ export class SwimNode implements OpenedSwim {
   readonly #streams: StreamEdge;
   readonly #events: Events<SwimEvent>;
   readonly #requests: Requests;
+  readonly #stalls: Stalls;
+  readonly #joins: LastingJoins;
   readonly #startedAt: number;
   #phase: 'new' | 'running' | 'leaving' | 'stopped' = 'new';
   #told: Promise<void> | undefined;
@@ -135,6 +149,15 @@ export class SwimNode implements OpenedSwim {
     this.on = this.#events.on.bind(this.#events);
     const push = (input: Input): boolean => this.#push(input);
     this.#requests = new Requests(clock, push, ports.resolve);
+    const stalls = (this.#stalls = new Stalls(clock, ports.logger, 'swim.stalled'));
+    const attemptMs = this.#config.streamTimeoutMs;
+    const swim: Pick<Swim, 'join' | 'members'> = {
+      join: (seeds, how) =>
+        this.#running(() => this.#requests.join(seeds, { timeoutMs: attemptMs, signal: how?.signal })),
+      members: () => this.members(),
+    };
+    const resolve = ports.resolve ?? (async (seeds: readonly string[]) => resolveLiteral(seeds));
+    this.#joins = new LastingJoins({ swim, resolve, clock, random, logger, stalls }, attemptMs);
     this.#streams = new StreamEdge(this.#ports, this.#wrapping, this.#config, push);
   }
 
@@ -155,11 +178,14 @@ export class SwimNode implements OpenedSwim {
     this.#push({ type: 'start' });
   }
 
-  join(seeds: readonly string[], options: WaitOptions = {}): Promise<JoinResult> {
+  join(seeds: readonly string[], options: JoinOptions = {}): Promise<JoinResult> {
     return this.#running(() => {
       checkValue('swim.join', 'seeds', seeds, seedsCheck);
-      const { signal, timeoutMs = this.#config.streamTimeoutMs } = checkOptions('swim.join', options, waitChecks);
-      return this.#requests.join([...seeds], { timeoutMs, signal });
+      const { keepTrying = false, ...wait } = checkOptions('swim.join', options, joinChecks);
+      const own = [...seeds];
+      if (keepTrying) return this.#joins.join(own, wait);
+      const { signal, timeoutMs = this.#config.streamTimeoutMs } = wait;
+      return this.#stalls.during(this.#requests.join(own, { timeoutMs, signal }), () => joinStall(this, own));
     });
   }
 
@@ -167,6 +193,7 @@ export class SwimNode implements OpenedSwim {
     const { signal, timeoutMs = 5_000 } = checkOptions('swim.leave', options, waitChecks);
     if (this.#phase === 'running') {
       this.#phase = 'leaving';
+      this.#joins.stop(swimError('SWIM_STOPPED'));
       this.#told = this.#requests.leave(timeoutMs, signal);
       this.#push({ type: 'leave' });
     }
@@ -293,6 +320,7 @@ export class SwimNode implements OpenedSwim {
     this.#driver.stop();
     this.#streams.stop();
     this.#requests.failAll(swimError('SWIM_STOPPED'));
+    this.#joins.stop(swimError('SWIM_STOPPED'));
     this.#events.close();
     return this.#release();
   }
@@ -393,6 +421,7 @@ export class SwimNode implements OpenedSwim {
     const error = swimError('SWIM_NAME_TAKEN', { context: { name, address } });
     this.#ports.logger.log('error', 'swim.conflict', { name, address });
     this.#requests.failAll(error);
+    this.#joins.stop(error);
     this.#events.emit({ type: 'conflict', name, address });
     this.#end(error);
   }

@@ -10,7 +10,7 @@ export { createSwim } from './create-swim.ts';
 export { swimConfig, swimPresets } from './config.ts';
 export type { ResolvedSeeds, SeedResolver, SwimConfig, SwimOptions, SwimPorts, SwimPreset } from './config.ts';
 export type { JoinResult, KeyReport, Member, MemberStatus, QueryOptions, QueryResult, RttReport, Swim } from './api.ts';
-export type { OpenedSwim, SwimEvent, SwimHealth, Tags } from './api.ts';
+export type { JoinOptions, OpenedSwim, SwimEvent, SwimHealth, Tags } from './api.ts';
 
 export {
   /** @deprecated Import it from `@grp/swim/protocol`. */

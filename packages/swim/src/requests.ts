@@ -125,7 +125,7 @@ function joinFailed(seeds: readonly string[]): Error {
   return swimError('SWIM_JOIN_FAILED', { context: { seeds: seeds.join(', ') } });
 }
 
-function resolveLiteral(seeds: readonly string[]): ResolvedSeeds {
+export function resolveLiteral(seeds: readonly string[]): ResolvedSeeds {
   const addresses: Address[] = [];
   const failures: ResolvedSeeds['failures'][number][] = [];
   for (const seed of seeds) {

@@ -22,6 +22,8 @@ import {
   guardedLogger,
   is,
   reporterOf,
+  Stalls,
+  type Stall,
   waitChecks,
   within,
 } from '@grp/core/edge';
@@ -107,6 +109,10 @@ interface UdpParts extends NetworkOptions {
   readonly keyring: ReturnType<typeof keyringOf>;
 }
 
+function stallAt(to: string): Stall {
+  return { what: `A send to ${to}`, waitsFor: 'the name server', hint: 'Check it, or give an IP address.' };
+}
+
 function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: UdpParts): OpenedUdp<Message> {
   const { transport, faults, meter, self } = network;
   const { codec, keyring, clock = systemClock(), onError } = parts;
@@ -114,6 +120,7 @@ function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: U
   const report = reporterOf({ onError, logger: guardedLogger(parts.logger) }, 'udp.listener');
   const events = new Events<UdpEvent<Message>>((cause) => report(callbackError('A listener', cause)), ['message']);
   const ending = new Ending();
+  const stalls = new Stalls(clock, parts.logger, 'udp.stalled');
   // Anybody can send garbage. So only the first error of a codec is reported, and only if it is the program's own.
   let reportsCodec = codec !== jsonCodec;
   transport.onReceive((from, datagram) => {
@@ -140,6 +147,7 @@ function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: U
   const close = (): Promise<void> =>
     ending.end(() => {
       events.close();
+      stalls.stop();
       return transport.close();
     });
   return {
@@ -155,10 +163,9 @@ function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: U
       // A copy if the name is looked up, because the caller may reuse its bytes meanwhile.
       const datagram = known === undefined ? new Uint8Array(datagramOf(message)) : datagramOf(message);
       const timedOut = (timeoutMs: number): Error => networkError('NETWORK_TIMEOUT', { context: { to, timeoutMs } });
+      const lookUp = (): Promise<Address> => within(wait, { clock, timedOut }, () => resolveAddress(to, { family }));
       const address =
-        known === undefined
-          ? await within(wait, { clock, timedOut }, () => resolveAddress(to, { family }))
-          : formatAddress(known, port);
+        known === undefined ? await stalls.during(lookUp(), () => stallAt(to)) : formatAddress(known, port);
       if (ending.isBegun) throw networkError('NETWORK_CLOSED');
       transport.send(address, datagram);
     },

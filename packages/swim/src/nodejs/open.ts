@@ -32,7 +32,12 @@ export async function openSwim(options: OpenSwimOptions): Promise<OpenedSwim> {
   const network = await openNetwork(given);
   const { clock, onError } = given;
   try {
-    const ports = { ...network, keyring, ...(clock && { clock }), logger: guardedLogger(given.logger) };
+    const ports = {
+      ...network,
+      keyring,
+      ...(clock && { clock }),
+      ...(given.logger && { logger: guardedLogger(given.logger) }),
+    };
     const resolve = (seeds: readonly string[]) => resolveSeeds(seeds, { defaultPort });
     const who = { name, tags, label, preset, config, onError };
     const swim = new SwimNode({ ...ports, resolve }, who, () => network.close());

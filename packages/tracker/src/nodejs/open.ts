@@ -228,7 +228,8 @@ export async function openTrackerClient<Message = unknown>(
   // The certificate must be that of the name, not that of its address.
   const named = tls && { servername: nameOf(given.tracker), ...tls };
   const streams = named === undefined ? plain : tlsStreams({ streams: plain, client: named, clock, logger });
-  const client = createTrackerClient({ ...given, tracker, streams, address, crypto, signer, logger });
+  const parts = { tracker, streams, address, crypto, signer, logger: given.logger && logger };
+  const client = createTrackerClient({ ...given, ...parts });
   const events = eventsWithValues<Message>(client, codec, { onError, logger });
   const closeClient = client.close.bind(client);
   const closed = client.closed.then(async (error) => {

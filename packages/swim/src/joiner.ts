@@ -1,3 +1,4 @@
+// The join that keeps trying: for the option `keepTrying` of `join`, and for the role of a node.
 import {
   causeText,
   foundingPatienceMs,
@@ -7,10 +8,14 @@ import {
   type Address,
   type Clock,
   type Logger,
+  type Millis,
   type Random,
+  type WaitOptions,
 } from '@grp/core';
-import type { HostConfig } from '@grp/host';
-import type { Swim } from '@grp/swim';
+import { withResolvers } from '@grp/core/compat';
+import { within, type Stall, type Stalls } from '@grp/core/edge';
+import type { JoinResult, Swim } from './api.ts';
+import { swimError } from './errors.ts';
 
 export interface JoinerOptions {
   readonly swim: Pick<Swim, 'join' | 'members'>;
@@ -28,8 +33,12 @@ export interface JoinerOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  readonly config: Pick<HostConfig, 'joinTimeoutMs' | 'joinRetryMinMs' | 'joinRetryMaxMs'>;
-  readonly onJoined: () => void;
+  /** How the names of its lines in the log begin. */
+  readonly logPrefix: 'node' | 'swim';
+  /** The time for one attempt, and the first and the longest pause before the next one. */
+  readonly config: Readonly<Record<'joinTimeoutMs' | 'joinRetryMinMs' | 'joinRetryMaxMs', Millis>>;
+  /** Gets the result of the attempt that has succeeded, if there is one. */
+  readonly onJoined: (result?: JoinResult) => void;
   /** Called if another attempt cannot succeed: the name is taken, or a seed is invalid. */
   readonly onFatal: (error: GrpError) => void;
 }
@@ -45,6 +54,8 @@ const looksMax = 8;
  * down, so it would not find seeds that left and returned, or that were never reachable.
  */
 export class Joiner {
+  /** Why the last attempt has failed. */
+  lastFailure: unknown;
   readonly #options: JoinerOptions;
   readonly #abort = new AbortController();
   #started = false;
@@ -82,10 +93,10 @@ export class Joiner {
   }
 
   /** The node has joined in another way. */
-  noteJoined(): void {
+  noteJoined(result?: JoinResult): void {
     if (this.#joined) return;
     this.#joined = true;
-    this.#options.onJoined();
+    this.#options.onJoined(result);
   }
 
   /** Cancels the current attempt and all further ones. More calls do nothing. */
@@ -108,19 +119,19 @@ export class Joiner {
 
   /** No other seed answers, and this node is one of the seeds, so it is the first one. */
   async #noteFirst(): Promise<void> {
-    const { clock, seeds, swim, resolve, expect = 1, logger, onJoined } = this.#options;
+    const { clock, seeds, swim, resolve, expect = 1, logger, logPrefix, onJoined } = this.#options;
     if (this.#isFirst || expect > 1 || clock.now() - this.#startedAt < foundingPatienceMs) return;
     const resolved = await resolve?.(seeds).catch(() => undefined);
     const self = swim.members()[0]?.address;
     if (this.#abort.signal.aborted || self === undefined || resolved?.addresses.includes(self) !== true) return;
     this.#isFirst = true;
-    logger.log('info', 'node.first', { hint: 'no other seed answers; it is asked again' });
+    logger.log('info', `${logPrefix}.first`, { hint: 'no other seed answers; it is asked again' });
     onJoined();
   }
 
   /** Contacts the user's seeds that are not in the member list. Failures are not logged. */
   async #watch(): Promise<void> {
-    const { swim, seeds, clock, config, logger, resolve } = this.#options;
+    const { swim, seeds, clock, config, logger, logPrefix, resolve } = this.#options;
     const { signal } = this.#abort;
     const pauseMs = resolve === undefined ? config.joinRetryMaxMs : Math.min(lookMs, config.joinRetryMaxMs);
     while (seeds.length > 0 && this.#joined) {
@@ -131,7 +142,7 @@ export class Joiner {
       const result = await swim.join(missing, { timeoutMs: config.joinTimeoutMs, signal }).catch(() => undefined);
       for (const address of result?.contacted ?? []) this.#reached.add(address);
       if (result !== undefined && result.contacted.length > 0)
-        logger.log('info', 'node.rejoined', { through: result.contacted.join(',') });
+        logger.log('info', `${logPrefix}.rejoined`, { through: result.contacted.join(',') });
     }
   }
 
@@ -154,22 +165,97 @@ export class Joiner {
 
   /** True: the attempt failed, and another one may succeed. */
   async #attempt(attempt: number): Promise<boolean> {
-    const { swim, seeds, remembered, logger, config } = this.#options;
+    const { swim, seeds, remembered, logger, logPrefix, config } = this.#options;
     const { signal } = this.#abort;
     try {
       const result = await swim.join([...seeds, ...remembered], { timeoutMs: config.joinTimeoutMs, signal });
-      logger.log('info', 'node.joined', { through: result.contacted.join(','), attempt });
-      this.noteJoined();
+      logger.log('info', `${logPrefix}.joined`, { through: result.contacted.join(','), attempt });
+      this.noteJoined(result);
       return false;
     } catch (cause) {
       if (signal.aborted) return false;
+      this.lastFailure = cause;
       const kind = cause instanceof GrpError ? cause.kind : 'failure';
       if (cause instanceof GrpError && (kind === 'conflict' || (kind === 'usage' && seeds.length > 0))) {
         this.#options.onFatal(cause);
         return false;
       }
-      logger.log(seeds.length > 0 ? 'warn' : 'info', 'node.join-failed', { attempt, message: causeText(cause) });
+      logger.log(seeds.length > 0 ? 'warn' : 'info', `${logPrefix}.join-failed`, {
+        attempt,
+        message: causeText(cause),
+      });
       return !(cause instanceof GrpError && cause.code === 'SWIM_STOPPED');
+    }
+  }
+}
+
+/** Whom a join waits for. Undefined: all seeds are members already. */
+export function joinStall(swim: Pick<Swim, 'members'>, seeds: readonly string[]): Stall | undefined {
+  const members = swim.members();
+  const silent = seeds.filter((seed) => !members.some(({ address, status }) => address === seed && status === 'alive'));
+  const hint = 'Check that they run, that UDP and TCP reach them, and that they have the same key and label.';
+  if (silent.length === 0) return undefined;
+  return { what: `The join of ${members[0]?.name}`, waitsFor: `a response from ${silent.join(', ')}`, hint };
+}
+
+type Ports = Pick<JoinerOptions, 'swim' | 'resolve' | 'clock' | 'random' | 'logger'> & { readonly stalls: Stalls };
+
+const pauses = { joinRetryMinMs: 250, joinRetryMaxMs: 10_000 };
+
+/** The calls of `join` with `keepTrying`. The last one that has succeeded continues to look for its seeds. */
+export class LastingJoins {
+  readonly #ports: Ports;
+  readonly #attemptMs: Millis;
+  /** Each with the function that fails its call. */
+  readonly #waiting = new Map<Joiner, (error: Error) => void>();
+  #watching: Joiner | undefined;
+
+  constructor(ports: Ports, attemptMs: Millis) {
+    this.#ports = ports;
+    this.#attemptMs = attemptMs;
+  }
+
+  async join(seeds: readonly string[], wait: WaitOptions): Promise<JoinResult> {
+    const { stalls, ...ports } = this.#ports;
+    const { promise, resolve, reject } = withResolvers<JoinResult>();
+    const joiner = new Joiner({
+      ...ports,
+      seeds,
+      remembered: [],
+      logPrefix: 'swim',
+      config: { ...pauses, joinTimeoutMs: this.#attemptMs },
+      onJoined: (result = { contacted: [], failed: [] }) => resolve(result),
+      onFatal: reject,
+    });
+    const timedOut = (): Error =>
+      (joiner.lastFailure as Error | undefined) ??
+      swimError('SWIM_JOIN_FAILED', { context: { seeds: seeds.join(', ') } });
+    // A member among its own seeds continues alone after some seconds.
+    const isOwnSeed = seeds.includes(ports.swim.members()[0]?.address ?? '');
+    try {
+      const joined = within(wait, { clock: ports.clock, timedOut }, () => {
+        this.#waiting.set(joiner, reject);
+        void joiner.start();
+        return promise;
+      });
+      const result = await stalls.during(joined, () => (isOwnSeed ? undefined : joinStall(ports.swim, seeds)));
+      this.#watching?.stop();
+      this.#watching = joiner;
+      return result;
+    } catch (cause) {
+      joiner.stop();
+      throw cause;
+    } finally {
+      this.#waiting.delete(joiner);
+    }
+  }
+
+  /** The member has stopped or leaves. */
+  stop(error: Error): void {
+    this.#watching?.stop();
+    for (const [joiner, reject] of this.#waiting) {
+      joiner.stop();
+      reject(error);
     }
   }
 }
