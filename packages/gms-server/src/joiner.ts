@@ -1,4 +1,3 @@
-import { networkInterfaces } from 'node:os';
 import {
   causeText,
   formatAddress,
@@ -11,7 +10,14 @@ import {
 } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { GroupHandle } from '@grp/gms';
-import { addressesOfRole, defaultPort, settlesWithin, type HostContext } from '@grp/host/internal';
+import {
+  addressesOfRole,
+  defaultPort,
+  isOwnHost,
+  isWildcard,
+  settlesWithin,
+  type HostContext,
+} from '@grp/host/internal';
 import { gmsOffset } from './options.ts';
 
 const lookMs = 2_000;
@@ -164,10 +170,7 @@ export async function groupSeeds(context: HostContext, former: RememberedPeers, 
 /** Whether this node listens at an address that it does not advertise. Debian resolves a host's name to 127.0.1.1. */
 function isBound(address: Address, bound: HostPort): boolean {
   const { host, port } = parseAddress(address);
-  if (port !== bound.port) return false;
-  if (bound.host !== '0.0.0.0' && bound.host !== '::') return host === bound.host;
-  const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
-  return host.startsWith('127.') || own.some((one) => one.address === host);
+  return port === bound.port && (isWildcard(bound.host) ? isOwnHost(host) : host === bound.host);
 }
 
 function shifted(address: Address): Address {

@@ -1,12 +1,12 @@
 // Where a node listens: from its options, from the cluster file, or by default.
 import { readFile } from 'node:fs/promises';
 import { createServer as createTcpServer } from 'node:net';
-import { decodeText, formatAddress, invariant, parseAddress, type HostPort } from '@grp/core';
+import { decodeText, formatAddress, invariant, parseAddress, tryParseAddress, type HostPort } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
+import { isLoopback } from '@grp/transport-udp/internal';
 import { unreadable } from './data-dir.ts';
 import { nodeError } from './errors.ts';
 import type { HostOptions } from './host.ts';
-import { isLoopback } from './http/sockets.ts';
 import { defaultPort } from './membership.ts';
 import type { ResolvedOptions } from './options.ts';
 import { httpOffset, type RolePort } from './ports.ts';
@@ -91,6 +91,20 @@ export function roleAddresses(
       return listed(role)?.port ?? (base.port === 0 ? 0 : base.port + port.offset);
     },
   };
+}
+
+/**
+ * The port at which others reach a port of a role, or of `http`. With `advertise: HOST:PORT`, all ports at their usual
+ * distance from the base port move with it. A port with a number of its own does not.
+ */
+export function advertisedPort(
+  { given, base, ports }: Pick<ResolvedOptions, 'given' | 'base' | 'ports'>,
+  role: string,
+  port: number,
+): number {
+  const advertised = tryParseAddress(given.advertise ?? '')?.port ?? 0;
+  const offset = role === 'http' ? httpOffset : ports.get(role)?.offset;
+  return advertised !== 0 && base.port !== 0 && port - base.port === offset ? advertised + offset : port;
 }
 
 /** The ports that other hosts can reach without encryption, with a hint; undefined if there are none. */

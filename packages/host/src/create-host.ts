@@ -1,4 +1,4 @@
-import { systemClock, systemRandom } from '@grp/core';
+import { parseAddress, systemClock, systemRandom } from '@grp/core';
 import { opening } from '@grp/core/edge';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
 import { DataDisk, forbiddenIn, openDataDir } from './data-dir.ts';
@@ -8,6 +8,7 @@ import type { Host, HostOptions } from './host.ts';
 import { openNetworks, type Networks } from './networks.ts';
 import { OpenHost, type Opened } from './open-host.ts';
 import type { ResolvedOptions } from './options.ts';
+import { openAddressKeeper } from './own-address.ts';
 import type { HostParts } from './ports.ts';
 import { Recorder, tapLogger } from './record.ts';
 import { resolveOptions } from './resolve-options.ts';
@@ -48,13 +49,16 @@ export async function assembleHost(given: HostOptions, parts: HostParts): Promis
     const name = options.given.name ?? networks.defaultName;
     const recorder = await openRecorder(name, options, parts, networks);
     if (recorder !== undefined) opened.push({ what: 'recording', run: () => recorder.close() });
+    const own = networks.advertised && parseAddress(networks.advertised.address).host;
+    const addressKeeper = await openAddressKeeper(dataDir, own, { clock, logger: options.logger });
+    if (addressKeeper !== undefined) opened.push({ what: 'address', run: () => addressKeeper.close() });
     const history = await History.open({ clock, bytesMax: config.historyBytesMax, folder: dataDir?.file('history') });
     opened.push({ what: 'history', run: () => history.close() });
     const logger = history.tap(recorder === undefined ? options.logger : tapLogger(options.logger, recorder));
     const disk = dataDir && new DataDisk({ dataDir, clock, logger, config });
     disk?.watch();
     if (disk !== undefined) opened.push({ what: 'data disk', run: () => disk.stop() });
-    const resources = { name, parts, dataDir, networks, recorder, history, disk, opened };
+    const resources = { name, parts, dataDir, networks, recorder, history, addressKeeper, disk, opened };
     host = new OpenHost({ ...resources, options: { ...options, logger } });
     return await host.open();
   } catch (cause) {

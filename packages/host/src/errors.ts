@@ -70,6 +70,11 @@ export const nodeError = defineErrors({
     message: 'HTTP cannot listen on $address: $problem.',
     hint: 'Use an address of this host and a port above 1023.',
   },
+  NODE_BIND_NEEDED: {
+    kind: 'unreachable',
+    message: 'This node listens only on loopback, so it cannot join a node on another host ($seeds).',
+    hint: 'Add --bind $everywhere, or --bind with an address of this host. This opens its ports to the network: protect them with --key-file.',
+  },
   NODE_ADDRESS_LOOPBACK: {
     kind: 'unreachable',
     message: '$name is a loopback address on this host, which has no address that the other nodes can reach.',

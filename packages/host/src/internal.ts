@@ -1,4 +1,6 @@
 // For other packages of grp. These names can change in any release.
+export { advertisedPort } from './addresses.ts';
+export { isOwnHost, isWildcard } from '@grp/transport-udp/internal';
 export { readOwnText, writeAtomically, openDataDir } from './data-dir.ts';
 export { diskContents, type DiskContents } from './disk-contents.ts';
 export { History, type HistoryKind } from './history.ts';
@@ -18,8 +20,9 @@ export {
 export { isLoopback, listenError, refuseSlow, refuseUnreadable } from './http/sockets.ts';
 export { cpuSecondsOf, load, machineOf, percentile, round } from './measuring.ts';
 export { addressesOfRole, addressOfRole, announcePort, defaultPort, isSeed, livingMembers } from './membership.ts';
-export { encrypted, FaultSet, reachableHost, type FaultChange, type NodeFaults } from './networks.ts';
+export { encrypted, FaultSet, type FaultChange, type NodeFaults } from './networks.ts';
 export type { HostContext, ResolvedOptions } from './options.ts';
+export { reachableHost } from './own-address.ts';
 export { loadPeers, openPeersFile, type PeersFile } from './peers-file.ts';
 export { httpOffset, raftPort, type HostParts } from './ports.ts';
 export { digestOf, Recorder, type RecordedMark, type RecordedMessage, type RecordedRequest } from './record.ts';

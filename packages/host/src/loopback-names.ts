@@ -7,25 +7,26 @@ import type { ClusterServer } from '@grp/core/cluster-file';
 import { nodeError } from './errors.ts';
 import { isLoopback } from './http/sockets.ts';
 import { defaultPort } from './membership.ts';
-import { reachableHost } from './networks.ts';
 import type { CommonOptions } from './options.ts';
+import { reachableHost } from './own-address.ts';
 
 /** What this host knows about names and about its network. */
 export interface NameParts {
   /** The first address of a name. @throws Error if it has none */
   readonly addressOf: (name: string) => Promise<string>;
   /** The address at which these hosts are likely to reach this one; undefined: it has only loopback. */
-  readonly reachable: (others: readonly string[]) => Promise<string | undefined>;
+  readonly reachable: (others: readonly string[], dataDir: string | undefined) => Promise<string | undefined>;
 }
 
 const everywhere = '0.0.0.0';
 
 const systemNames: NameParts = {
   addressOf: async (name) => (await lookup(name, { order: 'ipv4first' })).address,
-  reachable: async (others) => (await reachableHost(everywhere, others))?.host,
+  reachable: async (others, dataDir) =>
+    (await reachableHost(everywhere, { numeric: others, resolved: async () => others }, dataDir))?.host,
 };
 
-type Given = Pick<CommonOptions, 'name' | 'bind' | 'advertise' | 'join'>;
+type Given = Pick<CommonOptions, 'name' | 'bind' | 'advertise' | 'join' | 'dataDir'>;
 
 /** The addresses of a node, with those that other hosts can reach instead of loopback. */
 interface Reachable extends Pick<Given, 'bind' | 'advertise'> {
@@ -34,6 +35,8 @@ interface Reachable extends Pick<Given, 'bind' | 'advertise'> {
    * is looked up for each connection.
    */
   readonly cluster: readonly ClusterServer[];
+  /** Why `advertise` is not the given one. */
+  readonly advertiseReason?: string;
   /** Where to listen for a host of the cluster file. */
   readonly listenAt: (host: string) => string;
 }
@@ -84,9 +87,10 @@ export async function reachableAddresses(
   const told = [advertise, bind]
     .map((one) => hostIn(one) ?? '')
     .find((host) => isIP(host) === 4 && host !== everywhere);
-  const real = told ?? (await reachable(others));
+  const real = told ?? (await reachable(others, given.dataDir));
   if (real === undefined) throw nodeError('NODE_ADDRESS_LOOPBACK', { context: { name } });
-  logger.log('info', 'node.advertised', { address: real, because: `${name} is a loopback address on this host`, hint });
+  const because = `${name} is a loopback address on this host`;
+  logger.log('info', 'node.advertised', { address: real, because, hint });
   const moved = (address: string, host: string): string => host + address.slice(hostIn(address)?.length);
   const listenAt = (host: string): string =>
     looping.includes(host) || (host === real && isLooping(own?.peer)) ? everywhere : host;
@@ -101,6 +105,7 @@ export async function reachableAddresses(
         : server,
     ),
     listenAt,
+    ...(isLooping(advertise) || (advertise === undefined && isEverywhere) ? { advertiseReason: because } : {}),
   };
 }
 

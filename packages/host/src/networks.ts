@@ -1,20 +1,25 @@
-import { readFile } from 'node:fs/promises';
-import { BlockList, isIP } from 'node:net';
-import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 import {
   defined,
   formatAddress,
   parseAddress,
   tryParseAddress,
   type Address,
-  type Logger,
   type Random,
   type Streams,
 } from '@grp/core';
 import { fnv1a } from '@grp/core/wire';
 import { sealStreams, type Faults, type FaultSettings, type Network } from '@grp/transport-udp';
-import { isLoopback } from './http/sockets.ts';
+import { isWildcard } from '@grp/transport-udp/internal';
 import type { HostContext, ResolvedOptions } from './options.ts';
+import {
+  advertiseHint,
+  checkBind,
+  namedPeers,
+  reachableHost,
+  warnOfAdvertised,
+  type ChosenHost,
+  type NamedPeers,
+} from './own-address.ts';
 import type { HostParts, RolePort } from './ports.ts';
 import { sharePort } from './shared-port.ts';
 
@@ -60,6 +65,14 @@ export class FaultSet {
   }
 }
 
+/** The address at which other nodes reach a node. */
+export interface Advertised {
+  /** That of its first port, which is the base port if it has the membership. */
+  readonly address: Address;
+  /** Why the node has this address, as a clause. */
+  readonly because: string;
+}
+
 /** The ports that a host has opened for its roles. */
 export type Networks = Awaited<ReturnType<typeof openNetworks>>;
 
@@ -71,11 +84,13 @@ export async function openNetworks(options: ResolvedOptions, parts: HostParts) {
   const close = async (): Promise<void> => {
     await Promise.all([...opened.values()].map((network) => network.close()));
   };
+  const peers = namedPeers(options, parts);
+  await checkBind(options, peers);
+  const chosen = await chooseHosts(options, peers);
   try {
-    const advertised = await advertisedHosts(options);
     for (const [role, port] of options.ports) {
       if (port.isOpenedByRole === true) continue;
-      const network = await openOne(options, parts, role, { ...port, advertised });
+      const network = await openOne(options, parts, role, { ...port, host: chosen.get(options.hostOf(role))?.host });
       const shared = port.answersStatus === true ? sharePort(network.streams, parts.clock) : undefined;
       opened.set(role, shared === undefined ? network : { ...network, streams: shared.role });
       controls.push(network.faults);
@@ -89,13 +104,16 @@ export async function openNetworks(options: ResolvedOptions, parts: HostParts) {
   for (const [role, { isOpenedByRole }] of options.ports) {
     if (isOpenedByRole === true && options.portOf(role) !== 0) ports[role] = options.portOf(role);
   }
-  const [first] = opened.values();
-  if (first !== undefined) warnOfAdvertised(parseAddress(first.self).host, options.seeds, options.logger);
+  const [first] = opened;
+  const advertised = first && advertisedOf(options, chosen, ...first);
+  if (advertised !== undefined) await warnOfAdvertised(parseAddress(advertised.address).host, peers, options.logger);
   return {
+    /** Undefined: all roles open their ports themselves. */
+    advertised,
     /** The network of a role; for a role without one, that of raft. */
     of: (role: string): Network | undefined => opened.get(role) ?? opened.get('raft'),
     /** The default name of the node: the advertised host and the first port, such as `10.0.0.1-7946`. */
-    defaultName: (first?.self ?? 'node').replaceAll(/[^A-Za-z0-9.]+/g, '-').replace(/^-/, ''),
+    defaultName: (advertised?.address ?? 'node').replaceAll(/[^A-Za-z0-9.]+/g, '-').replace(/^-/, ''),
     status,
     ports,
     faults: new FaultSet(controls),
@@ -111,47 +129,39 @@ export function encrypted(
   return keyring === undefined ? streams : sealStreams({ streams, keyring, clock, logger, ...handshakes });
 }
 
-type AdvertisedHosts = Readonly<Record<string, string | undefined>>;
+/** The address for sockets that listen on all addresses, by bind address. Empty if the user has set it. */
+type ChosenHosts = ReadonlyMap<string, ChosenHost>;
 
-/**
- * The advertised host for sockets that listen on all addresses, by bind address. It is the same for all roles. Empty if
- * the user has set it, or if no role listens on all addresses.
- */
-async function advertisedHosts({ given, ports, hostOf, seeds, logger }: ResolvedOptions): Promise<AdvertisedHosts> {
-  const wildcards = new Set(
-    [...ports.keys()].map((role) => hostOf(role)).filter((host) => host === '0.0.0.0' || host === '::'),
-  );
-  const hosts: Record<string, string | undefined> = {};
+async function chooseHosts({ given, ports, hostOf, logger }: ResolvedOptions, peers: NamedPeers): Promise<ChosenHosts> {
+  const hosts = new Map<string, ChosenHost>();
   if (given.advertise !== undefined) return hosts;
-  for (const bound of wildcards) {
-    const chosen = await reachableHost(bound, seeds);
+  for (const bound of new Set([...ports.keys()].map((role) => hostOf(role)).filter(isWildcard))) {
+    const chosen = await reachableHost(bound, peers, given.dataDir);
     if (chosen === undefined) continue; // the network then reports the missing address
-    hosts[bound] = chosen.host;
-    const hint = 'If the other hosts do not reach this address, say which one they do: --advertise HOST:PORT';
-    logger.log('info', 'node.advertised', { address: chosen.host, link: chosen.link, because: chosen.why, hint });
+    hosts.set(bound, chosen);
+    const { host: address, link, because } = chosen;
+    logger.log('info', 'node.advertised', { address, link, because, hint: advertiseHint });
   }
   return hosts;
 }
 
-/** The host at which others are likely to reach a socket that listens on all addresses. Undefined: there is no network. */
-export async function reachableHost(bound: string, seeds: readonly string[] = []) {
-  const family = bound === '::' ? 6 : 4;
-  const facts = { interfaces: networkInterfaces(), defaultLink: await defaultLinkOf(family) };
-  return chooseAdvertised(family, seeds, facts);
+/** The address of the node's first port, and why it has it. */
+function advertisedOf(options: ResolvedOptions, chosen: ChosenHosts, role: string, { self }: Network): Advertised {
+  const usual = options.given.advertise === undefined ? 'the node listens on it' : 'the option advertise says so';
+  return { address: self, because: options.advertiseReason ?? chosen.get(options.hostOf(role))?.because ?? usual };
 }
 
 async function openOne(
   options: ResolvedOptions,
   parts: HostParts,
   name: string,
-  role: RolePort & { readonly advertised: AdvertisedHosts },
+  role: RolePort & { readonly host: string | undefined },
 ) {
   const { given, logger, hostOf, portOf } = options;
   const { offset, connects = false, streams } = role;
   const { allow, loss, delayMs, duplicate, seed } = given;
   const chance = seed === undefined ? parts.random : faultRandom(`${seed}/${given.name ?? ''}`);
-  const chosen = role.advertised[hostOf(name)];
-  const advertise = chosen === undefined ? shifted(given.advertise, offset) : formatAddress(chosen, 0);
+  const advertise = role.host === undefined ? shifted(given.advertise, offset) : formatAddress(role.host, 0);
   const network = await parts.openNetwork({
     bind: formatAddress(hostOf(name), portOf(name)),
     advertise,
@@ -175,100 +185,7 @@ async function openOne(
 function shifted(advertise: string | undefined, offset: number): string | undefined {
   if (advertise === undefined || offset === 0) return advertise;
   const parsed = tryParseAddress(advertise);
-  return parsed === undefined ? advertise : formatAddress(parsed.host, parsed.port + offset);
-}
-
-/**
- * Bridges of containers and virtual machines. Each host has its own, with the same addresses, so other hosts cannot
- * reach them.
- */
-const bridge = /^(?:docker|br-|podman|cni|virbr|lxcbr|lxdbr|vmnet|vboxnet|flannel|cali|veth|kube-|nerdctl)/i;
-// A link-local address needs the name of an interface, which differs from host to host.
-const linkLocal = /^(?:fe[89ab]|169\.254\.)/i;
-
-/** Whether this interface belongs to containers or virtual machines of this host. */
-export function isBridge(link: string): boolean {
-  return bridge.test(link);
-}
-
-/**
- * The address to advertise if the sockets listen on all addresses. The first choice is one in the network of a seed,
- * then the one of the default route, then the first that belongs to no container bridge. Undefined: there is only
- * loopback.
- */
-export function chooseAdvertised(
-  family: 4 | 6,
-  seeds: readonly string[],
-  facts: {
-    readonly interfaces: Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
-    /** The interface of the default route; undefined if unknown. */
-    readonly defaultLink: string | undefined;
-  },
-) {
-  const { interfaces, defaultLink } = facts;
-  const usable = Object.entries(interfaces).flatMap(([link, addresses = []]) =>
-    addresses
-      .filter((one) => one.family === `IPv${family}` && !one.internal && !linkLocal.test(one.address))
-      .map(({ address, cidr }) => ({ host: address, link, cidr })),
-  );
-  const hosts = seeds.flatMap((seed) => tryParseAddress(seed, 1)?.host ?? []).filter((host) => isIP(host) === family);
-  const near = usable.find(({ cidr, host }) => hosts.some((seed) => seed !== host && isInside(seed, cidr)));
-  if (near !== undefined) return { host: near.host, link: near.link, why: 'the network of a seed' };
-  const routed = usable.find(({ link }) => link === defaultLink);
-  if (routed !== undefined) return { host: routed.host, link: routed.link, why: 'the default route' };
-  const best = usable.find(({ link }) => !isBridge(link)) ?? usable[0];
-  if (best === undefined) return undefined;
-  const why = usable.length === 1 ? 'the only one' : 'the first that is no bridge';
-  return { host: best.host, link: best.link, why };
-}
-
-/** Reads the interface of the default route from the files of Linux. */
-async function defaultLinkOf(family: 4 | 6): Promise<string | undefined> {
-  const text = await readFile(family === 4 ? '/proc/net/route' : '/proc/net/ipv6_route', 'utf8').catch(() => '');
-  const routes = text.split('\n').map((line) => line.trim().split(/\s+/));
-  if (family === 4) {
-    // Interface, destination, gateway, flags, references, use, metric, mask …
-    const defaults = routes.filter(([, destination, , , , , , mask]) => isZero(destination) && isZero(mask));
-    return defaults.toSorted((a, b) => Number(a[6]) - Number(b[6]))[0]?.[0];
-  }
-  // Destination, its length, source, its length, next hop, metric, references, use, flags, interface.
-  const defaults = routes.filter(([to, bits, , , , , , , , link]) => isZero(to) && isZero(bits) && link !== 'lo');
-  return defaults.toSorted((a, b) => Number.parseInt(a[5] ?? '', 16) - Number.parseInt(b[5] ?? '', 16))[0]?.[9];
-}
-
-function isZero(hex: string | undefined): boolean {
-  return hex !== undefined && /^0+$/.test(hex);
-}
-
-/**
- * Logs a warning if other hosts cannot reach an address, because it is loopback or a container bridge. Only seeds with
- * IP addresses show that there are other hosts.
- */
-export function warnOfAdvertised(host: string, seeds: readonly string[], logger: Logger): void {
-  const others = seeds.flatMap((seed) => tryParseAddress(seed, 1)?.host ?? []);
-  const elsewhere = others.filter((seed) => isIP(seed) !== 0 && !isLoopback(seed) && seed !== host);
-  if (elsewhere.length === 0) return;
-  const hint = 'Give an address of this host that the other hosts reach: --bind HOST:PORT, or --advertise HOST:PORT.';
-  if (isLoopback(host)) {
-    const problem = 'Only this host reaches a loopback address, and the seeds are on other hosts.';
-    logger.log('warn', 'node.advertised-loopback', { address: host, problem, hint });
-    return;
-  }
-  for (const [link, addresses = []] of Object.entries(networkInterfaces())) {
-    const own = addresses.find(({ address }) => address === host);
-    if (own === undefined || !isBridge(link) || elsewhere.some((seed) => isInside(seed, own.cidr))) continue;
-    const problem = `This is the address of ${link}, which only containers of this host reach.`;
-    logger.log('warn', 'node.advertised-bridge', { address: host, problem, hint });
-  }
-}
-
-function isInside(host: string, cidr: string | null): boolean {
-  const [network = '', bits = ''] = cidr?.split('/') ?? [];
-  const family = isIP(network);
-  if (family === 0) return false;
-  const list = new BlockList();
-  list.addSubnet(network, Number(bits), family === 6 ? 'ipv6' : 'ipv4');
-  return list.check(host, family === 6 ? 'ipv6' : 'ipv4');
+  return parsed === undefined || parsed.port === 0 ? advertise : formatAddress(parsed.host, parsed.port + offset);
 }
 
 /**

@@ -13,10 +13,11 @@ import { createMetrics } from './host-metrics.ts';
 import type { Host, HostEvent } from './host.ts';
 import { EventHub, type NodeEventBody } from './http/events.ts';
 import { Lifecycle } from './lifecycle.ts';
-import type { Membership } from './membership.ts';
+import { livingMembers, type Membership } from './membership.ts';
 import { Registry } from './metrics.ts';
 import { encrypted, type Networks } from './networks.ts';
 import type { HostContext, ResolvedOptions } from './options.ts';
+import type { AddressKeeper } from './own-address.ts';
 import type { HostParts, RoleStop } from './ports.ts';
 import { processCapacities, processLimits } from './process-limits.ts';
 import type { Departure } from './raft/departure.ts';
@@ -46,6 +47,7 @@ interface Resources {
   readonly networks: Networks;
   readonly recorder: Recorder | undefined;
   readonly history: History;
+  readonly addressKeeper: AddressKeeper | undefined;
   readonly opened: Opened;
 }
 
@@ -190,6 +192,7 @@ export class OpenHost {
     this.#clients.noteOpened();
     this.#logListening();
     this.#readiness.watch();
+    this.#resources.addressKeeper?.watch(() => this.#isAmongOthers());
     opened.push({ what: 'readiness', run: async () => this.#readiness.stop() });
     return hostHandle({
       name,
@@ -371,6 +374,18 @@ export class OpenHost {
     for (const role of this.#all()) if (this.#lifecycle.state === 'starting') await role.start?.();
   }
 
+  /** Whether this node works together with another one, which therefore reaches its address. */
+  #isAmongOthers(): boolean {
+    if (this.#lifecycle.state !== 'running' || this.#readiness.missing().length > 0) return false;
+    const members = this.#membership === undefined ? [] : livingMembers(this.#membership);
+    const lists = [
+      members,
+      ...this.#groups().map((group) => group.servers()),
+      ...this.#all().map((role) => role.peers?.() ?? []),
+    ];
+    return lists.some((list) => list.length > 1);
+  }
+
   #hasJoined(): boolean {
     if (this.#all().some((role) => role.lacksGroup?.()) || this.#groups().some(({ lacksGroup }) => lacksGroup))
       return false;
@@ -479,6 +494,7 @@ export class OpenHost {
       uptimeMs: Math.round(parts.clock.now() - this.#startedMs),
       ...this.#urls(),
       ports: this.#allPorts(),
+      ...(networks.advertised && { advertised: networks.advertised }),
       raftGroups: this.#groups().map((group) => group.name),
       ...defined({ silentSeeds: this.#seeds.silent() }),
       ...Object.fromEntries(this.#all().flatMap((role) => Object.entries(role.status?.() ?? {}))),

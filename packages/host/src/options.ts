@@ -38,7 +38,7 @@ export interface CommonOptions extends OpenOptions {
   readonly name?: string | undefined;
   /** The base address (default `127.0.0.1:7946`). Each role uses the base port plus its offset. Port 0: free ports. */
   readonly bind?: string | undefined;
-  /** The address that other nodes use, if it is not `bind`. */
+  /** The address that others use, if it is not `bind`. With a port, the ports of all roles move with the base port. */
   readonly advertise?: string | undefined;
   /**
    * Seeds: `host:port`, a DNS name (all its addresses), or `srv:_swim._udp.example` for SRV records. The node tries
@@ -150,6 +150,8 @@ export interface ResolvedOptions<Role extends ListedRole = ListedRole> {
   /** The host and port that a role listens on; port 0: a free one. */
   readonly hostOf: (role: string) => string;
   readonly portOf: (role: string) => number;
+  /** Why the node advertises another address than the options name. */
+  readonly advertiseReason?: string | undefined;
   readonly keyring: Keyring | undefined;
   /** Options of `sealStreams` that all ports of the node share. */
   readonly handshakes: { readonly oldHandshake: 'accept' | 'refuse'; readonly meter: HandshakeMeter };

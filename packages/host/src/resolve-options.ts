@@ -33,7 +33,8 @@ export async function resolveOptions(
   const seeds = checkSeeds(asked.join ?? []);
   await checkSettings(hostSettings, { ...asked });
   const logger = guardedLogger(asked.logger);
-  const { cluster, listenAt, ...reachable } = await reachableAddresses(asked, await readCluster(asked), logger);
+  const listed = await readCluster(asked);
+  const { cluster, listenAt, advertiseReason, ...reachable } = await reachableAddresses(asked, listed, logger);
   const given = { ...asked, ...reachable };
   const unlisted = [...ports].filter(([name, port]) => name !== 'raft' && port.isInClusterFile !== true);
   const { base, http } = await ownAddresses(
@@ -41,7 +42,9 @@ export async function resolveOptions(
     cluster,
     unlisted.map(([, { offset }]) => offset),
   );
-  checkPorts(base, Math.max(...Array.from(ports.values(), ({ offset }) => offset)));
+  const offsetMax = Math.max(...Array.from(ports.values(), ({ offset }) => offset));
+  checkPorts('bind', base.port, Math.max(offsetMax, httpOffset));
+  checkPorts('advertise', tryParseAddress(given.advertise ?? '')?.port ?? 0, offsetMax);
   checkExpect(given, roles, cluster);
   allowList(given.allowClients); // throws for an invalid range
   const tokens = given.tokenFile === undefined ? [] : await readTokens(given.tokenFile);
@@ -59,6 +62,7 @@ export async function resolveOptions(
     cluster,
     hostOf: (role: string) => (given.bind === undefined ? listenAt(hostOf(role)) : hostOf(role)),
     portOf,
+    advertiseReason,
     names: namesOf(asked, http),
     tokens,
     token: new Tokens(tokens).own(),
@@ -105,13 +109,9 @@ function checkExpect({ expect = 1 }: HostOptions, roles: readonly Role[], cluste
     );
 }
 
-function checkPorts(base: HostPort, offsetMax: number): void {
-  const last = Math.max(offsetMax, httpOffset);
-  if (base.port !== 0 && base.port + last > 65_535)
-    throw invalidOption(
-      'bind',
-      `the base port ${base.port} leaves no room for the ports of the roles, up to ${last} above`,
-    );
+function checkPorts(option: string, base: number, last: number): void {
+  if (base !== 0 && base + last > 65_535)
+    throw invalidOption(option, `the base port ${base} leaves no room for the ports of the roles, up to ${last} above`);
 }
 
 function handshakesOf(given: HostOptions): ResolvedOptions['handshakes'] {

@@ -5,7 +5,7 @@ import { CapacityLog, capacityWarning, type RoleCapacity } from './capacity.ts';
 import { certificateWarning, type TlsFiles } from './clients/tls-files.ts';
 import type { DataDisk, DiskStatus } from './data-dir.ts';
 import type { NodeEventBody } from './http/events.ts';
-import type { NodeFaults } from './networks.ts';
+import type { Advertised, NodeFaults } from './networks.ts';
 import type { Impaired, Unready } from './ports.ts';
 import { residentBytes } from './process-limits.ts';
 import { isRoleReady, type RunningRole } from './running-role.ts';
@@ -33,6 +33,8 @@ export interface HostStatus {
   readonly raftGroups?: readonly string[];
   /** Until the node has joined: its seeds, such as `10.0.0.1:7946 (connection refused)`. Empty in the first second. */
   readonly silentSeeds?: readonly string[];
+  /** The address that the node tells other nodes, and why. Nodes of earlier versions do not tell it. */
+  readonly advertised?: Advertised;
   /** What roles say about themselves for the console, by role. */
   readonly summaries?: Readonly<Record<string, string>>;
   /** Whether all roles can work. */

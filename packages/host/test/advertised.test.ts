@@ -1,66 +1,81 @@
-import type { NetworkInterfaceInfo } from 'node:os';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Address } from '@grp/core';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 import { describe, expect, test } from 'vitest';
-import { chooseAdvertised, isBridge, warnOfAdvertised } from '../src/networks.ts';
+import { advertisedPort } from '../src/addresses.ts';
+import type { DataDir } from '../src/data-dir.ts';
+import type { ResolvedOptions } from '../src/options.ts';
+import { checkBind, namedPeers, openAddressKeeper, warnOfAdvertised } from '../src/own-address.ts';
 
-const own = (cidr: string): NetworkInterfaceInfo => {
-  const [address = ''] = cidr.split('/');
-  const common = { address, cidr, netmask: '', mac: '', internal: address === '::1' || address.startsWith('127.') };
-  return address.includes(':') ? { ...common, family: 'IPv6', scopeid: 0 } : { ...common, family: 'IPv4' };
-};
+const names: Readonly<Record<string, string>> = { far: '192.0.2.1', six: '[2001:db8::1]', near: '127.0.1.1' };
 
-const interfaces = {
-  lo: [own('127.0.0.1/8'), own('::1/128')],
-  docker0: [own('172.17.0.1/16'), own('fe80::1/64')],
-  eth0: [own('169.254.3.4/16'), own('10.0.0.5/24'), own('fd00:1::5/64')],
-  eth1: [own('10.9.0.5/24')],
-};
+function peersOf(seeds: readonly string[]) {
+  const known = seeds.filter((seed) => seed in names);
+  const addresses = known.map((seed) => `${names[seed]}:7946` as Address);
+  const failures = seeds.filter((seed) => !known.includes(seed)) as never;
+  return namedPeers({ seeds, cluster: [] }, { resolveSeeds: async () => ({ addresses, failures }) });
+}
 
-describe('a node that listens on all addresses advertises', () => {
-  const choose = (seeds: readonly string[], defaultLink?: string, family: 4 | 6 = 4) =>
-    chooseAdvertised(family, seeds, { interfaces, defaultLink });
+describe('a node on loopback', () => {
+  const check = (seeds: readonly string[], bind?: string): Promise<void> =>
+    checkBind({ given: { bind }, seeds, cluster: [] } as unknown as ResolvedOptions, peersOf(seeds));
 
-  test('the one in the network of a seed', () => {
-    expect(choose(['node.example:7946', '10.9.0.1:7946'], 'eth0')).toMatchObject({ host: '10.9.0.5', link: 'eth1' });
-    expect(choose(['172.17.0.9'], 'eth0')?.host).toBe('172.17.0.1'); // the peers are containers
+  test.each([
+    ['far', '--bind 0.0.0.0'],
+    ['six', '--bind [::]'],
+  ])('says what to add if its seed %s is on another host', async (seed, flag) => {
+    await expect(check([seed])).rejects.toMatchObject({
+      code: 'NODE_BIND_NEEDED',
+      hint: expect.stringContaining(flag) as string,
+    });
   });
 
-  test('the one of the default route, when seeds are names, far away, or this node itself', () => {
-    for (const seeds of [[], ['node.example:7946'], ['192.0.2.1:7946'], ['10.0.0.5:7946']])
-      expect(choose(seeds, 'eth1')).toEqual({ host: '10.9.0.5', link: 'eth1', why: 'the default route' });
+  test('starts if a seed may be on this host, or if the operator has chosen loopback', async () => {
+    const starts = [check([]), check(['far', 'near']), check(['far', 'later']), check(['far'], '127.0.0.1')];
+    await expect(Promise.all(starts)).resolves.toHaveLength(4);
   });
 
-  test('no container bridge, where there is no default route', () => {
-    expect(choose([])?.host).toBe('10.0.0.5');
-  });
-
-  test('an IPv6 address that is not link-local, when it listens on IPv6', () => {
-    expect(choose(['[fd00:1::1]:7946'], undefined, 6)).toMatchObject({ host: 'fd00:1::5', link: 'eth0' });
-  });
-
-  test('nothing where there is only loopback', () => {
-    expect(chooseAdvertised(4, [], { interfaces: { lo: interfaces.lo }, defaultLink: undefined })).toBeUndefined();
+  test.each([
+    [['near', 'far'], ['node.advertised-loopback']],
+    [['near'], []],
+  ])('warns only of seeds on other hosts: %s', async (seeds, events) => {
+    const logger = recordingLogger();
+    await warnOfAdvertised('127.0.0.1', peersOf(seeds), logger);
+    expect(logger.events()).toEqual(events);
   });
 });
 
-test('bridges of containers and virtual machines are known by their names', () => {
-  expect(['docker0', 'br-0a1b2c', 'virbr0', 'cni0', 'podman1'].filter(isBridge)).toHaveLength(5);
-  expect(['eth0', 'br0', 'bond0', 'wg0', 'enp3s0', 'wlan0'].filter(isBridge)).toEqual([]);
+test.each([
+  ['host:8946', 'chat', 7_951, 8_951],
+  ['host:8946', 'http', 7_953, 8_953],
+  ['host:8946', 'http', 80, 80],
+  ['host:8946', 'web', 8_080, 8_080],
+  ['host', 'chat', 7_951, 7_951],
+  ['host:0', 'chat', 7_951, 7_951],
+])('with advertise %s, others reach %s on %i at %i', (advertise, role, port, expected) => {
+  const options = { given: { advertise, roles: [] }, base: { host: '0.0.0.0', port: 7_946 } };
+  expect(advertisedPort({ ...options, ports: new Map([['chat', { offset: 5 }]]) }, role, port)).toBe(expected);
 });
 
-describe('a loopback address', () => {
-  const warned = (host: string, seeds: readonly string[]): string[] => {
-    const events: string[] = [];
-    warnOfAdvertised(host, seeds, { log: (level, event) => void events.push(`${level} ${event}`) });
-    return events;
-  };
-
-  test('is warned of when a seed is on another host', () => {
-    expect(warned('127.0.0.1', ['10.0.0.1:7946'])).toEqual(['warn node.advertised-loopback']);
-    expect(warned('::1', ['127.0.0.1:1', '[fd00::1]:7946'])).toEqual(['warn node.advertised-loopback']);
-  });
-
-  test('is right for a cluster on one host', () => {
-    expect(warned('127.0.0.1', ['127.0.0.2:7946', 'localhost:7946'])).toEqual([]);
-    expect(warned('127.0.0.1', [])).toEqual([]);
-  });
+test.each([false, true])('the address is stored once the node works with others (old folder: %s)', async (isOld) => {
+  const folder = mkdtempSync(join(tmpdir(), 'grp-address-'));
+  if (isOld) mkdirSync(join(folder, 'history'));
+  const dataDir = { folder, file: (name: string) => join(folder, name) } as DataDir;
+  const stored = (): unknown => JSON.parse(readFileSync(dataDir.file('address.json'), 'utf8'));
+  const clock = new ManualClock();
+  const keeper = await openAddressKeeper(dataDir, '10.0.0.5', { clock, logger: recordingLogger() });
+  let isAmongOthers = false;
+  keeper?.watch(() => isAmongOthers);
+  await clock.advance(5_000);
+  expect(existsSync(dataDir.file('address.json')) && stored()).toEqual(
+    !isOld && { schema: 'grp.node.address/1', host: null },
+  );
+  isAmongOthers = true;
+  await clock.advance(1_000);
+  expect(clock.pendingCount).toBe(0);
+  await keeper?.close();
+  expect(stored()).toEqual({ schema: 'grp.node.address/1', host: '10.0.0.5' });
 });

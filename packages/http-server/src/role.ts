@@ -1,6 +1,6 @@
 import { parseAddress } from '@grp/core';
 import type { RoleContext, RunningRole } from '@grp/host';
-import { announcePort, httpOffset, isLoopback, listedRoles } from '@grp/host/internal';
+import { advertisedPort, announcePort, httpOffset, isLoopback, listedRoles } from '@grp/host/internal';
 import type { FastifyInstance } from 'fastify';
 import { timeRequests } from './durations.ts';
 import { eventRoutes } from './event-routes.ts';
@@ -47,8 +47,9 @@ export function openHttpRole(context: RoleContext): RunningRole<HttpApi> {
     start() {
       // Other nodes expect the usual port, unless the tags name another one.
       if (membership === undefined || (given.http === undefined && base.port !== 0)) return;
-      if (listening.port !== parseAddress(membership.self.address).port + httpOffset)
-        announcePort(membership, 'http', listening.port, logger);
+      const port = advertisedPort(options, 'http', listening.port);
+      if (port !== parseAddress(membership.self.address).port + httpOffset)
+        announcePort(membership, 'http', port, logger);
     },
     close: () => server.close(graceMs),
   };

@@ -1,7 +1,15 @@
 import { causeText, defined, type GrpError } from '@grp/core';
 import { serve, type Registry, type RoleContext, type RoleStop, type RunningRole, type Unready } from '@grp/host';
 import { byLabel, nodeError, type Sample } from '@grp/host/api';
-import { defaultPort, livingMembers, loadPeers, openPeersFile, settlesWithin, type Peer } from '@grp/host/internal';
+import {
+  advertisedPort,
+  defaultPort,
+  livingMembers,
+  loadPeers,
+  openPeersFile,
+  settlesWithin,
+  type Peer,
+} from '@grp/host/internal';
 import { createSwim, type Swim, type SwimEvent } from '@grp/swim';
 import { Joiner } from '@grp/swim/internal';
 import { callNow } from '@grp/core/edge';
@@ -86,7 +94,8 @@ function createMember(context: RoleContext, { tags: ownTags, config, create = cr
   const { given, keyring } = options;
   const { label, preset } = given;
   const { transport, streams, meter } = context.network();
-  const tags = { ...ownTags, ...defined({ ports: portsTag(ports) }) };
+  const advertised = Object.entries(ports).map(([role, port]) => [role, advertisedPort(options, role, port)] as const);
+  const tags = { ...ownTags, ...defined({ ports: portsTag(Object.fromEntries(advertised)) }) };
   return callNow('The option create', () =>
     create(
       {

@@ -59,11 +59,13 @@ export async function chooseHostAddress(
   const hosts = ((await peers?.()) ?? []).filter((host) => isIP(host) === family && !isLoopback(host));
   const others = hosts.filter((host) => find(host) === undefined);
   const near = others.filter((host) => usable.some((own) => isInNetwork(host, own)));
+  const listed = hosts.map(find).find((own) => own !== undefined && !isBridge(own.link));
   for (const host of [...new Set([...near, ...others])].slice(0, routesMax)) {
     const source = find(await facts.sourceTo(host));
-    if (source !== undefined) return { ...source, because: `the route to ${host} uses it` };
+    if (source === undefined) continue;
+    if (source !== listed && source.link === listed?.link) break; // the others know a second address of that interface
+    return { ...source, because: `the route to ${host} uses it` };
   }
-  const listed = hosts.map(find).find((own) => own !== undefined && !isBridge(own.link));
   if (listed !== undefined) return { ...listed, because: 'it is among the seeds' };
   const link = peers && (await facts.defaultLink(family));
   const routed = usable.find((own) => own.link === link);

@@ -8,7 +8,7 @@ import { address } from './helpers.ts';
 const interfaces = {
   lo: ['127.0.0.1/8', '::1/128'],
   docker0: ['172.17.0.1/16', 'fe80::1/64'],
-  eth0: ['169.254.3.4/16', '10.0.0.5/24', 'fd00:1::5/64'],
+  eth0: ['169.254.3.4/16', '10.0.0.5/24', '10.0.0.105/24', 'fd00:1::5/64'],
   eth1: ['192.0.2.5/24'],
   vpn0: ['100.64.0.5/32'],
 };
@@ -31,6 +31,14 @@ describe('a host with several addresses chooses', () => {
     ['a peer in its own network first', ['198.51.100.1', '10.0.0.9'], undefined, '10.0.0.5', 'route to 10.0.0.9'],
     ['a bridge if the peers are containers', ['172.17.0.9'], undefined, '172.17.0.1', 'route'],
     ['its own address if it is the only seed', ['10.0.0.5'], undefined, '10.0.0.5', 'among the seeds'],
+    [
+      'its second address if the seeds have that',
+      ['10.0.0.9', '10.0.0.105'],
+      undefined,
+      '10.0.0.105',
+      'among the seeds',
+    ],
+    ['the route if its own name is in another network', ['192.0.2.5', '10.0.0.9'], undefined, '10.0.0.5', 'route'],
     ['the default route without peers', [], undefined, '192.0.2.5', 'default route'],
     ['the default route if no peer helps', ['127.0.1.1', '172.17.0.1', 'fd00:1::9'], undefined, '192.0.2.5', 'default'],
     ['the address by which it is known', ['10.0.0.9'], '100.64.0.5', '100.64.0.5', 'knows this node'],

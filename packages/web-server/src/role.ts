@@ -1,7 +1,7 @@
 import { defined, formatAddress, GrpError, parseAddress, tryParseAddress } from '@grp/core';
 import type { Membership, RoleContext, RunningRole } from '@grp/host';
 import { httpError, portOfRole } from '@grp/host/api';
-import { announcePort, reachableHost, type ResolvedOptions } from '@grp/host/internal';
+import { announcePort, isWildcard, reachableHost, type ResolvedOptions } from '@grp/host/internal';
 import { PageFiles, pageRoutes } from '@grp/http-server/api';
 import { createServer, isCrossSite, isLink, isLivenessProbe, isSameOrigin, listen } from '@grp/http-server/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
@@ -77,8 +77,8 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
     async listen() {
       const listening = await listen(app, at, listener);
       port = listening.port;
-      const isEverywhere = at.host === '0.0.0.0' || at.host === '::';
-      const advertised = tryParseAddress(given.advertise ?? '') ?? (await reachableHost(at.host));
+      const isEverywhere = isWildcard(at.host);
+      const advertised = tryParseAddress(given.advertise ?? '', 0) ?? (await reachableHost(at.host));
       // People open it on their own devices.
       const url =
         isEverywhere && advertised !== undefined

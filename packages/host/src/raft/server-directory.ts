@@ -2,6 +2,7 @@ import { formatAddress, nodeOfServer, tryParseAddress, type Clock, type HostPort
 import type { ClusterServer } from '@grp/core/cluster-file';
 import type { RaftNetwork, RaftStatus } from '@grp/raft';
 import type { PeerFacts } from '@grp/raft/protocol';
+import { advertisedPort } from '../addresses.ts';
 import { isLoopback } from '../http/sockets.ts';
 import { addressesOfRole, type Membership } from '../membership.ts';
 import type { RaftContext } from '../options.ts';
@@ -18,7 +19,7 @@ export function ownClientAddress(
   if (file !== undefined && options.ports.get(role)?.isInClusterFile === true) return file.client;
   const port = ports[role];
   const host = tryParseAddress(peer)?.host;
-  return port === undefined || host === undefined ? null : formatAddress(host, port);
+  return port === undefined || host === undefined ? null : formatAddress(host, advertisedPort(options, role, port));
 }
 
 /**
