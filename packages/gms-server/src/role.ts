@@ -62,8 +62,11 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
     },
     service: group,
     peers: () => [...gone.recent(), ...(group.view?.members ?? [])],
-    ready: () => joiner.isJoined && group.status === 'joined',
-    notReady: () => (group.trouble === undefined ? undefined : { code: 'group', reason: group.trouble }),
+    ready: () => joiner.isJoined && group.trouble === undefined,
+    notReady() {
+      const { status, trouble: reason } = group;
+      return reason === undefined ? undefined : { code: status === 'joined' ? 'lagging' : 'group', reason };
+    },
     joined: () => member.hasHeardOthers(),
     lacksGroup: () => joiner.isJoinOnly && !joiner.isJoined && !group.isGroupFound,
     routes: (app) =>

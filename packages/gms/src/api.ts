@@ -293,7 +293,7 @@ export interface GroupHandle<Message = Uint8Array> extends Group<Message> {
   readonly foundingId: string | undefined;
   /** Whether this member is in a group, or a member of one has answered its request to join. */
   readonly isGroupFound: boolean;
-  /** Why this member accepts no messages now, in words. Undefined if it does. */
+  /** Why this member accepts no messages now, or has stayed behind for 5 s, in words. Undefined if it works. */
   readonly trouble: string | undefined;
   /**
    * Fault injection: calls `crash` in the middle of a multicast, after the leader has sent frames of the log to `count`

@@ -237,7 +237,7 @@ class GroupNode implements OpenedGroup<unknown> {
   }
 
   get trouble(): string | undefined {
-    return this.#isClosed ? 'it was closed' : this.#machine.trouble;
+    return this.#isClosed ? 'it was closed' : (this.#machine.trouble ?? this.#machine.lagAt(this.#clock.now()));
   }
 
   learn(addresses: readonly string[]): void {

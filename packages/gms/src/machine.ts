@@ -84,7 +84,7 @@ import {
   type Input,
   type MachineOptions,
 } from './state.ts';
-import { isWaiting, shortageOf, stallOf, statusOf, troubleOf, type Shortage } from './status.ts';
+import { isWaiting, lagOf, noteProgress, shortageOf, stallOf, statusOf, troubleOf, type Shortage } from './status.ts';
 
 /**
  * One member of a group as a deterministic machine. PROTOCOL.md describes its messages and states, and
@@ -129,6 +129,11 @@ export class GroupMachine implements Machine<Input, Effect> {
   /** Why this member accepts no messages now. Undefined if it does. */
   get trouble(): string | undefined {
     return troubleOf(this.#group);
+  }
+
+  /** Why this member stays behind, although it is joined. Undefined if it does not. */
+  lagAt(now: Millis): string | undefined {
+    return lagOf(this.#group, now);
   }
 
   /** Whether this member is in a group, or has heard from one while it looked for it. */
@@ -180,6 +185,7 @@ export class GroupMachine implements Machine<Input, Effect> {
     for (const input of inputs) take(group, input);
     for (let key = deadlines.takeDue(now); key !== undefined; key = deadlines.takeDue(now)) onDeadline(group, key);
     endStep(group);
+    noteProgress(group);
     const { effects } = group;
     group.effects = [];
     return effects;
@@ -276,6 +282,7 @@ function receive(group: GroupState, from: Address, message: GroupMessage): void 
   if (lag < -1) return need(group, from);
   if (lag > 0) return answerLaggard(group, from, message);
   group.multicast.heard[rank] = true;
+  if (rank === 0) group.progress.heardAt = group.now;
   handle(group, rank, from, message);
 }
 

@@ -215,7 +215,11 @@ function order(group: GroupState, table: ViewTable, sequencer: Sequencer): void 
 function hold(group: GroupState, table: ViewTable, message: OrderedMessage): void {
   const { log, own } = group;
   const batch: Batch = log.append(table, message);
-  for (const { rank, first } of batch.segments) if (rank === table.selfRank) own.ordered(first, batch.last);
+  for (const { rank, first } of batch.segments) {
+    if (rank !== table.selfRank) continue;
+    own.ordered(first, batch.last);
+    group.progress.unorderedSince = undefined;
+  }
 }
 
 function noteAck(group: GroupState, rank: number, received: number): void {

@@ -66,6 +66,7 @@ export class GroupState {
   readonly meeting = new MeetingState();
   readonly intake = new IntakeState();
   readonly donor = new DonorState();
+  progress: ProgressState = {};
   /** Set once a view without this member is decided. */
   departure: DepartureState | undefined;
   /** How many messages were sent to each peer outside the view since the last one from it. */
@@ -439,4 +440,14 @@ export function mayRepeat({ answeredAt, now }: GroupState, subject: string): boo
   answeredAt.set(subject, now);
   if (answeredAt.size > limitedMax) answeredAt.delete(answeredAt.keys().next().value as string);
   return true;
+}
+
+/** Since when a joined member has seen no progress. Undefined: it does not wait for that. */
+interface ProgressState {
+  /** The last message from the leader. */
+  heardAt?: Millis | undefined;
+  /** Its own messages are not ordered. */
+  unorderedSince?: Millis | undefined;
+  /** It has ordered messages, and delivers none after this sequence. */
+  undelivered?: { readonly after: number; readonly since: Millis } | undefined;
 }

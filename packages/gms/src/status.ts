@@ -1,4 +1,5 @@
 // What a member tells its program about itself: its status, why it accepts no messages, and whom it waits for.
+import type { Millis } from '@grp/core';
 import type { Stall } from '@grp/core/edge';
 import type { GroupStatus } from './api.ts';
 import { joinHint } from './errors.ts';
@@ -41,6 +42,36 @@ export function troubleOf(group: GroupState): string | undefined {
   return opening.isOpen
     ? 'the members of the group are changing'
     : 'all members are there, the group begins in a moment';
+}
+
+/** A joined member without progress for this time stays behind. */
+const lagMs = 5_000;
+/** So does one that has missed so many heartbeats of its leader, if that takes longer. */
+const missedHeartbeats = 5;
+
+/** Called at the end of each step. */
+export function noteProgress(group: GroupState): void {
+  const { progress, own, log, now } = group;
+  if (statusOf(group) !== 'joined') return void (group.progress = {});
+  progress.heardAt ??= now;
+  progress.unorderedSince = own.isDrained ? undefined : (progress.unorderedSince ?? now);
+  if (log.delivered >= log.received) progress.undelivered = undefined;
+  else if (progress.undelivered?.after !== log.delivered) progress.undelivered = { after: log.delivered, since: now };
+}
+
+/** The failure detector does not notice a link that is stuck, because its own messages still arrive. */
+export function lagOf(group: GroupState, now: Millis): string | undefined {
+  const { table, config } = group;
+  const { heardAt = now, unorderedSince = now, undelivered } = group.progress;
+  if (table === undefined) return undefined;
+  const leader = `the leader ${table.leader.name}`;
+  if (!table.isLeader && now - heardAt >= Math.max(lagMs, missedHeartbeats * config.heartbeatMs))
+    return `it receives no messages from ${leader}`;
+  if (now - Math.min(unorderedSince, undelivered?.since ?? now) < lagMs) return undefined;
+  if (table.isLeader) return `it waits for ${table.view.members[slowest(group)]?.name} to acknowledge messages`;
+  return now - unorderedSince >= lagMs
+    ? `${leader} does not order its messages`
+    : `it waits for ${leader} to confirm messages`;
 }
 
 function lostMajority(group: GroupState): string {

@@ -70,6 +70,8 @@ export const notReadyCodes = [
   'unreached',
   /** A multicast group takes no messages here. */
   'group',
+  /** This member of a multicast group has made no progress for some seconds. */
+  'lagging',
   /** A group of servers waits for the servers with which it is to begin. */
   'unfounded',
   /** This server must first be added to its group. */
