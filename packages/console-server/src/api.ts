@@ -9,6 +9,7 @@ export {
 } from './charts.ts';
 export { Answers, type ClusterModel } from './cluster-state.ts';
 export { documentsOneByOne } from './documents.ts';
-export { findingText, summarize, type ClusterSummary, type Finding, type NodeSummary } from './health.ts';
+export { findingText, type Finding } from './finding.ts';
+export { summarize, type ClusterSummary, type NodeSummary } from './health.ts';
 export type { ClusterOverview } from './overview.ts';
 export type { Lane, Span, Timeline } from './timeline.ts';

@@ -109,6 +109,22 @@ export const alerts: readonly AlertDefinition[] = [
     action: 'grp node status shows the reason.',
   },
   {
+    name: 'GrpReplicaBehind',
+    expr: 'grp_raft_applied_index < on (job, group) group_left max by (job, group) (grp_raft_commit_index offset 1m)',
+    for: '2m',
+    severity: 'warning',
+    summary: `The node ${node} stays behind in the log {{ $labels.group }}.`,
+    action: 'Check its disk, its CPU and the network to the leader. grp top shows the state.',
+  },
+  {
+    name: 'GrpMemberBehind',
+    expr: 'grp_gms_sequence < on (job) group_left max by (job) (grp_gms_sequence offset 1m)',
+    for: '2m',
+    severity: 'warning',
+    summary: `The node ${node} does not deliver the messages of its group.`,
+    action: 'Check the network to the leader: grp doctor --peer HOST:7946',
+  },
+  {
     name: 'GrpLostFiles',
     expr: 'grp_dfs_lost_files > 0',
     for: '1m',

@@ -6,6 +6,23 @@ import { number, record, records, text, texts, type Json } from './read.ts';
 /** The status in swim. Without swim, a node that does not answer is down. */
 export type MemberState = 'alive' | 'suspect' | 'down' | 'left' | 'unknown';
 
+/** A place in a log, or in the messages of a group. Only places of the same era can be compared. */
+export interface Position {
+  /** The term of a log, or the founding of a group. */
+  readonly era: string;
+  readonly index: number;
+}
+
+/** The replicas of all versions in the file store, as one of its servers counts them. */
+export interface Replication {
+  /** The fewest replicas that a readable version has; undefined: there is none. */
+  readonly replicasMin: number | undefined;
+  /** Versions with the replication factor 1. */
+  readonly single: number;
+  readonly underReplicated: number;
+  readonly unreadable: number;
+}
+
 /** How a node takes part in one raft group. */
 export interface RaftServer {
   readonly group: string;
@@ -16,6 +33,8 @@ export interface RaftServer {
   readonly term: number;
   readonly leader: string | undefined;
   readonly commit: number;
+  /** The last entry that it has both stored and applied. */
+  readonly position?: Position | undefined;
   readonly voters: readonly string[];
   /** What the judgement needs of this. */
   readonly facts?: Omit<ServerReport, 'node' | 'ageMs'>;
@@ -37,6 +56,7 @@ interface GroupPart {
   readonly view: number;
   readonly leader: string | undefined;
   readonly members: readonly string[];
+  readonly founding: string;
   readonly sequence: number;
   readonly orderHash: string;
 }
@@ -82,6 +102,8 @@ export interface NodeRow {
   readonly roles: readonly string[];
   readonly version: string;
   readonly startedAt: number | undefined;
+  /** It has started a few seconds ago, so all its reasons are brief. */
+  readonly isNew?: boolean;
   readonly notReady: readonly Reason[];
   readonly warnings: readonly Reason[];
   /** The disk of its data folder; undefined without one. */
@@ -101,6 +123,9 @@ export interface NodeRow {
   readonly faults: readonly string[];
   readonly group: GroupPart | undefined;
   readonly raft: readonly RaftServer[];
+  /** Where it was five seconds ago, by raft group, and for `gms`. */
+  readonly earlier?: ReadonlyMap<string, Position>;
+  readonly replication?: Replication | undefined;
   /** What its roles say about themselves, by role. */
   readonly summaries?: ReadonlyMap<string, string>;
   /** Its own list of the members; empty if it was not asked or does not answer. */
@@ -263,6 +288,7 @@ function rowOf(node: Json, { members, answered, now }: Known): NodeRow {
     roles: roles.length > 0 ? roles : Object.keys(announced),
     version: text(status['version']),
     startedAt: Date.parse(text(status['startedAt'])) || undefined,
+    isNew: isNewNode(status),
     notReady: reasonsOf(status, 'notReady', aheadMs),
     warnings: reasonsOf(status, 'warnings', aheadMs),
     disk:
@@ -279,6 +305,8 @@ function rowOf(node: Json, { members, answered, now }: Known): NodeRow {
     faults: faultTexts(record(status['faults'])),
     group: groupOf(node),
     raft: raftOf(node, name),
+    earlier: positionsIn(record(status['earlierPositions'])),
+    replication: replicationOf(documentOf(node, 'dfs.store')),
     summaries: new Map(
       Object.entries(record(status['summaries']))
         .slice(0, logsMax)
@@ -295,6 +323,23 @@ function rowOf(node: Json, { members, answered, now }: Known): NodeRow {
 
 const optional = (value: unknown): number | undefined => (typeof value === 'number' ? value : undefined);
 
+function positionsIn(told: Json): ReadonlyMap<string, Position> {
+  const positionOf = ({ era, index }: Json): Position => ({ era: text(era), index: number(index) });
+  const some = Object.entries(told).slice(0, logsMax);
+  return new Map(some.map(([of, position]) => [of, positionOf(record(position))]));
+}
+
+function replicationOf(store: Json): Replication | undefined {
+  if (!('replication' in store)) return undefined;
+  const { replicasMin, single, underReplicated, unreadable } = record(store['replication']);
+  return {
+    replicasMin: optional(replicasMin),
+    single: number(single),
+    underReplicated: number(underReplicated),
+    unreadable: number(unreadable),
+  };
+}
+
 /** Without a membership list, a node is down if it has ended, or if it has not answered for some time. */
 function stateWithoutSwim(node: Json): MemberState {
   const reach = text(node['reach']);
@@ -306,6 +351,20 @@ function stateWithoutSwim(node: Json): MemberState {
 /** Whether a node runs, as far as the reader knows. */
 export function isThere(row: NodeRow): boolean {
   return row.state === 'suspect' || (row.state === 'alive' && !isUnheard(row));
+}
+
+/**
+ * Whether a node lacks what its leader had five seconds ago. The documents of a node that is late are too old to tell.
+ * @param of the name of a raft group, or `gms`
+ */
+export function isLagging(row: NodeRow, of: string, leader: NodeRow | undefined): boolean {
+  const { reach, raft, group } = row;
+  const own =
+    of === 'gms'
+      ? group && { era: group.founding, index: group.sequence }
+      : raft.find((one) => one.group === of)?.position;
+  const wanted = leader?.earlier?.get(of);
+  return reach === 'ok' && wanted !== undefined && own?.era === wanted.era && own.index < wanted.index;
 }
 
 /** The node does not answer, because its process has ended, or it is paused or cut off. */
@@ -324,7 +383,9 @@ const startMs = 15_000;
 /** An election or a change of the view is over sooner. A host that is busy for a moment is not slow. */
 const briefMs = { notReady: 3_000, warnings: 20_000 };
 /** These do not pass by themselves, so they are told at once. */
-const lastingCodes: ReadonlySet<string> = new Set(['damage', 'retiring', 'superseded', 'differs']);
+const lastingCodes: ReadonlySet<string> = new Set(['damage', 'retiring', 'superseded', 'differs', 'lagging']);
+
+const isNewNode = (status: Json): boolean => number(status['uptimeMs'], startMs) < startMs;
 
 function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): readonly Reason[] {
   const uptimeMs = number(status['uptimeMs'], startMs);
@@ -333,7 +394,7 @@ function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): reado
   return records(status[kind]).map((one) => {
     const told = Date.parse(text(one['since'])) || undefined;
     const [role, code] = [text(one['role'], '?'), text(one['code'])];
-    const isNew = uptimeMs < startMs || (told !== undefined && now - told < briefMs[kind]);
+    const isNew = isNewNode(status) || (told !== undefined && now - told < briefMs[kind]);
     const since = told && (Math.abs(aheadMs) < 5_000 ? told : told - aheadMs);
     const words = text(one['reason'], 'it is not ready');
     const command = text(one['command']) || commandOfOlderNode(code, words, one);
@@ -361,6 +422,7 @@ function groupOf(node: Json): GroupPart | undefined {
     view: number(inForce['id']),
     leader: text(members.find(({ id }) => id === inForce['leader'])?.['name']) || undefined,
     members: members.map((member) => text(member['name'], '?')),
+    founding: text(view['founding']),
     sequence: number(delivered['sequence']),
     orderHash: text(delivered['orderHash']),
   };
@@ -379,6 +441,10 @@ function raftOf(node: Json, name: string): readonly RaftServer[] {
         term: number(status['term']),
         leader: nodeOfServer(text(status['leader'])) || undefined,
         commit: number(status['commitIndex']),
+        position: {
+          era: String(status['term']),
+          index: Math.min(number(status['appliedIndex'], Infinity), number(status['durableIndex'], Infinity)),
+        },
         voters: texts(status['voters']),
         facts: factsIn(status, name),
       },
@@ -398,7 +464,7 @@ function factsIn(status: Json, node: string): NonNullable<RaftServer['facts']> {
     term: number(status['term']),
     servers: { voters, outgoing, learners },
     serversIndex: number(status['lastIndex']),
-    isCaughtUp: status['caughtUp'] === true,
+    isCaughtUp: 'caughtUp' in status ? status['caughtUp'] === true : undefined,
     isLeaving: status['leaving'] === true,
     isFull: status['full'] === true,
     isBarred: texts(status['permanentLearners']).includes(id),

@@ -2,7 +2,7 @@
 import { nodeOfServer } from '@grp/core';
 import type { GroupReports, ServerReport } from '@grp/core/judgement';
 import type { DiskContents } from '@grp/host/internal';
-import { isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import { isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
 import type { ClusterNode } from './cluster.ts';
 import { record, records, text, texts } from './read.ts';
 
@@ -13,6 +13,11 @@ export const logs: Readonly<Record<string, { readonly role: string; readonly nam
   'dfs-meta': { role: 'dfs', name: 'the file store' },
   kv: { role: 'kv', name: 'the key-value store' },
 };
+
+/** What a replicated log is for, by the name of its group. */
+export function logName(group: string): string {
+  return logs[group]?.name ?? group;
+}
 
 /** The role that keeps a group. */
 export function roleOfGroup(group: string): string {
@@ -33,12 +38,16 @@ const states: Readonly<Record<string, ServerReport['state']>> = {
 export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, name: string): GroupReports {
   const group = raft.find((one) => one.name === name);
   const role = roleOfGroup(name);
+  const leader = rows.find((row) => row.name === group?.leader);
   const reportOf = (row: NodeRow): readonly ServerReport[] => {
     const own = row.raft.find((server) => server.group === name);
     const isFull = row.notReady.some(({ code }) => code === 'disk');
     const isAside = row.notReady.some((one) => one.role === role && one.code === 'differs');
     const common = { node: row.name, ageMs: row.ageMs ?? 0, isFull, isAside };
-    if (own?.facts !== undefined) return [{ ...common, ...own.facts, isFull: isFull || own.facts.isFull }];
+    if (own?.facts !== undefined) {
+      const isCaughtUp = own.facts.isCaughtUp && !isLagging(row, name, leader);
+      return [{ ...common, ...own.facts, isFull: isFull || own.facts.isFull, isCaughtUp }];
+    }
     const code = row.notReady.find((one) => one.role === role)?.code ?? '';
     const isAwaited = row.warnings.some((one) => one.role === role && one.code === 'unfounded');
     const isAbsent = row.version !== '' && !row.roles.includes(role);

@@ -1,4 +1,5 @@
 // When the group of the role gms took no messages. Times are wall-clock ms.
+import type { Downtime, Outage } from './outages.ts';
 import type { Span } from './timeline.ts';
 
 /** What a member tells about its group. */
@@ -74,8 +75,37 @@ export function waitsAfter(
   });
 }
 
+/**
+ * The times in which no member ran, as after a shutdown of all nodes. Nobody records them as a wait.
+ * @param facts the oldest first
+ */
+export function timesWithoutMembers(
+  facts: readonly (GroupFact | MemberFact)[],
+  downtimes: readonly Downtime[],
+): readonly Outage[] {
+  const members = new Set<string>();
+  const frozen = new Set<string>();
+  const steps = [
+    ...facts.filter(({ kind }) => kind === 'view').map(({ at, by }) => ({ at, run: () => members.add(by) })),
+    ...downtimes.flatMap(({ node, from, to = Infinity, isPause }) => [
+      { at: from, run: () => (isPause ? frozen.add(node) : members.delete(node)) },
+      { at: to, run: () => frozen.delete(node) },
+    ]),
+  ];
+  const isRunning = (): boolean => [...members].some((member) => !frozen.has(member));
+  const times: Outage[] = [];
+  for (const { at, run } of steps.filter((step) => step.at < Infinity).toSorted((a, b) => a.at - b.at)) {
+    const wasRunning = isRunning();
+    run();
+    const last = times.at(-1);
+    if (wasRunning && !isRunning()) times.push({ from: at, to: undefined });
+    else if (!wasRunning && isRunning() && last !== undefined) last.to = at;
+  }
+  return times;
+}
+
 /** The times in which at least one of these waits lasted. */
-export function timesOf(waits: readonly Wait[]): readonly Pick<Span, 'from' | 'to'>[] {
+export function timesOf(waits: readonly Pick<Span, 'from' | 'to'>[]): readonly Pick<Span, 'from' | 'to'>[] {
   const times: { readonly from: number; to: number | undefined }[] = [];
   for (const { from, to } of waits.toSorted((a, b) => a.from - b.from)) {
     const last = times.at(-1);

@@ -22,23 +22,11 @@ import {
   type RaftGroup,
   type Reason,
 } from './cluster-state.ts';
-import { logs, roleOfGroup } from './group-reports.ts';
-import { number } from './read.ts';
-import { judgementOf, logName, servicesOf, spareOf, unreplicatedServices, type Service } from './services.ts';
-
-/** A problem of a cluster, as an operator needs to know it. All texts are parts of one line. */
-export interface Finding extends Advice {
-  readonly level: 'well' | 'notice' | 'trouble';
-  /** Of a trouble. `redundancy`: other nodes still give every service. Older releases do not tell it. */
-  readonly loses?: 'redundancy' | 'service';
-  /** Without a full stop, because the time may follow. */
-  readonly what: string;
-  /** In wall-clock ms. */
-  readonly since?: number | undefined;
-  readonly why?: string;
-  /** What it means for users, and how many more nodes may fail. */
-  readonly effect?: string;
-}
+import { fileFindings, putSpare, readSpare } from './file-health.ts';
+import { byTime, does, earliest, is, type Finding } from './finding.ts';
+import { logName, logs, roleOfGroup } from './group-reports.ts';
+import { laggardsIn, progressFindings } from './progress.ts';
+import { judgementOf, servicesOf, spareOf, unreplicatedServices, type Service } from './services.ts';
 
 type Rows = readonly NodeRow[];
 
@@ -91,6 +79,9 @@ const unshown: ReadonlySet<string> = new Set<keyof NodeRow>([
   'notReady',
   'warnings',
   'summaries',
+  'isNew',
+  'earlier',
+  'replication',
 ]);
 
 function summaryOf(row: NodeRow): NodeSummary {
@@ -117,9 +108,11 @@ export function healthOf(model: ClusterModel): readonly Finding[] {
     ...keyFindings(strangers, others, model),
     ...memberFindings(others, model),
     ...reasonFindings(others, model),
+    ...progressFindings(model),
     ...voterFindings(model),
     ...deliveryFindings(rows),
     ...fileFindings(model),
+    ...startFindings(others),
     ...retirementFindings(rows),
     ...warningFindings(rows),
     ...clockFindings(rows),
@@ -127,12 +120,14 @@ export function healthOf(model: ClusterModel): readonly Finding[] {
     ...versionFindings(rows),
     ...smallFindings(rows),
   ];
+  const isServed = found.every(({ loses }) => loses === undefined) && servesAllRoles(model);
   // The groups above are in the order of their urgency.
   if (found.length > 0)
     return found
       .toSorted((a, b) => Number(b.level === 'trouble') - Number(a.level === 'trouble'))
       .map((one) => ({
         ...one,
+        ...(one.level === 'trouble' && { loses: isServed ? ('redundancy' as const) : ('service' as const) }),
         ...(one.commands && { commands: one.commands.map((text) => completed(text, model)) }),
       }));
   const spare = spareOf(model);
@@ -146,17 +141,24 @@ export function healthOf(model: ClusterModel): readonly Finding[] {
   ];
 }
 
+/** Whether each role of the cluster works on some node. */
+function servesAllRoles(model: ClusterModel): boolean {
+  const rows = model.rows.filter(({ state }) => state !== 'left');
+  const laggards = laggardsIn(model);
+  const serves = (row: NodeRow, role: string): boolean =>
+    isThere(row) &&
+    row.roles.includes(role) &&
+    !row.notReady.some((one) => one.role === role && !one.isBrief) &&
+    !laggards.some((one) => one.row === row && one.role === role);
+  // A node that is down announces the port of raft for each of its replicated roles.
+  const hasLog = model.raft.length > 0;
+  return [...new Set(rows.flatMap(({ roles }) => roles))].every(
+    (role) => (role === 'raft' && hasLog) || rows.some((row) => serves(row, role)),
+  );
+}
+
 const aloneText = (count: number): string => (count === 1 ? 'No other can replace it.' : 'None of them may fail.');
 const atMost = (count: number): string => (count === 1 ? 'Any one of them' : `Any ${count} of them`);
-
-/** A finding as plain text: a sentence, and a line for each command. */
-export function findingText(
-  { what, since, why, effect, todo, commands = [] }: Finding,
-  timeOf: (ms: number) => string,
-): string {
-  const told = `${what}${since === undefined ? '' : ` since ${timeOf(since)}`}${why === undefined ? '' : `: ${why}`}.`;
-  return [[told, effect, todo].filter(Boolean).join(' '), ...commands.map((command) => `  ${command}`)].join('\n');
-}
 
 /** The status of a node: that of the membership, unless the node itself shows that it does not work. */
 export function shownState(row: NodeRow): MemberState | 'silent' | 'unready' {
@@ -182,7 +184,9 @@ export function problemsFirst(rows: Rows): Rows {
 function spareText(model: ClusterModel): string | undefined {
   const spare = spareOf(model);
   if (spare === undefined || spare < 0 || model.raft.some(({ leader }) => leader === undefined)) return undefined;
-  if (fileServersMissing(model) !== undefined) return 'Files cannot be stored.';
+  if (putSpare(model) < 0) return 'Files cannot be stored.';
+  const isLogSafe = model.raft.every(({ name }) => judgementOf(model, name).tolerance > 0);
+  if (isLogSafe && readSpare(model) === 0) return 'Writes go on, but the next loss can make files unreadable.';
   return spare === 0
     ? 'Writes go on, but the next loss stops them.'
     : `Writes go on. ${spare === 1 ? 'One more node' : `${spare} more nodes`} may fail.`;
@@ -208,7 +212,9 @@ function leaderFindings(model: ClusterModel): readonly Finding[] {
     if (leader === undefined || isStuck) {
       const able = voters.filter((id) => !missing.some((one) => one.id === id)).length;
       const why = `${able} of ${plural(voters.length, 'server')} ${isStuck ? 'can store data' : 'running'}`;
-      return [{ ...common, what: 'No writes to', why, ...majorityAdvice(rows, group, missing, -tolerance) }];
+      const effect = !isStuck && { effect: 'Reads fail, too, except local ones.' };
+      const advice = majorityAdvice(rows, group, missing, -tolerance);
+      return [{ ...common, loses: 'service', what: 'No writes to', why, ...effect, ...advice }];
     }
     const names = waiting.map((one) => one.name);
     const why = `${names.length === 1 ? 'it does' : 'they do'} not reach the leader ${leader}`;
@@ -222,10 +228,16 @@ function leaderFindings(model: ClusterModel): readonly Finding[] {
   });
 }
 
-/**
- * Other nodes get some seconds to become ready. But clients of the node that was asked cannot write meanwhile, so its own
- * page must not look well.
- */
+/** Nodes that have just started. Their reasons are normal, but their clients cannot work yet. */
+function startFindings(rows: Rows): readonly Finding[] {
+  const starting = rows.filter(
+    (row) => isThere(row) && !row.isSelf && row.isNew && row.notReady.some((one) => one.isBrief),
+  );
+  const names = namesOf(starting);
+  return names.length === 0 ? [] : [{ level: 'notice', what: `${listText(names)} ${is(names)} starting` }];
+}
+
+/** Other nodes may be unready for a moment. But the page of the node that was asked must not look well meanwhile. */
 function ownFindings({ rows, raft }: ClusterModel): readonly Finding[] {
   const self = rows.find(({ isSelf }) => isSelf);
   if (self === undefined) return [];
@@ -266,13 +278,11 @@ function voterFindings(model: ClusterModel): readonly Finding[] {
     return cause === 'absent' ? [{ ...common, what, todo, commands }] : [];
   });
   const stopped = rows.filter(({ name, state }) => state === 'left' && missing.some(({ node }) => node === name));
-  if (stopped.length === 0) return found;
-  const names = namesOf(stopped);
-  const since = earliest(stopped.map(({ changedAt }) => changedAt));
-  return [
-    { ...common, what: `${listText(names)} ${is(names)} stopped`, since, ...startAdvice(rows, stopped) },
-    ...found,
-  ];
+  const stops = byTime(stopped, ({ changedAt }) => changedAt).map(({ since, same }) => {
+    const names = namesOf(same);
+    return { ...common, what: `${listText(names)} ${is(names)} stopped`, since, ...startAdvice(rows, same) };
+  });
+  return [...stops, ...found];
 }
 
 /** @param needed so many of the missing voters must return */
@@ -311,6 +321,7 @@ export const reasonRules: Readonly<Record<NotReadyCode, Rule>> = {
   'no-seed': ['trouble', () => 'outside the cluster', 'The key file and the label must be those of the others.'],
   unreached: ['trouble', () => 'cut off from the others', 'Open its ports in the firewall, or set --advertise.'],
   group: ['trouble', () => 'unable to send to the group'],
+  lagging: ['trouble', () => 'behind in the group', 'Check the network to the leader, also for long datagrams.'],
   unfounded: unready,
   'not-added': unready,
   removed: unready,
@@ -332,11 +343,12 @@ function reasonFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
       .filter((one) => !one.isBrief && !raft.some((group) => isLeaderless(one, group.name)))
       .map((reason) => ({ row, ...reason })),
   );
-  return [...groupBy(found, ({ role, code, words }) => `${role} ${code} ${words}`).values()].map((same) => {
-    const [{ row, role, code, words, command }] = same as [(typeof found)[number]];
+  const alike = [...groupBy(found, ({ role, code, words }) => `${role} ${code} ${words}`).values()];
+  const sentences = alike.flatMap((some) => byTime(some, ({ since }) => since));
+  return sentences.map(({ since, same }) => {
+    const [{ row, role, code, words, command }] = same;
     const [level, effect, todo] = Object.hasOwn(reasonRules, code) ? reasonRules[code as NotReadyCode] : unready;
     const names = same.map((one) => one.row.name);
-    const since = earliest(same.map((one) => one.since));
     const why = command === undefined ? words : words.replace(`: ${command}`, '');
     const what = `${listText(names)} ${is(names)} ${effect(role)}`;
     const given = code === 'not-added' ? addAdvice(command ?? '', all) : { commands: [command ?? ''] };
@@ -380,24 +392,32 @@ function memberFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
   const awaited = rows.filter(({ state, reach, version }) => state !== 'down' && reach === 'late' && version === '');
   const effect = spareText(model);
   const found: Finding[] = [];
-  const tell = (level: Finding['level'], some: Rows, what: string, more: Partial<Finding> = {}): void => {
-    const names = namesOf(some);
-    const since = earliest(some.map(({ changedAt, silentSince }) => changedAt ?? silentSince));
-    const who = `${listText(names)} ${what.startsWith('?') ? does(names) : is(names)}`;
-    if (some.length > 0) found.push({ level, what: `${who} ${what.replace('?', '')}`, since, ...more });
+  const timeOf = ({ changedAt, silentSince }: NodeRow): number | undefined => changedAt ?? silentSince;
+  const tell = (level: Finding['level'], some: Rows, what: string, more: (same: Rows) => Partial<Finding>): void => {
+    for (const { since, same } of byTime(some, timeOf)) {
+      const names = namesOf(same);
+      const who = `${listText(names)} ${what.startsWith('?') ? does(names) : is(names)}`;
+      found.push({ level, what: `${who} ${what.replace('?', '')}`, since, ...more(same) });
+    }
   };
-  tell('trouble', ended, 'down', { ...(effect && { effect }), ...startAdvice(model.rows, ended) });
-  if (away.length > 0) found.push(awayFinding(rows, away, effect));
-  const verdict = (some: Rows): string =>
-    `The other nodes decide within seconds whether ${some.length === 1 ? 'it is' : 'they are'} down.`;
-  tell('trouble', silent, '?not answer', { effect: verdict(silent), ...networkAdvice(rows, namesOf(silent)) });
-  tell('notice', suspect, 'slow to answer', { effect: verdict(suspect) });
-  tell('notice', awaited, 'asked for the first time', { since: undefined });
-  tell('notice', unseen, 'in an unknown state', {
-    since: undefined,
-    why: 'only nodes of this release and with the same cluster key tell their status',
-    todo: 'Older releases tell it if all nodes have --http ADDRESS:PORT and the same --token-file.',
+  tell('trouble', ended, 'down', (same) => ({ ...(effect && { effect }), ...startAdvice(model.rows, same) }));
+  for (const { since, same } of byTime(away, ({ changedAt }) => changedAt))
+    found.push({ ...awayFinding(rows, same, away.length), since, ...(effect && { effect }) });
+  const verdict = (same: Rows): Partial<Finding> => ({
+    effect: `The other nodes decide within seconds whether ${same.length === 1 ? 'it is' : 'they are'} down.`,
   });
+  tell('trouble', silent, '?not answer', (same) => ({ ...verdict(same), ...networkAdvice(rows, namesOf(same)) }));
+  tell('notice', suspect, 'slow to answer', verdict);
+  const [asked, unknown] = [namesOf(awaited), namesOf(unseen)];
+  if (asked.length > 0)
+    found.push({ level: 'notice', what: `${listText(asked)} ${is(asked)} asked for the first time` });
+  if (unknown.length > 0)
+    found.push({
+      level: 'notice',
+      what: `${listText(unknown)} ${is(unknown)} in an unknown state`,
+      why: 'only nodes of this release and with the same cluster key tell their status',
+      todo: 'Older releases tell it if all nodes have --http ADDRESS:PORT and the same --token-file.',
+    });
   const split = disagreements(rows);
   if (split !== undefined && [...ended, ...away, ...suspect, ...silent].length === 0)
     found.push({ level: 'notice', what: split, ...networkAdvice(rows, namesOf(rows)) });
@@ -412,17 +432,13 @@ function hasEnded(row: NodeRow): boolean {
   return row.reach === 'refused' && !isUnseen(row);
 }
 
-/** Members that are down in the membership, but may still run. */
-function awayFinding(rows: Rows, away: Rows, effect: string | undefined): Finding {
+/** Members that are down in the membership, but may still run. @param awayCount with those that went at other times */
+function awayFinding(rows: Rows, away: Rows, awayCount: number): Finding {
   const members = rows.filter(({ state }) => state !== 'left');
-  const seen = members.length - away.length;
+  const seen = members.length - awayCount;
   const heard = namesOf(away.filter(({ reach }) => reach === 'ok'));
   const names = namesOf(away);
-  const common = {
-    level: 'trouble',
-    since: earliest(away.map(({ changedAt }) => changedAt)),
-    ...(effect && { effect }),
-  } as const;
+  const common = { level: 'trouble' } as const;
   const side = `this side sees ${seen} of ${members.length} nodes`;
   const advice = networkAdvice(rows, names);
   if (heard.length > 0) {
@@ -453,56 +469,11 @@ function deliveryFindings(rows: Rows): readonly Finding[] {
     .filter(([, parts]) => new Set(parts.map(({ orderHash }) => orderHash)).size > 1)
     .map(([sequence]) => ({
       level: 'trouble',
+      loses: 'service',
       what: `Members of the group have different messages up to number ${sequence}`,
       todo: 'This is a bug in grp. Keep the logs and report it:',
       commands: ['grp gms view --json'],
     }));
-}
-
-/** A put needs a majority of its copies. Undefined: enough file servers can store one, or this is unknown. */
-function fileServersMissing({ rows, raft, dfsReplicas }: ClusterModel) {
-  const isLed = raft.some(({ name, leader }) => name === 'dfs-meta' && leader !== undefined);
-  if (!isLed || dfsReplicas === undefined) return undefined;
-  const servers = rows.filter(({ roles }) => roles.includes('dfs'));
-  const able = servers.filter((row) => isThere(row) && !row.notReady.some(({ code }) => code === 'disk')).length;
-  const needed = Math.floor(dfsReplicas / 2) + 1;
-  return able < needed ? { able, needed, isTooSmall: servers.length < needed } : undefined;
-}
-
-function fileFindings(model: ClusterModel): readonly Finding[] {
-  const { repair } = model;
-  const lost = number(repair['lost']);
-  const gone = Array.isArray(repair['gone']) ? repair['gone'].length : 0;
-  const short = number(repair['underReplicated']) - (gone > 0 ? lost : 0);
-  const found: Finding[] = [];
-  const lack = fileServersMissing(model);
-  if (lack !== undefined)
-    found.push({
-      level: 'trouble',
-      what: 'Files cannot be stored',
-      why: `they need ${plural(lack.needed, 'file server')} with free space, and ${lack.able} of them ${lack.able === 1 ? 'runs' : 'run'}`,
-      ...(lack.isTooSmall && { todo: 'Start more nodes with the role dfs, or start this one with --dfs-replicas 1.' }),
-    });
-  const advice = { todo: 'See the state of the copies:', commands: ['grp dfs repair'] };
-  if (gone > 0)
-    found.push({
-      level: 'trouble',
-      what: `The content of ${lost > gone ? 'at least ' : ''}${plural(gone, 'file')} is gone`,
-      why: 'all file servers run, and none has it',
-      todo: 'Put each file again, from its source or a backup, or give it up with "grp dfs rm --erase". See the names:',
-      commands: ['grp dfs repair --status'],
-    });
-  else if (lost > 0)
-    found.push({
-      level: 'trouble',
-      what: `${plural(lost, 'file')} cannot be read until a server comes back`,
-      ...advice,
-    });
-  if (short > 0) {
-    const why = `${plural(number(repair['copying']), 'copy', 'copies')} being made now`;
-    found.push({ level: 'notice', what: `${plural(short, 'file')} with too few copies`, why, ...advice });
-  }
-  return found;
 }
 
 const retiredReason = 'it has retired';
@@ -662,11 +633,3 @@ function smallFindings(rows: Rows): readonly Finding[] {
   }
   return found;
 }
-
-function earliest(times: readonly (number | undefined)[]): number | undefined {
-  const known = times.filter((time) => time !== undefined);
-  return known.length === 0 ? undefined : Math.min(...known);
-}
-
-const is = (names: readonly string[]): string => (names.length === 1 ? 'is' : 'are');
-const does = (names: readonly string[]): string => (names.length === 1 ? 'does' : 'do');

@@ -1,8 +1,17 @@
 import { listText, nodeOfServer, plural } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import type { ClusterModel } from './cluster-state.ts';
-import { timesOf, waitsAfter, waitsIn, type GroupFact, type MemberFact, type Wait } from './group-waits.ts';
-import { logName } from './services.ts';
+import {
+  timesOf,
+  timesWithoutMembers,
+  waitsAfter,
+  waitsIn,
+  type GroupFact,
+  type MemberFact,
+  type Wait,
+} from './group-waits.ts';
+import { togetherMs } from './finding.ts';
+import { logName } from './group-reports.ts';
 import { outagesOf, type Downtime, type LeaderReport, type Outage } from './outages.ts';
 import { number, record, records, text, type Json } from './read.ts';
 import { lanesOf, type Lane, type Span } from './timeline.ts';
@@ -56,9 +65,7 @@ interface LogOutage extends Outage {
   readonly cause: Failure | undefined;
 }
 
-/** Nodes that fail within this time fail together, for instance because one switch does. */
-const togetherMs = 3_000;
-/** So do nodes that fail while others are only suspected: a busy cluster takes longer to notice. Not after this time. */
+/** Nodes that fail while others are only suspected fail together with them: a busy cluster takes longer to notice. Not after this time. */
 const suspectedMs = 30_000;
 /** A log can have a new leader before the membership suspects the old one. */
 const beforeMs = 5_000;
@@ -87,6 +94,8 @@ export class IncidentLog {
   #logs: readonly string[] | undefined;
   /** The name of the group of the role gms. */
   #group = 'default';
+  /** Whether some node still has the role gms. */
+  #hasGroup = true;
   /** The times in which nodes say that they did not run. */
   #downtimes: (Downtime & Pick<Span, 'kind'>)[] = [];
   /** For each node, the last time up to which its own history is known. */
@@ -115,6 +124,7 @@ export class IncidentLog {
     const by = rows.find(({ isSelf }) => isSelf)?.name ?? '';
     if (raft.length > 0) this.#logs = raft.map(({ name }) => name);
     this.#group = rows.find(({ group }) => group !== undefined)?.group?.group ?? this.#group;
+    this.#hasGroup = rows.some(({ roles }) => roles.includes('gms'));
     const missed: Fact[] = [];
     for (const { name, state, changedAt, group, reach, silentSince } of rows) {
       if (reach === 'ok') this.#heardAt.set(name, now);
@@ -183,7 +193,15 @@ export class IncidentLog {
     const outages = [...roles].flatMap(([group, reports]) =>
       outagesOf(reports, downtimes).map((outage) => ({ ...outage, group, cause: causeOf(outage, failures) })),
     );
-    const all = waitsIn(facts.filter((fact) => fact.kind !== 'role' && fact.kind !== 'ready'));
+    const ofGroup = facts.filter((fact) => fact.kind !== 'role' && fact.kind !== 'ready');
+    const all = waitsIn(ofGroup);
+    const stops = timesWithoutMembers(ofGroup, downtimes)
+      .filter(({ to }) => to !== undefined || this.#hasGroup)
+      // The group has stopped before, and that failure tells the whole time.
+      .filter(
+        ({ from, to = Infinity }) => !all.some((wait) => wait.from < from - beforeMs && (wait.to ?? Infinity) >= to),
+      )
+      .map((stop) => ({ ...stop, cause: causeOf(stop, failures) }));
     const waits = new Map(
       failures.map((failure, index) => {
         const [from, until] = [failure[0].startedAt, failures[index + 1]?.[0].startedAt ?? Infinity];
@@ -194,7 +212,7 @@ export class IncidentLog {
         return [failure, waitsAfter(failed, begun)];
       }),
     );
-    return { facts, failures, sides, roles, outages, waits };
+    return { facts, failures, sides, roles, outages, waits, stops };
   }
 
   /** When a node is last known to have run. It counts a pause only from the first pulse that it has missed. */
@@ -207,7 +225,7 @@ export class IncidentLog {
 
   /** When each log could not commit, when the group took no messages, and when nodes did not work. */
   lanes(): readonly Lane[] {
-    const { facts, sides, roles, outages, waits } = this.#conclude();
+    const { facts, sides, roles, outages, waits, stops } = this.#conclude();
     const services = [...roles].flatMap(([group, reports]): Lane | [] => {
       const knownSince = reports.find(({ leader }) => leader !== undefined)?.at;
       const spans = outages.filter((outage) => outage.group === group).map(spanOf);
@@ -215,7 +233,7 @@ export class IncidentLog {
     });
     const viewedAt = facts.find(({ kind }) => kind === 'view' || kind === 'blocked')?.at;
     if (viewedAt !== undefined) {
-      const spans = timesOf([...waits.values()].flat()).map(spanOf);
+      const spans = timesOf([...[...waits.values()].flat(), ...stops]).map(spanOf);
       services.push({ of: 'service', name: `the group ${this.#group}`, knownSince: viewedAt, spans });
     }
     const own = this.#downtimes.map(({ node: name, kind, from, to }) => ({ name, kind, from, to }));
@@ -238,12 +256,14 @@ export class IncidentLog {
 
   /** The incidents, newest first. */
   incidents(): readonly Incident[] {
-    const { facts, failures, sides, roles, outages, waits } = this.#conclude();
+    const { facts, failures, sides, roles, outages, waits, stops } = this.#conclude();
     const incidents = failures.flatMap((members): Incident | [] => {
       const [{ startedAt }] = members;
       const isStop = members.every((member) => member.isStop);
       const waited = waits.get(members) ?? [];
-      if (isStop && ![...outages.filter(({ cause }) => cause === members), ...waited].some(isLong)) return [];
+      const stopped = stops.filter(({ cause }) => cause === members);
+      const caused = [...outages.filter(({ cause }) => cause === members), ...waited, ...stopped];
+      if (isStop && !caused.some(isLong)) return [];
       const { failed, others } = sides.get(members) ?? { failed: [], others: [] };
       const backAt = Math.max(...members.map((member) => member.backAt ?? Infinity));
       const logs = [...roles].flatMap(([group, [first]]) => ((first?.at ?? 0) < downAtOf(members) ? group : []));
@@ -253,7 +273,7 @@ export class IncidentLog {
         startedAt,
         downAt: downAtOf(members),
         backAt: backAt === Infinity ? undefined : backAt,
-        effects: [...groupSentence(waited), ...logSentences(logs, outages, members)],
+        effects: [...groupSentence(waited, stopped), ...logSentences(logs, outages, members)],
       };
     });
     const alone = outages.filter((outage) => outage.cause === undefined && isLong(outage)).map(outageIncident);
@@ -431,8 +451,12 @@ function sidesOf(failure: Failure): Sides {
   return near.length < far.length ? { failed: near, others: far } : { failed: far, others: near };
 }
 
-/** The longest time for which a surviving member took no messages. */
-function groupSentence(waits: readonly Wait[]): readonly string[] {
+/** The time without any member, or else the longest time for which a surviving member took no messages. */
+function groupSentence(waits: readonly Wait[], [stop]: readonly Outage[]): readonly string[] {
+  if (stop !== undefined)
+    return [
+      `The group had no member${stop.to === undefined ? ' from then on' : ` for ${spanText(stop.to - stop.from)}`}.`,
+    ];
   const waiting = waits.flatMap(({ by, to }) => (to === undefined ? by : []));
   if (waiting.length > 0) return [`Messages to the group still wait at ${listText(waiting.toSorted(byName))}.`];
   const longest = waits.reduce((most, { from, to = from }) => Math.max(most, to - from), 0);

@@ -12,6 +12,7 @@ import type { ConsoleOptions } from './options.ts';
 import { overviewRoutes } from './overview.ts';
 import { openPeerChannel } from './peer-channel.ts';
 import { peerClient, peerListener, peerOfMember, peerOfRole, peersOfGroup, urlOf, type PeerAddress } from './peers.ts';
+import { positionsOf, watchPositions } from './progress.ts';
 import { clusterEventRoutes, clusterRoutes, localDocuments, peerAdmission, tokenOf } from './routes.ts';
 
 /** Opens the console of a node: its page, and the routes with data of the whole cluster. */
@@ -50,7 +51,9 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
       .slice(0, askedMax)
       .flatMap((peer) => urlOf(peer, isSealed ? 'https' : 'http') ?? []);
   history.sample(() => readFigures(host.registry));
+  const positions = watchPositions(clock, () => positionsOf(host));
   return {
+    status: () => ({ earlierPositions: positions.earlier() }),
     routes() {
       const disk = () => diskContents(context.dataDir?.folder);
       clusterRoutes(app, { ...admission, cluster, groups, disk, hub, eventClientsMax, recording: given.record });
@@ -70,6 +73,7 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
     groupReports: async () => groupReports(clusterModel({ nodes: await cluster.nodes(token()) }, clock.wallMs())),
     diskOf: async (node) => diskOf(await cluster.nodes(token()), node),
     close() {
+      positions.stop();
       events.close();
       client.close();
     },

@@ -2,16 +2,12 @@
 import { plural } from '@grp/core';
 import { judgeGroup, type GroupJudgement } from '@grp/core/judgement';
 import { isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
-import { logs, reportsOn } from './group-reports.ts';
+import { putSpare, readSpare, underReplicatedIn } from './file-health.ts';
+import { logName, reportsOn } from './group-reports.ts';
 import { number } from './read.ts';
 import { seatsOfGroup, seatsOfLog, type Seat } from './seats.ts';
 
 type Rows = readonly NodeRow[];
-
-/** What a replicated log is for, by the name of its group. */
-export function logName(group: string): string {
-  return logs[group]?.name ?? group;
-}
 
 /** A part of the cluster that works while a majority of its servers runs. */
 export interface Service {
@@ -30,16 +26,18 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
   const { rows, raft, repair, trackerGroups } = model;
   const services = raft.map((group): Service => {
     const { name, leader, voters } = group;
-    const { missing: weak, tolerance: spare } = judgementOf(model, name);
+    const { missing: weak, tolerance } = judgementOf(model, name);
+    // Files that are lost already have their own finding.
+    const fileSpare = name === 'dfs-meta' ? Math.max(0, Math.min(putSpare(model), readSpare(model))) : Infinity;
     const missing = weak.map(({ id }) => id).filter((id) => voters.includes(id));
     const running = voters.length - missing.length;
-    const note = name === 'dfs-meta' && 'files' in repair ? repairText(repair) : noteOf(rows, name, leader);
+    const note = name === 'dfs-meta' && 'files' in repair ? repairText(model) : noteOf(rows, name, leader);
     return {
       name: logName(name),
       leader,
       servers: voters.length,
       running,
-      spare,
+      spare: Math.min(tolerance, fileSpare),
       note,
       seats: seatsOfLog(rows, group, missing),
     };
@@ -93,7 +91,7 @@ export function unreplicatedServices({ rows, raft }: ClusterModel): readonly Ser
     });
 }
 
-/** How many more nodes may fail before a log stops; undefined if there is no log. */
+/** How many more nodes may fail before a service stops or a file cannot be read; undefined if there is no log. */
 export function spareOf(model: ClusterModel): number | undefined {
   // A group that is not founded yet has nothing to lose.
   const founded = servicesOf({ ...model, trackerGroups: 0 }).filter(({ servers }) => servers > 0);
@@ -106,8 +104,8 @@ export function judgementOf(model: ClusterModel, group: string): GroupJudgement 
   return judgeGroup(reportsOn(model, group));
 }
 
-function repairText(repair: ClusterModel['repair']): string {
-  const files = plural(number(repair['files']), 'file');
-  const short = number(repair['underReplicated']);
-  return short === 0 ? files : `${files}, ${short} with too few copies`;
+function repairText(model: ClusterModel): string {
+  const files = plural(number(model.repair['files']), 'file');
+  const short = underReplicatedIn(model);
+  return short <= 0 ? files : `${files}, ${short} with too few copies`;
 }

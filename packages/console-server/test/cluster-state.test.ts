@@ -2,8 +2,9 @@ import { notReadyCodes } from '@grp/host/api';
 import { expect, test } from 'vitest';
 import { startAdvice } from '../src/advice.ts';
 import { Answers, clusterModel as modelAt, type ClusterModel, type NodeRow } from '../src/cluster-state.ts';
+import { findingText } from '../src/finding.ts';
 import { reportsOn } from '../src/group-reports.ts';
-import { findingText, healthOf, problemsFirst, reasonRules, shownState, summarize } from '../src/health.ts';
+import { healthOf, problemsFirst, reasonRules, shownState, summarize } from '../src/health.ts';
 import { judgementOf, servicesOf } from '../src/services.ts';
 
 const now = Date.parse('2026-01-02T03:10:00.000Z');
@@ -220,9 +221,11 @@ test.each([...notReadyCodes, 'of a later version'])(
   },
 );
 
-test('a node that has just started, and an election, get some seconds; a full disk does not', () => {
+test('a start is only a notice, an election gets some seconds, and a full disk does not', () => {
   const all = (one: object) => healthOf(clusterModel({ nodes: [node('n1'), one, node('n10')] }));
-  expect(all(unready('n2', 'chat', 'starting', { uptimeMs: 14_000 }))[0]?.level).toBe('well');
+  expect(all(unready('n2', 'chat', 'starting', { uptimeMs: 14_000 }))).toEqual([
+    { level: 'notice', what: 'n2 is starting' },
+  ]);
   expect(all(unready('n2', 'chat', 'starting', { uptimeMs: 15_000 }))[0]?.level).toBe('notice');
   expect(all(unready('n2', 'gms', 'group', { since: 598_000 }))[0]?.level).toBe('well');
   expect(all(unready('n2', 'disk', 'disk', { uptimeMs: 10 }))[0]).toMatchObject({
@@ -253,7 +256,7 @@ function logServers(running: readonly string[], leader: string | null, { reach =
 test('a lost majority comes first: since when, how many are there, and what to do', () => {
   const first = texts(logServers(['n1', 'n2'], null))[0];
   expect(first).toMatch(
-    /^No writes to the log raft since 03:00:00: 2 of 5 servers running\. Start one of n3, n4 and n5/,
+    /^No writes to the log raft since 03:00:00: 2 of 5 servers running\. Reads fail, too.* Start one of n3, n4 and n5/,
   );
   expect(texts(logServers(['n1', 'n2'], null))[1]).toMatch(/^n3, n4 and n5 are down since 03:04:07\./);
   expect(texts(logServers(['n1'], null))[0]).toContain('Start 2 of n2, n3, n4 and n5');
@@ -264,7 +267,9 @@ test('a voter whose disk was emptied does not count, and starting it does not he
   const log = (id: string) => ({ 'raft.status raft': { group: 'raft', id, role: 'follower', term: 2, voters } });
   const refused = { ...node('n10', { reach: 'refused' }), documents: {} };
   const nodes = [node('n1', {}, log('n1')), node('n2', {}, log('n2.0123abcd')), refused];
-  expect(texts(clusterModel({ nodes }))[0]).toMatch(/^No writes to the log raft: 1 of 3 servers running\. Start n10 /);
+  expect(texts(clusterModel({ nodes }))[0]).toMatch(
+    /^No writes to the log raft: 1 of 3 servers running\..* Start n10 /,
+  );
 });
 
 test('an election is no outage while a majority runs, unless it lasts', () => {
@@ -406,7 +411,7 @@ test('files that lack copies are told', () => {
   const model = clusterModel({ nodes: [node('n1', {}, { 'dfs.repair': repair })] });
   expect(healthOf(model).map(({ what }) => what)).toEqual([
     '1 file cannot be read until a server comes back',
-    '2 files with too few copies',
+    '1 file with too few copies',
   ]);
 });
 

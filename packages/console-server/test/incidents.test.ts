@@ -127,6 +127,22 @@ const gms = (type: string, reason?: string) => ({ noun: 'gms', type, reason });
 const view = (leader: string) => ({ noun: 'gms', type: 'view', view: { id: 3, leader: `${leader}#1000` } });
 const groupSpans = (log: IncidentLog) => log.lanes().find(({ name }) => name === 'the group default')?.spans;
 
+test.each([
+  ['stop', 'a and b were stopped'],
+  ['crash', 'a and b were down'],
+])('after a %s of all members, the time without them is an outage of the group', (cause, title) => {
+  const events: readonly Event[] = [
+    [0, 'a', view('a')],
+    [0, 'b', view('a')],
+    [30_000, 'a', absent(cause, 20_000)],
+    [30_000, 'b', absent(cause, 19_000)],
+  ];
+  expect(groupSpans(logOf(...events))).toEqual([{ kind: 'outage', from: start + 11_000, to: undefined }]);
+  const log = logOf(...events, [32_000, 'b', view('b')]);
+  expect(log.incidents()).toMatchObject([{ title, effects: ['The group had no member for 21 s.'] }]);
+  expect(groupSpans(log)).toEqual([{ kind: 'outage', from: start + 11_000, to: start + 32_000 }]);
+});
+
 test('the outage of a group stays in the history when the member that waited is restarted, too', () => {
   const log = logOf(
     [0, 'a', view('a')],
@@ -134,6 +150,7 @@ test('the outage of a group stays in the history when the member that waited is 
     [10_000, 'a', swim('down', 'c')],
     [10_000, 'a', gms('blocked', 'minority')],
     [30_000, 'a', absent('stop', 5_000)],
+    [30_000, 'a', view('a')],
   );
   expect(log.incidents()).toMatchObject([{ nodes: ['b', 'c'], effects: ['Messages to the group waited for 20 s.'] }]);
   expect(groupSpans(log)).toEqual([{ kind: 'outage', from: start + 10_000, to: start + 30_000 }]);

@@ -42,7 +42,7 @@ describe.skipIf(noBrowser !== undefined)(`the console of a cluster in trouble${w
   const headline = (): ReturnType<Page['locator']> => page.locator('.health');
   const row = (name: string): ReturnType<Page['locator']> => page.locator(`tr[data-node=${name}]`);
 
-  test('a disk that cannot be written is red in the headline and in the row of its node', async () => {
+  test('a disk that cannot be written is amber in the headline, and shown in the row of its node', async () => {
     await page.getByText('All 3 nodes work').waitFor();
     // The node cannot open its test file any more. Unlike a full disk, every user can cause this.
     const file = join(dir, 'nodes', 'n2', 'data', 'disk-check');
@@ -51,7 +51,7 @@ describe.skipIf(noBrowser !== undefined)(`the console of a cluster in trouble${w
     await headline()
       .getByText(/n2 is unable to store data since .* cannot be written.*; check this disk\./)
       .waitFor();
-    expect(await headline().getAttribute('data-level')).toBe('trouble');
+    expect(await headline().getAttribute('data-level')).toBe('notice');
     expect(await row('n2').getAttribute('data-state')).toBe('unready');
     expect(await row('n2').textContent()).toContain('cannot be written');
     await rm(file, { recursive: true });
@@ -69,6 +69,7 @@ describe.skipIf(noBrowser !== undefined)(`the console of a cluster in trouble${w
     await grp('cluster', 'kill', 'n2', '--dir', dir);
     const first = headline().locator('li').first();
     await first.getByText(/No writes to the log raft since .*: 1 of 3 servers running\./).waitFor();
+    expect(await headline().getAttribute('data-level')).toBe('trouble');
     await first.getByText(`grp cluster restart n2 --dir ${dir}`).waitFor();
     await page.locator('[data-lane="the log raft"] [data-kind=outage][title^="no writes since"]').waitFor();
     await page.locator('[data-service="the log raft"] [data-seat=n2][data-state=down]').waitFor();

@@ -164,15 +164,22 @@ function ArrivalNote({ store }: { readonly store: LiveStore }): JSX.Element | nu
 const openMax = 2;
 const shownMax = 20;
 
+const signs = { well: 'well', notice: 'ahead', trouble: 'broken' } as const;
+
+/** Lost redundancy is amber like a notice. Only lost service is red. */
+function toneOf({ level, loses }: Finding): Finding['level'] {
+  return loses === 'redundancy' ? 'notice' : level;
+}
+
 /** What is wrong, since when, what it means, and what to do. */
 function Health({ findings }: { readonly findings: readonly Finding[] }): JSX.Element {
   const more = findings.length - shownMax;
   return (
-    <section class="health" data-level={findings[0]?.level} aria-label="Health">
+    <section class="health" data-level={findings[0] && toneOf(findings[0])} aria-label="Health">
       <ul aria-live="polite">
         {findings.slice(0, shownMax).map((finding, index) => (
-          <li key={finding.what} data-level={finding.level}>
-            <Verdict kind={finding.level === 'well' ? 'well' : finding.level === 'trouble' ? 'broken' : 'ahead'} />
+          <li key={finding.what} data-level={toneOf(finding)}>
+            <Verdict kind={signs[toneOf(finding)]} />
             <Problem finding={finding} isOpen={index < openMax} />
           </li>
         ))}

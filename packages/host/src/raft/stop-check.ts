@@ -35,11 +35,20 @@ export interface Survey {
 
 const judged = (facts: GroupReports): JudgedGroup => ({ ...facts, ...judgeGroup(facts) });
 
+/** A group takes a server for caught up while it lacks few entries. Only the console notices that it stays behind. */
+function withLagging(own: GroupReports, told: readonly GroupReports[] = []): GroupReports {
+  const behind = told.find(({ name }) => name === own.name)?.reports.filter((one) => one.isCaughtUp === false) ?? [];
+  const reports = own.reports.map((one) =>
+    behind.some(({ id }) => id === one.id) ? { ...one, isCaughtUp: false } : one,
+  );
+  return { ...own, reports };
+}
+
 /** Asks all nodes now. Takes about a second if one is silent. */
 export async function survey({ groups, roles }: Witnesses): Promise<Survey> {
   const reporter = [...roles.values()].find((role) => role.groupReports !== undefined);
   const [told] = await Promise.all([reporter?.groupReports?.(), ...groups().map(({ keeper }) => keeper.survey())]);
-  const own = groups().map(({ keeper }) => judged(keeper.reports()));
+  const own = groups().map(({ keeper }) => judged(withLagging(keeper.reports(), told)));
   return { own, others: told?.filter(({ name }) => !own.some((group) => group.name === name)).map(judged) };
 }
 

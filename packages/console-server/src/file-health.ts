@@ -1,0 +1,106 @@
+// The health of the file store: whether files can be stored and read, and how many servers they can lose.
+import { plural } from '@grp/core';
+import { isThere, type ClusterModel, type Replication } from './cluster-state.ts';
+import type { Finding } from './finding.ts';
+import { number } from './read.ts';
+
+/** The default of `--dfs-replicas`. */
+const usualReplicas = 3;
+
+function leaderOf({ raft }: ClusterModel): string | undefined {
+  return raft.find(({ name }) => name === 'dfs-meta')?.leader;
+}
+
+/** The replicas of the stored files, according to the leader, or else to a ready server. Release 0.2.0 does not tell them. */
+export function replicationIn(model: ClusterModel): Replication | undefined {
+  const leader = leaderOf(model);
+  const telling = model.rows.filter((row) => row.replication !== undefined && row.notReady.length === 0);
+  return leader === undefined ? undefined : (telling.find(({ name }) => name === leader) ?? telling[0])?.replication;
+}
+
+/** A put needs a majority of its replicas. Undefined: there is no leader, or the replication factor is unknown. */
+function fileServers(model: ClusterModel) {
+  const { rows, dfsReplicas } = model;
+  if (leaderOf(model) === undefined || dfsReplicas === undefined) return undefined;
+  const servers = rows.filter(({ roles }) => roles.includes('dfs'));
+  const able = servers.filter((row) => isThere(row) && !row.notReady.some(({ code }) => code === 'disk')).length;
+  return { count: servers.length, able, needed: Math.floor(dfsReplicas / 2) + 1 };
+}
+
+/** How many more file servers may fail before a put fails; negative: puts fail now. */
+export function putSpare(model: ClusterModel): number {
+  const servers = fileServers(model);
+  return servers === undefined ? Infinity : servers.able - servers.needed;
+}
+
+/** How many more file servers may fail before a further file cannot be read. */
+export function readSpare(model: ClusterModel): number {
+  return (replicationIn(model)?.replicasMin ?? Infinity) - 1;
+}
+
+/** The versions that could have more replicas. */
+export function underReplicatedIn(model: ClusterModel): number {
+  const { repair } = model;
+  // The count of the master also has the versions without any replica, and those that are being put.
+  return replicationIn(model)?.underReplicated ?? number(repair['underReplicated']) - number(repair['lost']);
+}
+
+const repairAdvice = { todo: 'See the state of the copies:', commands: ['grp dfs repair'] };
+
+export function fileFindings(model: ClusterModel): readonly Finding[] {
+  return [putFinding(model), readFinding(model), singleFinding(model), repairFinding(model)].flatMap(
+    (one) => one ?? [],
+  );
+}
+
+function putFinding(model: ClusterModel): Finding | undefined {
+  const servers = fileServers(model);
+  if (servers === undefined || servers.able >= servers.needed) return undefined;
+  const { count, able, needed } = servers;
+  return {
+    level: 'trouble',
+    loses: 'service',
+    what: 'Files cannot be stored',
+    why: `they need ${plural(needed, 'file server')} with free space, and ${able} of them ${able === 1 ? 'runs' : 'run'}`,
+    ...(count < needed && { todo: 'Start more nodes with the role dfs, or start this one with --dfs-replicas 1.' }),
+  };
+}
+
+function readFinding(model: ClusterModel): Finding | undefined {
+  const { repair } = model;
+  const lost = Math.max(number(repair['lost']), replicationIn(model)?.unreadable ?? 0);
+  const gone = Array.isArray(repair['gone']) ? repair['gone'].length : 0;
+  const common = { level: 'trouble', loses: 'service' } as const;
+  if (gone > 0)
+    return {
+      ...common,
+      what: `The content of ${lost > gone ? 'at least ' : ''}${plural(gone, 'file')} is gone`,
+      why: 'all file servers run, and none has it',
+      todo: 'Put each file again, from its source or a backup, or give it up with "grp dfs rm --erase". See the names:',
+      commands: ['grp dfs repair --status'],
+    };
+  if (lost === 0) return undefined;
+  return { ...common, what: `${plural(lost, 'file')} cannot be read until a server comes back`, ...repairAdvice };
+}
+
+/** A store that has grown from one server, or was recovered, keeps the replication factor 1 for the files of that time. */
+function singleFinding(model: ClusterModel): Finding | undefined {
+  const { rows, dfsReplicas = usualReplicas } = model;
+  const single = replicationIn(model)?.single ?? 0;
+  if (single === 0 || rows.filter((row) => row.roles.includes('dfs') && isThere(row)).length < 2) return undefined;
+  return {
+    level: 'notice',
+    what: `${plural(single, 'file version')} ${single === 1 ? 'has' : 'have'} only one replica`,
+    effect: 'One lost disk can lose files.',
+    todo: `${dfsReplicas === 1 ? 'Start the nodes without --dfs-replicas 1. Then raise' : 'Raise'} the replication factor:`,
+    commands: [`grp dfs setrep ${dfsReplicas === 1 ? usualReplicas : dfsReplicas}`],
+  };
+}
+
+function repairFinding(model: ClusterModel): Finding | undefined {
+  const short = underReplicatedIn(model);
+  if (short <= 0) return undefined;
+  const { copying } = model.repair;
+  const why = typeof copying === 'number' && { why: `${plural(copying, 'copy', 'copies')} being made now` };
+  return { level: 'notice', what: `${plural(short, 'file')} with too few copies`, ...why, ...repairAdvice };
+}

@@ -1,0 +1,51 @@
+// A finding, and the parts of its sentences.
+import type { Advice } from './advice.ts';
+
+/** A problem of a cluster, as an operator needs to know it. All texts are parts of one line. */
+export interface Finding extends Advice {
+  readonly level: 'well' | 'notice' | 'trouble';
+  /** Of a trouble. `redundancy`: other nodes still give every service. Older releases do not tell it. */
+  readonly loses?: 'redundancy' | 'service';
+  /** Without a full stop, because the time may follow. */
+  readonly what: string;
+  /** In wall-clock ms. */
+  readonly since?: number | undefined;
+  readonly why?: string;
+  /** What it means for users, and how many more nodes may fail. */
+  readonly effect?: string;
+}
+
+/** A finding as plain text: a sentence, and a line for each command. */
+export function findingText(
+  { what, since, why, effect, todo, commands = [] }: Finding,
+  timeOf: (ms: number) => string,
+): string {
+  const told = `${what}${since === undefined ? '' : ` since ${timeOf(since)}`}${why === undefined ? '' : `: ${why}`}.`;
+  return [[told, effect, todo].filter(Boolean).join(' '), ...commands.map((command) => `  ${command}`)].join('\n');
+}
+
+/** Nodes that fail within this time fail together, for instance because one switch does. */
+export const togetherMs = 3_000;
+
+/** Items share a sentence only if its time is true for each of them. The oldest come first, those without a time last. */
+export function byTime<Item>(
+  items: readonly Item[],
+  timeOf: (item: Item) => number | undefined,
+): readonly { readonly since: number | undefined; readonly same: readonly [Item, ...Item[]] }[] {
+  const starts: number[] = [];
+  for (const time of items.flatMap((item) => timeOf(item) ?? []).toSorted((a, b) => a - b))
+    if (time - (starts.at(-1) ?? -Infinity) >= togetherMs) starts.push(time);
+  const startOf = (item: Item): number | undefined => starts.findLast((start) => start <= (timeOf(item) ?? -Infinity));
+  return [...starts, undefined].flatMap((since) => {
+    const [first, ...others] = items.filter((item) => startOf(item) === since);
+    return first === undefined ? [] : { since, same: [first, ...others] as const };
+  });
+}
+
+export function earliest(times: readonly (number | undefined)[]): number | undefined {
+  const known = times.filter((time) => time !== undefined);
+  return known.length === 0 ? undefined : Math.min(...known);
+}
+
+export const is = (names: readonly string[]): string => (names.length === 1 ? 'is' : 'are');
+export const does = (names: readonly string[]): string => (names.length === 1 ? 'does' : 'do');
