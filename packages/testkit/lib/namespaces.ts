@@ -51,6 +51,14 @@ export class Hosts {
     return this.#nft(left.flatMap((a) => right.flatMap((b) => [dropRule(a, b), dropRule(b, a)])).join('; '));
   }
 
+  /** Longer datagrams from and to this host vanish, as in a tunnel. TCP works. */
+  narrow(host: number, bytesMax: number): Promise<void> {
+    const rules = ['iifname', 'oifname'].map(
+      (end) => `add rule bridge f pass ${end} p${host} udp length > ${bytesMax} drop`,
+    );
+    return this.#nft(rules.join('; '));
+  }
+
   /** Nothing passes between any two hosts. */
   cutAll(): Promise<void> {
     return this.#nft('add rule bridge f pass drop');

@@ -2,12 +2,18 @@
 // chat. Then judges what the clients saw. Prints one JSON document; exit code 8: a promise is broken. Partitions need root, `ip` and
 // `nft`; without them, the nodes share the loopback interface and are never cut.
 //
+// It also judges `grp top`. Whenever that has said for ten seconds that all is well, a write and a read through each node and role
+// must succeed. If it says that any node may fail, each file must be readable without any one node. The file store has grown from
+// one server, and one fault is a link that passes only small datagrams.
+//
 //   npm run soak -- histories [--minutes 10] [--port 27000]
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
 import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
@@ -15,17 +21,21 @@ import { Hosts } from '@grp/testkit/namespaces';
 import { until } from '../support/servers.ts';
 import type { ClientOrder } from './histories/client.ts';
 import { History, type Told } from './histories/judge.ts';
+import type { OperatorReport, OperatorTask } from './histories/operator.ts';
 
 const { values } = parseArgs({
   options: { minutes: { type: 'string', default: '10' }, port: { type: 'string', default: '27000' } },
 });
 const entry = fileURLToPath(new URL('../../bin/dev.ts', import.meta.url));
 const client = fileURLToPath(new URL('histories/client.ts', import.meta.url));
+const operator = fileURLToPath(new URL('histories/operator.ts', import.meta.url));
 const nodes = [1, 2, 3];
 /** The clients run on a host of their own, which is never cut from the nodes. */
 const clientHost = 4;
 const token = 'histories-soak-token-0123456789abcdef';
 const roles = ['swim', 'gms', 'kv', 'dfs', 'chat'];
+/** One of so many faults is long, and `top` is judged. */
+const judgedEvery = 12;
 const dir = mkdtempSync(join(tmpdir(), 'grp-histories-'));
 const hosts = canCut() ? new Hosts('hist', 4, '10.79.0') : undefined;
 
@@ -34,6 +44,8 @@ const running = new Map<string, ChildProcess>();
 const history = new History();
 const faults: Record<string, number> = {};
 const problems: string[] = [];
+/** How often `top` was found to be right or wrong: that all is well, that something is wrong, and that a node may fail. */
+const claims = { wellClaims: 0, troubleClaims: 0, failClaims: 0 };
 
 function canCut(): boolean {
   try {
@@ -62,19 +74,23 @@ function startProgram(name: string, host: number, args: readonly string[], stdou
   return child;
 }
 
-function startNode(node: number): void {
+function urlOf(node: number): string {
+  return `http://${placeOf(node).address}:${placeOf(node).port + 7}`;
+}
+
+/** @param isAlone it is the only server of a file store, and has no other role */
+function startNode(node: number, isAlone = false): void {
   const { address, port } = placeOf(node);
   const seeds = nodes.map((one) => `${placeOf(one).address}:${placeOf(one).port}`).join(',');
   const flags = {
     name: `n${node}`,
-    role: roles.join(),
     bind: `${address}:${port}`,
     http: `${address}:${port + 7}`,
     // A lease lasts more than a second then, so an outdated read is more likely, and a busy machine is no fault.
     preset: 'wan',
-    join: seeds,
-    expect: '3',
-    delivery: 'safe',
+    ...(isAlone
+      ? { role: 'dfs', 'dfs-replicas': '1' }
+      : { role: roles.join(), join: seeds, expect: '3', delivery: 'safe' }),
     'data-dir': join(dir, `n${node}`),
     'token-file': join(dir, 'token'),
   };
@@ -83,21 +99,80 @@ function startNode(node: number): void {
 }
 
 function startClients(name: string): void {
-  const urls = nodes.map((node) => `http://${placeOf(node).address}:${placeOf(node).port + 7}`);
-  const order: ClientOrder = { name, token, urls, roles, pauseMs: 1_000 };
+  const order: ClientOrder = { name, token, urls: nodes.map(urlOf), roles, pauseMs: 1_000 };
   const child = startProgram(name, clientHost, [client, JSON.stringify(order)], 'pipe');
   const lines = createInterface({ input: child.stdout as NodeJS.ReadableStream });
   lines.on('line', (line) => history.hear(JSON.parse(line) as Told));
 }
 
-/** One fault at a time, so that a majority can continue. */
-async function disturb(): Promise<void> {
+/** Runs a program beside the clients, and returns its output. */
+async function outputOf(args: readonly string[]): Promise<string> {
+  const child = startProgram('operator', clientHost, args, 'pipe');
+  const [output, [code]] = await Promise.all([text(child.stdout as NodeJS.ReadableStream), once(child, 'exit')]);
+  if (code !== 0) throw new Error(`${args.join(' ')} has ended with ${code}: see operator.log`);
+  return output;
+}
+
+async function operate(task: OperatorTask, asked: readonly number[] = nodes): Promise<OperatorReport> {
+  return JSON.parse(await outputOf([operator, JSON.stringify({ ...task, token, urls: asked.map(urlOf) })]));
+}
+
+async function stopNode(node: number, signal: NodeJS.Signals): Promise<void> {
+  const child = running.get(`n${node}`) as ChildProcess;
+  child.kill(signal);
+  await once(child, 'exit');
+}
+
+/** Watches `top`, and returns what it says. @param stopped these nodes are stopped in turn if it says that any may fail */
+async function judgeTop(withinMs: number, stopped: readonly number[] = []): Promise<OperatorReport> {
+  const report = await operate({ task: 'watch', withinMs });
+  problems.push(...report.problems);
+  claims[report.wasWell === true ? 'wellClaims' : 'troubleClaims']++;
+  if (report.wasWell !== true || report.said?.includes('Any one of them may fail') !== true) return report;
+  const [node, ...later] = stopped;
+  if (node === undefined) return report;
+  await stopNode(node, 'SIGKILL');
+  const read = await operate(
+    { task: 'read' },
+    nodes.filter((one) => one !== node),
+  );
+  problems.push(...read.problems.map((problem) => `top said that any node may fail, but without n${node}, ${problem}`));
+  claims.failClaims++;
+  startNode(node);
+  await untilReady();
+  return later.length === 0 ? report : untilWell(later);
+}
+
+/** Without a fault, `top` must say that all is well. */
+async function untilWell(stopped: readonly number[]): Promise<OperatorReport> {
+  const report = await judgeTop(120_000, stopped);
+  if (report.wasWell !== true) problems.push(`Without a fault, top says: ${report.said}`);
+  return report;
+}
+
+/** Grows the file store from one server to three, and does what `top` advises. */
+async function grow(): Promise<void> {
+  startNode(1, true);
+  await operate({ task: 'put' }, [1]);
+  await stopNode(1, 'SIGTERM');
+  for (const node of nodes) startNode(node);
+  for (const name of ['c1', 'c2']) startClients(name);
+  await untilReady();
+  const [, advised] = /^ {2}grp (dfs setrep \d+)/m.exec((await judgeTop(20_000, [1])).said ?? '') ?? [];
+  const where = ['--node', urlOf(1), '--token-file', join(dir, 'token')];
+  if (advised !== undefined) await outputOf([entry, ...advised.split(' '), ...where]);
+  await untilWell(nodes);
+}
+
+/** One fault at a time, so that a majority can continue. Some last long enough to judge `top` during and after them. */
+async function disturb(number: number): Promise<void> {
   const node = nodes[Math.floor(Math.random() * nodes.length)] as number;
   const others = nodes.filter((one) => one !== node);
-  const forMs = 300 + Math.random() ** 2 * 6_000;
+  const isJudged = number % judgedEvery === 0;
+  const last = (): Promise<unknown> => (isJudged ? judgeTop(22_000) : sleep(300 + Math.random() ** 2 * 6_000));
   const freeze = async (name: string): Promise<void> => {
     running.get(name)?.kill('SIGSTOP');
-    await sleep(forMs);
+    await last();
     running.get(name)?.kill('SIGCONT');
   };
   const kinds: Record<string, () => Promise<void>> = {
@@ -105,18 +180,24 @@ async function disturb(): Promise<void> {
     freezeClients: () => freeze(Math.random() < 0.5 ? 'c1' : 'c2'),
     async kill() {
       running.get(`n${node}`)?.kill('SIGKILL');
-      await sleep(forMs);
+      await last();
       startNode(node);
     },
     ...(hosts !== undefined && {
       async split() {
         await hosts.split([node], others);
-        await sleep(forMs);
+        await last();
         await hosts.heal();
       },
       async cutOneDirection() {
         for (const other of others) await hosts.cut(node, other);
-        await sleep(forMs);
+        await last();
+        await hosts.heal();
+      },
+      async smallDatagrams() {
+        await hosts.narrow(node, 700);
+        await operate({ task: 'send-long' });
+        await last();
         await hosts.heal();
       },
       /** The node continues before it can hear the others. */
@@ -129,11 +210,12 @@ async function disturb(): Promise<void> {
     }),
   };
   const names = Object.keys(kinds);
-  const name = names[Math.floor(Math.random() * names.length)] as string;
+  const isFirst = number === 0 && hosts !== undefined;
+  const name = isFirst ? 'smallDatagrams' : (names[Math.floor(Math.random() * names.length)] as string);
   faults[name] = (faults[name] ?? 0) + 1;
   await kinds[name]?.();
   await untilReady();
-  await sleep(Math.random() * 2_000);
+  await (isJudged ? untilWell([node]) : sleep(Math.random() * 2_000));
 }
 
 /** Waits for the first report from now on that all nodes are ready. */
@@ -156,10 +238,9 @@ if (hosts === undefined) process.stderr.write('Without root, `ip` and `nft`, the
 try {
   writeFileSync(join(dir, 'token'), `${token}\n`, { mode: 0o600 });
   await hosts?.layOut();
-  for (const node of nodes) startNode(node);
-  for (const name of ['c1', 'c2']) startClients(name);
-  await untilReady();
-  for (const endsAt = performance.now() + Number(values.minutes) * 60_000; performance.now() < endsAt;) await disturb();
+  await grow();
+  const endsAt = performance.now() + Number(values.minutes) * 60_000;
+  for (let number = 0; performance.now() < endsAt; number++) await disturb(number);
   await sleep(5_000);
 } catch (cause) {
   problems.push(String(cause instanceof Error ? cause.stack : cause));
@@ -169,7 +250,7 @@ try {
   await hosts?.tearDown();
 }
 problems.push(...history.problems());
-const figures = history.figures();
+const figures = { ...history.figures(), ...claims };
 for (const [what, count] of Object.entries(figures))
   if (count === 0) problems.push(`${what}: none, so nothing was judged`);
 const report = {

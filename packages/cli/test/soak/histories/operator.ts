@@ -1,0 +1,158 @@
+// A process that watches what `grp top` says, and tries whether it is true: `operator.ts {"task","urls","token",…}`. Prints one
+// JSON document.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ChatClient } from '@grp/chat';
+import { Answers, findingText, summarize } from '@grp/node/api';
+
+export type OperatorTask =
+  /** Waits until the `top` of some node has said for ten seconds that all is well, and then uses each role on each node. */
+  | { readonly task: 'watch'; readonly withinMs: number }
+  /** Puts files that are too long for the log. */
+  | { readonly task: 'put' }
+  /** Multicasts a message of several datagrams through each node. */
+  | { readonly task: 'send-long' }
+  /** Reads each version of each file. */
+  | { readonly task: 'read' };
+
+export interface OperatorReport {
+  /** What `top` has said last, or for the ten seconds. */
+  readonly said?: string;
+  readonly wasWell?: boolean;
+  readonly problems: readonly string[];
+}
+
+const order = JSON.parse(process.argv[2] ?? '{}') as OperatorTask & { urls: readonly string[]; token: string };
+const { urls, token } = order;
+const wellMs = 10_000;
+/** Long, so that a busy machine is no fault. */
+const patienceMs = 15_000;
+const content = 'x'.repeat(20_000);
+
+async function ask(url: string, path: string, body?: object | string, timeoutMs = patienceMs): Promise<string> {
+  const json = typeof body === 'object' && { 'content-type': 'application/json' };
+  const response = await fetch(`${url}${path}`, {
+    method: body === undefined ? 'GET' : json ? 'POST' : 'PUT',
+    headers: { authorization: `Bearer ${token}`, ...json },
+    body: typeof body === 'object' ? JSON.stringify(body) : (body ?? null),
+    signal: AbortSignal.timeout(timeoutMs),
+  });
+  const text = await response.text();
+  if (!response.ok) throw new Error(`${response.status} ${text}`);
+  return text;
+}
+
+/** Repeats an attempt while a new leader may be elected. */
+async function patiently<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  for (const endsAt = performance.now() + patienceMs; ; await sleep(200)) {
+    try {
+      return await attempt();
+    } catch (cause) {
+      if (performance.now() > endsAt) throw cause;
+    }
+  }
+}
+
+function check(isTrue: boolean, problem: string): void {
+  if (!isTrue) throw new Error(problem);
+}
+
+/** For each role, one write and one read through a node. */
+const probes: Readonly<Record<string, (url: string, text: string) => Promise<void>>> = {
+  async kv(url, text) {
+    const [key, value] = [btoa(`probe ${url}`), btoa(text)];
+    await ask(url, '/v1/kv/put', { key, value });
+    check((await ask(url, '/v1/kv/range', { key })).includes(value), 'it reads another value');
+  },
+  async dfs(url, text) {
+    const path = `/v1/dfs/files/probe${urls.indexOf(url)}`;
+    await ask(url, path, `${text}${content}`);
+    check((await ask(url, path)).startsWith(text), 'it reads other content');
+  },
+  async gms(url, payload) {
+    const { sequence } = JSON.parse(await ask(url, '/v1/gms/mcast', { payload }));
+    for (const other of urls)
+      await patiently(async () => {
+        const { delivered } = JSON.parse(await ask(other, '/v1/gms/view'));
+        check(delivered.sequence >= sequence, `${other} does not deliver the message`);
+      });
+  },
+  async chat(url, text) {
+    const { hostname, port } = new URL(url);
+    const client = new ChatClient({ servers: [`${hostname}:${Number(port) - 2}`] });
+    const account = ['operator', 'password of the operator'] as const;
+    try {
+      await client.register(...account).catch(() => {}); // an earlier probe has done it
+      await client.login(...account);
+      await client.send('probe', text, { timeoutMs: patienceMs });
+      check((await client.history('probe')).at(-1)?.text === text, 'it reads another message');
+    } finally {
+      client.close();
+    }
+  },
+};
+
+/** The `grp top` of one node. */
+function topOf(url: string) {
+  const answers = new Answers();
+  const top = {
+    said: '',
+    wellSince: Infinity,
+    async look(): Promise<void> {
+      const nodes = await ask(url, '/v1/cluster/nodes', undefined, 3_000).catch(() => '{}');
+      const { findings } = summarize(answers.take(JSON.parse(nodes), Date.now()));
+      top.said = findings.map((one) => findingText(one, (ms) => new Date(ms).toISOString())).join('\n');
+      top.wellSince = findings[0]?.level === 'well' ? Math.min(top.wellSince, performance.now()) : Infinity;
+    },
+  };
+  return top;
+}
+
+async function watch(withinMs: number): Promise<OperatorReport> {
+  const tops = urls.map(topOf);
+  const look = (): Promise<unknown> => Promise.all([...tops.map((top) => top.look()), sleep(500)]);
+  for (const endsAt = performance.now() + withinMs; performance.now() < endsAt; await look()) {
+    const well = tops.find(({ wellSince }) => performance.now() - wellSince >= wellMs);
+    if (well === undefined) continue;
+    const { said, wellSince } = well;
+    const problems: string[] = [];
+    for (const [role, probe] of Object.entries(probes))
+      for (const url of urls)
+        await probe(url, `probe ${Math.random()}`).catch((cause) =>
+          problems.push(`${role} fails through ${url} (${cause})`),
+        );
+    // On a busy machine, something can fail by itself. That is no fault of top if it says so.
+    if (problems.length > 0) await well.look();
+    if (problems.length > 0 && well.wellSince !== wellSince) continue;
+    return { said, wasWell: true, problems: problems.map((problem) => `top says "${said}", but ${problem}`) };
+  }
+  return { said: tops.map(({ said }) => said).join('\n'), wasWell: false, problems: [] };
+}
+
+async function readAll(): Promise<OperatorReport> {
+  const [url = ''] = urls;
+  const problems: string[] = [];
+  const list = async (path: string) => JSON.parse(await patiently(() => ask(url, path)));
+  for (const { name } of (await list('/v1/dfs/ls')).files) {
+    // Clients replace the other files meanwhile, so their older versions go.
+    const versions: readonly { version?: number }[] = name.startsWith('early')
+      ? (await list(`/v1/dfs/versions?name=${name}`)).versions
+      : [{}];
+    for (const { version } of versions)
+      await patiently(() =>
+        ask(url, `/v1/dfs/files/${name}${version === undefined ? '' : `?version=${version}`}`),
+      ).catch((cause) => problems.push(`${name} cannot be read (${cause})`));
+  }
+  return { problems };
+}
+
+async function run(): Promise<OperatorReport> {
+  if (order.task === 'watch') return watch(order.withinMs);
+  if (order.task === 'read') return readAll();
+  for (const url of urls)
+    if (order.task === 'send-long')
+      await ask(url, '/v1/gms/mcast', { payload: content.slice(0, 2_000) }, 1_000).catch(() => {});
+    else for (const name of [1, 1, 2, 3]) await patiently(() => ask(url, `/v1/dfs/files/early${name}`, content));
+  return { problems: [] };
+}
+
+process.stdout.write(`${JSON.stringify(await run())}\n`);
