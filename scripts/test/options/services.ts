@@ -293,7 +293,13 @@ function ofKvClient(list: string, port: (node: Opened<typeof createNode>) => unk
       const files = { tlsCert: fileWith(scene, cert), tlsKey: fileWith(scene, key) };
       await (await open({ ...(await server(scene, files)), tls: { ca: cert } })).put('a', 'b');
     },
-    ...(list === 'servers' && { transport: withServer(called(httpTransport)) }),
+    ...(list === 'servers' && {
+      transport: withServer(called(httpTransport)),
+      async tokenFile({ open, scene }) {
+        const tokenFile = fileWith(scene, token);
+        await (await open({ ...(await server(scene, { tokenFile })), tokenFile })).put('a', 'b');
+      },
+    }),
   };
 }
 

@@ -1,6 +1,7 @@
 // Who may use a port for clients: the format of token files, and what a server needs from the listener of its node.
 import type { HostPort } from '../address.ts';
 import type { Cancel } from '../ports.ts';
+import { decodeText } from '../text.ts';
 
 /** The rights of tokens. Each includes those before it. */
 export const tokenRights = ['metrics', 'read', 'all'] as const;
@@ -28,12 +29,8 @@ const tokensMax = 100;
  * @param invalid makes the error for a problem, whose text never contains a part of the file
  */
 export function parseTokens(text: string, invalid: (problem: string) => Error): readonly [Token, ...Token[]] {
-  // The only word of a file is its token, also if it starts with `#`.
-  const hasComments = /\s/.test(text.trim());
   const tokens: Token[] = [];
-  for (const [index, line] of text.split('\n').entries()) {
-    const [secret = '', ...words] = line.trim().split(/\s+/);
-    if (secret === '' || (hasComments && secret.startsWith('#'))) continue;
+  for (const { index, secret, words } of tokenLines(text)) {
     const wrong = (problem: string): Error => invalid(`line ${index + 1} ${problem}`);
     if (!/^[\u0021-\u007E]{16,512}$/.test(secret)) throw wrong('must start with 16 to 512 visible characters');
     const { name = `line-${index + 1}`, right = 'all' } = fieldsOf(words, wrong);
@@ -49,6 +46,16 @@ export function parseTokens(text: string, invalid: (problem: string) => Error): 
   return [first, ...others];
 }
 
+/** The lines that are neither empty nor comments. */
+function tokenLines(text: string): readonly { index: number; secret: string; words: readonly string[] }[] {
+  // The only word of a file is its token, also if it starts with `#`.
+  const hasComments = /\s/.test(text.trim());
+  return text.split('\n').flatMap((line, index) => {
+    const [secret = '', ...words] = line.trim().split(/\s+/);
+    return secret === '' || (hasComments && secret.startsWith('#')) ? [] : [{ index, secret, words }];
+  });
+}
+
 function fieldsOf(words: readonly string[], wrong: (problem: string) => Error): { name?: string; right?: string } {
   const fields: Record<string, string> = {};
   for (const word of words) {
@@ -61,6 +68,37 @@ function fieldsOf(words: readonly string[], wrong: (problem: string) => Error): 
 
 function isRight(text: string): text is TokenRight {
   return (tokenRights as readonly string[]).includes(text);
+}
+
+// Not imported, so that a browser can load this file.
+const fs = () => globalThis.process.getBuiltinModule('node:fs');
+
+/** The token of a client, which is the first one of its file. The node decides whether it is valid. */
+export class TokenFile {
+  readonly #file: string;
+  token: string;
+
+  /** @throws Error if the file cannot be read */
+  constructor(file: string) {
+    this.#file = file;
+    this.token = this.#read();
+  }
+
+  /** Reads the file again after a node has refused a token. True: it now has another one, so ask again. */
+  renew(refused: string | undefined): boolean {
+    try {
+      // A pipe gives its content only once, and would block.
+      if (fs().statSync(this.#file).isFile()) this.token = this.#read() || this.token;
+    } catch {
+      // The caller reports the refusal.
+    }
+    return this.token !== refused;
+  }
+
+  #read(): string {
+    const bytes = fs().readFileSync(this.#file);
+    return tokenLines(decodeText(bytes, this.#file))[0]?.secret ?? '';
+  }
 }
 
 /** Why a token is not enough. `right`: it is valid, but its right is too small. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-export { includesRight, parseTokens, tokenRights } from './access.ts';
+export { includesRight, parseTokens, TokenFile, tokenRights } from './access.ts';
 export type { ClientListener, ClientPort, ClientService, RefusalReason } from './access.ts';
 export type { Token, TokenCheck, TokenRefusal, TokenRight } from './access.ts';
 export { checkOptions, checkValue, is, nearestName, required, secret, tagOf } from './checks.ts';

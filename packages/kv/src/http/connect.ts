@@ -16,11 +16,13 @@ export interface KvClientOptions extends OpenOptions {
   readonly servers: readonly string[];
   /** The bearer token of the HTTP API. */
   readonly token?: string | undefined;
+  /** Instead of `token`: a file whose first token is used. It is read again when a node refuses the token. */
+  readonly tokenFile?: string | undefined;
   /** True for https, or the certificates for it (default: true if a URL begins with `https`). */
   readonly tls?: HttpTransportOptions['tls'];
   /** For all attempts of one request (default 10 s). */
   readonly timeoutMs?: number | undefined;
-  /** Sends the requests in place of `httpTransport`, which takes `token` and `tls`. */
+  /** Sends the requests in place of `httpTransport`, which takes `token`, `tokenFile` and `tls`. */
   readonly transport?: KvTransport | undefined;
   readonly clock?: Clock;
   readonly random?: Random;
@@ -41,6 +43,7 @@ const checks: OptionChecks<KvClientOptions> = {
     ),
   ),
   token: transportChecks.token,
+  tokenFile: transportChecks.tokenFile,
   tls: transportChecks.tls,
   timeoutMs: is.timeout,
   transport: is.objectWith('post'),
@@ -51,20 +54,20 @@ const checks: OptionChecks<KvClientOptions> = {
 /** Speaks to the servers of a store as if they were one. @throws GrpError KV_UNAVAILABLE, at the first request */
 export function connectKv(given: KvClientOptions): Kv {
   const options = checkOptions('connectKv', given, checks, { meant: { endpoints: 'servers', hosts: 'servers' } });
-  const { token, timeoutMs, transport, clock, random, signal, logger, onError } = options;
+  const { token, tokenFile, timeoutMs, transport, clock, random, signal, logger, onError } = options;
   const places = listed(options.servers);
   const { tls = places.some((server) => server.startsWith('https:')) } = options;
   signal?.throwIfAborted();
-  for (const option of ['token', 'tls'] as const)
+  for (const option of ['token', 'tokenFile', 'tls'] as const)
     if (transport !== undefined && options[option] !== undefined)
       warn(kvError('KV_OPTION_INVALID', { context: { option, problem: 'with a transport, it has no effect' } }));
   const leaseRoute = async (servers: () => readonly string[]): Promise<LeaseRoute> => {
     const { route } = await import('./lease-route.ts');
-    return { module: route.module, target: () => ({ servers: servers(), token: token?.toString(), tls }) };
+    return { module: route.module, target: () => ({ servers: servers(), token: token?.toString(), tokenFile, tls }) };
   };
   const backend = new KvHttpClient({
     servers: places.map(placeOf),
-    transport: transport ?? httpTransport({ token, tls }),
+    transport: transport ?? httpTransport({ token, tokenFile, tls }),
     timeoutMs,
     clock,
     random,

@@ -1,7 +1,8 @@
 // How requests reach the HTTP API of a node.
 import type { SecureContextOptions } from 'node:tls';
-import { GrpError, httpStatuses, type ErrorKind } from '@grp/core';
-import { checkOptions, checkValue, httpModule, is, secret, type OptionChecks } from '@grp/core/edge';
+import { GrpError, httpStatuses, problemOf, type ErrorKind } from '@grp/core';
+import { checkOptions, checkValue, httpModule, is, secret, TokenFile, type OptionChecks } from '@grp/core/edge';
+import { kvError } from '../errors.ts';
 
 /** How long one request may take, and what ends it. */
 export interface TransportOptions {
@@ -22,6 +23,8 @@ export interface KvTransport {
 export interface HttpTransportOptions {
   /** The bearer token of the HTTP API. */
   readonly token?: string | undefined;
+  /** Instead of `token`: a file whose first token is used. It is read again when a node refuses the token. */
+  readonly tokenFile?: string | undefined;
   /** True for https, or the certificates for it. */
   readonly tls?: boolean | Pick<SecureContextOptions, 'ca' | 'cert' | 'key'> | undefined;
   /** Makes the error of an answer that refuses a request from its status and its JSON. */
@@ -33,6 +36,7 @@ export const transportChecks: OptionChecks<HttpTransportOptions> = {
   token: secret(
     is.such('a string', (token) => typeof token === 'string' || Number.isFinite(token) || Buffer.isBuffer(token)),
   ),
+  tokenFile: secret(is.name),
   tls: secret(is.either(is.boolean, is.recordOf(is.anything))),
   errorOf: is.function,
 };
@@ -44,14 +48,16 @@ const requestChecks = { signal: is.signal, timeoutMs: is.number({ min: -Infinity
 
 /** Speaks to the HTTP API of nodes over connections that stay open. */
 export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
-  const { token, tls = false, errorOf = refusalOf } = checkOptions('httpTransport', given, transportChecks);
-  const send = (server: string, path: string, wait: TransportOptions, body?: object) =>
+  const { tls = false, errorOf = refusalOf, ...login } = checkOptions('httpTransport', given, transportChecks);
+  const file = tokenFileOf(login);
+  const send = (server: string, path: string, wait: TransportOptions, body?: object): Promise<AsyncIterable<string>> =>
     new Promise<AsyncIterable<string>>((resolve, reject) => {
       checkValue('httpTransport', 'the server', server, serverCheck);
       checkValue('httpTransport', 'the path', path, is.string);
       if (body !== undefined) checkValue('httpTransport', 'the body', body, bodyCheck);
       const { signal, timeoutMs = Infinity } = checkOptions('httpTransport', wait, requestChecks);
       const url = `${tls === false ? 'http' : 'https'}://${server}${path}`;
+      const token = file?.token ?? login.token;
       const headers = {
         ...(body !== undefined && { 'content-type': 'application/json' }),
         ...(token !== undefined && { authorization: `Bearer ${token}` }),
@@ -61,7 +67,10 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
       const sent = httpModule(url).request(url, options, (answer) => {
         const { statusCode = 0 } = answer;
         if (statusCode === 200) resolve(linesOf(answer));
-        else
+        else if (statusCode === 401 && file?.renew(token) === true) {
+          answer.resume();
+          resolve(send(server, path, wait, body));
+        } else
           jsonFrom(linesOf(answer))
             .catch(() => undefined)
             .then((refusal) => reject(errorOf(statusCode, refusal, url)))
@@ -74,6 +83,20 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
     post: (server, path, body, options) => send(server, path, options, body),
     get: (server, path, options) => send(server, path, options),
   };
+}
+
+/** @throws GrpError KV_OPTION_INVALID */
+function tokenFileOf({ token, tokenFile }: HttpTransportOptions): TokenFile | undefined {
+  if (tokenFile === undefined) return undefined;
+  const invalid = (problem: string): Error =>
+    kvError('KV_OPTION_INVALID', { context: { option: 'tokenFile', problem } });
+  if (token !== undefined) throw invalid('give only one of token and tokenFile');
+  try {
+    return new TokenFile(tokenFile);
+  } catch (cause) {
+    // The path is not shown, because it may be a token that was given by mistake.
+    throw invalid(`the file cannot be read: ${problemOf(cause)}`);
+  }
 }
 
 function refusalOf(status: number, body: unknown): GrpError {

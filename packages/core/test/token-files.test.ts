@@ -1,0 +1,49 @@
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { expect, test } from 'vitest';
+import { parseTokens, TokenFile } from '../src/edge/access.ts';
+
+const [first, second] = ['the-first-of-two-tokens', 'name=the-second-token'];
+const parsed = (text: string) => parseTokens(text, (problem) => new Error(problem));
+
+test('a file has one token in each line, with an optional name and right', () => {
+  expect(parsed(`# since May\n\n${first}\r\n  ${second}\tright=metrics name=prometheus\n#${first}x\n${first}`)).toEqual(
+    [
+      { secret: first, name: 'line-3', right: 'all' },
+      { secret: second, name: 'prometheus', right: 'metrics' },
+    ],
+  );
+});
+
+test('the only word of a file is its token, whatever it starts with', () => {
+  expect(parsed(`\n#${first}\n`)).toMatchObject([{ secret: `#${first}`, right: 'all' }]);
+});
+
+test.each([
+  ['# no token', 'it has no token'],
+  [`${first}\nshort`, 'line 2 must start with 16 to 512'],
+  [`${first} read`, 'line 1 may have only name=NAME and right=RIGHT'],
+  [`${first} rights=read`, 'line 1 may have only'],
+  [`${first} right=read right=all`, 'line 1 may have only'],
+  [`${first} right=reed`, 'line 1 needs one of the rights'],
+  [`${first} name=`, 'line 1 needs a name'],
+  [`${first}\n${first} right=read`, 'line 2 repeats a token with another right'],
+  [Array.from({ length: 101 }, (_, index) => first + index).join('\n'), 'more than 100 tokens'],
+])('an invalid file is refused without its tokens in the error (%#)', (text, problem) => {
+  expect(() => parsed(text)).toThrow(problem);
+  expect(() => parsed(text)).not.toThrow(first);
+});
+
+test('a client takes the first token, and another one only if its file has changed', async () => {
+  const path = join(await temporaryFolder(), 'token');
+  await writeFile(path, `# ours\n${first} name=app\n${second}`);
+  const file = new TokenFile(path);
+  expect([file.token, file.renew(first)]).toEqual([first, false]);
+  await writeFile(path, '');
+  expect([file.renew(first), file.token]).toEqual([false, first]);
+  await writeFile(path, second);
+  expect([file.renew(first), file.token]).toEqual([true, second]);
+  await rm(path);
+  expect([file.renew(first), file.renew(second)]).toEqual([true, false]);
+});

@@ -1,0 +1,128 @@
+import { generateKeyPairSync, X509Certificate } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { systemRandom, type Aead } from '@grp/core';
+import { testCertificate } from '@grp/testkit/certificate';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { recordingLogger } from '@grp/testkit/recording-logger';
+import { appPair, renewedPair, serverPair, teamCa } from '@grp/testkit/team-certificates';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { expect, test } from 'vitest';
+import { ClientPorts } from '../src/clients/client-ports.ts';
+import { Refusals } from '../src/clients/refusals.ts';
+import { checkRenewal, readTls, type TlsFiles } from '../src/clients/tls-files.ts';
+import { defineRole } from '../src/define-role.ts';
+import type { HostOptions } from '../src/host.ts';
+import { resolveOptions } from '../src/resolve-options.ts';
+
+type Contents = Readonly<Partial<Record<'tlsCert' | 'tlsKey' | 'tlsClientCa', string | Buffer>>>;
+
+async function saved(contents: Contents): Promise<Partial<HostOptions>> {
+  const folder = await temporaryFolder();
+  const all = Object.entries({ tlsCert: serverPair.cert, tlsKey: serverPair.key, tlsClientCa: teamCa, ...contents });
+  for (const [name, content] of all) await writeFile(join(folder, name), content, { mode: 0o600 });
+  return Object.fromEntries(all.map(([name]) => [name, join(folder, name)]));
+}
+
+const read = async (contents: Contents) => (await readTls(await saved(contents))) as TlsFiles;
+
+test.each<[string, (pem: string) => string | Buffer]>([
+  ['Windows line ends and a byte order mark', (pem) => `\uFEFF${pem.replaceAll('\n', '\r\n')}`],
+  ['UTF-16', (pem) => Buffer.from(`\uFEFF${pem}`, 'utf16le')],
+  ['indented lines', (pem) => pem.replaceAll(/^/gm, '    ')],
+  ['no last line end', (pem) => pem.trim()],
+  ['all in one line', (pem) => pem.replaceAll('\n', ' ')],
+  ['line ends as in JSON', (pem) => JSON.stringify(pem)],
+  ['text before it', (pem) => `Bag Attributes\n  friendlyName: Zoë\n${pem}`],
+])('TLS files with %s are read', async (_, form) => {
+  const files = { tlsCert: form(serverPair.cert), tlsKey: form(serverPair.key), tlsClientCa: form(teamCa) };
+  expect(await read(files)).toEqual(await read({}));
+});
+
+test('certificates may be DER, joined without a line end, in any order, or in one file with the key', async () => {
+  const both = serverPair.key + teamCa.trim() + serverPair.cert;
+  const files = await read({ tlsCert: both, tlsKey: both, tlsClientCa: teamCa.trim() + testCertificate });
+  expect([files.cert, files.key, files.ca].map(String)).toEqual([
+    serverPair.cert + teamCa,
+    serverPair.key,
+    teamCa + testCertificate,
+  ]);
+  expect(await read({ tlsClientCa: new X509Certificate(teamCa).raw })).toEqual(await read({}));
+});
+
+const otherType = generateKeyPairSync('ed25519').privateKey;
+
+test.each<[string, Contents]>([
+  ['is not that of the certificate', { tlsKey: renewedPair.key }],
+  ['is not that of the certificate', { tlsKey: otherType.export({ format: 'pem', type: 'pkcs8' }) }],
+  [
+    'needs a passphrase',
+    { tlsKey: otherType.export({ format: 'pem', type: 'pkcs8', cipher: 'aes-128-cbc', passphrase: 'tea time' }) },
+  ],
+  ['it is cut off', { tlsClientCa: teamCa + testCertificate.slice(0, 200) }],
+  ['is corrupt', { tlsClientCa: teamCa + testCertificate.replace(/\n.{40}/, '\n') }],
+])('TLS files are refused: %s (%#)', async (problem, contents) => {
+  await expect(read(contents)).rejects.toThrow(problem);
+});
+
+test('new TLS files are refused if they lock out the clients of the old ones', async () => {
+  const [old, now] = [await read({}), Date.parse('2050-01-01')];
+  const renew = async (contents: Contents, wallMs = now) => checkRenewal(old, await read(contents), wallMs);
+  await renew({ tlsCert: renewedPair.cert, tlsKey: renewedPair.key });
+  await expect(renew({ tlsCert: appPair.cert, tlsKey: appPair.key })).rejects.toThrow('not for servers');
+  await expect(renew({ tlsClientCa: appPair.cert })).rejects.toThrow('no root certificate');
+  const later = { ...old, cert: Buffer.from(testCertificate) }; // valid from 2026 to 2126
+  expect(() => checkRenewal(old, later, Date.parse('2021-01-01'))).toThrow('not valid yet');
+  expect(() => checkRenewal(later, old, Date.parse('2125-01-01'))).toThrow('has expired');
+  // A node whose certificate has expired can still get new tokens.
+  await renew({}, Date.parse('2125-01-01'));
+});
+
+const aead: Aead = { seal: (_key, _nonce, plaintext) => plaintext, open: (_key, _nonce, sealed) => sealed };
+
+async function clientsOf(given: Partial<HostOptions>): Promise<ClientPorts> {
+  const own = defineRole({ name: 'own', summary: '', port: { offset: 20, isOpenedByRole: true }, open: () => ({}) });
+  const options = await resolveOptions({ roles: [own()], ...given }, { aead, random: systemRandom() });
+  const clients = new ClientPorts(options, new ManualClock(), () => ({}));
+  clients.noteOpened();
+  return clients;
+}
+
+test('other hosts may reach the HTTP API with client certificates and no token', async () => {
+  const files = { ...(await saved({})), http: '0.0.0.0:0' };
+  expect((await clientsOf(files)).tokens.isNeeded).toBe(false);
+  await expect(clientsOf({ ...files, tlsClientCa: undefined })).rejects.toMatchObject({ code: 'NODE_TOKEN_NEEDED' });
+});
+
+test('a node warns if allow leaves a port for clients open to other hosts', async () => {
+  const [allow, bind, logger] = [['10.0.0.0/8'], '0.0.0.0:0', recordingLogger()];
+  expect((await clientsOf({ allow, bind, logger })).warning()?.reason).toMatch(/\(own\): add --allow-clients/);
+  expect(logger.events()).toContain('node.open-clients');
+  for (const given of [{ allow }, { bind }, { allow, bind, allowClients: allow }])
+    expect((await clientsOf(given)).warning()).toBeUndefined();
+  await expect(clientsOf({ allowClients: ['10.0.0.0/33'] })).rejects.toMatchObject({ code: 'NETWORK_CIDR_INVALID' });
+});
+
+test("clients are told the node's name only if its certificate has it", async () => {
+  const told = async (given: Partial<HostOptions>) => (await clientsOf(given)).named('127.0.0.1:7951');
+  const advertise = 'localhost:7946';
+  expect(await told({ advertise, ...(await saved({})) })).toBe('localhost:7951');
+  expect(await told({ advertise, ...(await saved({ tlsCert: appPair.cert, tlsKey: appPair.key })) })).toBe(
+    '127.0.0.1:7951',
+  );
+  expect(await told({ advertise })).toBe('127.0.0.1:7951');
+});
+
+test('all refusals are counted, and the log has each client once a minute and 20 lines at once', async () => {
+  const [clock, logger] = [new ManualClock(), recordingLogger()];
+  const refusals = new Refusals(clock, logger);
+  const refuse = (address: string): void => refusals.note({ port: 'http', address, reason: 'wrong-token' });
+  for (let count = 0; count < 50; count++) refuse('10.0.0.1');
+  expect(logger.lines).toHaveLength(1);
+  for (let count = 0; count < 50; count++) refuse(`10.0.1.${count}`);
+  expect(logger.lines).toHaveLength(20);
+  await clock.advance(60_000);
+  refuse('10.0.0.1');
+  expect(logger.lines.at(-1)).toMatchObject({ event: 'client.refused', address: '10.0.0.1', unlogged: 31 });
+  expect(refusals.samples()).toEqual([[{ port: 'http', reason: 'wrong-token' }, 101]]);
+});
