@@ -12,6 +12,7 @@ import {
   type MetaRequest,
   type MetaService,
 } from '@grp/dfs';
+import { withGate, type ClusterName } from '@grp/dfs/internal';
 import {
   createFileServer,
   DfsClient,
@@ -45,6 +46,7 @@ import { Access, S3Server, type ObjectStore } from '@grp/s3';
 import type { Swim } from '@grp/swim';
 import type { Network } from '@grp/transport-udp';
 import type { DfsSource } from './asked.ts';
+import { NodeGate } from './cluster-gate.ts';
 import type { DfsServerConfig } from './config.ts';
 import { forgetReplaced } from './departure.ts';
 import { NewDisk } from './new-disk.ts';
@@ -86,6 +88,7 @@ export class DfsPart {
   readonly limits: AgreedLimits;
   readonly group: HostedGroup;
   readonly peers: DfsPeers;
+  readonly gate: NodeGate;
   readonly service: MetaService;
   readonly client: DfsClient;
   readonly #local: DfsSource;
@@ -122,7 +125,8 @@ export class DfsPart {
   ) {
     const { name, clock, random, logger, own, recorder, report: onError } = context;
     this.#context = context;
-    const streams = encrypted(context, context.network.streams);
+    this.gate = new NodeGate(() => this.#clusterName(), logger);
+    const streams = withGate(encrypted(context, context.network.streams), this.gate);
     this.#streams = streams;
     this.store = store;
     this.peers = new DfsPeers(swim);
@@ -222,6 +226,14 @@ export class DfsPart {
       return { code: 'no-store', reason: 'its file server has not joined the store yet' };
     if (this.#openS3 === undefined) return this.limits.notReady() ?? this.#newDisk.notReady();
     return { code: 'starting', reason: 'its port for S3 clients is not open yet' };
+  }
+
+  #clusterName(): ClusterName {
+    const { label, wireName } = this.group;
+    const lineage = wireName.split('+')[1];
+    // A node without metadata may still take the lineage of the leader that adds it.
+    const isKnown = lineage !== undefined || this.meta.state.servers.size > 0;
+    return { label, lineage: isKnown ? (lineage ?? '') : undefined, isFork: false };
   }
 
   /** Not while the node starts, which a snapshot would delay. */
@@ -350,7 +362,7 @@ export class DfsPart {
 
   #openClient(options: Partial<ConstructorParameters<typeof DfsClient>[0]> = {}): DfsClient {
     const { peers } = this;
-    const { name, clock, own } = this.#context;
+    const { name, clock, own, logger } = this.#context;
     return new DfsClient({
       replicas: own.replicas ?? own.service?.replicasDefault,
       config: own.client ?? {},
@@ -365,6 +377,7 @@ export class DfsPart {
       store: this.store,
       incarnation: () => this.registration.incarnation,
       clock,
+      logger,
       onError: this.#context.report,
       onFatal: this.#context.fail,
       ...options,

@@ -119,7 +119,7 @@ function dfsMetrics(part: DfsPart, registry: Registry): void {
     grp_dfs_transfers: ['Transfers of blobs under way on this node.', ({ transfers }) => transfers],
     grp_dfs_server_events_total: [
       'What the file server did and refused.',
-      ({ counters }) => byLabel('event', counters),
+      ({ counters }) => byLabel('event', { ...counters, 'other-cluster': part.gate.refusedCount }),
     ],
   });
   registry.add(() => scrubber.counts, {

@@ -52,6 +52,7 @@ import {
 import { assertName, assertStoredName } from '../../names.ts';
 import { answering, isReply, resolving } from '../../port-checks.ts';
 import { refusalOf } from '../../request-types.ts';
+import { stayingInFork } from '../net/cluster.ts';
 import { transferConfig } from '../net/config.ts';
 import { Peers } from '../net/peer.ts';
 import { FrameBuffers } from '../store/frame-buffers.ts';
@@ -81,6 +82,7 @@ import {
 import { PutRun } from './put-run.ts';
 import { crcsOf, sourceOf } from './put-source.ts';
 import { ServerViews } from './server-views.ts';
+import { Waits } from './waits.ts';
 import { YoungGarbage } from './young-garbage.ts';
 
 const lateMs = 20;
@@ -90,6 +92,8 @@ const refusedMs = 2_000;
 
 /** To copy more would slow down large puts, and double their memory. */
 const copiedBytesMax = 65_536;
+
+const enoughServers = 'enough file servers, or for the leader to commit it';
 
 type Signal = AbortSignal | undefined;
 
@@ -133,11 +137,14 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const report = reporterOf({ onError: options.onError, logger });
     const plain = options.streams ?? (this.#dialed = dialStreams({ logger }));
     const streams = keyring === undefined ? plain : sealStreams({ streams: plain, keyring, clock, logger });
-    const peers = new Peers({ streams, config: transfer, clock });
+    const peers = new Peers({ streams: stayingInFork(streams, servers), config: transfer, clock });
     const here = { near, store, ...guardedHere(options, report) };
     const { onFatal = (cause) => report(callbackError('A transfer', cause)) } = options;
     const memory = { buffers: new FrameBuffers(), garbage: new YoungGarbage() };
-    this.#context = { peers, ...memory, servers, ...here, clock, random, config, transfer, onFatal };
+    // An idle client must not keep the process alive.
+    const idleClock = options.clock ?? systemClock({ keepsAlive: false });
+    const waits = new Waits(idleClock, options.logger);
+    this.#context = { peers, waits, ...memory, servers, ...here, clock, random, config, transfer, onFatal };
     this.#report = report;
     this.#events = new Events((cause) => report(callbackError('A listener', cause)), ['servers']);
     this.#meta = new MetaClient(this.#context);
@@ -145,8 +152,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     this.#named = new NamedReads(this.#context, this.#meta);
     this.#assertName = options.anyNames === true ? assertStoredName : assertName;
     this.#views = new ServerViews(this.#meta, {
-      // An idle client must not keep the process alive.
-      clock: options.clock ?? systemClock({ keepsAlive: false }),
+      clock: idleClock,
       near,
       stallMs: config.stallMs,
       onChange: (known) => this.#events.emit({ type: 'servers', servers: known }),
@@ -168,7 +174,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   ): Promise<PutFileResult> {
     this.#assertName(name);
     const checked = optionsOf('put', options, putChecks);
-    return this.#within('put', checked, (signal) => this.#put(name, from, checked, signal));
+    const put = this.#within('put', checked, (signal) => this.#put(name, from, checked, signal));
+    return this.#context.waits.during(put, `The put of ${name}`, is.bytes.holds(from) ? enoughServers : undefined);
   }
 
   async #put(
@@ -232,6 +239,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       const ended = (): Promise<unknown> => new Promise((resolve) => run.stream.once('close', resolve));
       this.#within('get', { timeoutMs }, ended).catch((cause: unknown) => run.fail(cause));
     }
+    this.#context.waits.whileOpen(run.stream, `The get of ${name}`);
     return fileStreamOf(run, this.#report);
   }
 
@@ -244,7 +252,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const checked = optionsOf('read', options, readChecks);
     const { clock } = this.#context;
     const startedAt = clock.now();
-    const content = await this.#within('read', checked, (signal) => this.#read(name, checked, signal));
+    const read = this.#within('read', checked, (signal) => this.#read(name, checked, signal));
+    const content = await this.#context.waits.during(read, `The read of ${name}`, 'a file server with a replica of it');
     this.#named.note(content.length, clock.now() - startedAt);
     if (checked.into === undefined) this.#context.garbage.note(content.length);
     return content;
@@ -376,6 +385,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     this.#cancelLate?.();
     this.#views.close();
     this.#meta.close();
+    this.#context.waits.stop();
     this.#events.close();
     this.#context.peers.close();
     await this.#dialed?.close();
@@ -423,8 +433,14 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     return {
       meta: this.#meta,
       signal: signal === undefined ? this.#runs.signal : anySignal([signal, this.#runs.signal]),
-      onFailed: (server: ServerId) => this.#views.failed(server),
-      onStalled: (server: ServerId) => this.#views.stalled(server),
+      onFailed: (server: ServerId): void => {
+        this.#context.waits.noteTrouble(server);
+        this.#views.failed(server);
+      },
+      onStalled: (server: ServerId): void => {
+        this.#context.waits.noteTrouble(server);
+        this.#views.stalled(server);
+      },
     };
   }
 
@@ -434,7 +450,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     wait: WaitOptions,
   ): Promise<Extract<MetaReply, { kind: Kind }>> {
     this.#views.keepCurrent();
-    return this.#within(request.kind, wait, (signal) => this.#meta.expect(kind, request, signal));
+    const answer = this.#within(request.kind, wait, (signal) => this.#meta.expect(kind, request, signal));
+    return this.#context.waits.during(answer, `A request (${request.kind})`, 'the leader of the file store');
   }
 
   /** Reports copies that were stored after the commit, several at a time. */

@@ -354,6 +354,7 @@ export class GetRun {
   }
 
   #push(part: Uint8Array): boolean {
+    this.#context.waits.noteContent();
     if (this.#options.into === undefined) {
       this.#context.garbage.note(part.length);
       return this.stream.pushOwn(part);

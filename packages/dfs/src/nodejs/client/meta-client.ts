@@ -18,6 +18,7 @@ import type { ServerId } from '../../model.ts';
 import type { Peers } from '../net/peer.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
+import type { Waits } from './waits.ts';
 import type { YoungGarbage } from './young-garbage.ts';
 import { finalFailure, unansweredError, type Failure } from '../../client/failure.ts';
 import { dfsError } from '../../errors.ts';
@@ -28,6 +29,7 @@ export interface ClientContext {
   /** Memory for the frames of puts. */
   readonly buffers: FrameBuffers;
   readonly garbage: YoungGarbage;
+  readonly waits: Waits;
   /** The first nodes to ask. */
   readonly servers: readonly string[];
   /** The metadata service in this process, asked before all others. */
@@ -130,7 +132,7 @@ export class MetaClient {
   }
 
   async #askAt(address: string, request: MetaRequest): Promise<MetaReply | Setback> {
-    const { local, peers } = this.#context;
+    const { local, peers, waits } = this.#context;
     let reply: MetaReply | undefined;
     const leader = this.#leader;
     try {
@@ -142,9 +144,14 @@ export class MetaClient {
     // The leader was asked first. If another node answers earlier, or the leader refuses, it is not the one to ask.
     const isRefused = reply === undefined || reply.kind === 'not-leader';
     if (this.#leader === leader && isRefused === (address === leader)) this.#leader = undefined;
-    if (reply === undefined) return { type: 'setback', outcome: 'unreached', problem: `${address} did not answer` };
-    if (reply.kind !== 'not-leader') return reply;
-    return { type: 'setback', outcome: 'refused', problem: `${address} does not lead`, leader: reply.leader };
+    if (reply !== undefined && reply.kind !== 'not-leader') {
+      waits.noteAnswer();
+      return reply;
+    }
+    const problem = `${address || 'this node'} ${reply === undefined ? 'did not answer' : 'does not lead'}`;
+    waits.noteSetback(address, problem);
+    if (reply === undefined) return { type: 'setback', outcome: 'unreached', problem };
+    return { type: 'setback', outcome: 'refused', problem, leader: reply.leader };
   }
 }
 

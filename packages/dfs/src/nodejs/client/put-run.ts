@@ -238,6 +238,7 @@ export class PutRun {
 
   #progress(stream: number, bytes: number): void {
     const { onProgress, put } = this.#options;
+    this.#context.waits.noteContent();
     if (onProgress === undefined) return;
     this.#taken.set(stream, bytes);
     const sorted = [...this.#taken.values()].toSorted((a, b) => b - a);

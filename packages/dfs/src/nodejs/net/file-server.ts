@@ -30,6 +30,7 @@ import { refusalOf } from '../../request-types.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import { FrameBuffers } from '../store/frame-buffers.ts';
 import { Budget } from './budget.ts';
+import { checkOf } from './cluster.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
 import { NamedGets } from './outgoing-get.ts';
 import { Peers } from './peer.ts';
@@ -190,7 +191,7 @@ function acceptPeers(
       count('connection-refused');
       return undefined;
     }
-    const connection = new ServerConnection(parts, (why) => {
+    const connection = new ServerConnection(parts, checkOf(streams, stream.peer, false), (why) => {
       connections.delete(connection);
       if (why === undefined) return;
       count(`cut-${why}`);

@@ -5,6 +5,7 @@ import { frameBytes } from '../store/config.ts';
 import type { FrameBuffer, FrameBuffers } from '../store/frame-buffers.ts';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { Ack } from '../../model.ts';
+import type { ClusterName } from './cluster.ts';
 
 // The bodies of frames, as tables of their fields in the order in which they are sent. All numbers are little-endian.
 const textBytesMax = 1_024;
@@ -126,6 +127,17 @@ export function decodeHello(bytes: Uint8Array): Hello | undefined {
   return magic === helloMagic ? (value as Hello) : undefined;
 }
 
+const cluster = body(record({ label: text, hasLineage: flag, lineage: text, isFork: flag }));
+
+export function encodeCluster({ lineage, ...name }: ClusterName): Uint8Array {
+  return cluster.encode({ ...name, hasLineage: lineage !== undefined, lineage: lineage ?? '' });
+}
+
+export function decodeCluster(bytes: Uint8Array): ClusterName | undefined {
+  const name = cluster.decode(bytes);
+  return name && { label: name.label, lineage: name.hasLineage ? name.lineage : undefined, isFork: name.isFork };
+}
+
 /** The bodies of the other frames with fields. */
 export const bodies = {
   error: body(record({ code: text, message: text })),
@@ -186,6 +198,11 @@ export const protocolVersion = 3;
 export const relayVersion = 2;
 /** From this version on, servers know the frame `namedGet`. */
 export const namedGetVersion = 3;
+/**
+ * From this version on, the frame after the hello names the cluster of its sender. It has the kind `cancel` and no request,
+ * which earlier versions ignore. A side that names no cluster says `protocolVersion`.
+ */
+export const namingVersion = 4;
 /** The largest body: a frame of content with its CRC and place. */
 export const bodyBytesMax = 4 * frameBytes + 256;
 

@@ -18,6 +18,7 @@ import {
   type WireCopy,
   type WireFrame,
 } from './frames.ts';
+import { checkOf } from './cluster.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
 import { awaitHello, keepAlive, Session } from './session.ts';
 
@@ -310,6 +311,7 @@ export class Peer {
     const connection: Connection = new Connection((onFrame, onGone) => {
       const session: Session = new Session({
         node,
+        cluster: checkOf(streams, this.address, true),
         windowBytes: config.windowBytes,
         buffers,
         seedOf: (request, index) => connection.seedOf(request, index),

@@ -4,6 +4,7 @@ import { encodeReply } from '../../codec.ts';
 import { dfsError } from '../../errors.ts';
 import type { BlobReader } from '../store/blob-reader.ts';
 import { deepDigest } from '../store/scrub.ts';
+import type { ClusterCheck } from './cluster.ts';
 import { awaitPut, fetchBlob } from './fetch-blob.ts';
 import { bodies, itemsMax, joined, kinds, type WireFrame } from './frames.ts';
 import { sendKeepalives, Session } from './session.ts';
@@ -30,13 +31,14 @@ export class ServerConnection implements TransferLine {
   /** When the peer last asked for a list. A client that has nothing else to send does this twice a second. */
   #heardAt: Millis = -Infinity;
 
-  constructor(parts: TransferParts, onGone: (why: string | undefined) => void) {
+  constructor(parts: TransferParts, cluster: ClusterCheck | undefined, onGone: (why: string | undefined) => void) {
     const { promise: gone, resolve: tellGone } = withResolvers<void>();
     this.parts = parts;
     this.gone = gone;
     this.#openedAt = parts.clock.now();
     this.session = new Session({
       node: parts.node,
+      cluster,
       windowBytes: parts.config.windowBytes,
       buffers: parts.buffers,
       seedOf: (request, index) => this.transfers.get(request)?.seedOf?.(index),

@@ -1,18 +1,22 @@
 import type { ByteStream, Clock, StreamEnd, StreamHandlers } from '@grp/core';
 import {
   bodies,
+  decodeCluster,
   decodeHello,
+  encodeCluster,
   encodeFrameHeader,
   encodeHello,
   FrameReader,
   joined,
   kinds,
+  namingVersion,
   protocolVersion,
   type FrameReaderOptions,
   type Hello,
   type Kind,
   type WireFrame,
 } from './frames.ts';
+import { isOtherCluster, type ClusterCheck, type ClusterName } from './cluster.ts';
 import type { TransferConfig } from './config.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
 
@@ -26,6 +30,9 @@ const queuedBytesMax = 12_582_912;
  */
 const queuedBytesHigh = 2_097_152;
 
+/** Answers to it are ignored: no request has this number. */
+const noRequest = 0;
+
 export interface SessionOptions {
   /** This side's id; empty for a client. */
   readonly node: string;
@@ -37,6 +44,7 @@ export interface SessionOptions {
   readonly seedOf?: FrameReaderOptions['seedOf'];
   /** See `FrameReaderOptions.memoryOf`. */
   readonly memoryOf?: FrameReaderOptions['memoryOf'];
+  readonly cluster?: ClusterCheck | undefined;
   readonly onHello?: (hello: Hello) => void;
   readonly onFrame: (frame: WireFrame, session: Session) => void;
   /** Called once. `why`: what the peer has done wrong, if anything. */
@@ -68,6 +76,10 @@ export class Session {
   #waiting: (() => void)[] = [];
   /** The hello of the other side. Undefined before it arrives. */
   peer: Hello | undefined;
+  /** A hello that waits for the name of its cluster. */
+  #hello: Hello | undefined;
+  /** A fork sends no request before the other side is known, because an older server would carry it out. */
+  #isHeld = false;
   #why: string | undefined;
   isClosed = false;
 
@@ -89,18 +101,22 @@ export class Session {
   /** Starts the connection. Frames that were queued before are sent after the hello. */
   attach(stream: ByteStream): void {
     this.#stream = stream;
-    const { node, windowBytes } = this.#options;
-    const body = encodeHello({ version: protocolVersion, node, windowBytes });
-    this.#out.unshift(
-      { bytes: encodeFrameHeader(kinds.hello, 0, body.length), onSent: undefined },
-      { bytes: body, onSent: undefined },
-    );
+    const { node, windowBytes, cluster } = this.#options;
+    const own = cluster?.own;
+    const hello = encodeHello({ version: own === undefined ? protocolVersion : namingVersion, node, windowBytes });
+    const parts = [encodeFrameHeader(kinds.hello, 0, hello.length), hello];
+    const name = own && encodeCluster(own);
+    if (name !== undefined) parts.push(encodeFrameHeader(kinds.cancel, noRequest, name.length), name);
+    const greeting = parts.map((bytes) => ({ bytes, onSent: undefined }));
+    this.#isHeld = own?.isFork === true;
+    if (this.#isHeld) return this.#write(greeting);
+    this.#out.unshift(...greeting);
     this.#schedule();
   }
 
   /** Too many bytes are queued. Content then waits for `writable`, but short answers do not. */
   get isBlocked(): boolean {
-    return this.#isFull || this.#queuedBytes >= queuedBytesHigh;
+    return this.#isFull || this.#isHeld || this.#queuedBytes >= queuedBytesHigh;
   }
 
   /** Resolves when more content may be sent, or the connection has ended. */
@@ -148,17 +164,34 @@ export class Session {
 
   #heard(frame: WireFrame): void {
     if (this.isClosed || this.#why !== undefined) return;
-    if (this.peer === undefined) {
-      const hello = frame.kind === kinds.hello ? decodeHello(joined(frame)) : undefined;
-      if (hello === undefined) return this.cut('no-hello');
-      this.peer = hello;
-      this.#options.onHello?.(hello);
-    } else this.#options.onFrame(frame, this);
+    if (this.peer !== undefined) return this.#options.onFrame(frame, this);
+    if (this.#hello !== undefined) {
+      const theirs = frame.kind === kinds.cancel ? decodeCluster(joined(frame)) : undefined;
+      return theirs === undefined ? this.cut('no-hello') : this.#admit(this.#hello, theirs);
+    }
+    const hello = frame.kind === kinds.hello ? decodeHello(joined(frame)) : undefined;
+    if (hello === undefined) this.cut('no-hello');
+    else if (hello.version >= namingVersion) this.#hello = hello;
+    else this.#admit(hello, undefined);
+  }
+
+  #admit(hello: Hello, theirs: ClusterName | undefined): void {
+    const { cluster, onHello } = this.#options;
+    const isRefused = isOtherCluster(cluster?.own, theirs, hello.node !== '');
+    cluster?.onNamed(theirs, isRefused);
+    if (isRefused) return this.cut('other-cluster');
+    this.peer = hello;
+    if (this.#isHeld) {
+      this.#isHeld = false;
+      this.#schedule();
+      this.#resumeWaiting();
+    }
+    onHello?.(hello);
   }
 
   /** The first frames of a turn of the event loop are sent almost at once. Later ones are sent together at its end. */
   #schedule(): void {
-    if (this.#isFlushing || this.#stream === undefined) return;
+    if (this.#isFlushing || this.#isHeld || this.#stream === undefined) return;
     this.#isFlushing = true;
     if (this.#hasFlushed) return;
     this.#hasFlushed = true;
@@ -286,8 +319,6 @@ const silentTicksMax = 6;
 const bytesPerTick = 50_000;
 /** A server disconnects idle peers after 30 s, so the client waits no longer either. */
 const patienceTicksMax = 60;
-/** Answers to it are ignored: no request has this number. */
-const noRequest = 0;
 
 /**
  * Closes a connection to a file server that no longer answers. After an outage, the kernel waits as long as the outage

@@ -1,0 +1,32 @@
+import type { Logger } from '@grp/core';
+import type { ClusterGate, ClusterName } from '@grp/dfs/internal';
+
+/** So many other clusters are named in the log, each once. */
+const loggedMax = 64;
+
+/** Names the cluster of this node on the connections of the file store, and counts those that are refused. */
+export class NodeGate implements ClusterGate {
+  refusedCount = 0;
+  readonly nameFor: () => ClusterName;
+  readonly #logger: Logger;
+  readonly #logged = new Set<string>();
+
+  constructor(name: () => ClusterName, logger: Logger) {
+    this.nameFor = name;
+    this.#logger = logger;
+  }
+
+  onNamed(address: string, theirs: ClusterName | undefined, isRefused: boolean): void {
+    if (!isRefused) return;
+    this.refusedCount++;
+    const cluster =
+      theirs === undefined
+        ? 'not named, so it has release 0.2.0 or an earlier one'
+        : `label "${theirs.label}", lineage ${theirs.lineage || 'none'}`;
+    if (this.#logged.has(cluster) || this.#logged.size === loggedMax) return;
+    this.#logged.add(cluster);
+    const hint =
+      'A connection of the file store was refused. This is normal for some seconds after a fork has started.';
+    this.#logger.log('warn', 'dfs.other-cluster', { address, cluster, hint });
+  }
+}

@@ -1,0 +1,73 @@
+// Whose cluster a connection reaches. A copy of a cluster has the addresses of the original in its metadata, so without
+// this check its puts and deletions would go there.
+import type { Streams } from '@grp/core';
+
+/** What a node says about its cluster when a connection begins. */
+export interface ClusterName {
+  readonly label: string;
+  /** That of the metadata's group. Empty: it has none. Undefined: this node has no metadata yet. */
+  readonly lineage: string | undefined;
+  /** The cluster is a fork, whose nodes all name it. So a node that names no cluster is one of the original. */
+  readonly isFork: boolean;
+}
+
+/** Names the own cluster, and learns what the other side has named. */
+export interface ClusterGate {
+  /** @param address the server that is called; undefined: a connection is accepted */
+  nameFor(address: string | undefined): ClusterName | undefined;
+  onNamed(address: string, theirs: ClusterName | undefined, isRefused: boolean): void;
+}
+
+/** The gate for one connection. */
+export interface ClusterCheck {
+  readonly own: ClusterName | undefined;
+  readonly onNamed: (theirs: ClusterName | undefined, isRefused: boolean) => void;
+}
+
+const gates = new WeakMap<Streams, ClusterGate>();
+
+/** The same streams. The clients and file servers that get them pass this gate on each connection. */
+export function withGate(streams: Streams, gate: ClusterGate): Streams {
+  const gated: Streams = {
+    self: streams.self,
+    dial: (to, handlers, options) => streams.dial(to, handlers, options),
+    onAccept: (accept) => streams.onAccept(accept),
+    close: () => streams.close(),
+  };
+  gates.set(gated, gate);
+  return gated;
+}
+
+/** Undefined: the streams have no gate. */
+export function checkOf(streams: Streams, address: string, isDialed: boolean): ClusterCheck | undefined {
+  const gate = gates.get(streams);
+  if (gate === undefined) return undefined;
+  const own = gate.nameFor(isDialed ? address : undefined);
+  return { own, onNamed: (theirs, isRefused) => gate.onNamed(address, theirs, isRefused) };
+}
+
+/** @param isServer false for a client, which needs to name no cluster */
+export function isOtherCluster(
+  own: ClusterName | undefined,
+  theirs: ClusterName | undefined,
+  isServer: boolean,
+): boolean {
+  if (own === undefined) return false;
+  if (theirs === undefined) return own.isFork && isServer;
+  return theirs.label !== own.label || (theirs.lineage ?? own.lineage) !== (own.lineage ?? theirs.lineage);
+}
+
+/**
+ * For the client of a program. If the servers that it was given are a fork, it stays there, although the fork may still
+ * list servers of the original. Otherwise it names no cluster, so that it also follows a recovery.
+ */
+export function stayingInFork(streams: Streams, given: readonly string[]): Streams {
+  if (gates.has(streams)) return streams;
+  let fork: ClusterName | undefined;
+  return withGate(streams, {
+    nameFor: (address = '') => (given.includes(address) ? undefined : fork),
+    onNamed(address, theirs) {
+      if (given.includes(address)) fork = theirs?.isFork === true ? theirs : undefined;
+    },
+  });
+}

@@ -1,0 +1,106 @@
+// Connections between clusters, and the warning of a client that waits.
+import type { Logger, Streams } from '@grp/core';
+import { createWorld } from '@grp/sim';
+import { expect, test } from 'vitest';
+import { createFileServer, DfsClient, Peers, transferConfig } from '../../src/nodejs/index.ts';
+import { stayingInFork, withGate, type ClusterName } from '../../src/nodejs/net/cluster.ts';
+import { encodeRequest } from '../../src/protocol.ts';
+import { openSimulated } from './simulated-folder.ts';
+
+const port = 7_952;
+const production: ClusterName = { label: '', lineage: '', isFork: false };
+const recovered = { ...production, lineage: '0000abcd' };
+const fork = { label: 'staging', lineage: '1234abcd', isFork: true };
+
+/** File servers that know no leader, and a host from which they are asked. Undefined: a node of release 0.2.0. */
+async function serversOf(names: Readonly<Record<string, ClusterName | undefined>>) {
+  const world = createWorld({ seed: 1 });
+  const asked: string[] = [];
+  const refused: string[] = [];
+  const named = (node: string, streams: Streams, name: ClusterName | undefined): Streams =>
+    name === undefined
+      ? streams
+      : withGate(streams, { nameFor: () => name, onNamed: (_, __, isRefused) => isRefused && refused.push(node) });
+  for (const [node, name] of Object.entries(names))
+    world.addNode(node, async (host) => {
+      const answer = async () => (asked.push(node), { kind: 'not-leader' } as const);
+      const streams = named(node, host.streams(port), name);
+      createFileServer({
+        node,
+        store: await openSimulated(host),
+        streams,
+        clock: host.clock,
+        incarnation: () => 1,
+        answer,
+      });
+    });
+  let own!: { readonly streams: Streams; readonly clock: Parameters<typeof openSimulated>[0]['clock'] };
+  world.addNode('caller', ({ streams, clock }) => void (own = { streams: streams(0), clock }));
+  await world.run(500);
+  const ask = async (streams: Streams, to: string, node = ''): Promise<void> => {
+    const peers = new Peers({ streams, node, clock: own.clock, config: transferConfig.defaults });
+    peers
+      .at(world.address(to, port))
+      .meta(encodeRequest({ kind: 'servers' }))
+      .catch(() => {});
+    await world.run(100);
+    peers.close();
+  };
+  return { world, own, asked, refused, named, ask };
+}
+
+test.each<[string, ClusterName | undefined, ClusterName | undefined, boolean]>([
+  ['the same cluster', production, production, true],
+  ['the same fork', fork, fork, true],
+  ['a node without metadata', { ...recovered, lineage: undefined }, recovered, true],
+  ['an older node', production, undefined, true],
+  ['an older node, in a recovered cluster', recovered, undefined, true],
+  ['another label', production, { ...production, label: 'staging' }, false],
+  ['another label, without metadata', { ...production, lineage: undefined }, fork, false],
+  ['another lineage', production, recovered, false],
+  ['a fork', production, fork, false],
+  ['an older node, in a fork', fork, undefined, false],
+])(
+  'a request in either direction between a node and %s arrives only within a cluster',
+  async (_, one, other, arrives) => {
+    const { own, asked, refused, named, ask } = await serversOf({ one, other });
+    await ask(named('caller', own.streams, one), 'other', 'caller');
+    await ask(named('caller', own.streams, other), 'one', 'caller');
+    expect(asked).toEqual(arrives ? ['other', 'one'] : []);
+    expect(refused.length >= 2).toBe(!arrives);
+  },
+);
+
+test.each([
+  [fork, ['given', 'same']],
+  [recovered, ['given', 'same', 'original', 'older']],
+])('the client of a program that was given %o asks %o', async (name, expected) => {
+  const { world, own, asked, ask } = await serversOf({
+    given: name,
+    same: name,
+    original: production,
+    older: undefined,
+  });
+  const streams = stayingInFork(own.streams, [world.address('given', port)]);
+  for (const to of ['given', 'same', 'original', 'older']) await ask(streams, to);
+  expect(asked).toEqual(expected);
+});
+
+test.each<[string, (client: DfsClient) => Promise<unknown>]>([
+  ['The put of a', (client) => client.put('a', Uint8Array.of(1))],
+  ['The read of a', (client) => client.read('a')],
+  ['The get of a', (client) => client.get('a').found],
+  ['A request (list)', (client) => client.list()],
+])('a client says once whom it waits for: %s', async (what, call) => {
+  const { world, own } = await serversOf({ up: production, down: production });
+  const [up, down] = [world.address('up', port), world.address('down', port)];
+  world.crash('down');
+  const warnings: unknown[] = [];
+  const logger: Logger = { log: (level, _, fields) => void (level === 'warn' && warnings.push(fields?.['message'])) };
+  const client = new DfsClient({ ...own, servers: [up, down], logger, random: world.random });
+  call(client).catch(() => {});
+  await world.run(11_000);
+  expect(warnings).toEqual([expect.stringContaining(`${what} has made no progress`)]);
+  for (const text of [`${up} does not lead`, `${down} did not answer`]) expect(warnings[0]).toContain(text);
+  await client.close();
+});
