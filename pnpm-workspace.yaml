@@ -59,9 +59,11 @@ catalog:
   '@oclif/plugin-autocomplete': 4.0.5
   '@oclif/plugin-help': 7.0.5
   '@types-oldest/node': npm:@types/node@20.19.43
+  '@types/cross-spawn': 6.0.6
   '@types/node': 24.19.2
   '@vitest/coverage-v8': 5.1.0
   croner: 11.1.0
+  cross-spawn: 7.0.6
   esbuild: 0.28.2
   etcd3: 1.1.2
   eventsource-parser: 4.1.3

@@ -16,7 +16,8 @@ if (argv.length === 1 && argv[0] === '--version') {
   console.log(`${name}/${version} ${process.platform}-${process.arch} node-${process.version}`);
   process.exit(0);
 }
-process.noDeprecation = true; // users of a command cannot do anything about its libraries
+// Users of a command cannot do anything about its libraries. With --no-deprecation, the property is read-only.
+Reflect.set(process, 'noDeprecation', true);
 module.enableCompileCache?.();
 const { runCli } = await import('../dist/main.js');
 process.exit(await runCli(argv, { root }));

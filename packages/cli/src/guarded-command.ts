@@ -1,5 +1,6 @@
-import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, type ChildProcess, type SpawnOptions } from 'node:child_process';
 import type { Socket } from 'node:net';
+import spawnOnWindows from 'cross-spawn';
 import { cliError } from './frame/errors.ts';
 import { exitCodeOfSignal } from './frame/exit.ts';
 
@@ -36,7 +37,7 @@ interface GuardedOptions {
 /** A command that does not outlive this process, however it ends. */
 export interface GuardedCommand {
   readonly child: ChildProcess;
-  /** Sends a signal to the command and to all that it has started. */
+  /** Sends a signal to the command and to all that it has started. Windows has no signals, and ends them at once. */
   readonly kill: (signal: NodeJS.Signals) => void;
   /** The exit code, or at least 128 if a signal has ended the command. @throws GrpError CLI_USAGE if it cannot start */
   readonly exitCode: Promise<number>;
@@ -53,7 +54,7 @@ export function startGuarded(
     : undefined;
   const child = isPosix
     ? spawn('/bin/sh', ['-c', gate, 'sh', command, ...args], { ...options, stdio: [...stdio, 'pipe'] })
-    : spawn(command, args, { ...options, stdio: [...stdio] });
+    : startOnWindows(command, args, { ...options, stdio: [...stdio] });
   const target = detached ? -(child.pid ?? 0) : (child.pid ?? 0);
   const start = child.stdio[3] as Socket | undefined;
   let problem = '';
@@ -84,14 +85,37 @@ export function startGuarded(
   return {
     child,
     kill(signal) {
+      if (!isPosix) return endOnWindows(child);
       for (const pid of detached ? [target] : withDescendants(target)) sendSignal(pid, signal);
     },
     exitCode,
   };
 }
 
+/** With these words, `cmd` removes the outer quotes of the next one, and runs the rest as a person has typed it. */
+const cmdWords = ['cmd', '/d', '/s', '/c'];
+
 /** The command that runs a line of the system's shell. */
-export const shell = (line: string): readonly string[] => (isPosix ? ['/bin/sh', '-c', line] : ['cmd', '/c', line]);
+export const shell = (line: string): readonly string[] =>
+  isPosix ? ['/bin/sh', '-c', line] : [...cmdWords, `"${line}"`];
+
+/** cross-spawn finds `.cmd` files, such as `npm`, and quotes their arguments for `cmd`. */
+function startOnWindows(command: string, args: readonly string[], options: SpawnOptions): ChildProcess {
+  const isLine = [command, ...args.slice(0, -1)].join(' ') === cmdWords.join(' ') && /^".*"$/s.test(args.at(-1) ?? '');
+  return isLine
+    ? spawn(command, args, { ...options, windowsVerbatimArguments: true })
+    : spawnOnWindows(command, args, options);
+}
+
+function endOnWindows(child: ChildProcess): void {
+  // Windows soon gives the id of an ended process to another one.
+  if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
+  try {
+    execFileSync('taskkill', ['/pid', String(child.pid), '/t', '/f'], { stdio: 'ignore', windowsHide: true });
+  } catch {
+    child.kill();
+  }
+}
 
 function sendSignal(pid: number, signal: NodeJS.Signals): void {
   if (pid === 0) return; // this would be our own group
@@ -104,7 +128,7 @@ function sendSignal(pid: number, signal: NodeJS.Signals): void {
 
 /** A process and all that it has started, itself last. */
 function withDescendants(pid: number): readonly number[] {
-  if (!isPosix || pid === 0) return [pid];
+  if (pid === 0) return [pid];
   let pairs: readonly (readonly number[])[] = [];
   try {
     const list = execFileSync('ps', ['-A', '-o', 'pid=,ppid='], { encoding: 'utf8' });

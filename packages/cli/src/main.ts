@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { readFileSync } from 'node:fs';
+import { homedir, userInfo } from 'node:os';
 import type { GrpError } from '@grp/core';
 import { isOn, wantsJson } from './frame/values.ts';
 import { jsonText } from './frame/output.ts';
@@ -20,6 +21,7 @@ export interface CliOptions {
  */
 export async function runCli(given: readonly string[], { root, pjson }: CliOptions): Promise<number> {
   guardPipes();
+  describeUser();
   const argv = await wordsFirst(given);
   // A starting node must not end when logs are rotated. Later it has its own listener.
   if (argv[0] === 'node' && argv[1] === 'start') process.on('SIGHUP', ignore);
@@ -46,6 +48,24 @@ export async function runCli(given: readonly string[], { root, pjson }: CliOptio
     process.exitCode = exitCodeBefore;
     await flushed(process.stdout);
     await flushed(process.stderr);
+  }
+}
+
+/**
+ * oclif asks the system for the user's shell and home, which fails for a user id without an entry in `/etc/passwd`. Such
+ * a user gets the values that `login` and container runtimes use.
+ */
+function describeUser(): void {
+  const lookUps = [
+    ['SHELL', userInfo, '/bin/sh'],
+    ['HOME', homedir, '/'],
+  ] as const;
+  for (const [name, lookUp, usual] of lookUps) {
+    try {
+      if (!process.env[name]) lookUp();
+    } catch {
+      process.env[name] = usual;
+    }
   }
 }
 

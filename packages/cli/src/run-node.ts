@@ -1,4 +1,4 @@
-import { writeFile, rename } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { type LogLevel, defined, systemClock } from '@grp/core';
@@ -199,5 +199,5 @@ async function writeReady(file: string, ready: ReadyDocument): Promise<void> {
   await makeFolder(dirname(file), { isPlain: true });
   const part = `${file}.${process.pid}.part`;
   await writeFile(part, `${JSON.stringify(ready)}\n`);
-  await rename(part, file);
+  await (await import('@grp/storage/node')).renameFile(part, file);
 }

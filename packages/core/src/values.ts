@@ -38,6 +38,7 @@ const problems: Readonly<Record<string, string>> = {
   EDQUOT: 'the quota is used up',
   ENAMETOOLONG: 'the name is too long',
   EADDRNOTAVAIL: 'this host has no such address',
+  ERR_ACCESS_DENIED: 'the permission model of Node.js (--permission) forbids it',
   ENOTFOUND: 'the name is unknown',
 };
 

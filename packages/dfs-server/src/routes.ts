@@ -194,6 +194,9 @@ function reachLines({ checking, notAsked = [], checked = [] }: Partial<CheckReac
       ? []
       : [`Now reading their copies: ${running.map((node) => sanitizeText(node)).join(', ')}.`]),
     ...notAsked.map(({ node, problem }) => `NOT checked: ${sanitizeText(node)}, because ${notAskedTexts[problem]}.`),
+    ...(notAsked.some(({ problem }) => problem === 'down')
+      ? ['If such a node is retired or lost, "grp node forget NAME" takes it off this list.']
+      : []),
     ...(running.length === 0
       ? []
       : ['The check has not ended. "grp dfs repair --status" shows what it finds. The state so far:']),

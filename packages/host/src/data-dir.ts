@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { createReadStream, lstatSync } from 'node:fs';
-import { rename, rm, stat, statfs, writeFile } from 'node:fs/promises';
+import { rm, stat, statfs, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import {
   decodeText,
@@ -34,14 +34,14 @@ export async function writeAtomically(file: string, text: string, options: { mod
     ),
   });
   const draft = `${file}.${process.pid}-${randomUUID().slice(0, 8)}.tmp`;
+  const { renameFile, syncFolder } = await import('@grp/storage/node');
   try {
     await writeFile(draft, text, { flag: 'wx', mode, flush: true });
-    await rename(draft, file);
+    await renameFile(draft, file);
   } catch (cause) {
     await rm(draft, { force: true });
     throw cause;
   }
-  const { syncFolder } = await import('@grp/storage/node');
   await syncFolder(dirname(file));
 }
 

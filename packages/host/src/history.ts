@@ -1,4 +1,4 @@
-import { appendFile, readFile, rename, stat, utimes, writeFile } from 'node:fs/promises';
+import { appendFile, readFile, stat, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Cancel, Clock, Logger } from '@grp/core';
 import type { NodeEventBody } from './http/events.ts';
@@ -276,7 +276,7 @@ class Part {
     this.#unwritten = [];
     try {
       if (this.#fileBytes + text.length > this.#halfMax) {
-        await rename(file, `${file}.old`);
+        await (await import('@grp/storage/node')).renameFile(file, `${file}.old`);
         this.#fileBytes = 0;
       }
       await appendFile(file, text, { mode: 0o600 });

@@ -1,12 +1,20 @@
 // Valid calls of what stores bytes: the disk, the log with its snapshots, and the blobs of the file store.
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { systemClock } from '../../../packages/core/src/index.ts';
 import { openBlobStore, scrub, type BlobStore } from '../../../packages/dfs/src/nodejs/index.ts';
 import { store as storeBlob } from '../../../packages/dfs/test/nodejs/store-support.ts';
 import { inspectLog, openLog, type Log } from '../../../packages/storage/src/index.ts';
-import { levelMark, lockFolder, makeFolder, nodeDisk, syncFolder } from '../../../packages/storage/src/nodejs/index.ts';
+import {
+  copyIfAbsent,
+  levelMark,
+  lockFolder,
+  makeFolder,
+  nodeDisk,
+  renameFile,
+  syncFolder,
+} from '../../../packages/storage/src/nodejs/index.ts';
 import {
   bytes,
   each,
@@ -64,6 +72,14 @@ export const blobStore = async (scene: Scene): Promise<BlobStore> =>
   opaque(await scene.shared('blobs', (own) => openBlobStore({ dataDir: own.folder() })));
 
 const ofOwner = 'Only the parts of the log call it.';
+
+const pathsOfSystem = { '0 huge': 'The error is that of the system.', '1 huge': 'The same.' };
+
+function oneFileOfTwo(scene: Scene): readonly string[] {
+  const folder = scene.folder();
+  writeFileSync(join(folder, 'a'), 'text');
+  return [join(folder, 'a'), join(folder, 'b')];
+}
 
 export const diskSubjects: readonly Subject[] = [
   subject<Opened<typeof nodeDisk>>({
@@ -142,6 +158,8 @@ export const diskSubjects: readonly Subject[] = [
     methods: 'It returns the function that unlocks.',
   },
   plain(makeFolder, (scene) => [scene.folder(), { isPlain: true }]),
+  { skipped: pathsOfSystem, ...plain(renameFile, oneFileOfTwo) },
+  { skipped: pathsOfSystem, ...plain(copyIfAbsent, oneFileOfTwo) },
   plain(syncFolder, (scene) => [scene.folder()]),
   subject<BlobStore, void>({
     entry: openBlobStore,

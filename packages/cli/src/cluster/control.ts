@@ -64,8 +64,7 @@ export async function observe(dir: string, node: ClusterNode): Promise<ObservedN
   const seen = { id, pid, roles, http, ports };
   const running = lookUp(pid);
   if (running === undefined || !isAlive(node)) return { ...seen, ...(await ended(dir, node)) };
-  if (running.paused || (running.startTicks === null && node.intended === 'paused'))
-    return { ...seen, state: 'paused' };
+  if (isPaused(node)) return { ...seen, state: 'paused' };
   const client = NodeClient.local(http, 1_000);
   const [status, members] = await Promise.all([
     client.get<NodeStatusDocument>('/v1/node/status').catch(() => undefined),
@@ -77,6 +76,12 @@ export async function observe(dir: string, node: ClusterNode): Promise<ObservedN
     return { ...seen, ...(await ended(dir, node)) };
   const alive = members?.members.filter((member) => member.status === 'alive').length;
   return { ...seen, state: status.state, ...defined({ alive }) };
+}
+
+/** Without /proc, the system does not tell, so the last command counts. */
+function isPaused({ pid, intended }: ClusterNode): boolean {
+  const running = lookUp(pid);
+  return running !== undefined && (running.startTicks === null ? intended === 'paused' : running.paused);
 }
 
 async function ended(dir: string, node: ClusterNode): Promise<Pick<ObservedNode, 'state' | 'exitCode'>> {
@@ -201,11 +206,11 @@ export async function bringDown(options: DownOptions): Promise<ClusterDocument> 
   return clusterDocument(dir, await requireState(dir));
 }
 
-/** Stops one process with SIGTERM (after SIGCONT if it is paused), then with SIGKILL. Resolves when it has ended. */
+/** Stops one process with SIGTERM (and SIGCONT, because it may be paused), then with SIGKILL. Resolves when it has ended. */
 async function stopProcess(mark: ProcessMark, timeoutMs: number): Promise<void> {
   if (timeoutMs > 0) {
     sendSignal(mark, 'SIGTERM');
-    if (lookUp(mark.pid)?.paused === true) sendSignal(mark, 'SIGCONT');
+    sendSignal(mark, 'SIGCONT');
     if (await waitFor(() => !isAlive(mark), { timeoutMs })) return;
   }
   sendSignal(mark, 'SIGKILL');
@@ -331,7 +336,7 @@ export async function heal(dir: string): Promise<Pick<PartitionResult, 'skipped'
 }
 
 async function block(state: ClusterState, addresses: (id: string) => readonly string[]): Promise<readonly string[]> {
-  const reachable = state.nodes.filter((node) => isAlive(node) && lookUp(node.pid)?.paused !== true);
+  const reachable = state.nodes.filter((node) => isAlive(node) && !isPaused(node));
   await Promise.all(
     reachable.map(({ id, http }) => NodeClient.local(http, 5_000).post('/v1/node/faults', { block: addresses(id) })),
   );

@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { execFile, spawn } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { existsSync } from 'node:fs';
-import { readdir, rename, rm, stat } from 'node:fs/promises';
+import { readdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
@@ -89,7 +89,7 @@ async function build(sources: string, folder: string): Promise<void> {
     const args = [vite, 'build', '--outDir', part, '--emptyOutDir'];
     await promisify(execFile)(process.execPath, args, { cwd: sources, env });
     await rm(folder, { recursive: true, force: true });
-    await rename(part, folder);
+    await (await import('@grp/storage/node')).renameFile(part, folder);
   } catch (cause) {
     // Several nodes start at once, and another one was faster.
     if (await isFresh(sources, folder)) return;

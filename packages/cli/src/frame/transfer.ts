@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { randomBytes } from 'node:crypto';
 import { constants, createReadStream, createWriteStream, rmSync, type Stats } from 'node:fs';
-import { access, lstat, open, readlink, rename, rm, stat, type FileHandle } from 'node:fs/promises';
+import { access, lstat, open, readlink, rm, stat, type FileHandle } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { GrpError, systemErrorCode, sanitizeText, unlessMissing, problemOf } from '@grp/core';
@@ -121,7 +121,7 @@ function fileTarget(replacement: Replacement): Target {
 
 async function replaced(draft: string, file: string): Promise<boolean> {
   try {
-    await rename(draft, file);
+    await (await import('@grp/storage/node')).renameFile(draft, file);
     return true;
   } catch (cause) {
     if (systemErrorCode(cause) !== 'EBUSY') throw cause;

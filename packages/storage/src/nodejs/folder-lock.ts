@@ -1,9 +1,10 @@
 import { createHash, randomUUID } from 'node:crypto';
-import { link, readFile, readlink, rename, rm, stat as statOf, writeFile } from 'node:fs/promises';
+import { readFile, readlink, rm, stat as statOf, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
 import { defined, defineErrors, systemErrorCode, unlessMissing, type GrpError } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
+import { copyIfAbsent, renameFile } from './file-names.ts';
 import { lockByKernel } from './kernel-lock.ts';
 import { hasEnded, openLivenessSocket, removeLivenessSocket } from './liveness-socket.ts';
 import { makeFolder } from './open-files.ts';
@@ -103,7 +104,7 @@ async function claimRecord(
   const holder = await claim(record, { lock: record, mine, hasKernelLock });
   if (holder !== undefined) return { holder };
   // Written after the record itself. Until then, an old copy says that no process holds the folder.
-  await rename(await writeDraft(record, mine), twinOf(record));
+  await renameFile(await writeDraft(record, mine), twinOf(record));
   return {
     async release() {
       // Only if it is still the record of this process. An operator may have removed it and started another process.
@@ -134,7 +135,7 @@ async function claim(record: string, claimant: Claimant): Promise<Partial<Holder
   const draft = await writeDraft(record, mine);
   try {
     for (let attempt = 0; attempt < 10; attempt++) {
-      if (await tryLink(draft, record)) return undefined;
+      if (await copyIfAbsent(draft, record)) return undefined;
       const judged = await readText(record);
       if (judged === undefined) continue; // it was just removed
       const holder = await readHolder(record);
@@ -147,7 +148,7 @@ async function claim(record: string, claimant: Claimant): Promise<Partial<Holder
       if (rival !== undefined) return rival;
       try {
         if ((await readText(record)) !== judged) continue;
-        await rename(draft, record);
+        await renameFile(draft, record);
         await removeLivenessSocket(lock, holder.socket);
         return undefined;
       } finally {
@@ -157,17 +158,6 @@ async function claim(record: string, claimant: Claimant): Promise<Partial<Holder
     return {};
   } finally {
     await rm(draft, { force: true });
-  }
-}
-
-/** Creates `to` with the content of `from` in one step. False: `to` exists. */
-async function tryLink(from: string, to: string): Promise<boolean> {
-  try {
-    await link(from, to);
-    return true;
-  } catch (cause) {
-    if (systemErrorCode(cause) === 'EEXIST') return false;
-    throw cause;
   }
 }
 
@@ -292,6 +282,11 @@ const diskError = defineErrors({
     message: 'The disk failed ($operation of $file: $problem).',
     hint: 'The disk may be damaged: check the system log.',
   },
+  DISK_NOT_PERMITTED: {
+    kind: 'usage',
+    message: 'The permission model of Node.js forbids the $operation of $file.',
+    hint: 'Start Node.js without --permission. With it, a program cannot fsync, whatever else it may do.',
+  },
   DISK_LOCKED: {
     kind: 'conflict',
     message: '$folder is in use by process $pid on $host.',
@@ -304,6 +299,7 @@ export function translated(cause: unknown, operation: string, file: string): Grp
   const problem = systemErrorCode(cause) ?? String(cause);
   const context = { operation, file, problem };
   if (problem === 'ENOENT') return diskError('DISK_NOT_FOUND', { context, cause });
+  if (problem === 'ERR_ACCESS_DENIED') return diskError('DISK_NOT_PERMITTED', { context, cause });
   // A failed sync has lost data, even if the error says that the disk is full. So waiting does not help.
   const isFull = (problem === 'ENOSPC' || problem === 'EDQUOT') && !operation.startsWith('sync');
   if (isFull) return diskError('DISK_FULL', { context, cause });

@@ -5,6 +5,7 @@
  *
  * @module
  */
+export { copyIfAbsent, renameFile } from './file-names.ts';
 export { lockFolder } from './folder-lock.ts';
 export { levelMark, type LevelMark } from './level-mark.ts';
 export { nodeDisk, type NodeDisk, type NodeDiskOptions } from './node-disk.ts';

@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path';
 import { systemErrorCode } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 import { decodeLevelMark, encodeLevelMark, levelMarkName } from '../container.ts';
+import { whenReleasedSync } from './file-names.ts';
 
 /**
  * A file in a log that names the format level of its entries. A release that cannot read this level refuses to open the
@@ -40,11 +41,11 @@ export function levelMark(folder: string): LevelMark {
     write(level) {
       checkValue('levelMark.write', 'level', level, is.whole({ min: 1, max: 255 }));
       writeFileSync(`${file}.tmp`, encodeLevelMark(level), { mode: 0o600, flush: true });
-      renameSync(`${file}.tmp`, file);
+      whenReleasedSync(() => renameSync(`${file}.tmp`, file));
       syncFolder();
     },
     remove() {
-      rmSync(file, { force: true });
+      whenReleasedSync(() => rmSync(file, { force: true }));
       syncFolder();
     },
   };

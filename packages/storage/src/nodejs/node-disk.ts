@@ -4,6 +4,7 @@ import { promisify } from 'node:util';
 import { GrpError, invariant, InvariantError, type Disk, unlessMissing } from '@grp/core';
 import { checkOptions, checkValue, is, type Check } from '@grp/core/edge';
 import { wholeCheck } from '../checks.ts';
+import { renameFile, whenReleased } from './file-names.ts';
 import { translated, isLockFile, lockFolder } from './folder-lock.ts';
 import { makeFolder, OpenFiles, syncFolder, type OpenFile } from './open-files.ts';
 
@@ -108,7 +109,7 @@ function diskIn(path: string, { sync = 'background' }: NodeDiskOptions): NodeDis
         await makeFolder(dirname(target));
         // Windows refuses to replace a file that is open.
         await Promise.all([files.release(to), durable.release(to)]);
-        await fs.promises.rename(join(folder, from), target);
+        await renameFile(join(folder, from), target);
         for (const opened of [files, durable]) {
           opened.drop(from);
           opened.drop(to);
@@ -116,7 +117,8 @@ function diskIn(path: string, { sync = 'background' }: NodeDiskOptions): NodeDis
       }),
     remove: (file) =>
       does('remove', file, async () => {
-        await fs.promises.unlink(join(folder, file)).finally(() => [files, durable].forEach((one) => one.drop(file)));
+        const unlink = (): Promise<void> => fs.promises.unlink(join(folder, file));
+        await whenReleased(unlink).finally(() => [files, durable].forEach((one) => one.drop(file)));
       }),
     size: (file) => does('size', file, () => size(folder, file, [files, durable])),
     list: (prefix) => does('list', prefix, () => list(folder, prefix)),

@@ -1,9 +1,9 @@
 import { createHash, randomBytes } from 'node:crypto';
-import { link, readFile, rm, writeFile } from 'node:fs/promises';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { causeText, systemErrorCode, unlessMissing } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
-import { makeFolder } from '@grp/storage/node';
+import { copyIfAbsent, makeFolder } from '@grp/storage/node';
 import { fromBase64, toBase64 } from '../encoding.ts';
 import { trackerError } from '../errors.ts';
 import { checkName } from '../names.ts';
@@ -38,9 +38,7 @@ async function create(dataDir: string, file: string): Promise<string> {
   const draft = `${file}.${randomBytes(8).toString('hex')}`;
   try {
     await writeFile(draft, `${toBase64(randomBytes(32))}\n`, { mode: 0o600, flush: true });
-    await link(draft, file);
-  } catch (cause) {
-    if (systemErrorCode(cause) !== 'EEXIST') throw cause;
+    await copyIfAbsent(draft, file);
   } finally {
     await rm(draft, { force: true });
   }
