@@ -27,6 +27,7 @@ const messageEvent = `{ readonly type: 'message'; readonly group: string; readon
 const annotate = `{ readonly kind: 'annotate'; readonly name: any; readonly version: any; readonly attributes: any } |`;
 const newRequests = `${annotate} { readonly kind: 'browse'; readonly prefix: any; readonly limit: any } |`;
 const forgetServer = `{ readonly kind: 'forget-server'; readonly node: any } |`;
+const setReplicas = `{ readonly kind: 'set-replicas'; readonly replicas: any; readonly blobs: any } |`;
 const laterWarnings = "'certificate', 'replicas', 'other-group', 'unfounded', 'retiring'";
 const keepBlobs = `{ readonly kind: 'keep-blobs'; readonly reader: any; readonly blobs: any } |`;
 const newReplies = `{ readonly kind: 'browsed'; readonly versions: any; readonly prefixes: any; readonly more: any } |`;
@@ -430,6 +431,10 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       before: 'interface Setback {',
       after: 'interface Setback { readonly isCause?: boolean | undefined;',
     },
+  ],
+  cd3d4ef: [
+    { file: 'dfs/src/messages', before: 'type MetaRequest =', after: `type MetaRequest = ${setReplicas}` },
+    { file: 'dfs/src/meta/commands', before: 'type Command =', after: `type Command = ${setReplicas}` },
     // TypeScript cannot compare these types with themselves.
     { file: 'kv/src/backend', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },
     { file: 'kv/src/service', before: 'Promise<Carried<Request>>', after: 'Promise<any>' },

@@ -20,7 +20,8 @@ export const releaseLevels: Readonly<Record<string, number>> = {
   b3ef1ef1: 1,
   '508310f0': 2,
   ceb86d0e: 3,
-  today: 4,
+  cd3d4ef7: 4,
+  today: 5,
 };
 
 /**
