@@ -286,11 +286,14 @@ class Client implements TrackerClient {
     const command = make();
     const answer = this.#ask((caller) => ({ type: 'request', caller, command, timeoutMs }), signal);
     if (command.do !== 'join') return answer;
-    // The tracker ends a join that waits for its view when this client says goodbye.
-    return answer.catch((cause: Partial<GrpError>) => {
-      const isEnded = this.state === 'stopped' && cause.code === 'TRACKER_NOT_MEMBER';
-      throw isEnded ? trackerError('TRACKER_CLIENT_STOPPED') : cause;
-    });
+    // After `close`, this client is no member, whether the tracker has admitted it before its goodbye or not.
+    return answer.then(
+      (joined) => (this.state === 'stopped' ? Promise.reject(trackerError('TRACKER_CLIENT_STOPPED')) : joined),
+      (cause: Partial<GrpError>) => {
+        const isEnded = this.state === 'stopped' && cause.code === 'TRACKER_NOT_MEMBER';
+        throw isEnded ? trackerError('TRACKER_CLIENT_STOPPED') : cause;
+      },
+    );
   }
 
   async join(group: string, options?: JoinOptions): Promise<JoinedGroup> {
