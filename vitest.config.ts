@@ -1,22 +1,27 @@
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import { longFiles } from './scripts/long-files.ts';
 import { LongestFirst } from './scripts/longest-first.ts';
+import { filesOf, type Step } from './scripts/test-steps.ts';
 
 const conditions = ['@grp/source', 'node', 'import', 'default'];
 const sources = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
 // Node.js loads the modules itself. Vite would make each use of an import a call, which costs 15 % in simulations.
 const native = { experimental: { viteModuleRunner: false, nodeLoader: false }, execArgv: sources };
 
-// A file that is named on the command line runs also if it is long.
-const leftOut = process.env['TEST_BUILT'] && !process.env['GRP_LONG'] ? [...longFiles] : [];
+const step = (process.env['TEST_STEP'] ?? 'named') as Step;
+delete process.env['TEST_STEP']; // some tests start vitest themselves
+const files = filesOf(step);
 
 export default defineConfig({
   resolve: { conditions },
   ssr: { resolve: { conditions, externalConditions: conditions } },
   test: {
     disableConsoleIntercept: true, // oclif's output capture sees nothing otherwise
-    reporters: ['default', './scripts/closing-line.ts', './scripts/watchdog.ts'],
+    reporters: [
+      step === 'named' ? 'default' : './scripts/progress.ts',
+      './scripts/closing-line.ts',
+      './scripts/watchdog.ts',
+    ],
     sequence: { sequencer: LongestFirst },
     coverage: { provider: 'v8', include: ['packages/*/src/**/*.ts'] },
     projects: [
@@ -25,8 +30,7 @@ export default defineConfig({
         test: {
           name: 'unit',
           ...native,
-          include: ['packages/*/test/**/*.test.ts', 'scripts/test/**/*.test.ts'],
-          exclude: ['**/*.e2e.test.ts', ...leftOut],
+          ...files.unit,
           testTimeout: 180_000, // simulations take five times as long on a busy machine
           hookTimeout: 60_000,
           expect: { poll: { timeout: 60_000, interval: 20 } },
@@ -41,8 +45,7 @@ export default defineConfig({
         test: {
           name: 'e2e',
           ...native,
-          include: ['packages/*/test/**/*.e2e.test.ts', 'scripts/test/**/*.e2e.test.ts'],
-          exclude: leftOut,
+          ...files.e2e,
           pool: 'forks',
           globalSetup: './scripts/test-run.ts',
           setupFiles: './scripts/test-file.ts',
@@ -52,7 +55,8 @@ export default defineConfig({
           },
           maxWorkers: 5,
           isolate: false, // as above
-          retry: process.env['GRP_NO_RETRY'] ? 0 : 1, // the last lines of a run name each test that needed it
+          // The last lines of a run name each test that needed a second try.
+          retry: step === 'first' || process.env['GRP_NO_RETRY'] ? 0 : 1,
           chaiConfig: { truncateThreshold: 250 }, // those lines show only the message, so it must contain the values
           testTimeout: 120_000,
           hookTimeout: 60_000,

@@ -12,6 +12,7 @@ export interface Manifest {
   readonly engines?: Readonly<Record<string, string>>;
   readonly scripts?: Readonly<Record<string, string>>;
   readonly dependencies?: Readonly<Record<string, string>>;
+  readonly devDependencies?: Readonly<Record<string, string>>;
   readonly optionalDependencies?: Readonly<Record<string, string>>;
   readonly exports?: Readonly<Record<string, unknown>>;
 }
@@ -90,4 +91,19 @@ export function publicPackages(root: string): readonly PublicPackage[] {
     .map((name) => join(root, 'packages', name))
     .map((folder) => ({ folder, manifest: readManifest(folder) }))
     .filter(({ manifest }) => manifest.private !== true);
+}
+
+/** For each folder in `packages`, the folders whose code it or its tests run: its own, and all that it needs. */
+export function workspaceNeeds(root: string): ReadonlyMap<string, ReadonlySet<string>> {
+  const names = readdirSync(join(root, 'packages')).toSorted();
+  const manifests = new Map(names.map((name) => [name, readManifest(join(root, 'packages', name))]));
+  const ours = (dependencies: object = {}): readonly string[] =>
+    Object.keys(dependencies).flatMap((name) => /^@grp\/(.+)/.exec(name)?.slice(1) ?? []);
+  return new Map(
+    names.map((name) => {
+      const needs = new Set([name, ...ours(manifests.get(name)?.devDependencies)]);
+      for (const one of needs) for (const further of ours(manifests.get(one)?.dependencies)) needs.add(further);
+      return [name, needs.add('testkit')];
+    }),
+  );
 }

@@ -14,12 +14,14 @@ const tasks = {
   docs: [['node', ...sources, 'scripts/docs.ts']],
   site: [['node', ...sources, 'packages/console/bin/site.ts']],
   grp: [['node', ...grp]],
+  check: [['node', ...sources, 'scripts/check.ts']],
   test: [['vitest', 'run']],
+  'test:rest': [['vitest', 'run']],
   build: [['turbo', 'run', 'build']],
   turbo: [['turbo']],
   changeset: [['changeset']], // it starts pnpm
-  bench: [['node', ...sources, 'scripts/run-program.ts', 'bench']],
-  soak: [['node', ...sources, 'scripts/run-program.ts', 'soak']],
+  bench: [['node', ...sources, 'scripts/bench.ts']],
+  soak: [['node', ...sources, 'scripts/soak.ts']],
   verify: [
     ['oxfmt', '--check', '.'],
     ['oxlint', '--deny-warnings'],
@@ -54,24 +56,28 @@ if (task === undefined || !Object.hasOwn(tasks, task))
 
 // How hints spell the command, for whoever types it through npm.
 const invocation = ['grp', 'demo'].includes(task) ? { GRP_INVOCATION: 'npm run grp --' } : {};
-// All tests together start the installed command some thousand times. A single file is quicker from sources.
-const isWholeTest = task === 'test' && rest.length === 0;
-const steps = isWholeTest ? [...tasks.build, ...tasks.test] : tasks[task];
+// The steps of tests start the installed command. A file that the command line names is quicker from sources.
+const testStep = task === 'test:rest' ? 'rest' : task === 'test' && rest.length === 0 ? 'first' : undefined;
+const steps = testStep === undefined ? tasks[task] : [...tasks.build, ...tasks[task]];
 const env = {
   ...setUp({ needsSite: !['grp', 'demo'].includes(task) }),
   ...invocation,
-  ...(isWholeTest && { TEST_BUILT: '1' }),
+  ...(testStep !== undefined && { TEST_BUILT: '1', TEST_STEP: testStep }),
 };
 for (const [position, [command, ...args]] of steps.entries()) {
   const last = position === steps.length - 1;
-  if (task === 'verify') process.stderr.write(`\n› ${command} ${args.join(' ')}\n`);
+  if (task === 'verify' || testStep !== undefined)
+    process.stderr.write(`\n› ${position + 1}/${steps.length} ${command} ${args.join(' ')}\n`);
   const code = await run(command, last ? [...args, ...rest] : args);
   if (code !== 0) process.exit(code);
 }
 
 function run(command, args) {
   return new Promise((resolve) => {
-    const child = spawn(command, args, { cwd: root, env, stdio: 'inherit', shell: windows });
+    // On Windows, the tools are `.cmd` files, which only a shell starts. It would split an argument at its spaces.
+    const needsShell = windows && command !== 'node';
+    const words = needsShell ? args.map((word) => `"${word.replaceAll('"', '""')}"`) : args;
+    const child = spawn(command, words, { cwd: root, env, stdio: 'inherit', shell: needsShell });
     // On a terminal the child gets Ctrl-C itself; a signal sent to this process alone must be handed on.
     const forward = (signal) => {
       if (!process.stdin.isTTY || signal !== 'SIGINT') child.kill(signal);

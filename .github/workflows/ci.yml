@@ -43,21 +43,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        soak:
-          [
-            '',
-            long-tests,
-            histories,
-            upgrades,
-            mistakes,
-            node-versions,
-            release,
-            site,
-            deployments,
-            hosts,
-            operators,
-            years,
-          ]
+        soak: ['', long-tests, histories, upgrades, mistakes, node-versions, release, deployments, hosts, seeds, years]
     env:
       GRP_NO_RETRY: '1' # a second try can hide a race
       SOAK: ${{ matrix.soak }}

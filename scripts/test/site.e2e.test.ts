@@ -1,4 +1,4 @@
-// The site in a browser, opened as files. The API reference takes too long for this test: `npm run soak -- site` has it.
+// The site in a browser, opened as files. The API reference takes too long for this test: `site-api.e2e.test.ts` has it.
 import { globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

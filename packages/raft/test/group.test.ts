@@ -1,4 +1,4 @@
-// A group that looks after itself, on simulated hosts. `npm run soak -- operators` plays many more seeds.
+// A group that looks after itself, on simulated hosts. `npm run soak -- seeds operators` plays many more seeds.
 import { assertSeeds, runSeeds } from '@grp/sim';
 import { isLong, scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';

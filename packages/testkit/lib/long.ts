@@ -1,7 +1,7 @@
-/** `npm run soak -- long-tests` sets this. `npm test` leaves out what is slow and rarely fails. */
+/** `npm run soak -- long-tests` sets this. `.ci/run` leaves out what is slow and rarely fails. */
 export const isLong: boolean = process.env['GRP_LONG'] !== undefined;
 
-/** So many seeds or rounds in the long run, and a quarter of them in `npm test`. */
+/** So many seeds or rounds in the long run, and a quarter of them in `.ci/run`. */
 export function scaled(count: number): number {
   return isLong ? count : Math.ceil(count / 4);
 }

@@ -1,8 +1,8 @@
-// `npm run soak -- long-tests`: the tests that `npm test` leaves out or shortens. These are the files of `longFiles`, and
+// `npm run soak -- long-tests`: the tests that `.ci/run` leaves out or shortens. These are the files of `longFiles`, and
 // those that import `@grp/testkit/long`.
 import { spawnSync } from 'node:child_process';
 import { globSync, readFileSync } from 'node:fs';
-import { longFiles } from '../../long-files.ts';
+import { longFiles } from '../../test-steps.ts';
 
 const shortened = globSync('{packages/*,scripts}/test/**/*.test.ts').filter((file) =>
   readFileSync(file, 'utf8').includes("from '@grp/testkit/long'"),

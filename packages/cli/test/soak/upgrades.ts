@@ -1,147 +1,36 @@
 // Three nodes with a chat and a file store go between two releases, for each pair of releases: up, with a node that is late,
 // down, and with an emptied node. After each step, every node that serves must give every message and byte, and refuse the
-// private room to a stranger.
+// private room to a stranger. From 0.1.0 on, no node may find the replicas of two releases different.
 //
 //   npm run soak -- upgrades [--pair OLDER,NEWER]… [--checkout NAME=FOLDER]… [--cache FOLDER] [--base-port N]
 //
 // The releases are packed from the git history, which takes some minutes the first time. --checkout runs one from its sources.
 import assert from 'node:assert/strict';
-import { spawn, type ChildProcess } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
-import { once } from 'node:events';
-import { closeSync, globSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { globSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { ChatClient } from '@grp/chat';
 import { askS3, type S3Key } from '../released/objects.ts';
+import {
+  addressOf,
+  ask,
+  Cluster,
+  eventually,
+  http,
+  lead,
+  nodes,
+  patienceMs,
+  values,
+  type Name,
+} from './support/mixed-cluster.ts';
+import { compareReplicas } from './support/mixed-replicas.ts';
 import { packRelease, releaseIn, releaseLevels, type Release } from './support/releases.ts';
 
-const { values } = parseArgs({
-  options: {
-    pair: { type: 'string', multiple: true },
-    checkout: { type: 'string', multiple: true, default: [] },
-    cache: { type: 'string', default: join(tmpdir(), 'grp-releases') },
-    'base-port': { type: 'string', default: '21600' },
-  },
-});
-const nodes = ['a', 'b', 'c'] as const;
-type Name = (typeof nodes)[number];
-const offsets = { base: 0, raft: 4, chat: 5, http: 7, s3: 9 };
 const groups = ['chat', 'dfs-meta'];
 const password = 'correct horse battery';
-const patienceMs = 120_000;
 /** A server that was let in has the first entries within this time. */
 const keptOutMs = 10_000;
-
-function addressOf(name: Name, port: keyof typeof offsets): string {
-  return `127.0.0.1:${Number(values['base-port']) + 10 * nodes.indexOf(name) + offsets[port]}`;
-}
-
-/** Repeats `attempt` until it succeeds. A failed assertion is a wrong answer, and ends the run at once. */
-async function eventually<Value>(attempt: () => Promise<Value>): Promise<Value> {
-  for (const deadline = Date.now() + patienceMs; ; await sleep(250))
-    try {
-      return await attempt();
-    } catch (cause) {
-      if (cause instanceof assert.AssertionError || Date.now() > deadline) throw cause;
-    }
-}
-
-/** @throws Error with the text of the answer, unless it has succeeded */
-async function http(name: Name, path: string, init: RequestInit = {}): Promise<Response> {
-  const response = await fetch(`http://${addressOf(name, 'http')}${path}`, {
-    ...init,
-    signal: AbortSignal.timeout(60_000),
-  });
-  if (!response.ok) throw new Error(`${name} ${path}: ${response.status} ${await response.text()}`);
-  return response;
-}
-
-async function ask(name: Name, path: string, body?: object): Promise<Record<string, unknown>> {
-  const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-  return (await (await http(name, path, body && post)).json()) as Record<string, unknown>;
-}
-
-/** The processes. */
-class Cluster {
-  readonly folder = mkdtempSync(join(tmpdir(), 'grp-upgrades-'));
-  readonly #children = new Map<Name, ChildProcess>();
-  readonly #levels = new Map<Name, number>();
-  /** Commit ea23c49 needs a cluster file to create a group. */
-  readonly #founding: readonly string[] = ['--expect', '3'];
-
-  constructor(needsFile: boolean) {
-    if (!needsFile) return;
-    const servers = nodes.map((name) => [name, { client: addressOf(name, 'chat'), peer: addressOf(name, 'raft') }]);
-    const file = join(this.folder, 'cluster.json');
-    writeFileSync(file, JSON.stringify({ servers: Object.fromEntries(servers) as object }));
-    this.#founding = ['--cluster-config', file];
-  }
-
-  launch(name: Name, { command: [program, ...first], level }: Release): ChildProcess {
-    const seeds = nodes.map((one) => addressOf(one, 'base')).join(',');
-    const place = ['--name', name, '--bind', addressOf(name, 'base'), '--data-dir', join(this.folder, name)];
-    const s3 = level >= 2 ? ['--s3', addressOf(name, 's3')] : [];
-    const args = [...first, 'node', 'start', '--role', 'chat,dfs', '--join', seeds, ...place, ...this.#founding, ...s3];
-    const log = openSync(join(this.folder, `${name}.log`), 'a');
-    const child = spawn(program, args, { cwd: this.folder, stdio: ['ignore', log, log] });
-    closeSync(log);
-    this.#children.set(name, child);
-    this.#levels.set(name, level);
-    return child;
-  }
-
-  async ready(name: Name): Promise<void> {
-    await eventually(() => {
-      assert.equal(this.#children.get(name)?.exitCode, null, `${name} has ended:\n${this.logOf(name).slice(-2_000)}`);
-      return http(name, '/readyz');
-    });
-  }
-
-  async stop(name: Name, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
-    const child = this.#children.get(name);
-    if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
-    child.kill(signal);
-    await once(child, 'exit');
-  }
-
-  /** Starts these nodes again with a release, one after the other. */
-  async roll(names: readonly Name[], release: Release): Promise<void> {
-    for (const name of names) {
-      await this.#untilMayStop(name);
-      await this.stop(name);
-      this.launch(name, release);
-      await this.ready(name);
-    }
-  }
-
-  /** Every node must allow the stop, whichever release it has. Previews cannot be asked. */
-  async #untilMayStop(name: Name): Promise<void> {
-    if (this.#children.get(name)?.exitCode !== null || Math.min(...this.#levels.values()) < 3) return;
-    for (const asked of nodes)
-      await eventually(async () => {
-        const { mayStop, obstacles } = await ask(asked, `/v1/node/check-stop?name=${name}`);
-        if (mayStop !== true) throw new Error(`${asked} forbids to stop ${name}: ${JSON.stringify(obstacles)}`);
-      });
-  }
-
-  /** Starts a node with a release that must refuse its folder. */
-  async expectRefusedFolder(name: Name, release: Release): Promise<void> {
-    await this.stop(name);
-    const child = this.launch(name, release);
-    await eventually(async () => {
-      assert.equal(await http(name, '/readyz').catch(() => undefined), undefined, 'the older release is ready');
-      if (child.exitCode === null) throw new Error('the older release still runs');
-    });
-    assert.match(this.logOf(name).slice(-1_000), /newer release|snapshot of/);
-  }
-
-  logOf(name: Name): string {
-    return readFileSync(join(this.folder, `${name}.log`), 'utf8');
-  }
-}
 
 /** What was acknowledged. */
 class Data {
@@ -237,16 +126,8 @@ class Data {
   }
 }
 
-/** @throws Error unless the node leads the group already */
-async function lead(name: Name, group: string): Promise<void> {
-  const { id, role, leader } = await ask(name, `/v1/raft/status?group=${group}`);
-  if (role === 'leader') return;
-  await ask(String(leader).charAt(0) as Name, '/v1/raft/transfer', { group, id });
-  throw new Error(`${name} does not lead ${group}`);
-}
-
 async function tryPair(older: Release, newer: Release, today: () => Release): Promise<void> {
-  const cluster = new Cluster(older.name === 'ea23c49');
+  const cluster = new Cluster('chat,dfs', older.name === 'ea23c49');
   const data = new Data();
   const step = async (what: string, names: readonly Name[] = nodes): Promise<void> => {
     await data.write(what);
@@ -325,12 +206,11 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
     await cluster.roll(['c'], newer);
     await step('a quota waited for all nodes, and then the older release refused the folder');
   } catch (cause) {
-    for (const name of nodes) process.stderr.write(`--- ${name}\n${cluster.logOf(name).slice(-3_000)}\n`);
+    cluster.explain();
     throw cause;
   } finally {
     data.close();
-    for (const name of nodes) await cluster.stop(name, 'SIGKILL');
-    rmSync(cluster.folder, { recursive: true, force: true });
+    await cluster.remove();
   }
 }
 
@@ -350,4 +230,5 @@ const all = names.flatMap((older, index) => names.slice(index + 1).map((newer) =
 for (const pair of values.pair ?? all) {
   const [older = '', newer = ''] = pair.split(',');
   await tryPair(release(older), release(newer), () => release('today'));
+  if (newer === 'today' && release(older).level >= 3) await compareReplicas(release(older), release(newer));
 }

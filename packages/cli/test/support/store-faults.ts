@@ -26,7 +26,7 @@ interface Scene {
   readonly program: (addresses?: readonly string[], ttlMs?: number) => Promise<Program>;
 }
 
-type Fault = (scene: Scene) => Promise<void>;
+export type Fault = (scene: Scene) => Promise<void>;
 
 async function until(what: string, holds: () => boolean): Promise<void> {
   for (const end = Date.now() + 60_000; !holds(); await sleep(20)) assert.ok(Date.now() < end, `never: ${what}`);

@@ -1,4 +1,4 @@
-// `npm run soak -- dfs-simulated chain` runs many seeds.
+// `npm run soak -- seeds dfs-chain` runs many seeds.
 import { runSeeds } from '@grp/sim';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';

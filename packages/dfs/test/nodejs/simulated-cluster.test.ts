@@ -1,4 +1,4 @@
-// The real file servers and clients in the simulator. `npm run soak -- dfs-simulated` runs many seeds.
+// The real file servers and clients in the simulator. `npm run soak -- seeds dfs-cluster` runs many seeds.
 import { runSeeds } from '@grp/sim';
 import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';

@@ -1,6 +1,39 @@
+// Which step runs which files of tests. CONTRIBUTING.md has the commands.
+
+/** `first` is `npm test`, `rest` is what `.ci/run` adds, and `named` runs the files that a command line names. */
+export type Step = 'first' | 'rest' | 'named';
+
+/** The files of a vitest project. */
+export interface Files {
+  readonly include: string[];
+  readonly exclude: string[];
+}
+
+const allFiles = ['packages/*/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
+const e2eFiles = allFiles.map((pattern) => pattern.replace('.test.', '.e2e.test.'));
+/** The tests with real processes that `npm test` runs. */
+const firstE2e = ['packages/cli/test/systems.e2e.test.ts'];
+/** These open no sockets, but compile the types of earlier releases. */
+const restUnit = ['scripts/test/surface.test.ts'];
+
+/** The files that each project runs in a step. Together, `first` and `rest` have all files but the long ones. */
+export function filesOf(step: Step): { readonly unit: Files; readonly e2e: Files } {
+  const long = step === 'named' ? [] : longFiles;
+  return {
+    unit: {
+      include: step === 'rest' ? restUnit : allFiles,
+      exclude: [...e2eFiles, ...long, ...(step === 'first' ? restUnit : [])],
+    },
+    e2e: {
+      include: step === 'first' ? firstE2e : e2eFiles,
+      exclude: [...long, ...(step === 'rest' ? firstE2e : [])],
+    },
+  };
+}
+
 /**
  * Files of tests that only `npm run soak -- long-tests` runs, because they are slow and rarely fail. Quicker tests of
- * the same subjects stay in `npm test`.
+ * the same subjects stay in `.ci/run`.
  */
 export const longFiles: readonly string[] = [
   // Statistics of simulated runs
@@ -31,6 +64,8 @@ export const longFiles: readonly string[] = [
   // Pages in a browser
   'packages/console/test/{course,outages}.e2e.test.ts',
   'scripts/test/site.e2e.test.ts',
+  // The whole site, with the API reference
+  'scripts/test/site-api.e2e.test.ts',
   // An object of 10,000 parts
   'packages/dfs-server/test/s3-large.e2e.test.ts',
   // pnpm and turbo in a copy of the repository

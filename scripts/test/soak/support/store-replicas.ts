@@ -1,22 +1,22 @@
 // The key-value store, the chat and the file store in simulated clusters, with crashes, partitions and snapshots. Their
-// replicas must never be found different: npm run soak -- store-replicas [SEEDS] [FIRST SEED] [STORE…]
+// replicas must never be found different.
 import * as fc from 'fast-check';
-import { checkedChat } from '../../../packages/chat-server/src/state.ts';
-import { ChatMachine } from '../../../packages/chat/src/index.ts';
-import { change, names as people } from '../../../packages/chat/test/random-changes.ts';
-import { encode, requestId, tokenOf, type ChangeInit } from '../../../packages/chat/test/support.ts';
-import { sleep } from '../../../packages/core/src/index.ts';
-import { checkedMeta, limitedMeta } from '../../../packages/dfs-server/src/state.ts';
-import { DfsMeta } from '../../../packages/dfs/src/index.ts';
-import { encodeCommands } from '../../../packages/dfs/src/meta/commands.ts';
-import { commandOf, step } from '../../../packages/dfs/test/random-commands.ts';
-import { joinOf } from '../../../packages/dfs/test/support.ts';
-import { checkedStore } from '../../../packages/kv-server/src/state.ts';
-import { encodeCommand } from '../../../packages/kv/src/codec.ts';
-import { KvMachine } from '../../../packages/kv/src/index.ts';
-import { command } from '../../../packages/kv/test/random-commands.ts';
-import type { StateMachine } from '../../../packages/raft/src/index.ts';
-import { Deployment, names, type StoreCode } from '../../../packages/raft/test/support/deployment.ts';
+import { checkedChat } from '../../../../packages/chat-server/src/state.ts';
+import { ChatMachine } from '../../../../packages/chat/src/index.ts';
+import { change, names as people } from '../../../../packages/chat/test/random-changes.ts';
+import { encode, requestId, tokenOf, type ChangeInit } from '../../../../packages/chat/test/support.ts';
+import { sleep } from '../../../../packages/core/src/index.ts';
+import { checkedMeta, limitedMeta } from '../../../../packages/dfs-server/src/state.ts';
+import { DfsMeta } from '../../../../packages/dfs/src/index.ts';
+import { encodeCommands } from '../../../../packages/dfs/src/meta/commands.ts';
+import { commandOf, step } from '../../../../packages/dfs/test/random-commands.ts';
+import { joinOf } from '../../../../packages/dfs/test/support.ts';
+import { checkedStore } from '../../../../packages/kv-server/src/state.ts';
+import { encodeCommand } from '../../../../packages/kv/src/codec.ts';
+import { KvMachine } from '../../../../packages/kv/src/index.ts';
+import { command } from '../../../../packages/kv/test/random-commands.ts';
+import type { StateMachine } from '../../../../packages/raft/src/index.ts';
+import { Deployment, names, type StoreCode } from '../../../../packages/raft/test/support/deployment.ts';
 
 /** One copy of a store. */
 interface Copy {
@@ -147,21 +147,22 @@ async function run(store: Store, seed: number, skipped = Infinity): Promise<read
   return [...group.errors, ...faults, ...(isEqual ? [] : [`not found equal: ${JSON.stringify(last)}`])].map(String);
 }
 
-const [count = 1_000, first = 1] = process.argv.slice(2, 4).map(Number);
-const wanted = process.argv.slice(4);
-for (const [name, store] of Object.entries(stores)) {
-  if (wanted.length > 0 && !wanted.includes(name)) continue;
-  const planted = await run(store, 1, 10);
-  if (!planted.some((problem) => problem.includes('disagrees with a')))
-    throw new Error(`${name}: a server that skips commands was not found: ${planted.join()}`);
+let hasFoundPlanted: Promise<void> | undefined;
+
+/** Runs one seed of each store. Before the first one, it checks that a server that skips commands is found. */
+export async function compareReplicas(seed: number) {
+  await (hasFoundPlanted ??= findPlanted());
   Object.assign(counts, { commands: 0, restores: 0, comparisons: 0 });
-  for (let seed = first; seed < first + count; seed++)
-    for (const problem of await run(store, seed)) {
-      console.error(`${name}, seed ${seed}: ${problem}`);
-      process.exitCode = 1;
-    }
-  const { commands, restores, comparisons } = counts;
-  console.log(
-    `${name}: ${count} seeds, ${commands} commands, ${restores} restores, ${comparisons} comparisons of states`,
-  );
+  const violations: string[] = [];
+  for (const [name, store] of Object.entries(stores))
+    violations.push(...(await run(store, seed)).map((problem) => `${name}: ${problem}`));
+  return { violations, counts: { ...counts } };
+}
+
+async function findPlanted(): Promise<void> {
+  for (const [name, store] of Object.entries(stores)) {
+    const planted = await run(store, 1, 10);
+    if (!planted.some((problem) => problem.includes('disagrees with a')))
+      throw new Error(`${name}: a server that skips commands was not found: ${planted.join()}`);
+  }
 }

@@ -1,0 +1,166 @@
+// Three real nodes, each of which can run another release.
+import assert from 'node:assert/strict';
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import type { Release } from './releases.ts';
+
+/** The flags of the soak `upgrades`. */
+export const { values } = parseArgs({
+  options: {
+    pair: { type: 'string', multiple: true },
+    checkout: { type: 'string', multiple: true, default: [] },
+    cache: { type: 'string', default: join(tmpdir(), 'grp-releases') },
+    'base-port': { type: 'string', default: '21600' },
+  },
+});
+export const nodes = ['a', 'b', 'c'] as const;
+export type Name = (typeof nodes)[number];
+const offsets = { base: 0, raft: 4, chat: 5, http: 7, s3: 9 };
+export const patienceMs = 120_000;
+
+export function addressOf(name: Name, port: keyof typeof offsets): string {
+  return `127.0.0.1:${Number(values['base-port']) + 20 * nodes.indexOf(name) + offsets[port]}`;
+}
+
+/** Repeats `attempt` until it succeeds. A failed assertion is a wrong answer, and ends the run at once. */
+export async function eventually<Value>(attempt: () => Promise<Value>): Promise<Value> {
+  for (const deadline = Date.now() + patienceMs; ; await sleep(250))
+    try {
+      return await attempt();
+    } catch (cause) {
+      if (cause instanceof assert.AssertionError || Date.now() > deadline) throw cause;
+    }
+}
+
+/** @throws Error with the text of the answer, unless it has succeeded */
+export async function http(name: Name, path: string, init: RequestInit = {}): Promise<Response> {
+  const response = await fetch(`http://${addressOf(name, 'http')}${path}`, {
+    ...init,
+    signal: AbortSignal.timeout(60_000),
+  });
+  if (response.ok) return response;
+  const text = await response.text();
+  assert.doesNotMatch(text, /RAFT_REPLICAS_DIFFER/);
+  throw new Error(`${name} ${path}: ${response.status} ${text}`);
+}
+
+export async function ask(name: Name, path: string, body?: object): Promise<Record<string, unknown>> {
+  const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+  return (await (await http(name, path, body && post)).json()) as Record<string, unknown>;
+}
+
+/** The processes. */
+export class Cluster {
+  readonly folder = mkdtempSync(join(tmpdir(), 'grp-upgrades-'));
+  readonly #children = new Map<Name, ChildProcess>();
+  readonly #levels = new Map<Name, number>();
+  /** Commit ea23c49 needs a cluster file to create a group. */
+  readonly #founding: readonly string[] = ['--expect', '3'];
+
+  readonly #roles: string;
+
+  constructor(roles: string, needsFile = false) {
+    this.#roles = roles;
+    if (!needsFile) return;
+    const servers = nodes.map((name) => [name, { client: addressOf(name, 'chat'), peer: addressOf(name, 'raft') }]);
+    const file = join(this.folder, 'cluster.json');
+    writeFileSync(file, JSON.stringify({ servers: Object.fromEntries(servers) as object }));
+    this.#founding = ['--cluster-config', file];
+  }
+
+  launch(name: Name, { command: [program, ...first], level }: Release): ChildProcess {
+    const seeds = nodes.map((one) => addressOf(one, 'base')).join(',');
+    const place = ['--name', name, '--bind', addressOf(name, 'base'), '--data-dir', join(this.folder, name)];
+    const s3 = level >= 2 ? ['--s3', addressOf(name, 's3')] : [];
+    const args = [
+      ...first,
+      'node',
+      'start',
+      '--role',
+      this.#roles,
+      '--join',
+      seeds,
+      ...place,
+      ...this.#founding,
+      ...s3,
+    ];
+    const log = openSync(join(this.folder, `${name}.log`), 'a');
+    const child = spawn(program, args, { cwd: this.folder, stdio: ['ignore', log, log] });
+    closeSync(log);
+    this.#children.set(name, child);
+    this.#levels.set(name, level);
+    return child;
+  }
+
+  async ready(name: Name): Promise<void> {
+    await eventually(() => {
+      assert.equal(this.#children.get(name)?.exitCode, null, `${name} has ended:\n${this.logOf(name).slice(-2_000)}`);
+      return http(name, '/readyz');
+    });
+  }
+
+  async stop(name: Name, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
+    const child = this.#children.get(name);
+    if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
+    child.kill(signal);
+    await once(child, 'exit');
+  }
+
+  /** Starts these nodes again with a release, one after the other. */
+  async roll(names: readonly Name[], release: Release): Promise<void> {
+    for (const name of names) {
+      await this.#untilMayStop(name);
+      await this.stop(name);
+      this.launch(name, release);
+      await this.ready(name);
+    }
+  }
+
+  /** Every node must allow the stop, whichever release it has. Previews cannot be asked. */
+  async #untilMayStop(name: Name): Promise<void> {
+    if (this.#children.get(name)?.exitCode !== null || Math.min(...this.#levels.values()) < 3) return;
+    for (const asked of nodes)
+      await eventually(async () => {
+        const { mayStop, obstacles } = await ask(asked, `/v1/node/check-stop?name=${name}`);
+        if (mayStop !== true) throw new Error(`${asked} forbids to stop ${name}: ${JSON.stringify(obstacles)}`);
+      });
+  }
+
+  /** Starts a node with a release that must refuse its folder. */
+  async expectRefusedFolder(name: Name, release: Release): Promise<void> {
+    await this.stop(name);
+    const child = this.launch(name, release);
+    await eventually(async () => {
+      assert.equal(await http(name, '/readyz').catch(() => undefined), undefined, 'the older release is ready');
+      if (child.exitCode === null) throw new Error('the older release still runs');
+    });
+    assert.match(this.logOf(name).slice(-1_000), /newer release|snapshot of/);
+  }
+
+  /** Prints the end of each log. */
+  explain(): void {
+    for (const name of nodes) process.stderr.write(`--- ${name}\n${this.logOf(name).slice(-3_000)}\n`);
+  }
+
+  async remove(): Promise<void> {
+    for (const name of nodes) await this.stop(name, 'SIGKILL');
+    rmSync(this.folder, { recursive: true, force: true });
+  }
+
+  logOf(name: Name): string {
+    return readFileSync(join(this.folder, `${name}.log`), 'utf8');
+  }
+}
+
+/** @throws Error unless the node leads the group already */
+export async function lead(name: Name, group: string): Promise<void> {
+  const { id, role, leader } = await ask(name, `/v1/raft/status?group=${group}`);
+  if (role === 'leader') return;
+  await ask(String(leader).charAt(0) as Name, '/v1/raft/transfer', { group, id });
+  throw new Error(`${name} does not lead ${group}`);
+}

@@ -1,0 +1,39 @@
+import { MinimalReporter, type TestModule, type TestSpecification } from 'vitest/node';
+
+const lineEveryMs = 10_000;
+
+/** Prints failures in full. Instead of a line for each of 600 files, it says every ten seconds how far the run is. */
+export default class Progress extends MinimalReporter {
+  readonly #running = new Set<string>();
+  #fileCount = 0;
+  #endedCount = 0;
+  #failedCount = 0;
+  #timer: NodeJS.Timeout | undefined;
+
+  override onTestRunStart(files: readonly TestSpecification[]): void {
+    super.onTestRunStart(files);
+    this.#fileCount = files.length;
+    const startedAt = performance.now();
+    this.#timer = setInterval(() => this.#print(performance.now() - startedAt), lineEveryMs).unref();
+  }
+
+  override onTestModuleQueued(module: TestModule): void {
+    super.onTestModuleQueued(module);
+    this.#running.add(module.relativeModuleId);
+  }
+
+  override onTestModuleEnd(module: TestModule): void {
+    super.onTestModuleEnd(module);
+    this.#running.delete(module.relativeModuleId);
+    this.#endedCount++;
+    if (!module.ok()) this.#failedCount++;
+    if (this.#endedCount === this.#fileCount) clearInterval(this.#timer);
+  }
+
+  #print(elapsedMs: number): void {
+    const time = new Date(elapsedMs).toISOString().slice(14, 19);
+    const failed = this.#failedCount > 0 ? `, ${this.#failedCount} failed` : '';
+    const [oldest = 'installing the command'] = this.#running;
+    process.stdout.write(`${time}  ${this.#endedCount} of ${this.#fileCount} files${failed}  ${oldest}\n`);
+  }
+}

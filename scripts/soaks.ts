@@ -1,0 +1,107 @@
+// The long tests: what each one judges, how long it takes, and how it runs for a release.
+import { globSync } from 'node:fs';
+import { isPrivate, isSetting, packageOf, type Needs } from './changes.ts';
+
+/** A long test. Its program is `test/soak/NAME.ts` of a package or of `scripts`, and begins with its flags. */
+export interface Soak {
+  readonly what: string;
+  /** Folders in `packages`. `all`: every package. */
+  readonly judges: readonly string[] | 'all';
+  /** Roughly, on two cores and with the default flags. */
+  readonly minutes: number;
+  /** `npm run soak -- all` leaves it out, for this reason. */
+  readonly onDemand?: string;
+  /** It runs commands or programs of the manual. */
+  readonly readsPages?: true;
+}
+
+const stores = ['raft', 'storage', 'kv', 'chat', 'dfs', 'host'];
+
+/** By heading and name. `npm run soak -- all` runs them in this order. */
+export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>> = {
+  'Tests and rules': {
+    'long-tests': { what: 'the files and seeds that .ci/run leaves out', judges: 'all', minutes: 45, readsPages: true },
+    mistakes: {
+      what: 'a test notices each planted mistake',
+      judges: ['swim', 'gms', 'ordering', 'link', 'tracker', 'raft', 'storage', 'kv', 'chat', 'dfs'],
+      minutes: 20,
+    },
+    seeds: {
+      what: 'thousands of simulated runs of each protocol',
+      judges: ['swim', 'gms', 'ordering', 'raft', 'storage', 'kv', 'chat', 'dfs'],
+      minutes: 60,
+    },
+    'raft-explore': { what: 'every order of events in a small Raft group', judges: ['raft'], minutes: 5 },
+  },
+  'Faults on real nodes': {
+    histories: { what: 'clients under crashes, freezes and partitions', judges: [...stores, 'gms'], minutes: 12 },
+    damage: { what: 'each file corrupted or lost', judges: stores, minutes: 30 },
+    'dfs-kills': { what: 'file servers killed, emptied and corrupted', judges: ['dfs', 'dfs-server'], minutes: 5 },
+    jobs: { what: 'no run of a job is missed or repeated', judges: ['jobs', 'kv'], minutes: 10 },
+    outages: { what: 'the console agrees with the clients', judges: ['console-server'], minutes: 10, readsPages: true },
+  },
+  'Operations and releases': {
+    hosts: {
+      what: 'the operations guide on separate hosts',
+      judges: [...stores, 'cli'],
+      minutes: 20,
+      readsPages: true,
+    },
+    deployments: { what: 'hosts replaced by empty ones, under writes', judges: stores, minutes: 15 },
+    upgrades: { what: 'up and down between releases', judges: stores, minutes: 30 },
+    release: {
+      what: 'packing, installing, programs of the last release',
+      judges: 'all',
+      minutes: 60,
+      readsPages: true,
+    },
+    'node-versions': { what: 'the oldest and the newest Node.js', judges: 'all', minutes: 20 },
+  },
+  'Size and time': {
+    years: { what: 'full stores, and steady use', judges: stores, minutes: 30 },
+    'large-state': { what: 'a large snapshot causes no election', judges: ['raft', 'storage'], minutes: 3 },
+    objects: { what: '300,000 objects in a bucket', judges: ['dfs', 's3'], minutes: 15, onDemand: 'it measures' },
+    memory: { what: 'no process grows', judges: [...stores, 'swim', 'gms'], minutes: 60, onDemand: 'it takes an hour' },
+  },
+  'Other programs': {
+    clients: { what: "etcd's clients keep locks and watches", judges: ['kv', 'grpc'], minutes: 10 },
+    'serf-interop': { what: 'Serf agents in one cluster with grp', judges: ['swim', 'memberlist-wire'], minutes: 20 },
+    cron: { what: "the start times of Debian's cron", judges: ['jobs'], minutes: 5, onDemand: 'it needs cron and cc' },
+    kubernetes: {
+      what: 'the manifests under updates and drains',
+      judges: ['host', 'cli'],
+      minutes: 10,
+      readsPages: true,
+      onDemand: 'it needs the programs of Kubernetes',
+    },
+  },
+};
+
+/** All soaks by name. */
+export const soaks: ReadonlyMap<string, Soak> = new Map(Object.values(soakGroups).flatMap(Object.entries<Soak>));
+
+/** Programs among the soaks that judge nothing. CONTRIBUTING.md says when to use them. */
+export const tools: readonly string[] = ['mutants', 'released-data'];
+
+/** The program of a soak or tool, relative to the root. */
+export function programOf(root: string, name: string): string | undefined {
+  return globSync(`{packages/*,scripts}/test/soak/${name}.ts`, { cwd: root })[0]?.replaceAll('\\', '/');
+}
+
+/** The soaks that are made for one of these packages. */
+export function soaksFor(packages: readonly string[]): readonly string[] {
+  return [...soaks]
+    .filter(([, { judges }]) => judges !== 'all' && judges.some((name) => packages.includes(name)))
+    .map(([name]) => name);
+}
+
+/** Whether a change of a file can change the result of a soak. */
+export function isInput(file: string, { judges, readsPages }: Soak, program: string, needs: Needs): boolean {
+  if (file.startsWith('.changeset/') || file.endsWith('CHANGELOG.md')) return false;
+  if (file.endsWith('.md') || /^(?:docs|examples)\//.test(file)) return readsPages === true;
+  if (judges === 'all' || isSetting(file)) return true;
+  const [owner, home] = [packageOf(file), packageOf(program)];
+  if (owner === undefined) return home === undefined && file.startsWith('scripts/');
+  const users = home === undefined ? [...judges, 'lab', 'node'] : [...judges, home];
+  return users.some((name) => (isPrivate(file) ? name === owner : needs.get(name)?.has(owner) === true));
+}
