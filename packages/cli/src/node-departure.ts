@@ -200,7 +200,7 @@ Exit code 6: the node still runs. Exit code 7: a group may still have it; the an
 const NodeSetAside = command(GrpCommand, {
   summary: 'Move the data of another group out of a data folder',
   description: `Use this if a node is not ready because its folder has another group than the cluster. Stop the node first. At its next start with --join, it joins as a new server.
-Nothing is deleted. To read the old data, start a node alone with the new folder as --data-dir.`,
+Nothing is deleted. To read the old data, start a node alone with the new folder as --data-dir, and read with --local.`,
   examples: {
     'A node that was first tried alone': 'grp node set-aside --data-dir /var/lib/grp',
     'Only its key-value store': 'grp node set-aside --data-dir /var/lib/grp --group kv',
