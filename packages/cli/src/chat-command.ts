@@ -3,28 +3,20 @@ import type { ChatClient, ChatMessage } from '@grp/chat';
 import { GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
 import type { Interfaces } from '@oclif/core';
 import { keepLearnt, readLogin, type Login } from './chat-logins.ts';
-import {
-  refusalOf,
-  readTls,
-  speaksTls,
-  tlsNeeded,
-  tlsTrouble,
-  type TlsMaterial,
-  type TlsTrouble,
-} from './client/tls.ts';
+import { withReason } from './client/failure.ts';
+import { namedNodes, serviceAddress } from './client/locate.ts';
+import { readTls } from './client/tls.ts';
 import { isAlive, readRunningState, type ClusterNode } from './cluster/state.ts';
 import { dirOf, GrpCommand, type GlobalFlags } from './frame/base.ts';
 import { cliError } from './frame/errors.ts';
 import { list, text } from './frame/flags.ts';
 import { readTextFile } from './frame/input.ts';
 import { type Colours, localTime } from './frame/output.ts';
+import { portOffsets, withDefaultPort } from './frame/values.ts';
 
 /** The flags for the servers. */
 export const chatFlags = {
-  servers: list(
-    'addresses of servers; one running server is enough (default: the local cluster, or those of the login)',
-    'HOST:PORT',
-  ),
+  servers: list('ports of chat servers, if --node does not find them; one running server is enough', 'HOST:PORT'),
   'cluster-config': text('file that names the servers: cluster_config.json', 'FILE', { aliases: ['config-file'] }),
 };
 
@@ -36,7 +28,6 @@ export const sessionFlags = {
 
 type ChatFlagValues = GlobalFlags & Partial<Interfaces.InferredFlags<typeof sessionFlags>>;
 
-const chatOffset = 5;
 /** A change of the leader takes less than one second. A longer wait means that there is no majority. */
 export const timeoutMsDefault = 10_000;
 
@@ -71,8 +62,10 @@ export abstract class ChatCommand extends GrpCommand {
     } catch (cause) {
       if (login !== undefined || !(cause instanceof GrpError) || cause.kind === 'usage') throw cause;
       const { code, kind, message, context } = cause;
+      const isNamed = (flags.node ?? flags.servers ?? flags['cluster-config']) !== undefined;
+      if (isNamed && code !== 'CHAT_NOT_LOGGED_IN') throw cause;
       const first = `Nobody is logged in from ${dir}. Log in first: grp chat login NAME`;
-      const hint = code === 'CHAT_NOT_LOGGED_IN' ? first : `${first} --servers HOST:PORT\n  ${cause.hint ?? ''}`.trim();
+      const hint = code === 'CHAT_NOT_LOGGED_IN' ? first : `${first} --node HOST\n  ${cause.hint ?? ''}`.trim();
       throw new GrpError({ code, kind, message, hint, context, cause });
     }
   }
@@ -87,16 +80,17 @@ export abstract class ChatCommand extends GrpCommand {
     const tls = await readTls(flags);
     const isSecure = Object.keys(tls).length > 0;
     const servers = await this.#servers(flags, login);
+    const timeoutMs = flags.timeout ?? timeoutMsDefault;
     const client = new Client({
       servers: servers.all,
       token: login?.token,
-      config: { timeoutMs: flags.timeout ?? timeoutMsDefault },
+      config: { timeoutMs },
       ...(isSecure && { tls }),
     });
     try {
       return await work(client, servers);
     } catch (cause) {
-      throw await explained(cause, servers.all, isSecure ? tls : undefined);
+      throw await withReason(cause, servers.all, { protocol: 'chat', tls: isSecure ? tls : undefined, timeoutMs });
     } finally {
       client.close();
     }
@@ -117,7 +111,7 @@ export abstract class ChatCommand extends GrpCommand {
       return { all: [...login.servers, ...learnt], kept: login.servers };
     }
     if (flags.node !== undefined || state === undefined) {
-      const asked = [await this.#askForAddress(flags)];
+      const asked = await this.#askForAddresses(flags);
       return { all: asked, kept: asked };
     }
     if (nodes.length === 0) throw cliError('CHAT_NO_SERVERS', { context: { place: `The cluster in ${dir}` } });
@@ -133,13 +127,16 @@ export abstract class ChatCommand extends GrpCommand {
     return web;
   }
 
-  /** Asks a node over HTTP for the port of its chat server. */
-  async #askForAddress(flags: ChatFlagValues): Promise<string> {
-    const node = await this.client(flags);
-    const { ports } = await node.get<{ readonly ports: Readonly<Record<string, number>> }>('/v1/node/status');
-    if (ports['chat'] === undefined)
-      throw cliError('CHAT_NO_SERVERS', { context: { place: `The node at ${node.url}` } });
-    return formatAddress(parseAddress(new URL(node.url).host).host, ports['chat']);
+  /** The chat servers of the nodes in `--node`. It is enough if one is found. */
+  async #askForAddresses(flags: ChatFlagValues): Promise<readonly string[]> {
+    const names = namedNodes(flags.node);
+    const clients = await this.namedClients(flags);
+    const asked = await Promise.allSettled(
+      clients.map((client, index) => serviceAddress('chat', client, names[index])),
+    );
+    const found = asked.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
+    if (found.length > 0) return found;
+    throw (asked[0] as PromiseRejectedResult).reason;
   }
 }
 
@@ -151,10 +148,7 @@ export async function learntServers(client: ChatClient): Promise<readonly string
 
 /** The servers of `--servers` or of the cluster file. */
 async function namedServers(flags: ChatFlagValues): Promise<readonly string[] | undefined> {
-  if (flags.servers !== undefined) {
-    const addresses = flags.servers.map((server) => parseAddress(server));
-    return addresses.map(({ host, port }) => formatAddress(host, port));
-  }
+  if (flags.servers !== undefined) return flags.servers.map((server) => withDefaultPort(server, 'chat'));
   const file = flags['cluster-config'];
   if (file !== undefined) {
     const { parseClusterFile } = await import('@grp/chat');
@@ -165,29 +159,9 @@ async function namedServers(flags: ChatFlagValues): Promise<readonly string[] | 
   return undefined;
 }
 
-/**
- * With wrong TLS settings, servers seem unreachable. @param tls the TLS files of the client. Undefined: it did not use
- * TLS
- */
-async function explained(cause: unknown, servers: readonly string[], tls: TlsMaterial | undefined): Promise<unknown> {
-  if (!(cause instanceof GrpError) || cause.code !== 'CHAT_UNREACHABLE') return cause;
-  // gRPC does not always report why a server has ended the handshake, so this asks the servers again.
-  const troubleOf = async (server: string): Promise<TlsTrouble | undefined> => {
-    const { host, port } = parseAddress(server);
-    if (tls !== undefined) return refusalOf({ host, port }, tls);
-    return (await speaksTls(host, port)) ? tlsNeeded : undefined;
-  };
-  const trouble =
-    tlsTrouble(String(cause.context['problem'])) ?? (await Promise.all(servers.map(troubleOf))).find(Boolean);
-  if (trouble === undefined) return cause;
-  const { code, kind, context } = cause;
-  const message = `A chat server is running, but the connection failed: ${trouble.reason}.`;
-  return new GrpError({ code, kind, message, hint: trouble.hint, context, cause });
-}
-
 function chatAddress({ bind, ports }: Pick<ClusterNode, 'bind' | 'ports'>): string {
   const { host, port } = parseAddress(bind);
-  return formatAddress(host, ports['chat'] ?? port + chatOffset);
+  return formatAddress(host, ports['chat'] ?? port + portOffsets.chat);
 }
 
 /** A message in one line: time, sender and text. The text is made safe to print. */

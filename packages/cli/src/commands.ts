@@ -4,6 +4,7 @@ import type { Command } from '@oclif/core';
 import { Args } from './frame/oclif.ts';
 import { command, GrpCommand } from './frame/base.ts';
 import { document } from './frame/output.ts';
+import { BackUp, Restore } from './backup/commands.ts';
 import { Bench } from './bench.ts';
 import { Console } from './console/commands.ts';
 import { clusterCommands } from './cluster/commands.ts';
@@ -63,6 +64,8 @@ export const COMMANDS = {
   ...metricsCommands,
   messenger: Messenger,
   ...trackerCommands,
+  backup: BackUp,
+  restore: Restore,
   bench: Bench,
   console: Console,
   doctor: Doctor,

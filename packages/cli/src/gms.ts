@@ -85,6 +85,7 @@ Exit code 7: this node cannot reach a majority. Exit code 5: not delivered withi
       duration: duration('stop after this time'),
     },
     async run({ flags }) {
+      await this.request(gmsApi.view, {}, flags); // without the role, no message would ever come
       await this.follow(flags, ['message'], ({ sequence, view, sender, payload, payloadBase64, type, count }) => {
         if (type === 'dropped') return this.say(`${String(count)} messages were too fast for this reader.`);
         const content = payload === undefined ? { payloadBase64 } : { payload };

@@ -1,15 +1,25 @@
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { exitCodes, shellWord, sanitizeText } from '@grp/core';
 import { bytesText, nodeOfServer, raftApi, raftStatusText } from '@grp/node/api';
 import type { SurvivorFacts, LoggedEntry } from '@grp/node';
 import { invocation, cliError, usageError } from './frame/errors.ts';
+import { backupTimeoutMs } from './backup/commands.ts';
 import { GroupClient } from './client/group-client.ts';
-import { withQuery } from './client/http-client.ts';
 import { command, GrpCommand, dirOf } from './frame/base.ts';
 import { argument, optionalArgument, text, toggle, whole } from './frame/flags.ts';
-import { transfer, openBackupTarget, TransferProgress } from './frame/transfer.ts';
+import { TransferProgress } from './frame/transfer.ts';
 import { document, openProgress } from './frame/output.ts';
-import { commandOf, groupFlag, RaftCommand, type RaftFlagValues, routeCommands } from './frame/route-command.ts';
+import {
+  commandOf,
+  groupFlag,
+  groupsLeftOut,
+  RaftCommand,
+  type RaftFlagValues,
+  routeCommands,
+  sayLeftOut,
+} from './frame/route-command.ts';
 import { nodeFiles, requireNode, requireState } from './cluster/state.ts';
 import { isBuiltInRole } from './roles/names.ts';
 
@@ -35,21 +45,16 @@ export function nextStepsText({ group, name, dataDir }: FirstServer): string {
     `   ${grp} node start --role swim,${role} --name ${shellWord(name)} --data-dir ${shellWord(dataDir)}${alone}`,
     `2. Start two others with EMPTY folders. They fetch the state and vote by themselves:`,
     `   ${grp} node start --role swim,${role} --name OTHER --data-dir EMPTY --join HOST:PORT`,
-    `3. Look at the group, until it has three voters:`,
-    `   ${grp} raft status --group ${group}`,
+    `3. Wait until all three vote:`,
+    `   ${grp} top`,
   ].join('\n');
 }
-
-/** The server first writes the state to its disk, which takes long for a large one. */
-const timeoutMsDefault = 120_000;
-/** The server gets this share of the timeout, so that it can report the reason of a timeout. */
-const serverShare = 0.9;
 
 const RaftBackup = command(RaftCommand, {
   summary: 'Back up a running raft group (chat, kv, raft)',
   description: `Contains everything that was acknowledged before the command started, also private messages and password hashes. Only you can read the file. The group continues to work.
 To check the backup: grp raft restore FILE --check
-For files: grp dfs backup`,
+For all groups and the files: grp backup DIR`,
   examples: {
     'The chat': 'grp raft backup chat.backup --group chat',
     'Of a server on another host, to another place':
@@ -59,30 +64,14 @@ For files: grp dfs backup`,
   flags: groupFlag,
   async run({ args, flags }) {
     if (args.file === '-' && this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
-    const { checkedBackup, raftFactsOf } = await import('@grp/node');
-    const timeoutMs = flags.timeout ?? timeoutMsDefault;
-    const client = await this.client(flags, timeoutMsDefault);
-    const leftover = () => ['no backup was written', 'The group did not change. Run the command again.'] as const;
-    const { result: facts, path } = await transfer(
-      this,
-      { label: args.file, open: () => openBackupTarget(args.file), leftover },
-      async ({ signal, progress, write }) => {
-        const serverMs = Math.max(1, Math.floor(timeoutMs * serverShare));
-        const query = { timeoutMs: serverMs, group: flags.group };
-        const answer = await client.download(withQuery('/v1/raft/backup', query), { signal });
-        let found: ReturnType<typeof raftFactsOf> | undefined;
-        const checked = checkedBackup(answer as AsyncIterable<Buffer>, args.file, (part) => {
-          found ??= raftFactsOf(args.file, part);
-          progress.total = found.bytes;
-        });
-        for await (const bytes of checked) await write(bytes);
-        return found;
-      },
-    );
-    if (facts === undefined || args.file === '-') return undefined;
-    const { group, index, term, bytes, at, server } = facts;
+    const { saveGroup } = await import('./backup/save.ts');
+    const client = await this.client(flags, backupTimeoutMs);
+    const wanted = { client, group: flags.group, file: args.file, timeoutMs: flags.timeout ?? backupTimeoutMs };
+    const { path, group, index, term, bytes, at, server } = await saveGroup(this, wanted);
+    const leftOut = await groupsLeftOut(this, flags, ` To save all: ${grp} backup DIR`);
+    if (args.file === '-') return undefined;
     return this.show(
-      document('grp.raft.backup/1', { path, group, index, term, bytes, at, server }),
+      document('grp.raft.backup/1', { path, group, index, term, bytes, at, server, ...leftOut }),
       () => `${path}: the group ${group} up to entry ${index}, ${bytesText(bytes)}, complete and checked.`,
     );
   },
@@ -283,6 +272,7 @@ const mapTypes = ['get', 'put', 'delete', 'compare-and-set'];
 
 const RaftMap = command(RaftCommand, {
   summary: 'Read or change the small replicated map of the role raft',
+  hidden: true,
   description:
     'The map shows Raft at work; applications use "grp kv". A change needs the HTTP API of the leader. Exit code 3: get found no value. Exit code 6: compare-and-set found another value.',
   examples: {
@@ -346,7 +336,7 @@ export const raftCommands = {
       const reached = flags.address ?? address;
       if (reached === undefined) throw usageError(`Say where ${id} is: --address.`);
       const status = await this.request(raftApi.add, { id, address: reached, group: flags.group }, flags);
-      return this.show(status, () => raftStatusText(status));
+      return this.show({ ...status, ...(await groupsLeftOut(this, flags)) }, () => raftStatusText(status));
     },
   }),
   'raft:log': command(RaftCommand, {
@@ -366,10 +356,12 @@ export const raftCommands = {
     },
     async run({ flags }) {
       const { readRaftLog } = await import('@grp/node');
-      const { entries, ...log } = await readRaftLog(flags['data-dir'] ?? (await localData(flags)), flags.group);
+      const dataDir = flags['data-dir'] ?? (await localData(flags));
+      const { entries, ...log } = await readRaftLog(dataDir, flags.group);
+      const leftOut = flags.group === undefined && sayLeftOut(this, await readdir(join(dataDir, 'raft')), log.group);
       const limit = flags.limit ?? shownDefault;
       const from = flags.from ?? Math.max(log.firstIndex, log.lastIndex - limit + 1);
-      if (this.jsonEnabled()) this.emit(document('grp.raft.log/1', log));
+      if (this.jsonEnabled()) this.emit(document('grp.raft.log/1', { ...log, ...leftOut }));
       else {
         const { group, firstIndex, lastIndex, snapshotIndex, damage } = log;
         const harm = damage === null ? '' : ', damaged (--json says how)';

@@ -105,6 +105,7 @@ export const swimCommands = {
   ...routeCommands(swimApi),
   'swim:reset_time': command(GrpCommand, {
     summary: 'Another name of "swim reset"',
+    hidden: true,
     description: `${swimApi.reset.summary}.`,
     examples: { 'The first local node': 'grp swim reset_time', 'For a script': 'grp swim reset_time --json' },
     async run({ flags }) {
@@ -175,6 +176,7 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
       duration: duration('stop after this time'),
     },
     async run({ flags }) {
+      await this.request(swimApi.members, {}, flags); // without the role, no event would ever come
       await this.follow(flags, flags.kinds ?? ['swim']);
     },
   }),

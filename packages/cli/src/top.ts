@@ -319,21 +319,6 @@ function isLoopbackUrl(url: string): boolean {
   return hostname === 'localhost' || hostname === '[::1]' || hostname.startsWith('127.');
 }
 
-/** The nodes that `--node` names: one, or several with commas between. */
-export function namedNodes(node: string | undefined): readonly (string | undefined)[] {
-  const names = (node ?? '')
-    .split(',')
-    .map((name) => name.trim())
-    .filter((name) => name !== '');
-  return names.length === 0 ? [undefined] : names;
-}
-
-/** A client for each of them. */
-export async function namedClients(grp: GrpCommand, flags: GlobalFlags, timeoutMs?: number) {
-  const clients = namedNodes(flags.node).map((node) => grp.client({ ...flags, node }, timeoutMs));
-  return (await Promise.all(clients)) as [NodeClient, ...NodeClient[]];
-}
-
 interface ScreenOptions {
   readonly colours: Colours;
   readonly width: number | undefined;
@@ -580,7 +565,7 @@ async function sampleSource(grp: GrpCommand, flags: GlobalFlags): Promise<() => 
     const ask = clusterSource([one as NodeClient, ...more], undefined);
     return () => sampleCluster(dir, ask);
   }
-  return clusterSource(await namedClients(grp, flags, answerMs), await secretOf(flags['token-file']));
+  return clusterSource(await grp.namedClients(flags, answerMs), await secretOf(flags['token-file']));
 }
 
 async function watchSamples(grp: GrpCommand, fetch: () => Promise<TopSample>, intervalMs: number): Promise<void> {

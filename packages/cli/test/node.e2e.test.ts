@@ -126,9 +126,10 @@ test.concurrent.each(['swim', 'gms', 'kv'])(
   'a node with the role %s names its silent seed, and gives up after --timeout',
   async (role) => {
     const flags = ['--role', role, '--data-dir', join(folder, role), '--join', '127.0.0.1:1', '--timeout', '3s'];
-    const { code, documents, stderr } = await runGrp('node', 'start', ...free, ...flags);
+    const log = join(folder, `${role}.log`);
+    const { code, documents } = await runGrp('node', 'start', ...free, ...flags, '--log-file', log);
     const seed = expect.stringContaining('127.0.0.1:1 (connection refused)');
-    expect({ code, stderr }).toEqual({ code: 5, stderr: seed });
+    expect({ code, log: readFileSync(log, 'utf8') }).toEqual({ code: 5, log: seed });
     expect(documents.at(-1)).toMatchObject({ error: { code: 'CLI_JOIN_TIMEOUT', message: seed } });
   },
 );

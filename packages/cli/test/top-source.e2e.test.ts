@@ -2,7 +2,8 @@ import { createServer } from 'node:http';
 import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
-import { clusterSource, namedNodes } from '../src/top.ts';
+import { namedNodes } from '../src/client/locate.ts';
+import { clusterSource } from '../src/top.ts';
 import { fakeNode } from './support/fake-node.ts';
 
 interface FakeNode {

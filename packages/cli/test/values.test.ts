@@ -73,10 +73,12 @@ describe('values on the command line', () => {
     ['http://127.0.0.1:7953/', 'http://127.0.0.1:7953'],
     ['https://[::1]:7953', 'https://[::1]:7953'],
     ['127.0.0.1:7953', 'http://127.0.0.1:7953'],
+    ['server1.example.org', 'http://server1.example.org:7953'],
+    ['fd00::1', 'http://[fd00::1]:7953'],
   ])('%s names the node at %s', (text, url) => {
     expect(parseNodeUrl(text)).toBe(url);
   });
-  test.each(['ftp://x', 'http://user@host', 'http://host/v1', 'http://', 'host'])('%s names no node', (text) => {
+  test.each(['ftp://x', 'http://user@host', 'http://host/v1', 'http://', 'host/v1'])('%s names no node', (text) => {
     expect(() => parseNodeUrl(text)).toThrow(GrpError);
   });
 });

@@ -7,16 +7,8 @@ import { createParser } from 'eventsource-parser';
 import { httpModule, readWhole, type Fields, type Given, type Route } from '@grp/node/api';
 import { cliError, errorFromAnswer } from '../frame/errors.ts';
 import { secretOf } from '../frame/input.ts';
-import {
-  needsTls,
-  readTls,
-  secured,
-  tlsNeeded,
-  tlsTrouble,
-  type TlsFiles,
-  type TlsMaterial,
-  type TlsTrouble,
-} from './tls.ts';
+import { explainFailure, unreachable } from './failure.ts';
+import { readTls, secured, tlsTrouble, type TlsFiles, type TlsMaterial } from './tls.ts';
 
 /** The answer to `GET /v1/node/status`. Earlier versions do not send all fields. */
 export type NodeStatusDocument = Omit<NodeStatus, 'notReady' | 'disk'> & Partial<Pick<NodeStatus, 'notReady' | 'disk'>>;
@@ -109,7 +101,7 @@ const callChecks: OptionChecks<CallOptions> = {
   timeoutMs: timeoutCheck,
 };
 
-type FileFlags = TlsFiles & { readonly 'token-file'?: string | undefined };
+export type FileFlags = TlsFiles & { readonly 'token-file'?: string | undefined };
 
 function asFlags(options: NodeClientOptions): [url: string, timeoutMs: number, files: FileFlags] {
   const { url, timeoutMs, tokenFile, caFile, certFile, keyFile } = checkOptions('NodeClient.open', options, openChecks);
@@ -309,7 +301,7 @@ export class NodeClient {
       sent.on('error', (cause: NodeJS.ErrnoException) => {
         if (agent !== false) agent.destroy();
         if (cause === late || cause instanceof GrpError) reject(cause);
-        else void this.#explained(cause, isConnected).then(reject);
+        else void this.#explained(cause, isConnected, timeoutMs).then(reject);
       });
       if (source === undefined) sent.end(payload);
       else sendFrom(source, sent);
@@ -318,7 +310,7 @@ export class NodeClient {
 
   async #json(answer: IncomingMessage): Promise<unknown> {
     const bytes = await readWhole(answer, answerBytesMax).catch((cause: NodeJS.ErrnoException) => {
-      throw cause instanceof GrpError ? cause : this.#unreachable(cause);
+      throw cause instanceof GrpError ? cause : unreachable(this.url, cause, true);
     });
     if (bytes === undefined) throw this.#badAnswer('too long an answer');
     try {
@@ -332,24 +324,13 @@ export class NodeClient {
     return cliError('CLI_NODE_ANSWER', { context: { url: this.url, reason } });
   }
 
-  #unreachable(cause: NodeJS.ErrnoException, isConnected = true): Error {
-    const reason = reasons[cause.code ?? ''] ?? cause.code ?? cause.message;
-    return cliError('CLI_NODE_UNREACHABLE', { context: { url: this.url, reason, isConnected }, cause });
-  }
-
-  /** With wrong TLS settings, a node seems unreachable. */
-  async #explained(cause: NodeJS.ErrnoException, isConnected: boolean): Promise<Error> {
-    const trouble = tlsTrouble(`${cause.code} ${cause.message}`);
-    if (trouble !== undefined) return this.#mistrusted(trouble, cause);
-    const isCutOff = isConnected && /^(?:ECONNRESET|HPE_)/.test(cause.code ?? '');
-    if (isCutOff && (await needsTls(this.url))) return this.#mistrusted(tlsNeeded, cause);
-    return this.#unreachable(cause, isConnected);
-  }
-
-  #mistrusted({ reason, hint }: TlsTrouble, cause: Error): Error {
-    const message = `The node at ${this.url} is running, but the connection failed: ${reason}.`;
-    const context = { url: this.url, reason, isConnected: false };
-    return new GrpError({ code: 'CLI_NODE_UNREACHABLE', kind: 'unreachable', message, hint, context, cause });
+  /** A broken connection has several possible reasons, such as wrong TLS settings. */
+  async #explained(cause: NodeJS.ErrnoException, isConnected: boolean, timeoutMs: number): Promise<Error> {
+    const { url, tls = {} } = this.#connection;
+    const isCutOff = isConnected && /^(?:ECONNRESET|EPIPE|HPE_)/.test(cause.code ?? '');
+    const attempt = { url, protocol: 'http', tls: url.startsWith('https:') ? tls : undefined, timeoutMs } as const;
+    const isOpen = isCutOff || tlsTrouble(`${cause.code} ${cause.message}`) !== undefined;
+    return (isOpen ? await explainFailure(attempt, cause) : undefined) ?? unreachable(url, cause, isConnected);
   }
 }
 
@@ -370,14 +351,3 @@ function sendFrom(source: Readable, sent: ClientRequest): void {
   sent.once('error', () => source.destroy());
   source.pipe(sent);
 }
-
-const reasons: Readonly<Record<string, string>> = {
-  ECONNREFUSED: 'connection refused',
-  ECONNRESET: 'connection reset',
-  ENOTFOUND: 'no such host',
-  EAI_AGAIN: 'the name cannot be resolved now',
-  EHOSTUNREACH: 'no route to the host',
-  ENETUNREACH: 'no route to the network',
-  ETIMEDOUT: 'no answer',
-  ABORT_ERR: 'interrupted',
-};

@@ -1,13 +1,13 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { open, readFile, rename, rm, writeFile, readdir } from 'node:fs/promises';
+import { open, readFile, rm, writeFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isRecord, formatAddress, parseAddress, parseRecord, unlessMissing } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { checkValue, is } from '@grp/core/edge';
 import { cliError } from '../frame/errors.ts';
-import { parseNodeUrl } from '../frame/values.ts';
+import { parseNodeUrl, portOffsets } from '../frame/values.ts';
 
 export interface ProcessMark {
   readonly pid: number;
@@ -214,7 +214,7 @@ export async function makeFolder(folder: string, options?: { readonly isPlain: b
 export async function writeAtomically(file: string, value: unknown, mode = 0o666): Promise<void> {
   const part = `${file}.${process.pid}.part`;
   await writeFile(part, `${JSON.stringify(value, null, 2)}\n`, { mode });
-  await rename(part, file);
+  await (await import('@grp/storage/node')).renameFile(part, file);
 }
 
 /** Reads a JSON file that another process writes. Undefined: it is missing or incomplete. */
@@ -304,7 +304,6 @@ async function recordingsIn(folder: string): Promise<readonly string[]> {
 }
 
 const raftOffset = 4;
-const chatOffset = 5;
 
 /** The file with the servers of the local cluster, for `--cluster-config` of other commands. */
 export function clusterConfigFile(dir: string): string {
@@ -322,13 +321,10 @@ export function hasRaft({ roles, hasOwnLog }: Pick<ClusterNode, 'roles' | 'hasOw
 export async function writeClusterConfig(dir: string, nodes: readonly ClusterNode[]): Promise<void> {
   const servers = nodes.map(({ id, bind }) => {
     const { host, port } = parseAddress(bind);
-    return [id, { client: formatAddress(host, port + chatOffset), peer: formatAddress(host, port + raftOffset) }];
+    return [id, { client: formatAddress(host, port + portOffsets.chat), peer: formatAddress(host, port + raftOffset) }];
   });
   await writeAtomically(clusterConfigFile(dir), { servers: Object.fromEntries(servers) });
 }
-
-/** The port of the HTTP API of a node with default settings: base port 7946, plus 7. */
-const defaultHttpPort = 7_953;
 
 /**
  * Finds the node for a command: the one of `--node` (a URL, a host with or without a port, or the id of a local node),
@@ -341,16 +337,14 @@ export async function resolveNode(
   node: string | undefined,
   dir: string,
 ): Promise<{ readonly url: string; readonly isInstead: boolean }> {
-  if (node !== undefined && !/^[A-Za-z][A-Za-z0-9-]*$/.test(node)) return { url: parseNodeUrl(node), isInstead: false };
+  if (node !== undefined && !/^n\d+$/.test(node)) return { url: parseNodeUrl(node), isInstead: false };
   const state = await readState(dir);
   const nodes = state?.nodes ?? [];
   // Until `cluster down`, a cluster whose nodes were all killed is still meant. A write must not go to another one.
   const isKilled = nodes.every(({ intended }) => intended === 'killed');
   const first = nodes.find((one) => isAlive(one)) ?? (isKilled ? nodes[0] : undefined);
-  if (first === undefined && !/^n\d+$/.test(node ?? '')) {
-    const isInstead = node === undefined && state !== undefined;
-    return { url: `http://${node ?? '127.0.0.1'}:${defaultHttpPort}`, isInstead };
-  }
+  if (node === undefined && first === undefined)
+    return { url: parseNodeUrl('127.0.0.1'), isInstead: state !== undefined };
   if (state === undefined) throw cliError('CLUSTER_NONE', { context: { dir } });
   const meant = node === undefined && first !== undefined ? first : requireNode(state, node ?? '');
   if (isAlive(meant)) return { url: meant.http, isInstead: false };

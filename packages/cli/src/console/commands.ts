@@ -6,10 +6,8 @@ import { secretOf } from '../frame/input.ts';
 import { cliError } from '../frame/errors.ts';
 import { builtConsole, openBrowser, pageOf, serveHere, type LocalServer } from './page.ts';
 import { command, GrpCommand } from '../frame/base.ts';
-import type { NodeClient } from '../client/http-client.ts';
 import { toggle } from '../frame/flags.ts';
 import { document } from '../frame/output.ts';
-import { namedClients } from '../top.ts';
 
 interface RelayOptions {
   /** URLs of the nodes that the user named. */
@@ -105,13 +103,13 @@ If the nodes have a token, name its file in --token-file.`,
     'The local cluster, or the node at the default port': 'grp console',
     'The page of the third node, for a script': 'grp console --node n3 --json',
     'A cluster on several hosts, through either of two nodes':
-      'grp console --node 10.0.0.5:7953,10.0.0.6:7953 --token-file cluster.token',
+      'grp console --node 10.0.0.5,10.0.0.6 --token-file cluster.token',
     'For nodes with a token': 'grp console --token-file cluster.token --no-open',
   },
   flags: { 'no-open': toggle('only print the URL; without a display nothing is opened in any case') },
   async run({ flags }) {
-    const clients = await namedClients(this, flags);
-    const client = await firstAlive(clients);
+    const clients = await this.namedClients(flags);
+    const client = await this.client(flags);
     const status = await client.get<{ readonly name: string; readonly http: string }>('/v1/node/status');
     const folder = await builtConsole((text) => this.say(text));
     const { url } = client;
@@ -139,10 +137,3 @@ If the nodes have a token, name its file in --token-file.`,
     return undefined;
   },
 });
-
-/** The first of several nodes that answers, or the first one if none does. */
-async function firstAlive(clients: readonly [NodeClient, ...NodeClient[]]): Promise<NodeClient> {
-  if (clients.length > 1)
-    for (const client of clients) if (await client.get('/livez').catch(() => undefined)) return client;
-  return clients[0];
-}

@@ -22,7 +22,7 @@ import { GroupClient } from '../client/group-client.ts';
 import type { NodeClient } from '../client/http-client.ts';
 import { isAlive, lookUp, readState, makeFolder } from '../cluster/state.ts';
 import { checkName, lookAlikes, fetchFile, sendFile, openSource, nameOfPut, filePath } from './files.ts';
-import { transfer, openBackupTarget, writeToStdout, openTarget } from '../frame/transfer.ts';
+import { transfer, writeToStdout, openTarget } from '../frame/transfer.ts';
 import { argument, optionalArgument, text, toggle, duration } from '../frame/flags.ts';
 import { parseWhole } from '../frame/values.ts';
 import { document } from '../frame/output.ts';
@@ -55,16 +55,16 @@ interface CopyWait {
 
 /** The base of the file commands. It chooses the nodes and shows the progress. */
 abstract class DfsCommand extends GrpCommand {
-  /** The node that the flags name, otherwise all running nodes of the local cluster, so that one of them may fail. */
+  /** The nodes that the flags name, otherwise all running nodes of the local cluster, so that one of them may fail. */
   async clients(flags: GlobalFlags): Promise<readonly [NodeClient, ...NodeClient[]]> {
-    const first = await this.client(flags, transferTimeoutMs);
-    if (flags.node !== undefined) return [first];
+    const named = await this.namedClients(flags, transferTimeoutMs);
+    if (flags.node !== undefined) return named;
     const nodes = (await readState(dirOf(flags)))?.nodes ?? [];
     const able = nodes.filter(
       (node) => node.roles.includes('dfs') && isAlive(node) && lookUp(node.pid)?.paused !== true,
     );
     const clients = await Promise.all(able.map(({ id }) => this.client({ ...flags, node: id }, transferTimeoutMs)));
-    const [head = first, ...rest] = clients;
+    const [head = named[0], ...rest] = clients;
     return [head, ...rest];
   }
 
@@ -177,16 +177,8 @@ Exit code 1: some files could not be read. The command lists them; all others ar
   args: { file: argument('file to write, or - for stdout') },
   async run({ args, flags }) {
     if (args.file === '-' && this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
-    const { backUpStore } = await import('./backup.ts');
-    const clients = await this.clients(flags);
-    const leftover = () => ['no backup was written', 'The store did not change. Run the command again.'] as const;
-    const { result, path } = await transfer(
-      this,
-      { label: args.file, open: () => openBackupTarget(args.file), leftover },
-      ({ signal, progress, write }) =>
-        backUpStore({ clients, signal, write, onHead: ({ bytes }) => (progress.total = bytes) }),
-    );
-    const { kind: _kind, ...report } = result;
+    const { saveFiles } = await import('../backup/save.ts');
+    const { kind: _kind, path, ...report } = await saveFiles(this, await this.clients(flags), args.file);
     if (report.missing.length > 0) process.exitCode = 1;
     const text = [
       `${path}: ${plural(report.files, 'file')}, ${bytesText(report.bytes)}, complete and checked.`,
@@ -463,6 +455,7 @@ function conflictHint(): string {
 function removeCommand(verb: string, summary: string) {
   return command(DfsCommand, {
     summary,
+    hidden: verb === 'delete',
     description:
       'For an hour (default), you can read older versions with --version, and undo this with "dfs restore-version". Then they are deleted.',
     examples: {

@@ -1,16 +1,18 @@
-import { sanitizeText } from '@grp/core';
+import { sanitizeText, type GrpError } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { Fields, Given, Route, Terminal } from '@grp/node/api';
 import type { Interfaces, Config } from '@oclif/core';
 import { Command } from './oclif.ts';
 import { cliError } from './errors.ts';
-import { type FileValues, completeArgv, wantsJson, refuseTypographicFlags } from './values.ts';
+import { misspeltVariables, sourcesOf, valuesFor, withSources, type ValueSource } from './sources.ts';
+import { type FileValues, completeArgv, givenFlags, wantsJson, refuseTypographicFlags } from './values.ts';
 import { type ConfigTable, readConfigFile, type Section, settingsOf } from './config-file.ts';
 import { sectionFlags } from '../roles/flags.ts';
 import { type GivenRoles, loadGivenRoles, noRoles, startCommands } from '../roles/given.ts';
 import { otherRolesIn } from '../roles/names.ts';
-import { NodeClient, type NodeEvent } from '../client/http-client.ts';
-import { resolveNode } from '../cluster/state.ts';
+import { probeMs, quorumFailure } from '../client/failure.ts';
+import { NodeClient, type NodeEvent, type NodeStatusDocument } from '../client/http-client.ts';
+import { locateNode, namedNodes } from '../client/locate.ts';
 import { globalFlags, withVariables } from './flags.ts';
 import {
   coloursFor,
@@ -23,7 +25,7 @@ import {
   watchLive,
   type LiveOptions,
 } from './output.ts';
-import { armSignals, type Interruption } from './exit.ts';
+import { armSignals, toGrpError, type Interruption } from './exit.ts';
 
 const introductionMs = 500;
 const watchMs = 500;
@@ -48,6 +50,11 @@ export abstract class GrpCommand extends Command {
   #hasSaid = false;
   #given = noRoles;
   #typed: readonly string[] | undefined;
+  /** The clients that were opened last. */
+  #asked: readonly NodeClient[] = [];
+  #sources: readonly ValueSource[] = [];
+  /** By the text in `--node`, because the search for a port takes several requests. */
+  readonly #located = new Map<string | undefined, ReturnType<typeof locateNode>>();
 
   override jsonEnabled(): boolean {
     return this.#json || wantsJson(this.argv, process.env);
@@ -68,6 +75,11 @@ export abstract class GrpCommand extends Command {
     const table = { ...globalFlags, ...input.flags };
     refuseTypographicFlags(argv, table);
     const file = config === undefined ? {} : this.#valuesOf(config, argv);
+    const given = givenFlags(argv, table);
+    const missing = Object.keys(table).filter((name) => !given.has(name));
+    this.#sources = sourcesOf(missing, process.env, { name: config?.file, values: file });
+    if (isFirst)
+      for (const line of misspeltVariables(process.env, Object.keys(table), () => this.#allFlags())) this.say(line);
     const parsed = await super.parse(options ?? (input as Interfaces.Input<F, B, A>), [
       ...completeArgv(argv, table, process.env, file),
     ]);
@@ -84,9 +96,12 @@ export abstract class GrpCommand extends Command {
     return (await this.parse(undefined, [...(this.#typed ?? [])])).flags as Values;
   }
 
+  #allFlags(): ReadonlySet<string> {
+    return new Set([...this.config.commands, this.#given].flatMap(({ flags }) => Object.keys(flags)));
+  }
+
   #valuesOf(config: ConfigTable, argv: readonly string[]): FileValues {
-    const known = new Set(this.config.commands.flatMap((command) => Object.keys(command.flags)));
-    for (const name of Object.keys(this.#given.flags)) known.add(name);
+    const known = this.#allFlags();
     // Other commands do not run the code of a role, so they cannot know its flags. Its node checks them.
     const hasRoleFlags = !this.#isStart && otherRolesIn([], process.env, config.table['role']).length > 0;
     const roles = sectionFlags(this.#given.roles);
@@ -94,7 +109,13 @@ export abstract class GrpCommand extends Command {
     const { flags, sections } = settingsOf({ ...config, table: Object.fromEntries(entries) }, [...known], roles);
     this.sections = sections;
     this.#checkUnused(Object.keys(flags), config, argv);
-    return flags;
+    if (this.#isStart) return flags;
+    return valuesFor(this.id ?? '', {
+      values: flags,
+      hasSections: Object.keys(config.table).some((key) => roles.has(key)),
+      ownFlags: Object.keys({ ...globalFlags, ...this.ctor.flags }),
+      nodeFlags: startCommands.flatMap((id) => Object.keys(this.config.findCommand(id)?.flags ?? {})),
+    });
   }
 
   get #isStart(): boolean {
@@ -148,13 +169,29 @@ export abstract class GrpCommand extends Command {
     return coloursFor(process.stdout, this.#colourless || this.jsonEnabled());
   }
 
-  /** The client for a node, from the flags, the local cluster or the default port. */
-  async client(flags: GlobalFlags, timeoutMsDefault = 5_000): Promise<NodeClient> {
+  /** A client for each node that `--node` names. Without the flag, for the local cluster or the default port. */
+  async namedClients(flags: GlobalFlags, timeoutMsDefault = 5_000): Promise<readonly [NodeClient, ...NodeClient[]]> {
     const dir = dirOf(flags);
-    const { url, isInstead } = await resolveNode(flags.node, dir);
-    const client = await NodeClient.open(url, flags.timeout ?? timeoutMsDefault, flags);
-    if (isInstead && !this.jsonEnabled()) await this.#sayWhoAnswers(client, dir);
-    return client;
+    const open = async (node: string | undefined): Promise<NodeClient> => {
+      const located = this.#located.get(node) ?? locateNode(node, dir, flags);
+      // The nodes of the local cluster may stop and start while a command runs.
+      if (node?.includes(':')) this.#located.set(node, located);
+      const { url, isInstead } = await located;
+      const client = await NodeClient.open(url, flags.timeout ?? timeoutMsDefault, flags);
+      if (isInstead && !this.jsonEnabled()) await this.#sayWhoAnswers(client, dir);
+      return client;
+    };
+    this.#asked = await Promise.all(namedNodes(flags.node).map(open));
+    return this.#asked as [NodeClient, ...NodeClient[]];
+  }
+
+  /** The first of these nodes that answers, or the first one if none does. */
+  async client(flags: GlobalFlags, timeoutMsDefault?: number): Promise<NodeClient> {
+    const clients = await this.namedClients(flags, timeoutMsDefault);
+    if (clients.length > 1)
+      for (const client of clients)
+        if (await client.get('/livez', AbortSignal.timeout(probeMs)).catch(() => undefined)) return client;
+    return clients[0];
   }
 
   /** The user may have meant the stopped cluster in the folder, so this says which node answers instead. */
@@ -248,7 +285,22 @@ export abstract class GrpCommand extends Command {
   }
 
   protected override async catch(error: Error): Promise<never> {
-    throw error; // `runCli` prints all errors
+    if ('code' in error && error.code === 'EEXIT') throw error;
+    throw withSources(await this.#causeOf(toGrpError(error)), this.#sources); // `runCli` prints all errors
+  }
+
+  /** If time has run out, the node may know why. */
+  async #causeOf(error: GrpError): Promise<GrpError> {
+    const client = this.#asked.find(({ url }) => url === error.context['url']) ?? this.#asked[0];
+    const [noun = ''] = (this.id ?? '').split(':');
+    const isOfRole = ['dfs', 'chat', 'gms'].includes(noun);
+    const needsQuorum = isOfRole || noun === 'raft' || noun === 'backup';
+    if (client === undefined || !needsQuorum || !['CLI_NODE_TIMEOUT', 'RAFT_NOT_VERIFIED'].includes(error.code))
+      return error;
+    const status = await client
+      .get<NodeStatusDocument>('/v1/node/status', AbortSignal.timeout(probeMs))
+      .catch(() => undefined);
+    return quorumFailure(client.url, status?.notReady ?? [], isOfRole ? noun : undefined) ?? error;
   }
 
   protected override logJson(value: unknown): void {

@@ -63,12 +63,17 @@ export const cliError = defineErrors({
   CLI_NODE_UNREACHABLE: {
     kind: 'unreachable',
     message: 'No node answers at $url ($reason).',
-    hint: `Start one with "${grp} node start" or "${grp} cluster up", or name one with --node URL. Its port is that of --bind plus 7.`,
+    hint: `Start one with "${grp} node start" or "${grp} cluster up", or name one with --node HOST. A node on another host needs --http 0.0.0.0 and a token.`,
   },
   CLI_NODE_TIMEOUT: {
     kind: 'unreachable',
     message: 'The node at $url did not answer within $timeoutMs ms.',
     hint: 'It may be paused or busy. To wait longer, add --timeout 30s.',
+  },
+  CLI_NODE_NO_QUORUM: {
+    kind: 'no-quorum',
+    message: 'The role $role of the node at $url has no quorum: $reason.',
+    hint: `Start the missing nodes; "${grp} top" names them. An unanswered write may still take effect.`,
   },
   CLI_JOIN_TIMEOUT: {
     kind: 'unreachable',
@@ -78,7 +83,7 @@ export const cliError = defineErrors({
   CLI_NODE_ANSWER: {
     kind: 'failure',
     message: 'The program at $url is not a grp node, or it has another version ($reason).',
-    hint: 'Check the URL; the HTTP port is the base port plus 7.',
+    hint: "Give --node the node's host, or its address in --join.",
   },
   CLI_IO: {
     kind: 'failure',
@@ -100,12 +105,17 @@ export const cliError = defineErrors({
   CHAT_NO_SERVERS: {
     kind: 'not-found',
     message: '$place has no chat server.',
-    hint: `Start one with "${grp} cluster up --role chat", or give its address with --servers or --cluster-config.`,
+    hint: `Start one with "${grp} cluster up --role chat", or name another node with --node.`,
   },
   CHAT_NO_PAGE: {
     kind: 'not-found',
     message: 'The node at $url serves no web page for people.',
     hint: 'Give the address of the page with --page, or start a node with --web.',
+  },
+  MESSENGER_NO_TRACKER: {
+    kind: 'not-found',
+    message: '$place does not run the role tracker.',
+    hint: 'Use another node, or also start this one with --role tracker.',
   },
   MESSENGER_UNSAID: {
     kind: 'failure',
@@ -339,6 +349,26 @@ export const cliError = defineErrors({
     kind: 'violated',
     message: 'This run has the trace hash $hash, the recorded one $recorded.',
     hint: 'The file was changed, or another version of grp wrote it. Without traceHash in the file, nothing is compared.',
+  },
+  BACKUP_NOTHING: {
+    kind: 'not-found',
+    message: 'The node at $url has no raft group and no files to back up.',
+    hint: 'Give --node a node with one of the roles kv, chat or dfs.',
+  },
+  BACKUP_NONE: {
+    kind: 'not-found',
+    message: 'There is no backup in $dir: $problem.',
+    hint: `Give the directory of "${grp} backup". For a single file, use "${grp} raft restore" or "${grp} dfs restore".`,
+  },
+  BACKUP_INVALID: {
+    kind: 'failure',
+    message: 'The backup $path cannot be used: $problem.',
+    hint: 'Use another backup.',
+  },
+  RESTORE_DIRECTORY_TAKEN: {
+    kind: 'conflict',
+    message: '$dataDir already has raft groups: $groups.',
+    hint: `Use an empty --data-dir, or stop the node and run "${grp} node set-aside --data-dir $dataDir". Nothing was changed.`,
   },
   RECOVERY_DATA_DIR_NEEDED: {
     kind: 'usage',

@@ -1,9 +1,10 @@
-import type { Fields, Given, RaftStatusDocument, Route, Field } from '@grp/node/api';
+import { sanitizeText } from '@grp/core';
+import { raftApi, type Fields, type Given, type RaftStatusDocument, type Route, type Field } from '@grp/node/api';
 import type { Command, Interfaces } from '@oclif/core';
 import { Args } from './oclif.ts';
 import { dirOf, GrpCommand, type GlobalFlags, command } from './base.ts';
 import { GroupClient } from '../client/group-client.ts';
-import { NodeClient } from '../client/http-client.ts';
+import { NodeClient, type NodeStatusDocument } from '../client/http-client.ts';
 import { hasRaft, isAlive, readState } from '../cluster/state.ts';
 import { flagOf, text, valueOf } from './flags.ts';
 
@@ -26,14 +27,13 @@ export abstract class RaftCommand extends GrpCommand {
     );
   }
 
-  /** The node that the flags name, otherwise the leader in the local cluster. Without a leader, any node. */
+  /** The leader among the nodes that the flags name, or in the local cluster. Without a leader, any of them. */
   async leaderClient(flags: RaftFlagValues): Promise<NodeClient> {
-    if (flags.node === undefined) {
-      for (const { http } of await this.localNodes(flags)) {
-        const client = NodeClient.local(http, flags.timeout ?? 5_000);
-        const status = await this.status(client, flags.group).catch(() => undefined);
-        if (status?.role === 'leader') return client;
-      }
+    const node = flags.node ?? (await this.localNodes(flags)).map(({ http }) => http).join(',');
+    const clients = node.includes(',') ? await this.namedClients({ ...flags, node }) : [];
+    for (const client of clients) {
+      const status = await this.status(client, flags.group).catch(() => undefined);
+      if (status?.role === 'leader') return client;
     }
     return this.client(flags);
   }
@@ -82,6 +82,38 @@ export abstract class RaftCommand extends GrpCommand {
   }
 }
 
+/** The raft groups of a node, the default one first. Nodes of 0.2.0 only tell their roles. */
+export function raftGroupsOf({ raftGroups, roles }: NodeStatusDocument): readonly string[] {
+  return raftGroups ?? roles.flatMap((role) => (hasRaft({ roles: [role] }) ? groupOfRole(role) : []));
+}
+
+function groupOfRole(role: string): string {
+  return role === 'dfs' ? 'dfs-meta' : role;
+}
+
+/** Says which groups a command without `--group` has not used, and returns them for its document. */
+export function sayLeftOut(grp: GrpCommand, groups: readonly string[], taken: string | undefined, hint = '') {
+  const leftOut = groups.filter((group) => group !== taken);
+  if (leftOut.length === 0) return {};
+  grp.say(
+    sanitizeText(`This is only the group ${taken}. Left out: ${leftOut.join(', ')}. Choose one with --group.${hint}`),
+  );
+  return { leftOut };
+}
+
+/** The same for a request to a node, which takes its first group. The work is done, so a failure here is no error. */
+export async function groupsLeftOut(grp: GrpCommand, flags: RaftFlagValues, hint?: string) {
+  if (flags.group !== undefined) return {};
+  try {
+    const client = await grp.client(flags);
+    const groups = raftGroupsOf(await client.get<NodeStatusDocument>('/v1/node/status'));
+    if (groups.length < 2) return {};
+    return sayLeftOut(grp, groups, (await client.ask(raftApi.status, {})).group, hint);
+  } catch {
+    return {};
+  }
+}
+
 /** Any entry of the table. Its arguments and flags are only known when the program runs. */
 // eslint-disable-next-line typescript/no-explicit-any
 type AnyRoute = Route<never, any, any, any>;
@@ -122,7 +154,9 @@ export function commandOf(
       const answer: object = await this.request(route, Object.fromEntries(input), given.flags);
       const exitCode = exitCodeOf?.(answer as never);
       if (exitCode !== undefined) process.exitCode = exitCode;
-      return this.show(answer, () => text(answer, this.terminal));
+      const isChosen = 'group' in flags && route.path.startsWith('/v1/raft/');
+      const noted = isChosen ? { ...answer, ...(await groupsLeftOut(this, given.flags)) } : answer;
+      return this.show(noted, () => text(answer, this.terminal));
     },
   });
 }

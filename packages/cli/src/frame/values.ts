@@ -1,5 +1,6 @@
+import { isIPv6 } from 'node:net';
 import type { Interfaces } from '@oclif/core';
-import { parseAddress } from '@grp/core';
+import { formatAddress, parseAddress } from '@grp/core';
 import { cliError, valueError } from './errors.ts';
 
 /**
@@ -219,23 +220,30 @@ export function parseGroups(text: string): readonly (readonly string[])[] {
   return groups;
 }
 
+/** The first port of a node with default settings, and the distances of its ports for clients from it. */
+export const defaultBasePort = 7_946;
+export const portOffsets = { tracker: 3, chat: 5, http: 7 } as const;
+
+/** `host:port`, from an address whose port may be missing. @throws GrpError ADDRESS_INVALID */
+export function withDefaultPort(text: string, service: keyof typeof portOffsets): string {
+  const { host, port } = parseAddress(isIPv6(text) ? `[${text}]` : text, defaultBasePort + portOffsets[service]);
+  return formatAddress(host, port);
+}
+
 /**
- * The URL of a node's HTTP API, from a URL or `host:port`.
+ * The URL of a node's HTTP API, from a URL, `host:port` or a host.
  * @throws GrpError CLI_VALUE
  */
 export function parseNodeUrl(text: string): string {
-  if (!/^https?:\/\//.test(text)) {
-    parseAddress(text);
-    return `http://${text}`;
-  }
+  const withScheme = /^https?:\/\//.test(text) ? text : `http://${withDefaultPort(text, 'http')}`;
   try {
-    const url = new URL(text);
+    const url = new URL(withScheme);
     if (url.pathname !== '/' || url.search !== '' || url.username !== '' || url.hash !== '') throw new Error('path');
     return url.origin;
   } catch {
     throw valueError(
       `"${text}" is not the URL of a node.`,
-      'Write http://host:port with nothing behind it, or the id of a local node: n3',
+      'Write a host, host:port, a URL without a path, or the id of a local node: n3',
     );
   }
 }

@@ -1,12 +1,14 @@
 import { once } from 'node:events';
 import { buffer } from 'node:stream/consumers';
 import { hostname } from 'node:os';
-import { isRecord, sanitizeText, type Millis } from '@grp/core';
+import { GrpError, isRecord, sanitizeText, type Millis } from '@grp/core';
+import { anySignal } from '@grp/core/compat';
 import type { KvTransaction, Kv, KvEntry, KvLock } from '@grp/kv';
 import { cliError, errorFromAnswer, valueError } from '../frame/errors.ts';
 import { dirOf, GrpCommand, type GlobalFlags, command } from '../frame/base.ts';
-import { resolveNode, isAlive, readState } from '../cluster/state.ts';
-import { readTls, secured } from '../client/tls.ts';
+import { NodeClient } from '../client/http-client.ts';
+import { isAlive, readState } from '../cluster/state.ts';
+import { readTls } from '../client/tls.ts';
 import { list, deprecated, duration, argument, optionalArgument, text, toggle, whole } from '../frame/flags.ts';
 import { readSecret } from '../frame/input.ts';
 import { parseWhole } from '../frame/values.ts';
@@ -77,10 +79,7 @@ function wrong(problem: string): Error {
 
 /** The flags for the servers. */
 export const kvFlags = {
-  servers: list(
-    'HTTP addresses of nodes with the role kv; one running node is enough (default: the local cluster)',
-    'HOST:PORT',
-  ),
+  servers: deprecated(list('the same as --node', 'HOST:PORT')),
 };
 
 interface KvFlagValues extends GlobalFlags {
@@ -97,7 +96,7 @@ export abstract class KvCommand extends GrpCommand {
   async withKv<Value>(flags: KvFlagValues, work: (kv: Kv) => Promise<Value>): Promise<Value> {
     const { connectKv, httpTransport } = await import('@grp/kv');
     const tls = await readTls(flags);
-    const urls = await urlsOf(flags);
+    const urls = (await this.#clients(flags)).map(({ url }) => url);
     const isSecure = Object.keys(tls).length > 0 || urls.some((url) => url.startsWith('https:'));
     const token = flags['token-file'] === undefined ? undefined : (await readSecret(flags['token-file'])).trim();
     const kv = connectKv({
@@ -107,6 +106,9 @@ export abstract class KvCommand extends GrpCommand {
     });
     try {
       return await work(kv);
+    } catch (cause) {
+      if (!(cause instanceof GrpError) || cause.code !== 'KV_UNAVAILABLE') throw cause;
+      throw (await failureOf(isSecure ? urls.map((url) => url.replace('http:', 'https:')) : urls, flags)) ?? cause;
     } finally {
       await kv.close();
     }
@@ -114,12 +116,18 @@ export abstract class KvCommand extends GrpCommand {
 
   /** Asks the servers one after another until one answers. */
   async askNode<Document extends object>(flags: KvFlagValues, path: string): Promise<Document> {
-    const [first, ...others] = await urlsOf(flags);
-    const ask = async (node: string | undefined): Promise<Document> =>
-      (await this.client({ ...flags, node })).get<Document>(path);
-    let answer = ask(first);
-    for (const node of others) answer = answer.catch(() => ask(node));
+    const [first, ...others] = await this.#clients(flags);
+    let answer = first.get<Document>(path);
+    for (const client of others) answer = answer.catch(() => client.get(path));
     return answer;
+  }
+
+  /** For the nodes that flags name, or all living nodes of the local cluster with the role, or the default port. */
+  async #clients(flags: KvFlagValues): ReturnType<GrpCommand['namedClients']> {
+    const named = flags.servers?.join(',') ?? flags.node;
+    const local = named === undefined ? ((await readState(dirOf(flags)))?.nodes ?? []) : [];
+    const serving = local.filter((node) => node.roles.includes('kv') && isAlive(node));
+    return this.namedClients({ ...flags, node: named ?? serving.map(({ http }) => http).join(',') });
   }
 
   /** Whether the server at this address answers now; undefined: its address is not known. */
@@ -133,14 +141,20 @@ export abstract class KvCommand extends GrpCommand {
   }
 }
 
-/** `--servers`, or `--node`, or all living nodes of the local cluster with the role, or the default port. */
-async function urlsOf(flags: KvFlagValues): Promise<readonly string[]> {
-  const dir = dirOf(flags);
-  const urlOf = async (node: string | undefined) => secured((await resolveNode(node, dir)).url, flags);
-  if (flags.servers !== undefined) return Promise.all(flags.servers.map(urlOf));
-  const nodes = flags.node === undefined ? ((await readState(dir))?.nodes ?? []) : [];
-  const serving = nodes.filter((node) => node.roles.includes('kv') && isAlive(node));
-  return serving.length > 0 ? serving.map(({ http }) => http) : [await urlOf(flags.node)];
+/** The client of the store has one error for all reasons. Undefined: a server answers, so a majority is missing. */
+async function failureOf(urls: readonly string[], flags: KvFlagValues): Promise<GrpError | undefined> {
+  const { timeout: timeoutMs = timeoutMsDefault } = flags;
+  const ask = async (url: string): Promise<object> =>
+    (await NodeClient.open(url, answerMs, flags)).get('/v1/kv/status');
+  const asked = await Promise.allSettled(urls.map(ask));
+  const failures = asked.flatMap((one) => (one.status === 'rejected' ? [one.reason as GrpError] : []));
+  if (failures.length < urls.length) return undefined;
+  // A node that runs says more than one that is down.
+  const failure =
+    failures.find(({ context }) => context['isTls'] === true || context['reason'] === undefined) ?? failures[0];
+  if (failure?.code !== 'CLI_NODE_TIMEOUT') return failure;
+  const hint = `${failure.hint} An unanswered write may still take effect.`;
+  return cliError('CLI_NODE_TIMEOUT', { context: { ...failure.context, timeoutMs }, hint });
 }
 
 /** An entry for documents. It has `valueBase64` if the value is no text. */
@@ -302,6 +316,28 @@ interface StatusDocument {
   }[];
 }
 
+const readFlags = {
+  local: toggle('read the replica of the server that is asked; it may be behind'),
+  revision: whole('as it was at this revision', 1, Number.MAX_SAFE_INTEGER),
+  limit: whole('at most this many keys', 1, 1_000_000),
+};
+
+function removeCommand(verb: 'rm' | 'del') {
+  return command(KvCommand, {
+    summary: 'Delete a key, or all keys with a prefix',
+    description: 'Prints how many keys there were. It is not an error if the key does not exist.',
+    hidden: verb === 'del',
+    examples: { 'One key': `grp kv ${verb} colour`, 'All keys with a prefix': `grp kv ${verb} host/ --prefix` },
+    args: { key: argument('the key') },
+    flags: { ...kvFlags, prefix: toggle('all keys that begin with KEY') },
+    async run({ args, flags }) {
+      const deleted = await this.withKv(flags, (kv) => kv.delete(flags.prefix ? { prefix: args.key } : args.key));
+      const text = (): string => `${deleted} ${deleted === 1 ? 'key' : 'keys'} deleted`;
+      return this.show(document('grp.kv.del/1', { deleted }), text);
+    },
+  });
+}
+
 export const kvCommands = {
   'kv:get': command(KvCommand, {
     summary: 'Print the value of a key, or all keys with a prefix',
@@ -311,9 +347,7 @@ export const kvCommands = {
     flags: {
       ...kvFlags,
       prefix: toggle('all keys that begin with KEY, with their values'),
-      local: toggle('read the copy of the server that is asked; it may be behind'),
-      revision: whole('as it was at this revision', 1, Number.MAX_SAFE_INTEGER),
-      limit: whole('at most this many keys', 1, 1_000_000),
+      ...readFlags,
     },
     async run({ args, flags }) {
       const { local, revision, limit, prefix } = flags;
@@ -324,7 +358,7 @@ export const kvCommands = {
       if (!prefix && first === undefined) {
         const { kvError } = await import('@grp/kv');
         const key = JSON.stringify(args.key);
-        throw kvError('KV_KEY_NOT_FOUND', { context: { key }, hint: 'See all keys with: grp kv get "" --prefix' });
+        throw kvError('KV_KEY_NOT_FOUND', { context: { key }, hint: 'See all keys with: grp kv ls' });
       }
       const lines = entries.map(({ key, value }) => (prefix ? `${shownText(key)} ${shownText(value)}` : value));
       const text = (): string => (prefix && entries.length === 0 ? 'There are no such keys.' : lines.join('\n'));
@@ -344,18 +378,23 @@ export const kvCommands = {
       return this.show(document('grp.kv.put/1', { key: args.key, revision }), () => `revision ${revision}`);
     },
   }),
-  'kv:del': command(KvCommand, {
-    summary: 'Delete a key, or all keys with a prefix',
-    description: 'Prints how many keys there were. It is not an error if the key does not exist.',
-    examples: { 'One key': 'grp kv del colour', 'All keys with a prefix': 'grp kv del host/ --prefix' },
-    args: { key: argument('the key') },
-    flags: { ...kvFlags, prefix: toggle('all keys that begin with KEY') },
-    async run({ args, flags }) {
-      const deleted = await this.withKv(flags, (kv) => kv.delete(flags.prefix ? { prefix: args.key } : args.key));
-      const text = (): string => `${deleted} ${deleted === 1 ? 'key' : 'keys'} deleted`;
-      return this.show(document('grp.kv.del/1', { deleted }), text);
+  'kv:ls': command(KvCommand, {
+    summary: 'List the keys of the store',
+    description: 'Prints one key per line, in order. To see the values, too: grp kv get PREFIX --prefix',
+    examples: { 'All keys': 'grp kv ls', 'Those with a prefix': 'grp kv ls host/' },
+    args: { prefix: optionalArgument('only keys that begin with this') },
+    flags: { ...kvFlags, ...readFlags },
+    async run({ args: { prefix = '' }, flags }) {
+      const { local, revision, limit } = flags;
+      const entries = await this.withKv(flags, (kv) => kv.list({ prefix }, { local, revision, limit, keysOnly: true }));
+      const keys = entries.map(({ key }) => key);
+      if (keys.length === 0) this.say('There are no such keys.');
+      for (const key of keys) this.print(shownText(key));
+      return document('grp.kv.ls/1', { keys });
     },
   }),
+  'kv:rm': removeCommand('rm'),
+  'kv:del': removeCommand('del'),
   'kv:watch': command(KvCommand, {
     summary: 'Show the changes of a key, or of all keys with a prefix, until Ctrl-C',
     description:
@@ -372,8 +411,20 @@ export const kvCommands = {
       count: whole('stop after this many changes', 1, 1_000_000_000),
     },
     async run({ args, flags }) {
-      const { signal, disarm } = this.armSignals();
+      const { signal: interrupted, disarm } = this.armSignals();
       const keys = flags.prefix ? { prefix: args.key } : args.key;
+      const over = new AbortController();
+      const signal = anySignal([interrupted, over.signal]);
+      let failure: unknown;
+      // A watch waits for its servers in silence, so a read finds out why it does not begin.
+      const checked = this.withKv(flags, (kv) => kv.list(keys, { limit: 1, keysOnly: true, signal })).catch(
+        (cause: Error) => {
+          if (signal.aborted) return;
+          if (flags.timeout === undefined) return this.say(`${cause.message} The watch keeps trying.`);
+          failure = cause;
+          over.abort();
+        },
+      );
       let left = flags.count ?? Infinity;
       try {
         await this.withKv(flags, async (kv) => {
@@ -392,8 +443,11 @@ export const kvCommands = {
           }
         });
       } finally {
+        over.abort();
+        await checked;
         disarm();
       }
+      if (failure !== undefined) throw failure;
     },
   }),
   'kv:txn': command(KvCommand, {
@@ -515,10 +569,10 @@ export const kvCommands = {
   }),
   'kv:members': command(KvCommand, {
     summary: 'Show the servers of the store, and which one leads',
-    description: 'The address is that of the HTTP API, as --servers of the other commands takes it.',
+    description: 'The address is that of the HTTP API. "grp top" shows all roles of all nodes.',
     examples: {
       'Of the local cluster': 'grp kv members',
-      'Of other hosts, through any of them': 'grp kv members --servers 10.0.0.1:7953',
+      'Of other hosts, through any of them': 'grp kv members --node 10.0.0.1',
     },
     flags: kvFlags,
     async run({ flags }) {

@@ -1,6 +1,8 @@
 import { GrpError } from '@grp/core';
 import type { JoinOptions, MessengerEvent, OpenedMessenger } from '@grp/messenger';
 import { policyText, trackerApi } from '@grp/node/api';
+import { withReason } from '../client/failure.ts';
+import { serviceAddress } from '../client/locate.ts';
 import { Flags } from '../frame/oclif.ts';
 import { command, GrpCommand } from '../frame/base.ts';
 import { routeCommands } from '../frame/route-command.ts';
@@ -62,7 +64,10 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
     'Send the lines of a file': 'grp messenger --tracker 127.0.0.1:7949 --nick ci --group tea --json < report.txt',
   },
   flags: {
-    tracker: text('address of the tracker (default: that of the local cluster, or 127.0.0.1:7949)', 'HOST:PORT'),
+    tracker: text(
+      'address of the tracker (default: that of --node, of the local cluster, or 127.0.0.1:7949)',
+      'HOST:PORT',
+    ),
     nick: text('your name in the group (default: the command asks for it)', 'NAME'),
     order: Flags.string({
       description: 'order of messages in groups that you create (default: fifo)',
@@ -93,16 +98,19 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       throw usageError('Your name is missing.', 'Set it, for example: --nick ann');
     const [{ openMessenger }, run] = await Promise.all([import('@grp/messenger'), import('./run.ts')]);
     const { signal } = this.armSignals();
-    const { key, ...given } = await run.messengerInput(flags);
+    const isAsked = flags.tracker === undefined && flags.node !== undefined;
+    const tracker = isAsked ? await serviceAddress('tracker', await this.client(flags), flags.node) : flags.tracker;
+    const { key, ...given } = await run.messengerInput({ ...flags, tracker });
+    const timeoutMs = flags.timeout ?? 10_000;
     /** The events of the start, such as the message of the day. */
     const early: MessengerEvent[] = [];
     const connect = async (nick: string): Promise<OpenedMessenger> => {
       const identity = await run.identityOf(nick, flags['data-dir'], (warning) => process.stderr.write(`${warning}\n`));
       const opened = await openMessenger({ ...given, ...identity, nick });
       const cancel = opened.on((event) => (event.type === 'motd' || event.type === 'trouble') && early.push(event));
-      await opened.messenger.start({ timeoutMs: flags.timeout ?? 10_000, signal }).catch(async (cause: unknown) => {
+      await opened.messenger.start({ timeoutMs, signal }).catch(async (cause: unknown) => {
         await opened.close();
-        throw cause;
+        throw await withReason(cause, [given.tracker], { protocol: 'tracker', tls: given.tls, timeoutMs });
       });
       cancel();
       return opened;

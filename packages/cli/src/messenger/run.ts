@@ -4,7 +4,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { causeText, GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
+import { causeText, defined, GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import {
   type ChatMessage,
@@ -29,6 +29,8 @@ import {
   parsePipedLine,
   type CommandSigns,
 } from './conversation.ts';
+import type { TlsMaterial } from '../client/tls.ts';
+import { withDefaultPort } from '../frame/values.ts';
 import { dirOf } from '../frame/base.ts';
 import { isAlive, readState } from '../cluster/state.ts';
 import { secretOf, readTextFile, pipedLines } from '../frame/input.ts';
@@ -256,21 +258,24 @@ async function trackerOf(dir: string): Promise<string> {
     : formatAddress(parseAddress(node.bind).host, node.ports['tracker'] as number);
 }
 
+interface MessengerInput extends Omit<OpenMessengerOptions, 'nick' | 'tls'> {
+  readonly tls: TlsMaterial | undefined;
+  readonly key: string | undefined;
+}
+
 /**
  * Converts flags to options, and reads their files.
  * @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, NODE_KEY_INVALID, NODE_FILE_PERMISSIONS
  */
-export async function messengerInput(
-  flags: MessengerFlags,
-): Promise<Omit<OpenMessengerOptions, 'nick'> & { readonly key: string | undefined }> {
+export async function messengerInput(flags: MessengerFlags): Promise<MessengerInput> {
   const { bind, advertise, tracker = await trackerOf(dirOf({ dir: flags.dir })) } = flags;
   const keyFile = flags['key-file'];
   const groupKeyFile = flags['group-key-file'];
   const caFile = flags['tls-ca'];
   const keys = keyFile === undefined ? undefined : await readKeyFile(keyFile);
   const key = await secretOf(groupKeyFile);
-  const tls = flags.tls || caFile !== undefined ? { ca: caFile && (await readTextFile(caFile)) } : undefined;
-  return { tracker, bind, advertise, keys, tls, key };
+  const tls = flags.tls || caFile !== undefined ? defined({ ca: caFile && (await readTextFile(caFile)) }) : undefined;
+  return { tracker: withDefaultPort(tracker, 'tracker'), bind, advertise, keys, tls, key };
 }
 
 /**

@@ -1,5 +1,8 @@
 import { createRequire, registerHooks } from 'node:module';
+import { fileURLToPath } from 'node:url';
+import type { Config } from '@oclif/core';
 import { vi } from 'vitest';
+import type * as Exit from '../../src/frame/exit.ts';
 import type * as Main from '../../src/main.ts';
 
 // oclif imports the commands itself, past the test runner: it must find the sources of our packages too, and all of the
@@ -44,6 +47,23 @@ export async function grp(...argv: readonly string[]): Promise<Outcome> {
   };
   // A failed match reads all enumerable fields, and would report text that is not JSON instead of the difference.
   return Object.defineProperty(outcome, 'lines', { enumerable: false });
+}
+
+let loaded: Promise<Config> | undefined;
+
+/** Runs a command that is to fail, and gives its exit code and its error. Several can run at once. */
+export async function failureOf(id: string, argv: readonly string[]): Promise<{ code: number; text: string }> {
+  const { exitCodeOf, toGrpError } = native('../../src/frame/exit.ts') as typeof Exit;
+  const { root, pjson } = sourceOptions();
+  const options = { root: fileURLToPath(root), pjson, ignoreManifest: true };
+  loaded ??= (native('@oclif/core') as { Config: typeof Config }).Config.load(options as never);
+  try {
+    await (await loaded).runCommand(id, [...argv]);
+    return { code: 0, text: '' };
+  } catch (thrown) {
+    const error = toGrpError(thrown);
+    return { code: exitCodeOf(error), text: `${error.message} ${error.hint}` };
+  }
 }
 
 function capture(stream: NodeJS.WriteStream): { text: () => string; restore: () => void } {

@@ -95,6 +95,8 @@ function isShared(request: CommandRequest): boolean {
 }
 const sharedKinds: readonly string[] = ['put', 'deleteRange', 'leaseKeepAlive'];
 
+const unreached = 'Check the addresses of the servers, and that they run. An unanswered write may still take effect.';
+
 /** What a server of `kind` says when another one may do better. */
 const passingCodes = /^(?:KV_UNAVAILABLE|KV_CLOSED|KV_WATCHERS_FULL|NODE_STOPPED|NODE_ROLE_ABSENT|RAFT_\w+)$/;
 
@@ -318,7 +320,11 @@ export class KvHttpClient implements KvBackend {
       isRepeatable: true,
       timeoutMs,
       signal: this.#untilClosed(signal),
-      errorOf: ({ problem }) => kvError('KV_UNAVAILABLE', { context: { problem }, hint }),
+      errorOf: ({ problem, reason }) =>
+        kvError('KV_UNAVAILABLE', {
+          context: { problem },
+          hint: hint ?? (reason === 'no-quorum' ? undefined : unreached),
+        }),
     });
   }
 

@@ -1,0 +1,143 @@
+// Finds out what listens at an address, and why a connection has failed. The clients of all protocols use this.
+import { connect } from 'node:net';
+import { GrpError, parseAddress, sanitizeText, systemErrorCode, type HostPort } from '@grp/core';
+import type { NodeStatus } from '@grp/node';
+import { cliError } from '../frame/errors.ts';
+import { refusalOf, speaksTls, tlsNeeded, tlsTrouble, type TlsMaterial, type TlsTrouble } from './tls.ts';
+
+/** The protocols of a node's ports for clients, each with the first bytes that its server sends, in hexadecimal. */
+const greetings = { http: /^485454502f31/, chat: /^0000..04/, tracker: /^7b/ } as const;
+
+export type Protocol = keyof typeof greetings;
+
+/** `other`: it sends other bytes or closes the connection, as servers with TLS do. An error: there is no connection. */
+type Listener = Protocol | 'other' | 'silent' | Error;
+
+/** A running server responds within a few round trips. */
+export const probeMs = 2_000;
+
+/** Sends a request without secrets or effects, and looks at the first bytes of the response. */
+export function listenerAt({ host, port }: HostPort): Promise<Listener> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port });
+    const end = (found: Listener): void => {
+      clearTimeout(timer);
+      socket.destroy();
+      resolve(found);
+    };
+    const timer = setTimeout(() => end(socket.connecting ? new Error(reasons['ETIMEDOUT']) : 'silent'), probeMs);
+    let isConnected = false;
+    socket.once('connect', () => {
+      isConnected = true;
+      socket.write('GET /livez HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n');
+    });
+    socket.once('data', (bytes: Buffer) => {
+      const protocols = Object.keys(greetings) as Protocol[];
+      end(protocols.find((one) => greetings[one].test(bytes.toString('hex', 0, 6))) ?? 'other');
+    });
+    socket.on('error', (cause) => end(isConnected ? 'other' : cause));
+    socket.once('close', () => end('other'));
+  });
+}
+
+/** The host and port of `host:port` or of a URL. */
+export function placeOf(address: string): HostPort {
+  if (!address.includes('://')) return parseAddress(address);
+  const { host, protocol } = new URL(address);
+  return parseAddress(host, protocol === 'https:' ? 443 : 80);
+}
+
+/** A server that a client has failed to use. */
+interface Attempt {
+  /** A URL, or `host:port`. */
+  readonly url: string;
+  readonly protocol: Protocol;
+  /** Undefined: the client did not use TLS. */
+  readonly tls: TlsMaterial | undefined;
+  readonly timeoutMs: number;
+}
+
+/**
+ * The reason for a failure: nothing listens, another protocol, TLS, or too slow. Undefined: the server seems to work.
+ * Refusals, such as for a token, a role or a quorum, come from the node: see `errorFromAnswer`.
+ */
+export async function explainFailure(attempt: Attempt, cause: Error): Promise<GrpError | undefined> {
+  const { url, protocol, tls, timeoutMs } = attempt;
+  const told = tlsTrouble(`${systemErrorCode(cause)} ${cause.message}`);
+  if (told !== undefined) return running(url, told, cause);
+  const place = placeOf(url);
+  const found = await listenerAt(place);
+  if (found instanceof Error) return unreachable(url, found, true);
+  if (found === 'silent') return cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs }, cause });
+  if (found === 'other' && (await speaksTls(place.host, place.port))) {
+    const trouble = tls === undefined ? tlsNeeded : await refusalOf(place, tls);
+    return trouble && running(url, trouble, cause);
+  }
+  if (found === protocol) return tls && running(url, noTls, cause);
+  const reason =
+    found === 'other' ? 'it closes the connection, or speaks another protocol' : 'it speaks another protocol';
+  const allowed = found === 'other' ? ' If this is the right port, the node may not allow this host as a client.' : '';
+  const hint = `Give --node the node's host, or its address in --join.${allowed}`;
+  return cliError('CLI_NODE_UNREACHABLE', { context: { url, reason, isConnected: true }, hint, cause });
+}
+
+/**
+ * For the clients of the chat and the tracker: gives an error for servers that were not reached the reason of the first
+ * one that fails. The error keeps its code.
+ */
+export async function withReason(
+  cause: unknown,
+  servers: readonly string[],
+  how: Omit<Attempt, 'url'>,
+): Promise<unknown> {
+  if (!(cause instanceof GrpError) || cause.kind !== 'unreachable') return cause;
+  const found = await Promise.all(servers.map((url) => explainFailure({ ...how, url }, cause)));
+  if (found.includes(undefined)) return cause;
+  // A server that runs says more than one that is down.
+  const { message, hint } = found.find((one) => one?.cause === cause) ?? found[0] ?? cause;
+  return new GrpError({ code: cause.code, kind: cause.kind, message, hint, context: cause.context, cause });
+}
+
+/** The reasons for which a role waits for other nodes. */
+const withoutQuorum: readonly string[] = ['no-leader', 'unfounded', 'group'];
+
+/**
+ * A node without a quorum holds requests back, and so seems slow. Undefined: its status shows no such reason.
+ * @param role undefined: any
+ */
+export function quorumFailure(
+  url: string,
+  notReady: NodeStatus['notReady'],
+  role: string | undefined,
+): GrpError | undefined {
+  const found = notReady.find((one) => withoutQuorum.includes(one.code) && (role ?? one.role) === one.role);
+  if (found === undefined) return undefined;
+  const context = { url, role: sanitizeText(found.role), reason: sanitizeText(found.reason, { lengthMax: 1_000 }) };
+  return cliError('CLI_NODE_NO_QUORUM', { context });
+}
+
+const reasons: Readonly<Record<string, string>> = {
+  ECONNREFUSED: 'connection refused',
+  ECONNRESET: 'connection reset',
+  ENOTFOUND: 'no such host',
+  EAI_AGAIN: 'the name cannot be resolved now',
+  EHOSTUNREACH: 'no route to the host',
+  ENETUNREACH: 'no route to the network',
+  ETIMEDOUT: 'no answer',
+  ABORT_ERR: 'interrupted',
+};
+
+/** The error for a connection that was not made, or has broken. @param isConnected the request may have arrived */
+export function unreachable(url: string, cause: Error, isConnected: boolean): GrpError {
+  const code = (cause as NodeJS.ErrnoException).code;
+  const reason = reasons[code ?? ''] ?? code ?? cause.message;
+  return cliError('CLI_NODE_UNREACHABLE', { context: { url, reason, isConnected }, cause });
+}
+
+const noTls: TlsTrouble = { reason: 'it does not use TLS', hint: 'Leave out --tls-ca and the other flags for TLS.' };
+
+function running(url: string, { reason, hint }: TlsTrouble, cause: Error): GrpError {
+  const message = `The node at ${url} is running, but the connection failed: ${reason}.`;
+  const context = { url, reason, isConnected: false, isTls: true };
+  return new GrpError({ code: 'CLI_NODE_UNREACHABLE', kind: 'unreachable', message, hint, context, cause });
+}

@@ -1,0 +1,88 @@
+// From the text of `--node` to the port that a command needs.
+import { formatAddress, GrpError, tryParseAddress } from '@grp/core';
+import { resolveNode } from '../cluster/state.ts';
+import { cliError } from '../frame/errors.ts';
+import { defaultBasePort, portOffsets } from '../frame/values.ts';
+import { listenerAt, placeOf, probeMs } from './failure.ts';
+import { NodeClient, type FileFlags, type NodeStatusDocument } from './http-client.ts';
+
+/** The nodes that `--node` names: one, or several with commas between. Undefined stands for the default node. */
+export function namedNodes(node: string | undefined): readonly (string | undefined)[] {
+  const names = (node ?? '')
+    .split(',')
+    .map((name) => name.trim())
+    .filter((name) => name !== '');
+  return names.length === 0 ? [undefined] : names;
+}
+
+/** Like `resolveNode`. If `host:port` is the base port of a node, as in `--join`, the URL is that of its HTTP API. */
+export async function locateNode(
+  node: string | undefined,
+  dir: string,
+  files: FileFlags,
+): ReturnType<typeof resolveNode> {
+  const named = await resolveNode(node, dir);
+  const given = tryParseAddress(node ?? '');
+  const port = (given?.port ?? 0) + portOffsets.http;
+  if (given === undefined || given.port === defaultBasePort + portOffsets.http || port > 65_535) return named;
+  const found = await listenerAt(given);
+  if (found === 'http' || found === 'silent') return named;
+  if (found === 'other' && files['tls-ca'] !== undefined && (await isNode(named.url, files).catch(() => false)))
+    return named;
+  const url = `http://${formatAddress(given.host, port)}`;
+  return (await hasBasePort(url, given.port, files)) ? { url, isInstead: false } : named;
+}
+
+/** Asks without the token, because only a node of grp may get that. */
+async function isNode(url: string, files: FileFlags): Promise<boolean> {
+  const client = await NodeClient.open(url, probeMs, { ...files, 'token-file': undefined });
+  return (await client.get<{ readonly schema?: unknown }>('/livez')).schema === 'grp.node.livez/1';
+}
+
+/** A write must not go to another node whose port happens to be nearby, so this asks the node for its ports. */
+async function hasBasePort(url: string, base: number, files: FileFlags): Promise<boolean> {
+  try {
+    if (!(await isNode(url, files))) return false;
+    const { ports } = await (await NodeClient.open(url, probeMs, files)).get<NodeStatusDocument>('/v1/node/status');
+    return Object.values(ports).some((port) => port >= base && port < base + portOffsets.http);
+  } catch (cause) {
+    // The command fails there for the same reason, and then names it.
+    return cause instanceof GrpError && (cause.kind === 'denied' || cause.context['isTls'] === true);
+  }
+}
+
+/**
+ * The address of a node's chat server or tracker. The HTTP API knows it. But their users often may not use that, so
+ * the port then follows from the address in `--node`.
+ * @throws GrpError NODE_ROLE_ABSENT, CHAT_NO_SERVERS, and the errors of the HTTP API if nothing else listens
+ */
+export async function serviceAddress(
+  role: 'chat' | 'tracker',
+  client: NodeClient,
+  node: string | undefined,
+): Promise<string> {
+  const { host, port: httpPort } = placeOf(client.url);
+  const given = tryParseAddress(node ?? '')?.port;
+  const guesses = [
+    httpPort - portOffsets.http + portOffsets[role],
+    ...(given ? [given + portOffsets[role], given] : []),
+  ];
+  let ports: NodeStatusDocument['ports'];
+  try {
+    ({ ports } = await client.get<NodeStatusDocument>('/v1/node/status'));
+  } catch (cause) {
+    const places = guesses.filter((port) => port > 0 && port <= 65_535).map((port) => ({ host, port }));
+    const found = await Promise.all(places.map((place) => listenerAt(place)));
+    // A port with TLS does not show its protocol, so only the default port counts.
+    const place = places.find(
+      ({ port }, index) =>
+        found[index] === role || (found[index] === 'other' && port === defaultBasePort + portOffsets[role]),
+    );
+    if (place === undefined) throw cause;
+    return formatAddress(host, place.port);
+  }
+  const port = ports[role];
+  if (port !== undefined) return formatAddress(host, port);
+  const place = `The node at ${client.url}`;
+  throw cliError(role === 'chat' ? 'CHAT_NO_SERVERS' : 'MESSENGER_NO_TRACKER', { context: { place } });
+}

@@ -1,0 +1,149 @@
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { ChatClient } from '@grp/chat';
+import { connectKv } from '@grp/kv';
+import { createNode, type Node, type NodeOptions } from '@grp/node';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { expect, onTestFinished, test } from 'vitest';
+import { replaces } from '../src/backup/directory.ts';
+import { NodeClient } from '../src/client/http-client.ts';
+import { filePath } from '../src/dfs/files.ts';
+import { grp } from './support/run.ts';
+
+const roles = ['swim', 'gms', 'tracker', 'raft', 'kv', 'chat', 'dfs'] as const;
+
+async function start(folder: string, name: string, options: Partial<NodeOptions>): Promise<Node> {
+  const free = { bind: '127.0.0.1:0', http: '127.0.0.1:0', preset: 'local' } as const;
+  const node = await createNode({ ...free, roles, name, dataDir: join(folder, name), ...options });
+  onTestFinished(() => node.stop({ leave: false }));
+  await node.start();
+  return node;
+}
+
+const seedOf = (node: Node): string[] => [`127.0.0.1:${node.status().ports['swim']}`];
+
+/** Three nodes with all roles, started as the manual says, also after a restore. */
+async function cluster(folder: string, [first = '', ...others]: readonly string[]) {
+  const head = await start(folder, first, { expect: 3 });
+  const nodes = [
+    head,
+    ...(await Promise.all(others.map((one) => start(folder, one, { expect: 3, join: seedOf(head) })))),
+  ];
+  await expect.poll(() => nodes.flatMap((node) => node.status().notReady)).toEqual([]);
+  const timeoutMs = 60_000;
+  const kv = connectKv({ servers: nodes.map(({ http }) => new URL(http).host), timeoutMs });
+  const servers = nodes.map((node) => `127.0.0.1:${node.status().ports['chat']}`);
+  const chat = new ChatClient({ servers, config: { timeoutMs } });
+  onTestFinished(() => kv.close().then(() => chat.close()));
+  return {
+    nodes,
+    kv,
+    chat,
+    http: NodeClient.local(head.http, timeoutMs),
+    at: ['--node', nodes.map(({ http }) => http).join(','), '--timeout', '1m'],
+  };
+}
+
+test('a cluster that is saved under writes and destroyed has all acknowledged data after the restore', async () => {
+  const folder = await temporaryFolder();
+  const dir = join(folder, 'backups');
+  const old = await cluster(folder, ['a', 'b', 'c']);
+  await old.chat.register('ann', 'a long password');
+  await old.chat.login('ann', 'a long password');
+  expect((await grp('raft', 'map', 'put', 'colour', 'blue', ...old.at)).code).toBe(0);
+  const headers = { 'content-type': 'application/octet-stream' };
+  const written: string[] = [];
+  const writing = new AbortController();
+  const writer = (async () => {
+    while (!writing.signal.aborted) {
+      const word = `word-${written.length}`;
+      const content = Readable.from([Buffer.from(word)]);
+      await Promise.all([
+        old.kv.put(word, word),
+        old.chat.send('general', word),
+        old.http.upload(filePath(word), content, { headers }),
+      ]);
+      written.push(word);
+    }
+  })();
+  await expect.poll(() => written.length).toBeGreaterThan(3);
+  const acknowledged = [...written];
+  const saved = await grp('backup', dir, ...old.at);
+  writing.abort();
+  await writer;
+  expect(saved).toMatchObject({ code: 0, stdout: expect.stringMatching(/Left out the tracker: .*\n.* is complete/) });
+  await Promise.all(old.nodes.map((node) => node.stop({ leave: false })));
+  for (const name of ['a', 'b', 'c']) rmSync(join(folder, name), { recursive: true });
+
+  expect(await grp('restore', dir, '--check')).toMatchObject({ code: 0, stdout: expect.stringContaining('is intact') });
+  const restored = await grp('restore', dir, '--data-dir', join(folder, 'x'), '--name', 'x');
+  const lastStep = /grp (dfs restore \S+)/.exec(restored.stdout)?.[1]?.replaceAll("'", '').split(' ') ?? [];
+  const fresh = await cluster(folder, ['x', 'y', 'z']);
+  expect(await grp(...lastStep, ...fresh.at)).toMatchObject({ code: 0 });
+  await fresh.chat.login('ann', 'a long password');
+  const all = expect.arrayContaining(acknowledged);
+  expect((await fresh.kv.list({ prefix: '' })).map(({ value }) => value)).toEqual(all);
+  expect((await fresh.chat.history('general', { limit: 0 })).map(({ text }) => text)).toEqual(all);
+  for (const word of acknowledged) expect((await grp('dfs', 'cat', word, ...fresh.at)).stdout).toBe(word);
+  expect((await grp('raft', 'map', 'get', 'colour', ...fresh.at)).stdout).toBe('blue\n');
+});
+
+test('no run that failed, and no restore that failed, looks complete', async () => {
+  const folder = await temporaryFolder();
+  const dir = join(folder, 'backups');
+  const node = await start(folder, 'a', { roles: ['swim', 'raft', 'kv'] });
+  await expect.poll(() => node.status().ready).toBe(true);
+  const save = (...flags: string[]) => grp('backup', dir, '--node', node.http, '--json', ...flags);
+  const restore = () => grp('restore', dir, '--data-dir', join(folder, 'new'), '--name', 'new', '--json');
+  mkdirSync(join(dir, '2020-01-01T000000.000Z.partial'), { recursive: true });
+  expect((await restore()).lines).toMatchObject([
+    { error: { message: expect.stringContaining('no run has finished') } },
+  ]);
+  await save();
+  const path = String((await save()).lines[0]?.['path']);
+  const runs = (): string[] => readdirSync(dir).map((name) => join(dir, name));
+  expect(runs()).toEqual([path]);
+
+  const interrupt = (event: string | symbol): void => {
+    if (event !== 'SIGINT') return;
+    process.off('newListener', interrupt);
+    setImmediate(() => process.listeners('SIGINT').at(-1)?.('SIGINT'));
+  };
+  process.on('newListener', interrupt);
+  expect((await save()).code).toBe(130);
+  expect(runs()).toEqual([path]);
+
+  const one = await grp('raft', 'backup', join(folder, 'one'), '--node', node.http);
+  expect(one).toMatchObject({ code: 0, stderr: expect.stringMatching(/Left out: (?:kv|raft)\b/) });
+
+  // A role that only another node has.
+  const other = await start(folder, 'b', { roles: ['swim', 'chat'], expect: 1, join: seedOf(node) });
+  await expect.poll(() => other.status().ready).toBe(true);
+  const partly = await save();
+  expect(partly).toMatchObject({ code: 1, lines: [{ missing: [expect.stringContaining('chat')], kept: [path] }] });
+  rmSync(String(partly.lines[0]?.['path']), { recursive: true });
+
+  const { parts } = JSON.parse(readFileSync(join(path, 'backup.json'), 'utf8')) as { parts: { file: string }[] };
+  const last = join(path, parts.at(-1)?.file ?? '');
+  const bytes = readFileSync(last);
+  writeFileSync(
+    last,
+    bytes.map((byte, at) => (at === bytes.length - 3 ? byte ^ 1 : byte)),
+  );
+  expect((await grp('restore', dir, '--check')).code).toBe(1);
+  expect((await restore()).code).toBe(1);
+  expect(existsSync(join(folder, 'new', 'raft'))).toBe(false);
+  writeFileSync(last, bytes);
+  expect([(await restore()).code, (await restore()).code]).toEqual([0, 6]);
+});
+
+test('a backup that lacks a group of an older one does not replace it', () => {
+  const of = (...groups: string[]) => ({
+    at: '',
+    roles: [],
+    missing: [],
+    parts: groups.map((group) => ({ group, file: '', bytes: 0 })),
+  });
+  expect([replaces(of('chat', 'kv'), of('kv')), replaces(of('chat'), of('kv'))]).toEqual([true, false]);
+});
