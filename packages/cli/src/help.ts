@@ -303,6 +303,8 @@ const table: Readonly<Record<string, Kinds>> = {
   messenger: [...asks, 'conflict'],
   tracker: [...asks, 'conflict'],
   bench: [...local, 'violated'],
+  backup: changes,
+  restore: [...local, 'conflict'],
   console: asks,
   doctor: always,
   top: asks,
