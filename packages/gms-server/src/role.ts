@@ -13,7 +13,7 @@ import {
 } from '@grp/gms';
 import { Worker } from '@grp/gms/protocol';
 import { serve, type Registry, type RoleContext, type RoleStop, type Router, type RunningRole } from '@grp/host';
-import { EventHub, streamEvents, type NodeEventBody } from '@grp/host/api';
+import { byLabel, EventHub, streamEvents, type NodeEventBody } from '@grp/host/api';
 import { encrypted, inQuery, loadPeers, openPeersFile, settlesWithin, type PeersFile } from '@grp/host/internal';
 import { createLinks, sealTransport } from '@grp/link';
 import { swim } from '@grp/swim-server';
@@ -164,6 +164,7 @@ function createMember(context: GmsContext, worker: Worker) {
       name,
       id,
       group: own.group ?? defaultGroup,
+      label: context.options.given.label ?? '',
       delivery: own.delivery ?? 'agreed',
       quorum: own.quorum,
       config: own.member,
@@ -249,7 +250,7 @@ interface GmsCounts {
 const statuses: readonly GroupStatus[] = ['joining', 'joined', 'blocked', 'excluded', 'left', 'closed'];
 
 /** The metrics of one member of a group. */
-function gmsMetrics(group: Group, counts: GmsCounts, registry: Registry): void {
+function gmsMetrics(group: GroupHandle, counts: GmsCounts, registry: Registry): void {
   registry.add(() => group, {
     grp_gms_view: ['Id of the view in force here; 0 before the first.', ({ view }) => view?.id ?? 0],
     grp_gms_members: ['Members of the view in force here.', ({ view }) => view?.members.length ?? 0],
@@ -258,6 +259,7 @@ function gmsMetrics(group: Group, counts: GmsCounts, registry: Registry): void {
       '1 for the status this member has, 0 for the others.',
       (own) => statuses.map((status) => [{ status }, own.status === status ? 1 : 0]),
     ],
+    grp_gms_dropped_total: ['Messages that were dropped, by reason, such as "another cluster".', (own) => byLabel('reason', own.figures().dropped)],
     grp_gms_sequence: ['Number of the last message delivered here.', ({ delivered }) => delivered.sequence],
   });
   registry.add(() => counts, {

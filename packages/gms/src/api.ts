@@ -236,6 +236,8 @@ export interface GroupOptions {
   readonly id?: string | undefined;
   /** Groups with different names never mix (default `default`). */
   readonly group?: string | undefined;
+  /** The name of the cluster. Members with different labels ignore each other. A member without one fits any. */
+  readonly label?: string | undefined;
   /** Must be the same for all members (default `agreed`). */
   readonly delivery?: DeliveryLevel | undefined;
   /**

@@ -19,6 +19,7 @@ export const memberChecks: OptionChecks<Omit<TypedGroupOptions, 'onError'>> = {
   name: textCheck(496),
   id: idCheck,
   group: is.string,
+  label: is.string,
   delivery: is.oneOf('agreed', 'safe'),
   quorum: is.oneOf('majority', 'none'),
   state: is.either(is.objectWith('capture', 'restore'), is.objectWith('capture', 'restoreChunk')),

@@ -1,4 +1,4 @@
-import { decideFounding, invariant, type Address, type Millis } from '@grp/core';
+import { decideFounding, defined, invariant, type Address, type Millis } from '@grp/core';
 import type { ControlBody, JoinRefusal, Stamp } from './messages.ts';
 import { hashText, type ViewTable } from './log.ts';
 import { drop, emit, mayRepeat, type GroupState } from './state.ts';
@@ -72,6 +72,7 @@ export function askToJoin(group: GroupState, to: Address, view?: Stamp): void {
     group: options.group,
     delivery: options.delivery,
     isForwarded: false,
+    ...defined({ label: options.label }),
   } as const;
   const { lineage, epoch } = view ?? { lineage: 0, epoch: 0 };
   if (founding === undefined) return emit(group, { type: 'send', to, message: { ...join, lineage, epoch } });

@@ -168,6 +168,7 @@ class GroupNode implements OpenedGroup<unknown> {
     const machine = new GroupMachine({
       self,
       group,
+      label: options.label,
       delivery,
       quorum,
       config,

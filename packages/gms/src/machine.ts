@@ -255,10 +255,11 @@ function endStep(group: GroupState): void {
 function receive(group: GroupState, from: Address, message: GroupMessage): void {
   switch (message.kind) {
     case 'join':
-      return onJoin(group, from, message);
+      return isOfOtherCluster(group, message) ? drop(group, 'another cluster') : onJoin(group, from, message);
     case 'join-refused':
       return onJoinRefused(group, from, message.reason);
     case 'presence':
+      if (isOfOtherCluster(group, message)) return drop(group, 'another cluster');
       if (group.phase === 'joining') return onGroupFound(group, from);
       if (message.lineage !== group.table?.stamp.lineage) return onPresence(group, from, message);
       break;
@@ -377,6 +378,11 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
     default:
       return emit(group, { type: 'forget', peer: key.slice('forget '.length) as Address });
   }
+}
+
+// Only these two messages lead into a group. Members of 0.2.0 name no cluster.
+function isOfOtherCluster({ options }: GroupState, { label }: { readonly label?: string | undefined }): boolean {
+  return label !== undefined && label !== (options.label ?? label);
 }
 
 function receiveOutside(group: GroupState, from: Address, message: GroupMessage): void {

@@ -1,4 +1,4 @@
-import type { Address, Millis } from '@grp/core';
+import { defined, type Address, type Millis } from '@grp/core';
 import { noteHeard, noteSending } from './founding.ts';
 import { giveWay, goOnAlone } from './lifecycle.ts';
 import { isOut, isUpToMe, noteLater, speaker } from './membership.ts';
@@ -126,7 +126,7 @@ function sendPresence(group: GroupState, table: ViewTable, to: Address, purpose:
   const leader = (speaker(group, table) ?? self).address;
   noteSending(group, to);
   const about = { group: options.group, delivery: options.delivery, leader, size, ageMs, state, purpose, history };
-  send(group, to, { kind: 'presence', member: self, ...about }, true);
+  send(group, to, { kind: 'presence', member: self, ...about, ...defined({ label: options.label }) }, true);
 }
 
 // Continues a group after a majority has crashed. Restarted nodes have no state, so there is no majority for the next view.

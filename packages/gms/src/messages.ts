@@ -172,6 +172,8 @@ export const controlBody = union({
       isJoinOnly: optional(bool(7)),
       /** Set if the sender lists the receiver: hashes of the ids of the sender and of those that list it, also indirectly. */
       listedBy: optional(nested(8, message({ hashes: uints(1) }))),
+      /** The cluster of the sender, if it names one. */
+      label: optional(text(9)),
     }),
   ],
   'join-refused': [11, message({ reason: choice(1, ['not-a-member', 'other-group', 'other-delivery', 'full']) })],
@@ -229,6 +231,7 @@ export const controlBody = union({
       purpose: choice(8, ['tell', 'offer', 'accept']),
       /** Whether the group has ever ordered a message. Members of 0.1.0 do not say it. */
       history: optional(choice(9, ['empty', 'messages'])),
+      label: optional(text(10)),
     }),
   ],
   'verify-request': [28, message({ round: uint(1) })],

@@ -90,6 +90,8 @@ export interface MachineOptions {
   readonly self: GroupMember;
   /** Groups with different names never mix. */
   readonly group: string;
+  /** Members that name different clusters ignore each other. */
+  readonly label?: string | undefined;
   readonly delivery: DeliveryLevel;
   readonly quorum: QuorumRule;
   readonly config: GmsConfig;

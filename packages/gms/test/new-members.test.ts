@@ -164,3 +164,18 @@ test.each([
   await world.run(20_000);
   expect(warnings).toEqual(expected);
 });
+
+test.each([
+  ['tea', 'tea', 2],
+  ['tea', undefined, 2],
+  ['', 'tea', 1],
+])('members with the labels %o and %o form groups of %i', async (one, other, size) => {
+  const world = groupWorld(['a', 'b'], (name) => ({ label: name === 'a' ? one : other }));
+  const addresses = world.names.map((name) => addressOf(world, name));
+  for (const name of world.names) void world.node(name).join(addresses, { expect: 1 });
+  await world.run(12_000);
+  for (const name of world.names) {
+    expect(world.node(name).view?.members).toHaveLength(size);
+    expect('another cluster' in world.node(name).figures().dropped).toBe(size === 1);
+  }
+});

@@ -198,6 +198,12 @@ const ofGroup: Effects<Group> = {
     await joiner(scene, group, { state: { capture: () => [], restore: drained } });
     expect(state.capture).toHaveBeenCalled();
   },
+  async label({ open, scene }) {
+    const group = await open({ label: 'tea' });
+    await group.join();
+    await expect(joiner(scene, group, { label: 'milk' }, 200)).rejects.toThrow(/./);
+    await joiner(scene, group, { label: 'tea' });
+  },
   async hasUniqueNames({ open, scene }) {
     const group = await open({ hasUniqueNames: true });
     await group.join();

@@ -43,7 +43,7 @@ export async function openGroup<Message>(options: OpenTypedGroupOptions): Promis
 export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGroupOptions>): Promise<OpenedGroup> {
   const checks = { ...memberChecks, keys: keysCheck, oldHandshake: secret(is.anything) };
   const checked = checkOpenOptions('openGroup', options, checks);
-  const { name, group, delivery, quorum, state, hasUniqueNames, config, codec, id: givenId, ...given } = checked;
+  const { name, group, label, delivery, quorum, state, hasUniqueNames, config, codec, id: givenId, ...given } = checked;
   const { clock = systemClock(), onError } = given;
   const own = await openLinks({ ...given, streams: true, config: { announcesAddress: true } });
   const id = givenId ?? `${name ?? own.self}#${Math.round(clock.wallMs())}`;
@@ -57,7 +57,7 @@ export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGro
     await own.close();
   };
   try {
-    const who = { name, id, group, delivery, quorum, state, hasUniqueNames, config, onError };
+    const who = { name, id, group, label, delivery, quorum, state, hasUniqueNames, config, onError };
     return groupOf(ports, codec === undefined ? who : { ...who, codec }, release);
   } catch (cause) {
     await release();
