@@ -259,7 +259,10 @@ function gmsMetrics(group: GroupHandle, counts: GmsCounts, registry: Registry): 
       '1 for the status this member has, 0 for the others.',
       (own) => statuses.map((status) => [{ status }, own.status === status ? 1 : 0]),
     ],
-    grp_gms_dropped_total: ['Messages that were dropped, by reason, such as "another cluster".', (own) => byLabel('reason', own.figures().dropped)],
+    grp_gms_dropped_total: [
+      'Messages that were dropped, by reason, such as "another cluster".',
+      (own) => byLabel('reason', own.figures().dropped),
+    ],
     grp_gms_sequence: ['Number of the last message delivered here.', ({ delivered }) => delivered.sequence],
   });
   registry.add(() => counts, {

@@ -45,7 +45,16 @@ const messages: Readonly<Record<string, GroupMessage>> = {
   'verify-mark': { kind: 'verify-mark', ...stamp, asker: member.id, round: 2, sequence: 120 },
   'verify-answer': { kind: 'verify-answer', ...stamp, round: 2, sequence: 120, status: 'done', digest: 0xdead_beef },
   'state-request that needs a state': { kind: 'state-request', ...stamp, transfer: 1, level: 4, needsState: true },
-  'join with a label': { kind: 'join', ...stamp, member, nextRequest: 1, group: 'default', delivery: 'agreed', isForwarded: false, label: '' },
+  'join with a label': {
+    kind: 'join',
+    ...stamp,
+    member,
+    nextRequest: 1,
+    group: 'default',
+    delivery: 'agreed',
+    isForwarded: false,
+    label: '',
+  },
   'state-refused without a state': { kind: 'state-refused', ...stamp, transfer: 1, isFinal: true, hasNone: true },
 };
 const cases: Readonly<Record<string, Case>> = Object.fromEntries(

@@ -30,9 +30,11 @@ import {
   reporterOf,
   required,
   secret,
+  Stalls,
   waitChecks,
   type OptionChecks,
   type Report,
+  type Stall,
 } from '@grp/core/edge';
 import { utf8 } from '@grp/core/wire';
 import { commandOf, commonChecks, configCheck, cryptoCheck } from '../checks.ts';
@@ -186,6 +188,7 @@ class Client implements TrackerClient {
   readonly #config: TrackerClientConfig;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #stalls: Stalls;
   readonly #machine: ClientMachine;
   readonly #driver: Driver<ClientInput>;
   readonly #events: Events<TrackerEvent>;
@@ -208,6 +211,7 @@ class Client implements TrackerClient {
     this.#config = trackerClientConfig.resolve(options.config);
     this.#clock = clock;
     this.#logger = logger;
+    this.#stalls = new Stalls(clock, options.logger, 'tracker-client.stalled');
     const problem = checkName(nick);
     if (typeof problem === 'string') throw trackerError('TRACKER_NICK_INVALID', { problem });
     this.#machine = new ClientMachine(options, this.#config, random.fork('tracker-client'));
@@ -372,11 +376,17 @@ class Client implements TrackerClient {
     this.#callers.add(caller);
     try {
       if (!this.#driver.push(question(caller))) throw trackerError('TRACKER_CLIENT_BUSY');
-      return await promise;
+      return await this.#stalls.during(promise, () => this.#stall());
     } finally {
       this.#callers.delete(caller);
       signal?.removeEventListener('abort', onAbort);
     }
+  }
+
+  #stall(): Stall {
+    const { nick, tracker } = this.#options;
+    const why = this.state === 'ready' || this.#lastEnding === undefined ? '' : ` (connection: ${this.#lastEnding})`;
+    return { what: `A request of ${nick}`, waitsFor: `the tracker at ${tracker}${why}` };
   }
 
   #perform(effect: ClientEffect): void {
