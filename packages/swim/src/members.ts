@@ -31,8 +31,8 @@ export interface MemberRecord {
   isUnconfirmed: boolean;
   /** Its last direct ack shows that it does not know the source address of this node's datagrams. */
   doesNotKnowUs: boolean;
-  /** Its last answer was no direct ack, perhaps because the ping was too short for an unknown source. */
-  wasIndirect: boolean;
+  /** The next ping names this node, because the member may not know its source address. */
+  needsName: boolean;
   roundTrip: RoundTrip | undefined;
   /**
    * Whether the member's host has refused a connection since its start (`seen`). Usually, the process has ended then.
@@ -203,7 +203,7 @@ export class MemberList {
       heardAt: now,
       isUnconfirmed: false,
       doesNotKnowUs: false,
-      wasIndirect: false,
+      needsName: false,
       roundTrip: undefined,
       refusal: 'none',
       probedCycle: 0,

@@ -91,7 +91,7 @@ export function encodePing(
   // Grp members identify the sender by the datagram's source address. Serf agents need the source in the message. A
   // member that does not know the address answers with at most as many bytes as it received, so a short ping could get
   // no answer.
-  const isFull = target.startedAt === undefined || isRepeated || target.wasIndirect;
+  const isFull = target.startedAt === undefined || isRepeated || target.needsName;
   const source = isFull ? { address: self.address, name: self.name } : undefined;
   return encodeMessage({ type: 'ping', sequence, node: target.name, source });
 }

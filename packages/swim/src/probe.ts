@@ -350,9 +350,9 @@ function onAnswer(swim: SwimState, target: MemberRecord, payload: Uint8Array, ro
   const doesNotKnowUs = payload.length === 0 && roundTripMs !== undefined;
   if (roundTripMs !== undefined) target.doesNotKnowUs = doesNotKnowUs;
   const hasRestarted = (readAge(payload) ?? Infinity) < swim.now - target.changedAt;
-  // The indirect answer before has already shown whether it has restarted.
-  if (((doesNotKnowUs && !target.wasIndirect) || hasRestarted) && !exchanges) onDifference(swim, target);
-  target.wasIndirect = roundTripMs === undefined;
+  // The answer before a named ping has already shown whether it has restarted.
+  if (((doesNotKnowUs && !target.needsName) || hasRestarted) && !exchanges) onDifference(swim, target);
+  target.needsName = roundTripMs === undefined || (doesNotKnowUs && !target.needsName);
   const said = decodeAckPayload(payload);
   if (said === undefined) return;
   if (said.coordinate !== undefined && roundTripMs !== undefined)

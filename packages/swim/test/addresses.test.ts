@@ -55,30 +55,34 @@ describe('a host with two addresses', () => {
     }
   });
 
-  test('is heard by one that advertises its address in the other network', () => {
-    // n1 advertises its address in the network 10, and n2 that in the network 11. The destination decides the source.
-    const inNetwork = (network: string, one: Address): Address => (network + one.slice(2)) as Address;
-    const ports = (host: Host, inner: Transport): Partial<SwimPorts> => ({
-      transport: {
-        ...inner,
-        self: inNetwork(host.name === 'n2' ? '11' : '10', inner.self),
-        send: (to, payload) => inner.send(inNetwork('10', to), Uint8Array.of(Number(to.slice(0, 2)), ...payload)),
-        onReceive: (listener) =>
-          inner.onReceive((from, payload) => listener(inNetwork(String(payload[0]), from), payload.subarray(1))),
-      },
-    });
-    const cluster = new Cluster({ count: 2, ports, config: { pushPullIntervalMs: 0 } });
-    cluster.form();
-    cluster.world.runFor(10_000);
-    for (const name of cluster.names) cluster.node(name).resetBandwidth();
-    for (const name of cluster.names) cluster.node(name).setTags({ role: 'web' });
-    cluster.world.runFor(1_000);
-    for (const name of cluster.names) {
-      const members = cluster.node(name).members();
-      expect(members.map(({ tags }) => tags)).toEqual([{ role: 'web' }, { role: 'web' }]);
-      expect(cluster.drops(name)['unknown-source']).toBeUndefined();
-    }
-  });
+  // With a label, a ping is long enough to get an empty ack.
+  test.each([{}, { label: 'a-label' }])(
+    'is heard by one that advertises its address in the other network: %o',
+    (own) => {
+      // n1 advertises its address in the network 10, and n2 that in the network 11. The destination decides the source.
+      const inNetwork = (network: string, one: Address): Address => (network + one.slice(2)) as Address;
+      const ports = (host: Host, inner: Transport): Partial<SwimPorts> => ({
+        transport: {
+          ...inner,
+          self: inNetwork(host.name === 'n2' ? '11' : '10', inner.self),
+          send: (to, payload) => inner.send(inNetwork('10', to), Uint8Array.of(Number(to.slice(0, 2)), ...payload)),
+          onReceive: (listener) =>
+            inner.onReceive((from, payload) => listener(inNetwork(String(payload[0]), from), payload.subarray(1))),
+        },
+      });
+      const cluster = new Cluster({ count: 2, ports, config: { pushPullIntervalMs: 0 }, ...own });
+      cluster.form();
+      cluster.world.runFor(10_000);
+      for (const name of cluster.names) cluster.node(name).resetBandwidth();
+      for (const name of cluster.names) cluster.node(name).setTags({ role: 'web' });
+      cluster.world.runFor(1_000);
+      for (const name of cluster.names) {
+        const members = cluster.node(name).members();
+        expect(members.map(({ tags }) => tags)).toEqual([{ role: 'web' }, { role: 'web' }]);
+        expect(cluster.drops(name)['unknown-source']).toBeUndefined();
+      }
+    },
+  );
 
   test('sends no datagram that a narrow path drops', () => {
     let longest = 0;
