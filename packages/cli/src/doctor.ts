@@ -1,16 +1,11 @@
 import { readFile, open, rm, stat, statfs } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isIPv6, SocketAddress } from 'node:net';
-import { networkInterfaces } from 'node:os';
+import { isIPv6 } from 'node:net';
 import { randomUUID } from 'node:crypto';
 import { dirname, join, resolve } from 'node:path';
-import { createSocket, type Socket } from 'node:dgram';
-import { once } from 'node:events';
-import { GrpError, formatAddress, parseAddress, sanitizeText } from '@grp/core';
+import { GrpError, parseAddress, sanitizeText } from '@grp/core';
 import type { ClusterOverview } from '@grp/node/api';
-import { hostAddresses, isLoopback, isWildcard, pathBytes } from '@grp/transport-udp/internal';
 import type { NodeStatusDocument } from './client/http-client.ts';
-import { portsPerNode, takenPort } from './cluster/up.ts';
 import { ok, problem, warning, type Finding } from './doctor-finding.ts';
 import { command, GrpCommand, type GlobalFlags } from './frame/base.ts';
 import { list, text } from './frame/flags.ts';
@@ -61,18 +56,6 @@ async function checkClock(): Promise<Finding> {
   }
   if (driftMs <= 20) return ok('clock', `The clock says ${new Date(wall).toISOString()} and does not jump.`);
   return warning('clock', `The clock jumped by ${Math.round(driftMs)} ms within ${clockSampleMs} ms.`, fix);
-}
-
-/** An IP address in its canonical form, without the zone. Other texts are not changed. */
-export function canonical(host: string): string {
-  const [plain = ''] = host.split('%');
-  return isIPv6(plain) ? new SocketAddress({ address: plain, family: 'ipv6' }).address : host;
-}
-
-/** The addresses of this machine that others may reach, for a hint. */
-function ownAddresses(): string {
-  const found = hostAddresses().map(({ host, link }) => `${host} (${link})`);
-  return found.length === 0 ? 'none but loopback' : found.join(', ');
 }
 
 const writes = 20;
@@ -182,44 +165,6 @@ function looksMade(key: Uint8Array): boolean {
   return different < key.length / 3 || printable || counting;
 }
 
-/** The longest datagram of links and swim, with its UDP header. */
-const datagramBytes = pathBytes + 8;
-
-/** Checks whether the network interface of an address can send the datagrams of grp without fragments. */
-export async function checkMtu(
-  host: string,
-  readMtu = (name: string): Promise<string> => readFile(`/sys/class/net/${name}/mtu`, 'utf8'),
-): Promise<Finding> {
-  const every = isWildcard(host);
-  const linkBytesWanted = datagramBytes + (isIPv6(host) ? 40 : 20);
-  const names = Object.entries(networkInterfaces())
-    .filter(
-      ([, addresses]) =>
-        addresses?.some(({ address, internal }) => (every ? !internal : canonical(address) === canonical(host))) ===
-        true,
-    )
-    .map(([name]) => name);
-  if (names.length === 0 && !every)
-    return ok('mtu', `${host} is not an address of this machine, so its network is not checked.`);
-  const small: string[] = [];
-  for (const name of names) {
-    const mtu = Number(await readMtu(name).catch(() => '')) || undefined;
-    if (mtu === undefined) return ok('mtu', 'This system does not tell the packet size of the network.');
-    if (mtu < linkBytesWanted) small.push(`${name} ${mtu}`);
-  }
-  // If the node listens on all addresses, its peers may be reachable through another interface.
-  if (every && small.length > 0 && small.length < names.length)
-    return ok('mtu', `Datagrams of 1,200 bytes are split on ${small.join(', ')}, and whole on the others.`);
-  if (names.length === 0) return ok('mtu', 'This machine has no network except loopback.');
-  if (small.length === 0)
-    return ok('mtu', `The network of ${host} carries datagrams of 1,200 bytes without splitting them.`);
-  return warning(
-    'mtu',
-    `The network carries packets of at most ${small.join(', ')} bytes. Datagrams of 1,200 bytes are split, and one lost part loses all of them.`,
-    `As root: ip link set ${(small[0] ?? '').split(' ')[0] ?? 'LINK'} mtu 1500, if the network below carries that (a tunnel may not)`,
-  );
-}
-
 /** The share of failed requests that is normal, for instance while a node is down. */
 const s3FailuresMax = 0.01;
 
@@ -287,132 +232,6 @@ async function clusterFindings(
   }
 }
 
-const answerWithinMs = 2_000;
-/** Several, because a single one may be lost on a busy machine. */
-const datagrams = 3;
-const bufferBytesWanted = 1_048_576;
-
-/** Checks whether a datagram from this machine to `host` arrives. */
-export async function checkDatagrams(host: string, check: string): Promise<Finding> {
-  const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
-  try {
-    const port = await bound(socket, host);
-    const arrived = hears(socket, answerWithinMs);
-    const target = isWildcard(host) ? (isIPv6(host) ? '::1' : '127.0.0.1') : host;
-    for (let count = 0; count < datagrams; count++) await sent(socket, Buffer.from('grp'), port, target);
-    if (await arrived) return ok(check, `Datagrams reach ${host}.`);
-    return problem(
-      check,
-      `${datagrams} datagrams sent to ${target} on this machine did not arrive within ${answerWithinMs / 1_000} s.`,
-      'If there is a firewall on this machine, allow UDP in it (iptables -L, nft list ruleset).',
-    );
-  } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException;
-    return problem(check, `UDP on ${host} does not work (${code ?? String(cause)}).`, bindFix(host, code));
-  } finally {
-    socket.close();
-  }
-}
-
-function bindFix(host: string, code: string | undefined): string {
-  if (isLoopback(host)) return 'The loopback interface is down or has no such address. As root: ip link set lo up';
-  if (code === 'EPERM' || code === 'EACCES')
-    return 'This user may not open the socket. Check the limits of the container or service.';
-  if (code === 'EAFNOSUPPORT')
-    return `This machine has no IPv${isIPv6(host) ? 6 : 4}: use an address of the other kind.`;
-  return `Use an address of this machine in --bind (${ownAddresses()}). If others use another address, set it with --advertise.`;
-}
-
-/** Checks whether the ports of a node are free. `node`: a node that already runs here. */
-export async function checkPorts(
-  host: string,
-  base: number,
-  node?: { readonly name: string; readonly ports: readonly number[] },
-): Promise<Finding> {
-  if (base === 0) return ok('ports', 'Port 0 takes free ports.');
-  if (node?.ports.includes(base))
-    return ok('ports', `Port ${base} is in use by the node ${node.name}, which runs here.`);
-  if (!(await isHere(host))) return ok('ports', `${host} cannot be used here, so its ports are not checked.`);
-  const taken = await takenPort(host, base);
-  const range = `${base} to ${base + portsPerNode - 1}`;
-  if (taken === undefined) return ok('ports', `Ports ${range} on ${host} are free.`);
-  if (taken < 1_024 && process.getuid?.() !== 0)
-    return warning(
-      'ports',
-      `Port ${taken} on ${host} is taken, or only root may use it.`,
-      `Choose a base port above 1023: --bind ${formatAddress(host, 7_946)}`,
-    );
-  return warning(
-    'ports',
-    `Port ${taken} on ${host} is taken: a second node with this base port cannot start here.`,
-    `If this is not your node, choose another base port: --bind ${formatAddress(host, base + 1_000)}`,
-  );
-}
-
-/** Checks the buffer size of UDP sockets. If many datagrams arrive at once, those that do not fit are lost. */
-async function checkBuffers(): Promise<Finding> {
-  const socket = createSocket('udp4');
-  try {
-    await bound(socket, '127.0.0.1');
-    socket.setRecvBufferSize(bufferBytesWanted);
-    socket.setSendBufferSize(bufferBytesWanted);
-    // Linux returns twice the size, because it counts its own data as well (socket(7)).
-    const share = process.platform === 'linux' ? 2 : 1;
-    const granted = Math.min(socket.getRecvBufferSize(), socket.getSendBufferSize()) / share;
-    if (granted >= bufferBytesWanted) return ok('buffers', 'UDP sockets may have buffers of 1 MiB.');
-    return warning(
-      'buffers',
-      `UDP sockets have buffers of at most ${Math.round(granted / 1_024)} KiB, so large clusters can lose datagrams.`,
-      `As root, for a container on its host: sysctl -w net.core.rmem_max=${bufferBytesWanted} net.core.wmem_max=${bufferBytesWanted}`,
-    );
-  } catch (cause) {
-    return warning(
-      'buffers',
-      `UDP buffer sizes cannot be set (${(cause as Error).message}).`,
-      'Raise net.core.rmem_max and net.core.wmem_max.',
-    );
-  } finally {
-    socket.close();
-  }
-}
-
-/** Whether sockets can be bound to this address at all. */
-async function isHere(host: string): Promise<boolean> {
-  const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
-  try {
-    return (await bound(socket, host)) > 0;
-  } catch {
-    return false;
-  } finally {
-    socket.close();
-  }
-}
-
-/** Binds to a free port and returns it. */
-async function bound(socket: Socket, host: string): Promise<number> {
-  await once(socket.bind({ address: host, port: 0 }), 'listening');
-  return socket.address().port;
-}
-
-/** Sends one datagram. */
-function sent(socket: Socket, payload: Uint8Array, port: number, host: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    socket.send(payload, port, host, (cause) => (cause === null ? resolve() : reject(cause)));
-  });
-}
-
-/** Whether a datagram arrives in time. Rejects with an error of the socket, such as a refusal. */
-async function hears(socket: Socket, withinMs: number): Promise<boolean> {
-  const signal = AbortSignal.timeout(withinMs);
-  return once(socket, 'message', { signal }).then(
-    () => true,
-    (cause: unknown) => {
-      if (signal.aborted) return false;
-      throw cause;
-    },
-  );
-}
-
 export const Doctor = command(GrpCommand, {
   summary: 'Find out why grp does not work here',
   description: `Checks Node.js, network, ports, disk, clock, key file and open-file limit, and a node that is running here, with its cluster. For each --peer, also its name, each port of its roles, a long datagram, and its clock. Each problem comes with a solution.
@@ -433,6 +252,7 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
     const peers = flags.peer ?? [];
     for (const peer of peers) parseAddress(peer, 7_946); // an invalid address is a usage error, not a finding
     const node = await runningNode(this, flags, port);
+    const { checkBuffers, checkDatagrams, checkMtu, checkPorts, checkReach } = await import('./doctor-network.ts');
     const key = await primaryKey(flags['key-file']);
     const found = await Promise.all([
       checkDatagrams('127.0.0.1', 'loopback'),
@@ -449,18 +269,12 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
         return checkPeer(peer, flags.timeout ?? 2_000, isIPv6(host) ? 6 : 4, key);
       }),
     ]);
-    const elsewhere = peers.filter((peer) => !isLoopback(parseAddress(peer, 7_946).host));
-    const unreachable =
-      flags.bind !== undefined && isLoopback(host) && elsewhere.length > 0
-        ? [
-            warning(
-              'bind',
-              `Only this machine reaches ${host}, and ${elsewhere.join(', ')} is on another one.`,
-              `Use an address that the others reach in --bind: ${ownAddresses()}`,
-            ),
-          ]
-        : [];
-    const checks = [checkRuntime(process.versions.node), ...(node?.findings ?? []), ...unreachable, ...found.flat()];
+    const checks = [
+      checkRuntime(process.versions.node),
+      ...(node?.findings ?? []),
+      ...(flags.bind === undefined ? [] : checkReach(host, peers)),
+      ...found.flat(),
+    ];
     const problems = checks.filter(({ status }) => status === 'problem').length;
     if (problems > 0) process.exitCode = 1;
     return this.show(document('grp.doctor.report/1', { ok: problems === 0, checks }), () => reportText(this, checks));

@@ -3,17 +3,8 @@ import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { isLoopback, isWildcard } from '@grp/transport-udp/internal';
-import {
-  canonical,
-  checkFileLimit,
-  checkRuntime,
-  checkDisk,
-  checkS3,
-  checkKeyFile,
-  checkMtu,
-  checkDatagrams,
-  checkPorts,
-} from '../src/doctor.ts';
+import { checkFileLimit, checkRuntime, checkDisk, checkS3, checkKeyFile } from '../src/doctor.ts';
+import { canonical, checkDatagrams, checkMtu, checkPorts } from '../src/doctor-network.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-cli-'));
 
