@@ -47,6 +47,11 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
       minutes: 20,
       readsPages: true,
     },
+    networks: {
+      what: 'every role on every kind of network',
+      judges: ['host', 'link', 'swim', 'messenger', 'transport-udp'],
+      minutes: 5,
+    },
     deployments: { what: 'hosts replaced by empty ones, under writes', judges: stores, minutes: 15 },
     upgrades: { what: 'up and down between releases', judges: stores, minutes: 30 },
     release: {
