@@ -14,7 +14,7 @@ import {
   type ViewDocument,
 } from '@grp/node/api';
 import { readKeys } from './frame/keyboard.ts';
-import { secretOf } from './frame/input.ts';
+import { tokenFileOf } from './frame/input.ts';
 import { readRunningState, requireState } from './cluster/state.ts';
 import { type NodeStatusDocument, NodeClient } from './client/http-client.ts';
 import { observe } from './cluster/control.ts';
@@ -565,7 +565,7 @@ async function sampleSource(grp: GrpCommand, flags: GlobalFlags): Promise<() => 
     const ask = clusterSource([one as NodeClient, ...more], undefined);
     return () => sampleCluster(dir, ask);
   }
-  return clusterSource(await grp.namedClients(flags, answerMs), await secretOf(flags['token-file']));
+  return clusterSource(await grp.namedClients(flags, answerMs), (await tokenFileOf(flags['token-file']))?.token);
 }
 
 async function watchSamples(grp: GrpCommand, fetch: () => Promise<TopSample>, intervalMs: number): Promise<void> {

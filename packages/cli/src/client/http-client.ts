@@ -2,11 +2,11 @@ import type { IncomingMessage, ClientRequest } from 'node:http';
 import type { Readable } from 'node:stream';
 import type { NodeStatus } from '@grp/node';
 import { isRecord, failoverDefaults, GrpError, parseRecord } from '@grp/core';
-import { checkOptions, checkValue, is, required, secret, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, checkValue, is, required, secret, type OptionChecks, type TokenFile } from '@grp/core/edge';
 import { createParser } from 'eventsource-parser';
 import { httpModule, readWhole, type Fields, type Given, type Route } from '@grp/node/api';
 import { cliError, errorFromAnswer } from '../frame/errors.ts';
-import { secretOf } from '../frame/input.ts';
+import { tokenFileOf } from '../frame/input.ts';
 import { explainFailure, unreachable } from './failure.ts';
 import { readTls, secured, tlsTrouble, type TlsFiles, type TlsMaterial } from './tls.ts';
 
@@ -115,6 +115,8 @@ interface Connection {
   readonly connectMs?: number;
   /** The value of this header. */
   readonly authorization?: string | undefined;
+  /** Instead of `authorization`. */
+  readonly tokenFile?: TokenFile | undefined;
   readonly tls?: TlsMaterial;
 }
 
@@ -143,9 +145,8 @@ export class NodeClient {
   static async open(url: string, timeoutMs: number, files: FileFlags): Promise<NodeClient>;
   static async open(...given: [NodeClientOptions] | [string, number, FileFlags]): Promise<NodeClient> {
     const [url, timeoutMs, files] = given.length === 1 ? asFlags(given[0]) : given;
-    const token = await secretOf(files['token-file']);
-    const authorization = token === undefined ? undefined : `Bearer ${token}`;
-    return new NodeClient({ url: await secured(url, files), timeoutMs, authorization, tls: await readTls(files) });
+    const tokenFile = await tokenFileOf(files['token-file']);
+    return new NodeClient({ url: await secured(url, files), timeoutMs, tokenFile, tls: await readTls(files) });
   }
 
   /**
@@ -259,7 +260,17 @@ export class NodeClient {
     return errorFromAnswer(answer.statusCode ?? 0, body, this.url);
   }
 
-  #send(call: CallOptions): Promise<IncomingMessage> {
+  /** After a rotation, the token file has another token. The bytes of a stream cannot be sent twice. */
+  async #send(call: CallOptions): Promise<IncomingMessage> {
+    const { tokenFile, authorization } = this.#connection;
+    const token = tokenFile?.token;
+    const answer = await this.#sendOnce(call, token === undefined ? authorization : `Bearer ${token}`);
+    if (answer.statusCode !== 401 || tokenFile?.renew(token) !== true || call.source !== undefined) return answer;
+    answer.resume();
+    return this.#send(call);
+  }
+
+  #sendOnce(call: CallOptions, authorization: string | undefined): Promise<IncomingMessage> {
     const {
       method,
       path,
@@ -268,7 +279,7 @@ export class NodeClient {
       signal,
       timeoutMs = this.#connection.timeoutMs,
     } = checkOptions('NodeClient', call, callChecks);
-    const { url, authorization, tls, connectMs } = this.#connection;
+    const { url, tls, connectMs } = this.#connection;
     const payload = body === undefined ? undefined : JSON.stringify(body);
     const headers: Record<string, string> = {
       accept: 'application/json, text/event-stream',

@@ -2,6 +2,7 @@ import { createReadStream } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stat } from 'node:fs/promises';
 import { decodeText, TextLines, type TextLine } from '@grp/core';
+import { TokenFile } from '@grp/core/edge';
 import { readWhole } from '@grp/node/api';
 import { cliError, unreadable } from './errors.ts';
 
@@ -86,7 +87,13 @@ export async function readSecret(file: string): Promise<string> {
   return readTextFile(file);
 }
 
-/** The key or token in the file that a flag names, undefined without the flag. @throws GrpError as `readSecret` */
+/** The key in the file that a flag names, undefined without the flag. @throws GrpError as `readSecret` */
 export async function secretOf(file: string | undefined): Promise<string | undefined> {
   return file === undefined ? undefined : (await readSecret(file)).trim();
+}
+
+/** The token file that a flag names, undefined without the flag. @throws GrpError as `readSecret` */
+export async function tokenFileOf(file: string | undefined): Promise<TokenFile | undefined> {
+  if (file === undefined) return undefined;
+  return new TokenFile(file, await readSecret(file));
 }

@@ -10,7 +10,6 @@ import { NodeClient } from '../client/http-client.ts';
 import { isAlive, readState } from '../cluster/state.ts';
 import { readTls } from '../client/tls.ts';
 import { list, deprecated, duration, argument, optionalArgument, text, toggle, whole } from '../frame/flags.ts';
-import { readSecret } from '../frame/input.ts';
 import { parseWhole } from '../frame/values.ts';
 import { waitFor } from '../frame/wait.ts';
 import { startGuarded } from '../guarded-command.ts';
@@ -98,10 +97,9 @@ export abstract class KvCommand extends GrpCommand {
     const tls = await readTls(flags);
     const urls = (await this.#clients(flags)).map(({ url }) => url);
     const isSecure = Object.keys(tls).length > 0 || urls.some((url) => url.startsWith('https:'));
-    const token = flags['token-file'] === undefined ? undefined : (await readSecret(flags['token-file'])).trim();
     const kv = connectKv({
       servers: urls.map((url) => new URL(url).host),
-      transport: httpTransport({ token, tls: isSecure && tls, errorOf: errorFromAnswer }),
+      transport: httpTransport({ tokenFile: flags['token-file'], tls: isSecure && tls, errorOf: errorFromAnswer }),
       timeoutMs: flags.timeout ?? timeoutMsDefault,
     });
     try {

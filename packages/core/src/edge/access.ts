@@ -78,27 +78,30 @@ export class TokenFile {
   readonly #file: string;
   token: string;
 
-  /** @throws Error if the file cannot be read */
-  constructor(file: string) {
+  /** @param text its content, if the caller has read it @throws Error if the file cannot be read */
+  constructor(file: string, text = textOf(file)) {
     this.#file = file;
-    this.token = this.#read();
+    this.token = firstToken(text);
   }
 
   /** Reads the file again after a node has refused a token. True: it now has another one, so ask again. */
   renew(refused: string | undefined): boolean {
     try {
       // A pipe gives its content only once, and would block.
-      if (fs().statSync(this.#file).isFile()) this.token = this.#read() || this.token;
+      if (fs().statSync(this.#file).isFile()) this.token = firstToken(textOf(this.#file)) || this.token;
     } catch {
       // The caller reports the refusal.
     }
     return this.token !== refused;
   }
+}
 
-  #read(): string {
-    const bytes = fs().readFileSync(this.#file);
-    return tokenLines(decodeText(bytes, this.#file))[0]?.secret ?? '';
-  }
+function textOf(file: string): string {
+  return decodeText(fs().readFileSync(file), file);
+}
+
+function firstToken(text: string): string {
+  return tokenLines(text)[0]?.secret ?? '';
 }
 
 /** Why a token is not enough. `right`: it is valid, but its right is too small. */
