@@ -22,5 +22,6 @@ export const chat = defineRole<ChatRoleOptions>({
   options: {},
   port: { offset: 5, protectedBy: 'tls', isOpenedByRole: true, isInClusterFile: true },
   replicated: { group: 'chat', offline: async () => (await import('./role.ts')).offlineChat() },
+  module: import.meta.url,
   open: async (context, options) => (await import('./role.ts')).openChatRole(context, options),
 });

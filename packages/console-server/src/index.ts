@@ -21,5 +21,6 @@ export const webConsole = defineRole<ConsoleOptions>({
   aliases: { console: 'page' },
   isFrontEnd: true,
   needs: [httpApi],
+  module: import.meta.url,
   open: async (context, options) => (await import('./role.ts')).openConsoleRole(context, options),
 });

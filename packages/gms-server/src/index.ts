@@ -30,5 +30,6 @@ export const gms = defineRole<GmsRoleOptions, Group>({
   check(_host, { quorum = 'majority' }) {
     if (quorum !== 'majority' && quorum !== 'none') throw invalidOption('quorum', 'it must be majority or none');
   },
+  module: import.meta.url,
   open: async (context, options) => (await import('./role.ts')).openGmsRole(context, options),
 });

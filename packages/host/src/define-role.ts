@@ -55,6 +55,7 @@ const definitionChecks: OptionChecks<RoleDefinition> = {
   name: is.anything,
   summary: is.anything,
   open: is.anything,
+  module: is.string,
   flags: is.recordOf(is.anything),
   settings: is.recordOf(is.either(isTable, is.function)),
   options: is.recordOf(is.objectWith('holds')),

@@ -17,5 +17,6 @@ export const httpApi = defineRole<{}, HttpApi>({
   options: {},
   provides: 'api',
   isFrontEnd: true,
+  module: import.meta.url,
   open: async (context) => (await import('./role.ts')).openHttpRole(context),
 });

@@ -1,4 +1,4 @@
-// The same program on each way to get a `Kv`: an own server, that of another worker, and a real etcd with TLS and login.
+// The same program on each way to get a `Kv`: an own server, also on a thread, that of another worker, and a real etcd with TLS and login.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,11 +17,13 @@ const root = { tls, user: 'root', password: 'secret', timeoutMs: 30_000 };
 let etcd: EtcdCluster;
 let dataDir: string;
 let server: Kv;
+let threaded: Kv;
 const openShared = () => openKv({ bind: '127.0.0.1:0', preset: 'local', dataDir, share: true });
 
 beforeAll(async () => {
   dataDir = await mkdtemp(join(tmpdir(), 'grp-stores-'));
-  server = await openShared();
+  const onThread = { bind: '127.0.0.1:0', dataDir: join(dataDir, 'thread'), thread: true };
+  [server, threaded] = await Promise.all([openShared(), openKv(onThread)]);
   if (!hasEtcd) return;
   etcd = await startEtcd(1, { isSecure: true });
   for (const command of [
@@ -37,7 +39,7 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  await server.close();
+  await Promise.all([server.close(), threaded.close()]);
   await rm(dataDir, { recursive: true });
   if (hasEtcd) await etcd.stop();
 });
@@ -49,6 +51,7 @@ function closing(kv: Kv): Kv {
 
 const stores: Readonly<Record<string, () => Promise<Kv>>> = {
   'a server of grp in this process': async () => server,
+  'a server on a thread': async () => threaded,
   'the server of another worker': async () => closing(await openShared()),
   etcd: async () => closing(connectEtcd({ endpoints: etcd.endpoints, ...root })),
 };

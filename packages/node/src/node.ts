@@ -1,13 +1,20 @@
+import { webConsole } from '@grp/console-server';
 import { checkOptions, is } from '@grp/core/edge';
 import type { Group } from '@grp/gms';
 import { gms } from '@grp/gms-server';
-import { createHost, type Host } from '@grp/host';
+import { createHost, type Host, type RoleFactory } from '@grp/host';
 import { checksOf, commonRules, isWaitMs, picked } from '@grp/host/internal';
 import { httpApi } from '@grp/http-server';
 import type { Kv } from '@grp/kv';
-import { kv, openKv as openStore, type OpenKvOptions as StoreOptions } from '@grp/kv-server';
+import {
+  kv,
+  openKv as openStore,
+  serveKvThread as serveStore,
+  type OpenKvOptions as StoreOptions,
+} from '@grp/kv-server';
 import type { Swim } from '@grp/swim';
 import { swim } from '@grp/swim-server';
+import { webPage } from '@grp/web-server';
 import type { NodeOptions } from './options.ts';
 import { hostOptions, nodeChecks, optionsOf } from './roles.ts';
 import type { NodeStatus } from './status.ts';
@@ -54,7 +61,7 @@ export function nodeOf(host: Host): Node {
 export interface OpenKvOptions
   extends
     Omit<NodeOptions, 'roles' | 'dataDir' | 'config'>,
-    Pick<StoreOptions, 'dataDir' | 'share' | 'limits' | 'clockRevisions' | 'timeoutMs'> {}
+    Pick<StoreOptions, 'dataDir' | 'share' | 'limits' | 'clockRevisions' | 'timeoutMs' | 'thread' | 'onFault'> {}
 
 /**
  * Starts one of the servers of a replicated store in this process, with the HTTP API and the console. Resolves when the
@@ -67,7 +74,7 @@ export interface OpenKvOptions
  */
 export async function openKv(options: OpenKvOptions): Promise<Kv> {
   const { config: _, ...ofRole } = checksOf(kv.definition);
-  const own = { ...ofRole, share: is.flag, timeoutMs: isWaitMs };
+  const own = { ...ofRole, share: is.flag, timeoutMs: isWaitMs, thread: is.anything, onFault: is.function };
   const given = checkOptions<OpenKvOptions>('openKv', options, { ...nodeChecks, ...own } as never, commonRules);
   const ofNode = picked(given, Object.keys(nodeChecks)) as Omit<NodeOptions, 'roles'>;
   const { roles, config, ...ofHost } = hostOptions({ ...ofNode, roles: ['swim', 'kv'] });
@@ -80,4 +87,13 @@ export async function openKv(options: OpenKvOptions): Promise<Kv> {
     dataDir: given.dataDir,
     roles: roles.filter(({ definition }) => definition !== kv.definition),
   });
+}
+
+/**
+ * Runs the server of `openKv({ thread: url })` of this package. Call it in the file with that URL, as a bundle needs it.
+ * @param extraRoles those that the program gives to `openKv`. Their options come from the program.
+ * @throws GrpError KV_THREAD_MISUSED on any other thread
+ */
+export function serveKvThread(...extraRoles: readonly Pick<RoleFactory, 'definition'>[]): void {
+  serveStore(...extraRoles, httpApi, webConsole, webPage);
 }

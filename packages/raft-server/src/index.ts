@@ -13,5 +13,6 @@ export const raftMap = defineRole({
   summary: 'A small replicated map',
   options: {},
   replicated: { group: 'raft', offline: async () => (await import('./role.ts')).offlineMap() },
+  module: import.meta.url,
   open: async (context) => (await import('./role.ts')).openMapRole(context),
 });

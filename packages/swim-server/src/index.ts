@@ -20,5 +20,6 @@ export const swim = defineRole<SwimRoleOptions, Swim>({
   options: { tags: is.recordOf(is.anything), create: is.function },
   port: { offset: 0, protectedBy: 'key', answersStatus: true },
   provides: 'membership',
+  module: import.meta.url,
   open: async (context, options) => (await import('./role.ts')).openSwimRole(context, options),
 });

@@ -22,5 +22,6 @@ export const tracker = defineRole<TrackerRoleOptions, Tracker>({
   options: {},
   // The network's limits are at least those of the tracker, so the tracker's own limits apply.
   port: { offset: 3, isForClients: true, streams: { maxStreams: 16_384, maxStreamsPerPeer: 2_048 } },
+  module: import.meta.url,
   open: async (context, { config }) => (await import('./role.ts')).openTrackerRole(context, config),
 });

@@ -26,5 +26,6 @@ export const webPage = defineRole<WebPageOptions>({
     if (tls === undefined && !behindProxy && !isLoopback(at.host))
       throw nodeError('NODE_WEB_PLAIN', { context: { host: at.host } });
   },
+  module: import.meta.url,
   open: async (context, options) => (await import('./role.ts')).openWebRole(context, options),
 });

@@ -4,6 +4,7 @@ import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageChannel, receiveMessageOnPort, Worker, type MessagePort } from 'node:worker_threads';
 import { causeText, type Cancel, type Millis } from '@grp/core';
+import { loaderFlags } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type { KvBackend, LeaseRoute } from '../backend.ts';
 import { LeaseKeepAliveRequest } from '../messages.ts';
@@ -171,13 +172,6 @@ async function renew(
   } finally {
     await backend?.close();
   }
-}
-
-/** The flags that say how modules are found. Others, such as `--import` and `--inspect`, are for the program. */
-function loaderFlags(): string[] {
-  const isWanted = /^(?:--conditions|-C|--disable-warning|--no-warnings|--preserve-symlinks)(?:=|$)/;
-  const takesValue = /^(?:--conditions|-C|--disable-warning)$/;
-  return process.execArgv.filter((flag, index, all) => isWanted.test(flag) || takesValue.test(all[index - 1] ?? ''));
 }
 
 function warnOfFailure(cause: unknown): void {

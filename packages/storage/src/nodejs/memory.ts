@@ -2,13 +2,16 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
+import { resourceLimits } from 'node:worker_threads';
 
 const mebibyte = 1_048_576;
 
 /** The limit that V8 reports includes the room for young objects. */
 function heapBytesMax(): number {
   const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
-  const given = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0) * mebibyte;
+  const flag = [...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
+  // Only a worker thread has resource limits.
+  const given = Number(flag ?? resourceLimits.maxOldGenerationSizeMb ?? 0) * mebibyte;
   const reported = getHeapStatistics().heap_size_limit;
   return given > 0 ? Math.min(given, reported) : Math.round(Math.max(reported * 0.75, reported - 192 * mebibyte));
 }

@@ -1,0 +1,129 @@
+// The thread's side of `openKv({ thread })`: it opens the server as a program would, and answers the calls of the program.
+import { workerData } from 'node:worker_threads';
+import type { Logger } from '@grp/core';
+import { checkValue, is } from '@grp/core/edge';
+import { isRoleFactory, type Role, type RoleFactory } from '@grp/host';
+import type { KvBackend, WatchedEvents } from '@grp/kv';
+import { swim } from '@grp/swim-server';
+import { openServer, threadError, type ServerOptions } from './open-server.ts';
+import {
+  dataOfError,
+  detached,
+  send,
+  type Call,
+  type Channel,
+  type RoleData,
+  type ThreadData,
+} from './thread-messages.ts';
+
+/** Log lines that wait for a program that is blocked. More are dropped and counted. */
+const waitingLinesMax = 10_000;
+
+const rolesCheck = is.listOf(is.such('a role, such as httpApi without ()', isRoleFactory));
+
+/**
+ * Runs the server of `openKv({ thread: url })`. Call it in the file with that URL, while the file loads. A bundle needs such a
+ * file, and so does a role whose definition has no `module`.
+ * @param roles those that the program gives to `openKv`, such as `httpApi`. Their options come from the program.
+ * @throws GrpError KV_THREAD_MISUSED on any other thread
+ * @example
+ * serveKvThread(httpApi);
+ */
+export function serveKvThread(...roles: readonly Pick<RoleFactory, 'definition'>[]): void {
+  checkValue('serveKvThread', 'roles', roles, rolesCheck);
+  const data = workerData as ThreadData | null;
+  if (data?.kvThread !== true || data.isServed === true)
+    throw threadError('KV_THREAD_MISUSED', {
+      context: { problem: 'serveKvThread runs once, and only on that thread' },
+    });
+  data.isServed = true;
+  const end = (error: unknown): void =>
+    send(data.port, { type: 'ended', error: error === undefined ? undefined : dataOfError(error) });
+  serve(data, [swim, ...roles]).then(end, end);
+}
+
+/** Resolves when the server has ended, with the error that has stopped it. */
+async function serve(data: ThreadData, known: readonly unknown[]): Promise<Error | undefined> {
+  const { port, waitingLines } = data;
+  // The program prints the warnings, or has a listener for them.
+  process.removeAllListeners('warning').on('warning', ({ name: type, message, ...rest }: Error) => {
+    const { code, detail } = rest as NodeJS.EmitWarningOptions;
+    send(port, { type: 'warning', message, options: { type, code, detail } });
+  });
+  const closing = new AbortController();
+  port.on('message', ({ type }: Call) => type === 'close' && closing.abort());
+  const kv = await openServer({
+    ...(data.options as ServerOptions),
+    roles: await Promise.all(data.roles.map((role) => roleOf(role, known))),
+    logger: waitingLines && loggerOn(port, waitingLines),
+    onError: (error) => send(port, { type: 'reported', error: dataOfError(error) }),
+    signal: closing.signal,
+  });
+  const leases = new BroadcastChannel(data.channel);
+  const answerLease = answering(kv.backend, leases);
+  leases.addEventListener('message', (event) => answerLease((event as MessageEvent).data as Call));
+  port.on('message', answering(kv.backend, port));
+  send(port, { type: 'opened' });
+  return new Promise((resolve, reject) => {
+    closing.signal.addEventListener('abort', () => void kv.close().then(() => resolve(undefined), reject));
+    void kv.closed.then((error) => closing.signal.aborted || resolve(error));
+  });
+}
+
+async function roleOf({ name, module, options }: RoleData, known: readonly unknown[]): Promise<Role> {
+  const find = (all: readonly unknown[]) =>
+    all.filter(isRoleFactory).find(({ definition }) => definition.name === name);
+  const role = find(known) ?? find(module === undefined ? [] : Object.values((await import(module)) as object));
+  if (role !== undefined) return role(options as {});
+  throw threadError('KV_THREAD_ROLE_MISSING', { context: { role: name } });
+}
+
+function loggerOn(port: Channel, waitingLines: Int32Array): Logger {
+  let droppedCount = 0;
+  const pass: Logger['log'] = (...line) => {
+    Atomics.add(waitingLines, 0, 1);
+    send(port, { type: 'log', line });
+  };
+  return {
+    log(...line) {
+      if (Atomics.load(waitingLines, 0) >= waitingLinesMax) return void droppedCount++;
+      if (droppedCount > 0) pass('warn', 'kv.log-lines-dropped', { count: droppedCount });
+      droppedCount = 0;
+      return pass(...line);
+    },
+  };
+}
+
+/** Returns the listener for the calls on a channel. */
+function answering(backend: KvBackend, channel: Channel): (call: Call) => void {
+  const running = new Map<number, { readonly over: AbortController; readonly watch?: AsyncIterator<WatchedEvents> }>();
+  const reply = async (id: number, ask: () => Promise<unknown>): Promise<void> => {
+    try {
+      send(channel, { type: 'value', id, value: detached(await ask()) });
+    } catch (cause) {
+      send(channel, { type: 'error', id, error: dataOfError(cause) });
+    }
+  };
+  return (call) => {
+    if (call.type === 'close') return;
+    const { id } = call;
+    if (call.type === 'call') {
+      const over = call.hasSignal ? new AbortController() : undefined;
+      if (over !== undefined) running.set(id, { over });
+      const args = [...call.args, { ...call.options, signal: over?.signal }];
+      const method = backend[call.method] as (...given: unknown[]) => Promise<unknown>;
+      void reply(id, () => method.apply(backend, args)).then(() => running.delete(id));
+    } else if (call.type === 'cancel') {
+      const { over, watch } = running.get(id) ?? {};
+      running.delete(id);
+      over?.abort();
+      watch?.return?.().catch(() => {}); // nobody reads it any more
+    } else {
+      if (call.type === 'watch') {
+        const over = new AbortController();
+        running.set(id, { over, watch: backend.watch(call.range, { signal: over.signal })[Symbol.asyncIterator]() });
+      }
+      void reply(id, async () => (await running.get(id)?.watch?.next())?.value);
+    }
+  };
+}
