@@ -36,6 +36,7 @@ export const sections: readonly Section[] = [
   { name: 'sim-swim', of: 'lab', args: ['1000', '20', '0'], isOneTurn: true },
   { name: 'node', of: 'cli', largeArgs: ['--keys', '1000000', '--files', '0'] },
   { name: 'million', of: 'kv-server', isLong: true },
+  { name: 'thread', of: 'kv-server', isLong: true },
   { name: 'restart', of: 'cli', isLong: true },
   { name: 'refill', of: 'dfs', isLong: true },
   { name: 'network', of: 'cli', isLong: true },

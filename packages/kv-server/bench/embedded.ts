@@ -1,17 +1,20 @@
 // One caller in a program that has a server inside, beside a program that uses etcd through the npm package `etcd3`:
-// `npm run bench -- embedded [--rows put,get,lock,propose] [--seconds 0.4] [--warm-up 5] [--turns 5] [--alone] [--json]`
+// `npm run bench -- embedded [--rows put,get,lock,thread-put,thread-get,propose] [--seconds 0.4] [--warm-up 5]
+//   [--turns 5] [--alone] [--json]`
 // Each system has three servers in processes of their own. Where grp's caller is on the leader or on a follower, that of
 // etcd is connected to it.
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
-import { BenchProcess, isInstalled, report, startEtcd } from '@grp/testkit/bench/measuring';
+import { isInstalled, report } from '@grp/testkit/bench/measuring';
 import { figureOf, inTurns, turnOptions, type Figure } from '@grp/testkit/bench/turns';
-import { startGroup, value, type Program } from './embedding-group.ts';
+import { startEtcdCallers, startGroup, type Program } from './embedding-group.ts';
 
 const allRows = {
   put: { opener: 'openKv', call: 'put', title: 'put' },
   get: { opener: 'openKv', call: 'get', title: 'get' },
   lock: { opener: 'openKv', call: 'lock', title: 'lock and unlock' },
+  'thread-put': { opener: 'openKv with a thread', call: 'put', title: 'put' },
+  'thread-get': { opener: 'openKv with a thread', call: 'get', title: 'get' },
   propose: { opener: 'openRaft', call: 'put', title: 'propose' },
 } as const;
 const places = { leader: 'the leader', follower: 'a follower' } as const;
@@ -32,18 +35,6 @@ const rows = values.rows.split(',').map((name) => {
   return allRows[name as keyof typeof allRows];
 });
 
-async function etcdCallers(folder: string, stack: AsyncDisposableStack): Promise<Callers> {
-  const etcd = stack.adopt(await startEtcd(3, folder), (cluster) => cluster.stop());
-  const at = await etcd.leader();
-  const start = async (index: number): Promise<Program> => {
-    const script = new URL('../../kv/bench/etcd3-caller.ts', import.meta.url);
-    const program: Program = new BenchProcess(script, { target: etcd.endpoints[index % 3], value });
-    await stack.adopt(program, () => program.end()).answer('ready');
-    return program;
-  };
-  return { leader: await start(at), follower: await start(at + 1) };
-}
-
 /** V8 needs thousands of calls to compile their code. */
 async function warmUp(callers: Callers | undefined, call: string, seconds: number): Promise<void> {
   const both = callers === undefined ? [] : [callers.leader, callers.follower];
@@ -52,7 +43,7 @@ async function warmUp(callers: Callers | undefined, call: string, seconds: numbe
 
 await report({ name: 'embedded', isJson: values.json, dir: values.dir, plan }, async (folder) => {
   await using stack = new AsyncDisposableStack();
-  const etcd = !values.alone && isInstalled('etcd') ? await etcdCallers(folder, stack) : undefined;
+  const etcd = !values.alone && isInstalled('etcd') ? await startEtcdCallers(folder, stack) : undefined;
   await warmUp(etcd, 'put', plan.warmUp);
   const table: Figure[] = [];
   for (const [opener, own] of Map.groupBy(rows, (row) => row.opener)) {

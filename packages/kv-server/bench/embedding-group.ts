@@ -1,10 +1,10 @@
 // Three programs, each in a process of its own, and each with one server of a group inside.
 import { join } from 'node:path';
-import { BenchProcess, freePorts, until } from '@grp/testkit/bench/measuring';
+import { BenchProcess, freePorts, startEtcd, until } from '@grp/testkit/bench/measuring';
 import type { Durations } from '@grp/testkit/bench/timing';
 
 export interface ProgramPlan {
-  readonly opener: 'openKv' | 'openRaft';
+  readonly opener: 'openKv' | 'openKv with a thread' | 'openRaft';
   readonly name: string;
   /** By name. */
   readonly addresses: Readonly<Record<string, string>>;
@@ -31,6 +31,8 @@ export interface Answers {
   /** Writes at a fixed rate and watches the event loop, until `stop`. */
   readonly start: object;
   readonly stop: { readonly delay: Durations; readonly writes: Durations };
+  /** The latency of each put at a slow pace. */
+  readonly paced: { readonly tookMs: readonly number[] };
   /** Starts one. */
   readonly snapshot: Status;
   /** One whole pass. */
@@ -93,4 +95,18 @@ export async function startGroup(folder: string, shared: Pick<ProgramPlan, 'open
     },
     [Symbol.asyncDispose]: async (): Promise<void> => void (await Promise.all(all.map((one) => one.end()))),
   };
+}
+
+/** Three servers of etcd, and a program for each that uses it through the npm package `etcd3`. */
+export async function startEtcdCallers(folder: string, stack: AsyncDisposableStack) {
+  const etcd = stack.adopt(await startEtcd(3, folder), (cluster) => cluster.stop());
+  const at = await etcd.leader();
+  const start = async (index: number): Promise<Program> => {
+    const script = new URL('../../kv/bench/etcd3-caller.ts', import.meta.url);
+    const program: Program = new BenchProcess(script, { target: etcd.endpoints[index % 3], value });
+    await stack.adopt(program, () => program.end()).answer('ready');
+    return program;
+  };
+  const all = await Promise.all([start(at), start(at + 1), start(at + 2)]);
+  return { all, leader: all[0], follower: all[1] };
 }

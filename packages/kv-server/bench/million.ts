@@ -1,13 +1,14 @@
 // The slowest moments of three programs with `openKv` and a million keys:
-// `npm run bench -- million [--parts loop,rate] [--keys 1000000] [--turns 5] [--alone] [--json]`
+// `npm run bench -- million [--parts loop,rate,thread] [--keys 1000000] [--turns 5] [--alone] [--json]`
 //   loop  The delay of their event loops at 2,000 writes a second, half from the leader and half from a follower. In each
 //         turn, these two write a snapshot and scrub their disk, a new server catches up, and the replicas are compared.
 //         `--events snapshot,scrub,join,verify` chooses among these; `--events none --seconds 5` only writes.
 //   rate  The latency of puts at half of etcd's maximum, or at `--rate COUNT` a second, beside etcd. A turn lasts until each
 //         server of grp has written a snapshot by itself. So that this takes seconds and not minutes, a snapshot is due
 //         after `--snapshot-mib 24` of entries, if these have half of its size. etcd's turn is as long, but at most 10 s.
+//   thread  The same as `loop`, with `thread: true`.
 // It fails if one of these events did not happen, a request to grp failed, or there was an election.
-// Exit code 8: the p99.9 of an event loop is above 20 ms.
+// Exit code 8: the p99.9 of an event loop is above 20 ms, or with a thread above 8 ms.
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import { ByteWriter } from '@grp/core/wire';
@@ -30,7 +31,7 @@ import { figureOf, inTurns, median, turnOptions, type Figure } from '@grp/testki
 import { busyKey, keyOf, startGroup, value, type EmbeddingGroup, type Program } from './embedding-group.ts';
 
 const [allParts, allEvents] = [
-  ['loop', 'rate'],
+  ['loop', 'rate', 'thread'],
   ['snapshot', 'scrub', 'join', 'verify'],
 ];
 const { values } = parseArgs({
@@ -57,7 +58,8 @@ const plan = {
 const { keyCount } = plan;
 const size = `${keyCount.toLocaleString('en-US')} keys`;
 const loopWritesPerSecond = 2_000;
-const delayMsMax = 20;
+const delayMsMax = { openKv: 20, 'openKv with a thread': 8 };
+type Opener = keyof typeof delayMsMax;
 /** Without etcd. */
 const defaultRate = 5_000;
 /** A shorter turn has fewer of its slow moments, so this can only favour etcd. */
@@ -164,21 +166,21 @@ async function loopTurn(group: EmbeddingGroup, turn: number) {
   return { leader, follower, seconds };
 }
 
-async function measureLoop(group: EmbeddingGroup) {
+async function measureLoop(group: EmbeddingGroup, opener: Opener) {
   const writers = [group.leader, group.follower];
   await Promise.all(writers.map((one) => one.ask('calls', { call: 'put', forMs: 2_000 })));
   const turns = await inTurns(plan.turns, { grp: (turn) => loopTurn(group, turn) });
   const figure = (place: 'leader' | 'follower', name: string, field: keyof Durations): Figure => {
-    const what = `In the process: delay of the ${place}'s event loop, ${size}, ${name}`;
+    const what = `In the process${opener === 'openKv' ? '' : ', with a thread'}: delay of the ${place}'s event loop, ${size}, ${name}`;
     return figureOf({ what, unit: 'ms', isLessBetter: true }, turns, (turn) => turn[place].delay[field]);
   };
   const places = ['leader', 'follower'] as const;
   const tails = places.map((place) => figure(place, 'p99.9', 'p999Ms'));
   return {
     loop: turns['grp']?.flatMap(({ seconds, ...sides }) =>
-      places.map((place) => ({ place, ...sides[place].delay, writes: sides[place].writes.count, ...seconds })),
+      places.map((place) => ({ opener, place, ...sides[place].delay, writes: sides[place].writes.count, ...seconds })),
     ),
-    promises: tails.flatMap(({ what, grp }) => atMost(what, delayMsMax, median(grp))),
+    promises: tails.flatMap(({ what, grp }) => atMost(what, delayMsMax[opener], median(grp))),
     table: [...tails, ...places.map((place) => figure(place, 'longest', 'longestMs'))],
   };
 }
@@ -241,12 +243,28 @@ async function measureRate(group: EmbeddingGroup, folder: string) {
   };
 }
 
-await report({ name: 'million', isJson: values.json, dir: values.dir, plan }, async (folder) => {
-  await using group = await startGroup(folder, { opener: 'openKv', snapshotBytes: plan.snapshotBytes });
+async function withFilled<Result>(folder: string, opener: Opener, measure: (group: EmbeddingGroup) => Promise<Result>) {
+  await using group = await startGroup(folder, { opener, snapshotBytes: plan.snapshotBytes });
   await fill(group.endpoint);
   // Now all servers have the same snapshot, so the next one is due at the same entry, as in a cluster that nobody disturbs.
   await Promise.all(group.all.map(takeSnapshot));
-  const rate = plan.parts.includes('rate') ? await measureRate(group, folder) : undefined;
-  const loop = plan.parts.includes('loop') ? await measureLoop(group) : undefined;
-  return { promises: [], ...rate, ...loop, table: [...(rate?.table ?? []), ...(loop?.table ?? [])] };
+  return await measure(group);
+}
+
+await report({ name: 'million', isJson: values.json, dir: values.dir, plan }, async (folder) => {
+  const has = (part: string): boolean => plan.parts.includes(part);
+  const both = async (group: EmbeddingGroup) => ({
+    rate: has('rate') ? await measureRate(group, folder) : undefined,
+    loop: has('loop') ? await measureLoop(group, 'openKv') : undefined,
+  });
+  const { rate, loop } = has('rate') || has('loop') ? await withFilled(folder, 'openKv', both) : {};
+  const opener = 'openKv with a thread';
+  const thread = has('thread') ? await withFilled(folder, opener, (group) => measureLoop(group, opener)) : undefined;
+  const loops = [loop, thread].flatMap((one) => one ?? []);
+  return {
+    ...rate,
+    ...(loops.length > 0 && { loop: loops.flatMap((one) => one.loop ?? []) }),
+    promises: loops.flatMap(({ promises }) => promises),
+    table: [...(rate?.table ?? []), ...loops.flatMap(({ table }) => table)],
+  };
 });

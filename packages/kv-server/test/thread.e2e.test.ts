@@ -75,19 +75,22 @@ test.runIf(isLong)('work that may block keeps its lease, although the server goe
 test.each([
   ['exit', 'KV_THREAD_ENDED', 'exited with code 3'],
   ['fail', 'NODE_FAILED', 'disk on fire'],
-] as const)('after %s on the thread, closed, onFault and onError tell why, and the data opens', async (act, code, text) => {
-  const [at, { role, ask }] = [await place(), probing()];
-  const [onFault, onError] = [vi.fn<(error: Error) => void>(), vi.fn<(error: Error) => void>()];
-  const kv = await openKv({ ...at, roles: [role], onFault, onError });
-  await kv.put('a', 'b');
-  const lock = await kv.lock('report');
-  ask({ act });
-  const error = { code, message: expect.stringContaining(text) };
-  expect([await kv.closed, lock.isHeld]).toMatchObject([error, false]);
-  expect([onFault.mock.calls, onError.mock.calls]).toMatchObject([[[error]], [[error]]]);
-  await using again = await openKv({ ...at, thread: false });
-  expect((await again.get('a'))?.value).toBe('b');
-});
+] as const)(
+  'after %s on the thread, closed, onFault and onError tell why, and the data opens',
+  async (act, code, text) => {
+    const [at, { role, ask }] = [await place(), probing()];
+    const [onFault, onError] = [vi.fn<(error: Error) => void>(), vi.fn<(error: Error) => void>()];
+    const kv = await openKv({ ...at, roles: [role], onFault, onError });
+    await kv.put('a', 'b');
+    const lock = await kv.lock('report');
+    ask({ act });
+    const error = { code, message: expect.stringContaining(text) };
+    expect([await kv.closed, lock.isHeld]).toMatchObject([error, false]);
+    expect([onFault.mock.calls, onError.mock.calls]).toMatchObject([[[error]], [[error]]]);
+    await using again = await openKv({ ...at, thread: false });
+    expect((await again.get('a'))?.value).toBe('b');
+  },
+);
 
 test('a thread takes a shared server over', async () => {
   const at = { ...(await place()), share: true };
@@ -102,8 +105,13 @@ test('a thread takes a shared server over', async () => {
 
 test('an opening fails with the error of the server, or with the reason of its signal', async () => {
   const at = await place();
-  await expect(openKv({ ...at, limits: { keyBytesMax: 0 } })).rejects.toMatchObject({ code: 'CONFIG_INVALID', kind: 'usage' });
-  await expect(openKv({ ...at, expect: 3, signal: AbortSignal.timeout(50) })).rejects.toMatchObject({ name: 'TimeoutError' });
+  await expect(openKv({ ...at, limits: { keyBytesMax: 0 } })).rejects.toMatchObject({
+    code: 'CONFIG_INVALID',
+    kind: 'usage',
+  });
+  await expect(openKv({ ...at, expect: 3, signal: AbortSignal.timeout(50) })).rejects.toMatchObject({
+    name: 'TimeoutError',
+  });
 });
 
 const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [new Uint8Array(32)] });
@@ -115,7 +123,9 @@ test.each<[string, Partial<OpenKvOptions>, string]>([
   ['KV_THREAD_ROLE_MISSING', { roles: [local()] }, 'role local.*module: import.meta.url'],
   ['KV_THREAD_ENDED', { thread: new URL('data:text/javascript,') }, 'does not call serveKvThread'],
 ])('what a thread cannot use is refused with %s (%#)', async (code, options, text) => {
-  const error = (await openKv({ ...(await place()), ...options }).catch((cause: unknown) => cause)) as Error & { hint: string };
+  const error = (await openKv({ ...(await place()), ...options }).catch((cause: unknown) => cause)) as Error & {
+    hint: string;
+  };
   expect(error).toMatchObject({ code });
   expect(`${error.message} ${error.hint}`).toMatch(new RegExp(text));
 });

@@ -1,7 +1,7 @@
-// A program that uses etcd through the npm package `etcd3`, one call at a time; forked by `kv-server/bench/embedded.ts`.
+// A program that uses etcd through the npm package `etcd3`, one call at a time; forked by `kv-server/bench/embedding-group.ts`.
 import { Etcd3 } from 'etcd3';
 import { answerWith } from '@grp/testkit/bench/measuring';
-import { timeCalls } from '@grp/testkit/bench/timing';
+import { pacedCalls, timeCalls, type Pace } from '@grp/testkit/bench/timing';
 
 const { target, value } = JSON.parse(process.argv[2] ?? '{}') as { readonly target: string; readonly value: string };
 const client = new Etcd3({ hosts: `http://${target}` });
@@ -13,6 +13,7 @@ const calls = {
 };
 await calls.put();
 answerWith({
+  paced: (fields: Pace) => pacedCalls(calls.put, fields),
   calls: ({ call, forMs }: { readonly call: keyof typeof calls; readonly forMs: number }) =>
     timeCalls(calls[call], forMs),
 });

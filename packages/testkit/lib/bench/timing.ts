@@ -1,6 +1,6 @@
 // How long things take as a program feels them: one call, a request at a fixed rate, and a turn of its event loop.
 import { createHistogram, type Histogram } from 'node:perf_hooks';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 
 /** The distribution of some durations. */
 export interface Durations {
@@ -38,6 +38,25 @@ export async function timeCalls(call: () => PromiseLike<unknown>, forMs: number)
     all.add(performance.now() - from);
   }
   return all.result();
+}
+
+/** How long `pacedCalls` runs, and for how long it blocks its event loop soon after its start. */
+export interface Pace {
+  readonly forMs: number;
+  readonly blockMs: number;
+}
+
+/** Calls 50 times a second, and gives the latency of each call from when it was due. */
+export async function pacedCalls(call: () => PromiseLike<unknown>, { forMs, blockMs }: Pace) {
+  const from = performance.now();
+  const calls: PromiseLike<number>[] = [];
+  for (let at = 0; at < forMs; at += 20) {
+    await sleep(Math.max(0, from + at - performance.now()));
+    // Waiting takes no CPU from the others, as if each program had a host of its own.
+    if (at === 200) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, blockMs);
+    calls.push(call().then(() => Math.max(0, performance.now() - from - at)));
+  }
+  return { tookMs: await Promise.all(calls) };
 }
 
 /**
