@@ -14,7 +14,7 @@ export interface ProgramPlan {
   readonly snapshotBytes?: number | undefined;
 }
 
-interface Status {
+export interface Status {
   readonly id: string;
   readonly leads: boolean;
   readonly term: number;

@@ -4,11 +4,11 @@ import type { Clock } from '@grp/core';
 import { defineRole, type RoleContext } from '@grp/host';
 import type { HostedGroup } from '@grp/host/raft';
 import type { Raft } from '@grp/raft';
-import type { Answers } from './embedding-group.ts';
+import type { Status } from './embedding-group.ts';
 
 const channelOf = (deed: string) => new BroadcastChannel(`probe-${deed}`);
 
-export function statusOf(raft: Raft): Answers['status'] {
+export function statusOf(raft: Raft): Status {
   const { id, role, term, commitIndex, appliedIndex, snapshotIndex } = raft.status();
   return { id, leads: role === 'leader', term, commitIndex, appliedIndex, snapshotIndex };
 }

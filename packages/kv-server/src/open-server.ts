@@ -71,7 +71,7 @@ function seedOf(address: string): string {
 export function checkServerOptions<Options extends ServerOptions>(
   given: Options,
   more: Readonly<Record<string, Check>> = {},
-) {
+): ReturnType<typeof splitOptions<Options>> {
   return splitOptions('openKv', given, kv.definition, {
     roles: isRoleList,
     share: is.flag,
