@@ -83,6 +83,8 @@ const RaftRecover = command(GrpCommand, {
 
 WHAT MAY BE LOST: commands that other servers acknowledged and this one had not received yet, usually the last moments before the failure.
 
+The command refuses if a leader of the old group responds. Never use it on a copy for staging: the old group stops permanently when it meets the new one. Use "grp raft fork" for that.
+
 1. Stop all remaining servers. Make sure that the lost ones cannot start again with their old data.
 2. Run this command on each remaining server, and do not confirm. Choose the server with the highest term, and among those the one with the highest entry.
 3. Run the command again on this server, and confirm.
@@ -96,6 +98,7 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
   flags: {
     'data-dir': text('data folder of this server, which must not be running', 'DIR'),
     group: groupFlag.group,
+    'key-file': text('key file of the cluster, to ask the old group whether it still has a leader', 'FILE'),
     'accept-data-loss': toggle('do not ask for confirmation'),
   },
   async run({ flags }) {
@@ -109,6 +112,7 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
     const { group, id, voters, lastIndex, lastTerm, lineage, lost } = await goOnFromSurvivor({
       dataDir,
       group: flags.group,
+      keyFile: flags['key-file'],
       confirm,
     });
     const recovered = { dataDir, group, id, lastIndex, lastTerm, formerVoters: voters, lineage, ...(lost && { lost }) };
@@ -168,7 +172,7 @@ async function askForName(
   }
 }
 
-function factsText({ group, id, voters, learners, lastIndex, lastTerm, isCut, lost }: SurvivorFacts): string {
+function factsText({ group, id, voters, learners, lastIndex, lastTerm, isCut, lost, silent }: SurvivorFacts): string {
   const others = voters.filter((voter) => voter !== id);
   return [
     `${id} has the group ${group} up to term ${lastTerm}, entry ${lastIndex}${isCut ? '; what came after it cannot be read' : ''}.`,
@@ -187,6 +191,11 @@ function factsText({ group, id, voters, learners, lastIndex, lastTerm, isCut, lo
       ? []
       : [
           `WARNING: what was acknowledged by ${others.join(', ')} and is not here is LOST if you go on. They can never rejoin.`,
+        ]),
+    ...(silent === undefined
+      ? []
+      : [
+          `Nobody responds at ${silent.join(', ')}; a cluster with a key responds only with --key-file. If the old group still runs, it stops permanently when it meets this one. For a copy beside a running cluster, use: ${grp} raft fork --single-copy`,
         ]),
   ].join('\n');
 }
@@ -242,29 +251,42 @@ Changes after the backup are lost. People stay logged in.`,
   },
 });
 
+const lackedFilesShownMax = 20;
+
+/** @param lackedFiles undefined: there are other copies */
+function forkText(groups: readonly string[], label: string, lackedFiles: readonly string[] | undefined): string {
+  const [forked, flag] = [`Forked ${groups.join(', ')}.`, `--label ${shellWord(label)}`];
+  if (lackedFiles === undefined) return `${forked} Do the same on the other copies, and start each with ${flag}.`;
+  // One file server cannot store the majority of three copies.
+  const alone = groups.includes('dfs-meta') ? ' --dfs-replicas 1' : '';
+  return [
+    `${forked} This server is the only voter. Start it with ${flag}${alone}, and without the --join of the original.`,
+    ...(lackedFiles.length === 0 ? [] : [`This copy lacks content of ${lackedFiles.length} files (--json lists all):`]),
+    ...lackedFiles.slice(0, lackedFilesShownMax).map((name) => `  ${sanitizeText(name)}`),
+  ].join('\n');
+}
+
 const RaftFork = command(GrpCommand, {
   summary: 'Make a cluster of its own from copied data folders',
-  description: `For example, to make staging from the disks of production. Run it on each copy, with the same label. Then start the copies with this label and their own --join. They keep their data, and can never connect to the old cluster.
-Copy the disks of all voters at the same moment. If you have only one copy, use "grp raft recover" instead.`,
+  description: `For example, to make staging from the disks of production. Run it on each copy, with the same label. Then start the copies with this label and their own --join. They keep their data, forget the addresses of the old cluster, and can never connect to it.
+Copy the disks of all voters at the same moment. With only one copy, give --single-copy: its server becomes the only voter, and the command names the stored files that it lacks.`,
   examples: {
     'On each host of staging': 'grp raft fork --data-dir /var/lib/grp --label staging',
-    'For a script': 'grp raft fork --data-dir /var/lib/grp --label staging --json',
+    'From one copy, for a script': 'grp raft fork --data-dir /var/lib/grp --label staging --single-copy --json',
   },
   flags: {
     'data-dir': text('copied data folder, whose node must not be running', 'DIR'),
     label: text('label of the new cluster', 'LABEL'),
+    'single-copy': toggle('this is the only copy: make its server the only voter'),
   },
   async run({ flags }) {
     const { 'data-dir': dataDir, label } = flags;
     if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
     if (label === undefined) throw usageError('Say which label the new cluster has: --label.');
     const { forkGroups } = await import('@grp/node');
-    const { groups, lineage } = await forkGroups({ dataDir, label });
-    return this.show(
-      document('grp.raft.fork/1', { dataDir, label, groups, lineage }),
-      () =>
-        `Forked ${groups.join(', ')}. Do the same on the other copies, and start each with --label ${shellWord(label)}.`,
-    );
+    const { groups, lineage, lackedFiles } = await forkGroups({ dataDir, label, singleCopy: flags['single-copy'] });
+    const forked = { dataDir, label, groups, lineage, ...(lackedFiles && { lackedFiles }) };
+    return this.show(document('grp.raft.fork/1', forked), () => forkText(groups, label, lackedFiles));
   },
 });
 

@@ -134,8 +134,8 @@ export interface GroupJudgement {
 
 /** A node that has said nothing for longer counts as down. Followers ask each other every 5 s. */
 export const reportAgeMaxMs = 7_000;
-/** About the time after which a learner takes the vote of a missing voter. */
-const replaceMs = 3_000;
+/** A learner takes the vote of a voter that has been missing for this time. */
+export const replaceMs = 3_000;
 const noServers: GroupServers = { voters: [], outgoing: [], learners: [] };
 
 const majorityOf = (count: number): number => Math.floor(count / 2) + 1;
@@ -294,13 +294,16 @@ function obstacleToServer(situation: Situation, id: string): StopObstacle | unde
   };
 }
 
+/** Whether a running learner gets a vote when it has caught up. The leader moves the votes by this rule. */
+export function mayGetVote(learner: Pick<ServerReport, 'isBarred' | 'isLeaving' | 'isFull' | 'isAside'>): boolean {
+  return ![learner.isBarred, learner.isLeaving, learner.isFull, learner.isAside].includes(true);
+}
+
 /** The learners that can take a vote, now or when they have caught up. */
-function sparesOf({ servers, weaknesses, fresh }: Situation): readonly string[] {
-  return servers.learners.filter(
-    (id) =>
-      !weaknesses.some((one) => one.id === id && one.cause !== 'behind') &&
-      !fresh.some((report) => report.id === id && report.isBarred === true),
-  );
+function sparesOf({ servers, fresh }: Situation): readonly string[] {
+  const isSpare = (report: ServerReport | undefined): boolean =>
+    (report?.state === 'member' || report?.state === 'empty') && mayGetVote(report);
+  return servers.learners.filter((id) => isSpare(fresh.find((report) => report.id === id)));
 }
 
 function successorNeeded(situation: Situation, node: string): ReturnType<GroupJudgement['successorNeeded']> {

@@ -81,8 +81,16 @@ function fastifyOf(router: Router): FastifyInstance {
 /** The metadata without a running node. */
 export function offlineMetadata(): OfflineState {
   const meta = new DfsMeta();
-  // Otherwise, the remaining server would count copies on lost servers and delete its own.
-  return { stateMachine: new LimitedState(limitedMeta(meta)), lastCommands: () => declareAllDown(meta) };
+  return {
+    stateMachine: new LimitedState(limitedMeta(meta)),
+    // Otherwise, the remaining server would count copies on lost servers and delete its own.
+    lastCommands: () => declareAllDown(meta),
+    filesLackedBy(node) {
+      const { blobs, inline } = meta.state;
+      const lacked = [...blobs.values()].filter(({ blob, holders }) => !holders.includes(node) && !inline.get(blob));
+      return [...new Set(lacked.map(({ name }) => name))].toSorted();
+    },
+  };
 }
 
 /**

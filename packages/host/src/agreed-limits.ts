@@ -5,7 +5,7 @@ import { readOwnText, writeAtomically } from './data-dir.ts';
 import { nodeError } from './errors.ts';
 import { differing, LimitedState, limitsLevel, type LimitedParts, type Limits } from './limited-state.ts';
 import type { Impaired, Unready } from './ports.ts';
-import { differenceWarning } from './raft/differences.ts';
+import { differenceWarning } from './raft/group-reports.ts';
 import type { HostedGroup } from './raft/hosted-group.ts';
 import { checksum, logFolder, readIdentity } from './raft/identity.ts';
 import type { ServerFacts } from './raft/questions.ts';
@@ -79,7 +79,7 @@ export class AgreedLimits {
     if (wasGivenBefore !== true) return;
     const kept = await readFirstLimits(this.#folder);
     if (kept !== undefined) return this.#state.beginWith(kept);
-    const isOld = (await readIdentity(this.#folder)) !== undefined;
+    const isOld = (await readIdentity(this.#context.dataDir?.folder ?? '', this.#options.group)) !== undefined;
     const first = (isOld ? this.#wanted : undefined) ?? table.defaults;
     await this.#keepFirst(first);
     this.#state.beginWith(first);
@@ -98,7 +98,7 @@ export class AgreedLimits {
   }
 
   warning(): Impaired | undefined {
-    return differenceWarning(this.group.overseer) ?? this.#limitsWarning();
+    return differenceWarning(this.group.consistency) ?? this.#limitsWarning();
   }
 
   #limitsWarning(): Impaired | undefined {

@@ -34,7 +34,7 @@ export {
   type Subscription,
 } from './http/events.ts';
 export type { HttpReply, HttpRequest, Router } from './http/router.ts';
-export { bucketBounds, byLabel, Histogram, Registry, type Sample } from './metrics.ts';
+export { bucketBounds, byLabel, Histogram, Registry, type Sample } from '@grp/core/metrics';
 export { notReadyCodes, portOfRole, warningCodes, type NotReadyCode } from './ports.ts';
 export { raftApi, raftStatusText } from './raft/api.ts';
 export type { RetireDocument, StopCheckDocument, StopObstacle } from './raft/departure.ts';

@@ -1,4 +1,3 @@
-import { randomUUID } from 'node:crypto';
 import { createReadStream, lstatSync } from 'node:fs';
 import { rm, stat, statfs, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
@@ -33,16 +32,7 @@ export async function writeAtomically(file: string, text: string, options: { mod
       is.such('octal digits', (value) => typeof value === 'string' && /^[0-7]+$/.test(value)),
     ),
   });
-  const draft = `${file}.${process.pid}-${randomUUID().slice(0, 8)}.tmp`;
-  const { renameFile, syncFolder } = await import('@grp/storage/node');
-  try {
-    await writeFile(draft, text, { flag: 'wx', mode, flush: true });
-    await renameFile(draft, file);
-  } catch (cause) {
-    await rm(draft, { force: true });
-    throw cause;
-  }
-  await syncFolder(dirname(file));
+  await (await import('@grp/storage/internal')).replaceFile(file, text, mode);
 }
 
 /**

@@ -1,7 +1,7 @@
 // What a data folder has beside the groups that run. A verdict on its disk must account for it.
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { unlessMissing, silentLogger } from '@grp/core';
+import { unlessMissing } from '@grp/core';
 
 /** A folder below `set-aside`. */
 interface AsideFolder {
@@ -23,10 +23,10 @@ export const asideFoldersMax = 16;
 /** Reads what a data folder has. Data that cannot be read is no copy of anything. */
 export async function diskContents(dataDir: string | undefined): Promise<DiskContents> {
   if (dataDir === undefined) return { groups: [], setAside: [] };
-  const { groupsIn, logFolder, readGroupMemory, readIdentity } = await import('./raft/identity.ts');
+  const { groupFolder, groupsIn } = await import('./raft/identity.ts');
   const historyOf = async (folder: string, group: string): Promise<string | undefined> => {
-    const log = logFolder(folder, group);
-    const [{ groupId }, identity] = await Promise.all([readGroupMemory(log, silentLogger), readIdentity(log)]);
+    const files = await groupFolder(folder, group);
+    const [{ groupId }, identity] = await Promise.all([files.readMemory(), files.readIdentity()]);
     return groupId && `${groupId.value} ${identity?.lineage ?? ''}`;
   };
   const lookInto = async (folder: string): Promise<readonly AsideFolder[]> => {

@@ -3,7 +3,7 @@ import { performance } from 'node:perf_hooks';
 import type { HandshakeReport } from '@grp/transport-udp';
 import type { RoleCapacity } from './capacity.ts';
 import type { DiskStatus } from './data-dir.ts';
-import { Registry, type Sample } from './metrics.ts';
+import { Registry, type Sample } from '@grp/core/metrics';
 import { processLimits } from './process-limits.ts';
 import type { NodeWarning, NotReady } from './status.ts';
 

@@ -19,7 +19,7 @@ export type { Host, HostEvent, HostOptions, StopOptions } from './host.ts';
 export type { HttpReply, HttpRequest, Router } from './http/router.ts';
 export { serve } from './http/serve.ts';
 export type { ClusterMember, Membership } from './membership.ts';
-export type { Registry } from './metrics.ts';
+export type { Registry } from '@grp/core/metrics';
 export type { Clients } from './options.ts';
 export type { Impaired, RolePort, RoleStop, Unready } from './ports.ts';
 export type { Replicated, ReplicatedMachine } from './raft/replicate.ts';

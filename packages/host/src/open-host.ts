@@ -14,7 +14,7 @@ import type { Host, HostEvent } from './host.ts';
 import { EventHub, type NodeEventBody } from './http/events.ts';
 import { Lifecycle } from './lifecycle.ts';
 import { livingMembers, type Membership } from './membership.ts';
-import { Registry } from './metrics.ts';
+import { Registry } from '@grp/core/metrics';
 import { encrypted, type Networks } from './networks.ts';
 import type { HostContext, ResolvedOptions } from './options.ts';
 import type { AddressKeeper } from './own-address.ts';
@@ -169,11 +169,6 @@ export class OpenHost {
       eventsDropped: () => this.#events.droppedCount,
     };
     createMetrics(facts, this.#registry);
-    this.#registry.addHistogram(
-      'grp_raft_sync_duration_seconds',
-      'Time in which the disk has made a write to the log durable.',
-      () => this.#groups().map(({ name: group, syncs }) => [{ group }, syncs]),
-    );
   }
 
   /** Opens the roles one after the other, then their ports for clients. */
@@ -361,7 +356,7 @@ export class OpenHost {
   /** See `Readiness`. Another group that works shows that the cluster is not just starting. */
   #isAwaited(role: string): boolean {
     const group = this.#groupOf(role);
-    if (group === undefined || group.lacksGroup || !group.keeper.awaitsOthers()) return false;
+    if (group === undefined || group.lacksGroup || !group.manager.awaitsOthers()) return false;
     return this.#groups().some((other) => other.notReady() === undefined);
   }
 
@@ -397,7 +392,7 @@ export class OpenHost {
   #isAlone(): boolean {
     if (!this.#hasJoined()) return true;
     if (this.#groups().length === 0 || this.#all().some((role) => role.joined?.() === true)) return false;
-    return this.#groups().every((group) => group.notReady() !== undefined && !group.keeper.hasMetServer());
+    return this.#groups().every((group) => group.notReady() !== undefined && !group.manager.hasMetServer());
   }
 
   /** The roles serve until the votes have moved, because the node's own programs and clients still use them. */

@@ -1,3 +1,5 @@
+import { readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { formatAddress, problemOf, tryParseAddress, type Cancel } from '@grp/core';
 import { readText, writeAtomically } from './data-dir.ts';
 import type { HostContext } from './options.ts';
@@ -93,6 +95,12 @@ export async function loadPeers({ dataDir, logger }: PeersContext, name: string)
     logger.log('warn', 'node.peers-unreadable', { file: file ?? name, problem: problemOf(cause) });
     return [];
   }
+}
+
+/** Deletes the files of all roles from a copied data folder, so that its node does not join the original cluster. */
+export async function forgetPeers(folder: string): Promise<void> {
+  const names = (await readdir(folder)).filter((name) => /^(?:peers|[\w-]+-peers-.*)\.json$/.test(name));
+  await Promise.all(names.map((name) => rm(join(folder, name), { force: true })));
 }
 
 function parsePeers(text: string): readonly Peer[] {

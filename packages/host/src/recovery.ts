@@ -1,15 +1,6 @@
 // Backups, and what can be done to the data folder of a stopped node. Raft is loaded only when it is needed.
-export {
-  backupParts,
-  checkedBackup,
-  chunksOf,
-  contentOf,
-  firstPart,
-  raftFactsOf,
-  readBackup,
-  recoveryError,
-  type RaftBackupFacts,
-} from './raft/backup.ts';
+export { backupParts, checkedBackup, contentOf, firstPart, type RaftBackupFacts } from '@grp/storage/internal';
+export { chunksOf, raftFactsOf, readBackup, recoveryError } from './raft/backup.ts';
 export { readRaftLog, type LoggedEntry, type LoggedGroup } from './raft/read-log.ts';
 export {
   beginGroup,
@@ -18,6 +9,8 @@ export {
   goOnFromSurvivor,
   restoreGroup,
   type ContinuedGroup,
+  type ForkedGroups,
+  type ForkOptions,
   type GoOnOptions,
   type RestoredGroup,
   type RestoreOptions,

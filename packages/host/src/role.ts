@@ -4,7 +4,7 @@ import type { Network } from '@grp/transport-udp';
 import type { History } from './history.ts';
 import type { EventHub } from './http/events.ts';
 import type { Router } from './http/router.ts';
-import type { Registry } from './metrics.ts';
+import type { Registry } from '@grp/core/metrics';
 import type { FaultSet } from './networks.ts';
 import type { HostContext, ResolvedOptions } from './options.ts';
 import type { RolePort } from './ports.ts';
@@ -51,6 +51,8 @@ export interface OfflineState {
   readonly rewrite?: () => void;
   /** Commands that end the log of the old group. */
   readonly lastCommands?: () => readonly Uint8Array[];
+  /** The names of the stored files of which a node has no replica. */
+  readonly filesLackedBy?: (node: string) => readonly string[];
 }
 
 /** A role with its options, as `createHost` takes it. One value can be used for several hosts. */

@@ -4,7 +4,7 @@ import type { Capacity } from './capacity.ts';
 import type { TlsFiles } from './clients/tls-files.ts';
 import type { DiskContents } from './disk-contents.ts';
 import type { HttpRequest, Router } from './http/router.ts';
-import type { Registry } from './metrics.ts';
+import type { Registry } from '@grp/core/metrics';
 import type { Impaired, RoleStop, Unready } from './ports.ts';
 
 /** A live member, as stored for the next start. */

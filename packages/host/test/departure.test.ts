@@ -1,13 +1,12 @@
 // What a node without a raft group of its own says about disks and dead nodes.
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { silentLogger } from '@grp/core';
 import type { GroupReports, ServerReport } from '@grp/core/judgement';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { asideFoldersMax, diskContents } from '../src/disk-contents.ts';
 import { Departure } from '../src/raft/departure.ts';
-import { logFolder, readGroupMemory, writeGroupMemory, writeIdentity } from '../src/raft/identity.ts';
+import { groupFolder, logFolder } from '../src/raft/identity.ts';
 import { forkGroups } from '../src/raft/recovery.ts';
 import type { RunningRole } from '../src/running-role.ts';
 
@@ -31,8 +30,9 @@ function nodeWith(groups: readonly GroupReports[], dataDir?: string): Departure 
 async function store(dataDir: string, value: string, lineage?: string): Promise<void> {
   const folder = logFolder(dataDir, 'kv');
   await mkdir(folder, { recursive: true });
-  await writeIdentity(folder, { id: 'a', bootstrap: undefined, lineage });
-  await writeGroupMemory(folder, { groupId: { value, state: 'final' } });
+  const files = await groupFolder(dataDir, 'kv');
+  await files.writeIdentity({ id: 'a', bootstrap: undefined, lineage });
+  await files.saveMemory({ groupId: { value, state: 'final' } });
 }
 
 test('a disk is needed until the only copy that is set aside on it is gone', async () => {
@@ -89,7 +89,7 @@ test('a fork gives up the id of its group, but only once', async () => {
   await store(dataDir, 'production');
   const forked = async () => {
     await forkGroups({ dataDir, label: 'staging' });
-    return (await readGroupMemory(logFolder(dataDir, 'kv'), silentLogger)).groupId;
+    return (await (await groupFolder(dataDir, 'kv')).readMemory()).groupId;
   };
   const first = await forked();
   expect(first).toEqual({ value: expect.stringMatching(/^f[\da-f]{19}$/), state: 'founded' });

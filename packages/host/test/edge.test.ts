@@ -3,7 +3,7 @@ import type { Report } from '@grp/core/edge';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import * as host from '../src/index.ts';
-import { Registry } from '../src/metrics.ts';
+import { Registry } from '@grp/core/metrics';
 import { guardRole, onceEach } from '../src/role-guard.ts';
 import { optionsOfSection } from '../src/role-options.ts';
 

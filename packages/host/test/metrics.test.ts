@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Histogram, Registry } from '../src/metrics.ts';
+import { Histogram, Registry } from '@grp/core/metrics';
 
 test('metrics have the text format of Prometheus, whatever a label contains', async () => {
   const registry = new Registry();

@@ -5,7 +5,7 @@ import { Keyring, silentLogger, systemClock, systemRandom, type Streams } from '
 import { nodeAead } from '@grp/transport-udp';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { RaftPlaintext } from '../src/options.ts';
-import { beginSealed, raftStreams } from '../src/raft/identity.ts';
+import { beginSealed, raftStreams } from '../src/raft/sealing.ts';
 
 let folder = '';
 beforeEach(() => {

@@ -1,14 +1,16 @@
 import type { RaftStatus } from '@grp/raft';
+import { notReadyBy, roleNews } from '@grp/raft/internal';
 import type { GroupAdvice, GroupConflict } from '@grp/raft/protocol';
 import { expect, test } from 'vitest';
-import { conflictReason, reasonNotReady, roleNews } from '../src/raft/group-reports.ts';
+import { conflictReason, withCommand } from '../src/raft/group-reports.ts';
 
 const voters = ['a', 'b', 'c'];
 
 function reason(status: Partial<RaftStatus>, isRemoved = false): string | undefined {
   const configuration = { voters, outgoing: [], learners: ['d'], addresses: {} };
   const whole = { id: 'a', leader: 'b', isCaughtUp: true, isRecovering: false, configuration, ...status } as RaftStatus;
-  return reasonNotReady({ group: 'chat', status: whole, address: 'h:7950', isRemoved })?.reason;
+  const found = notReadyBy('chat', whole, isRemoved);
+  return found && withCommand(found, { group: 'chat', id: whole.id, address: 'h:7950', dataDir: '/data' }).reason;
 }
 
 test('a voter or a learner is ready when it has a leader and has caught up', () => {

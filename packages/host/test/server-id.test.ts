@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import type { Address } from '@grp/core';
 import { expect, test } from 'vitest';
 import type { ResolvedOptions } from '../src/options.ts';
-import { firstIdentity, readIdentity, writeIdentity } from '../src/raft/identity.ts';
+import { firstIdentity } from '../src/raft/founder.ts';
+import { groupFolder } from '../src/raft/identity.ts';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 const address = '127.0.0.1:7950' as Address;
@@ -11,8 +12,9 @@ const alone = { cluster: [], seeds: [], given: {} } as unknown as ResolvedOption
 
 /** What a server does with its folder at the start. */
 async function identityIn(folder: string, name: string) {
-  const identity = (await readIdentity(folder)) ?? firstIdentity({ name, address }, alone);
-  await writeIdentity(folder, identity);
+  const files = await groupFolder(folder, 'kv', folder);
+  const identity = (await files.readIdentity()) ?? firstIdentity({ name, address }, alone);
+  await files.writeIdentity(identity);
   return identity;
 }
 

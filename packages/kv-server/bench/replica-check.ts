@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { openRaft } from '@grp/raft/node';
-import { Overseer, PeerRequests } from '@grp/raft/protocol';
+import { ReplicaConsistency, PeerRequests } from '@grp/raft/protocol';
 import { markdownTable, median } from '@grp/testkit/bench/turns';
 import { freePorts } from '@grp/testkit/free-ports';
 import { openKv } from '../src/open-kv.ts';
@@ -35,9 +35,9 @@ const cpuUs = (): number => Object.values(process.cpuUsage()).reduce((sum, part)
 
 /** Whether the entries after `after` get a digest. A follower that is behind must decide as the leader has. */
 let turns: { readonly after: number; readonly isOn: boolean }[] = [];
-let overseers: Overseer[] = [];
+let overseers: ReplicaConsistency[] = [];
 let newestIndex = 0;
-Overseer.prototype.watch = function (this: Overseer, machine) {
+ReplicaConsistency.prototype.watch = function (this: ReplicaConsistency, machine) {
   const plain = this.level.watch(machine);
   const checked = this.check.watch(plain);
   overseers.push(this);

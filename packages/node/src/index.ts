@@ -23,11 +23,12 @@ export {
   backupParts,
   checkBackup,
   checkedBackup,
-  forkGroups,
   raftFactsOf,
   readBackup,
   recoveryError,
   type ContinuedGroup,
+  type ForkedGroups,
+  type ForkOptions,
   type GoOnOptions,
   type LoggedEntry,
   type LoggedGroup,
@@ -41,6 +42,6 @@ export { nodeConfig, type NodeConfig } from './config.ts';
 export { createLogger, type LoggerOptions, type NodeLogger } from './logging.ts';
 export { createNode, openKv, serveKvThread, type Node, type OpenKvOptions } from './node.ts';
 export type { NodeOptions, RoleName, RoleOptions } from './options.ts';
-export { goOnFromSurvivor, readRaftLog, restoreGroup, setAside } from './recovery.ts';
+export { forkGroups, goOnFromSurvivor, readRaftLog, restoreGroup, setAside } from './recovery.ts';
 export { roles, type RoleDefinition, type RoleTable } from './role-table.ts';
 export type { NodeStatus } from './status.ts';

@@ -1,11 +1,14 @@
 // The recovery of raft groups, for a data folder with any roles of grp.
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import {
+  forkGroups as fork,
   goOnFromSurvivor as goOn,
   readRaftLog as readLog,
   restoreGroup as restore,
   setAside as moveAside,
   type ContinuedGroup,
+  type ForkedGroups,
+  type ForkOptions,
   type GoOnOptions,
   type LoggedGroup,
   type RestoredGroup,
@@ -43,11 +46,23 @@ export async function restoreGroup(options: RestoreOptions): Promise<RestoredGro
 
 /**
  * Turns one stopped server into a new group, without the majority. Committed entries that it lacks are lost.
- * @throws GrpError RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED, RECOVERY_ROLE_UNKNOWN, NODE_DATA_DIR_LOCKED,
+ * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED, RECOVERY_ROLE_UNKNOWN, NODE_DATA_DIR_LOCKED,
  * RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE
  */
 export async function goOnFromSurvivor(options: GoOnOptions): Promise<ContinuedGroup> {
-  return goOn(checkOptions('goOnFromSurvivor', options, { ...inFolder, confirm: required(is.function) }), all);
+  return goOn(
+    checkOptions('goOnFromSurvivor', options, { ...inFolder, keyFile: is.name, confirm: required(is.function) }),
+    all,
+  );
+}
+
+/**
+ * Makes the groups in a stopped node's copied data folder those of a new cluster, with the same data. It forgets the
+ * addresses of the cluster from which it was copied, and can never connect to it.
+ * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
+ */
+export function forkGroups(options: ForkOptions): Promise<ForkedGroups> {
+  return fork(options, all);
 }
 
 /**

@@ -101,7 +101,7 @@ export const raftError = defineErrors({
   RAFT_REPLICAS_DIFFER: {
     kind: 'failure',
     message: 'The replicas of the group $group differ: $problem.',
-    hint: 'Find out which copy is right, and correct the state machine. Then refill the other servers.',
+    hint: 'Find out which replica is right, and correct the state machine. Then refill the other servers, or run: grp raft verify --clear-alarm',
   },
   RAFT_MACHINE_FAULTY: {
     kind: 'failure',
@@ -161,7 +161,7 @@ export const raftError = defineErrors({
   RAFT_OTHER_GROUP: {
     kind: 'conflict',
     message: 'The folder $folder has another group $group than the server $other.',
-    hint: 'To join that group, stop this server, move its folder away, start it with a new id, and add it with raft.change. Nothing was deleted.',
+    hint: 'To join that group, stop this server, move its folder away, and start it as a new server. Nothing was deleted.',
   },
   RAFT_FOLDER_COPIED: {
     kind: 'conflict',
@@ -177,6 +177,66 @@ export const raftError = defineErrors({
     kind: 'unreachable',
     message: 'The node at $address did not answer: $problem.',
     hint: 'Check that it is running, and that this host can reach its raft port.',
+  },
+  RAFT_ANSWER_INVALID: {
+    kind: 'failure',
+    message: 'This server does not understand the response of the server at $address.',
+    hint: 'Its release may be newer than that of this server.',
+  },
+  RAFT_STARTING: {
+    kind: 'no-quorum',
+    message: 'The server of the group $group is not ready, because $reason.',
+    hint: 'Try again later.',
+  },
+  RAFT_SERVER_UNKNOWN: {
+    kind: 'not-found',
+    message: 'There is no server $id in the group $group.',
+    hint: 'Its servers: $servers.',
+  },
+  RAFT_LEADER_OLDER: {
+    kind: 'conflict',
+    message: 'The leader $leader has release 0.1.0, and would promote the server again.',
+    hint: 'Nothing was changed. Upgrade all nodes first.',
+  },
+  RAFT_TRANSFER_FAILED: {
+    kind: 'conflict',
+    message: 'The leader could not hand over to $to.',
+    hint: 'The new leader must be running, up to date and allowed to vote.',
+  },
+  RAFT_SNAPSHOT_SLOW: {
+    kind: 'unreachable',
+    message: 'The snapshot was not on disk within $timeoutMs ms.',
+    hint: 'The server continues to write it. When it is finished, snapshotIndex in the status rises.',
+  },
+  RAFT_CHANGE_WARNING: {
+    kind: 'usage',
+    message: 'The servers were changed, but: $warning',
+    hint: 'The status of the group lists its servers.',
+  },
+  RAFT_SERVERS_DIFFER: {
+    kind: 'usage',
+    message: 'The option servers of $id names $listed, but the group $group has the servers $servers.',
+    hint: 'The list does not change a group that exists. Correct it, call server.change, or set autopilot: true on all servers.',
+  },
+  RAFT_FOLDER_INCOMPLETE: {
+    kind: 'failure',
+    message: 'The directory $folder cannot be used: $problem. The server would forget its data, and could vote twice.',
+    hint: 'If the files were only moved, move them back; never use an older copy. Otherwise, empty the directory. Then start the server as a new one, or call restoreRaft if no other server has the data.',
+  },
+  RAFT_FILE_FAILED: {
+    kind: 'failure',
+    message: 'Cannot use $file: $problem.',
+    hint: 'Check the path, its permissions, and the free space of the disk.',
+  },
+  RAFT_BACKUP_UNFIT: {
+    kind: 'usage',
+    message: '$file is no backup of the group $group: $problem.',
+    hint: 'Nothing was changed. Use a file that server.backup has written for this group.',
+  },
+  RAFT_GROUP_RUNS: {
+    kind: 'conflict',
+    message: 'The group $group still works: its leader $leader responds at $address.',
+    hint: 'Nothing was changed. A new group would stop that one permanently. If this server only lacks data, start it with an empty directory. For a separate group, restore a backup with other addresses.',
   },
   RAFT_NOT_STARTED: { kind: 'usage', message: '$id has not been started.', hint: 'Try again when it has started.' },
 });

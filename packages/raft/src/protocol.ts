@@ -11,7 +11,6 @@ export type { FoundingInput, FoundingMemory, FoundingOptions, FoundingPeer } fro
 export type { FoundingQuestion, FoundingRound, FoundingRules } from './managed/founding.ts';
 export { GroupLevel } from './managed/level/group-level.ts';
 export type { LeveledState } from './managed/level/rules.ts';
-export { JoiningNetwork } from './managed/level/joining-network.ts';
 export {
   hasValidLevels,
   levelEntry,
@@ -21,7 +20,6 @@ export {
 } from './managed/level/rules.ts';
 export { MemoryStorage } from './server/memory-storage.ts';
 export type { Message } from './protocol/messages.ts';
-export { movedSteps } from './server/node.ts';
 export type { PlaintextPhase } from './network/network.ts';
 export {
   beginFromSnapshot,
@@ -51,14 +49,14 @@ export { isGroupMemory, isPeerFacts, isPeerQuestion } from './managed/group/fact
 export type { GroupMemory, PeerAnswer, PeerFacts, PeerQuestion, Verdict } from './managed/group/facts.ts';
 export type { GroupAdvice, GroupConflict } from './managed/group/conflict.ts';
 export { forkedMemory } from './managed/group/identity.ts';
-export { GroupKeeper, type KeeperPorts, type Obstacle, type Origin } from './managed/group/manager.ts';
+export { GroupManager, type ManagerPorts, type Obstacle, type Origin } from './managed/group/manager.ts';
 export type { RunningServer, Surroundings } from './managed/group/state.ts';
 export { votersMax, votersMin } from './managed/group/votes.ts';
 export { allVoters } from './protocol/configurations.ts';
 export { checkApply, copyOfResult, describeThrown, errorOfThrown, type Thrown } from './state/callbacks.ts';
 export { answerLost, raftError } from './errors.ts';
 export { differenceText, type CheckedState } from './managed/check/rules.ts';
-export { Overseer, type OverseenState } from './managed/consistency.ts';
+export { ReplicaConsistency, type ConsistentState } from './managed/consistency.ts';
 export { machineOfState, type StateFunctions } from './state/state-functions.ts';
 export { checkVersioned, valueMachine, type AnswerFormat } from './state/value-machine.ts';
 export { digestsOfMap, sizedMap } from './state/map-state-machine.ts';

@@ -4,7 +4,7 @@ import { isLong, scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import type { Phase } from '../src/managed/group/facts.ts';
 import { listedBeginning } from '../src/managed/group/identity.ts';
-import { GroupMachine, peersMax, type GroupInput } from '../src/managed/group/machine.ts';
+import { ManagerMachine, peersMax, type GroupInput } from '../src/managed/group/machine.ts';
 import type { Mistakes } from './support/group-hosts.ts';
 import { deeds, Operator, playOperator } from './support/operator.ts';
 
@@ -206,9 +206,9 @@ describe('identity', () => {
   });
 });
 
-function newMachine(): GroupMachine {
+function newMachine(): ManagerMachine {
   const { random } = new Operator(1).world;
-  return new GroupMachine({
+  return new ManagerMachine({
     name: 'a',
     address: 'a:1',
     label: '',

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import type { GroupFacts, GroupId } from '../src/managed/group/facts.ts';
 import { admits, mustStartOver, nextGroupId, rivalOf, strangersOf } from '../src/managed/group/identity.ts';
 import { nextSteps } from '../src/managed/group/leader.ts';
-import { GroupMachine, verdictOn, viewOf } from '../src/managed/group/machine.ts';
+import { ManagerMachine, verdictOn, viewOf } from '../src/managed/group/machine.ts';
 import { reportsOf } from '../src/managed/group/reports.ts';
 import type { RaftStatus } from '../src/index.ts';
 
@@ -24,7 +24,7 @@ interface Given {
 function stateOf({ groupId = final, voters = ['a', 'b', 'c'], learners = [], lastIndex = 5, peers = {} }: Given) {
   const { random } = createWorld({ seed: 1 });
   const options = { name: 'a', address: 'a:1', label: '', hasSeeds: false, voters: { min: 3, max: 7 } };
-  const machine = new GroupMachine({ ...options, random, now: 0, wallMs: 0 });
+  const machine = new ManagerMachine({ ...options, random, now: 0, wallMs: 0 });
   const addresses = Object.fromEntries([...voters, ...learners].map((id) => [id, `${id}:1`]));
   const configuration = { voters, learners, outgoing: [], addresses };
   const status = {

@@ -5,7 +5,6 @@ import { createWorld, type World } from '@grp/sim';
 import { openLog } from '@grp/storage';
 import { expect, test } from 'vitest';
 import { createRaft, encodeMapCommand, MapStateMachine, RaftNetwork, type Raft } from '../src/index.ts';
-import { movedSteps } from '../src/protocol.ts';
 
 const names = ['n1', 'n2', 'n3'];
 const small = { segmentBytes: 65_536, firstSegmentBytes: 65_536, entryBytesMax: 4_096, batchBytesMax: 16_384 };
@@ -50,8 +49,10 @@ function movingServers({ isTold = false, isNoted = false, seed = 1 }): World<App
       await raft.start();
       const note = (): Cancel => {
         const { role, configuration } = raft.status();
-        const running = [...heard].map(([id, address]) => ({ id, address }));
-        const steps = role === 'leader' ? movedSteps(configuration, running) : [];
+        const moved = [...heard].filter(
+          ([id, address]) => role === 'leader' && configuration.addresses[id] !== address,
+        );
+        const steps = moved.map(([id, address]) => ({ type: 'add-voter', id, address }) as const);
         if (steps.length > 0) raft.change(steps).catch(() => {}); // it is tried again
         return clock.wakeAt(clock.now() + 250, note);
       };

@@ -133,9 +133,10 @@ test.each([
   expect(world.node('b').overseer.check.difference?.kind).toBe(kind);
 });
 
-test('a server returns when its whole state is equal again', async () => {
+test('a server whose state has differed returns when it is equal again', async () => {
   const group = new Deployment(4, sum(onC));
-  await group.propose('odd');
+  await group.propose('silent');
+  await group.outcome(group.world.node('a').overseer.check.verify());
   await group.world.run(3_000);
   expect(asides(group)).toEqual([false, false, true]);
   group.deploy(
@@ -143,11 +144,32 @@ test('a server returns when its whole state is equal again', async () => {
     sum(() => 0),
   ); // replays its log
   await group.world.run(70_000);
-  expect(group.each(({ overseer }) => overseer.check.difference ?? overseer.check.isAside)).toEqual([
-    false,
-    false,
-    false,
-  ]);
+  expect(group.each(({ overseer }) => overseer.check.difference)).toEqual([undefined, undefined, undefined]);
+});
+
+test('an alarm about outcomes outlasts equal states and restarts, until an operator clears it', async () => {
+  const group = new Deployment(4, sum(onC));
+  const { world } = group;
+  await group.propose('odd');
+  await world.run(3_000);
+  for (const name of names)
+    group.deploy(
+      name,
+      sum(() => 0),
+    );
+  await world.run(3_000);
+  expect(await group.outcome(world.node('a').overseer.check.verify())).toMatchObject({ isEqual: true });
+  await world.run(3_000);
+  expect(asides(group)).toEqual([false, false, true]);
+  world.crash('c');
+  await group.outcome(world.node('a').overseer.check.clear());
+  expect(world.node('b').overseer.check.difference).toBeUndefined();
+  group.deploy('c', sum(onC)); // its replay differs again, in an entry that is cleared
+  await world.run(5_000);
+  expect(group.each(({ overseer }) => overseer.check.difference)).toEqual([undefined, undefined, undefined]);
+  await group.propose('odd');
+  await world.run(3_000);
+  expect(asides(group)).toEqual([false, false, true]);
 });
 
 // Seed 460 of the soak store-replicas.

@@ -114,3 +114,32 @@ test('previous code that applies a command of a newer version is found', async (
   const found = await findingOf({ machine: guests('', 2), previous, commands: [...commands, { clear: true }] });
   expect(found).toEqual(['versions', 1]);
 });
+
+function counter(changed: object) {
+  return () => {
+    let total = 0;
+    const own = {
+      apply: () => ++total,
+      query: () => total,
+      snapshot: (): unknown => ({ total }),
+      restore: (saved: { total: number }) => void (total = saved.total),
+    };
+    return { ...own, ...changed };
+  };
+}
+
+test.each([
+  ['an async apply', { apply: async () => 1 }, /apply must be .* but it is an async function/],
+  ['an apply that returns a promise', { apply: () => Promise.resolve(1) }, /answer cannot be delivered/],
+  ['a query that always fails', { query: async () => 1 }, /query fails for every query/],
+  ['a deadline that has passed', { apply: () => Date.now() < Date.UTC(2024, 4) }, /uses a clock/],
+  ['a timestamp in the snapshot', { snapshot: () => ({ total: 0, at: Date.now() }) }, /contains a timestamp/],
+])('%s is found, although all servers may behave alike', async (_mistake, changed, message) => {
+  await expect(checkStateMachine({ machine: counter(changed), commands, queries: [null], runs: 2 })).rejects.toThrow(
+    message,
+  );
+});
+
+test('a state machine may have a method deliver', async () => {
+  expect(await findingOf({ machine: counter({ deliver() {} }), commands, runs: 2 })).toBeUndefined();
+});

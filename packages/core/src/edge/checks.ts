@@ -430,6 +430,8 @@ function typeText(value: unknown): string {
   if (value === null) return 'null';
   if (isThenable(value)) return 'a promise (an await may be missing)';
   if (Array.isArray(value)) return `an array of length ${value.length}`;
+  if (tagOf(value) === 'AsyncFunction') return 'an async function';
+  if (tagOf(value).endsWith('GeneratorFunction')) return 'a generator function';
   const type = typeof value === 'object' ? tagOf(value).replace(/^Object$/, 'object') : typeof value;
   return `${/^[aeio]/i.test(type) ? 'an' : 'a'} ${type}`;
 }

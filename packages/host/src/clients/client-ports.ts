@@ -6,7 +6,7 @@ import { formatAddress, tryParseAddress, type Clock } from '@grp/core';
 import type { ClientListener, RefusalReason } from '@grp/core/edge';
 import { allowList } from '@grp/transport-udp/internal';
 import { isLoopback } from '../http/sockets.ts';
-import type { Sample } from '../metrics.ts';
+import type { Sample } from '@grp/core/metrics';
 import type { Clients, ResolvedOptions } from '../options.ts';
 import type { Impaired, RolePort } from '../ports.ts';
 import { OpenPort } from './open-port.ts';

@@ -1,7 +1,7 @@
 import type { Clock, Logger, Millis } from '@grp/core';
 import type { RefusalReason } from '@grp/core/edge';
 import { TokenBucket } from '@grp/core/wire';
-import type { Sample } from '../metrics.ts';
+import type { Sample } from '@grp/core/metrics';
 
 /** A client that one port has refused. */
 export interface Refusal {

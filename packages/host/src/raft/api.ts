@@ -1,6 +1,6 @@
 import { sanitizeText } from '@grp/core';
 import type { MembershipStep } from '@grp/raft';
-import { optional, text, timeoutMs } from '../api/fields.ts';
+import { optional, text, timeoutMs, toggle } from '../api/fields.ts';
 import { get, post } from '../api/route.ts';
 import type { RaftRequests, RaftStatusDocument } from './raft-requests.ts';
 
@@ -112,9 +112,10 @@ export const raftApi = {
       'The first group of the first local node': 'grp raft verify',
       'The key-value store, for a script': 'grp raft verify --group kv --json',
     },
-    flags: { group, timeoutMs },
+    flags: { group, timeoutMs, clearAlarm: toggle('first end the alarm about replicas that differ, on all servers') },
+    logs: ['group', 'clearAlarm'],
     waitMs: 60_000,
-    answer: (raft: RaftRequests, input) => raft.verify(input.group, input.timeoutMs),
+    answer: (raft: RaftRequests, input) => raft.verify(input.group, input.timeoutMs, input.clearAlarm),
     text: ({ group: name, index, isEqual, digests }) =>
       [
         ...Object.entries(digests).map(

@@ -1,6 +1,9 @@
+// Decides what a server with an empty folder becomes: a first voter, or a new server that waits to be added.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Address } from '@grp/core';
 import type { RaftStatus } from '@grp/raft';
+import { newcomer, type Identity } from '@grp/raft/internal';
 import {
   answerAsMember,
   Founding,
@@ -8,19 +11,42 @@ import {
   type FoundingMemory,
   type FoundingPeer,
   type FoundingQuestion,
-  type GroupKeeper,
+  type GroupManager,
   type PeerRequests,
 } from '@grp/raft/protocol';
 import { readOwnText, writeAtomically } from '../data-dir.ts';
 import { nodeError } from '../errors.ts';
 import { addressesOfRole } from '../membership.ts';
-import type { RaftContext } from '../options.ts';
-import { newcomer, type Identity } from './identity.ts';
+import type { RaftContext, ResolvedOptions } from '../options.ts';
 import { askNode } from './questions.ts';
 
 const schema = 'grp.raft.founding/1';
 const fileBytesMax = 262_144;
 const answerTimeoutMs = 1_000;
+
+/**
+ * Decides the identity of a server with an empty folder. It can wait until the first voters are known. Undefined: the
+ * options decide.
+ */
+export type Beginning = (self: { readonly name: string; readonly address: Address }) => Promise<Identity | undefined>;
+
+/**
+ * The identity of a server with an empty folder that does not found a group with others. The servers of the cluster file
+ * are the first voters. Without this file, a node without seeds creates a group alone, and a node with seeds joins one.
+ */
+export function firstIdentity(
+  { name, address }: Parameters<Beginning>[0],
+  { cluster, seeds, given }: Pick<ResolvedOptions, 'cluster' | 'seeds' | 'given'>,
+): Identity {
+  if (given.bootstrap === false) return newcomer(name);
+  if (cluster.some(({ id }) => id === name)) {
+    const addresses = Object.fromEntries(cluster.map(({ id, peer }) => [id, peer]));
+    return { id: name, bootstrap: { voters: cluster.map(({ id }) => id), addresses } };
+  }
+  return seeds.length > 0
+    ? newcomer(name)
+    : { id: name, bootstrap: { voters: [name], addresses: { [name]: address } } };
+}
 
 export type GroupFounder = Awaited<ReturnType<typeof openFounder>>;
 
@@ -31,7 +57,12 @@ export type GroupFounder = Awaited<ReturnType<typeof openFounder>>;
  */
 export async function openFounder(
   context: RaftContext,
-  { group, folder, requests, keeper }: { group: string; folder: string; requests: PeerRequests; keeper: GroupKeeper },
+  {
+    group,
+    folder,
+    requests,
+    manager,
+  }: { group: string; folder: string; requests: PeerRequests; manager: GroupManager },
 ) {
   const { name, options, clock, random, logger, membership } = context;
   const { expect, bootstrap, neverVote } = options.given;
@@ -41,7 +72,7 @@ export async function openFounder(
   let founding: Founding | undefined;
   const peers = (): readonly FoundingPeer[] => {
     // A seed may have the group although it does not run the membership.
-    const members = keeper.invitedMembers().map(({ node, peer }) => [node, peer] as const);
+    const members = manager.invitedMembers().map(({ node, peer }) => [node, peer] as const);
     return Array.from(new Map([...members, ...addressesOfRole(membership, 'raft')]), ([node, address]) => ({
       name: node,
       address,
@@ -82,7 +113,7 @@ export async function openFounder(
     async answer(question: FoundingQuestion, status: RaftStatus | undefined): Promise<FoundingAnswer | undefined> {
       if (status === undefined) return founding?.answer(question);
       // A new server that has chosen its group is evidence that the group exists.
-      const knowsGroup = status.configuration.voters.length > 0 || keeper.finalId !== undefined;
+      const knowsGroup = status.configuration.voters.length > 0 || manager.finalId !== undefined;
       return knowsGroup ? answerAsMember(question, memory) : undefined;
     },
     stop: (): void => founding?.stop(),

@@ -1,43 +1,42 @@
-// What a raft group tells its operator: why a server is not ready, and which events are worth a line in the log.
-import { listText, nodeOfServer, type Logger, type Millis } from '@grp/core';
-import type { RaftStatus, RoleName as RaftRole, ServerId, Term } from '@grp/raft';
-import type { GroupAdvice, GroupConflict, PeerFacts } from '@grp/raft/protocol';
+// What a raft group tells its operator: the commands that help, and the findings that are worth a line in the log.
+import { listText, shellWord, type Logger, type Millis } from '@grp/core';
+import type { NotReady, RaftStatus, ServerId } from '@grp/raft';
+import { notReadyByConflict } from '@grp/raft/internal';
+import {
+  differenceText,
+  type GroupAdvice,
+  type GroupConflict,
+  type PeerFacts,
+  type ReplicaConsistency,
+} from '@grp/raft/protocol';
 import type { Impaired, Unready } from '../ports.ts';
+import { recoverCommand, setAsideCommand } from './identity.ts';
 
-/** The data that decide whether a server is ready. */
-interface ServerSituation {
+/** One server of a group. */
+interface ServerPlace {
   readonly group: string;
-  readonly status: RaftStatus;
+  readonly id: ServerId;
   /** Its address for other servers. */
   readonly address: string;
-  readonly isRemoved: boolean;
+  readonly dataDir: string;
 }
 
-/** Says for operators why a server of a raft group cannot serve now; undefined: it can. */
-export function reasonNotReady({ group, status, address, isRemoved }: ServerSituation): Unready | undefined {
-  const { id, configuration, leader, isRecovering, isCaughtUp } = status;
-  const { voters, outgoing, learners } = configuration;
-  if (isRecovering)
-    return { code: 'recovering', reason: 'its log has lost entries, and it fetches them from the other servers' };
+/** Adds the command that helps to the reason why a server is not ready. */
+export function withCommand(found: NotReady, { group, id, address, dataDir }: ServerPlace): Unready {
+  const { code, reason } = found;
+  if (code === 'differs') {
+    const refill = `grp raft refill --data-dir ${shellWord(dataDir)} --group ${group}`;
+    return { code, reason: `${reason}; if the majority is right, stop this node and run: ${refill}` };
+  }
+  if (code !== 'removed' && code !== 'not-added') return found;
   const command = addCommand(group, id, address);
-  if (isRemoved) {
-    const reason = `it was removed from the group ${group}; to bring it back, run this on another server: ${command}`;
-    return { code: 'removed', reason, command };
-  }
-  if (![...voters, ...outgoing, ...learners].includes(id)) {
-    const reason = `it waits to be added to the group ${group}; if its leader has an older release, run this on another server: ${command}`;
-    return { code: 'not-added', reason, command };
-  }
-  if (leader === undefined && status.isLowOnSpace === true)
-    return { code: 'disk', reason: 'its disk is full, so it cannot lead; free some space, and it goes on by itself' };
-  if (leader === undefined)
-    return voters.length === 1
-      ? { code: 'starting', reason: 'it is not the leader yet' }
-      : {
-          code: 'no-leader',
-          reason: `there is no leader: a majority of ${voters.map(nodeOfServer).join(', ')} must run`,
-        };
-  return isCaughtUp ? undefined : { code: 'behind', reason: 'it has not caught up with the leader yet' };
+  const when = code === 'removed' ? 'to bring it back' : 'if its leader has an older release';
+  return { code, reason: `${reason}; ${when}, run this on another server: ${command}`, command };
+}
+
+/** The finding of the servers that continue although the replicas differ. */
+export function differenceWarning({ check: { difference, isAside } }: ReplicaConsistency): Impaired | undefined {
+  return difference === undefined || isAside ? undefined : { code: 'replicas', reason: differenceText(difference) };
 }
 
 /** The reason for a server with seeds but without `expect`, which has found no server of the group. */
@@ -61,20 +60,6 @@ export function addCommand(group: string, id: ServerId, address: string): string
   return `grp raft add ${id} --address ${address} --group ${group}`;
 }
 
-function quoted(word: string): string {
-  return /^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
-}
-
-/** The command that makes a new group from what one server has. */
-export function recoverCommand(group: string, dataDir: string): string {
-  return `grp raft recover --data-dir ${quoted(dataDir)} --group ${group}`;
-}
-
-/** The command that moves a group's data out of the way. */
-export function setAsideCommand(group: string, dataDir: string): string {
-  return `grp node set-aside --data-dir ${quoted(dataDir)} --group ${group}`;
-}
-
 const mayHoldWrites = 'may hold writes that the other side lacks';
 
 /** Where a group runs. */
@@ -88,20 +73,16 @@ interface GroupPlace {
 
 /** The reason for a server whose folder does not fit the other servers. It has the advice also as data. */
 export function conflictReason(
-  { cause, other, advice, isFinal, isSilent }: GroupConflict,
+  conflict: GroupConflict,
   { group, dataDir, label, hasFiles }: GroupPlace,
 ): Unready & { readonly cause: GroupConflict['cause']; readonly advice: GroupAdvice } {
-  const finding = {
-    copy: `${dataDir} is a copy of a server of the group ${group}, which goes on at ${other}`,
-    'other-label': `${dataDir} is a copy from the cluster of ${other}, which has another label`,
-    superseded: `the group ${group} goes on from another server without this one`,
-    'other-group': `${dataDir} has another group ${group} than ${other}`,
-  }[cause];
+  const { cause, other, advice, isFinal, isSilent } = conflict;
+  const { code, reason: finding } = notReadyByConflict(conflict, group, dataDir);
   // A recovered group still has the names of these files.
   const keep = cause === 'superseded' && hasFiles ? ' --keep-files' : '';
   const command = {
     'set-aside': `${setAsideCommand(group, dataDir)}${keep}`,
-    fork: `grp raft fork --data-dir ${quoted(dataDir)} --label ${quoted(label)}`,
+    fork: `grp raft fork --data-dir ${shellWord(dataDir)} --label ${shellWord(label)}`,
     wait: undefined,
   }[advice.action];
   const isReplaced = isFinal && (cause === 'superseded' || cause === 'other-group');
@@ -116,7 +97,6 @@ export function conflictReason(
         ? `wait: ${other} does not answer, and its group may still take writes; if that group is gone for good, restart this node`
         : `wait: this group goes on if that of ${other} stays without a leader`,
   }[advice.action];
-  const code = cause === 'superseded' ? cause : 'other-group';
   return { code, reason: `${finding}; ${todo}`, cause, advice, ...(command !== undefined && { command }) };
 }
 
@@ -141,34 +121,6 @@ export function strangerWatch(group: string, dataDir: string, logger: Logger) {
       logger.log(refusal === undefined ? 'warn' : 'error', 'raft.other-group', { group, node: stranger.node, hint });
     }
     told = new Set(strangers.map(keyOf));
-  };
-}
-
-/** The role and leader in an event of a server. */
-interface RoleChange {
-  readonly role: RaftRole;
-  readonly term: Term;
-  readonly leader: ServerId | undefined;
-}
-
-/**
- * Returns the function that decides which role changes are logged. Without a majority, a server starts several elections
- * per second, possibly for hours. This is logged once, and the next line contains the number of attempts. The function
- * returns the number of changes that were not logged before this one; undefined: this one is not logged either.
- */
-export function roleNews(): (change: RoleChange) => number | undefined {
-  let last: RoleChange | undefined;
-  let repeated = 0;
-  return (change) => {
-    const { leader, term } = change;
-    if (last !== undefined && last.leader === leader && (leader === undefined || last.term === term)) {
-      repeated++;
-      return undefined;
-    }
-    const before = repeated;
-    last = change;
-    repeated = 0;
-    return before;
   };
 }
 

@@ -4,7 +4,7 @@ import { checkValue, is } from '@grp/core/edge';
 import type { Payload } from '@grp/raft/protocol';
 import { inspectLog } from '@grp/storage';
 import { nodeError } from '../errors.ts';
-import { logFolder } from './identity.ts';
+import { isFolderOfProgram, logFolder } from './identity.ts';
 import { groupsOf, type RecoveredRoles } from './recovery.ts';
 
 /** One entry of a raft log, without its content. */
@@ -37,7 +37,11 @@ const pageBytes = 1_048_576;
  * @throws GrpError RAFT_LOG_NONE, DISK_IO, STORAGE_NEWER
  */
 export async function readRaftLog(dataDir: string, wanted: string | undefined, roles: RecoveredRoles) {
-  const groups: readonly string[] = await readdir(join(dataDir, 'raft')).catch(() => []);
+  // The directory of a server of `openRaft` has one log, whatever its group is called.
+  const isOfProgram = isFolderOfProgram(dataDir);
+  const groups: readonly string[] = isOfProgram
+    ? [wanted ?? 'raft']
+    : await readdir(join(dataDir, 'raft')).catch(() => []);
   const group = wanted ?? groupsOf(roles).find((name) => groups.includes(name)) ?? groups[0];
   if (group === undefined || !groups.includes(group)) {
     const of = wanted === undefined ? '' : ` of the group ${wanted}`;
@@ -46,7 +50,9 @@ export async function readRaftLog(dataDir: string, wanted: string | undefined, r
   }
   const { PayloadCodec } = await import('@grp/raft');
   const { nodeDisk } = await import('@grp/storage/node');
-  const { recovered, entries, snapshots } = await inspectLog({ disk: nodeDisk(logFolder(dataDir, group)) });
+  const { recovered, entries, snapshots } = await inspectLog({
+    disk: nodeDisk(isOfProgram ? dataDir : logFolder(dataDir, group)),
+  });
   const payloads = new PayloadCodec();
   return {
     group,

@@ -1,26 +1,17 @@
 import { existsSync } from 'node:fs';
-import { rename, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { defined, silentLogger, systemClock, systemRandom } from '@grp/core';
+import { defined, nodeOfServer, systemClock, systemRandom } from '@grp/core';
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
-import type { SnapshotPieces } from '@grp/raft';
-import { openLog, type Log } from '@grp/storage';
-import { readFirstLimits } from '../agreed-limits.ts';
-import { openDataDirAsOwner } from '../data-dir.ts';
-import { LimitedState } from '../limited-state.ts';
+import type { SnapshotPieces, StateMachine } from '@grp/raft';
+import type { Identity, Remains, ServerFolder } from '@grp/raft/internal';
+import { contentOf, firstPart, type RaftBackupFacts } from '@grp/storage/internal';
+import { openDataDirAsOwner, type DataDir } from '../data-dir.ts';
+import { forgetPeers } from '../peers-file.ts';
 import type { OfflineState, ReplicatedFacts, Role } from '../role.ts';
-import { contentOf, firstPart, raftFactsOf, readBackup, recoveryError, type RaftBackupFacts } from './backup.ts';
-import {
-  groupFile,
-  groupsIn,
-  lineageOfFork,
-  logFolder,
-  newLineage,
-  readGroupMemory,
-  readIdentity,
-  writeGroupMemory,
-  writeIdentity,
-} from './identity.ts';
+import { readKeyFile } from '../secrets.ts';
+import { raftFactsOf, readBackup, recoveryError } from './backup.ts';
+import { groupFolder, groupsIn, isFolderOfProgram, lineageOfFork, logFolder } from './identity.ts';
 
 /** The roles, or their factories, whose groups may be in a data folder. */
 export type RecoveredRoles = readonly Pick<Role, 'definition'>[];
@@ -87,19 +78,6 @@ async function restoredContent(
   })();
 }
 
-/** Opens the log in a folder while `use` runs. */
-async function withLog<Result>(folder: string, use: (log: Log) => Promise<Result>): Promise<Result> {
-  const { nodeDisk } = await import('@grp/storage/node');
-  const disk = nodeDisk(folder);
-  const log = await openLog({ disk, clock: systemClock(), exclusive: false });
-  try {
-    return await use(log);
-  } finally {
-    await log.close();
-    disk.close();
-  }
-}
-
 /** The first state of a new group. */
 interface GroupBeginning extends Pick<RestoreOptions, 'dataDir' | 'name'> {
   readonly group: string;
@@ -109,8 +87,9 @@ interface GroupBeginning extends Pick<RestoreOptions, 'dataDir' | 'name'> {
 
 /** Returns the new group's lineage. @throws GrpError as `restoreGroup` */
 export async function beginGroup({ name, group, position, content, ...given }: GroupBeginning): Promise<string> {
-  const { beginFromSnapshot } = await import('@grp/raft/protocol');
-  const { makeFolder, syncFolder } = await import('@grp/storage/node');
+  refuseFolderOfProgram(given.dataDir);
+  const { restoreInto } = await import('@grp/raft/internal');
+  const { makeFolder, renameFile, syncFolder } = await import('@grp/storage/node');
   const dataDir = await openDataDirAsOwner(given.dataDir);
   const folder = logFolder(dataDir.folder, group);
   const draft = `${folder}.restoring`;
@@ -118,10 +97,8 @@ export async function beginGroup({ name, group, position, content, ...given }: G
     if (existsSync(folder)) throw recoveryError('RESTORE_FOLDER_TAKEN', { context: { folder, group } });
     await rm(draft, { recursive: true, force: true });
     await makeFolder(draft);
-    const lineage = newLineage();
-    await writeIdentity(draft, { id: name, bootstrap: undefined, lineage });
-    await withLog(draft, (log) => beginFromSnapshot(log, { id: name, position, content }));
-    await rename(draft, folder);
+    const lineage = await restoreInto(await groupFolder(dataDir.folder, group, draft), { id: name, position, content });
+    await renameFile(draft, folder);
     await syncFolder(dirname(folder));
     return lineage;
   } catch (cause) {
@@ -133,30 +110,14 @@ export async function beginGroup({ name, group, position, content, ...given }: G
 }
 
 /** The data that a stopped server has of its group. */
-export interface SurvivorFacts {
+export interface SurvivorFacts extends Remains {
   readonly group: string;
-  /** The server's id in the group. */
-  readonly id: string;
-  /** The voters that this server knows. */
-  readonly voters: readonly string[];
-  readonly learners: readonly string[];
-  /**
-   * Its last entry. Of several remaining servers, the one with the highest term, then the highest index, has the most
-   * data.
-   */
-  readonly lastIndex: number;
-  readonly lastTerm: number;
-  /** Whether entries after the last one were damaged. */
-  readonly isCut: boolean;
-  /** What is given up, if the damage is more than a torn last write. */
-  readonly lost?: {
-    /** In words, such as `the entries 4 to 25`. */
-    readonly entries: string;
-    /** The damaged or missing files. */
-    readonly files: readonly string[];
+  readonly lost?: NonNullable<Remains['lost']> & {
     /** The folder that keeps the stored content as it is now, if the group has any. */
     readonly contentKeptIn?: string;
   };
+  /** The addresses of the old group at which nobody has responded. Its servers may still run. */
+  readonly silent?: readonly string[];
 }
 
 /** The options of `goOnFromSurvivor`. */
@@ -165,6 +126,8 @@ export interface GoOnOptions {
   readonly dataDir: string;
   /** Required if the folder contains several groups. */
   readonly group?: string | undefined;
+  /** The key file of the cluster. Without it, the servers of a cluster with a key do not respond. */
+  readonly keyFile?: string | undefined;
   /** Called before anything changes. If it throws an error, nothing changes. */
   readonly confirm: (facts: SurvivorFacts) => Promise<void>;
 }
@@ -177,112 +140,169 @@ export interface ContinuedGroup extends SurvivorFacts {
 /**
  * Turns one stopped server into a new group, without the majority. Committed entries that it lacks are lost. The group
  * gets a new lineage, so that servers of the old one can never connect to it.
- * @throws GrpError RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED, NODE_DATA_DIR_LOCKED, RAFT_LOG_EMPTY,
+ * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED, NODE_DATA_DIR_LOCKED, RAFT_LOG_EMPTY,
  * RAFT_SURVIVOR_INCOMPLETE
  */
 export async function goOnFromSurvivor(
-  { dataDir: path, group: given, confirm }: GoOnOptions,
+  { dataDir: path, group: given, keyFile, confirm }: GoOnOptions,
   roles: RecoveredRoles,
 ): Promise<ContinuedGroup> {
   const group = await groupIn(path, given);
-  const { goOnAlone, lossText } = await import('@grp/raft/protocol');
-  const { keepContent } = await import('../keep-content.ts');
-  const content = replicatedFacts(roles, group)?.contentFolder;
-  const state = await replicatedFacts(roles, group)?.offline();
-  if (state === undefined) throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
-  const { stateMachine, lastCommands, rewrite } = state;
-  await import('@grp/storage/node'); // the owner of the folder may not be able to read it
+  const { continueAlone, dialRequests, randomDigits, refuseLeader, wireGroup } = await import('@grp/raft/internal');
+  const { askNode } = await import('./questions.ts');
+  const keys = defined({ keys: keyFile === undefined ? undefined : await readKeyFile(keyFile) });
+  const stopped = await stoppedRole(roles, group);
+  if (stopped.state === undefined) throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
   const dataDir = await openDataDirAsOwner(path);
   try {
-    const folder = logFolder(dataDir.folder, group);
-    const identity = await readIdentity(folder);
+    const folder = await groupFolder(dataDir.folder, group);
+    const identity = await folder.readIdentity();
     if (identity === undefined) throw noServer(path, group, [group]);
-    const { id, bootstrap } = identity;
-    if (stateMachine instanceof LimitedState) stateMachine.beginWith((await readFirstLimits(folder)) ?? {});
-    const lineage = newLineage();
+    const lineage = randomDigits();
+    const hint = `Nothing was changed. A recovery would stop that group permanently. If this server only lacks data, run "grp node set-aside". For a separate cluster from a copy, run "grp raft fork --single-copy".`;
+    const old = { wireName: wireGroup(group, identity.lineage), hint };
     let facts: SurvivorFacts | undefined;
-    await withLog(folder, (log) =>
-      goOnAlone(log, {
-        id,
-        stateMachine,
-        rewrite,
-        async prepare({ configuration, last, isCut, loss }) {
-          const { voters = [id], learners = [] } = configuration ?? { voters: bootstrap?.voters };
-          const contentKeptIn = content && join(dataDir.folder, 'set-aside', `${content}-before-${lineage}`);
-          const lost = loss && {
-            entries: lossText(loss),
-            files: loss.files.map((file) => join(folder, file)),
-            ...defined({ contentKeptIn }),
-          };
-          facts = {
-            group,
-            id,
-            voters,
-            learners,
-            lastIndex: last.index,
-            lastTerm: last.term,
-            isCut,
-            ...defined({ lost }),
-          };
-          await confirm(facts);
-          if (content !== undefined && lost?.contentKeptIn !== undefined)
-            await keepContent(dataDir.file(content), lost.contentKeptIn);
-          // This is written before the log changes. After a crash in between, no other server can connect to this one,
-          // and the command can be repeated.
-          const former = [...voters, ...learners].filter((other) => other !== id);
-          await writeIdentity(folder, { id, bootstrap: undefined, lineage, former, formerLineage: identity.lineage });
-          await rm(join(folder, groupFile), { force: true }); // the new group gets its own id
-          return lastCommands?.() ?? [];
-        },
-      }),
-    );
+    await continueAlone(folder, {
+      ...(await stopped.survivor(folder)),
+      identity,
+      lineage,
+      replacesGroup: true,
+      async prepare(remains, addresses) {
+        const silent = await dialRequests('goOnFromSurvivor', keys, (requests) =>
+          refuseLeader(folder, { ...old, addresses, ask: (...asked) => askNode(requests, ...asked) }),
+        );
+        const found = stopped.factsOf(remains, dataDir, lineage);
+        facts = { ...found, ...(silent.length > 0 && { silent }) };
+        await confirm(facts);
+        return stopped.lastCommands(found, dataDir);
+      },
+    });
     return { ...(facts as unknown as SurvivorFacts), lineage };
   } finally {
     await dataDir.release();
   }
 }
 
-/**
- * Makes the groups in a stopped node's data folder those of a new cluster, with the same data and servers. Folders that
- * are forked with the same label belong together if they start together, and can never connect to the cluster from which they were copied.
- * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
- */
-export async function forkGroups(options: {
+/** Stands for the state machine of a role that this program does not have. */
+const unknownMachine = (group: string): StateMachine => ({
+  inPieces: true,
+  apply: () => new Uint8Array(0),
+  restore() {},
+  snapshot() {
+    throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
+  },
+});
+
+/** What the role of a group does when one server continues alone. This loads all modules, before the user changes. */
+async function stoppedRole(roles: RecoveredRoles, group: string) {
+  const { keepContent } = await import('../keep-content.ts');
+  const { readFirstLimits } = await import('../agreed-limits.ts');
+  const { LimitedState } = await import('../limited-state.ts');
+  const content = replicatedFacts(roles, group)?.contentFolder;
+  const state = await replicatedFacts(roles, group)?.offline();
+  return {
+    state,
+    async survivor({ path }: ServerFolder) {
+      const { stateMachine = unknownMachine(group), rewrite } = state ?? {};
+      if (stateMachine instanceof LimitedState) stateMachine.beginWith((await readFirstLimits(path)) ?? {});
+      return { stateMachine, rewrite };
+    },
+    factsOf({ lost, ...remains }: Remains, { folder }: DataDir, lineage: string): SurvivorFacts {
+      const contentKeptIn = content && join(folder, 'set-aside', `${content}-before-${lineage}`);
+      return { group, ...remains, ...(lost && { lost: { ...lost, ...defined({ contentKeptIn }) } }) };
+    },
+    async lastCommands({ lost }: SurvivorFacts, dataDir: DataDir): Promise<readonly Uint8Array[]> {
+      // Lost entries need a snapshot.
+      if (lost !== undefined && state === undefined)
+        throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
+      if (content !== undefined && lost?.contentKeptIn !== undefined)
+        await keepContent(dataDir.file(content), lost.contentKeptIn);
+      return state?.lastCommands?.() ?? [];
+    },
+  };
+}
+
+/** The options of `forkGroups`. */
+export interface ForkOptions {
   readonly dataDir: string;
   /** The label of the new cluster. */
   readonly label: string;
-}): Promise<{ readonly groups: readonly string[]; readonly lineage: string }> {
-  const { dataDir: path, label } = checkOptions('forkGroups', options, {
-    dataDir: required(is.string),
-    label: required(is.string),
-  });
+  /** This is the only copy, so its server becomes the only voter of each group (default false). */
+  readonly singleCopy?: boolean | undefined;
+}
+
+/** The result of `forkGroups`. */
+export interface ForkedGroups {
+  readonly groups: readonly string[];
+  readonly lineage: string;
+  /** With `singleCopy`: the stored files of which this copy has no replica. */
+  readonly lackedFiles?: readonly string[];
+}
+
+/**
+ * Makes the groups in a stopped node's data folder those of a new cluster, with the same data. Folders that are forked with
+ * the same label belong together if they start together. They forget the addresses of the cluster from which they were
+ * copied, and can never connect to it.
+ * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
+ */
+export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = []): Promise<ForkedGroups> {
+  const checks = { dataDir: required(is.string), label: required(is.string), singleCopy: is.flag };
+  const { dataDir: path, label, singleCopy = false } = checkOptions('forkGroups', options, checks);
+  refuseFolderOfProgram(path);
   const all = await groupsIn(path);
   if (all.length === 0) throw noServer(path, undefined, all);
+  const { continueAlone } = await import('@grp/raft/internal');
+  const { forkedMemory } = await import('@grp/raft/protocol');
+  const stoppedRoles = singleCopy ? await Promise.all(all.map((group) => stoppedRole(roles, group))) : [];
   const dataDir = await openDataDirAsOwner(path);
-  try {
-    const { forkedMemory } = await import('@grp/raft/protocol');
-    const lineage = lineageOfFork(label);
-    const groups: string[] = [];
-    for (const group of all) {
-      const folder = logFolder(dataDir.folder, group);
-      const identity = await readIdentity(folder);
-      if (identity === undefined) continue;
-      // The lineage is written last, and shows that the group is forked. So the command can be repeated.
-      if (identity.lineage !== lineage) {
-        const memory = await readGroupMemory(folder, silentLogger);
-        await writeGroupMemory(folder, forkedMemory(memory, systemRandom(), systemClock().wallMs()));
-      }
-      await writeIdentity(folder, { id: identity.id, bootstrap: identity.bootstrap, lineage });
-      groups.push(group);
+  const lineage = lineageOfFork(label);
+  const [groups, lackedFiles]: [string[], string[]] = [[], []];
+
+  async function forkWithOthers(
+    folder: ServerFolder,
+    { id, bootstrap, lineage: own, forkedAt }: Identity,
+  ): Promise<void> {
+    // The lineage is written last, and shows that the group is forked. So the command can be repeated.
+    if (own !== lineage) {
+      await folder.saveMemory(forkedMemory(await folder.readMemory(), systemRandom(), systemClock().wallMs()));
+      forkedAt = await folder.lastIndex();
     }
-    return { groups, lineage };
+    await folder.writeIdentity({ id, bootstrap: bootstrap && { ...bootstrap, addresses: {} }, lineage, forkedAt });
+  }
+
+  try {
+    await forgetPeers(dataDir.folder);
+    for (const [at, group] of all.entries()) {
+      const folder = await groupFolder(dataDir.folder, group);
+      const identity = await folder.readIdentity();
+      if (identity === undefined) continue;
+      groups.push(group);
+      const stopped = stoppedRoles[at];
+      if (stopped === undefined) await forkWithOthers(folder, identity);
+      else {
+        const prepare = (remains: Remains): Promise<readonly Uint8Array[]> => {
+          for (const file of stopped.state?.filesLackedBy?.(nodeOfServer(identity.id)) ?? []) lackedFiles.push(file);
+          return stopped.lastCommands(stopped.factsOf(remains, dataDir, lineage), dataDir);
+        };
+        const { stateMachine, rewrite = stopped.state && (() => {}) } = await stopped.survivor(folder);
+        // With `rewrite`, a snapshot replaces the entries, and so the addresses in them.
+        await continueAlone(folder, { stateMachine, rewrite, identity, lineage, replacesGroup: false, prepare });
+      }
+    }
+    return { groups, lineage, ...(singleCopy && { lackedFiles }) };
   } finally {
     await dataDir.release();
   }
 }
 
+/** @throws GrpError RECOVERY_FOLDER_OF_PROGRAM */
+export function refuseFolderOfProgram(folder: string): void {
+  if (isFolderOfProgram(folder)) throw recoveryError('RECOVERY_FOLDER_OF_PROGRAM', { context: { folder } });
+}
+
 /** Returns the wanted group, or the only one in the folder. */
 async function groupIn(dataDir: string, wanted: string | undefined): Promise<string> {
+  refuseFolderOfProgram(dataDir);
   const groups = await groupsIn(dataDir);
   const [only, ...others] = groups;
   if (wanted === undefined && others.length > 0)

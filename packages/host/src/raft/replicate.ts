@@ -15,7 +15,7 @@ import {
   valueMachine,
   type AnswerFormat,
   type GroupLevel,
-  type OverseenState,
+  type ConsistentState,
   type StateFunctions,
   type Thrown,
 } from '@grp/raft/protocol';
@@ -24,7 +24,7 @@ import { nodeError } from '../errors.ts';
 import { encrypted } from '../networks.ts';
 import type { RaftContext } from '../options.ts';
 import { isRoleReady, type RunningRole } from '../running-role.ts';
-import { differenceWarning } from './differences.ts';
+import { differenceWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
 /** A state machine whose commands and answers are JSON values. Its state can also have a `Map`, `Set` or `bigint`. */
@@ -114,7 +114,7 @@ export function replicate<State, Command, Answer>(
   machine: ReplicatedMachine<State, Command, Answer>,
   open: (
     stateMachine: StateMachine,
-    overseen: OverseenState & { readonly sized: SizedState | undefined },
+    consistent: ConsistentState & { readonly sized: SizedState | undefined },
   ) => HostedGroup,
 ): { readonly state: Replicated<State, Command, Answer>; readonly runWith: (role: RunningRole) => RunningRole } {
   const { apply } = checkOptions<{ [Name in keyof typeof machineChecks]?: unknown }>(
@@ -125,11 +125,11 @@ export function replicate<State, Command, Answer>(
   checkApply('replicate', 'apply', apply);
   checkVersioned('replicate', machine);
   const kept = machineOfState(machine);
-  const levels = (): GroupLevel => group.overseer.level;
+  const levels = (): GroupLevel => group.consistency.level;
   const { clock, random, network, report } = context;
-  const { stateMachine, ...overseen } = valueMachine(kept, { codec: jsonCodec, report, answers, levels });
-  const group = open(stateMachine, { ...overseen, sized: sizedOf(machine, kept.state, report) });
-  const { versions } = group.overseer;
+  const { stateMachine, ...consistent } = valueMachine(kept, { codec: jsonCodec, report, answers, levels });
+  const group = open(stateMachine, { ...consistent, sized: sizedOf(machine, kept.state, report) });
+  const { versions } = group.consistency;
   const ports = { streams: encrypted(context, network.streams), clock, random: random.fork(`client-${role}`) };
   let isStopped = false;
   let current: { readonly client: RaftClient; readonly group: string } | undefined;
@@ -153,7 +153,7 @@ export function replicate<State, Command, Answer>(
       versions,
       async propose(command, options) {
         const encoded = jsonCodec.encode(command ?? null);
-        if (versions.isBehind && overseen.versioned.neededBy(encoded) > versions.current)
+        if (versions.isBehind && consistent.versioned.neededBy(encoded) > versions.current)
           await versions.prepare(encoded, options);
         const bytes = await client().propose(encoded, options);
         return answerIn(role, jsonCodec.decode(bytes) as Outcome<Answer>);
@@ -201,7 +201,7 @@ function withGroup(own: RunningRole, group: HostedGroup, closeClient: () => Prom
     },
     started: () => group.hasStarted && (own.started?.() ?? isRoleReady(own)),
     ready: () => group.notReady() === undefined && isRoleReady(own),
-    warning: () => differenceWarning(group.overseer) ?? own.warning?.(),
+    warning: () => differenceWarning(group.consistency) ?? own.warning?.(),
     capacities: () => [...memoryCapacity('state', group.budget?.status, 'delete data'), ...(own.capacities?.() ?? [])],
     notReady: () => group.notReady() ?? own.notReady?.(),
   };

@@ -1,7 +1,7 @@
 import { GrpError, sleep, type Clock } from '@grp/core';
 import type { GroupLevel } from '@grp/raft/protocol';
 import type { Impaired, RoleStop, Unready } from '../ports.ts';
-import { differenceWarning } from './differences.ts';
+import { differenceWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
 /** A request waits this long for a handover, which takes some milliseconds. */
@@ -50,7 +50,7 @@ export function replicatedLog<Leader extends string>(
       return group.serving && group.raft.status().role === 'leader';
     },
     get serving(): boolean {
-      return group.serving && !group.overseer.check.isAside;
+      return group.serving && !group.consistency.check.isAside;
     },
   };
 }
@@ -86,6 +86,6 @@ export function lifecycleOf(group: HostedGroup) {
     stop: (how: RoleStop): Promise<void> => group.stop(how),
     started: (): boolean => group.hasStarted,
     notReady: (): Unready | undefined => group.notReady(),
-    warning: (): Impaired | undefined => differenceWarning(group.overseer),
+    warning: (): Impaired | undefined => differenceWarning(group.consistency),
   };
 }

@@ -1,10 +1,9 @@
 import { existsSync } from 'node:fs';
-import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openDataDirAsOwner } from '../data-dir.ts';
 import { recoveryError } from './backup.ts';
 import { groupsIn, logFolder } from './identity.ts';
-import { replicatedFacts, type RecoveredRoles } from './recovery.ts';
+import { refuseFolderOfProgram, replicatedFacts, type RecoveredRoles } from './recovery.ts';
 
 /**
  * Moves raft groups of a stopped node into a new folder below `set-aside`, so that the node joins as a new server. The
@@ -21,6 +20,7 @@ export async function setAside(
   },
   roles: RecoveredRoles,
 ): Promise<{ readonly groups: readonly string[]; readonly folder: string }> {
+  refuseFolderOfProgram(options.dataDir);
   const all = await groupsIn(options.dataDir);
   const groups = all.filter((name) => (options.group ?? name) === name);
   if (groups.length === 0) {
@@ -28,7 +28,7 @@ export async function setAside(
     const context = { group, folder: options.dataDir, groups: all.join(', ') || 'none' };
     throw recoveryError('RECOVERY_NO_SERVER', { context });
   }
-  const { makeFolder, syncFolder } = await import('@grp/storage/node');
+  const { makeFolder, renameFile, syncFolder } = await import('@grp/storage/node');
   const dataDir = await openDataDirAsOwner(options.dataDir);
   try {
     const folder = join(dataDir.folder, 'set-aside', new Date().toISOString().replaceAll(':', '-'));
@@ -37,10 +37,10 @@ export async function setAside(
       // The content goes first. If it stayed without its log, the next group would delete it as garbage.
       const content = replicatedFacts(roles, group)?.contentFolder;
       if (content !== undefined && options.keepFiles !== true && existsSync(dataDir.file(content))) {
-        await rename(dataDir.file(content), join(folder, content));
+        await renameFile(dataDir.file(content), join(folder, content));
         await Promise.all([syncFolder(folder), syncFolder(dataDir.folder)]);
       }
-      await rename(logFolder(dataDir.folder, group), logFolder(folder, group));
+      await renameFile(logFolder(dataDir.folder, group), logFolder(folder, group));
     }
     await Promise.all([syncFolder(join(folder, 'raft')), syncFolder(join(dataDir.folder, 'raft'))]);
     return { groups, folder };

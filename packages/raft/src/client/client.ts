@@ -151,7 +151,7 @@ const noSession = { id: 0, sequence: 0, acknowledged: 0 };
  * });
  * console.log(await client.propose({ add: 1 }));
  */
-export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Command>
+export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Command, Result = Answer>
   implements Listenable<RaftClientEvent>, Closable
 {
   readonly #ports: RaftClientPorts;
@@ -229,12 +229,12 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    * Asks the state machine's `query`, which changes nothing.
    * @throws GrpError RAFT_NO_LEADER, RAFT_CLIENTS_REFUSED, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED
    */
-  async read(query: Query, options?: ClientReadOptions): Promise<Answer> {
+  async read(query: Query, options?: ClientReadOptions): Promise<Result> {
     const { isStale = false, signal, timeoutMs } = checkOptions('raft.read', options, clientReadChecks);
     const patience = this.#patience(signal, timeoutMs);
     const payload = { type: 'query', isStale, query: bytesOf(query, this.#codec) } as const;
     checkLength(payload.query, messageBytesMax);
-    return valueOf((await this.#ask(payload, patience)).answer, this.#codec, 'query') as Answer;
+    return valueOf((await this.#ask(payload, patience)).answer, this.#codec, 'query') as Result;
   }
 
   /**
@@ -356,10 +356,10 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     else former?.close();
   }
 
-  /** The server may have failed, so only requests that must not be sent twice still wait for it. */
-  #leaveSilent(current: ClientConnection): void {
+  /** Sends these requests to another server. The others still wait for this one. */
+  #giveUp(current: ClientConnection, which: (asked: Asked) => boolean): void {
     this.#servers.failed(current.address);
-    const asked = current.drop(isRepeatable);
+    const asked = current.drop(which);
     this.#leave();
     for (const one of asked) this.#again(one);
   }
@@ -383,10 +383,21 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
         raftError('RAFT_QUERY_FAILED', { context: { group: this.#group, address, reason: cause.message }, cause }),
       );
     }
+    // During a deployment, only some servers may have a `query`.
+    const other = reason === 'no-queries' ? this.#nextFor(asked, address) : undefined;
+    if (other !== undefined) return this.#again(asked, other);
     const final = finalRefusals[reason];
     if (final !== undefined) return asked.fail(raftError(final, { context: { group: this.#group, address } }));
     this.#servers.lead(reason === 'not-leader' && leader !== '' && leader !== address ? leader : undefined);
     return this.#again(asked, this.#servers.leader as Address | undefined);
+  }
+
+  /** A server that this request has not tried yet. */
+  #nextFor(asked: Asked, refusing: Address): Address | undefined {
+    const tried = (asked.tried ??= new Set()).add(refusing);
+    const next = this.#servers.all.find((server) => !tried.has(server));
+    if (next !== undefined) tried.add(next);
+    return next as Address | undefined;
   }
 
   /**
@@ -420,7 +431,9 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
         connection?.tick();
         left += connection?.size ?? 0;
       }
-      if (this.#current?.isSilent === true) this.#leaveSilent(this.#current);
+      const current = this.#current;
+      if (current?.isSilent === true) this.#giveUp(current, isRepeatable);
+      else if (current?.holdsQuery === true && this.#servers.all.length > 1) this.#giveUp(current, isQuery);
       if (left > 0) this.#sweepLater();
     });
   }
@@ -433,7 +446,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 }
 
-/** Refusals that every other server would repeat. */
+/** Refusals that end a request. */
 const finalRefusals: Partial<Record<ClientRefusal, Parameters<typeof raftError>[0]>> = {
   'no-clients': 'RAFT_CLIENTS_REFUSED',
   'no-queries': 'RAFT_QUERIES_REFUSED',
@@ -469,6 +482,10 @@ function isRepeatable({ payload }: Asked): boolean {
   return payload.type !== 'command' || payload.session !== 0;
 }
 
+function isQuery({ payload }: Asked): boolean {
+  return payload.type === 'query';
+}
+
 type DoneResponse = Extract<ClientResponse, { type: 'done' }>;
 
 /** A request of a client. It is kept until it is answered, also when it is sent again. */
@@ -478,6 +495,8 @@ interface Asked {
   deadline: Millis;
   /** A server may have carried it out, but the answer was lost. */
   isUncertain: boolean;
+  /** For a query: the servers that were tried since one had no function for it. */
+  tried?: Set<string>;
   readonly done: (response: DoneResponse) => void;
   readonly fail: (cause: unknown) => void;
 }
@@ -487,6 +506,8 @@ const tickMs = 50;
 /** Silence is measured in ticks, so that a pause of this process does not count. */
 const keepaliveTicks = 300 / tickMs;
 const deadTicks = 1_500 / tickMs;
+/** A server that runs and does not respond to a query for this long is behind, or waits to be added. */
+const queryTicks = 1_500 / tickMs;
 const silentTicks = failoverDefaults.silentMs / tickMs;
 
 interface ConnectionListener {
@@ -520,6 +541,8 @@ class ClientConnection {
   /** Ticks since the server was heard, or had nothing to answer. */
   #ticksSilent = 0;
   #ticksIdle = 0;
+  /** Ticks since a request was carried out here, or none was open. */
+  #ticksFruitless = 0;
 
   constructor(
     dial: Dial,
@@ -575,11 +598,17 @@ class ClientConnection {
     return this.#ticksSilent >= silentTicks;
   }
 
+  /** The server runs, but has carried out nothing for too long, and a query waits for it. */
+  get holdsQuery(): boolean {
+    return this.#ticksFruitless >= queryTicks && [...this.#asked.values()].some(isQuery);
+  }
+
   /** Call this every `tickMs` while requests are open. It closes the connection to a failed server. */
   tick(): void {
-    if (this.#asked.size === 0) this.#ticksSilent = 0;
+    if (this.#asked.size === 0) this.#ticksSilent = this.#ticksFruitless = 0;
     if (this.#asked.size === 0 || !this.#isOpen) return;
     this.#ticksSilent++;
+    this.#ticksFruitless++;
     this.#ticksIdle++;
     if (!this.#sendsKeepalives) return;
     if (this.#ticksSilent >= deadTicks) this.#stream.abort();
@@ -632,6 +661,7 @@ class ClientConnection {
     if (answer === undefined) return false;
     const asked = this.#asked.get(answer.ticket);
     this.#asked.delete(answer.ticket);
+    if (answer.response.type === 'done' && asked !== undefined) this.#ticksFruitless = 0;
     if (asked !== undefined) this.#listener.settle(asked, answer.response);
     else if (answer.ticket === 0) this.#sendsKeepalives = true;
     return true;

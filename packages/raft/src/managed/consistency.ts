@@ -6,6 +6,7 @@ import {
   differenceText,
   isCheckAnswer,
   isCheckQuestion,
+  type Alarm,
   type CheckedState,
   type ReplicaDifference,
 } from './check/rules.ts';
@@ -14,13 +15,13 @@ import { GroupLevel, type GroupLevelPorts } from './level/group-level.ts';
 import { GroupVersion, type VersionedState } from './level/group-version.ts';
 import type { LevelFacts, LevelQuestion, LeveledState } from './level/rules.ts';
 import type { RaftNetwork } from '../network/network.ts';
-import type { Oversight, OverseenServer } from '../server/node.ts';
+import type { ReplicaGuard, GuardedServer } from '../server/node.ts';
 import { wasConnected } from '../network/peer-requests.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { ServerId } from '../protocol/types.ts';
 
 /** What a state machine offers besides commands and snapshots. */
-export interface OverseenState {
+export interface ConsistentState {
   /** For features above format level 1. */
   readonly leveled?: LeveledState | undefined;
   readonly versioned?: VersionedState | undefined;
@@ -28,7 +29,9 @@ export interface OverseenState {
   readonly checked?: CheckedState | undefined;
 }
 
-interface OverseerPorts extends Omit<GroupLevelPorts, 'state'> {
+interface ConsistencyPorts extends Omit<GroupLevelPorts, 'state'> {
+  /** Stores the alarm for `check.resume`. Never rejects. */
+  readonly saveAlarm: (alarm: Alarm) => Promise<void>;
   readonly onError?: ((error: GrpError) => void) | undefined;
 }
 
@@ -37,25 +40,27 @@ type Join = RaftNetwork['join'];
 type WithCheck = { readonly check?: unknown };
 
 const answerTimeoutMs: Millis = 1_000;
+const programHint =
+  'Find out which replica is right, and correct the state machine. Then replace the other servers, or call server.clearAlarm().';
 const unversioned: VersionedState = { known: 1, current: () => 1, neededBy: () => 1 };
 
 /**
  * Keeps the replicas of one group equal, on one server of a host or of `openRaft`: by the format level, by the version of
  * the state machine, and by comparing them. All three use the same question between servers.
  */
-export class Overseer implements Oversight {
+export class ReplicaConsistency implements ReplicaGuard {
   readonly level: GroupLevel;
   readonly versions: GroupVersion;
   readonly check: ReplicaCheck;
-  /** Whether a server that differs from the majority stands aside. */
+  /** Whether a server that differs from the majority is quarantined. */
   readonly isStrict: boolean;
-  readonly admit: Oversight['admit'];
-  readonly #ports: OverseerPorts;
+  readonly admit: ReplicaGuard['admit'];
+  readonly #ports: ConsistencyPorts;
   readonly #known: number;
-  #server: OverseenServer | undefined;
+  #server: GuardedServer | undefined;
   #told: ReplicaDifference | undefined;
 
-  constructor(ports: OverseerPorts, { leveled, versioned, checked = { isStrict: false } }: OverseenState) {
+  constructor(ports: ConsistencyPorts, { leveled, versioned, checked = { isStrict: false } }: ConsistentState) {
     const { group, clock, isEmbedded } = ports;
     const raft = () => group().raft;
     this.#ports = ports;
@@ -82,6 +87,7 @@ export class Overseer implements Oversight {
         return facts && (isCheckAnswer(facts.check) ? facts.check : 'unable');
       },
       onChange: () => this.#changed(),
+      save: ports.saveAlarm,
       clock,
     });
   }
@@ -91,7 +97,8 @@ export class Overseer implements Oversight {
     const { difference } = this.check;
     if (difference === undefined) return undefined;
     const context = { group: this.#ports.group().name, problem: differenceText(difference) };
-    return raftError('RAFT_REPLICAS_DIFFER', { context });
+    const hint = this.#ports.isEmbedded === true ? programHint : undefined;
+    return raftError('RAFT_REPLICAS_DIFFER', { context, hint });
   }
 
   /** Returns the state machine for the log. */
@@ -99,8 +106,9 @@ export class Overseer implements Oversight {
     return this.check.watch(this.level.watch(machine));
   }
 
-  attach(server: OverseenServer): void {
+  attach(server: GuardedServer): void {
     this.#server = server;
+    if (this.check.difference !== undefined) this.#changed();
   }
 
   /** Joins the network with `join`, when the log is open and its snapshot is restored. */
@@ -130,7 +138,7 @@ export class Overseer implements Oversight {
       const facts = await ask(id, { ask: 'server', group: group().wireName, ...question }, answerTimeoutMs);
       return facts?.id === id ? facts : undefined;
     } catch (cause) {
-      // Commit ea23c49 closes all questions, but so does a server that is starting.
+      // The first preview closes the stream without a response; so does a starting server.
       return wasConnected(cause) && question.check === undefined ? {} : undefined;
     }
   }

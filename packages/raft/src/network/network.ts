@@ -12,6 +12,7 @@ import { FrameReader, frameOf } from '@grp/core/wire';
 import { clockCheck } from '../checks.ts';
 import { decodeMessage, EntriesCodec, type Message, writeMessage } from '../protocol/messages.ts';
 import { PeerRequests } from './peer-requests.ts';
+import { allServers } from '../protocol/configurations.ts';
 import type { RaftPeers } from '../protocol/effects.ts';
 import { type Dial, dialer, type ResolveAddress } from './dial.ts';
 import { Link, PeerAddresses } from './link.ts';
@@ -232,8 +233,10 @@ export class RaftNetwork {
     }
     if (isPlain) return undefined;
     const client = frames.decodeClientHello(frame);
-    if (client !== undefined) return this.#groups.get(client.group)?.acceptedClient(stream, client);
-    return this.requests.accept(stream, frame);
+    if (client === undefined) return this.requests.accept(stream, frame);
+    const group =
+      this.#groups.get(client.group) ?? [...this.#groups.values()].find((one) => one.clientGroup === client.group);
+    return group?.acceptedClient(stream, client);
   }
 
   /** One timer for all streams, while there are any. */
@@ -272,6 +275,10 @@ export interface GroupGreeting {
   mayServe(): boolean;
   /** The label of the cluster. Streams with another one are refused (default: labels are not compared). */
   readonly label?: string | undefined;
+  /** Another name under which clients reach the group: its name without the lineage. */
+  readonly clientGroup?: string | undefined;
+  /** For a fork: the addresses in its log up to this entry are those of the original, and are not used. */
+  readonly forkedAt?: number | undefined;
 }
 
 interface GroupOptions {
@@ -315,6 +322,7 @@ interface Accepted {
 /** The streams of one group. */
 class Group {
   readonly self: ServerId;
+  readonly clientGroup: string | undefined;
   readonly #ports: GroupPorts;
   readonly #options: GroupOptions;
   readonly #links = new Map<ServerId, Link>();
@@ -333,20 +341,23 @@ class Group {
   constructor(ports: GroupPorts, options: GroupOptions) {
     this.#entries = new EntriesCodec(options.payloads);
     this.self = options.self;
+    this.clientGroup = options.groupId?.clientGroup;
     this.#ports = ports;
     this.#options = options;
   }
 
-  configure({ addresses }: Configuration): void {
-    this.#configured = new Set(Object.keys(addresses));
+  configure(configuration: Configuration): void {
+    const { addresses } = configuration;
+    this.#configured = new Set([...allServers(configuration), ...Object.keys(addresses)]);
     if (this.#ports.plaintext !== undefined && this.#configured.size > 0) {
       this.#unproven ??= new Set([...this.#configured, this.self]);
       for (const id of this.#unproven) if (id === this.self || !this.#configured.has(id)) this.#mustSeal(id);
     }
-    for (const [id, address] of Object.entries(addresses)) {
+    for (const id of this.#configured) {
       if (id === this.self) continue;
-      this.#book(id).configure(address);
-      this.#link(id).hurry(false);
+      const address = addresses[id];
+      if (address !== undefined) this.#book(id).configure(address);
+      if (this.#book(id).all.length > 0) this.#link(id).hurry(false);
     }
   }
 
@@ -354,7 +365,8 @@ class Group {
     if (id === this.self) return;
     if (!this.#addresses.has(id) && (addresses.length === 0 || this.#addresses.size >= addressBooksMax)) return;
     this.#book(id).learn(addresses);
-    this.#links.get(id)?.hurry(false);
+    // The configuration may have no address for this server.
+    (this.#configured.has(id) && addresses.length > 0 ? this.#link(id) : this.#links.get(id))?.hurry(false);
   }
 
   /** The current or last address of a server. */
@@ -536,7 +548,8 @@ function serveStream(stream: ByteStream, payloads: PayloadCodec, serve: ServeCli
     return hasRoom;
   });
   let openCount = 0;
-  let toldServers = '';
+  // Also an empty list is sent, because a client holds its queries until the first one.
+  let toldServers: string | undefined;
   const say = (ticket: number, response: ClientResponse): void =>
     answers.frame((writer) => frames.writeClientResponse(writer, ticket, response));
   return {

@@ -1,128 +1,72 @@
 import {
+  causeText,
   defined,
+  Events,
+  GrpError,
   jsonCodec,
+  sleep,
   systemClock,
-  type Address,
+  systemRandom,
   type Clock,
   type Closable,
-  type Codec,
-  type GrpError,
   type Listenable,
   type Logger,
   type Millis,
-  type OpenOptions,
 } from '@grp/core';
+import { withResolvers } from '@grp/core/compat';
 import {
+  callbackError,
   checkOptions,
   checkValue,
-  edgeError,
   Ending,
   guarded,
   guardedLogger,
   is,
-  openChecks,
   reporterOf,
-  required,
-  warn,
+  waitChecks,
+  warnThrough,
+  within,
   type BudgetStatus,
-  type OptionChecks,
   type Report,
 } from '@grp/core/edge';
-import { openLog } from '@grp/storage';
-import { memoryLimits, nodeDisk } from '@grp/storage/node';
-import { openNetwork, resolveSeeds, dialStreams } from '@grp/transport-udp';
-import { Budget, budgetOf, memoryCheck, sizedValues, type StateMemory } from '../managed/budget.ts';
-import type { Verification } from '../managed/check/rules.ts';
-import { checkMachine, copyOfResult, decoded, resultWithin } from '../state/callbacks.ts';
-import {
-  answerTimeoutMs,
-  clientProposeChecks,
-  clientReadChecks,
-  codecCheck,
-  nameCheck,
-  serverChecks,
-  type WaitOptions,
-} from '../checks.ts';
-import { clientChecks, RaftClient, type ClientReadOptions, type RaftClientOptions } from '../client/client.ts';
-import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from '../config.ts';
+import { Registry } from '@grp/core/metrics';
+import { raftBackup, replaceFile } from '@grp/storage/internal';
+import { memoryLimits } from '@grp/storage/node';
+import { openNetwork } from '@grp/transport-udp';
+import { answerTimeoutMs, stepsCheck, type WaitOptions } from '../checks.ts';
+import { RaftClient, type ClientReadOptions } from '../client/client.ts';
 import { needsOtherCode, raftError, stopped } from '../errors.ts';
+import { budgetOf, sizedValues } from '../managed/budget.ts';
+import { changeServers } from '../managed/changes.ts';
+import type { Verification } from '../managed/check/rules.ts';
+import { votersMax, votersMin } from '../managed/group/votes.ts';
 import type { Versions } from '../managed/level/group-version.ts';
-import { JoiningNetwork } from '../managed/level/joining-network.ts';
-import { refuseLoss } from '../server/lone-server.ts';
-import { createRaft, type Raft, type RaftEvent } from '../server/node.ts';
-import type { Overseer } from '../managed/consistency.ts';
-import type { TypedStateMachine, VersionedStateMachine } from '../state/state-machine.ts';
-import { bytesOf, checkVersioned, valueMachine, type ValueMachine } from '../state/value-machine.ts';
-import { keyChecks, protection, type KeyOptions } from './keys.ts';
-import { claimFolder, identify, openKeeper, openOverseer, otherGroupError, untilAborted } from './server-folder.ts';
-
-/** The options of a server. */
-export interface RaftServerOptions<Command, Answer, Query> extends OpenOptions, KeyOptions {
-  /** The name of this server, one of `servers`. */
-  readonly id: string;
-  /**
-   * The first servers by name, each with its `host:port` for other servers and clients; the same on all of them. Later,
-   * the log contains the servers, and `raft.change` adds and removes them.
-   */
-  readonly servers: Readonly<Record<string, string>>;
-  /**
-   * The folder for this server's log. Each server needs its own. If a server has lost its folder, start it with another
-   * name.
-   */
-  readonly dataDir: string;
-  readonly stateMachine: VersionedStateMachine<Command, Answer, Query>;
-  /** The size of the state. With it, commands fail with RAFT_FULL before a server runs out of memory. */
-  readonly memory?: StateMemory<Command> | undefined;
-  /** Encodes commands, answers, queries and snapshots (default JSON). */
-  readonly codec?: Codec;
-  /** `host:port` to listen on (default: this server's address in `servers`). */
-  readonly bind?: string;
-  /** Default `raft`. */
-  readonly group?: string;
-  /** Longest time for `propose` and `read`, including all attempts (default 5 s). */
-  readonly timeoutMs?: Millis;
-  /** Of the servers that are up to date, the one with the highest priority leads (default 0). */
-  readonly priority?: number;
-  readonly preset?: RaftPreset;
-  readonly config?: Partial<RaftConfig>;
-  /**
-   * Called when this server has stopped for a reason that the others may not have: a failed disk, a lack of memory, a
-   * failed `restore` or `migrate`, code that is too old, a copy of its folder that runs already, or a bug. The server then closes itself. Default: the error ends the process.
-   */
-  readonly onFault?: (error: GrpError) => void;
-}
-
-/** The options of a server, with the older name of `dataDir`. */
-export interface OpenRaftOptions<Command, Answer, Query> extends Omit<
-  RaftServerOptions<Command, Answer, Query>,
-  'dataDir' | 'stateMachine'
-> {
-  readonly stateMachine: TypedStateMachine<Command, Answer, Query>;
-  /** @deprecated Use `dataDir`. */
-  readonly folder: string;
-}
-
-type AnyOptions<Command, Answer, Query> = RaftServerOptions<Command, Answer, Query> & { readonly folder?: string };
-
-const optionChecks: OptionChecks<AnyOptions<unknown, unknown, unknown>> = {
-  ...openChecks,
-  ...keyChecks,
-  ...serverChecks,
-  id: is.anything,
-  servers: required(is.recordOf(is.string)),
-  dataDir: is.name,
-  folder: is.string,
-  stateMachine: is.anything,
-  memory: memoryCheck,
-  codec: codecCheck,
-  bind: is.string,
-  timeoutMs: is.timeout,
-  onFault: is.function,
-};
+import { addRaftMetrics } from '../managed/metrics.ts';
+import { encodeAnswer } from '../managed/questions.ts';
+import type { NotReady } from '../managed/readiness.ts';
+import { RaftNetwork } from '../network/network.ts';
+import type { MembershipStep } from '../protocol/effects.ts';
+import { eventNames, type Raft, type RaftEvent } from '../server/node.ts';
+import { decoded } from '../state/callbacks.ts';
+import { checkVersioned, valueMachine, type ValueMachine } from '../state/value-machine.ts';
+import { resolve } from './connect-raft.ts';
+import { protection } from './keys.ts';
+import { ManagedServer } from './managed-server.ts';
+import { advisedNotReady, adviceWatch, otherGroupError } from './program-advice.ts';
+import { claimFolder, fileFailure, firstVoter, programAsk, programQuestion } from './program-formats.ts';
+import {
+  checkedOptions,
+  type CheckedOptions,
+  type OpenRaftOptions,
+  type RaftServerOptions,
+} from './program-options.ts';
+import { lockedFolder, type RaftBackup } from './program-recovery.ts';
+import { lastingRaft, requestsOf } from './program-requests.ts';
+import type { ServerFolder } from './server-folder.ts';
 
 /** One server of a group, with its port and its disk. */
-export interface RaftServer<Command, Answer, Query> extends Listenable<RaftEvent>, Closable {
-  /** The server's status and configuration changes. */
+export interface RaftServer<Command, Answer, Query, Result = Answer> extends Listenable<RaftEvent>, Closable {
+  /** The server's status, and the calls that work only on the leader. */
   readonly raft: Raft;
   /** The version of the group's state machine. */
   readonly versions: Versions;
@@ -137,12 +81,32 @@ export interface RaftServer<Command, Answer, Query> extends Listenable<RaftEvent
    */
   propose(command: Command, options?: WaitOptions): Promise<Answer>;
   /**
-   * Asks the state machine's `query`. The answer contains everything that was acknowledged before the call. With
+   * Asks this server's `query`, or that of another server if this one has no usable state. The result contains everything that was acknowledged before the call. With
    * `isStale`, this server answers from its own copy, which needs no majority but may lack the newest commands.
    * @throws GrpError RAFT_NO_LEADER, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED; with `isStale`, the error of `query`,
    * RAFT_REPLICAS_DIFFER or RAFT_STOPPED
    */
-  read(query: Query, options?: ClientReadOptions): Promise<Answer>;
+  read(query: Query, options?: ClientReadOptions): Promise<Result>;
+  /** Why this server is not ready, and what to do. Undefined: it belongs to its group, has a leader, and has caught up. */
+  notReady(): NotReady | undefined;
+  /** Resolves when this server is ready. Without `timeoutMs`, it waits as long as it runs. @throws GrpError RAFT_STARTING, RAFT_STOPPED */
+  ready(options?: WaitOptions): Promise<void>;
+  /** The metrics of this server, in the text format of Prometheus. */
+  metrics(): Promise<string>;
+  /**
+   * Changes the servers of the group. Works on every server, and waits until a learner that is to vote has caught up.
+   * @throws GrpError RAFT_NO_LEADER, RAFT_SERVER_UNKNOWN, RAFT_CHANGE_REFUSED, RAFT_OUTCOME_UNKNOWN; RAFT_NOT_LEADER if the
+   * leader has release 0.2.0
+   */
+  change(steps: readonly MembershipStep[], options?: WaitOptions): Promise<void>;
+  /**
+   * Writes a file for `restoreRaft`, with everything that was acknowledged before the call. It replaces an existing file
+   * only when it is complete. The default of `timeoutMs` is 10 minutes.
+   * @throws GrpError RAFT_STARTING, RAFT_NO_LEADER, RAFT_SNAPSHOT_SLOW, RAFT_FILE_FAILED
+   */
+  backup(file: string, options?: WaitOptions): Promise<RaftBackup>;
+  /** Ends the alarm about replicas that differ, on all servers. @throws GrpError RAFT_NO_LEADER */
+  clearAlarm(): Promise<void>;
   /** Hands over the leadership, stops, and releases the port and the folder. Further calls do nothing. */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
@@ -151,7 +115,7 @@ export interface RaftServer<Command, Answer, Query> extends Listenable<RaftEvent
 /**
  * Starts one server of a group. With an empty folder, it asks the other servers for at most 3 s whether the group exists.
  * It does not wait for a majority, but `propose` and `read` do.
- * @throws GrpError RAFT_SERVER_UNNAMED, RAFT_FOLDER_TAKEN, DISK_LOCKED, NETWORK_PORT_IN_USE, ADDRESS_INVALID, CONFIG_INVALID,
+ * @throws GrpError RAFT_SERVER_UNNAMED, RAFT_FOLDER_TAKEN, RAFT_FOLDER_INCOMPLETE, RAFT_DATA_LOST, DISK_LOCKED, NETWORK_PORT_IN_USE, ADDRESS_INVALID, CONFIG_INVALID,
  * ARGUMENT_INVALID
  * @example
  * let total = 0;
@@ -168,10 +132,11 @@ export interface RaftServer<Command, Answer, Query> extends Listenable<RaftEvent
  * console.log(await server.propose(1));
  * await server.close();
  */
-export async function openRaft<Command, Answer, Query = Command>(
-  options: RaftServerOptions<Command, Answer, Query> | OpenRaftOptions<Command, Answer, Query>,
-): Promise<RaftServer<Command, Answer, Query>> {
-  const checked = checkedOptions(options as AnyOptions<Command, Answer, Query>);
+export async function openRaft<Command, Answer, Query = Command, Result = Answer>(
+  options: RaftServerOptions<Command, Answer, Query, Result> | OpenRaftOptions<Command, Answer, Query, Result>,
+): Promise<RaftServer<Command, Answer, Query, Result>> {
+  const checked = checkedOptions('openRaft', options);
+  const { id, dataDir, signal } = checked;
   const logger = guardedLogger(checked.logger);
   const report = reporterOf({ onError: checked.onError, logger }, 'raft.error');
   try {
@@ -180,7 +145,7 @@ export async function openRaft<Command, Answer, Query = Command>(
     report(error as GrpError); // only with `folder`
   }
   const onFault = guarded(report, 'onFault', checked.onFault ?? endProcess);
-  const ends: (() => void | Promise<void>)[] = [];
+  const ends: Opening['ends'] = [];
   const ending = new Ending();
   const close = (error?: GrpError): Promise<void> =>
     ending.end(async () => {
@@ -189,29 +154,30 @@ export async function openRaft<Command, Answer, Query = Command>(
   let faultError: GrpError | undefined;
   const stoppedError = (): GrpError | undefined => {
     if (!ending.isBegun) return undefined;
-    const { id } = checked;
     if (needsOtherCode(faultError)) return stopped(id, faultError.message, faultError);
     const hint = 'Nothing was sent. Open the server again.';
     return raftError('RAFT_STOPPED', { context: { id, reason: 'it is closed' }, hint, cause: faultError });
   };
   const fault = (error: GrpError): void => {
-    faultError ??= error;
+    if (faultError !== undefined) return;
+    faultError = error;
     close(error).catch(() => {}); // `error` says why
     onFault(error);
   };
-  const clock = systemClock();
+  const opening = { clock: systemClock(), logger, report, ends, fault, stoppedError };
   try {
-    const parts = await openParts(checked, { clock, logger, report, ends, fault });
-    checked.signal?.throwIfAborted();
-    const { raft, overseer } = parts;
+    const parts = await openParts(checked, opening).catch(fileFailure(dataDir));
+    signal?.throwIfAborted();
+    const { server, raft } = parts;
+    const refusal = (): GrpError | undefined => stoppedError() ?? otherGroupError(server, dataDir);
     return {
       raft,
-      versions: overseer.versions,
+      versions: server.consistency.versions,
       get budget() {
-        return parts.budget?.status;
+        return server.budget?.status;
       },
-      verify: (how) => overseer.check.verify(how),
-      ...requestsOf(checked, { ...parts, clock, stoppedError }),
+      ...requestsOf(checked, { ...parts, ...opening, refusal }),
+      ...operationsOf(checked, parts, opening),
       on: raft.on.bind(raft),
       events: (how) => raft.events(how),
       close: () => close(),
@@ -224,34 +190,6 @@ export async function openRaft<Command, Answer, Query = Command>(
   }
 }
 
-/** Refuses what is wrong before anything is written. */
-function checkedOptions<Command, Answer, Query>(
-  given: AnyOptions<Command, Answer, Query>,
-): RaftServerOptions<Command, Answer, Query> {
-  const meant = { dir: 'dataDir', path: 'dataDir', peers: 'servers', name: 'id' };
-  // Released programs pass `folder`. They may use `dataDir`, `version` and `migrate` for another purpose.
-  const isOlder = typeof given?.folder === 'string' && given.folder !== given.dataDir;
-  const checks = isOlder ? { ...optionChecks, dataDir: is.anything } : optionChecks;
-  const { folder, ...options } = checkOptions('openRaft', given, checks, { meant });
-  const { id, servers, stateMachine, preset = 'lan', config, signal } = options;
-  const dataDir = folder ?? options.dataDir;
-  if (typeof id === 'symbol' || !Object.hasOwn(servers, id))
-    throw raftError('RAFT_SERVER_UNNAMED', {
-      context: { id: typeof id === 'string' ? id : `The id (${typeof id})`, servers: Object.keys(servers).join(', ') },
-    });
-  checkValue('openRaft', 'id', id, nameCheck);
-  checkValue('openRaft', 'dataDir', dataDir, is.string);
-  if (isOlder && options.dataDir !== undefined) {
-    const reason = 'its older name folder is given, too';
-    warn(edgeError('OPTION_IGNORED', { context: { call: 'openRaft', name: 'dataDir', reason } }));
-  }
-  checkMachine('openRaft', 'stateMachine', stateMachine);
-  if (!isOlder) checkVersioned('openRaft', stateMachine);
-  raftConfig.resolve({ ...raftPresets[preset], ...config });
-  signal?.throwIfAborted();
-  return { ...options, dataDir, servers: { ...servers }, config: { ...config } };
-}
-
 interface Opening {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -259,140 +197,204 @@ interface Opening {
   /** Gets the functions that close the parts, the first part first. */
   readonly ends: (() => void | Promise<void>)[];
   readonly fault: (error: GrpError) => void;
+  /** Undefined: the server is not closed. */
+  readonly stoppedError: () => GrpError | undefined;
 }
 
-interface Parts<Command, Answer, Query> {
+interface Parts<Command, Answer, Query, Result> {
+  readonly server: ManagedServer;
   readonly raft: Raft;
-  readonly client: RaftClient<Command, Answer, Query>;
-  readonly overseer: Overseer;
-  readonly budget: Budget | undefined;
-  readonly values: ValueMachine<Answer, Query>;
-  /** The error for a server that must not serve. */
-  readonly otherGroup: () => GrpError | undefined;
+  readonly network: RaftNetwork;
+  readonly client: RaftClient<Command, Answer, Query, Result>;
+  readonly values: ValueMachine<Result, Query>;
 }
 
-async function openParts<Command, Answer, Query>(
-  options: RaftServerOptions<Command, Answer, Query>,
-  { clock, logger, report, ends, fault }: Opening,
-): Promise<Parts<Command, Answer, Query>> {
-  const { id, servers, dataDir, codec = jsonCodec, group = 'raft', timeoutMs, signal, onError } = options;
-  const address = servers[id] as string;
+/** With `autopilot`, `close` waits this long for the group to give the server's vote to another one. */
+const leaveMs: Millis = 3_000;
+/** A state can have a gigabyte, which is first written to the server's own disk. */
+const backupMs: Millis = 600_000;
+const readyPollMs: Millis = 20;
+
+async function openParts<Command, Answer, Query, Result>(
+  options: CheckedOptions<Command, Answer, Query, Result>,
+  opening: Opening,
+): Promise<Parts<Command, Answer, Query, Result>> {
+  const { clock, logger, report, ends } = opening;
+  const { id, group, servers, autopilot = false, codec = jsonCodec, timeoutMs, signal } = options;
   const protect = protection('openRaft', options);
-  const disk = nodeDisk(dataDir);
-  ends.push(() => disk.close());
-  const user = { id, folder: disk.folder, firstVoters: Object.keys(servers), hasPeers: false };
-  const log = await openLog({ disk, clock, logger, onError, onDamage: (found) => refuseLoss(found, user) });
-  ends.push(() => log.close());
-  const owner = await claimFolder(disk, { id, group });
-  const port = await openNetwork({ bind: options.bind ?? address, logger });
+  const { folder, release } = await lockedFolder(options);
+  ends.push(release);
+  await claimFolder(folder, options, !autopilot);
+  const port = await openNetwork({ bind: options.bind ?? (servers[id] as string), logger });
   ends.push(() => port.close());
   const streams = protect(port.streams);
-  let opened: Raft | undefined;
-  const own = { id, group, disk, clock, logger, raft: () => opened };
-  const values = valueMachine(options.stateMachine, { codec, report, levels: () => overseer.level });
-  const overseer: Overseer = openOverseer(own, { ...values, onError }, () => network);
-  const network: JoiningNetwork = new JoiningNetwork({ streams, clock, logger, resolve }, (joining, join) =>
-    overseer.join(joining, join),
-  );
+  const network = new RaftNetwork({ streams, clock, logger, resolve });
   ends.push(() => network.close());
-  const budget = openBudget(options, { clock, logger, report });
-  const keeper = openKeeper({ ...own, servers, network, overseer, budget, onFault: fault });
-  ends.push(() => keeper.stop());
-  const isNew = log.recovered.hardState === undefined;
-  const first = await identify(keeper, { disk, owner, servers, isNew, clock, signal });
+
+  const events = new Events<RaftEvent>((cause) => report(callbackError('A listener of raft', cause)), eventNames);
+  const closed = withResolvers<Error | undefined>();
+  const finish = (error?: Error): void => {
+    values.stopWaiting();
+    events.close();
+    closed.resolve(error);
+  };
+  const values = valueMachine(options.stateMachine, { codec, report, levels: () => server.consistency.level });
+  const server: ManagedServer = newServer(options, opening, {
+    folder,
+    network,
+    values,
+    onEvent: (event) => events.emit(event),
+    // A server that opens its log again has not ended.
+    onOpen: (raft) => void raft.closed.then((error) => server.current === raft && finish(error)),
+  });
+  ends.push(() => server.stop().finally(finish));
+  network.requests.answer = async (bytes) => {
+    const question = programQuestion(bytes, group, server.wireName);
+    if (question === undefined) throw new Error('that is no question for this server');
+    return encodeAnswer(await server.answer(question));
+  };
+  if (!(await server.resume(signal))) await server.begin(firstVoter(options), { signal });
+  if (autopilot) ends.push(() => giveUpVote(server));
+
+  const asked = { servers: Object.values(servers), group, codec, ...defined({ timeoutMs }) };
+  const client = new RaftClient<Command, Answer, Query, Result>({ streams, clock, resolve }, asked);
+  ends.push(() => client.close());
+  return { server, raft: lastingRaft(server, events, closed.promise), network, client, values };
+}
+
+function newServer<Command, Answer, Query, Result>(
+  options: CheckedOptions<Command, Answer, Query, Result>,
+  { clock, logger, report, fault }: Opening,
+  own: {
+    readonly folder: ServerFolder;
+    readonly network: RaftNetwork;
+    readonly values: ValueMachine<Result, Query>;
+    readonly onEvent: (event: RaftEvent) => void;
+    readonly onOpen: (raft: Raft) => void;
+  },
+): ManagedServer {
+  const { id, group, servers, autopilot = false, codec = jsonCodec, memory, onError } = options;
   const { priority = 0, preset = 'lan', config = {} } = options;
-  const stateMachine = overseer.watch(values.stateMachine);
-  const raft = createRaft(
-    { log, network, clock, logger, defer: setImmediate },
+  const { values, ...ports } = own;
+  const { network, folder } = ports;
+  const contacts = Object.entries(servers).flatMap(([name, address]) => (name === id ? [] : address));
+  const bytes = budgetOf(memoryLimits, config.memoryBudgetBytes);
+  const advise = adviceWatch(options, clock, logger);
+  const learned = new Map<string, string>();
+  const server: ManagedServer = new ManagedServer(
     {
-      id,
-      group,
-      groupId: keeper.groupId,
-      address,
-      priority,
-      preset,
-      config,
-      clients: true,
-      stateMachine,
+      ...ports,
+      clock,
+      random: systemRandom(),
+      logger,
+      ask: programAsk(network.requests, group),
+      surroundings: () => ({ contacts }),
+      // Without autopilot, the log and the list say where the servers are, and they tell each other when they connect.
+      learn(peer, address) {
+        if (!autopilot || learned.get(peer) === `${server.wireName} ${address}`) return;
+        learned.set(peer, `${server.wireName} ${address}`);
+        network.learn(server.wireName, peer, [address]);
+      },
+      ownBytes: () => bytes,
+      onPoll() {
+        const { cause, isFinal } = server.conflict ?? {};
+        if (cause !== 'copy' || isFinal !== true) advise(server);
+        else fault(raftError('RAFT_FOLDER_COPIED', { context: { id, group, folder: folder.path } }));
+      },
+      onFatal: (cause) => fault(isFault(cause) ? cause : stopped(id, causeText(cause), cause)),
       onError,
-      overseer,
-      budget,
-      ...first,
+    },
+    {
+      group,
+      name: id,
+      address: servers[id] as string,
+      label: '',
+      hasSeeds: false,
+      voters: autopilot ? { min: Math.max(votersMin, contacts.length + 1), max: votersMax } : undefined,
+      stateMachine: values.stateMachine,
+      state: values,
+      sized: memory && sizedValues(memory, { decode: (command) => decoded(command, codec), report }),
+      isUnread: options.logger === undefined,
+      raft: { priority, preset, config, clients: true },
+      dataDir: folder.path,
     },
   );
-  raft.on('fault', ({ error }) => fault(error));
-  raft.on('role', () => keeper.notice());
-  void raft.closed.then(values.stopWaiting);
-  ends.push(() => raft.close());
-  await untilAborted(signal, clock, () => raft.start());
-  opened = raft;
-  keeper.notice();
-  const asked = { servers: Object.values(servers), group, codec, ...defined({ timeoutMs }) };
-  const client = new RaftClient<Command, Answer, Query>({ streams, clock, resolve }, asked);
-  ends.push(() => client.close());
-  return { raft, client, overseer, budget, values, otherGroup: () => otherGroupError(keeper, disk, group) };
+  return server;
 }
 
-function openBudget<Command, Answer, Query>(
-  { id: name, group = 'raft', codec = jsonCodec, memory, config }: RaftServerOptions<Command, Answer, Query>,
-  { clock, logger, report }: Pick<Opening, 'clock' | 'logger' | 'report'>,
-): Budget | undefined {
-  const bytes = budgetOf(memoryLimits, config?.memoryBudgetBytes);
-  const state = memory && sizedValues(memory, { decode: (command) => decoded(command, codec), report });
-  return state && new Budget({ group, name, ownBytes: () => bytes, clock, logger }, state);
+/** Whether an error already says that the server has stopped, and why. */
+function isFault(cause: unknown): cause is GrpError {
+  return cause instanceof GrpError && (cause.code === 'RAFT_STOPPED' || needsOtherCode(cause));
 }
 
-/** `propose` and `read` of a server. */
-function requestsOf<Command, Answer, Query>(
-  {
-    id,
-    group = 'raft',
-    stateMachine,
-    codec = jsonCodec,
-    timeoutMs = answerTimeoutMs,
-  }: RaftServerOptions<Command, Answer, Query>,
-  {
-    client,
-    overseer,
-    values,
-    otherGroup,
-    clock,
-    stoppedError,
-  }: Parts<Command, Answer, Query> & { readonly clock: Clock; readonly stoppedError: () => GrpError | undefined },
-): Pick<RaftServer<Command, Answer, Query>, 'propose' | 'read'> {
-  const refusal = (): GrpError | undefined => stoppedError() ?? otherGroup();
+async function giveUpVote(server: ManagedServer): Promise<void> {
+  const limits = { clock: server.clock, timedOut: () => new Error('the group has not taken the vote') };
+  // If the time is over, the leader moves the vote when it misses this server.
+  await within({ timeoutMs: leaveMs }, limits, () => server.manager.leave()).catch(() => {});
+}
+
+type Operation = 'notReady' | 'ready' | 'metrics' | 'change' | 'backup' | 'verify' | 'clearAlarm';
+
+/** The functions for operators. */
+function operationsOf<Command, Answer, Query, Result>(
+  options: CheckedOptions<Command, Answer, Query, Result>,
+  { server, network }: Parts<Command, Answer, Query, Result>,
+  { clock, report, stoppedError }: Opening,
+): Pick<RaftServer<Command, Answer, Query, Result>, Operation> {
+  const { id, group } = options;
+  const { check } = server.consistency;
+  const registry = new Registry({ report });
+  addRaftMetrics(registry, () => [server], network);
+  const requireOpen = (): void => {
+    const error = stoppedError();
+    if (error !== undefined) throw error;
+  };
+  const notReady = (): NotReady | undefined => {
+    const isStopped = server.current !== undefined && server.conflict === undefined && server.status() === undefined;
+    if (isStopped || stoppedError() !== undefined) return { code: 'stopping', reason: 'it is closed' };
+    return advisedNotReady(server, options);
+  };
+  const ready = (wait: WaitOptions): Promise<void> => {
+    const timedOut = (): GrpError =>
+      raftError('RAFT_STARTING', { context: { group, reason: notReady()?.reason ?? '' } });
+    return within(wait, { clock, timedOut }, async (signal) => {
+      for (requireOpen(); notReady() !== undefined; requireOpen()) await sleep(clock, readyPollMs, signal);
+    });
+  };
   return {
-    propose(command, given) {
-      const error = refusal();
-      if (error !== undefined) return Promise.reject(error);
-      if (!overseer.versions.isBehind) return client.propose(command, given);
-      return (async () => {
-        const [bytes, how] = [bytesOf(command, codec), checkOptions('raft.propose', given, clientProposeChecks)];
-        if (values.versioned.neededBy(bytes) <= overseer.versions.current) return client.propose(command, given);
-        await overseer.versions.prepare(bytes, { timeoutMs, ...how });
-        const late = refusal();
-        if (late !== undefined) throw late;
-        return client.propose(codec.decode(bytes) as Command, given); // the caller may have changed its object
-      })();
-    },
-    async read(query, given) {
-      const how = checkOptions('raft.read', given, clientReadChecks);
-      if (!stateMachine.query) throw raftError('RAFT_QUERIES_REFUSED', { context: { group } });
-      const error = refusal();
-      if (error !== undefined) throw error;
-      if (how.isStale !== true) return client.read(query, how);
-      how.signal?.throwIfAborted();
-      if (overseer.check.isAside) throw overseer.problem;
-      const result = (): Answer => {
-        if (values.restoring() === undefined) return copyOfResult(values.query(query) as Answer);
-        throw raftError('RAFT_STOPPED', { context: { id, reason: 'it has not restored its snapshot' } });
-      };
-      return resultWithin(
-        (values.restoring()?.then(result) ?? result()) as Answer,
-        { ...how, timeoutMs: how.timeoutMs ?? timeoutMs },
-        clock,
+    notReady,
+    ready: async (given) => ready(checkOptions('raft.ready', given, waitChecks)),
+    metrics: () => registry.metrics(),
+    async change(steps, given) {
+      checkValue('raft.change', 'steps', steps, stepsCheck);
+      const { signal, timeoutMs = options.timeoutMs ?? answerTimeoutMs } = checkOptions(
+        'raft.change',
+        given,
+        waitChecks,
       );
+      requireOpen();
+      if (steps.length === 0) return;
+      const change = { steps: steps.map((step) => ({ ...step })), timeoutMs: Math.ceil(Math.min(timeoutMs, backupMs)) };
+      const limits = { clock, timedOut: () => raftError('RAFT_OUTCOME_UNKNOWN') };
+      const { warning } = await within({ signal }, limits, (ended) =>
+        changeServers(server, change, { isPatient: true, signal: ended }),
+      );
+      if (warning !== undefined)
+        warnThrough(options.logger, 'raft.change', raftError('RAFT_CHANGE_WARNING', { context: { warning } }));
     },
+    async backup(file, given) {
+      checkValue('raft.backup', 'file', file, is.name);
+      const { signal, timeoutMs = backupMs } = checkOptions('raft.backup', given, waitChecks);
+      await ready({ ...defined({ signal }), timeoutMs: Math.min(timeoutMs, options.timeoutMs ?? answerTimeoutMs) });
+      const snapshot = await server.openBackup(timeoutMs, signal);
+      const { index, term, sizeBytes: bytes } = snapshot.info;
+      const at = new Date().toISOString();
+      const written = replaceFile(file, raftBackup({ name: group, nodeName: id, at }, snapshot));
+      await written.catch(fileFailure(file)).finally(() => snapshot.close());
+      return { group, index, term, bytes, at, server: id };
+    },
+    verify: (how) => check.verify(how),
+    clearAlarm: () => check.clear(),
   };
 }
 
@@ -401,35 +403,4 @@ function endProcess(error: GrpError): void {
   queueMicrotask(() => {
     throw error;
   });
-}
-
-/** The port of addresses without one. */
-const defaultPort = 7_950;
-
-/** Looks up the host names in addresses. */
-async function resolve(address: string): Promise<readonly Address[]> {
-  return (await resolveSeeds([address], { defaultPort })).addresses;
-}
-
-/** The options of a client. */
-export interface ConnectRaftOptions extends RaftClientOptions, KeyOptions, Pick<OpenOptions, 'signal'> {}
-
-const connectChecks: OptionChecks<ConnectRaftOptions> = { ...clientChecks, ...keyChecks, signal: is.signal };
-
-/**
- * Creates a client with its own connections. It connects at the first request; `close` ends all connections.
- * @throws GrpError ADDRESS_INVALID, RAFT_SERVERS_MISSING, KEY_SIZE
- * @example
- * const client = connectRaft<{ add: number }, number>({ servers: ['127.0.0.1:7950'] });
- * console.log(await client.propose({ add: 1 }));
- * await client.close();
- */
-export function connectRaft<Command = unknown, Answer = unknown, Query = Command>(
-  options: ConnectRaftOptions,
-): RaftClient<Command, Answer, Query> {
-  const { signal, keys, key, oldHandshake, ...own } = checkOptions('connectRaft', options, connectChecks);
-  signal?.throwIfAborted();
-  const streams = protection('connectRaft', defined({ keys, key, oldHandshake }))(dialStreams());
-  // Released programs get bytes with `codec: undefined`.
-  return new RaftClient({ streams, clock: systemClock(), resolve, ownsStreams: true }, { codec: jsonCodec, ...own });
 }

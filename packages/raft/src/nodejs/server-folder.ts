@@ -1,252 +1,275 @@
-// To which server and which group the folder of `openRaft` belongs.
-import { causeText, GrpError, parseRecord, systemRandom, type Clock, type Disk, type Logger } from '@grp/core';
-import { within } from '@grp/core/edge';
-import { crc32 } from '@grp/core/wire';
-import { newestLevel } from '@grp/storage';
-import { levelMark } from '@grp/storage/node';
-import type { Budget } from '../managed/budget.ts';
-import { raftError } from '../errors.ts';
+// The directory of one server: its log, and the small files beside it. Nodes and programs have the same files and guards,
+// and only their encoding differs.
+import { randomBytes } from 'node:crypto';
+import { readdir, readFile, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
 import {
-  isGroupMemory,
-  isPeerFacts,
-  isPeerQuestion,
-  type GroupMemory,
-  type PeerAnswer,
-} from '../managed/group/facts.ts';
-import { GroupKeeper } from '../managed/group/manager.ts';
-import { hasValidLevels, type LevelFacts, type LevelQuestion } from '../managed/level/rules.ts';
-import type { RaftNetwork } from '../network/network.ts';
-import type { Raft, RaftOptions } from '../server/node.ts';
-import { Overseer, type OverseenState } from '../managed/consistency.ts';
-
-type Folder = Disk & { readonly folder: string };
-
-const ownerFile = 'server.json';
-const groupFile = 'group.json';
-const answerTimeoutMs = 1_000;
-
-interface Owner {
-  readonly id: string;
-  readonly group: string;
-  /** The first voters; empty: this server was added later. Absent until that is decided, and in folders of older releases. */
-  readonly voters?: readonly string[];
-}
-
-const encode = (value: object): Uint8Array => new TextEncoder().encode(JSON.stringify(value));
-
-function checksumOf(value: object): number {
-  const bytes = encode(value);
-  return crc32(bytes, 0, bytes.length);
-}
-
-/** Undefined: the file is damaged. Older releases write no checksum. */
-function decode(bytes: Uint8Array): Record<string, unknown> | undefined {
-  const record = parseRecord(bytes);
-  if (record === undefined) return undefined;
-  const { checksum, ...value } = record;
-  return checksum === undefined || checksum === checksumOf(value) ? value : undefined;
-}
-
-/** @param isComplete false: an older release may add to it, and would keep the checksum */
-async function writeJson(disk: Disk, file: string, value: object, isComplete = true): Promise<void> {
-  const draft = `${file}.new`;
-  const bytes = encode(isComplete ? { ...value, checksum: checksumOf(value) } : value);
-  await disk.write(draft, 0, bytes);
-  await disk.truncate(draft, bytes.length);
-  await disk.sync(draft);
-  await disk.rename(draft, file);
-  await disk.syncDirectory('');
-}
-
-async function readFile(disk: Disk, file: string): Promise<Uint8Array | undefined> {
-  return (await disk.list('')).includes(file) ? disk.read(file, 0, await disk.size(file)) : undefined;
-}
+  GrpError,
+  silentLogger,
+  systemClock,
+  unlessMissing,
+  type Cancel,
+  type Clock,
+  type Disk,
+  type Logger,
+  type Millis,
+} from '@grp/core';
+import { inspectLog, openLog, type Log } from '@grp/storage';
+import { replaceFile } from '@grp/storage/internal';
+import { nodeDisk } from '@grp/storage/node';
+import { isAlarm, type Alarm } from '../managed/check/rules.ts';
+import { isGroupMemory, type GroupMemory } from '../managed/group/facts.ts';
+import type { RaftOptions } from '../server/node.ts';
 
 /**
- * Stores in a folder to which server its log belongs. A server with the log of another one could vote twice.
- * @throws GrpError RAFT_FOLDER_TAKEN, STORAGE_DAMAGED
+ * The identity of a server in its group. It is stored next to the log, so that both are lost together: a server that has
+ * lost its log must not vote again with the same id (Ongaro 2014, §11.7.2).
  */
-export async function claimFolder(disk: Folder, { id, group }: Owner): Promise<Owner> {
-  const bytes = await readFile(disk, ownerFile);
-  if (bytes === undefined) {
-    await writeJson(disk, ownerFile, { id, group }, false);
-    return { id, group };
-  }
-  const owner = decode(bytes) as Owner | undefined;
-  if (owner === undefined) {
-    const message = `The file ${disk.folder}/${ownerFile} is damaged.`;
-    const hint = `If this is the folder of the server ${id}, delete the file. The server then writes it again.`;
-    throw new GrpError({ code: 'STORAGE_DAMAGED', kind: 'failure', message, hint });
-  }
-  if (owner.id === id && owner.group === group) return owner;
-  const context = { folder: disk.folder, owner: owner.id, ownerGroup: owner.group, id };
-  throw raftError('RAFT_FOLDER_TAKEN', { context });
-}
-
-/** A damaged file counts as none, because the other servers have the same data. */
-async function readGroupMemory(disk: Disk): Promise<GroupMemory> {
-  const memory = decode((await readFile(disk, groupFile)) ?? new Uint8Array(0));
-  return isGroupMemory(memory) ? memory : {};
-}
-
-interface Beginning {
-  readonly disk: Disk;
-  readonly owner: Owner;
-  readonly servers: Readonly<Record<string, string>>;
-  /** Whether the log has never been used. */
-  readonly isNew: boolean;
-  readonly clock: Clock;
-  readonly signal: AbortSignal | undefined;
-}
-
-/** Tells the keeper who this server is, and returns its first voters: none if it is new and the group exists. */
-export async function identify(keeper: GroupKeeper, beginning: Beginning): Promise<Pick<RaftOptions, 'bootstrap'>> {
-  const { disk, owner, servers, isNew, clock, signal } = beginning;
-  const names = Object.keys(servers);
-  const mayBeFirst = (): Promise<boolean> => untilAborted(signal, clock, () => keeper.mayBeFirstVoter(names.length));
-  const voters = owner.voters ?? (!isNew || (await mayBeFirst()) ? names : []);
-  await keeper.identify({ id: owner.id }, 'stored', await readGroupMemory(disk));
-  if (owner.voters === undefined) await writeJson(disk, ownerFile, { ...owner, voters });
-  const addresses = Object.fromEntries(Object.entries(servers).filter(([name]) => voters.includes(name)));
-  return voters.length === 0 ? {} : { bootstrap: { voters, addresses } };
-}
-
-/** Waits for `work`, or rejects with the reason of the signal. */
-export function untilAborted<Value>(
-  signal: AbortSignal | undefined,
-  clock: Clock,
-  work: () => Promise<Value>,
-): Promise<Value> {
-  return within({ signal }, { clock, timedOut: () => new Error('there is no time limit') }, work);
-}
-
-/** The error for requests to a server that gives way to another group; undefined: it does not. */
-export function otherGroupError(keeper: GroupKeeper, { folder }: Folder, group: string): GrpError | undefined {
-  const other = keeper.groupId.mayServe() ? undefined : keeper.rival()?.node;
-  return other === undefined ? undefined : raftError('RAFT_OTHER_GROUP', { context: { folder, group, other } });
-}
-
-interface KeeperParts {
+export interface Identity {
   readonly id: string;
+  /** The first voters, even if the list of servers has changed since; undefined: this server waits to be added. */
+  readonly bootstrap: RaftOptions['bootstrap'] | undefined;
+  /** The lineage of a group that was created again from one server or a backup. */
+  readonly lineage?: string | undefined;
+  /** If this server has continued alone: the other servers of its former group. They must stop when they return. */
+  readonly former?: readonly string[] | undefined;
+  /** The lineage of that group, if it had one. */
+  readonly formerLineage?: string | undefined;
+  /** For a fork: the last entry that it has from the original. */
+  readonly forkedAt?: number | undefined;
+}
+
+/** Eight random hexadecimal digits, for a new lineage or the id of a new server. */
+export function randomDigits(): string {
+  return randomBytes(4).toString('hex');
+}
+
+/** The identity of a new server that waits to be added. Its id was never used before. */
+export function newcomer(name: string): Identity {
+  return { id: `${name}.${randomDigits()}`, bootstrap: undefined };
+}
+
+/** How nodes or programs encode the files, and what they tell their operators. */
+export interface FolderFormat {
+  encode(value: object): string;
+  /** Undefined: the text is corrupt. */
+  decode(text: string): Record<string, unknown> | undefined;
+  recordOf(identity: Identity): object;
+  /** Undefined: the server has not begun yet. */
+  identityIn(record: Record<string, unknown>): Identity | undefined;
+  /** The error for a directory with which a server must not start. `lost` says what it has lost. */
+  unusable(problem: string, lost: 'identity' | 'log'): GrpError;
+}
+
+interface FolderParts {
+  readonly path: string;
   readonly group: string;
-  readonly servers: Readonly<Record<string, string>>;
-  readonly disk: Folder;
-  readonly network: RaftNetwork;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly raft: () => Raft | undefined;
-  readonly overseer: Overseer;
-  readonly budget: Budget | undefined;
-  readonly onFault: (error: GrpError) => void;
+  readonly format: FolderFormat;
+  readonly clock?: Clock;
+  readonly logger?: Logger;
 }
 
-/** The overseer of the server's group. */
-export function openOverseer(
-  {
-    id,
-    group,
-    disk,
-    clock,
-    logger,
-    raft,
-  }: Omit<KeeperParts, 'servers' | 'network' | 'onFault' | 'overseer' | 'budget'>,
-  { onError, ...state }: OverseenState & Pick<RaftOptions, 'onError'>,
-  network: () => RaftNetwork,
-): Overseer {
-  return new Overseer(
-    {
-      group: () => ({
-        name: group,
-        wireName: group,
-        get raft() {
-          const opened = raft();
-          if (opened === undefined) throw raftError('RAFT_NOT_STARTED', { context: { id } });
-          return opened;
-        },
-      }),
-      isEmbedded: true,
-      onError,
-      mark: levelMark(disk.folder),
-      async ask(peer, { ask: _ask, group: _group, ...question }, timeoutMs) {
-        const address = network().addressOf(group, peer);
-        return address === undefined ? undefined : ask(network(), address, { group, question }, timeoutMs);
-      },
-      clock,
-      logger,
-    },
-    state,
-  );
-}
+/** Two equal files. If one is corrupt, it is restored from the other. */
+const identityFiles = ['server.json', 'server-copy.json'] as const;
+/** The id of the group, and the lists of its leader. */
+const groupFile = 'group.json';
+/** Exists after replicas have differed. */
+const alarmFile = 'alarm.json';
+const fileBytesMax = 65_536;
+const repairMs: Millis = 10_000;
+/** A disk that has lost a file stays suspect for a day. */
+const suspectMs: Millis = 86_400_000;
 
-async function ask(
-  network: RaftNetwork,
-  to: string,
-  request: object,
-  timeoutMs: number,
-): Promise<PeerAnswer & LevelFacts> {
-  const answer = parseRecord(await network.requests.ask(to, encode(request), timeoutMs));
-  if (answer === undefined || !hasValidLevels(answer) || !isPeerFacts(answer))
-    throw new Error('the answer is not understood');
-  return answer as unknown as PeerAnswer;
-}
+/** The files of one server. The caller holds the lock of the directory. */
+export class ServerFolder {
+  readonly path: string;
+  readonly group: string;
+  readonly #format: FolderFormat;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  #memory: GroupMemory = {};
+  #found: { readonly problem: string; readonly at: Millis } | undefined;
+  /** One write at a time, so that a repair never puts back older content. */
+  #writing: Promise<unknown> = Promise.resolve();
+  #cancelRepair: Cancel = () => {};
 
-/** A keeper that only keeps groups apart. The program changes the servers itself. */
-export function openKeeper({
-  id,
-  group,
-  servers,
-  disk,
-  network,
-  clock,
-  logger,
-  raft,
-  overseer,
-  budget,
-  onFault,
-}: KeeperParts): GroupKeeper {
-  const contacts = Object.entries(servers).flatMap(([name, address]) => (name === id ? [] : address));
-  let members: readonly string[] = [];
-  const told = new Set<string>();
-  let isCopy = false;
-  const keeper: GroupKeeper = new GroupKeeper(
-    {
-      clock,
-      random: systemRandom(),
-      logger,
-      raft,
-      surroundings: () => ({ contacts, members, announced: [] }),
-      ask(to, { from, ...rest }) {
-        const question = { ...rest, from: from && { ...from, ...budget?.facts } };
-        return ask(network, to, { group, question }, answerTimeoutMs);
-      },
-      save: (memory) => writeJson(disk, groupFile, memory),
-      learn: () => {}, // the servers tell each other their addresses when they connect
-      startOver: () => {}, // only servers whose origin is `founded` do
-      onLook() {
-        budget?.look(keeper);
-        if (!isCopy && keeper.conflict()?.cause === 'copy') {
-          isCopy = true;
-          onFault(raftError('RAFT_FOLDER_COPIED', { context: { id, group, folder: disk.folder } }));
-        }
-        members = keeper.servers().flatMap((server) => (server === id ? [] : (network.addressOf(group, server) ?? [])));
-        for (const { node } of keeper.strangers().filter((one) => !told.has(one.node))) {
-          told.add(node);
-          const refusal = otherGroupError(keeper, disk, group);
-          const hint = refusal?.hint ?? `${node} has another group than the folder ${disk.folder}, so it is refused.`;
-          logger.log('warn', 'raft.other-group', { group, server: node, hint });
-        }
-      },
-      onFatal: (cause) => onFault(raftError('RAFT_STOPPED', { context: { id, reason: causeText(cause) }, cause })),
-    },
-    { group, name: id, address: servers[id] ?? '', label: '', hasSeeds: false, voters: undefined },
-  );
-  network.requests.answer = (bytes) => {
-    const { group: asked, question } = parseRecord(bytes) ?? {};
-    if (asked !== group || !isPeerQuestion(question) || !hasValidLevels({ ...question }))
-      throw new Error('that is no question for this server');
-    // Without an id, the peer asks again. It sends no entries until the folder has its mark.
-    const facts = overseer.answer(question as LevelQuestion) ?? { id: null, formatLevel: newestLevel };
-    return encode({ ...keeper.answer(question), ...budget?.facts, ...facts });
-  };
-  return keeper;
+  constructor({ path, group, format, clock = systemClock(), logger = silentLogger }: FolderParts) {
+    this.path = path;
+    this.group = group;
+    this.#format = format;
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** The corruption that was found within the last day. */
+  get damage(): string | undefined {
+    const found = this.#found;
+    return found !== undefined && this.#clock.now() < found.at + suspectMs ? found.problem : undefined;
+  }
+
+  /** The content of `server.json`; undefined: there is none. @throws GrpError if both copies are corrupt */
+  async readRecord(): Promise<Record<string, unknown> | undefined> {
+    const texts = await Promise.all(identityFiles.map((file) => this.#read(file)));
+    const record = texts.map((text) => this.#format.decode(text ?? '')).find((found) => found !== undefined);
+    if (record !== undefined || texts.every((text) => text === undefined)) return record;
+    throw this.#format.unusable(`${identityFiles.join(' and ')} in it are damaged`, 'identity');
+  }
+
+  /** Undefined: the directory contains no server. @throws as `readRecord` */
+  async readIdentity(): Promise<Identity | undefined> {
+    const record = await this.readRecord();
+    return record && this.#format.identityIn(record);
+  }
+
+  /** Writes the copies that are missing or different, and returns their names. */
+  writeIdentity(identity: Identity): Promise<readonly string[]> {
+    return this.#write(identityFiles, this.#format.encode(this.#format.recordOf(identity)));
+  }
+
+  /** Says whose directory this is, before the server has an identity. */
+  async reserve(text: string): Promise<void> {
+    await this.#write([identityFiles[0]], text);
+  }
+
+  /** A corrupt file counts as none, because the other servers have the same data. */
+  async readMemory(): Promise<GroupMemory> {
+    const text = await this.#read(groupFile);
+    const memory = this.#format.decode(text ?? '');
+    if (text !== undefined && !isGroupMemory(memory))
+      this.#logger.log('warn', 'raft.group-file-damaged', { file: join(this.path, groupFile) });
+    this.#memory = isGroupMemory(memory) ? memory : {};
+    return this.#memory;
+  }
+
+  saveMemory(memory: GroupMemory): Promise<void> {
+    return this.#inTurn(async () => {
+      await this.#write([groupFile], this.#format.encode(memory));
+      this.#memory = memory;
+    });
+  }
+
+  /** A corrupt file counts as none, because the other servers tell their alarms. */
+  async readAlarm(): Promise<Alarm | undefined> {
+    const alarm = this.#format.decode((await this.#read(alarmFile)) ?? '');
+    return isAlarm(alarm) ? alarm : undefined;
+  }
+
+  saveAlarm(alarm: Alarm): Promise<void> {
+    return this.#inTurn(async () => void (await this.#write([alarmFile], this.#format.encode(alarm))));
+  }
+
+  /** For a server that begins a new group, which gets its own id. */
+  async forgetGroup(): Promise<void> {
+    await Promise.all([groupFile, alarmFile].map((file) => rm(join(this.path, file), { force: true })));
+  }
+
+  /**
+   * The log is created before the identity, so an identity without a log means that the log was lost.
+   * @throws GrpError then. The server would forget its data, and could vote twice
+   */
+  async requireLog(): Promise<void> {
+    if (await this.#hasLog()) return;
+    throw this.#format.unusable('the files of its folder log are missing', 'log');
+  }
+
+  /** The last entry that the log or its snapshot has, or has had; 0: the log is empty. */
+  async lastIndex(): Promise<number> {
+    if (!(await this.#hasLog())) return 0;
+    const disk = nodeDisk(this.path);
+    const { recovered } = await inspectLog({ disk }).finally(() => disk.close());
+    return Math.max(recovered.lastIndex, recovered.snapshot?.index ?? 0, recovered.commitHint);
+  }
+
+  /** For a directory that names no server: whether its log has data all the same. That is reported as corruption. */
+  async findOrphanedLog(): Promise<boolean> {
+    if ((await this.lastIndex()) === 0) return false;
+    const problem = `The folder ${this.path} has a log, but the files that name its server are missing.`;
+    this.#report(problem, 'This server keeps the log, and writes these files anew. Check who has removed them.');
+    return true;
+  }
+
+  /**
+   * Deletes the identity of a server that belongs to no group and has never stored an entry, a vote or a snapshot. It is
+   * as new as with an empty directory.
+   */
+  async forgetUnused(): Promise<void> {
+    const kept = await this.readIdentity();
+    if (kept === undefined || (kept.bootstrap ?? kept.lineage ?? kept.former) !== undefined) return;
+    await this.requireLog();
+    const { hardState, lastIndex, snapshot, damage } = await this.withLog(async (log) => log.recovered);
+    if ((hardState ?? snapshot ?? damage) === undefined && lastIndex === 0)
+      await Promise.all(identityFiles.map((file) => rm(join(this.path, file), { force: true })));
+  }
+
+  /** Opens the log of a stopped server while `use` runs. @param name of the log's directory */
+  async withLog<Result>(use: (log: Log) => Promise<Result>, name = 'log'): Promise<Result> {
+    const disk = nodeDisk(this.path);
+    try {
+      const log = await openLog({ disk, clock: this.#clock, folder: name, exclusive: false });
+      return await use(log).finally(() => log.close());
+    } finally {
+      disk.close();
+    }
+  }
+
+  /** Until `stop`, writes the files again that are removed or corrupted. @param disk that of the open log */
+  watch(identity: Identity, disk: Disk): void {
+    this.#cancelRepair = this.#clock.wakeAt(this.#clock.now() + repairMs, () => {
+      this.watch(identity, disk);
+      this.#inTurn(() => this.#repair(identity, disk)).catch(() => {}); // the scrubber of the log reports it
+    });
+  }
+
+  /** Resolves when nothing is written any more. */
+  async stop(): Promise<void> {
+    this.#cancelRepair();
+    await this.#writing;
+  }
+
+  async #repair(identity: Identity, disk: Disk): Promise<void> {
+    // This fails if the whole directory was replaced. Then it may belong to another process.
+    await disk.size('log/state').catch((cause: unknown) => {
+      if (!(cause instanceof GrpError) || cause.code !== 'DISK_NOT_FOUND') throw cause;
+    });
+    const memory = this.#memory;
+    const files = [
+      ...(await this.writeIdentity(identity)),
+      ...(memory.groupId === undefined ? [] : await this.#write([groupFile], this.#format.encode(memory))),
+    ];
+    if (files.length > 0)
+      this.#report(`These files were removed or changed: ${files.join(', ')}.`, 'This server has written them again.');
+  }
+
+  #report(problem: string, hint: string): void {
+    this.#found = { problem, at: this.#clock.now() };
+    this.#logger.log('error', 'raft.damage', { group: this.group, problem, hint });
+  }
+
+  async #hasLog(): Promise<boolean> {
+    return ((await readdir(join(this.path, 'log')).catch(unlessMissing)) ?? []).length > 0;
+  }
+
+  /** Undefined: there is no such file. One that is too long is corrupt, and reads as empty. */
+  async #read(name: string): Promise<string | undefined> {
+    const file = join(this.path, name);
+    const found = await stat(file).catch(unlessMissing);
+    return found && (found.size > fileBytesMax ? '' : await readFile(file, 'utf8'));
+  }
+
+  /** Replaces the files that have another content, each atomically, and returns their names. */
+  async #write(names: readonly string[], text: string): Promise<readonly string[]> {
+    const written: string[] = [];
+    for (const name of names) {
+      if ((await this.#read(name)) === text) continue;
+      await replaceFile(join(this.path, name), text);
+      written.push(name);
+    }
+    return written;
+  }
+
+  #inTurn(write: () => Promise<void>): Promise<void> {
+    const done = this.#writing.then(write);
+    this.#writing = done.catch(() => {});
+    return done;
+  }
 }

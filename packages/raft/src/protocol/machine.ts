@@ -37,7 +37,7 @@ export interface RaftStatus {
   readonly committedConfiguration: ConfigurationEntry;
   /**
    * Whether this server has everything that the leader had committed when this server first heard it after its start,
-   * and is not far behind now.
+   * is not far behind now, and knows the voters of its group.
    */
   readonly isCaughtUp: boolean;
   readonly isRecovering: boolean;
@@ -159,6 +159,7 @@ export class RaftMachine implements Machine<Input, Effect> {
 function isCaughtUp(state: RaftState): boolean {
   const { role, leader, commitTerm, term, catchUpIndex, leaderCommit, applied, config } = state;
   if (role === 'leader') return commitTerm === term;
+  if (state.configuration.voters.length === 0) return false;
   if (leader === undefined || catchUpIndex === undefined || leaderCommit === undefined) return false;
   return applied >= catchUpIndex && leaderCommit - applied <= config.caughtUpEntries;
 }

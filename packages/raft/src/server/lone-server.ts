@@ -17,8 +17,8 @@ interface LogUser {
   readonly firstVoters: readonly ServerId[] | undefined;
   /** Whether it knows of other servers. This counts only if the log no longer says who votes. */
   readonly hasPeers: boolean;
-  /** The command that gives up the lost entries, if there is one. */
-  readonly recoverCommand?: string;
+  /** The command of a node that gives up the lost entries. Absent: a program runs the server. */
+  readonly recoverCommand?: string | undefined;
 }
 
 /**
@@ -35,11 +35,12 @@ export async function refuseLoss(found: LogInspection, server: LogUser): Promise
   const hasOthers = (voters ?? firstVoters ?? []).some((voter) => voter !== id);
   if (hasOthers || (voters === undefined && hasPeers)) return;
   const files = (loss.files.length > 0 ? loss.files : ['log']).map((file) => `${folder}/${file}`).join(', ');
-  const giveUp =
-    recoverCommand === undefined || loss.isSnapshotLost
-      ? ''
-      : ` Or go on without these entries; this command shows what is lost, and asks first: ${recoverCommand}`;
-  const hint = `Nothing was changed. Move the folder away and restore a backup.${giveUp}`;
+  const isProgram = recoverCommand === undefined;
+  const how = isProgram
+    ? 'call recoverRaft of @grp/raft/node.'
+    : `this command shows what is lost, and asks first: ${recoverCommand}`;
+  const giveUp = loss.isSnapshotLost ? '' : ` Or go on without these entries; ${how}`;
+  const hint = `Nothing was changed. Move the folder away and restore a backup${isProgram ? ' with restoreRaft' : ''}.${giveUp}`;
   throw lossError('RAFT_DATA_LOST', { context: { files, entries: lossText(loss) }, hint });
 }
 
@@ -70,6 +71,6 @@ const lossError = defineErrors({
   RAFT_DATA_LOST: {
     kind: 'failure',
     message: 'The log is damaged in $files. It has lost $entries, and no other server votes in its group.',
-    hint: 'Nothing was changed. Restore a backup, or give up these entries with "grp raft recover".',
+    hint: 'Nothing was changed. Restore a backup, or give up these entries with "grp raft recover" or recoverRaft.',
   },
 });

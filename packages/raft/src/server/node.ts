@@ -63,6 +63,8 @@ import { lossOf, lossText } from './loss.ts';
 import type { GroupGreeting, RaftNetwork } from '../network/network.ts';
 import { commandHeadBytesMax, PayloadCodec } from '../protocol/payload.ts';
 import { RaftMachine, type RaftStatus } from '../protocol/machine.ts';
+import type { ConfigurationEntry } from '../protocol/configurations.ts';
+import type { Restored } from '../protocol/state.ts';
 import { Replica, type ReadEnded } from './replica.ts';
 import { Scrubber } from './scrubber.ts';
 import { serveClient, type Serving } from './serve-client.ts';
@@ -109,21 +111,25 @@ export interface RaftOptions {
   readonly config?: Partial<RaftConfig>;
   /** Gets errors that no call waits for: of listeners and of snapshots. Default: a process warning. */
   readonly onError?: ((error: GrpError) => void) | undefined;
-  /** For `openRaft` and hosts: the `Overseer` of `@grp/raft/protocol`. */
-  readonly overseer?: Oversight;
-  /** For `openRaft` and hosts: the `Budget` of `@grp/raft/protocol`. */
+  /** For grp's own assembly: the `ReplicaConsistency` of `@grp/raft/protocol`. */
+  readonly overseer?: ReplicaGuard;
+  /** For grp's own assembly: the `Budget` of `@grp/raft/protocol`. */
   readonly budget?: Pick<Budget, 'attach' | 'propose'> | undefined;
 }
 
-/** What a server asks its overseer. */
-export interface Oversight {
+type Join = RaftNetwork['join'];
+
+/** What a server asks the guard of its replica. */
+export interface ReplicaGuard {
   /** Why a client's command must not be stored; undefined: it may be, at once. */
   readonly admit: Serving['admit'];
-  attach(server: OverseenServer): void;
+  attach(server: GuardedServer): void;
+  /** Stands between the server and the network, which it joins with `join`. */
+  join?(options: Parameters<Join>[0], join: Join): ReturnType<Join>;
 }
 
-/** What an overseer tells its server. */
-export interface OverseenServer {
+/** What the guard of a replica tells its server. */
+export interface GuardedServer {
   /** With an error, the server does not lead, and its reads fail with this error. It still stores and votes. */
   standAside(why: GrpError | undefined): void;
   emit(event: RaftEvent): void;
@@ -139,9 +145,9 @@ export type RaftEvent =
   | { readonly type: 'heard'; readonly peer: ServerId; readonly address: string }
   /** Another server has connected for a group whose name is this group's name, `+` and a suffix. */
   | { readonly type: 'called'; readonly group: string }
-  /** The replicas differ. `isAside`: this server therefore answers no reads, and does not lead. */
+  /** The replicas differ. `isAside`: this server is quarantined, so it answers no reads and does not lead. */
   | { readonly type: 'differ'; readonly difference: ReplicaDifference; readonly isAside: boolean }
-  /** The replicas have differed, and are equal again. */
+  /** The alarm has ended: the states are equal again, the odd servers have left, or an operator has cleared it. */
   | { readonly type: 'agree' }
   /** The disk failed, or a bug was found: this server has stopped. */
   | { readonly type: 'fault'; readonly error: GrpError };
@@ -248,7 +254,7 @@ const optionChecks: OptionChecks<RaftOptions> = {
 const proposeChecks: OptionChecks<ProposeOptions> = { ...waitChecks, session: sessionCheck };
 const readChecks: OptionChecks<ReadOptions> = { ...waitChecks, mode: is.oneOf('read-index', 'lease') };
 
-const eventNames: readonly RaftEvent['type'][] = [
+export const eventNames: readonly RaftEvent['type'][] = [
   'role',
   'configuration',
   'applied',
@@ -318,7 +324,7 @@ class RaftNode implements Raft {
   }
 
   async #start(): Promise<void> {
-    const { id, group = 'raft', priority = 0, bootstrap, stateMachine, address } = this.#options;
+    const { id, group = 'raft', priority = 0, bootstrap, stateMachine, address, overseer } = this.#options;
     const { log, network, clock, defer } = this.#ports;
     const payloads = this.#payloads;
     const random = this.#ports.random.fork(`raft:${id}`);
@@ -342,9 +348,11 @@ class RaftNode implements Raft {
       config: this.#config,
       random,
       ...(bootstrap && { bootstrap: { ...bootstrap, outgoing: [], learners: [] } }),
-      ...(restored && { restored }),
+      ...(restored && { restored: withoutOriginal(restored, this.#options.groupId?.forkedAt) }),
     });
-    const peers = network.join({
+    const join: Join = (joining) =>
+      overseer?.join?.(joining, (changed) => network.join(changed)) ?? network.join(joining);
+    const peers = join({
       group,
       groupId: this.#options.groupId,
       self: id,
@@ -380,7 +388,7 @@ class RaftNode implements Raft {
     this.#parts = { replica, storage, scrubber: this.#watchDamage(replica, storage), peers };
     storage.onSpace = (isLow) => replica.setLowOnSpace(isLow);
     storage.onUnsaved = (error) => this.#snapshotFailed(error);
-    this.#attachOverseer(replica);
+    this.#attachGuard(replica);
     replica.start();
   }
 
@@ -394,7 +402,7 @@ class RaftNode implements Raft {
     });
   }
 
-  #attachOverseer(replica: Replica): void {
+  #attachGuard(replica: Replica): void {
     this.#options.overseer?.attach({
       standAside: (why) => {
         this.#asideFor = why;
@@ -573,7 +581,12 @@ class RaftNode implements Raft {
     budget?.attach({ id, replica, isSettled: (command) => sessioned.isSettled(command) });
     const mayServe = (): boolean => this.#endedFor === undefined && groupId?.mayServe() !== false;
     const { logger } = this.#ports;
-    const mayRead = (): boolean => this.#asideFor === undefined && !this.#isRestoring;
+    let hasGroup = false;
+    // A server that waits to be added has an empty state, which is not even an old state of its group.
+    const mayRead = (): boolean =>
+      this.#asideFor === undefined &&
+      !this.#isRestoring &&
+      (hasGroup ||= replica.status().configuration.voters.length > 0);
     const admit = this.#options.overseer?.admit;
     return {
       id,
@@ -645,6 +658,15 @@ class RaftNode implements Raft {
   }
 }
 
+/** A fork must not connect to the group from which it was copied. Its leader stores the addresses of its own servers. */
+function withoutOriginal(restored: Restored, forkedAt: LogIndex | undefined): Restored {
+  if (forkedAt === undefined) return restored;
+  const forget = <Entry extends ConfigurationEntry>(entry: Entry): Entry =>
+    entry.index > forkedAt ? entry : { ...entry, configuration: { ...entry.configuration, addresses: {} } };
+  const { snapshot, configurations } = restored;
+  return { ...restored, snapshot: snapshot && forget(snapshot), configurations: configurations.map(forget) };
+}
+
 const fullDiskHint =
   'Nothing was changed. Its disk is full, so it cannot lead. Free some space, and it goes on by itself.';
 
@@ -678,18 +700,4 @@ const refusals = {
 
 function hasOwnCode(reason: string): reason is keyof typeof refusals {
   return Object.hasOwn(refusals, reason);
-}
-
-/**
- * The steps that store new addresses of servers in the configuration, so that servers that were not running find them.
- */
-export function movedSteps(
-  configuration: Configuration,
-  running: readonly { readonly id: ServerId; readonly address: string }[],
-): readonly MembershipStep[] {
-  if (configuration.outgoing.length > 0) return [];
-  const { voters, learners, addresses } = configuration;
-  return running
-    .filter(({ id, address }) => (voters.includes(id) || learners.includes(id)) && addresses[id] !== address)
-    .map(({ id, address }) => ({ type: voters.includes(id) ? 'add-voter' : 'add-learner', id, address }));
 }

@@ -14,6 +14,8 @@ const readBytes = 1_048_576;
 export interface SnapshotBeginning {
   /** The first and only voter. */
   readonly id: ServerId;
+  /** Its address for other servers (default: the log has none). */
+  readonly address?: string | undefined;
   /** The last entry of the old log that the snapshot contains. The new log continues after it. */
   readonly position: LogPosition;
   /** The content of a snapshot from a server of the old group. */
@@ -26,24 +28,26 @@ export interface SnapshotBeginning {
  * the group must differ from that of the old group, because their logs must not be mixed.
  * @throws GrpError RAFT_LOG_TAKEN, and errors of the content and the disk
  */
-export async function beginFromSnapshot(
-  log: Log,
-  { id, position, content, random = systemRandom() }: SnapshotBeginning,
-): Promise<void> {
+export async function beginFromSnapshot(log: Log, beginning: SnapshotBeginning): Promise<void> {
+  const { random = systemRandom() } = beginning;
   const { storage, restored } = await openRaftStorage(log, { payloads: new PayloadCodec(), random });
   try {
     if (restored !== undefined) throw offlineError('RAFT_LOG_TAKEN', { context: { index: log.recovered.lastIndex } });
-    await replaceBySnapshot(storage, { id, position, content }, 1);
+    await replaceBySnapshot(storage, beginning, 1);
   } finally {
     storage.close();
   }
 }
 
 /** @param number of the write to the storage, from 1 */
-async function replaceBySnapshot(storage: LogStorage, { id, position, content }: SnapshotBeginning, number: number) {
+async function replaceBySnapshot(
+  storage: LogStorage,
+  { id, address, position, content }: SnapshotBeginning,
+  number: number,
+) {
   const { index: commit, term } = position;
   await new Promise<void>((resolve, reject) =>
-    storage.saveSnapshot({ ...position, configuration: only(id) }, watched(content, reject), (saved, bug) => {
+    storage.saveSnapshot({ ...position, configuration: only(id, address) }, watched(content, reject), (saved, bug) => {
       if (saved === undefined) reject(bug instanceof Error ? bug : offlineError('RAFT_SNAPSHOT_UNSAVED'));
       else resolve();
     }),
@@ -55,6 +59,10 @@ async function replaceBySnapshot(storage: LogStorage, { id, position, content }:
 export interface Survivor {
   /** The id that this log's server has. */
   readonly id: ServerId;
+  /** Its address for other servers (default: the log has none). */
+  readonly address?: string | undefined;
+  /** So many indexes are left out, because the old group may have used them. This needs a snapshot (default 0). */
+  readonly skippedCount?: number | undefined;
   /** Receives all entries of the log. If it throws an error, the server cannot continue. */
   readonly stateMachine: StateMachine;
   /**
@@ -89,7 +97,7 @@ export interface Survival {
  * @throws GrpError RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE, and what the state machine throws
  */
 export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival> {
-  const { id, stateMachine, prepare, rewrite, random = systemRandom() } = survivor;
+  const { id, address, skippedCount = 0, stateMachine, prepare, rewrite, random = systemRandom() } = survivor;
   const { recovered } = log;
   const { storage, restored, snapshot } = await openRaftStorage(log, { payloads: new PayloadCodec(), random });
   try {
@@ -116,12 +124,12 @@ export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival>
     const commands = (await prepare?.(survival)) ?? [];
     if (loss === undefined && (damage.log || damage.hardState)) storage.recovered();
     const added: Payload[] = [
-      { type: 'configuration', configuration: only(id) },
+      { type: 'configuration', configuration: only(id, address) },
       ...commands.map((command) => ({ type: 'command', session: 0, sequence: 0, acknowledged: 0, command }) as const),
     ];
     const entries = added.map((payload, at) => ({ index: last.index + 1 + at, term, payload }));
     const { commit } = restored;
-    if (rewrite === undefined && loss === undefined) {
+    if (rewrite === undefined && loss === undefined && skippedCount === 0) {
       await persisted(storage, { number: 1, entries, hardState: { term, vote: undefined }, commit });
       return survival;
     }
@@ -130,8 +138,8 @@ export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival>
     // Only the snapshot makes this server the only voter, so it never runs alone with the state as it was.
     await persisted(storage, { number: 1, entries: [], hardState: { term, vote: undefined }, commit });
     // The indexes of lost entries are not used again, because clients may know them.
-    const position = { index: Math.max(last.index, loss?.to ?? 0) + entries.length, term };
-    await replaceBySnapshot(storage, { id, position, content: machine.snapshot() }, 2);
+    const position = { index: Math.max(last.index, loss?.to ?? 0) + entries.length + skippedCount, term };
+    await replaceBySnapshot(storage, { id, address, position, content: machine.snapshot() }, 2);
     if (loss === undefined) return survival;
     storage.recovered();
     await persisted(storage, { number: 3, entries: [], commit: position.index });
@@ -157,12 +165,12 @@ async function* watched(content: SnapshotPieces, onFailed: (cause: unknown) => v
   }
 }
 
-function only(id: ServerId): Configuration {
-  return { voters: [id], outgoing: [], learners: [], addresses: {} };
+function only(id: ServerId, address: string | undefined): Configuration {
+  return { voters: [id], outgoing: [], learners: [], addresses: address === undefined ? {} : { [id]: address } };
 }
 
 /** Errors of the functions that create a new group from the log of a stopped server. */
-const offlineError = defineErrors({
+export const offlineError = defineErrors({
   RAFT_LOG_TAKEN: {
     kind: 'conflict',
     message: 'The folder already contains a log with $index entries.',

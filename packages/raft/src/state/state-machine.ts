@@ -393,15 +393,18 @@ export class RecordReader {
   }
 }
 
-/** A state machine whose commands, answers and state are values. It must be deterministic. */
-export interface TypedStateMachine<Command = unknown, Answer = unknown, Query = Command> {
+/**
+ * A state machine whose commands, answers and state are values. It must be deterministic. `apply` returns an `Answer`, and
+ * `query` a `Result`.
+ */
+export interface TypedStateMachine<Command = unknown, Answer = unknown, Query = Command, Result = Answer> {
   /**
    * Applies a command and returns the answer. If it throws an error, the proposal fails with RAFT_COMMAND_REFUSED, and
    * the group continues. So check the command before you change the state.
    */
   apply(command: Command, index: LogIndex): Answer;
   /** Answers `RaftClient.read` without changing the state. */
-  query?(query: Query): Answer;
+  query?(query: Query): Result;
   /** Returns the whole state, as a value for `restore`. If it fails, the log stays, and `onError` gets the error. */
   snapshot(): unknown;
   /** Replaces the state by one that `snapshot` returned. If it returns a promise, the server waits for it. */
@@ -409,7 +412,7 @@ export interface TypedStateMachine<Command = unknown, Answer = unknown, Query = 
 }
 
 /** A `TypedStateMachine` for `openRaft`, which can also have versions and a state in parts. */
-export interface VersionedStateMachine<Command = unknown, Answer = unknown, Query = Command> {
+export interface VersionedStateMachine<Command = unknown, Answer = unknown, Query = Command, Result = Answer> {
   /**
    * The newest version that this code knows, from 1. With it, the functions get the group's version as their last
    * argument, and a server whose state differs from the majority's stops answering reads.
@@ -425,7 +428,7 @@ export interface VersionedStateMachine<Command = unknown, Answer = unknown, Quer
    */
   apply(command: Command, index: LogIndex, version: number): Answer;
   /** Answers `RaftClient.read` without changing the state. */
-  query?(query: Query, version: number): Answer;
+  query?(query: Query, version: number): Result;
   /**
    * Returns the whole state, as a value for `restore`. If it fails, the log stays, and `onError` gets the error. A
    * generator can yield a large state in parts, which are read while later commands are applied.

@@ -57,8 +57,8 @@ const decoder = new TextDecoder();
  * `Set` or `bigint` with `jsonCodec`; here, such a snapshot fails.
  * @throws GrpError ARGUMENT_INVALID
  */
-export function typedStateMachine<Command, Answer, Query = Command>(
-  machine: TypedStateMachine<Command, Answer, Query>,
+export function typedStateMachine<Command, Answer, Query = Command, Result = Answer>(
+  machine: TypedStateMachine<Command, Answer, Query, Result>,
   codec: Codec,
 ): StateMachine {
   checkMachine('typedStateMachine', 'machine', machine);
@@ -69,13 +69,13 @@ export function typedStateMachine<Command, Answer, Query = Command>(
 }
 
 /** A state machine for values, as the parts of a server need it. */
-export interface ValueMachine<Answer = unknown, Query = unknown> {
+export interface ValueMachine<Result = unknown, Query = unknown> {
   readonly stateMachine: StateMachine;
   readonly leveled: LeveledState;
   readonly versioned: VersionedState;
   readonly checked: CheckedState;
   /** Calls `query` of the machine. */
-  readonly query: (query: Query) => Answer | undefined;
+  readonly query: (query: Query) => Result | undefined;
   /** Resolves when the state is whole again, or at `stopWaiting`; undefined: it is whole. */
   readonly restoring: () => Promise<void> | undefined;
   /** Call it when the server has stopped, because a restore may then never end. */
@@ -86,11 +86,11 @@ const versionCheck = is.whole({ min: 1, max: versionMax });
 /** The digests of outcomes without an answer. The text of an error may change from one deployment to the next. */
 const outcomes = { none: 0, refused: 1, lost: 2, unknown: 3 } as const;
 
-/** As `typedStateMachine`, for a group with an `Overseer`. */
-export function valueMachine<Command, Answer, Query>(
-  machine: VersionedStateMachine<Command, Answer, Query>,
+/** As `typedStateMachine`, for a group with a `ReplicaConsistency`. */
+export function valueMachine<Command, Answer, Query, Result>(
+  machine: VersionedStateMachine<Command, Answer, Query, Result>,
   options: ValueMachineOptions,
-): ValueMachine<Answer, Query> {
+): ValueMachine<Result, Query> {
   const { codec, report, answers = markedAnswers, levels } = options;
   const isJson = codec === jsonCodec;
   const encode = isJson ? lenientJson(report) : (value: unknown) => encoded(value, codec);
@@ -102,7 +102,7 @@ export function valueMachine<Command, Answer, Query>(
   const told = (): number => (declared === undefined ? undefined : numbers.version) as number;
   const neededBy = (command: Command): number => (declared === undefined ? 1 : (machine.versionOf?.(command) ?? 1));
   const state = (): unknown => callNow('snapshot', () => machine.snapshot(told()));
-  const query = (asked: Query): Answer | undefined => machine.query?.(asked, told());
+  const query = (asked: Query): Result | undefined => machine.query?.(asked, told());
   const snapshots = new ValueSnapshots(
     numbers,
     { ...options, restore: (saved) => machine.restore(saved, told()) },
@@ -163,7 +163,7 @@ interface CommandPorts<Command> extends ValueMachineOptions {
 
 /** Applies the program's commands, and keeps the last outcome. */
 function commandsOf<Command, Answer, Query>(
-  machine: VersionedStateMachine<Command, Answer, Query>,
+  machine: VersionedStateMachine<Command, Answer, Query, unknown>,
   { codec, answers, encode, neededBy, told, numbers }: CommandPorts<Command>,
 ) {
   /** Undefined: the last command has the answer `lastAnswer`. */

@@ -10,14 +10,15 @@ import {
   type StateMemory,
   type VersionedStateMachine,
 } from '../../src/index.ts';
+import type { Alarm } from '../../src/managed/check/rules.ts';
+import { RaftNetwork } from '../../src/network/network.ts';
 import {
   Budget,
   budgetOf,
-  JoiningNetwork,
-  Overseer,
+  ReplicaConsistency,
   sizedValues,
   valueMachine,
-  type OverseenState,
+  type ConsistentState,
 } from '../../src/protocol.ts';
 
 const port = 7_950;
@@ -29,12 +30,12 @@ export type Code = (
 ) => VersionedStateMachine<never, unknown, never> & { readonly memory?: StateMemory<never> };
 
 /** A state machine for bytes, as a role of grp has it. */
-export type StoreCode = (host: Host) => OverseenState & { readonly stateMachine: StateMachine };
+export type StoreCode = (host: Host) => ConsistentState & { readonly stateMachine: StateMachine };
 
 interface Server {
   /** Only of `Code`. */
   readonly machine: ReturnType<Code>;
-  readonly overseer: Overseer;
+  readonly overseer: ReplicaConsistency;
   readonly budget: Budget | undefined;
   raft?: Raft;
   fault?: unknown;
@@ -52,6 +53,7 @@ export class Deployment {
   readonly budgets = new Map<string, number>();
   readonly #code = new Map<string, Code | StoreCode>();
   readonly #marks = new Map<string, number>();
+  readonly #alarms = new Map<string, Alarm>();
 
   constructor(seed: number, code: Code | StoreCode) {
     const world = createWorld<Server>({ seed, nodes: [], start: (host) => this.#start(host) });
@@ -116,21 +118,21 @@ export class Deployment {
     const onError = (error: GrpError): void => void this.errors.push(error);
     const levels = () => overseer.level;
     const values = 'stateMachine' in made ? made : valueMachine(made, { codec: jsonCodec, report: onError, levels });
-    const network = new JoiningNetwork({ streams: host.streams(port), clock, logger }, (joining, join) =>
-      overseer.join(joining, join),
-    );
-    const ports: ConstructorParameters<typeof Overseer>[0] = {
+    const network = new RaftNetwork({ streams: host.streams(port), clock, logger });
+    const ports: ConstructorParameters<typeof ReplicaConsistency>[0] = {
       group: () => ({ name: 'raft', wireName: 'raft', raft: server.raft as Raft }),
       mark: { read: () => this.#marks.get(id) ?? 1, write: (to) => this.#marks.set(id, to), remove() {} },
       ask: async (peer, question, ms) =>
         jsonCodec.decode(
           await network.requests.ask(this.world.address(peer, port), jsonCodec.encode(question), ms),
         ) as never,
+      saveAlarm: async (alarm) => void this.#alarms.set(id, alarm),
       clock,
       logger,
       onError,
     };
-    const overseer: Overseer = new Overseer(ports, values);
+    const overseer: ReplicaConsistency = new ReplicaConsistency(ports, values);
+    overseer.check.resume(this.#alarms.get(id));
     const machine = made as Server['machine'];
     const budget = this.#budget(host, machine.memory, onError);
     const server: Server = { machine, overseer, budget };

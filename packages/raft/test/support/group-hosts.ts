@@ -10,7 +10,7 @@ import {
   forkedMemory,
   Founding,
   goOnAlone,
-  GroupKeeper,
+  GroupManager,
   SessionedStateMachine,
   votersMax,
   votersMin,
@@ -55,7 +55,7 @@ export interface Mistakes {
 }
 
 export interface GroupHost {
-  readonly keeper: GroupKeeper;
+  readonly keeper: GroupManager;
   readonly disk: Host['disk'];
   /** The applied commands. */
   commands: string[];
@@ -310,7 +310,7 @@ export class Platform {
       app.raft = raft;
       keeper.notice();
     };
-    const keeper: GroupKeeper = new GroupKeeper(
+    const keeper: GroupManager = new GroupManager(
       {
         clock,
         random: random.fork('keeper'),
@@ -333,7 +333,7 @@ export class Platform {
           told.set(`${wireName} ${id}`, learned);
         },
         startOver: () => reopen(newcomer(), 'new'),
-        onLook: () => {
+        onPoll: () => {
           if (mistakes.ignoresOriginal !== true && keeper.conflict()?.isFinal === true) app.raft?.stop().catch(fail);
         },
         onFatal: fail,

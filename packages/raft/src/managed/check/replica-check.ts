@@ -6,6 +6,7 @@ import { raftError } from '../../errors.ts';
 import type { GroupLevel } from '../level/group-level.ts';
 import { levelEntry, levelInEntry } from '../level/rules.ts';
 import type { Raft } from '../../server/node.ts';
+import { allServers } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import type { LogIndex, ServerId } from '../../protocol/types.ts';
@@ -14,8 +15,8 @@ import {
   checkScheme,
   isOpen,
   judge,
-  serversOf,
   sparesOf,
+  type Alarm,
   type CheckAnswer,
   type CheckedState,
   type CheckQuestion,
@@ -36,6 +37,8 @@ interface CheckPorts {
   readonly ask: (id: ServerId, question: CheckQuestion) => Promise<CheckAnswer | 'unable' | undefined>;
   /** `difference` or `isAside` has changed. */
   readonly onChange: () => void;
+  /** Stores the alarm for `resume`. Never rejects. */
+  readonly save: (alarm: Alarm) => Promise<void>;
   readonly clock: Clock;
 }
 
@@ -68,6 +71,8 @@ export class ReplicaCheck {
   #equalAt: LogIndex = 0;
   #difference: ReplicaDifference | undefined;
   #isAside = false;
+  #cleared: LogIndex = 0;
+  #saving: Promise<void> = Promise.resolve();
   /** Undefined: the server does not run. */
   #cancelRound: Cancel | undefined;
 
@@ -79,7 +84,7 @@ export class ReplicaCheck {
     return this.#difference;
   }
 
-  /** Whether this server must neither answer reads nor lead. */
+  /** Whether this server is quarantined: it must neither answer reads nor lead. */
   get isAside(): boolean {
     return this.#isAside;
   }
@@ -103,6 +108,24 @@ export class ReplicaCheck {
     };
   }
 
+  /** Continues with what `save` has stored last. Call it before the log is opened. */
+  resume(alarm: Alarm | undefined): void {
+    this.#difference = alarm?.difference;
+    this.#isAside = alarm?.isAside === true && this.#ports.state.isStrict;
+    this.#cleared = alarm?.cleared ?? 0;
+  }
+
+  /**
+   * Ends the alarm on all servers; one that is down learns it when it returns. A later difference raises a new alarm.
+   * @throws GrpError RAFT_NO_LEADER
+   */
+  async clear(): Promise<void> {
+    const { id: self, leader, commitIndex, configuration } = this.#ports.raft().status();
+    if (leader === undefined) throw raftError('RAFT_NO_LEADER', { context: { id: self } });
+    this.#clearThrough(Math.max(commitIndex, this.#difference?.index ?? 0));
+    await Promise.all([this.#saving, ...allServers(configuration).map(async (id) => id !== self && this.#ask(id, {}))]);
+  }
+
   start(): void {
     this.#mark = { index: 0, at: this.#ports.clock.now(), isJudged: true };
     this.#nextRound();
@@ -116,16 +139,18 @@ export class ReplicaCheck {
     this.#compared.clear();
   }
 
-  answer({ term, leader, outcomes, state, begin }: CheckQuestion): CheckAnswer {
+  answer({ term, leader, outcomes, state, begin, cleared }: CheckQuestion): CheckAnswer {
     const status = this.#status();
-    const isAside = this.#isAside;
-    if (status?.leader === undefined || status.leader !== leader || status.term !== term) return { isAside };
+    if (status?.leader === undefined || status.leader !== leader || status.term !== term)
+      return { isAside: this.#isAside };
+    this.#clearThrough(cleared);
     if (begin === true && status.role === 'leader') this.#begin(status).catch(() => {}); // the peer asks again
     return {
-      isAside,
+      isAside: this.#isAside,
       applied: status.appliedIndex,
       ...defined({
         difference: this.#difference,
+        cleared: this.#cleared || undefined,
         outcomes: outcomes && this.#outcomes.within(outcomes),
         state: state?.version === this.#ports.version ? this.#stateAt(state.index, status) : undefined,
       }),
@@ -152,7 +177,7 @@ export class ReplicaCheck {
       const digests = isBegun ? await this.#compareStates(index) : undefined;
       if (digests !== undefined) {
         againUntil = Math.min(againUntil, clock.now() + againMs);
-        const isWhole = digests.size === serversOf(status.configuration).length;
+        const isWhole = digests.size === allServers(status.configuration).length;
         if (isWhole || clock.now() >= againUntil) return this.#verification(index, digests, status);
         continue;
       }
@@ -169,7 +194,7 @@ export class ReplicaCheck {
   }
 
   #verification(index: LogIndex, digests: ReadonlyMap<ServerId, number>, status: RaftStatus): Verification {
-    const servers = serversOf(status.configuration);
+    const servers = allServers(status.configuration);
     const textOf = (digest: number | undefined): string | null =>
       digest === undefined ? null : (digest >>> 0).toString(16).padStart(8, '0');
     return {
@@ -192,13 +217,18 @@ export class ReplicaCheck {
   async #round(): Promise<void> {
     const { clock, state } = this.#ports;
     const status = this.#ports.raft().status();
-    if (this.#difference !== undefined && !isOpen(this.#difference, status.configuration)) this.#set(undefined, false);
+    const known = this.#difference;
+    if (known !== undefined && status.isCaughtUp && !isOpen(known, status.configuration))
+      this.#clearThrough(known.index);
+    // An operator may have cleared the alarm while this server was away.
+    else if (known !== undefined && status.leader !== undefined && status.role !== 'leader')
+      await this.#ask(status.leader, {});
     if (status.isCaughtUp) await this.#compareOutcomes(status);
     await this.#decideAside(status);
-    if (!status.isCaughtUp || state.digests === undefined || serversOf(status.configuration).length < 2) return;
+    if (!status.isCaughtUp || state.digests === undefined || allServers(status.configuration).length < 2) return;
     const mark = this.#mark;
     if (!mark.isJudged) mark.isJudged = (await this.#compareStates(mark.index)) !== undefined;
-    const isSuspect = this.#difference !== undefined && state.isStrict;
+    const isSuspect = this.#difference?.kind === 'state' && state.isStrict;
     const hasNews = status.role === 'leader' && this.#outcomes.span.through > mark.index;
     const pauseMs = isSuspect || mark.index === 0 ? pausesMs.short : pausesMs.long;
     const isDue = clock.now() >= mark.at + Math.max(pauseMs, pauseFactor * (this.#digest?.tookMs ?? 0));
@@ -234,7 +264,7 @@ export class ReplicaCheck {
     const { through } = this.#outcomes.span;
     if (after !== undefined && after >= through) return Infinity;
     const answer = await this.#ask(id, {
-      outcomes: { after: Math.max(after ?? 0, this.#outcomes.span.after), through },
+      outcomes: { after: Math.max(after ?? 0, this.#cleared, this.#outcomes.span.after), through },
     });
     if (answer === 'unable') this.#compared.set(id, through);
     if (answer === 'unable' || answer?.applied === undefined) return Infinity;
@@ -272,7 +302,7 @@ export class ReplicaCheck {
     const status = this.#ports.raft().status();
     const own = this.#stateAt(index, status);
     if (own === 'pending') return undefined;
-    const servers = serversOf(status.configuration);
+    const servers = allServers(status.configuration);
     const state = { index, version: this.#ports.version };
     const found = await Promise.all(
       servers.map(async (id) => [id, id === status.id ? own : (await this.#askAble(id, { state }))?.state] as const),
@@ -285,7 +315,8 @@ export class ReplicaCheck {
     const isEqual = new Set(digests.values()).size === 1 && needed.every((id) => digests.has(id));
     if (isEqual && index > Math.max(this.#equalAt, known?.index ?? 0)) {
       this.#equalAt = index;
-      this.#set(undefined, false);
+      // If outcomes differ, the cause may be a field that the snapshot forgets. Then equal snapshots prove nothing.
+      if (known?.kind === 'state') this.#set(undefined, false);
     }
     return digests;
   }
@@ -299,19 +330,35 @@ export class ReplicaCheck {
     const { id: self, configuration } = this.#ports.raft().status();
     const known = this.#difference;
     const verdict = judge(digests, configuration, known?.odd ?? []);
-    if (verdict === undefined || found.index <= this.#equalAt) return;
+    if (verdict === undefined || this.#isSettled(found)) return;
     if (known !== undefined && verdict.odd.every((id) => known.odd.includes(id))) return;
     const odd = [...new Set([...(known?.odd ?? []), ...verdict.odd])];
-    this.#set({ ...found, sides: verdict.sides, odd }, this.#isAside || this.#isOdd(verdict, self));
+    const kind = known?.kind === 'outcome' ? known.kind : found.kind;
+    this.#set({ ...found, kind, sides: verdict.sides, odd }, this.#isAside || this.#isOdd(verdict, self));
   }
 
   /** Takes over what a peer has found, for example before this server was started again. */
   #adopt(told: ReplicaDifference | undefined, self: ServerId): void {
     const known = this.#difference;
-    if (told === undefined || told.index <= this.#equalAt) return;
+    if (told === undefined || this.#isSettled(told)) return;
     if (!isOpen(told, this.#ports.raft().status().configuration)) return;
     if (known === undefined || (known.odd.length === 0 && told.odd.length > 0))
       this.#set(told, this.#isOdd(told, self));
+  }
+
+  #isSettled({ kind, index }: Pick<ReplicaDifference, 'kind' | 'index'>): boolean {
+    return index <= this.#cleared || (kind === 'state' && index <= this.#equalAt);
+  }
+
+  #clearThrough(index: LogIndex = 0): void {
+    if (index <= this.#cleared || this.#cancelRound === undefined) return;
+    this.#cleared = index;
+    if (this.#difference !== undefined && this.#isSettled(this.#difference)) this.#set(undefined, false);
+    else this.#save();
+  }
+
+  #save(): void {
+    this.#saving = this.#ports.save({ difference: this.#difference, isAside: this.#isAside, cleared: this.#cleared });
   }
 
   #isOdd({ odd }: Pick<ReplicaDifference, 'odd'>, self: ServerId): boolean {
@@ -333,6 +380,7 @@ export class ReplicaCheck {
     if (this.#cancelRound === undefined || (difference === this.#difference && isAside === this.#isAside)) return;
     this.#difference = difference;
     this.#isAside = isAside;
+    this.#save();
     this.#ports.onChange();
   }
 
@@ -361,7 +409,10 @@ export class ReplicaCheck {
 
   async #ask(id: ServerId, asked: Asked): Promise<CheckAnswer | 'unable' | undefined> {
     const { term, leader = null } = this.#ports.raft().status();
-    return this.#ports.ask(id, { scheme: checkScheme, term, leader, ...asked });
+    const cleared = defined({ cleared: this.#cleared || undefined });
+    const answer = await this.#ports.ask(id, { scheme: checkScheme, term, leader, ...cleared, ...asked });
+    if (answer !== 'unable') this.#clearThrough(answer?.cleared);
+    return answer;
   }
 
   async #askAble(id: ServerId, asked: Asked): Promise<CheckAnswer | undefined> {

@@ -1,11 +1,13 @@
 // What servers tell each other to compare their replicas, and what follows from the digests. See PROTOCOL.md.
 import { isRecord } from '@grp/core';
+import { allServers } from '../../protocol/configurations.ts';
 import type { Configuration, LogIndex, ServerId, Term } from '../../protocol/types.ts';
+import { isOptional, isWhole } from '../shapes.ts';
 import type { Span } from './outcomes.ts';
 
 /** The part of a state machine by which replicas are compared. Digests must not depend on the last snapshot. */
 export interface CheckedState {
-  /** A server that differs from the majority stands aside. Otherwise, there is only a warning. */
+  /** A server that differs from the majority is quarantined. Otherwise, there is only a warning. */
   readonly isStrict: boolean;
   /** The digest of the last command's outcome (default: that of the answer's bytes). */
   readonly outcome?: () => number;
@@ -34,6 +36,14 @@ export interface ReplicaDifference {
   readonly odd: readonly ServerId[];
 }
 
+/** What a server stores about differences, so that a restart ends no alarm. */
+export interface Alarm {
+  readonly difference?: ReplicaDifference | undefined;
+  readonly isAside: boolean;
+  /** Differences up to this entry are settled: an operator has cleared them, or the odd servers have left. */
+  readonly cleared: LogIndex;
+}
+
 /** The result of a comparison of the whole state. */
 export interface Verification {
   /** The states after this entry were compared. */
@@ -60,6 +70,8 @@ export interface CheckQuestion {
   readonly state?: { readonly index: LogIndex; readonly version: number };
   /** For the leader: begin a comparison of the states. */
   readonly begin?: boolean;
+  /** As in `Alarm`. */
+  readonly cleared?: LogIndex;
 }
 
 /** The answer. Servers of older releases, or with another scheme, give none. */
@@ -68,6 +80,8 @@ export interface CheckAnswer {
   /** Absent, with all that follows: it does not follow the same leader. */
   readonly applied?: LogIndex;
   readonly difference?: ReplicaDifference;
+  /** As in `Alarm`. */
+  readonly cleared?: LogIndex;
   readonly outcomes?: Span & { readonly digest: number };
   readonly state?: number | 'pending';
 }
@@ -79,7 +93,7 @@ export function sparesOf({ voters }: Configuration): number {
 
 /**
  * Sorts servers by their digests. Undefined: all agree.
- * @param known servers that were found odd before. They are no witnesses, or chance could make each server odd in turn.
+ * @param known servers that were found odd before. They do not count for a majority, or chance could make each server odd in turn.
  */
 export function judge(
   digests: ReadonlyMap<ServerId, number>,
@@ -97,14 +111,9 @@ export function judge(
   return { sides, odd: majority === undefined ? [] : ids.filter((id) => !majority.includes(id)) };
 }
 
-/** All servers of a group. */
-export function serversOf({ voters, outgoing, learners }: Configuration): readonly ServerId[] {
-  return [...new Set([...voters, ...outgoing, ...learners])];
-}
-
 /** False: only servers that agree are left in the group. */
 export function isOpen({ sides }: ReplicaDifference, configuration: Configuration): boolean {
-  const servers = serversOf(configuration);
+  const servers = allServers(configuration);
   return sides.filter((side) => side.some((id) => servers.includes(id))).length > 1;
 }
 
@@ -119,7 +128,6 @@ export function differenceText({ kind, index, since, sides, odd }: ReplicaDiffer
   return `${what} (one result on ${results}), and ${verdict}`;
 }
 
-const isWhole = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
 const isSpan = (value: unknown): value is Record<string, unknown> =>
   isRecord(value) && isWhole(value['after']) && isWhole(value['through']);
 const isIds = (value: unknown): boolean => Array.isArray(value) && value.every((id) => typeof id === 'string');
@@ -127,8 +135,9 @@ const isIds = (value: unknown): boolean => Array.isArray(value) && value.every((
 /** Whether a value from the network is a question that this release answers. */
 export function isCheckQuestion(value: unknown): value is CheckQuestion {
   if (!isRecord(value) || value['scheme'] !== checkScheme) return false;
-  const { outcomes, state } = value;
+  const { outcomes, state, cleared } = value;
   return (
+    isOptional(cleared, isWhole) &&
     (outcomes === undefined || isSpan(outcomes)) &&
     (state === undefined || (isRecord(state) && isWhole(state['index'])))
   );
@@ -137,13 +146,20 @@ export function isCheckQuestion(value: unknown): value is CheckQuestion {
 /** Whether a value from the network is an answer. */
 export function isCheckAnswer(value: unknown): value is CheckAnswer {
   if (!isRecord(value)) return false;
-  const { applied, difference, outcomes, state } = value;
+  const { applied, cleared, difference, outcomes, state } = value;
   return (
-    (applied === undefined || isWhole(applied)) &&
+    [applied, cleared].every((index) => isOptional(index, isWhole)) &&
     (difference === undefined || isDifference(difference)) &&
     (outcomes === undefined || (isSpan(outcomes) && Number.isInteger(outcomes['digest']))) &&
     (state === undefined || state === 'pending' || Number.isInteger(state))
   );
+}
+
+/** Whether a value from the disk is an alarm. */
+export function isAlarm(value: unknown): value is Alarm {
+  if (!isRecord(value)) return false;
+  const { difference, isAside, cleared } = value;
+  return isOptional(difference, isDifference) && typeof isAside === 'boolean' && isWhole(cleared);
 }
 
 function isDifference(value: unknown): boolean {

@@ -1,8 +1,8 @@
 // What happens when a data folder was copied, so that two servers have the same id.
 //
 // A server that starts at a new address cannot know whether it was moved or copied. So it first asks its old address and
-// the other servers, and takes no part in raft meanwhile. A server of `openRaft` asks at each start, because its log need
-// not have its address. If two servers with one id ever meet, one stops for good.
+// the other servers, and takes no part in raft meanwhile. If an operator changes the servers, it asks at each start, because
+// its log need not have its address. If two servers with one id ever meet, one stops for good.
 import { foundingPatienceMs, nodeOfServer } from '@grp/core';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';

@@ -1,6 +1,7 @@
 // What the servers of a group tell each other about themselves, as JSON on the port of raft.
 import { isRecord } from '@grp/core';
 import type { LogIndex, ServerId } from '../../protocol/types.ts';
+import { isListOf, isOptional, isText, isWhole } from '../shapes.ts';
 
 /** The identity of a group. Two groups with the same name have different ids. */
 export interface GroupId {
@@ -39,7 +40,7 @@ export interface GroupMemory {
   readonly pinned?: LeaderList | undefined;
   /** This server's folder comes from a preview, to which an operator may take it back. */
   readonly isFromPreview?: boolean | undefined;
-  /** This server never serves again. Release 0.1.0 ignores this and the next. */
+  /** This server never serves again. */
   readonly gaveWay?: Replacement | undefined;
   /** The groups from which this one has taken over, as `groupKey` names them. */
   readonly replaced?: readonly string[] | undefined;
@@ -51,7 +52,7 @@ export interface GroupMemory {
  */
 export type Phase = 'starting' | 'looking' | 'new' | 'member';
 
-/** A server's view of its group. */
+/** A server's view of its group. Older releases leave out the optional fields: see `abilitiesOf`. */
 export interface GroupFacts extends GroupMemory {
   readonly phase: Phase;
   /** Nodes with different labels ignore each other. */
@@ -59,27 +60,27 @@ export interface GroupFacts extends GroupMemory {
   /** Set in a group that was created again from one server or from a backup. */
   readonly lineage?: string | undefined;
   readonly lastIndex: LogIndex;
-  /** The last command that it or its leader has applied; 0: the group has no data. Absent in release 0.1.0. */
+  /** The last command that it or its leader has applied; 0: the group has no data. */
   readonly commandIndex?: LogIndex | undefined;
   /** The leader that it follows or is. */
   readonly leader?: ServerId | undefined;
-  /** For how long it has known no leader, at most since its start. Absent in release 0.1.0. */
+  /** For how long it has known no leader, at most since its start. */
   readonly leaderlessMs?: number | undefined;
   /** Its log has another address for it. */
   readonly isMoved?: boolean | undefined;
-  /** The start of a server of `openRaft`, in Unix ms. Nodes and release 0.1.0 do not send this. */
+  /** The start of a server of `openRaft`, in Unix ms. Only servers whose operator changes the group send this. */
   readonly startedAt?: number | undefined;
   readonly isCaughtUp: boolean;
-  /** The index of its newest configuration, or of a later snapshot. Release 0.1.0 does not send this and the next two. */
+  /** The index of its newest configuration, or of a later snapshot. */
   readonly configurationIndex?: LogIndex | undefined;
   readonly isRecovering?: boolean | undefined;
   /** Its disk is full or fails. */
   readonly isFull?: boolean | undefined;
-  /** Its state differs from that of the majority. Release 0.1.0 does not compare states. */
+  /** Its state differs from that of the majority. */
   readonly isAside?: boolean | undefined;
   /** It stops or retires, and wants to give up its vote. */
   readonly isLeaving: boolean;
-  /** Its node was told never to vote. Release 0.1.0 does not send this, and knows no pinned learners. */
+  /** Its node was told never to vote. */
   readonly neverVotes?: boolean | undefined;
   /** Whether it was told to join other nodes. */
   readonly hasSeeds: boolean;
@@ -113,6 +114,8 @@ export interface Verdict {
   readonly isSuperseded?: boolean | undefined;
   /** It is in the configuration. */
   readonly hasYou?: boolean | undefined;
+  /** It is a voter of the configuration. Read it with `countsAsVoter`. */
+  readonly isVoter?: boolean | undefined;
   /** A server with the same id runs at this address. */
   readonly twinAt?: string | undefined;
   /** From the leader: it need not wait for a change of the voters before it stops. */
@@ -140,7 +143,6 @@ export const pinnedMax = 64;
 export const replacedMax = 16;
 /** Addresses of voters in the facts. */
 export const referralsMax = 16;
-const textMax = 300;
 const phases: readonly unknown[] = ['starting', 'looking', 'new', 'member'];
 const idStates: readonly unknown[] = ['founded', 'assigned', 'final'];
 
@@ -166,7 +168,7 @@ export function isGroupMemory(value: unknown): value is GroupMemory {
   return (
     isOptional(groupId, isGroupId) &&
     isOptional(gaveWay, isReplacement) &&
-    isOptional(replaced, (keys) => isTexts(keys, replacedMax)) &&
+    isOptional(replaced, (keys) => isListOf(keys, isText, replacedMax)) &&
     isOptional(removals, (list) => isLeaderList(list, removalsMax)) &&
     isOptional(pinned, (list) => isLeaderList(list, pinnedMax))
   );
@@ -183,7 +185,7 @@ function isGroupFacts(value: unknown): boolean {
       isOptional(count, isWhole),
     ) &&
     [lastIndex, votersMin, runningCount].every(isWhole) &&
-    isTexts(voters, referralsMax) &&
+    isListOf(voters, isText, referralsMax) &&
     isGroupMemory(value)
   );
 }
@@ -199,21 +201,5 @@ function isReplacement(value: unknown): boolean {
 }
 
 function isLeaderList(value: unknown, countMax: number): boolean {
-  return isRecord(value) && isWhole(value['index']) && isTexts(value['ids'], countMax);
-}
-
-function isTexts(value: unknown, countMax: number): boolean {
-  return Array.isArray(value) && value.length <= countMax && value.every(isText);
-}
-
-function isOptional(value: unknown, is: (value: unknown) => boolean): boolean {
-  return value === undefined || is(value);
-}
-
-function isText(value: unknown): value is string {
-  return typeof value === 'string' && value.length > 0 && value.length <= textMax;
-}
-
-function isWhole(value: unknown): boolean {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
+  return isRecord(value) && isWhole(value['index']) && isListOf(value['ids'], isText, countMax);
 }

@@ -3,9 +3,10 @@
 // The id is not in the log, because older releases must be able to apply every entry. Instead, each voter proposes one,
 // and takes the smallest that it hears from another voter. When all voters have stored the same id, it is final.
 // An id never changes and tells the group's age, so a proposal starts as a mere reading of one clock, until it is compared.
-import { foundingPatienceMs, type Millis, type Random } from '@grp/core';
+import { foundingPatienceMs, nodeOfServer, type Millis, type Random } from '@grp/core';
 import { allVoters, majority } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
+import { abilitiesOf, countsAsVoter, hasMutePeer } from '../older-releases.ts';
 import type { GroupFacts, GroupId, GroupMemory, PeerFacts } from './facts.ts';
 import { hasServer, isKnown, knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
 
@@ -68,12 +69,35 @@ export function greetingOf({ groupId }: GroupMemory): string {
 export function admits(state: GroupState, from: ServerId, greeting: string): boolean {
   const { status, memory } = state;
   if (status === undefined) return false;
+  if (mayHaveLostDisk(state) && !hasCleared(state, from)) return false;
   // Nobody can lead a group without its only voter. This holds even before the group has an id.
   const isOnlyVoter = allVoters(status.configuration).join(' ') === status.id;
   if (isOnlyVoter && !hasServer(state, from)) return false;
   const own = greetingOf(memory);
   if (own === '' || greeting === '' || own.slice(1) === greeting.slice(1)) return true;
   return own.startsWith('?') && greeting.startsWith('?');
+}
+
+/** Whether this empty server waits to be added under an id that an earlier disk of its node may have had. */
+function mayHaveLostDisk(state: GroupState): boolean {
+  const id = state.identity?.id ?? '';
+  return phaseOf(state) === 'new' && nodeOfServer(id) === id;
+}
+
+/** Whether this peer has said, as the leader, that this server is no voter. A follower may not know the newest voters. */
+function hasCleared(state: GroupState, id: ServerId): boolean {
+  const peer = peerOf(state, id);
+  if (peer === undefined) return hasMutePeer(state);
+  const { verdict } = peer;
+  if (verdict === undefined || countsAsVoter(verdict, state.options.address)) return false;
+  return !abilitiesOf(verdict.view).tellsQuorum || verdict.view?.leader === id;
+}
+
+/** Whether another server counts the id under which this one has asked as a voter. */
+export function isCountedAsVoter(state: GroupState): boolean {
+  return knownPeers(state).some(
+    ({ verdict }) => verdict !== undefined && countsAsVoter(verdict, state.options.address),
+  );
 }
 
 /** Whether a peer is known to hold the log of another group with the same name. */
@@ -172,8 +196,8 @@ const merits: readonly ((a: GroupFacts, b: GroupFacts) => boolean)[] = [
 export function compareGroups(a: GroupFacts, b: GroupFacts): number {
   const one = a.groupId?.value ?? '';
   const other = b.groupId?.value ?? '';
-  // Both sides must reach the same result, and release 0.1.0 knows no merits.
-  const known = a.commandIndex === undefined || b.commandIndex === undefined ? [] : merits;
+  // Both sides must reach the same result.
+  const known = abilitiesOf(a).tellsQuorum && abilitiesOf(b).tellsQuorum ? merits : [];
   return (
     known.reduce((order, has) => order || Number(has(b, a)) - Number(has(a, b)), 0) ||
     b.runningCount - a.runningCount ||
@@ -260,11 +284,12 @@ function agreedId(state: GroupState, own: GroupId): GroupId {
 }
 
 /**
- * Whether this server has begun as a first voter although the group exists: no other server answered when it started.
- * It has stored nothing, so it can still become a new server.
+ * Whether this server has the id of a voter whose disk is lost, or has begun as a first voter although the group exists,
+ * because no other server answered when it started. It has stored nothing, so it can still become a new server.
  */
 export function mustStartOver(state: GroupState): boolean {
   const { groupId: own } = state.memory;
+  if (mayHaveLostDisk(state)) return isCountedAsVoter(state);
   if (own?.state !== 'founded' || state.status?.lastIndex !== 0) return false;
   return invitedMembers(state).some(
     ({ facts: { view } }) => view?.groupId?.state === 'final' && view.groupId.value !== own.value,

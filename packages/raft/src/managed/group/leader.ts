@@ -1,10 +1,12 @@
 // The leader's care for its group: it adds new servers, moves the votes, forgets dead learners, and tells a server that
 // stops when it may go.
 import { nodeOfServer, type Millis } from '@grp/core';
+import { mayGetVote } from '@grp/core/judgement';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
+import { abilitiesOf, hasMutePeer } from '../older-releases.ts';
 import { peerOf } from './identity.ts';
 import { isPinned, neverVotes } from './pinned.ts';
 import { hasServer, isFull, knownPeers, type GroupState, type KnownPeer, type RunningServer } from './state.ts';
@@ -19,7 +21,7 @@ const serversMax = 256;
 
 function isRunning(state: GroupState, status: RaftStatus, id: ServerId): boolean {
   if (id === status.id || peerOf(state, id)?.reach === 'answers') return true;
-  // The oldest release answers no questions.
+  // A mute server answers no questions.
   const follower = status.followers[id];
   return follower !== undefined && follower.mode !== 'probe' && (follower.silentMs ?? 0) < silenceMs;
 }
@@ -43,17 +45,12 @@ function wantsToLeave(state: GroupState, id: ServerId): boolean {
   return id === state.status?.id ? state.leavingSince !== undefined : peerOf(state, id)?.facts.view?.isLeaving === true;
 }
 
-/** Whether a node of the oldest release is near. It answers no questions, so its id is not known. */
-function hasOldestRelease({ peers }: GroupState): boolean {
-  return [...peers.values()].some(({ refusals }) => refusals > 0);
-}
-
 /** Whether a server of the group runs a preview. As leader, it would not take back servers or return their votes. */
 function hasPreview(state: GroupState, status: RaftStatus): boolean {
   return allServers(status.configuration).some((id) => {
     if (id === status.id || !isRunning(state, status, id)) return false;
     const peer = peerOf(state, id);
-    return peer === undefined ? hasOldestRelease(state) : peer.facts.view === undefined;
+    return peer === undefined ? hasMutePeer(state) : !abilitiesOf(peer.facts.view).tellsView;
   });
 }
 
@@ -70,13 +67,14 @@ export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) 
         follower === undefined ||
         (follower.mode === 'replicate' && follower.match >= status.commitIndex - entriesBehindMax);
       const isSelf = id === status.id;
-      const isUnknown = !isSelf && facts === undefined && !hasOldestRelease(state);
+      const isUnknown = !isSelf && facts === undefined && !hasMutePeer(state);
       const isLearner = status.configuration.learners.includes(id);
       return [
         id,
         {
           absentMs: running.includes(id) ? undefined : state.now - (state.absentSince.get(id) ?? state.now),
           isFull: isSelf ? isFull(state) : follower?.isLowOnSpace === true || facts?.view?.isFull === true,
+          isAside: isSelf ? state.surroundings.isAside : facts?.view?.isAside,
           isCaughtUp: isSelf ? status.isCaughtUp : hasLog && facts?.view?.isCaughtUp !== false,
           isLeaving: wantsToLeave(state, id),
           isReplaced: !running.includes(id) && runningNodes.has(nodeOfServer(id)),
@@ -126,7 +124,10 @@ function newServers(state: GroupState, status: RaftStatus): readonly RunningServ
     .map(({ facts: { node, id, peer } }) => ({ name: node, id: id ?? '', address: peer }));
   const isOld = ({ address }: RunningServer): boolean => {
     const peer = state.peers.get(address);
-    return peer !== undefined && (peer.refusals > 0 || (peer.reach === 'answers' && peer.facts?.view === undefined));
+    return (
+      peer !== undefined &&
+      (peer.refusals > 0 || (peer.reach === 'answers' && !abilitiesOf(peer.facts?.view).tellsView))
+    );
   };
   const removed = state.memory.removals?.ids ?? [];
   const wanted = [...asking, ...state.surroundings.announced.filter(isOld)].filter(
@@ -186,9 +187,9 @@ export function mayLeave(state: GroupState, status: RaftStatus, id: ServerId): b
   if (!allVoters(status.configuration).includes(id)) return true;
   if (voteSteps(situation).length > 0) return false;
   const isComing = (learner: ServerId): boolean => {
-    const { absentMs, isLeaving, isCaughtUp, isFull: isStuck } = situation.healthOf(learner);
-    if (isPinned(state, learner) || neverVotes(state, learner)) return false;
-    return absentMs === undefined && !isLeaving && !isCaughtUp && isStuck !== true;
+    const health = situation.healthOf(learner);
+    const isBarred = isPinned(state, learner) || neverVotes(state, learner);
+    return health.absentMs === undefined && !health.isCaughtUp && mayGetVote({ ...health, isBarred });
   };
   return !status.configuration.learners.some(isComing) && newServers(state, status).length === 0;
 }

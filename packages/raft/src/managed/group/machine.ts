@@ -2,6 +2,7 @@ import { nodeOfServer, type Machine, type Millis, type Random, type Wake } from 
 import { allServers, allVoters, majority } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
+import { abilitiesOf, isFromPreview } from '../older-releases.ts';
 import {
   addressesOfOriginal,
   isCheckingMove,
@@ -37,9 +38,9 @@ import {
   type ServerIdentity,
   type Surroundings,
 } from './state.ts';
-import { addressesOfWitnesses, nextReplaced, replacementIn } from './takeover.ts';
+import { voterAddressesOfRivalGroups, nextReplaced, replacementIn } from './takeover.ts';
 
-/** An input of `GroupMachine`. */
+/** An input of `ManagerMachine`. */
 export type GroupInput =
   /** The folder is empty. `listedCount`: a list of so many first voters names this server. */
   | { readonly type: 'look'; readonly listedCount: number | undefined }
@@ -54,7 +55,7 @@ export type GroupInput =
     }
   | { readonly type: 'observed'; readonly status: RaftStatus | undefined; readonly surroundings?: Surroundings }
   | { readonly type: 'asked'; readonly question: PeerQuestion }
-  /** `refused`: the node closes the stream, as the oldest release does. */
+  /** `refused`: the server closes the stream: see `hasMutePeer`. */
   | { readonly type: 'answered'; readonly from: string; readonly answer: PeerAnswer | 'silent' | 'refused' }
   | { readonly type: 'saved'; readonly memory: GroupMemory }
   | { readonly type: 'changed' }
@@ -63,15 +64,15 @@ export type GroupInput =
   /** Ask all peers now. */
   | { readonly type: 'survey' };
 
-/** The pause between two looks, and two questions to a peer, while something is under way. */
+/** The pause between two polls, and two questions to a peer, while something is under way. */
 const busyMs: Millis = 100;
 /** The same while a group is in order. Only the leader and its followers ask each other this often. */
 const quietMs: Millis = 1_000;
 /** The pause between two questions from one follower to another. */
 const rareMs: Millis = 5_000;
-/** A node of the oldest release is asked less and less often, but at least once in this time. */
+/** A mute server is asked less and less often, but at least once in this time. */
 const refusedMs: Millis = 60_000;
-/** A server that has no reason to hurry any more does so only for this time after its start, or without a leader. */
+/** Poll quickly for this long after a start or the loss of the leader. */
 const hurryMs: Millis = 10_000;
 /** What is known about an address is kept for this time after the last reason to ask it. */
 const keepMs: Millis = 30_000;
@@ -80,8 +81,8 @@ const electionMs: Millis = 2_000;
 /** Addresses about which facts are kept. Further ones are ignored until others are forgotten. */
 export const peersMax = 1_024;
 
-/** The options of a `GroupMachine`. */
-export interface GroupMachineOptions extends GroupOptions {
+/** The options of a `ManagerMachine`. */
+export interface ManagerMachineOptions extends GroupOptions {
   readonly random: Random;
   readonly now: Millis;
   /** The time of day at `now`. */
@@ -89,15 +90,15 @@ export interface GroupMachineOptions extends GroupOptions {
 }
 
 /**
- * Looks after one server's membership in its group: which group it belongs to (`identity.ts`), and on the leader, which
+ * Manages one server's membership in its group: which group it belongs to (`identity.ts`), and on the leader, which
  * servers belong to the group and vote (`leader.ts`, `votes.ts`). All decisions come from the status of the server's
  * log, and from facts that the servers exchange at regular intervals. A question carries the facts of its sender, too.
  */
-export class GroupMachine implements Machine<GroupInput, GroupEffect> {
+export class ManagerMachine implements Machine<GroupInput, GroupEffect> {
   readonly state: GroupState;
-  #lookAt: Millis | undefined;
+  #pollAt: Millis | undefined;
 
-  constructor({ random, now, wallMs, ...options }: GroupMachineOptions) {
+  constructor({ random, now, wallMs, ...options }: ManagerMachineOptions) {
     this.state = {
       options,
       random,
@@ -135,16 +136,16 @@ export class GroupMachine implements Machine<GroupInput, GroupEffect> {
     state.now = now;
     for (const input of inputs) take(state, input);
     if (state.identity !== undefined || state.looking !== undefined) {
-      const isLook = inputs.some((input) => input.type === 'observed' && input.surroundings !== undefined);
-      decide(state, isLook);
-      const lookAt = now + (isBusy(state) ? busyMs : quietMs);
-      this.#lookAt = isLook ? lookAt : Math.min(this.#lookAt ?? now, lookAt);
+      const isPoll = inputs.some((input) => input.type === 'observed' && input.surroundings !== undefined);
+      decide(state, isPoll);
+      const pollAt = now + (isBusy(state) ? busyMs : quietMs);
+      this.#pollAt = isPoll ? pollAt : Math.min(this.#pollAt ?? now, pollAt);
     }
     return state.effects.splice(0);
   }
 
   nextDeadline(): Millis | undefined {
-    return this.#lookAt;
+    return this.#pollAt;
   }
 }
 
@@ -215,7 +216,7 @@ function noteDropped(state: GroupState, before: RaftStatus, status: RaftStatus):
   const outside = (ids: readonly ServerId[]): readonly ServerId[] =>
     [...new Set(ids)].filter((id) => !hasServer(state, id)).slice(-removalsMax);
   const isRelease = (id: ServerId | undefined): boolean =>
-    id !== undefined && (id === status.id || peerOf(state, id)?.facts.view !== undefined);
+    id !== undefined && (id === status.id || abilitiesOf(peerOf(state, id)?.facts.view).tellsView);
   state.dropped = outside([...state.dropped, ...gone]);
   state.forgotten = outside([...state.forgotten, ...(isRelease(status.leader) ? gone.filter(isRelease) : [])]);
 }
@@ -311,10 +312,10 @@ function onAnswer(state: GroupState, from: string, answer: PeerAnswer | 'silent'
   state.isRemoved ||= answer.hasRemovedYou && isFellow;
 }
 
-function decide(state: GroupState, isLook: boolean): void {
+function decide(state: GroupState, isPoll: boolean): void {
   const { status, effects } = state;
   if (status !== undefined && !isChecking(state)) state.hasChecked = true;
-  if (isLook) findPeers(state);
+  if (isPoll) findPeers(state);
   lookForOriginal(state);
   if (state.gaveWay !== undefined) return rememberGivingWay(state);
   askPeers(state);
@@ -340,9 +341,8 @@ function decide(state: GroupState, isLook: boolean): void {
 }
 
 function rememberGivingWay(state: GroupState): void {
-  const { memory, gaveWay, isSaving, options } = state;
-  // `grp raft recover`, which is the way back, does not open the folder of a program.
-  if (memory.gaveWay === undefined && !isSaving && options.voters !== undefined) save(state, { ...memory, gaveWay });
+  const { memory, gaveWay, isSaving } = state;
+  if (memory.gaveWay === undefined && !isSaving) save(state, { ...memory, gaveWay });
 }
 
 function lookForOriginal(state: GroupState): void {
@@ -365,7 +365,7 @@ function findPeers(state: GroupState): void {
   const referrals = knownPeers(state).flatMap(({ address, facts }) =>
     isOutside && surroundings.contacts.includes(address) ? (facts.view?.voters ?? []) : [],
   );
-  for (const address of [...surroundings.members, ...addressesOfWitnesses(state)]) want(state, address);
+  for (const address of [...surroundings.members, ...voterAddressesOfRivalGroups(state)]) want(state, address);
   for (const address of [...surroundings.contacts, ...referrals]) {
     const peer = want(state, address);
     if (peer !== undefined) peer.isInvited = true;
@@ -440,15 +440,8 @@ function remember(state: GroupState): void {
     nextReplaced(state, () => viewOf(state)) ??
     views.reduce((best, { replaced: keys = [] }) => (keys.length > (best?.length ?? 0) ? keys : best), own.replaced);
   if (isSame && removals === memory.removals && pinned === memory.pinned && replaced === memory.replaced) return;
-  save(state, { groupId, removals, pinned, replaced, isFromPreview: isFromPreview(state, views) || undefined });
-}
-
-/** A log without an id of its group comes from a preview, unless the others show that only the id was lost. */
-function isFromPreview(state: GroupState, fellows: readonly GroupFacts[]): boolean {
-  const { memory, options } = state;
-  if (memory.groupId === undefined) return phaseOf(state) === 'member' && options.voters !== undefined;
-  const settled = memory.groupId.state === 'final' ? [] : fellows.filter(({ groupId }) => groupId?.state === 'final');
-  return memory.isFromPreview === true && (settled.length === 0 || settled.some((view) => view.isFromPreview));
+  const fromPreview = isFromPreview(state, phaseOf(state) === 'member', views) || undefined;
+  save(state, { ...own, groupId, removals, pinned, replaced, isFromPreview: fromPreview });
 }
 
 function save(state: GroupState, memory: GroupMemory): void {
@@ -485,7 +478,7 @@ export function viewOf(state: GroupState): GroupFacts {
     isRecovering: status?.isRecovering,
     isFull: isFull(state),
     isAside: state.surroundings.isAside,
-    // A leader of release 0.1.0 promotes each learner that has caught up.
+    // A leader that does not pin learners promotes each learner that has caught up.
     isCaughtUp: status?.isCaughtUp === true && !status.isRecovering && options.neverVotes !== true,
     neverVotes: options.neverVotes === true,
     isLeaving: state.leavingSince !== undefined,
@@ -518,6 +511,7 @@ export function verdictOn(state: GroupState, question: PeerQuestion): Verdict {
     isSuperseded: from !== undefined && supersedes(state, id, from),
     twinAt: isTwin ? serversWithId(state, id).find(({ facts }) => facts.peer !== from.peer)?.facts.peer : undefined,
     hasYou: hasServer(state, id),
+    isVoter: status !== undefined && allVoters(status.configuration).includes(id),
     mayLeave: isLeaving && mayLeave(state, status, id),
   };
 }
@@ -557,5 +551,7 @@ export function hasLeft(state: GroupState): boolean {
   const leader = peerOf(state, status.leader);
   // A leader of an older release does not know that this server stops.
   if (leader === undefined) return now - leavingSince >= electionMs || knownPeers(state).length === 0;
-  return leader.facts.view === undefined || (leader.heardAt >= leavingSince && leader.verdict?.mayLeave === true);
+  return (
+    !abilitiesOf(leader.facts.view).tellsView || (leader.heardAt >= leavingSince && leader.verdict?.mayLeave === true)
+  );
 }

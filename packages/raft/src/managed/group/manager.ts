@@ -7,6 +7,7 @@ import { wasConnected } from '../../network/peer-requests.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
+import { abilitiesOf } from '../older-releases.ts';
 import { conflictOf, type GroupConflict } from './conflict.ts';
 import { isCheckingMove, isIsolated } from './copies.ts';
 import {
@@ -22,13 +23,14 @@ import {
   greetingOf,
   invitedMembers,
   isChecking,
+  isCountedAsVoter,
   listedBeginning,
   newGroupId,
   peerOf,
   rivalOf,
   strangersOf,
 } from './identity.ts';
-import { factsOf, GroupMachine, hasLeft, runningServers, verdictOn, viewOf, type GroupInput } from './machine.ts';
+import { factsOf, ManagerMachine, hasLeft, runningServers, verdictOn, viewOf, type GroupInput } from './machine.ts';
 import { isPinned, listAfter, neverVotes, pinnedNodes, serversMeant } from './pinned.ts';
 import { awaitsOthers, reportsOf } from './reports.ts';
 import {
@@ -49,8 +51,8 @@ export interface Obstacle {
   readonly waitMs?: number;
 }
 
-/** What a `GroupKeeper` needs from its host. */
-export interface KeeperPorts {
+/** What a `GroupManager` needs from its host. */
+export interface ManagerPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -65,8 +67,8 @@ export interface KeeperPorts {
   readonly learn: (id: ServerId, address: string) => void;
   /** Closes the empty log, and opens it again as a new server with another id. */
   readonly startOver: () => void;
-  /** Called after each look, because the keeper's findings change without events. */
-  readonly onLook: () => void;
+  /** Called after each poll; conflicts emit no event. */
+  readonly onPoll: () => void;
   /** The disk has failed, or there is a bug. */
   readonly onFatal: (cause: unknown) => void;
 }
@@ -102,25 +104,25 @@ function listsAfter(state: GroupState, status: RaftStatus, steps: readonly Membe
   };
 }
 
-/** Runs a `GroupMachine` for one server, and answers questions about its findings. */
-export class GroupKeeper {
-  readonly #ports: KeeperPorts;
+/** Runs a `ManagerMachine` for one server, and answers questions about its findings. */
+export class GroupManager {
+  readonly #ports: ManagerPorts;
   readonly #group: string;
   readonly #state: GroupState;
   readonly #driver: Driver<GroupInput>;
   /** Each returns true when its condition holds; it is then removed. */
   readonly #waiting = new Set<() => boolean>();
   #saves: Promise<void> = Promise.resolve();
-  /** As of the last look, because each request of a client asks. */
+  /** As of the last poll, because each request of a client asks. */
   #mayServe = false;
   #isStopped = false;
 
-  constructor(ports: KeeperPorts, { group, ...options }: GroupOptions & { readonly group: string }) {
+  constructor(ports: ManagerPorts, { group, ...options }: GroupOptions & { readonly group: string }) {
     const { clock, random, onFatal } = ports;
-    const machine = new GroupMachine({ ...options, random, now: clock.now(), wallMs: clock.wallMs() });
+    const machine = new ManagerMachine({ ...options, random, now: clock.now(), wallMs: clock.wallMs() });
     this.#ports = ports;
     this.#group = group;
-    // A server of `openRaft` has no label, and may belong to a group of nodes that have one.
+    // A server of `openRaft` without autopilot has no label, and may belong to a group of nodes that have one.
     if (options.voters !== undefined) this.groupId.label = options.label;
     this.#state = machine.state;
     this.#driver = drive({ machine, clock, perform: (effect) => this.#perform(effect), onFatal });
@@ -194,6 +196,11 @@ export class GroupKeeper {
     );
   }
 
+  /** For an empty server: whether the group has a voter with the name of its node as the id. */
+  isCountedAsVoter(): boolean {
+    return isCountedAsVoter(this.#state);
+  }
+
   /** The newest news of another server of the group. */
   peer(id: ServerId): KnownPeer | undefined {
     return peerOf(this.#state, id);
@@ -234,12 +241,12 @@ export class GroupKeeper {
     this.#push({ type: 'identified', identity, memory, hasChecked, mayBeCopy });
   }
 
-  /** Looks at the server and its surroundings now. Call this when the log has been opened, or its leader has changed. */
+  /** Polls the server and its surroundings now. Call this when the log has been opened, or its leader has changed. */
   notice(): void {
     if (this.#isStopped) return;
     this.#push({ type: 'observed', status: this.#status(), surroundings: this.#ports.surroundings() });
     this.#mayServe = !this.isChecking && this.conflict() === undefined;
-    this.#ports.onLook();
+    this.#ports.onPoll();
   }
 
   /** Answers the question of another server. */
@@ -322,7 +329,7 @@ export class GroupKeeper {
    */
   async changeByOperator(named: readonly MembershipStep[], wait: WaitOptions): Promise<void> {
     const state = this.#state;
-    // Only one change can be under way, so the keeper's own ones pause.
+    // Only one change can be under way, so the manager's own ones pause.
     state.operatorChanges++;
     try {
       const isSettled = (): boolean => !state.isChanging && state.status?.configuration.outgoing.length === 0;
@@ -367,13 +374,13 @@ export class GroupKeeper {
     const lacksPins = (id: ServerId): boolean => {
       const peer = peerOf(state, id);
       const view = peer?.reach === 'answers' ? peer.facts.view : undefined;
-      return view?.neverVotes !== undefined && (view.pinned?.index ?? 0) < (next.pinned?.index ?? 0);
+      return abilitiesOf(view).pinsLearners && (view?.pinned?.index ?? 0) < (next.pinned?.index ?? 0);
     };
     const deadline = state.now + spreadMs;
     await this.#until(() => state.now >= deadline || !allVoters(status.configuration).some(lacksPins));
   }
 
-  /** Resolves when nothing is written any more. Those who wait for the keeper continue. */
+  /** Resolves when nothing is written any more. Those who wait for the manager continue. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#driver.stop();

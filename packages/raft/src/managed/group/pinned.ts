@@ -7,14 +7,10 @@ import type { MembershipStep } from '../../protocol/effects.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
+import { hasLearnersOfPreview } from '../older-releases.ts';
 import { pinnedMax, type LeaderList, type PeerFacts } from './facts.ts';
 import { peerOf } from './identity.ts';
 import { hasServer, type GroupState } from './state.ts';
-
-/** Whether the group came from a preview, and no leader has pinned the learners that it had there. */
-function hasLearnersOfPreview({ memory, options }: GroupState): boolean {
-  return memory.pinned === undefined && memory.isFromPreview === true && options.wasAlwaysAutomatic !== true;
-}
 
 /** Whether this learner stays one until an operator promotes it. */
 export function isPinned(state: GroupState, id: ServerId): boolean {

@@ -3,6 +3,7 @@ import { nodeOfServer } from '@grp/core';
 import type { ServerReport } from '@grp/core/judgement';
 import { allServers } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
+import { abilitiesOf } from '../older-releases.ts';
 import { conflictOf } from './conflict.ts';
 import { isCheckingMove } from './copies.ts';
 import type { GroupFacts } from './facts.ts';
@@ -48,8 +49,7 @@ function peerReport(state: GroupState, { facts, reach, heardAt }: KnownPeer): Se
   const { node, id, view, wantsIn } = facts;
   const ageMs = reach === 'answers' ? state.now - heardAt : Infinity;
   if (view !== undefined) {
-    // Release 0.1.0 does not say whom it follows.
-    const leader = view.leaderlessMs === undefined ? state.status?.leader : view.leader;
+    const leader = abilitiesOf(view).tellsQuorum ? view.leader : state.status?.leader;
     return { node, id, ageMs, ...factsIn(view), leader };
   }
   // A preview tells no more than its id.
@@ -71,7 +71,7 @@ function serverReports(state: GroupState): readonly ServerReport[] {
     const { absentMs, isCaughtUp, isFull, isBarred } = healthOf(id);
     const peer = peerOf(state, id);
     if (absentMs !== undefined) return peer === undefined ? [] : [peerReport(state, peer)];
-    // The oldest release answers no questions, but follows the leader.
+    // A mute server answers no questions, but follows the leader.
     const said: ServerReport =
       peer?.reach === 'answers'
         ? peerReport(state, peer)

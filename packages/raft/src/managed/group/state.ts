@@ -4,7 +4,7 @@ import type { MembershipStep } from '../../protocol/effects.ts';
 import { allServers } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
-import type { GroupMemory, PeerFacts, PeerQuestion, Phase, Replacement, Verdict } from './facts.ts';
+import type { GroupMemory, PeerAnswer, PeerFacts, PeerQuestion, Phase, Replacement } from './facts.ts';
 
 /** The settings of one server for its group. */
 export interface GroupOptions {
@@ -61,7 +61,8 @@ export interface Peer {
   readonly address: string;
   /** The newest facts from there, also if it no longer answers. */
   facts: PeerFacts | undefined;
-  verdict: Verdict | undefined;
+  /** Its last response to a question of this server. */
+  verdict: PeerAnswer | undefined;
   heardAt: Millis;
   /** `unknown`: the first question has not ended yet. */
   reach: 'unknown' | 'answers' | 'silent';
@@ -79,7 +80,7 @@ export interface Peer {
   hasNews: boolean;
   /** When the last question was sent that has ended, with or without an answer. */
   checkedAt: Millis;
-  /** Questions in a row that it refused, as the oldest release does. */
+  /** Questions in a row that it refused, as a mute server does: see `hasMutePeer`. */
   refusals: number;
 }
 
@@ -98,7 +99,7 @@ export type GroupEffect =
   /** The group exists without this server, whose log is empty. It must begin again with a new id. */
   | { readonly type: 'start-over' };
 
-/** The state of `GroupMachine`. */
+/** The state of `ManagerMachine`. */
 export interface GroupState {
   readonly options: GroupOptions;
   readonly random: Random;

@@ -2,6 +2,7 @@
 //
 // Once it may have acknowledged writes, the other group must not serve again, even if its majority returns. So the winner
 // decides, stores that before it serves, and says it in its facts. The losers store it too, and tell each other.
+import { abilitiesOf } from '../older-releases.ts';
 import { replacedMax, type GroupFacts, type PeerFacts, type Replacement } from './facts.ts';
 import { compareGroups, groupKey, hasQuorum, maySucceed, rivalOf, strangersOf, viewNow } from './identity.ts';
 import { knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
@@ -10,13 +11,12 @@ import { knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts
 function candidatesOf(state: GroupState, own: GroupFacts): readonly KnownPeer[] {
   return strangersOf(state).filter((peer) => {
     const view = viewNow(state, peer);
-    // Release 0.1.0 does not say whether it has a leader.
-    return view.commandIndex !== undefined && maySucceed(own, view) && !hasQuorum(view);
+    return abilitiesOf(view).tellsQuorum && maySucceed(own, view) && !hasQuorum(view);
   });
 }
 
 /** The voters of the groups that this one may replace. One of them may still have a leader. */
-export function addressesOfWitnesses(state: GroupState): readonly string[] {
+export function voterAddressesOfRivalGroups(state: GroupState): readonly string[] {
   if (state.identity?.lineage === undefined) return [];
   return strangersOf(state).flatMap(({ facts }) => facts.view?.voters ?? []);
 }
@@ -31,9 +31,9 @@ function hasLostQuorum(state: GroupState, view: GroupFacts): boolean {
       facts.view?.phase === 'member' && facts.view.runningCount > 0 && groupKey(facts.view) === groupKey(view),
   );
   const answering = servers.filter(({ reach }) => reach === 'answers');
-  const witnesses = answering.length > 0 ? answering : servers.toSorted((a, b) => b.heardAt - a.heardAt).slice(0, 1);
+  const sources = answering.length > 0 ? answering : servers.toSorted((a, b) => b.heardAt - a.heardAt).slice(0, 1);
   const hasNone = ({ facts }: KnownPeer): boolean => !hasQuorum(facts.view as GroupFacts);
-  return view.voters.every(isAsked) && witnesses.length > 0 && witnesses.every(hasNone);
+  return view.voters.every(isAsked) && sources.length > 0 && sources.every(hasNone);
 }
 
 /** The list `replaced` with the groups from which this one takes over now; undefined: there are none. */

@@ -1,5 +1,6 @@
 // Which servers vote. The leader applies these rules, so that the votes follow the hosts without an operator.
 import type { Millis } from '@grp/core';
+import { mayGetVote, replaceMs } from '@grp/core/judgement';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { majority } from '../../protocol/configurations.ts';
 import type { Configuration, ServerId } from '../../protocol/types.ts';
@@ -12,7 +13,7 @@ export const votersMin = 3;
 /** How long a server must be missing before the leader acts. */
 export const absenceLimits = {
   /** A learner takes its vote. Shorter disconnections change nothing. */
-  replaceMs: 3_000,
+  replaceMs,
   /** The group shrinks without it. Longer than the restart of a process. */
   shrinkMs: 30_000,
   /** It is removed as a learner. If it returns later, it is added again. */
@@ -33,6 +34,8 @@ export interface ServerHealth {
   readonly isBarred?: boolean;
   /** Its disk is full or fails (default false). */
   readonly isFull?: boolean;
+  /** It is quarantined, because its state differs from that of the majority (default false). */
+  readonly isAside?: boolean | undefined;
 }
 
 /** The data from which the leader chooses the voters. */
@@ -51,14 +54,13 @@ type Claim = (typeof claims)[number];
 /** A voter with a full disk gives its vote to a learner, but the group does not shrink for it. */
 function claimWithDisk(situation: VoteSituation, id: ServerId): Claim {
   const claim = claimOf(situation, id);
-  if (situation.healthOf(id).isFull !== true) return claim;
-  return claim === 'voter' ? 'absent' : claim === 'spare' ? 'none' : claim;
+  return claim === 'voter' && situation.healthOf(id).isFull === true ? 'absent' : claim;
 }
 
 function claimOf({ configuration: { voters }, healthOf }: VoteSituation, id: ServerId): Claim {
   if (healthOf(id).isBarred === true) return 'none';
   const { absentMs, isCaughtUp, isLeaving, isReplaced } = healthOf(id);
-  if (!voters.includes(id)) return absentMs === undefined && isCaughtUp && !isLeaving ? 'spare' : 'none';
+  if (!voters.includes(id)) return absentMs === undefined && isCaughtUp && mayGetVote(healthOf(id)) ? 'spare' : 'none';
   if (absentMs === undefined) return isLeaving ? 'leaving' : 'voter';
   if (isLeaving || isReplaced || absentMs >= absenceLimits.shrinkMs) return 'lost';
   // If another voter stops, there is no time to wait for this one.

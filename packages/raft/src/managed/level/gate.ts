@@ -8,7 +8,7 @@ export const heldMax = 64;
 const timeoutMinMs: Millis = 1_000;
 const timeoutMaxMs: Millis = 4_000;
 const retryMs: Millis = 100;
-/** A peer that was refused is asked again after this time, because a busy node can look like one of commit ea23c49. */
+/** A peer that was refused is asked again after this time, because a busy node can look like one of the first preview. */
 const refusedMs: Millis = 2_000;
 
 interface GatePorts {
@@ -87,7 +87,7 @@ export class LevelGate {
       for (const message of held) this.send(peer, message);
       return;
     }
-    // A node that is starting closes its first connections, as commit ea23c49 closes all questions.
+    // A node that is starting closes its first connections, as the first preview closes all questions.
     if (reads !== undefined && ++connection.refusals === 2) onRefused(peer, reads);
     const again = (): void => void this.#ask(peer, connection, Math.min(2 * timeoutMs, timeoutMaxMs));
     connection.cancelRetry = clock.wakeAt(clock.now() + (reads === undefined ? retryMs : refusedMs), again);

@@ -151,7 +151,7 @@ export class GroupLevel {
           this.#apply(level);
         }
         const answer = machine.apply(command, index);
-        // Commit 508310f0 uses features without raising the level.
+        // The last preview uses features without raising the level.
         if (state !== undefined && state.level() > this.#state.level) this.#noteState(state.level(), index);
         return answer;
       },
@@ -241,7 +241,7 @@ export class GroupLevel {
       const facts = await ask(id, { ask: 'server', group: group().wireName, ...told }, timeoutMs);
       return facts?.id === id ? levelReadBy(facts) : undefined;
     } catch (cause) {
-      return wasConnected(cause) ? 1 : undefined; // commit ea23c49 answers no questions
+      return wasConnected(cause) ? 1 : undefined; // the first preview answers no questions
     }
   }
 

@@ -3,7 +3,7 @@
 
 /** What a server says about levels when it answers a question. */
 export interface LevelFacts {
-  /** Commit 508310f0 sends and reads this instead of `formatLevel`. Older releases send neither. */
+  /** The last preview sends and reads this instead of `formatLevel`. Older releases send neither. */
   readonly commandVersion?: number;
   /** The newest format level that it reads. */
   readonly formatLevel?: number;
@@ -29,7 +29,7 @@ export function hasValidLevels(fields: Record<string, unknown>): boolean {
   );
 }
 
-/** Commit 508310f0 reads this level, but does not say so, and refuses a folder with a mark. */
+/** The last preview reads this level, but does not say so, and refuses a folder with a mark. */
 const unmarkedLevel = 2;
 
 /** The newest level that a server reads, from its answer. */

@@ -10,10 +10,11 @@ import { callNow, checkOptions, checkValue, is, required, type OptionChecks } fr
 import { mix } from '@grp/core/wire';
 import { codecCheck } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
+import { checkMachine } from '../../state/callbacks.ts';
 import { checkVersioned } from '../../state/value-machine.ts';
 import { readBackup, replay } from './backup.ts';
-import { allRefused, probe, shortest, type Bench, type Finding } from './probes.ts';
-import { raise, Server, show, type TestedMachine } from './server.ts';
+import { allQueriesFail, allRefused, probe, shortest, type Bench, type Finding } from './probes.ts';
+import { isMember, raise, Server, show, type TestedMachine } from './server.ts';
 
 export type { GroupMember, TestedMachine } from './server.ts';
 
@@ -27,7 +28,7 @@ export interface MachineTest<Command> {
   readonly queries?: readonly unknown[];
   /** The code that runs in production now. It must agree with `machine` until the version rises. */
   readonly previous?: () => TestedMachine<never>;
-  /** A file of `grp raft backup`, or the `dataDir` of a stopped server. The servers start from it, and replay its log. */
+  /** A backup, or the `dataDir` of a stopped server. The servers start from it, and replay its log. */
   readonly backup?: string;
   /** Default JSON. */
   readonly codec?: Codec;
@@ -73,12 +74,13 @@ export async function checkStateMachine<Command>(test: MachineTest<Command>): Pr
   const backup = options.backup === undefined ? undefined : await readBackup(options.backup);
   const { runs = backup === undefined ? 50 : 1 } = options;
   const bench: Bench = {
-    async start({ isEmpty = false, isPrevious = false, isLater = false } = {}) {
+    async start({ isEmpty = false, isPrevious = false, clock = 'real' } = {}) {
       const [name, make] = isPrevious && previous ? ['previous', previous] : ['machine', machine];
       const made = callNow<TestedMachine<unknown>>(`The function ${name}`, make);
       checkValue('checkStateMachine', `the result of ${name}`, made, is.objectWith());
-      if (name === 'machine' && !('deliver' in made)) checkVersioned('checkStateMachine', made);
-      const server = new Server(made, codec, isLater);
+      if (!isMember(made)) checkMachine('checkStateMachine', `the result of ${name}`, made);
+      if (name === 'machine' && !isMember(made)) checkVersioned('checkStateMachine', made);
+      const server = new Server(made, codec, clock);
       if (backup !== undefined && !isEmpty) await replay(server, backup);
       return server;
     },
@@ -93,7 +95,8 @@ export async function checkStateMachine<Command>(test: MachineTest<Command>): Pr
       ? callNow('The function commands', () => commands(random))
       : commands[Math.floor(random() * commands.length)];
   const hasVersions = (await bench.start({ isEmpty: true })).values.versioned.known > 1;
-  let refused: Finding | undefined;
+  // A failure that all servers share is a finding if no run is without it.
+  let [refused, failed]: [Finding?, Finding?] = [];
   for (let run = 1; run <= runs; run++) {
     // Short sequences come first.
     const steps = Array.from({ length: Math.ceil((commandsMax * run) / runs) }, draw);
@@ -101,8 +104,10 @@ export async function checkStateMachine<Command>(test: MachineTest<Command>): Pr
     const found = await probe(bench, steps);
     if (found !== undefined) throw faulty(await shortest(bench, found), seed);
     if (run === 1 || refused !== undefined) refused = await allRefused(bench, steps);
+    if (run === 1 || failed !== undefined) failed = await allQueriesFail(bench, steps);
   }
-  if (refused !== undefined) throw faulty(refused, seed);
+  const shared = refused ?? failed;
+  if (shared !== undefined) throw faulty(shared, seed);
 }
 
 function faulty({ mistake, problem, steps, cause }: Finding, seed: number): Error {

@@ -1,17 +1,17 @@
 // Each probe plays one sequence of steps on some servers, and looks for one kind of mistake.
 import { causeText } from '@grp/core';
-import { raise, show, type Seen, type Server } from './server.ts';
+import { raise, show, type ClockName, type Seen, type Server } from './server.ts';
 
 /** The kinds of mistakes that the kit finds. */
 export type Mistake = 'not-deterministic' | 'changes-before-throw' | 'query-writes' | 'snapshot' | 'versions' | 'fails';
 
 /** The servers of a test. */
 export interface Bench {
-  /** `empty`: without the backup. `previous`: with the old code. `later`: with another clock. */
+  /** `empty`: without the backup. `previous`: with the old code. */
   start(how?: {
     readonly isEmpty?: boolean;
     readonly isPrevious?: boolean;
-    readonly isLater?: boolean;
+    readonly clock?: ClockName;
   }): Promise<Server>;
   readonly hasPrevious: boolean;
   readonly queries: readonly unknown[];
@@ -38,16 +38,22 @@ function difference(one: readonly Seen[], other: readonly Seen[], says: string):
   return first && `${says}: ${first.what} is ${first.shown()} on one server, and ${second?.shown()} on the other.`;
 }
 
+const clockInSnapshot: Probe = async (bench, steps) => {
+  const server = await bench.start();
+  play(server, steps, { queries: [] });
+  if ((await server.state()).digest === (await server.state('ahead')).digest) return undefined;
+  return 'Two snapshots of the same state differ, so snapshot contains a timestamp or something random. Leave it out, because servers compare their snapshots.';
+};
+
 const notDeterministic: Probe = async (bench, steps) => {
-  const seen = async (isLater: boolean): Promise<Seen[]> => {
-    const server = await bench.start({ isLater });
+  const seen = async (clock: ClockName): Promise<Seen[]> => {
+    const server = await bench.start({ clock });
     return [...server.replayed, ...(await playAll(server, steps, { queries: [] }))];
   };
-  return difference(
-    await seen(false),
-    await seen(true),
-    'The machine uses a clock, chance or something else outside its state',
-  );
+  const says = 'The machine uses a clock, chance or something else outside its state';
+  const real = await seen('real');
+  // A deadline in a command may have passed already, or may lie far ahead.
+  return difference(real, await seen('ahead'), says) ?? difference(real, await seen('past'), says);
 };
 
 const changesBeforeThrow: Probe = async (bench, steps) => {
@@ -141,6 +147,7 @@ const previousRefuses: Probe = async (bench, steps) => {
 
 /** In this order, because an earlier mistake would also show in the later probes. */
 const probes: readonly (readonly [Mistake, Probe])[] = [
+  ['snapshot', clockInSnapshot],
   ['not-deterministic', notDeterministic],
   ['changes-before-throw', changesBeforeThrow],
   ['query-writes', queryWrites],
@@ -185,6 +192,15 @@ export async function allRefused(bench: Bench, steps: Steps): Promise<Finding | 
     };
   }
   return finding;
+}
+
+/** The finding for a test whose queries all fail, as they do after each of these steps. Undefined: one succeeds. */
+export async function allQueriesFail(bench: Bench, steps: Steps): Promise<Finding | undefined> {
+  const server = await bench.start();
+  const answers = steps.flatMap((step) => (server.apply(step), bench.queries.map((query) => server.query(query))));
+  const [first] = answers;
+  if (first === undefined || answers.some(({ hasFailed }) => !hasFailed)) return undefined;
+  return { mistake: 'fails', problem: `query fails for every query, so none was tested. ${first.shown()}`, steps: [] };
 }
 
 /** Leaves out steps until each one that is left is needed. */

@@ -20,7 +20,7 @@ export interface GroupMember<Message> {
 
 /** The machine of `openRaft`, that of `replicate`, or a member of a group. */
 export type TestedMachine<Command> =
-  | VersionedStateMachine<Command, unknown, never>
+  | VersionedStateMachine<Command, unknown, never, unknown>
   // oxlint-disable-next-line typescript/no-explicit-any -- the state is both an argument and a result
   | StateFunctions<any, Command, unknown>
   | GroupMember<Command>;
@@ -40,9 +40,14 @@ export function show(value: unknown): string {
   return value === raise ? '(the version rises)' : inspect(value, { depth: 6, breakLength: Infinity }).slice(0, 400);
 }
 
+/** A state machine may have a method `deliver` for another purpose. */
+export function isMember(machine: object): machine is GroupMember<unknown> {
+  return 'deliver' in machine && !('apply' in machine);
+}
+
 function asStateMachine(machine: TestedMachine<unknown>): VersionedStateMachine<unknown, unknown, never> {
   if ('initial' in machine) return machineOfState(machine);
-  if (!('deliver' in machine)) return machine;
+  if (!isMember(machine)) return machine;
   return {
     apply: (message) => void machine.deliver(message),
     query: (query) => machine.query?.(query),
@@ -71,14 +76,25 @@ async function digestOfMember({ state }: GroupMember<unknown>): Promise<number> 
   return digest;
 }
 
-/** More than a year, and no whole number of any unit. */
-const aheadMs = 34_567_890_123;
-const laterDate = (real: DateConstructor): DateConstructor =>
-  new Proxy(real, {
-    construct: (target, args, made) =>
-      Reflect.construct(target, args.length === 0 ? [real.now() + aheadMs] : args, made) as object,
-    get: (target, key) => (key === 'now' ? () => real.now() + aheadMs : (Reflect.get(target, key) as unknown)),
+/** The clocks of the servers, in Unix ms. `ahead` is more than a year later, and no whole number of any unit. */
+const clocks = { real: undefined, ahead: (now: number) => now + 34_567_890_123, past: () => 1_234 } as const;
+export type ClockName = keyof typeof clocks;
+
+/** Runs a function with another `Date`. */
+function withClock<Value>(name: ClockName, run: () => Value): Value {
+  const [real, shifted] = [globalThis.Date, clocks[name]];
+  if (shifted === undefined) return run();
+  const now = (): number => shifted(real.now());
+  globalThis.Date = new Proxy(real, {
+    construct: (target, args, made) => Reflect.construct(target, args.length === 0 ? [now()] : args, made) as object,
+    get: (target, key) => (key === 'now' ? now : (Reflect.get(target, key) as unknown)),
   });
+  try {
+    return run();
+  } finally {
+    globalThis.Date = real;
+  }
+}
 
 export class Server {
   readonly values: ValueMachine<unknown, never>;
@@ -88,14 +104,14 @@ export class Server {
   index = 0;
   readonly #member: GroupMember<unknown> | undefined;
   readonly #codec: Codec;
-  readonly #hasOtherClock: boolean;
+  readonly #clock: ClockName;
 
-  constructor(machine: TestedMachine<unknown>, codec: Codec, hasOtherClock: boolean) {
+  constructor(machine: TestedMachine<unknown>, codec: Codec, clock: ClockName) {
     const levels = () => ({ obtain: async () => undefined });
     this.values = valueMachine(asStateMachine(machine), { codec, report() {}, levels });
-    this.#member = 'deliver' in machine ? machine : undefined;
+    this.#member = isMember(machine) ? machine : undefined;
     this.#codec = codec;
-    this.#hasOtherClock = hasOtherClock;
+    this.#clock = clock;
   }
 
   /** The version that a step needs. */
@@ -114,17 +130,13 @@ export class Server {
     this.prepare(step);
     if (step === raise) return { what: show(step), digest: 0, shown: () => '', isRefused: false };
     const answer = this.applyEntry(bytesOf(step, this.#codec), ++this.index);
+    // All servers lose this answer alike, but that is no agreement.
+    if (answer[0] === 2) valueOf(answer, this.#codec, 'command');
     return { ...this.outcome(`the outcome of ${show(step)}`, answer), isRefused: answer[0] === 1 };
   }
 
   applyEntry(command: Uint8Array, index: number): Uint8Array {
-    const real = globalThis.Date;
-    if (this.#hasOtherClock) globalThis.Date = laterDate(real);
-    try {
-      return this.values.stateMachine.apply(command, index);
-    } finally {
-      globalThis.Date = real;
-    }
+    return withClock(this.#clock, () => this.values.stateMachine.apply(command, index));
   }
 
   /** Call it right after the command. */
@@ -133,20 +145,27 @@ export class Server {
     return { what, digest: this.values.checked.outcome?.() ?? 0, shown };
   }
 
-  query(query: unknown): Seen {
+  query(query: unknown): Seen & { readonly hasFailed: boolean } {
     const what = `the answer to the query ${show(query)}`;
     try {
-      const answer = this.#codec.decode(bytesOf(this.values.query(query as never), this.#codec));
-      return { what, digest: digestOf(answer, true), shown: () => show(answer) };
+      const bytes = this.values.stateMachine.query?.(bytesOf(query, this.#codec));
+      const answer = bytes && valueOf(bytes, this.#codec, 'query');
+      return { what, digest: digestOf(answer, true), shown: () => show(answer), hasFailed: false };
     } catch (cause) {
-      return { what, digest: 0, shown: () => causeText(cause) };
+      return { what, digest: 0, shown: () => causeText(cause), hasFailed: true };
     }
   }
 
-  async state(): Promise<Seen> {
+  /** @param clock the time that `snapshot` sees */
+  async state(clock: ClockName = 'real'): Promise<Seen> {
+    const member = this.#member;
     let digest = 0;
-    if (this.#member !== undefined) digest = await digestOfMember(this.#member);
-    else for await (const part of this.values.checked.digests?.() ?? []) digest = (digest + part) | 0;
+    if (member !== undefined) digest = await withClock(clock, () => digestOfMember(member));
+    else {
+      const parts = withClock(clock, () => this.values.checked.digests?.()) as AsyncIterator<number> | undefined;
+      for (let next; (next = await withClock(clock, () => parts?.next()))?.done === false;)
+        digest = (digest + (next?.value as number)) | 0;
+    }
     return { what: 'the state', digest, shown: () => `the digest ${(digest >>> 0).toString(16)}` };
   }
 

@@ -1,5 +1,8 @@
-import type { Clock } from '@grp/core';
-import { callbackError, callNow, checkValue, is, isThenable, warn, within, type Report } from '@grp/core/edge';
+// Metrics in the text format of Prometheus. For other packages of grp: these names can change.
+import { checkValue, is } from './edge/checks.ts';
+import { callbackError, callNow, isThenable, warn, type Report } from './edge/guard.ts';
+import { within } from './edge/handle.ts';
+import type { Clock } from './ports.ts';
 
 /** One value with its labels. */
 export type Sample = readonly [labels: Readonly<Record<string, string>>, value: number];
@@ -61,7 +64,7 @@ function samplesIn(values: unknown): readonly Sample[] {
   });
 }
 
-/** The metrics of a node in the text format of Prometheus 0.0.4. Their values are kept elsewhere and read at each scrape. */
+/** The metrics of a node or a server in the text format of Prometheus 0.0.4. Their values are kept elsewhere and read at each scrape. */
 export class Registry {
   readonly contentType = 'text/plain; version=0.0.4; charset=utf-8';
   readonly #metrics = new Map<string, { readonly help: string; readonly read: () => Promise<readonly Sample[]> }>();

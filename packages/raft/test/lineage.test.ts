@@ -1,17 +1,18 @@
 import { describe, expect, test } from 'vitest';
-import { lineageToAdopt, newLineage, wireGroup } from '../src/raft/identity.ts';
+import { lineageToAdopt, wireGroup } from '../src/managed/lineage.ts';
+import { randomDigits } from '../src/nodejs/server-folder.ts';
 
 const empty = { group: 'chat', lineage: undefined, isEmpty: true };
 
 describe('the lineage of a group', () => {
-  test('a group without a lineage has its plain name on the wire, as servers of commit ea23c49 have it', () => {
+  test('a group without a lineage has its plain name on the wire, as servers of the first preview have it', () => {
     expect(wireGroup('chat', undefined)).toBe('chat');
     expect(wireGroup('chat', '0a1b2c3d')).toBe('chat+0a1b2c3d');
   });
 
   test('two recoveries give two lineages', () => {
-    expect(newLineage()).toMatch(/^[0-9a-f]{8}$/);
-    expect(newLineage()).not.toBe(newLineage());
+    expect(randomDigits()).toMatch(/^[0-9a-f]{8}$/);
+    expect(randomDigits()).not.toBe(randomDigits());
   });
 
   test('an empty server takes over the lineage of the leader that calls it', () => {

@@ -1,0 +1,87 @@
+// What the servers of a group ask each other beside the messages of Raft, as JSON on the same port.
+import { GrpError, isRecord } from '@grp/core';
+import type { MembershipStep } from '../protocol/effects.ts';
+import { isPeerFacts, isPeerQuestion, type PeerAnswer, type PeerQuestion } from './group/facts.ts';
+import { hasValidLevels, type LevelFacts, type LevelQuestion } from './level/rules.ts';
+import { isListOf, isOptional, isText, isWhole } from './shapes.ts';
+
+/** A question to one server. `group` is the name with the lineage. */
+export type GroupQuestion =
+  /** Which server of this group are you? */
+  | (PeerQuestion & LevelQuestion & { readonly ask: 'server'; readonly group: string })
+  /** Changes the servers of the group; for the leader. */
+  | {
+      readonly ask: 'change';
+      readonly group: string;
+      readonly steps: readonly MembershipStep[];
+      readonly timeoutMs?: number | undefined;
+    }
+  /** Hands over the leadership; for the leader. */
+  | { readonly ask: 'transfer'; readonly group: string; readonly to?: string | undefined };
+
+/** The leader's response to a change or a transfer: the document for the operator, or an error. */
+export type ChangeAnswer =
+  | { readonly status: object }
+  | {
+      readonly error: Pick<GrpError, 'code' | 'kind' | 'message'> & { readonly hint: string; readonly context: object };
+    };
+
+/** The responses, by question. */
+export interface GroupAnswers {
+  readonly server: PeerAnswer & LevelFacts;
+  readonly change: ChangeAnswer;
+  readonly transfer: ChangeAnswer;
+}
+
+/** Sends a question to the server at an address. @throws GrpError RAFT_PEER_SILENT, RAFT_ANSWER_INVALID */
+export type AskServer = <Question extends GroupQuestion>(
+  to: string,
+  question: Question,
+  timeoutMs: number,
+) => Promise<GroupAnswers[Question['ask']]>;
+
+const stepTypes: readonly unknown[] = ['add-learner', 'add-voter', 'promote', 'demote', 'remove'];
+const stepsMax = 64;
+
+/** Whether a value from the network is a question of this release. */
+export function isGroupQuestion(value: unknown): value is GroupQuestion {
+  if (!isRecord(value) || !isText(value['group'])) return false;
+  const { ask, steps } = value;
+  if (ask === 'server') return hasValidLevels(value) && isPeerQuestion(value);
+  if (ask === 'transfer') return isOptional(value['to'], isText);
+  const hasSteps = isListOf(steps, isStep, stepsMax) && steps.length > 0;
+  return ask === 'change' && hasSteps && isOptional(value['timeoutMs'], isWhole);
+}
+
+/** Whether a value from the network is a response to such a question. */
+export function isGroupAnswer(ask: GroupQuestion['ask'], answer: Record<string, unknown>): boolean {
+  if (ask === 'server') return hasValidLevels(answer) && isPeerFacts(answer);
+  const { status, error } = answer;
+  return isRecord(status) || (isRecord(error) && typeof error['code'] === 'string');
+}
+
+function isStep(value: unknown): boolean {
+  if (!isRecord(value)) return false;
+  return stepTypes.includes(value['type']) && isText(value['id']) && isOptional(value['address'], isText);
+}
+
+/** Encodes an error for another server. */
+export function errorAnswer(cause: unknown): ChangeAnswer {
+  if (!(cause instanceof GrpError)) throw cause;
+  const { code, kind, message, hint = '', context } = cause;
+  return { error: { code, kind, message, hint, context } };
+}
+
+/** The document in the leader's response. @throws GrpError the leader's error */
+export function statusIn(answer: ChangeAnswer): object {
+  if ('status' in answer) return answer.status;
+  const { code, kind, message, hint, context } = answer.error;
+  throw new GrpError({ code, kind, message, hint, context: { ...context } });
+}
+
+const encoder = new TextEncoder();
+
+/** Encodes a question or a response. */
+export function encodeAnswer(answer: object): Uint8Array {
+  return encoder.encode(JSON.stringify(answer));
+}

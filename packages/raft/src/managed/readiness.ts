@@ -1,0 +1,94 @@
+// Why a server is not ready. A node adds the command that helps, and a program the function.
+import { nodeOfServer } from '@grp/core';
+import { allServers } from '../protocol/configurations.ts';
+import type { RaftStatus } from '../protocol/machine.ts';
+import type { RoleName, ServerId, Term } from '../protocol/types.ts';
+import type { GroupConflict } from './group/conflict.ts';
+
+/** Why a server is not ready. */
+export interface NotReady {
+  /**
+   * - `starting`: it reads its log, or checks its group.
+   * - `stopping`: it is closed.
+   * - `no-leader`: it reaches no majority.
+   * - `behind`, `recovering`: it fetches entries; with `recovering`, entries that its disk has lost.
+   * - `not-added`, `removed`: it is no server of the group.
+   * - `disk`: its disk is full.
+   * - `differs`: it is quarantined, because its state differs from that of the majority.
+   * - `other-group`, `superseded`: its directory belongs to another group, or to one that was replaced.
+   */
+  readonly code:
+    | 'starting'
+    | 'stopping'
+    | 'no-leader'
+    | 'behind'
+    | 'recovering'
+    | 'not-added'
+    | 'removed'
+    | 'disk'
+    | 'differs'
+    | 'other-group'
+    | 'superseded';
+  /** A text for operators. */
+  readonly reason: string;
+}
+
+/** The reason that follows from the status of a server; undefined: it is ready. */
+export function notReadyBy(group: string, status: RaftStatus, isRemoved: boolean): NotReady | undefined {
+  const { id, configuration, leader, isRecovering, isCaughtUp } = status;
+  const { voters } = configuration;
+  if (isRecovering)
+    return { code: 'recovering', reason: 'its log has lost entries, and it fetches them from the other servers' };
+  if (isRemoved) return { code: 'removed', reason: `it was removed from the group ${group}` };
+  if (!allServers(configuration).includes(id))
+    return { code: 'not-added', reason: `it waits to be added to the group ${group}` };
+  if (leader === undefined && status.isLowOnSpace === true)
+    return { code: 'disk', reason: 'its disk is full, so it cannot lead; free some space, and it goes on by itself' };
+  if (leader === undefined)
+    return voters.length === 1
+      ? { code: 'starting', reason: 'it is not the leader yet' }
+      : {
+          code: 'no-leader',
+          reason: `there is no leader: a majority of ${voters.map(nodeOfServer).join(', ')} must run`,
+        };
+  return isCaughtUp ? undefined : { code: 'behind', reason: 'it has not caught up with the leader yet' };
+}
+
+/** The reason for a server whose directory does not fit the other servers. */
+export function notReadyByConflict({ cause, other }: GroupConflict, group: string, dataDir: string): NotReady {
+  const reason = {
+    copy: `${dataDir} is a copy of a server of the group ${group}, which goes on at ${other}`,
+    'other-label': `${dataDir} is a copy from the cluster of ${other}, which has another label`,
+    superseded: `the group ${group} goes on from another server without this one`,
+    'other-group': `${dataDir} has another group ${group} than ${other}`,
+  }[cause];
+  return { code: cause === 'superseded' ? cause : 'other-group', reason };
+}
+
+/** The role and leader in an event of a server. */
+interface RoleChange {
+  readonly role: RoleName;
+  readonly term: Term;
+  readonly leader: ServerId | undefined;
+}
+
+/**
+ * Returns the function that decides which role changes are logged. Without a majority, a server starts several elections
+ * per second, possibly for hours. This is logged once, and the next line contains the number of attempts. The function
+ * returns the number of changes that were not logged before this one; undefined: this one is not logged either.
+ */
+export function roleNews(): (change: RoleChange) => number | undefined {
+  let last: RoleChange | undefined;
+  let repeated = 0;
+  return (change) => {
+    const { leader, term } = change;
+    if (last !== undefined && last.leader === leader && (leader === undefined || last.term === term)) {
+      repeated++;
+      return undefined;
+    }
+    const before = repeated;
+    last = change;
+    repeated = 0;
+    return before;
+  };
+}

@@ -1,0 +1,20 @@
+// Checks of JSON values from other servers and from the disk.
+
+const textMax = 300;
+
+/** A name or an address. */
+export function isText(value: unknown): value is string {
+  return typeof value === 'string' && value.length > 0 && value.length <= textMax;
+}
+
+export function isWhole(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
+}
+
+export function isOptional(value: unknown, is: (value: unknown) => boolean): boolean {
+  return value === undefined || is(value);
+}
+
+export function isListOf(value: unknown, isOne: (one: unknown) => boolean, countMax: number): value is unknown[] {
+  return Array.isArray(value) && value.length <= countMax && value.every((one) => isOne(one));
+}

@@ -1,0 +1,16 @@
+/**
+ * The assembly of a server, for the host of a node. These names can change in any release.
+ *
+ * @module
+ */
+export { changeServers, transferLeadership, type Change } from '../managed/changes.ts';
+export { groupOfWire, wireGroup } from '../managed/lineage.ts';
+export { addRaftMetrics } from '../managed/metrics.ts';
+export { encodeAnswer, isGroupAnswer, isGroupQuestion } from '../managed/questions.ts';
+export type { GroupAnswers, GroupQuestion } from '../managed/questions.ts';
+export { notReadyBy, notReadyByConflict, roleNews } from '../managed/readiness.ts';
+export { isListOf, isOptional, isText } from '../managed/shapes.ts';
+export { dialRequests } from './connect-raft.ts';
+export { ManagedServer } from './managed-server.ts';
+export { continueAlone, refuseLeader, restoreInto, type Remains } from './new-group.ts';
+export { newcomer, randomDigits, ServerFolder, type FolderFormat, type Identity } from './server-folder.ts';

@@ -1,0 +1,103 @@
+// What a server of `openRaft` tells its operator: the call that helps, and warnings about states that last.
+import {
+  listText,
+  nodeOfServer,
+  type Clock,
+  type GrpError,
+  type Logger,
+  type Millis,
+  type OpenOptions,
+} from '@grp/core';
+import { warnThrough } from '@grp/core/edge';
+import { raftError } from '../errors.ts';
+import type { NotReady } from '../managed/readiness.ts';
+import { allServers } from '../protocol/configurations.ts';
+import type { ManagedServer } from './managed-server.ts';
+import type { Owner } from './program-formats.ts';
+
+/** The options of a server that its advice depends on. */
+interface Advised extends Owner, Pick<OpenOptions, 'logger'> {
+  readonly dataDir: string;
+  readonly autopilot?: boolean | undefined;
+}
+
+/** Why a server is not ready, and what to do; undefined: it is ready. */
+export function advisedNotReady(server: ManagedServer, options: Advised): NotReady | undefined {
+  const found = server.notReady();
+  const advice = found && adviceOn(found, server, options);
+  return found && advice !== undefined ? { code: found.code, reason: `${found.reason}; ${advice}` } : found;
+}
+
+function adviceOn({ code }: NotReady, server: ManagedServer, { id: name, servers, autopilot }: Advised) {
+  const id = server.identity?.id ?? name;
+  const add = `{ type: 'add-learner', id: '${id}', address: '${servers[name]}' }`;
+  const promote = `server.change([{ type: 'promote', id: '${id}' }])`;
+  const refill = 'stop this server, move its directory away, and start it as a new server';
+  switch (code) {
+    case 'no-leader':
+      return 'if their disks are lost permanently, stop all servers and call recoverRaft on one, or restoreRaft';
+    case 'not-added':
+      if (autopilot === true) return 'a leader with autopilot: true does this by itself';
+      return id === name
+        ? `call server.change([${add}]), and then ${promote}`
+        : `the group had a voter ${name}, whose data this directory lacks, so this server has the new id ${id}; set autopilot: true on all servers, or call server.change([{ type: 'remove', id: '${name}' }, ${add}]), and then ${promote}`;
+    case 'removed':
+      return `to bring it back, call server.change([${add}]) on another server`;
+    case 'differs':
+      return `if the majority is right, ${refill}; to keep its state, call server.clearAlarm()`;
+    case 'other-group':
+    case 'superseded':
+      return server.conflict?.advice.action === 'wait'
+        ? 'this group continues if the other one stays without a leader'
+        : `this directory may hold writes that the other side lacks; to join that group, ${refill}`;
+    default:
+      return undefined;
+  }
+}
+
+/** The error for requests to a server that is fenced; undefined: it is not. */
+export function otherGroupError({ conflict, group }: ManagedServer, folder: string): GrpError | undefined {
+  return conflict && raftError('RAFT_OTHER_GROUP', { context: { folder, group, other: conflict.other } });
+}
+
+/** A start, an election or a change of the servers takes less time. */
+const lastingMs: Millis = 10_000;
+
+/** Returns a function to call at each poll. It gives one warning about each state that lasts. */
+export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (server: ManagedServer) => void {
+  const { id, group, servers, dataDir, autopilot } = options;
+  const lasting = (event: string) => {
+    let last: { readonly key: string | undefined; readonly since: Millis; hasWarned: boolean } | undefined;
+    return (key: string | undefined, warning: () => GrpError, waitMs = lastingMs): void => {
+      if (last === undefined || last.key !== key) last = { key, since: clock.now(), hasWarned: false };
+      if (key === undefined || last.hasWarned || clock.now() < last.since + waitMs) return;
+      last.hasWarned = true;
+      warnThrough(options.logger, event, warning());
+    };
+  };
+  const [watchReadiness, watchList] = [lasting('raft.not-ready'), lasting('raft.servers-differ')];
+  const listed = Object.keys(servers).toSorted();
+  const toldStrangers = new Set<string>();
+  return (server) => {
+    const { code, reason = '' } = advisedNotReady(server, options) ?? {};
+    const hasLostDisk = code === 'not-added' && autopilot !== true && server.identity?.id !== id;
+    const hint = 'server.notReady() gives the current reason.';
+    const notReady = (): GrpError => raftError('RAFT_STARTING', { context: { group, reason }, hint });
+    watchReadiness(code && `${code} ${hasLostDisk}`, notReady, hasLostDisk ? 0 : lastingMs);
+
+    const configuration = code === undefined && autopilot !== true ? server.status()?.configuration : undefined;
+    const nameOf = (server: string): string => (listed.includes(server) ? server : nodeOfServer(server));
+    const names = configuration && [...new Set(allServers(configuration).map(nameOf))].toSorted();
+    const differing = names?.join(' ') === listed.join(' ') ? undefined : names && listText(names);
+    watchList(differing, () =>
+      raftError('RAFT_SERVERS_DIFFER', { context: { id, group, listed: listText(listed), servers: differing ?? '' } }),
+    );
+
+    for (const { node } of server.manager.strangers().filter((one) => !toldStrangers.has(one.node))) {
+      toldStrangers.add(node);
+      const refused = `${node} has another group than the folder ${dataDir}, so it is refused.`;
+      const told = otherGroupError(server, dataDir)?.hint ?? refused;
+      logger.log('warn', 'raft.other-group', { group, server: node, hint: told });
+    }
+  };
+}

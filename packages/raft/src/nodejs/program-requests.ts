@@ -1,0 +1,169 @@
+// `propose` and `read` of a server of `openRaft`, and its `raft`.
+import { causeText, GrpError, jsonCodec, sleep, type Clock, type Events, type Logger, type Millis } from '@grp/core';
+import { checkOptions } from '@grp/core/edge';
+import {
+  answerTimeoutMs,
+  checkLength,
+  clientProposeChecks,
+  clientReadChecks,
+  messageBytesMax,
+  type WaitOptions,
+} from '../checks.ts';
+import type { ClientReadOptions, RaftClient } from '../client/client.ts';
+import { raftError, readUnanswered } from '../errors.ts';
+import type { RaftStatus } from '../protocol/machine.ts';
+import type { Raft, RaftEvent } from '../server/node.ts';
+import { copyOfResult, describeThrown, errorOfThrown, resultWithin } from '../state/callbacks.ts';
+import { bytesOf, valueOf, type ValueMachine } from '../state/value-machine.ts';
+import type { ManagedServer } from './managed-server.ts';
+import type { Owner } from './program-formats.ts';
+import type { CheckedOptions } from './program-options.ts';
+
+/** What the requests of a server use. */
+export interface RequestParts<Command, Answer, Query, Result> {
+  readonly server: ManagedServer;
+  readonly client: RaftClient<Command, Answer, Query, Result>;
+  readonly values: ValueMachine<Result, Query>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** The error of a server that is closed or fenced. */
+  readonly refusal: () => GrpError | undefined;
+}
+
+/** A server that is behind tries a read for this long, and then forwards it. */
+const behindMs: Millis = 1_000;
+const retryMs: Millis = 20;
+/** The errors of a read that may succeed at the next attempt. */
+const passingCodes: ReadonlySet<string> = new Set([
+  'RAFT_STARTING',
+  'RAFT_NO_LEADER',
+  'RAFT_NOT_LEADER',
+  'RAFT_TRANSFERRING',
+  'RAFT_OVERLOADED',
+  'RAFT_OUTCOME_UNKNOWN',
+  'RAFT_REPLICAS_DIFFER',
+  'RAFT_STOPPED',
+]);
+
+/** Whether no read of this server's state can succeed soon. */
+function lacksState(server: ManagedServer, waitedMs: Millis): boolean {
+  const { code } = server.notReady() ?? {};
+  if (code === 'not-added' || code === 'removed' || code === 'differs') return true;
+  const isSlow = code === 'behind' || code === 'recovering';
+  return server.status()?.isLowOnSpace === true || (isSlow && waitedMs >= behindMs);
+}
+
+/** The query and its result pass through the codec, as those of a client do. @throws GrpError RAFT_QUERY_FAILED */
+function answerTo(
+  query: Uint8Array,
+  { id, group, servers }: Owner,
+  { values, logger }: { readonly values: Pick<ValueMachine, 'stateMachine'>; readonly logger: Logger },
+): Uint8Array {
+  try {
+    return values.stateMachine.query?.(query) as Uint8Array;
+  } catch (thrown) {
+    logger.log('warn', 'raft.query-failed', { id, problem: causeText(thrown) });
+    const cause = errorOfThrown(describeThrown(thrown));
+    throw raftError('RAFT_QUERY_FAILED', {
+      context: { group, address: servers[id] ?? id, reason: cause.message },
+      cause,
+    });
+  }
+}
+
+/** `propose` and `read` of a server. */
+export function requestsOf<Command, Answer, Query, Result>(
+  options: CheckedOptions<Command, Answer, Query, Result>,
+  parts: RequestParts<Command, Answer, Query, Result>,
+) {
+  const { server, client, values, clock, refusal } = parts;
+  const { id, group, stateMachine, codec = jsonCodec, timeoutMs = answerTimeoutMs } = options;
+  const { consistency } = server;
+  const { versions } = consistency;
+
+  function requireOpen(): void {
+    const error = refusal();
+    if (error !== undefined) throw error;
+  }
+
+  async function readLatest(query: Query, { signal, timeoutMs: waitMs = timeoutMs }: WaitOptions): Promise<Result> {
+    const bytes = bytesOf(query, codec);
+    checkLength(bytes, messageBytesMax);
+    const startedAt = clock.now();
+    for (let waitedMs = 0; ; waitedMs = clock.now() - startedAt) {
+      const leftMs = Math.max(0, waitMs - waitedMs);
+      const wait = (ms: Millis): WaitOptions => ({ timeoutMs: ms, ...(signal && { signal }) });
+      if (lacksState(server, waitedMs)) return client.read(codec.decode(bytes) as Query, wait(leftMs));
+      try {
+        const answer = await server.raft.read(() => answerTo(bytes, options, parts), wait(Math.min(leftMs, behindMs)));
+        return valueOf(answer, codec, 'query') as Result;
+      } catch (cause) {
+        if (!(cause instanceof GrpError) || !passingCodes.has(cause.code)) throw cause;
+        if (refusal()?.code === 'RAFT_STOPPED') throw readUnanswered();
+        requireOpen();
+        if (clock.now() >= startedAt + waitMs) throw raftError('RAFT_NO_LEADER', { context: { id }, cause });
+      }
+      await sleep(clock, retryMs, signal);
+    }
+  }
+
+  function readStale(query: Query, how: ClientReadOptions): Result | Promise<Result> {
+    how.signal?.throwIfAborted();
+    if (consistency.check.isAside) throw consistency.problem;
+    if (server.isEmpty) return client.read(query, how);
+    const result = (): Result => {
+      if (values.restoring() === undefined) return copyOfResult(values.query(query) as Result);
+      throw raftError('RAFT_STOPPED', { context: { id, reason: 'it has not restored its snapshot' } });
+    };
+    const wait = { ...how, timeoutMs: how.timeoutMs ?? timeoutMs };
+    return resultWithin((values.restoring()?.then(result) ?? result()) as Result, wait, clock);
+  }
+
+  return {
+    propose(command: Command, given?: WaitOptions): Promise<Answer> {
+      const error = refusal();
+      if (error !== undefined) return Promise.reject(error);
+      if (!versions.isBehind) return client.propose(command, given);
+      return (async () => {
+        const [bytes, how] = [bytesOf(command, codec), checkOptions('raft.propose', given, clientProposeChecks)];
+        if (values.versioned.neededBy(bytes) <= versions.current) return client.propose(command, given);
+        await versions.prepare(bytes, { timeoutMs, ...how });
+        requireOpen();
+        return client.propose(codec.decode(bytes) as Command, given); // the caller may have changed its object
+      })();
+    },
+    async read(query: Query, given?: ClientReadOptions): Promise<Result> {
+      const how = checkOptions('raft.read', given, clientReadChecks);
+      if (!stateMachine.query) throw raftError('RAFT_QUERIES_REFUSED', { context: { group } });
+      requireOpen();
+      return how.isStale === true ? readStale(query, how) : readLatest(query, how);
+    },
+  };
+}
+
+/** One `Raft` for the program, although an empty server opens its log again when it takes another id or lineage. */
+export function lastingRaft(server: ManagedServer, events: Events<RaftEvent>, closed: Raft['closed']): Raft {
+  let status = server.status() as RaftStatus;
+  const current = (): Raft => {
+    if (server.current === undefined) throw raftError('RAFT_NOT_STARTED', { context: { id: status.id } });
+    return server.current;
+  };
+  const stop = async (): Promise<void> => (server.current === undefined ? server.stop() : server.current.stop());
+  return {
+    start: async () => current().start(),
+    close: stop,
+    stop,
+    [Symbol.asyncDispose]: stop,
+    closed,
+    propose: async (command, options) => current().propose(command, options),
+    openSession: async (options) => current().openSession(options),
+    read: async (query, options) => current().read(query, options),
+    isLeased: () => server.current?.isLeased() === true,
+    change: async (steps, options) => current().change(steps, options),
+    transfer: async (to, options) => current().transfer(to, options),
+    snapshot: () => current().snapshot(),
+    status: () => (status = server.current?.status() ?? status),
+    on: events.on.bind(events),
+    events: (options) => events.iterate(options),
+  };
+}

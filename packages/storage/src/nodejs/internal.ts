@@ -1,0 +1,15 @@
+/**
+ * For other packages of grp. These names can change in any release.
+ *
+ * @module
+ */
+export {
+  backupParts,
+  checkedBackup,
+  contentOf,
+  firstPart,
+  raftBackup,
+  raftFactsIn,
+  type RaftBackupFacts,
+} from './backups.ts';
+export { replaceFile } from './replace-file.ts';
