@@ -64,6 +64,11 @@ kv = await openKv({
   dataDir: DATA_DIR,
   keyFile,
   ...(PEERS && { join: PEERS.split(','), expect: 3 }),
+  thread: true, // a busy request here does not delay the other processes
+  onFault(error) {
+    console.error(error.message);
+    process.exit(1); // the platform starts the process again
+  },
   clockRevisions: true, // tokens grow even if all processes lose their folders
 });
 

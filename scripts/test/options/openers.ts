@@ -40,6 +40,15 @@ const ofNode: Effects<Node> = {
 const ofKv: Effects<Kv> = {
   roles: opensRole,
   timeoutMs,
+  thread: shown(true, (store) => store.backend.constructor.name, 'ThreadBackend'),
+  async onFault({ open }) {
+    let fail = (_cause: unknown): void => {};
+    const oven = defineRole({ name: 'oven', summary: '', open: (context) => ({ service: void ({ fail } = context) }) });
+    const fault = Promise.withResolvers();
+    await open({ roles: [oven()], onFault: fault.resolve, onError: nothing });
+    fail(new Error('disk on fire'));
+    expect(await fault.promise).toMatchObject({ code: 'NODE_FAILED' });
+  },
   async share({ open, scene }) {
     const same = { share: true, dataDir: scene.folder(), logger: { log: nothing } };
     await (await open(same)).put('a', 'b');

@@ -51,6 +51,10 @@ export const unswept: Readonly<Record<string, Readonly<Record<string, string>>>>
     grpc: 'serveUnary',
     kv: 'answerKvRequest watchLines',
   },
+  'It runs only on the thread of a store, and refuses every call elsewhere.': {
+    'kv-server': 'serveKvThread',
+    node: 'serveKvThread',
+  },
   'It is the command grp as a function. The tests of the command give it wrong arguments.': { cli: 'runCli' },
   'It records or judges a simulated run, in which no member exists that it could harm.': {
     lab: 'MaelstromNode runGroupPlan',
