@@ -430,10 +430,11 @@ export class DfsPart {
 
   #leaderAddress(): string | undefined {
     if (!this.group.serving) return undefined;
-    const { leader } = this.group.raft.status();
+    const { id, leader } = this.group.raft.status();
     if (leader === undefined) return undefined;
-    const node = nodeOfServer(leader);
-    if (node === this.#context.name) return this.#context.network.self;
+    if (leader === id) return this.#context.network.self;
+    // A data directory keeps its server id when it starts under another name.
+    const node = this.peers.servers().find((server) => server.id === leader)?.name ?? nodeOfServer(leader);
     return this.peers.address(node, 'dfs') ?? this.meta.state.servers.get(node)?.address;
   }
 
