@@ -36,6 +36,7 @@ import type { RoleContext, RoleStop, Unready } from '@grp/host';
 import { encrypted, isLoopback, listenError, type Endpoints, type ResolvedOptions } from '@grp/host/internal';
 import {
   AgreedLimits,
+  lineageOfFork,
   newcomer,
   replicatedLog,
   type Beginning,
@@ -229,11 +230,10 @@ export class DfsPart {
   }
 
   #clusterName(): ClusterName {
-    const { label, wireName } = this.group;
-    const lineage = wireName.split('+')[1];
+    const { label, lineage } = this.group;
     // A node without metadata may still take the lineage of the leader that adds it.
     const isKnown = lineage !== undefined || this.meta.state.servers.size > 0;
-    return { label, lineage: isKnown ? (lineage ?? '') : undefined, isFork: false };
+    return { label, lineage: isKnown ? (lineage ?? '') : undefined, isFork: lineage === lineageOfFork(label) };
   }
 
   /** Not while the node starts, which a snapshot would delay. */
