@@ -61,6 +61,7 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
       readsPages: true,
     },
     'node-versions': { what: 'the oldest and the newest Node.js', judges: 'all', minutes: 20 },
+    systems: { what: 'the command on Linux, and on Windows under Wine', judges: ['cli', 'storage'], minutes: 5 },
   },
   'Size and time': {
     years: { what: 'full stores, and steady use', judges: stores, minutes: 30 },

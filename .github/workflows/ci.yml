@@ -32,6 +32,44 @@ jobs:
       - run: git config --global safe.directory '*'
       - run: .ci/run
 
+  pack:
+    if: github.event_name == 'push' || github.event_name == 'pull_request'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: npm run pack -- cli
+      - uses: actions/upload-artifact@v4
+        with:
+          name: command
+          path: tarballs/grp-cli-*.tgz
+
+  systems:
+    needs: pack
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-15, windows-2025]
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - uses: actions/download-artifact@v4
+        with:
+          name: command
+      - run: tar -xzf grp-cli-*.tgz
+      - run: node packages/cli/test/support/system-checks.ts package 7946
+
   nightly:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     name: nightly (${{ matrix.soak || 'all tests' }})
@@ -43,7 +81,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        soak: ['', long-tests, histories, upgrades, mistakes, node-versions, release, deployments, hosts, seeds, years]
+        soak: ['', long-tests, histories, upgrades, mistakes, node-versions, release, deployments, hosts, seeds, years, systems]
     env:
       GRP_NO_RETRY: '1' # a second try can hide a race
       SOAK: ${{ matrix.soak }}

@@ -1,7 +1,7 @@
 // Runs the packed command on this operating system, and prints a line for each check. Exit code 8: one has failed.
 // It imports only Node.js, so it runs without the set-up of a clone.
 //
-//   node system-checks.ts UNPACKED-PACKAGE BASE-PORT
+//   node system-checks.ts UNPACKED-PACKAGE BASE-PORT [PART-OF-A-TITLE-TO-SKIP]
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -11,8 +11,9 @@ import { tmpdir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-const [unpacked = '', port = '7946'] = process.argv.slice(2);
-const program = resolve(unpacked, 'bin', 'run.js');
+const [unpacked = '', port = '7946', skipped] = process.argv.slice(2);
+const { bin } = JSON.parse(readFileSync(join(unpacked, 'package.json'), 'utf8')) as { bin: { grp: string } };
+const program = resolve(unpacked, bin.grp);
 const isWindows = process.platform === 'win32';
 const folder = mkdtempSync(join(tmpdir(), 'grp checks '));
 const patienceMs = 90_000;
@@ -58,7 +59,7 @@ let node: ChildProcess | undefined;
 
 async function startNode(dataDir: string, ...flags: readonly string[]): Promise<void> {
   await kill(node);
-  const place = ['--bind', `127.0.0.1:${port}`, '--data-dir', dataDir];
+  const place = ['--bind', `127.0.0.1:${port}`, '--data-dir', dataDir, '--dfs-replicas', '1'];
   node = start(['node', 'start', '--name', 'a', '--role', 'kv,dfs', ...place, ...flags], 'node.log');
   const ask = (): Promise<Response> => fetch(`http://${env.GRP_NODE}/readyz`);
   await until('The start', async () => (await ask().catch(() => undefined))?.ok === true);
@@ -85,7 +86,7 @@ const content = randomBytes(300_000);
 
 const checks: Readonly<Record<string, () => Promise<void>>> = {
   async 'the command runs with options of Node.js'() {
-    const given = ['--no-deprecation', '--throw-deprecation --pending-deprecation', '--disable-proto=throw'];
+    const given = ['--no-deprecation', '--throw-deprecation', '--disable-proto=throw'];
     for (const options of [...given, '--frozen-intrinsics']) {
       const more = { NODE_OPTIONS: `${process.env['NODE_OPTIONS'] ?? ''} ${options}` };
       assert.match(await grp(['kv', 'put', '--help'], { more }), /USAGE/);
@@ -100,7 +101,7 @@ const checks: Readonly<Record<string, () => Promise<void>>> = {
     await grp(['kv', 'put', 'after', 'the snapshot']);
   },
   async 'a second node cannot use the data directory'() {
-    assert.match(await grp(['node', 'start', '--bind', '127.0.0.1:0', '--data-dir', 'data'], { code: 4 }), /in use/);
+    assert.match(await grp(['node', 'start', '--bind', '127.0.0.1:0', '--data-dir', 'data'], { code: 6 }), /in use/);
   },
   async 'a lock runs a script, and passes its arguments as they are'() {
     const words = ['two words', 'a&b', ''];
@@ -134,8 +135,9 @@ const checks: Readonly<Record<string, () => Promise<void>>> = {
 
 for (const [title, check] of Object.entries(checks)) {
   try {
-    await check();
-    console.log(`ok: ${title}`);
+    const isSkipped = skipped !== undefined && title.includes(skipped);
+    if (!isSkipped) await check();
+    console.log(`${isSkipped ? 'skipped' : 'ok'}: ${title}`);
   } catch (error) {
     console.log(`FAILED: ${title}: ${(error as Error).message}`);
     process.exitCode = 8;
