@@ -1,7 +1,7 @@
 // The services of a cluster: who leads each, and how many more of its servers may fail.
-import { plural } from '@grp/core';
+import { nodeOfServer, plural } from '@grp/core';
 import { judgeGroup, type GroupJudgement } from '@grp/core/judgement';
-import { isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import { isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
 import { putSpare, readSpare, underReplicatedIn } from './file-health.ts';
 import { logName, reportsOn } from './group-reports.ts';
 import { number } from './read.ts';
@@ -27,8 +27,10 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
   const services = raft.map((group): Service => {
     const { name, leader, voters } = group;
     const { missing: weak, tolerance } = judgementOf(model, name);
-    // Files that are lost already have their own finding.
-    const fileSpare = name === 'dfs-meta' ? Math.max(0, Math.min(putSpare(model), readSpare(model))) : Infinity;
+    const leading = rows.find((row) => row.name === leader);
+    const lagging = rows.filter((row) => voters.map(nodeOfServer).includes(row.name) && isLagging(row, name, leading)).length;
+    // A negative number means a lost majority. Laggards and lost files have their own findings.
+    const fileSpare = name === 'dfs-meta' ? Math.min(putSpare(model), readSpare(model)) : Infinity;
     const missing = weak.map(({ id }) => id).filter((id) => voters.includes(id));
     const running = voters.length - missing.length;
     const note = name === 'dfs-meta' && 'files' in repair ? repairText(model) : noteOf(rows, name, leader);
@@ -37,7 +39,7 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
       leader,
       servers: voters.length,
       running,
-      spare: Math.min(tolerance, fileSpare),
+      spare: Math.min(tolerance, Math.max(0, Math.min(tolerance - lagging, fileSpare))),
       note,
       seats: seatsOfLog(rows, group, missing),
     };

@@ -7,6 +7,7 @@ import { findingText } from '../src/finding.ts';
 import { reportsOn } from '../src/group-reports.ts';
 import { healthOf } from '../src/health.ts';
 import { watchPositions } from '../src/progress.ts';
+import { spareOf } from '../src/services.ts';
 
 const now = Date.parse('2026-01-02T03:10:00.000Z');
 const iso = (agoSeconds: number): string => new Date(now - agoSeconds * 1_000).toISOString();
@@ -99,7 +100,8 @@ test.each<[what: string, colour: string, cluster: Cluster, ...sentences: RegExp[
   expect(level === 'well' ? 'green' : loses === 'service' ? 'red' : 'amber').toBe(colour);
 });
 
-test('no stop relies on a replica that stays behind', () => {
+test('no stop and no tolerance relies on a replica that stays behind', () => {
+  expect([spareOf(modelOf({})), spareOf(modelOf({ nodes: { b: stuck } }))]).toEqual([1, 0]);
   const { obstacleTo } = judgeGroup(reportsOn(modelOf({ nodes: { b: stuck } }), 'dfs-meta'));
   expect([obstacleTo('c')?.reason, obstacleTo('b')]).toEqual([expect.stringMatching(/b has not caught up/), undefined]);
 });

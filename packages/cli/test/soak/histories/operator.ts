@@ -150,7 +150,7 @@ async function run(): Promise<OperatorReport> {
   if (order.task === 'read') return readAll();
   for (const url of urls)
     if (order.task === 'send-long')
-      await ask(url, '/v1/gms/mcast', { payload: content.slice(0, 2_000) }, 1_000).catch(() => {});
+      await ask(url, '/v1/gms/mcast', { payload: `${Math.random()}`.padEnd(2_000) }, 1_000).catch(() => {});
     else for (const name of [1, 1, 2, 3]) await patiently(() => ask(url, `/v1/dfs/files/early${name}`, content));
   return { problems: [] };
 }
