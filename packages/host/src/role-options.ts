@@ -12,8 +12,6 @@ export type SettingsSource = { readonly table: ConfigTable } | (() => Promise<{ 
 export interface DeclaredOptions {
   /** Lower-case letters, digits and `-`. By convention, its routes are below `/v1/NAME/`. */
   readonly name: string;
-  /** `import.meta.url` of the file that exports the role. With it, the thread of `openKv({ thread: true })` can load it. */
-  readonly module?: string;
   /** The options that the command line offers, by name. A flag has the name of its option, or `typedAs`. */
   readonly flags?: Fields;
   /** The options whose values are tables of settings. The host checks their names and ranges. */

@@ -20,6 +20,8 @@ import type { HostStatus } from './status.ts';
 export interface RoleDefinition<Options = never, Service = unknown> extends DeclaredOptions {
   /** One line for the help. */
   readonly summary: string;
+  /** `import.meta.url` of the file that exports the role. With it, the thread of `openKv({ thread: true })` can load it. */
+  readonly module?: string;
   /** A port of its own, for other nodes or for clients. */
   readonly port?: RolePort;
   /** It keeps a replicated log, so the host opens the port of raft and needs a data folder. */

@@ -51,17 +51,23 @@ export function sizedStore(state: () => KvState, hasAnswered: (requestId: Uint8A
       const kept = batch.map((one, at) => (fits[at] === true ? one : emptyCommand));
       return withEmpty(codec.encodeBatch(kept, codec.requestIdOf(command)), batch, full);
     },
-    tidying(room) {
+    tidying(maxBytes, heapBytesMax = maxBytes) {
+      const room = { heapBytes: heapBytesMax, memoryBytes: maxBytes };
       const { store } = state();
       const { history } = store.memory;
       const maxOf = (kind: keyof MemorySize): number => Math.max(room[kind] - used(kind), room[kind] * historyShare);
       const [heapBytes, memoryBytes] = [maxOf('heapBytes'), maxOf('memoryBytes')];
       if (history.heapBytes <= heapBytes && history.memoryBytes <= memoryBytes) return undefined;
       const kept = { heapBytes: keptShare * heapBytes, memoryBytes: keptShare * memoryBytes };
-      const { revision, freedBytes } = store.compactionTo(kept);
+      const { revision } = store.compactionTo(kept);
       if (revision <= store.compactedRevision) return undefined;
-      const command = codec.encodeCommand({ case: 'compact', value: { revision: BigInt(revision), physical: false } });
-      return { command, freedBytes, what: `the history of keys before revision ${revision}` };
+      return codec.encodeCommand({ case: 'compact', value: { revision: BigInt(revision), physical: false } });
+    },
+    lossOf(tidying) {
+      const { request } = codec.decodeCommand(tidying) ?? {};
+      const revision = request?.case === 'compact' ? Number(request.value.revision) : 0;
+      const { freedBytes } = state().store.compactionTo({ heapBytes: 0, memoryBytes: 0 }, revision);
+      return { freedBytes, what: `the history of keys before revision ${revision}` };
     },
   };
 }

@@ -244,14 +244,17 @@ export class Store {
   }
 
   /** The revision for `compact` after which the history takes at most about this memory, and what that frees. */
-  compactionTo(max: MemorySize): { readonly revision: number; readonly freedBytes: number } {
+  compactionTo(
+    max: MemorySize,
+    revisionMax = this.revision,
+  ): { readonly revision: number; readonly freedBytes: number } {
     const { history } = this.memory;
     const left = { ...history };
     let revision = this.compactedRevision;
     for (let at = this.#start; at < this.#changes.length; at++) {
       const change = this.#changes[at] as StoredVersion;
       const fits = left.heapBytes <= max.heapBytes && left.memoryBytes <= max.memoryBytes;
-      if (change.revision === this.revision || (fits && change.revision >= revision)) break;
+      if (change.revision >= revisionMax || (fits && change.revision >= revision)) break;
       if (change.previous !== undefined && change.previous.version > 0) addMemory(left, change.previous, -1);
       if (change.version === 0) addMemory(left, change, -1);
       revision = change.revision + 1;

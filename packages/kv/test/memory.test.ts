@@ -88,13 +88,12 @@ test('long values lie outside the heap, and the history gives way only to the li
   const { sized } = machine;
   for (let count = 0; count < 101; count++) apply(machine, put('a', 'x'.repeat(9_669)));
   expect([sized.heapBytes?.(), sized.usedBytes()]).toEqual([331, 10_000]);
-  expect(sized.tidying?.({ heapBytes: 34_000, memoryBytes: 1_010_000 })).toBeUndefined();
-  expect(sized.tidying?.({ heapBytes: 33_000, memoryBytes: 1_010_000 })?.freedBytes).toBe(260_000);
-  const room = { heapBytes: 34_000, memoryBytes: 410_000 };
-  const { command = requestId, ...told } = sized.tidying?.(room) ?? {};
+  expect(sized.tidying?.(1_010_000, 34_000)).toBeUndefined();
+  expect(sized.lossOf?.(sized.tidying?.(1_010_000, 33_000) as Uint8Array).freedBytes).toBe(260_000);
+  const command = sized.tidying?.(410_000) as Uint8Array;
+  expect(sized.lossOf?.(command)).toEqual({ freedBytes: 700_000, what: 'the history of keys before revision 73' });
   machine.apply(command);
-  expect(told).toEqual({ freedBytes: 700_000, what: 'the history of keys before revision 73' });
-  expect([machine.state.store.memory.history.memoryBytes, sized.tidying?.(room)]).toEqual([300_000, undefined]);
+  expect([machine.state.store.memory.history.memoryBytes, sized.tidying?.(410_000)]).toEqual([300_000, undefined]);
 });
 
 test('new limits count at once, also for the answers that are kept', () => {

@@ -98,9 +98,10 @@ function leaderWith(used: { heapBytes: number; memoryBytes: number }, tidying?: 
   let ask: SizedState['admit'] = () => undefined;
   const own = { heapBytes: 10 * mebibyte, memoryBytes: 100 * mebibyte };
   const state = { usedBytes: () => used.memoryBytes, heapBytes: () => used.heapBytes, ...(tidying && { tidying }) };
+  const lossOf = () => ({ freedBytes: mebibyte, what: 'the past' });
   const budget = new Budget(
     { group: 'kv', name: 'a', ownBytes: () => own, clock, logger: { log } },
-    { ...state, admit: (...given) => ask(...given) },
+    { ...state, lossOf, admit: (...given) => ask(...given) },
   );
   const replica = {
     status: () => ({ role: 'leader', configuration: { learners: ['l'] } }),
@@ -153,9 +154,8 @@ test.each([
 
 test('each loss of history is told with its size, and a server without peers keeps more', async () => {
   const rooms: number[] = [];
-  const { budget, clock, log } = leaderWith({ heapBytes: 0, memoryBytes: 0 }, ({ heapBytes }) => {
-    const tidying = { command: longCommand, freedBytes: mebibyte, what: 'the past' };
-    return rooms.push(heapBytes / mebibyte) > 3 ? undefined : tidying;
+  const { budget, clock, log } = leaderWith({ heapBytes: 0, memoryBytes: 0 }, (_, heapBytes = 0) => {
+    return rooms.push(heapBytes / mebibyte) > 3 ? undefined : longCommand;
   });
   const look = (...servers: string[]) => budget.look({ servers: () => servers, peer: () => undefined });
   for (const servers of [['a'], ['a', 'v'], ['a', 'v']]) look(...servers);

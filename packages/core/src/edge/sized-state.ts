@@ -46,14 +46,11 @@ export interface SizedState {
   admit(command: Uint8Array, allowance: Allowance): Shortfall | undefined;
   /** Whether the state knows this request, so that it would only repeat its answer. */
   isRepeated?(command: Uint8Array): boolean;
-  /** Drops history so that it fits into `room` together with the state. Undefined: this is not necessary. */
-  tidying?(room: MemorySize): Tidying | undefined;
-}
-
-/** A command that drops history. */
-export interface Tidying {
-  readonly command: Uint8Array;
-  readonly freedBytes: number;
-  /** For the warning: `the history of keys before revision 7`. */
-  readonly what: string;
+  /**
+   * A command that drops history, so that it fits together with the state. Undefined: this is not necessary.
+   * @param heapBytesMax default: `maxBytes`
+   */
+  tidying?(maxBytes: number, heapBytesMax?: number): Uint8Array | undefined;
+  /** What a command of `tidying` would drop now, such as `the history of keys before revision 7`. */
+  lossOf?(tidying: Uint8Array): { readonly what: string; readonly freedBytes: number };
 }

@@ -285,10 +285,10 @@ export class Budget {
   #tidy(): void {
     if (this.#isTidying || this.#state.tidying === undefined) return;
     const [max, factor] = [this.#max, historyFactors[this.#isAlone ? 'alone' : 'withPeers']];
-    const tidying = this.#state.tidying({ heapBytes: factor * max.heapBytes, memoryBytes: factor * max.memoryBytes });
-    if (tidying === undefined || this.#server?.replica.status().role !== 'leader') return;
+    const command = this.#state.tidying(factor * max.memoryBytes, factor * max.heapBytes);
+    if (command === undefined || this.#server?.replica.status().role !== 'leader') return;
     this.#isTidying = true;
-    const { command, freedBytes, what } = tidying;
+    const { freedBytes, what } = this.#state.lossOf?.(command) ?? { freedBytes: 0, what: 'history' };
     this.#server.replica.propose({ type: 'command', session: 0, sequence: 0, acknowledged: 0, command }, ({ type }) => {
       this.#isTidying = false;
       if (type !== 'done') return;
