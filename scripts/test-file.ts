@@ -2,9 +2,15 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { ownPorts } from '@grp/testkit/free-ports';
+import { expect } from 'vitest';
+import { withoutDisk } from './test-steps.ts';
 
 // For `--base-port 0`, in this process and in those that it starts.
 process.env['GRP_FREE_PORTS'] = await ownPorts();
 // The command keeps keys and completion scripts there, by default in the home folder.
 for (const name of ['XDG_STATE_HOME', 'XDG_CACHE_HOME'])
   process.env[name] = join(process.env['TEST_INSTALLED'] as string, '..', randomUUID());
+
+const { disk, memory } = JSON.parse(process.env['TEST_TMPDIRS'] as string) as Readonly<Record<string, string>>;
+const { testPath = '' } = expect.getState();
+process.env['TMPDIR'] = withoutDisk.some((name) => testPath.endsWith(`/${name}.e2e.test.ts`)) ? memory : disk;

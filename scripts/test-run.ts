@@ -1,5 +1,5 @@
 // Runs once, before the tests with real processes.
-import { mkdtempSync } from 'node:fs';
+import { existsSync, mkdtempSync, statfsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,5 +17,16 @@ export async function setup(): Promise<() => Promise<void>> {
     args = [join(packageIn(folder), 'dist/grp.js')];
   }
   process.env['TEST_GRP'] = JSON.stringify(args);
-  return () => rm(run, { recursive: true, force: true, maxRetries: 3 });
+  const memory = hasMemoryDisk() ? mkdtempSync('/dev/shm/grp-run-') : run;
+  process.env['TEST_TMPDIRS'] = JSON.stringify({ disk: tmpdir(), memory: memory === run ? tmpdir() : memory });
+  return async () => {
+    for (const one of [run, memory]) await rm(one, { recursive: true, force: true, maxRetries: 3 });
+  };
+}
+
+/** Containers often have only 64 MB there. */
+function hasMemoryDisk(): boolean {
+  if (process.platform !== 'linux' || !existsSync('/dev/shm')) return false;
+  const { bavail, bsize } = statfsSync('/dev/shm');
+  return bavail * bsize > 2 ** 32;
 }

@@ -32,6 +32,19 @@ export function filesOf(step: Step): { readonly unit: Files; readonly e2e: Files
 }
 
 /**
+ * These files open hundreds of stores and do not judge the disk. Their temporary directories are in a tmpfs if there is
+ * one, where an fsync takes no time.
+ */
+export const withoutDisk: readonly string[] = [
+  'wrong-calls',
+  'convention',
+  'options',
+  'unusual-calls',
+  'every-command',
+  'released',
+];
+
+/**
  * Files of tests that only `npm run soak -- long-tests` runs, because they are slow and rarely fail. Quicker tests of
  * the same subjects stay in `.ci/run`.
  */

@@ -67,12 +67,13 @@ describe.each(releases)('the data folders of three nodes of release %s', (releas
     const http = (await readState(folder))?.nodes[0]?.http ?? '';
     const asked = askedIn(folder, http);
     const found: string[] = [];
-    let loggedIn: string | undefined;
+    const loggedIn = new Set<string | undefined>();
     for (const question of recorded) {
-      // A login takes longer than most questions.
+      // A login takes longer than most questions, so each account has only one.
       const account = 'account' in question ? question.account : undefined;
-      const asIs = account === loggedIn ? { ...question, account: undefined } : question;
-      loggedIn = account ?? loggedIn;
+      const isKnown = 'argv' in question && account !== undefined && loggedIn.has(account);
+      const asIs = isKnown ? { ...question, argv: [...question.argv, '--as', account], account: undefined } : question;
+      loggedIn.add(account);
       const answer = await ask(asked, asIs, accounts).catch((cause: unknown) => ({ failed: String(cause) }));
       const what = JSON.stringify({ ...question, answer: undefined, key: undefined });
       for (const difference of differences(question.answer, answer)) found.push(`${what}: ${difference}`);
