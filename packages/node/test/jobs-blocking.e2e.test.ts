@@ -29,7 +29,7 @@ test('a process that is blocked for longer than its lease keeps its runs, up to 
     nodes.push(node);
   }
   const [first] = nodes as [Node];
-  const plan: BlockingHostPlan = { dir, keyFile, join: seeds, http: first.http, ttl: 8, blockMs: 20_000 };
+  const plan: BlockingHostPlan = { dir, keyFile, join: seeds, http: first.http, ttl: 16, blockMs: 36_000 };
   const child = spawn(process.execPath, ['--conditions=@grp/source', program, JSON.stringify(plan)]);
   onTestFinished(() => void child.kill('SIGKILL'));
   let stdout = '';
@@ -51,7 +51,7 @@ test('a process that is blocked for longer than its lease keeps its runs, up to 
   // It ends by itself, so no thread keeps it alive.
   expect([await closed, stderr]).toEqual([
     [0, null],
-    expect.stringMatching(/blocked for \d s during the job hanging\./),
+    expect.stringMatching(/blocked for \d+ s during the job hanging\./),
   ]);
   expect(JSON.parse(stdout.split('\n')[1] ?? '')).toEqual({
     embedded: 'attempt 1 on blocked: ok',
@@ -60,4 +60,4 @@ test('a process that is blocked for longer than its lease keeps its runs, up to 
     hanging: 'attempt 2 on other: ok',
   });
   expect(warnings).toContainEqual(expect.objectContaining({ event: 'job.taken-over', job: 'hanging' }));
-}, 240_000);
+}, 400_000);

@@ -7,7 +7,7 @@ import { openLog, type Log } from '@grp/storage';
 import { nodeDisk, type NodeDisk } from '@grp/storage/node';
 import { freePorts } from '@grp/testkit/free-ports';
 import { openNetwork, type Network } from '@grp/transport-udp';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, test, vi } from 'vitest';
 import { createRaft, encodeMapCommand, MapStateMachine, RaftNetwork, type Raft } from '../src/index.ts';
 
 interface Server {
@@ -63,9 +63,10 @@ async function leader(): Promise<Server> {
   }
 }
 
+/** The leader may change at any time. To put a key again does no harm. */
 async function put(key: string): Promise<void> {
-  const { raft } = await leader();
-  await raft.propose(encodeMapCommand({ type: 'put', key, value: key }), { timeoutMs: 20_000 });
+  const command = encodeMapCommand({ type: 'put', key, value: key });
+  await vi.waitFor(async () => (await leader()).raft.propose(command, { timeoutMs: 20_000 }), { timeout: 60_000 });
 }
 
 test('writes, a silent death of the leader, and a restart that catches up', async () => {

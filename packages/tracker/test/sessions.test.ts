@@ -246,3 +246,12 @@ test('a reserved nick is its owner’s: by key, by token, for nobody else, and a
   await world.run(6_000);
   expect(other.client.state).toBe('ready');
 });
+
+test('a join fails after close, also if the tracker has admitted the client before its goodbye', async () => {
+  const { world, chatter, settle } = await teaParty('ann');
+  const { client } = chatter('ann');
+  const joined = client.join('milk', { create: true }).catch(codeOf);
+  await world.run(0);
+  await settle(client.close());
+  expect(await joined).toBe('TRACKER_CLIENT_STOPPED');
+});

@@ -2,7 +2,7 @@
 // loads this file when it needs the thread, and the thread loads it again.
 import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MessageChannel, receiveMessageOnPort, Worker, type MessagePort } from 'node:worker_threads';
+import { MessageChannel, parentPort, receiveMessageOnPort, Worker, type MessagePort } from 'node:worker_threads';
 import { causeText, type Cancel, type Millis } from '@grp/core';
 import { loaderFlags } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
@@ -122,6 +122,8 @@ export class LeaseThread {
   /** Runs in the thread, until the process ends it. */
   static async run({ module, id, ttlMs, port }: ThreadData): Promise<never> {
     const { route } = (await import(module)) as RouteModule;
+    // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port of a thread has no origin
+    parentPort?.postMessage('loaded'); // for tests, in which the sources load for longer than a lease lasts
     let last: Heartbeat | undefined;
     let heardAt = sharedNow();
     let renewedAt = -Infinity;

@@ -17,8 +17,10 @@ export interface BlockingHostPlan {
 }
 
 const { dir, keyFile, join, http, ttl, blockMs } = JSON.parse(process.argv[2] ?? '') as BlockingHostPlan;
-const threads: Worker[] = [];
-process.on('worker', (thread: Worker) => threads.push(thread));
+let loadedCount = 0;
+process.on('worker', (thread: Worker) =>
+  thread.on('message', (said) => (loadedCount += Number(said === 'loaded'))).unref(),
+);
 const bind = '127.0.0.1:0';
 const embedded = await openKv({ bind, name: 'c', join, expect: 3, keyFile, dataDir: `${dir}/c` });
 const stores = {
@@ -28,7 +30,7 @@ const stores = {
   hanging: embedded,
 };
 const allBegun = withResolvers<void>();
-const block = allBegun.promise.then(untilThreadsRest).then(() => {
+const block = allBegun.promise.then(untilThreadsRun).then(() => {
   process.stdout.write('blocking\n');
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, blockMs);
   return sleep(500);
@@ -36,13 +38,9 @@ const block = allBegun.promise.then(untilThreadsRest).then(() => {
 let begun = 0;
 
 /** The threads load the sources, which takes longer than a lease lasts on a busy machine. */
-async function untilThreadsRest(): Promise<void> {
-  for (;;) {
-    const before = threads.map(({ performance }) => performance.eventLoopUtilization());
-    await sleep(1_000);
-    const idleMs = threads.map(({ performance }, index) => performance.eventLoopUtilization(before[index]).idle);
-    if (idleMs.every((ms, index) => ms > 950 || threads[index]?.threadId === -1)) return;
-  }
+async function untilThreadsRun(): Promise<void> {
+  const allLoaded = (): boolean => loadedCount >= Object.keys(stores).length;
+  while (!allLoaded()) await sleep(100);
 }
 
 async function work({ signal }: JobContext): Promise<void> {
