@@ -247,11 +247,17 @@ test('a reserved nick is its owner’s: by key, by token, for nobody else, and a
   expect(other.client.state).toBe('ready');
 });
 
-test('a join fails after close, also if the tracker has admitted the client before its goodbye', async () => {
-  const { world, chatter, settle } = await teaParty('ann');
-  const { client } = chatter('ann');
-  const joined = client.join('milk', { create: true }).catch(codeOf);
-  await world.run(0);
-  await settle(client.close());
-  expect(await joined).toBe('TRACKER_CLIENT_STOPPED');
+test('a join that close interrupts fails, also if the answer of the tracker is on its way', async () => {
+  const outcomes = new Set<unknown>();
+  for (let delayMs = 0; !outcomes.has('joined before close'); delayMs += 1) {
+    const { world, chatter, settle } = await teaParty('ann');
+    const { client } = chatter('ann');
+    const joined = client
+      .join('milk', { create: true })
+      .then(() => `joined ${client.state === 'ready' ? 'before' : 'after'} close`, codeOf);
+    await world.run(delayMs);
+    await settle(client.close());
+    outcomes.add(await joined);
+  }
+  expect([...outcomes]).toEqual(['TRACKER_CLIENT_STOPPED', 'joined before close']);
 });
