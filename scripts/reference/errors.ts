@@ -13,6 +13,17 @@ export interface ErrorEntry {
 
 type Kinds = Readonly<Record<string, readonly [exitCode: number, httpStatus: number, hint: string]>>;
 
+/** For the errors whose whole message is made where they occur. */
+const meanings: Readonly<Record<string, string>> = {
+  CHAT_UPGRADE_NEEDED: 'Says which servers have a release that is too old for the request.',
+  CLI_ARGUMENT: 'Says which argument is missing, or is one too many.',
+  CLI_IO: 'Says which file the system could not read or write, and why.',
+  CLI_USAGE: 'Says why the command cannot be carried out as it was given.',
+  CLI_VALUE: 'Says which value has the wrong form.',
+  CONFIG_INVALID: 'Lists the settings that are unknown or out of range.',
+  TRACKER_FAILED: 'Has the reason that the tracker has given.',
+};
+
 const codePattern = /^[A-Z][A-Z\d]*(?:_[A-Z\d]+)+$/;
 
 /** The entries of all tables of errors, and the errors that are made without a table and have a code of their own. */
@@ -49,7 +60,7 @@ export async function errorsPage(): Promise<readonly string[]> {
     if (kind === undefined) throw new Error(`${entry.code} has the unknown kind ${entry.kind}.`);
     // The command ends like a process that the signal has killed.
     const exitCode = entry.code === 'CLI_INTERRUPTED' ? '130, 143' : String(kind[0]);
-    return [code(entry.code), exitCode, textOf(entry.message), textOf(entry.hint || kind[2])];
+    return [code(entry.code), exitCode, meanings[entry.code] ?? textOf(entry.message), textOf(entry.hint || kind[2])];
   };
   return [
     '# Error codes',

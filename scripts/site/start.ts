@@ -26,7 +26,7 @@ export function startPage(): Omit<Page, 'group'> {
 # Group communication for Node.js
 
 Your processes learn which of them are running, agree on the order of messages, and keep data through crashes, without
-another server.
+another server. A key-value store with locks, cron jobs and a file store with S3 are built on this.
 
 [Get started](docs/tutorials/developer.md) [Install](README.md#install-run-test)
 
@@ -34,7 +34,8 @@ another server.
 
 ${program}
 
-Start [this program](README.md#one-package-in-your-program) twice, and each copy reports when the other one joins or fails.
+Start [this program](README.md#one-package-in-your-program), then a second copy with the arguments
+\`127.0.0.1:7956 127.0.0.1:7946\`. Each copy reports when the other one joins or fails.
 
 </div></div>
 

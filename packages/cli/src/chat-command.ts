@@ -2,7 +2,7 @@
 import type { ChatClient, ChatMessage } from '@grp/chat';
 import { GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
 import type { Interfaces } from '@oclif/core';
-import { keepLearnt, readLogin, type Login } from './chat-logins.ts';
+import { findLogin, keepLearnt, type Login } from './chat-logins.ts';
 import { withReason } from './client/failure.ts';
 import { namedNodes, serviceAddress } from './client/locate.ts';
 import { readTls } from './client/tls.ts';
@@ -48,7 +48,7 @@ export abstract class ChatCommand extends GrpCommand {
     work: (client: ChatClient, name: string) => Promise<Value>,
   ): Promise<Value> {
     const dir = dirOf(flags);
-    const login = await readLogin(dir, flags.as);
+    const login = await findLogin(dir, flags.as);
     try {
       return await this.withServers(flags, async (client, { kept }) => {
         const value = await work(client, login?.name ?? '');
@@ -56,7 +56,7 @@ export abstract class ChatCommand extends GrpCommand {
         if (login?.servers === undefined || String(kept) !== String(login.servers)) return value;
         const learnt = await learntServers(client);
         const cannotWrite = (): void => {}; // the command has succeeded, and the login keeps the servers that it has
-        if (learnt !== undefined) await keepLearnt(dir, login, learnt).catch(cannotWrite);
+        if (learnt !== undefined) await keepLearnt(login.dir, login, learnt).catch(cannotWrite);
         return value;
       });
     } catch (cause) {
@@ -76,7 +76,7 @@ export abstract class ChatCommand extends GrpCommand {
     work: (client: ChatClient, servers: Servers) => Promise<Value>,
   ): Promise<Value> {
     const { ChatClient: Client } = await import('@grp/chat');
-    const login = await readLogin(dirOf(flags), flags.as);
+    const login = await findLogin(dirOf(flags), flags.as);
     const tls = await readTls(flags);
     const isSecure = Object.keys(tls).length > 0;
     const servers = await this.#servers(flags, login);

@@ -1,7 +1,8 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { defined, GrpError, isRecord, sanitizeText } from '@grp/core';
-import { makeFolder, writeAtomically } from './cluster/state.ts';
+import { makeFolder, userStateDir, writeAtomically } from './cluster/state.ts';
+import { dirOf } from './frame/base.ts';
 import { readSecret } from './frame/input.ts';
 
 /** An account that is logged in from this folder. */
@@ -32,12 +33,60 @@ export async function readLogin(dir: string, name?: string): Promise<Login | und
   if (name === undefined || isSame(last, name)) return last;
   const own = namePattern.test(name) ? await readLoginFile(fileOf(dir, name)) : undefined;
   if (own !== undefined) return own;
-  throw new GrpError({
+  throw notLoggedIn(name, dir);
+}
+
+function notLoggedIn(name: string, dir: string): GrpError {
+  return new GrpError({
     code: 'CHAT_NOT_LOGGED_IN',
     kind: 'denied',
     message: `${sanitizeText(name)} is not logged in from ${dir}.`,
     hint: 'Log in first: grp chat login NAME. Several accounts can be logged in at once.',
   });
+}
+
+/** The user's own logins, for commands in directories that have none. */
+function userDir(): string {
+  return join(userStateDir(), 'chat');
+}
+
+/** A login, with the directory that has it. */
+export interface FoundLogin extends Login {
+  readonly dir: string;
+}
+
+/** Like `readLogin`, with the user's own logins as the fallback. */
+export async function findLogin(dir: string, name?: string): Promise<FoundLogin | undefined> {
+  for (const place of [dir, userDir()]) {
+    const login = await readLogin(place, name).catch((cause: GrpError) => {
+      if (cause.code !== 'CHAT_NOT_LOGGED_IN') throw cause;
+    });
+    if (login !== undefined) return { ...login, dir: place };
+  }
+  if (name === undefined) return undefined;
+  throw notLoggedIn(name, dir);
+}
+
+/**
+ * Keeps a login in `--dir`. Without that flag, in `./.grp` and as the user's own. One of the two is enough, because
+ * either directory may be read-only.
+ * @param servers those that have accepted the login
+ */
+export async function keepLogins(dir: string | undefined, login: Login, servers: readonly string[]): Promise<void> {
+  if (dir !== undefined) return keepLogin(dir, login);
+  // Elsewhere, the local cluster does not tell its addresses.
+  const own = async (): Promise<void> => keepLogin(userDir(), { ...login, servers: login.servers ?? servers });
+  const [here, there] = await Promise.allSettled([keepLogin(dirOf({ dir }), login), own()]);
+  if (here.status === 'rejected' && there.status === 'rejected') throw here.reason;
+}
+
+/** Deletes a session that has ended, wherever it is kept. */
+export async function forgetLogins(dir: string, login: Login | undefined): Promise<void> {
+  if (login === undefined) return;
+  for (const place of [dir, userDir()]) {
+    const kept = await readLogin(place, login.name).catch(() => undefined);
+    if (kept?.token === login.token) await forgetLogin(place, login);
+  }
 }
 
 export async function keepLogin(dir: string, login: Login): Promise<void> {

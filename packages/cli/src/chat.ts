@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
-import { createInterface } from 'node:readline';
 import { sanitizeText } from '@grp/core';
 import type { ChatClient, ChatRoom } from '@grp/chat';
 import { anySignal } from '@grp/core/compat';
 import { Args } from './frame/oclif.ts';
 import type { Terminal } from '@grp/node/api';
 import { cliError, usageError } from './frame/errors.ts';
+import { openLineEditor, type LineEditor } from './frame/line-editor.ts';
 import { readStdin, pipedLines } from './frame/input.ts';
 import { document, jsonText } from './frame/output.ts';
 import { dirOf, GrpCommand, command } from './frame/base.ts';
@@ -22,7 +22,7 @@ import {
   sessionFlags,
   timeoutMsDefault,
 } from './chat-command.ts';
-import { forgetLogin, keepLogin } from './chat-logins.ts';
+import { findLogin, forgetLogins, keepLogins } from './chat-logins.ts';
 import { roomCommands } from './chat-rooms.ts';
 import { nextStepsText } from './raft.ts';
 
@@ -86,29 +86,43 @@ function readMark(client: ChatClient, room: string) {
 /** The limit of the servers. */
 const lineBytesMax = 4_096;
 
-/**
- * Sends the lines of standard input to a room, in order. Ends with the input, or when `signal` aborts. @param onRefused
- * called for a line that was not sent. The next ones are still sent
- * @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG for what is piped in
- */
-async function talk(
-  client: ChatClient,
-  { room, signal, onRefused }: { room: string; signal: AbortSignal; onRefused: (cause: unknown) => void },
-): Promise<void> {
-  const { stdin } = process;
-  signal.addEventListener('abort', () => void stdin.destroy(), { once: true });
-  // At a terminal, the conversation continues after a line that cannot be sent.
-  const lines = stdin.isTTY ? createInterface({ input: stdin }) : pipedTexts();
+interface Talk {
+  readonly client: ChatClient;
+  readonly room: string;
+  /** Ends the talk. */
+  readonly signal: AbortSignal;
+  /** Called for a line that was not sent. The next ones are still sent. */
+  readonly onRefused: (text: string) => void;
+}
+
+async function sendLine({ client, room, signal, onRefused }: Talk, text: string): Promise<void> {
+  if (text === '') return;
+  await client.send(room, text).catch((cause: Error) => {
+    if (!signal.aborted) onRefused(sanitizeText(cause.message));
+  });
+}
+
+/** Sends the lines of a pipe, in order. @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG */
+async function talkPiped(talk: Talk): Promise<void> {
+  talk.signal.addEventListener('abort', () => void process.stdin.destroy(), { once: true });
   try {
-    for await (const text of lines) {
-      if (text === '') continue;
-      await client.send(room, text).catch((cause: unknown) => {
-        if (!signal.aborted) onRefused(cause);
-      });
-    }
+    for await (const text of pipedTexts()) await sendLine(talk, text);
   } catch (cause) {
-    if (!signal.aborted) throw cause;
+    if (!talk.signal.aborted) throw cause;
   }
+}
+
+/** Sends what a person types. The editor is on stderr if stdout is for a program. */
+function talkTyped(talk: Omit<Talk, 'onRefused'>, output: NodeJS.WriteStream, onEnd: () => void): LineEditor {
+  const onRefused = (text: string): void => editor.print(`Not sent: ${text}`);
+  const editor = openLineEditor({
+    input: process.stdin,
+    output,
+    prompt: () => `${sanitizeText(talk.room)}> `,
+    onLine: (text) => sendLine({ ...talk, onRefused }, text),
+    onEnd,
+  });
+  return editor;
 }
 
 /** The lines of a pipe that are messages. @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG */
@@ -252,7 +266,7 @@ export const chatCommands = {
   'chat:login': command(ChatCommand, {
     summary: 'Log in for the next chat commands',
     description:
-      'Keeps the session in --dir, where only you can read it, until "chat logout" or for thirty days. Exit code 4: wrong name or password.',
+      'Keeps the session, which only you can read, until "chat logout" or for thirty days. It works in every directory; one in --dir or ./.grp comes first. Exit code 4: wrong name or password.',
     examples: {
       'Asks for the password': 'grp chat login ann',
       'In a script': 'grp chat login ann --password-stdin --json < password',
@@ -261,10 +275,11 @@ export const chatCommands = {
     flags: { ...chatFlags, ...passwordFlag },
     async run({ args, flags }) {
       const [password = ''] = await readPasswords(flags['password-stdin'], [{ message: 'Password' }]);
-      await this.withServers(flags, async (client, { kept: servers }) => {
+      await this.withServers(flags, async (client, { all, kept: servers }) => {
         const token = await client.login(args.name, password);
         const learnt = servers && (await learntServers(client));
-        await keepLogin(dirOf(flags), { name: args.name, token, servers, learnt });
+        const login = { name: args.name, token, servers, learnt };
+        await keepLogins(flags.dir, login, all);
       });
       return this.show(
         document('grp.chat.login/1', { name: args.name }),
@@ -274,12 +289,13 @@ export const chatCommands = {
   }),
   'chat:logout': command(ChatCommand, {
     summary: 'Log out of the chat',
-    description: 'Ends the session on all servers and deletes it from --dir.',
+    description: 'Ends the session on all servers and deletes it from this host.',
     examples: { 'From this folder': 'grp chat logout', 'In a script': 'grp chat logout --json' },
     flags: sessionFlags,
     async run({ flags }) {
+      const login = await findLogin(dirOf(flags), flags.as);
       const name = await this.withChat(flags, (client, account) => client.logout().then(() => account));
-      await forgetLogin(dirOf(flags), { name });
+      await forgetLogins(dirOf(flags), login);
       return this.show(document('grp.chat.logout/1', { name }), () => `${sanitizeText(name)} is logged out.`);
     },
   }),
@@ -312,7 +328,7 @@ export const chatCommands = {
       'For the operator: asks a node over its HTTP API. Prints the new password, and ends all sessions of the account. Tell the person to change it, with a click on the name on the web page or with "chat passwd".',
     examples: {
       'Of the local cluster': 'grp chat reset-password ann',
-      'Of a node elsewhere': 'grp chat reset-password ann --node http://10.0.0.1:7950 --token-file token --json',
+      'Of a node elsewhere': 'grp chat reset-password ann --node 10.0.0.1 --token-file token --json',
     },
     args: { name: argument('name of the account') },
     async run({ args: { name }, flags }) {
@@ -360,8 +376,9 @@ export const chatCommands = {
     flags: { ...sessionFlags, ...passwordFlag },
     async run({ flags }) {
       const [password = ''] = await readPasswords(flags['password-stdin'], [{ message: 'Password' }]);
+      const login = await findLogin(dirOf(flags), flags.as);
       const name = await this.withChat(flags, (client, account) => client.deleteAccount(password).then(() => account));
-      await forgetLogin(dirOf(flags), { name });
+      await forgetLogins(dirOf(flags), login);
       return this.show(
         document('grp.chat.delete-account/1', { name }),
         () => `The account ${sanitizeText(name)} is deleted.`,
@@ -462,7 +479,7 @@ With --local, the server in --node answers from its own copy. This works without
   'chat:watch': command(ChatCommand, {
     summary: 'Show new messages of a room until Ctrl-C',
     description:
-      'Starts with the messages after --after (default: only new ones). Shows each message once and in order, even if servers fail. With --talk, sends the lines of stdin to the room. With --json, prints one document per line.',
+      'Starts with the messages after --after (default: only new ones). Shows each message once and in order, even if servers fail. With --talk, sends what you type, or the lines of stdin; Ctrl-D ends. With --json, prints one document per line.',
     examples: {
       'Listen and talk': 'grp chat watch general --talk',
       'The next hundred messages, from the first on': 'grp chat watch general --after 0 --count 100 --json',
@@ -482,21 +499,27 @@ With --local, the server in --node answers from its own copy. This works without
         const mark = readMark(client, args.room);
         const over = new AbortController();
         const either = anySignal([signal, over.signal]);
-        const onRefused = (error: unknown): void => this.say(sanitizeText((error as Error).message));
+        const talk = { client, room: args.room, signal: either };
+        const screen = process.stdout.isTTY && !this.jsonEnabled() ? process.stdout : process.stderr;
+        const editor = flags.talk && process.stdin.isTTY ? talkTyped(talk, screen, () => over.abort()) : undefined;
         let problem: unknown;
-        if (flags.talk)
-          talk(client, { room: args.room, signal: either, onRefused }).catch((cause: unknown) => {
+        if (flags.talk && editor === undefined)
+          talkPiped({ ...talk, onRefused: (text) => this.say(text) }).catch((cause: unknown) => {
             problem = cause;
             over.abort();
           });
         let seen = 0;
-        for await (const message of client.watch(args.room, { after, signal: either })) {
-          if (this.jsonEnabled()) this.emit({ schema: 'grp.chat.message/1', ...messageFields(message) });
-          else this.print(messageText(message, this.colours));
-          mark.saw(message.sequence);
-          if (++seen === flags.count) break;
+        try {
+          for await (const message of client.watch(args.room, { after, signal: either })) {
+            if (this.jsonEnabled()) this.emit({ schema: 'grp.chat.message/1', ...messageFields(message) });
+            else (screen === process.stdout ? (editor ?? this) : this).print(messageText(message, this.colours));
+            mark.saw(message.sequence);
+            if (++seen === flags.count) break;
+          }
+        } finally {
+          over.abort();
+          editor?.close();
         }
-        over.abort();
         await mark.flush();
         if (problem !== undefined) throw problem;
       });

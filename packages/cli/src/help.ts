@@ -1,6 +1,8 @@
 import type { Command, Interfaces, Hook } from '@oclif/core';
-import { CommandHelp, Help } from './frame/oclif.ts';
-import { exitCodes, type ErrorKind } from '@grp/core';
+import { Help } from './frame/oclif.ts';
+import { exitCodes } from '@grp/core';
+import { groupBy } from '@grp/core/compat';
+import { globalFlags } from './frame/flags.ts';
 import { wrap } from './frame/output.ts';
 import { cliError, invocation } from './frame/errors.ts';
 import { readConfigFile } from './frame/config-file.ts';
@@ -8,13 +10,34 @@ import { nearest } from './frame/values.ts';
 import { loadGivenRoles, startCommands } from './roles/given.ts';
 import { otherRolesIn } from './roles/names.ts';
 
-const start: readonly (readonly [string, string])[] = [
-  ['grp demo', 'see what grp does (takes a minute)'],
-  ['grp cluster up -n 5', 'run five nodes on this machine; Ctrl-C stops them'],
-  ['grp node start --join HOST', 'run a node that joins one on another host'],
-  ['grp top', 'watch a cluster; in a browser: grp console'],
-  ['grp doctor', 'find out why something does not work'],
-];
+type Rows = readonly (readonly [left: string, right: string])[];
+
+/** The commands of the first week, by heading. */
+const firstWeek: Readonly<Record<string, Rows>> = {
+  'START HERE': [
+    ['grp demo', 'see what grp does (takes a minute)'],
+    ['grp cluster up', 'run several nodes on this machine'],
+    ['grp node start', 'run one node; on further hosts, add --join'],
+  ],
+  OPERATE: [
+    ['grp top, grp console', 'watch the cluster, in the terminal or a browser'],
+    ['grp doctor', 'find out why something does not work'],
+    ['grp backup, grp restore', 'save all data, and start a new cluster from it'],
+    ['grp node retire', 'move the data away before a host is given up'],
+  ],
+  USE: [
+    ['grp kv put|get|ls|rm', 'keys and locks; for cron jobs: grp job'],
+    ['grp dfs put|get|ls|rm', 'replicated files and S3'],
+    ['grp chat, grp messenger', 'chat through servers, or peer to peer'],
+    ['grp swim, grp gms', 'membership, and ordered multicast'],
+  ],
+};
+
+/** The flags that most people need, for the commands that have many. `--all` shows the others. */
+const usualFlags: Readonly<Record<string, readonly string[]>> = {
+  'node:start': ['role', 'name', 'data-dir', 'bind', 'advertise', 'join', 'expect', 'key-file', 'http', 'config'],
+  'cluster:up': ['nodes', 'role', 'detach', 'base-port', 'dir'],
+};
 
 const systems: readonly (readonly [name: string, role: string, command: string])[] = [
   ['groups', 'gms', 'gms workers'],
@@ -38,70 +61,88 @@ const order: readonly string[] = [
   'top',
   'console',
   'doctor',
+  'backup',
+  'restore',
   'kv',
   'job',
   'lab',
   'sim',
 ];
 
-const globals: readonly (readonly [string, string])[] = [
-  ['--json', 'print JSON: one document, or one per line'],
-  ['--node URL', 'the node to ask (default: the local cluster, then http://127.0.0.1:7953)'],
-  ['--dir DIR', 'folder of the local cluster (default: .grp)'],
-  ['--config FILE', 'values for flags, in YAML or JSON'],
-  ['--timeout TIME', 'how long to wait: 500ms, 5s, 2m'],
-  ['--no-color', 'no colours'],
-];
+type FlagFacts = Pick<Command.Flag.Cached, 'char' | 'description' | 'helpGroup' | 'hidden' | 'type'> & {
+  readonly allowNo?: boolean | undefined;
+  readonly helpValue?: string | string[] | undefined;
+  readonly options?: readonly string[] | undefined;
+};
 
-/** The help page of a command. The usage line names its own flags, and mentions the global ones once. */
-class GrpCommandHelp extends CommandHelp {
-  protected override sections(): ReturnType<CommandHelp['sections']> {
-    const codes = exitCodesOf(this.command.id);
-    const sections = super.sections();
-    if (codes === undefined) return sections;
-    return [...sections, { header: 'EXIT CODES', generate: () => rowsText(codes).replaceAll(/^ {2}/gm, '') }];
-  }
+function flagRow([name, { char, type, allowNo, helpValue, options, description = '' }]: readonly [
+  string,
+  FlagFacts,
+]): Rows[number] {
+  const typed = `${char === undefined ? '' : `-${char}, `}--${allowNo === true ? '[no-]' : ''}${name}`;
+  if (type === 'boolean') return [typed, description];
+  return [`${typed} ${String(helpValue ?? options?.join('|') ?? 'VALUE')}`, description];
+}
 
-  /** The flags of roles follow those of the command. The global flags come last. */
-  protected override groupFlags(flags: Command.Flag.Any[]): ReturnType<CommandHelp['groupFlags']> {
-    const rank = ({ helpGroup }: Command.Flag.Any): number =>
-      helpGroup === 'GLOBAL' ? 2 : helpGroup?.startsWith('role ') ? 0 : 1;
-    return super.groupFlags(flags.toSorted((a, b) => rank(a) - rank(b)));
-  }
+function paragraphs(text: string, width: number): string {
+  return text
+    .split('\n')
+    .map((line) => (line.length <= width ? line : wrap(line, width)))
+    .join('\n');
+}
 
-  /** Without the dots that oclif adds to each argument of a command that takes further words. */
-  protected override args(args: Command.Arg.Any[]): [string, string | undefined][] | undefined {
-    const { strict } = this.command;
-    this.command.strict = true;
-    try {
-      return super.args(args);
-    } finally {
-      this.command.strict = strict;
-    }
-  }
+interface PageOptions {
+  readonly bin: string;
+  readonly width: number;
+  /** Undefined: all flags, and the whole description. */
+  readonly usual: readonly string[] | undefined;
+}
 
-  /** Leaves out the summary, because it is the title of the page. */
-  protected override description(): string | undefined {
-    const { description } = this.command;
-    return description === undefined ? undefined : this.wrap(description);
-  }
-
-  protected override defaultUsage(): string {
-    const { flags } = this.command;
-    this.command.flags = Object.fromEntries(
-      Object.entries(flags).filter(([, { helpGroup }]) => helpGroup !== 'GLOBAL'),
-    );
-    try {
-      return `${super.defaultUsage()} [GLOBAL FLAGS]`;
-    } finally {
-      this.command.flags = flags;
-    }
-  }
+/** The page of a command: what it does, examples, and then the details. */
+function commandPage(command: Command.Loadable, { bin, width, usual }: PageOptions): string {
+  const id = command.id.replaceAll(':', ' ');
+  const args = Object.entries(command.args).filter(([, { hidden }]) => hidden !== true);
+  const words = args.map(([name, { required }]) =>
+    required === true ? name.toUpperCase() : `[${name.toUpperCase()}]`,
+  );
+  const usages = [command.usage ?? [id, ...words, '[FLAGS]'].join(' ')].flat();
+  const examples = (command.examples ?? []).slice(0, usual === undefined ? undefined : 2).flatMap((example) => {
+    if (typeof example === 'string') return `  $ ${example}`;
+    return [`  # ${wrap(example.description, width - 4).replaceAll('\n', '\n  # ')}`, `  $ ${example.command}`];
+  });
+  const all = Object.entries<FlagFacts>(command.flags).filter(([, { hidden }]) => hidden !== true);
+  const flags =
+    usual?.flatMap((name) => all.filter(([one]) => one === name)) ??
+    all.filter(([, { helpGroup }]) => helpGroup !== 'GLOBAL');
+  const groups = groupBy(flags, ([, { helpGroup }]) => (usual === undefined ? helpGroup : undefined));
+  const sections = [...groups]
+    .toSorted(([a], [b]) => Number(a !== undefined) - Number(b !== undefined))
+    .map(([group, rows]) => {
+      const heading = group === undefined ? 'FLAGS' : `${group.toUpperCase()} FLAGS`;
+      return `${heading}\n${rowsText(rows.map(flagRow), width)}`;
+    });
+  const argumentRows = args.map(([name, { description = '', options }]): Rows[number] => [
+    name.toUpperCase(),
+    options === undefined ? description : `${description}: ${options.join(', ')}`,
+  ]);
+  const more = usual === undefined ? '' : `More flags and examples: ${bin} ${id} --help --all\n`;
+  return [
+    paragraphs(command.summary ?? '', width),
+    examples.length === 0 ? '' : `EXAMPLES\n${examples.join('\n')}`,
+    paragraphs(command.description ?? '', width),
+    `USAGE\n${usages.map((usage) => `  $ ${bin} ${usage}`).join('\n')}`,
+    args.length === 0 ? '' : `ARGUMENTS\n${rowsText(argumentRows, width)}`,
+    ...sections,
+    `${more}--node, --json and exit codes: ${bin} help flags, ${bin} help exit-codes`,
+  ]
+    .filter((part) => part !== '')
+    .join('\n\n')
+    .replaceAll('<%= config.bin %>', bin)
+    .replaceAll('<%= command.id %>', id);
 }
 
 /** The first help page, and topics that are no commands. */
 export class GrpHelp extends Help {
-  protected override CommandHelpClass: typeof CommandHelp = GrpCommandHelp;
   #argv: readonly string[] = [];
 
   constructor(config: Interfaces.Config, options: Partial<Interfaces.HelpOptions> = {}) {
@@ -113,19 +154,21 @@ export class GrpHelp extends Help {
   override async showHelp(argv: string[]): Promise<void> {
     this.#argv = argv;
     const words = argv.filter((word) => !word.startsWith('-') && word !== 'help');
+    if (words.join(' ') === 'commands') return this.log(this.#allCommands());
     const topic =
       words.length === 1 && Object.hasOwn(helpTopics, words[0] as string) ? helpTopics[words[0] as string] : undefined;
     if (topic === undefined) {
       await super.showHelp(argv);
       return;
     }
-    const closing = topic.closing === undefined ? '' : `\n\n${topic.closing}`;
+    const closing = topic.closing === undefined ? '' : `\n\n${wrap(topic.closing, pageWidth)}`;
     this.log(`${topic.title}\n${rowsText(topic.rows)}${closing}`);
   }
 
   /** The page of a command that starts nodes also has the roles that `--role` names, with their flags. */
   override async showCommandHelp(command: Command.Loadable): Promise<void> {
-    if (!startCommands.includes(command.id)) return super.showCommandHelp(command);
+    const page = { bin: this.config.bin, width: this.opts.maxWidth, usual: undefined };
+    if (!startCommands.includes(command.id)) return this.log(commandPage(command, page));
     // A wrong config file must not keep people from the help.
     const config = await readConfigFile(this.#argv, process.env).catch(() => undefined);
     const { roles, flags } = await loadGivenRoles(
@@ -135,29 +178,32 @@ export class GrpHelp extends Help {
     const lines = roles.map(
       ({ given, factory: { definition } }) => `${given} is the role ${definition.name}: ${definition.summary}`,
     );
-    const description = [command.description, ...lines].join('\n');
-    return super.showCommandHelp({
-      ...command,
-      description,
-      flags: { ...command.flags, ...flags },
-    });
+    const isShort = !this.#argv.includes('--all');
+    const description = [...(isShort ? [] : [command.description]), ...lines].join('\n');
+    const usual = isShort ? [...(usualFlags[command.id] ?? []), ...Object.keys(flags)] : undefined;
+    this.log(commandPage({ ...command, description, flags: { ...command.flags, ...flags } }, { ...page, usual }));
   }
 
   protected override async showRootHelp(): Promise<void> {
     const { bin, version } = this.config;
+    const leftWidth = Math.max(...Object.values(firstWeek).flatMap((rows) => rows.map(([left]) => left.length)));
+    const padded = (rows: Rows): Rows => rows.map(([left, right]) => [left.padEnd(leftWidth), right]);
     const sections = [
-      wrap(
-        `${bin} ${version} is group communication for Node.js: membership, ordered multicast, consensus and replicated files. A key-value store, jobs and S3 are built on them.`,
-        80,
-      ),
-      `USAGE\n  $ ${bin} NOUN VERB [ARGUMENTS] [FLAGS]`,
-      `START HERE\n${rowsText(start)}`,
-      `THE FIVE SYSTEMS\n${rowsText(systems.map(([name, role, line]) => [name, `grp node start --role ${role.padEnd(7)}  then: grp ${line}`]))}\n  The roles chat and dfs also need --data-dir DIR.\n  A role of your own: ${bin} node start --role ./my-role.js`,
-      `COMMANDS\n${this.#commandList()}`,
-      `FLAGS OF EVERY COMMAND\n${rowsText(globals)}`,
-      `MORE\n  $ ${bin} NOUN --help, ${bin} NOUN VERB --help  description, flags, examples\n  $ ${bin} help ${Object.keys(helpTopics).join(' | ')}`,
+      `${bin} ${version}: membership, multicast, consensus and replicated data for Node.js`,
+      ...Object.entries(firstWeek).map(([heading, rows]) => `${heading}\n${rowsText(padded(rows))}`),
+      `Add --help to any command, and --node HOST to ask another host.\nMore: ${bin} help commands | ${Object.keys(helpTopics).join(' | ')}`,
     ];
     this.log(sections.join('\n\n'));
+  }
+
+  #allCommands(): string {
+    const rows = systems.map(
+      ([name, role, line]) => [name, `grp node start --role ${role.padEnd(7)}  then: grp ${line}`] as const,
+    );
+    return [
+      `THE FIVE SYSTEMS\n${rowsText(rows)}\n  The roles chat and dfs also need --data-dir DIR.\n  A role of your own: grp node start --role ./my-role.js`,
+      `COMMANDS\n${this.#commandList()}`,
+    ].join('\n\n');
   }
 
   /** One line for each topic with its verbs, then one for each command without a topic. */
@@ -219,121 +265,38 @@ const jsonRows: readonly (readonly [what: string, meaning: string])[] = [
 
 interface HelpTopic {
   readonly title: string;
-  readonly rows: readonly (readonly [string, string])[];
+  readonly rows: Rows;
   readonly closing?: string;
 }
 
 /** What `grp help TOPIC` explains besides commands. */
 const helpTopics: Readonly<Record<string, HelpTopic>> = {
+  flags: { title: 'FLAGS OF EVERY COMMAND', rows: Object.entries<FlagFacts>(globalFlags).map(flagRow) },
   'exit-codes': { title: 'EXIT CODES', rows: exitCodeRows },
   environment: {
     title: 'ENVIRONMENT AND CONFIG FILE',
     rows: environmentRows,
     closing:
-      'Flags override GRP_*, GRP_* override the config file, and the file overrides the defaults. Unknown keys in the file are errors.',
+      'Flags override GRP_*, GRP_* override the config file, and the file overrides the defaults. Unknown keys in the file are errors. From the file of a node, other commands take only the values that mean the same for them.',
   },
   json: { title: 'JSON OUTPUT', rows: jsonRows },
 };
 
 const pageWidth = 80;
 
+/** A longer left side gets a line of its own. */
+const leftMax = 26;
+
 /** Rows as two columns. */
-function rowsText(rows: readonly (readonly [string, string])[]): string {
-  const width = Math.max(...rows.map(([left]) => left.length));
+function rowsText(rows: Rows, lineWidth = pageWidth): string {
+  const width = Math.max(0, ...rows.map(([left]) => (left.length > leftMax ? 0 : left.length)));
   const indent = `\n${' '.repeat(width + 4)}`;
-  const room = pageWidth - width - 4;
   return rows
-    .map(([left, right]) => `  ${left.padEnd(width)}  ${wrap(right, room).replaceAll('\n', indent)}`)
+    .map(([left, right]) => {
+      const text = wrap(right, lineWidth - width - 4).replaceAll('\n', indent);
+      return left.length > width ? `  ${left}${indent}${text}` : `  ${left.padEnd(width)}  ${text}`;
+    })
     .join('\n');
-}
-
-/** The meaning of each code, for the page of a command. `grp help exit-codes` lists all of them. */
-const meanings: Readonly<Record<ErrorKind, string>> = {
-  failure: 'failure',
-  usage: 'invalid flag or value',
-  'not-found': 'no such node, file, group or name',
-  denied: 'missing or wrong token, or others can read a secret file',
-  unreachable: 'unreachable, or timed out',
-  conflict: 'already in use, or this node is not the leader',
-  'no-quorum': 'no majority, or not ready yet',
-  violated: 'a check failed',
-};
-
-type Kinds = readonly ErrorKind[];
-
-/** Nearly every command can fail with these. */
-const always: Kinds = ['failure', 'usage'];
-/** For commands that send requests to a node over HTTP or gRPC. */
-const asks: Kinds = [...always, 'not-found', 'denied', 'unreachable'];
-/** For commands that request a change from a leader, a group or a tracker. */
-const changes: Kinds = [...asks, 'conflict', 'no-quorum'];
-const local: Kinds = [...always, 'not-found'];
-
-/** By command, or by noun for all its verbs. */
-const table: Readonly<Record<string, Kinds>> = {
-  'node:start': [...asks, 'conflict'],
-  'node:status': [...asks, 'no-quorum'],
-  'node:check-stop': [...asks, 'no-quorum'],
-  'node:retire': [...asks, 'no-quorum'],
-  'node:forget': changes,
-  'node:set-aside': [...local, 'conflict'],
-  node: asks,
-  'cluster:up': [...local, 'unreachable', 'conflict'],
-  'cluster:partition': [...local, 'unreachable'],
-  'cluster:heal': [...local, 'unreachable'],
-  'cluster:restart': [...local, 'unreachable', 'conflict'],
-  'cluster:wait': [...local, 'unreachable'],
-  cluster: local,
-  swim: asks,
-  'gms:workers': [...changes, 'violated'],
-  gms: changes,
-  chat: changes,
-  'raft:log': local,
-  'raft:restore': [...local, 'conflict'],
-  'raft:recover': [...local, 'conflict'],
-  'raft:refill': [...local, 'conflict'],
-  raft: changes,
-  dfs: changes,
-  kv: changes,
-  job: changes,
-  'lab:open': [...always, 'not-found', 'conflict'],
-  lab: [...always, 'not-found', 'violated'],
-  'sim:run': [...always, 'violated'],
-  sim: local,
-  messenger: [...asks, 'conflict'],
-  tracker: [...asks, 'conflict'],
-  bench: [...local, 'violated'],
-  backup: changes,
-  restore: [...local, 'conflict'],
-  console: asks,
-  doctor: always,
-  top: asks,
-  metrics: always,
-  demo: [...always, 'unreachable', 'violated'],
-  completion: always,
-};
-
-/** Commands that a signal can stop before they have finished. */
-const transfers: ReadonlySet<string> = new Set([
-  'dfs:put',
-  'dfs:get',
-  'dfs:backup',
-  'dfs:restore',
-  'dfs:export',
-  'raft:backup',
-]);
-
-/** The exit codes of a command, with their meanings. Undefined: the table does not have this command. */
-export function exitCodesOf(id: string): readonly (readonly [code: string, meaning: string])[] | undefined {
-  const known = id.replaceAll(' ', ':'); // help uses spaces between the words
-  const kinds = table[known] ?? table[known.split(':')[0] as string];
-  if (kinds === undefined) return undefined;
-  const rows = kinds.map((kind) => [exitCodes[kind], meanings[kind]] as const);
-  const all = [[0, 'ok'] as const, ...rows.toSorted(([a], [b]) => a - b)];
-  const listed = all.map(([code, meaning]) => [String(code), meaning] as const);
-  return transfers.has(known)
-    ? [...listed, ['130, 143', 'interrupted by SIGINT or SIGTERM before it was done']]
-    : listed;
 }
 
 /** Verbs of other tools, each with the words that grp uses for it. */
@@ -350,10 +313,11 @@ const synonyms: Readonly<Record<string, readonly string[]>> = {
   read: ['get', 'history'],
   cat: ['get'],
   download: ['get'],
-  delete: ['del', 'rm'],
-  remove: ['del', 'rm'],
-  rm: ['del'],
-  unset: ['del'],
+  delete: ['rm', 'remove'],
+  remove: ['rm'],
+  del: ['rm'],
+  rm: ['remove'],
+  unset: ['rm'],
   list: ['ls', 'rooms', 'get', 'members'],
   ls: ['rooms', 'get', 'members'],
   show: ['status', 'get', 'view'],
@@ -390,6 +354,7 @@ export const commandNotFound: Hook<'command_not_found'> = async ({ id, config })
   }
   // Also "cluster kil n3": the words after the verb are arguments.
   const near =
+    (['status', 'health', 'ps'].includes(id) ? 'top' : undefined) ??
     synonymOf(words, known) ??
     nearest(id, known) ??
     nearest(words.slice(0, 2).join(':'), known) ??

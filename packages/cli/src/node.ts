@@ -32,9 +32,11 @@ export const nodeFlags = {
       'accept',
       'refuse',
     ]),
-    'raft-plaintext': choice(
-      'with a key: accept unencrypted raft messages from servers of preview 1 (auto: until each server is upgraded)',
-      ['auto', 'accept', 'refuse'],
+    'raft-plaintext': deprecated(
+      choice(
+        'with a key: accept unencrypted raft messages from servers of preview 1 (auto: until each server is upgraded)',
+        ['auto', 'accept', 'refuse'],
+      ),
     ),
   }),
   ...inGroup('fault injection', {
@@ -126,7 +128,7 @@ A role of your own is a module whose default export comes from defineRole of @gr
       'tls-key': text('its private key, in PEM (mode 600)', 'FILE'),
       'tls-client-ca': text('clients need a certificate of this CA (mTLS), in PEM', 'FILE'),
       'tls-trust': text('CA that this node trusts when it connects to others, in PEM', 'FILE'),
-      'tls-ca': text('sets both --tls-client-ca and --tls-trust', 'FILE'),
+      'tls-ca': deprecated(text('sets both --tls-client-ca and --tls-trust', 'FILE')),
     }),
     ...builtInRoleFlags(),
     ...inGroup('role kv', {

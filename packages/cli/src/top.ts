@@ -7,7 +7,6 @@ import {
   findingText,
   summarize,
   type BandwidthDocument,
-  type Column,
   type Finding,
   type MembersDocument,
   type RaftStatusDocument,
@@ -18,7 +17,7 @@ import { tokenFileOf } from './frame/input.ts';
 import { readRunningState, requireState } from './cluster/state.ts';
 import { type NodeStatusDocument, NodeClient } from './client/http-client.ts';
 import { observe } from './cluster/control.ts';
-import { document, type Colours, table, tableWidth, watchLive, wrap } from './frame/output.ts';
+import { document, type Colours, table, type TableColumn, tableWidth, watchLive, wrap } from './frame/output.ts';
 import { command, dirOf, GrpCommand, type GlobalFlags } from './frame/base.ts';
 import { duration, toggle } from './frame/flags.ts';
 
@@ -343,7 +342,7 @@ export function topText(sample: TopSample, { colours, width, before, log = [] }:
     ...findingLines(sample, colours, width),
     ...reasonLines(sample, colours, width),
     '',
-    table(rows, columns(rows, width, colours), { colours, width }),
+    table(rows, columns(rows, colours), { colours, width }),
     ...(happened.length === 0 ? [] : ['', colours.dim('LATELY'), ...happened]),
   ].join('\n');
 }
@@ -396,10 +395,7 @@ function headline({ at, nodes, through }: TopSample, { bold, green, yellow }: Co
   return `${bold('grp top')}  ${at.slice(11, 19)} UTC  ${paint(whole)}${teller}`;
 }
 
-type TopColumn = Column<Row> & {
-  /** If the terminal is narrow, the columns with the greatest number are left out first. 0: never left out. */
-  readonly spare: number;
-};
+type TopColumn = TableColumn<Row>;
 
 const column = (
   title: string,
@@ -409,25 +405,19 @@ const column = (
 ): TopColumn => ({ title, spare, text, ...more });
 const right = { align: 'right' } as const;
 
-function columns(rows: readonly Row[], width: number | undefined, colours: Colours): readonly Column<Row>[] {
+function columns(rows: readonly Row[], colours: Colours): readonly TopColumn[] {
   const any = (has: (row: Row) => boolean): boolean => rows.some((row) => has(row));
-  const all = [
+  return [
     ...nodeColumns(colours),
     ...(any(({ members }) => members !== null) ? [listColumn(colours)] : []),
     ...(any(({ group }) => group !== null) ? groupColumns(colours) : []),
     ...(any(({ raft }) => raft.length > 0) ? logColumns(rows, colours) : []),
     ...(any(({ traffic }) => traffic !== null)
-      ? [rateColumn('IN/S', 1, 'bytesIn'), rateColumn('OUT/S', 0, 'bytesOut')]
+      ? [rateColumn('IN/S', 1, 'bytesIn'), rateColumn('OUT/S', 1, 'bytesOut')]
       : []),
     ...(any(({ summaries }) => summaries !== undefined) ? [column('SUMMARY', 1, summaryText)] : []),
     column('ROLES', 5, ({ roles }) => roles.join(','), { paint: colours.dim }),
   ];
-  const kept = new Set<TopColumn>(all);
-  const widest = ({ title, text }: TopColumn): number => Math.max(title.length, ...rows.map((row) => text(row).length));
-  const needed = (): number => [...kept].reduce((sum, one) => sum + widest(one) + 2, -2);
-  for (const one of all.toSorted((a, b) => b.spare - a.spare))
-    if (one.spare > 0 && needed() > (width ?? Infinity)) kept.delete(one);
-  return all.filter((one) => kept.has(one));
 }
 
 function summaryText({ summaries = {} }: Row): string {

@@ -1,8 +1,16 @@
 import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
-import { forgetLogin, keepLearnt, keepLogin, readLogin } from '../src/chat-logins.ts';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import {
+  findLogin,
+  forgetLogin,
+  forgetLogins,
+  keepLearnt,
+  keepLogin,
+  keepLogins,
+  readLogin,
+} from '../src/chat-logins.ts';
 
 function folder(): string {
   const dir = mkdtempSync(join(tmpdir(), 'grp-logins-'));
@@ -14,6 +22,21 @@ const [ann, bob] = [
   { name: 'Ann', token: 'a' },
   { name: 'bob', token: 'b' },
 ];
+
+test('a login survives cd, and one in the directory comes first', async () => {
+  const [here, there, cwd] = [folder(), folder(), process.cwd()];
+  vi.stubEnv('XDG_STATE_HOME', folder());
+  onTestFinished(() => void vi.unstubAllEnvs());
+  process.chdir(here);
+  await keepLogins(undefined, ann, ['server1:7951']).finally(() => process.chdir(cwd));
+  expect(await findLogin(there)).toMatchObject({ ...ann, servers: ['server1:7951'] });
+  await keepLogins(there, bob, []);
+  expect(await findLogin(there)).toMatchObject(bob);
+  expect(await findLogin(there, 'ann')).toMatchObject(ann);
+  expect(await findLogin(folder())).toMatchObject(ann);
+  await forgetLogins(join(here, '.grp'), ann);
+  expect(await findLogin(join(here, '.grp'))).toBeUndefined();
+});
 
 test('two people are logged in from one folder: the last one counts, or the one that is named', async () => {
   const dir = folder();

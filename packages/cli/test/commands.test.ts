@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
 import { COMMANDS } from '../src/commands.ts';
-import { exitCodesOf } from '../src/help.ts';
 import { globalFlags } from '../src/frame/flags.ts';
 import { envName } from '../src/frame/values.ts';
 import { grp } from './support/run.ts';
@@ -86,42 +85,44 @@ describe.each(commands)('%s', (id, command) => {
     }
   });
 
-  test('prints help', async () => {
+  test('has a page that begins with what it does and an example, and repeats no common flag', async () => {
     const { code, stdout } = await grp(...words, '--help');
     expect(code).toBe(0);
-    expect(stdout).toContain(`$ grp ${words.join(' ')}`);
-    expect(stdout).toContain('EXAMPLES');
-    expect(stdout).toContain('--json');
-  });
-
-  test('says with which codes it ends, in its help too', async () => {
-    const codes = exitCodesOf(id) ?? [];
-    expect(codes.map(([code]) => code)).toEqual(expect.arrayContaining(['0', '1', '2']));
-    const { stdout } = await grp(...words, '--help');
-    const section = stdout.slice(stdout.indexOf('EXIT CODES'));
-    for (const [code, meaning] of codes) expect(section).toMatch(new RegExp(`^ +${code} +${meaning}$`, 'm'));
-    // What the description promises is in the table.
-    for (const [, code = ''] of `${command.description}`.matchAll(/[Ee]xit code (\d)/g))
-      expect(codes.map(([known]) => known)).toContain(code);
+    const [summary, examples] = stdout.split('\n\n');
+    expect(summary).toBe(command.summary);
+    expect(examples).toMatch(new RegExp(`^EXAMPLES\\n(?:  # .*\\n)+  \\$ grp ${words.join(' ')}`));
+    expect(stdout).toContain('grp help flags');
+    expect(stdout).not.toMatch(/--no-color|EXIT CODES/);
   });
 });
 
-test('the root page names every command, and topics explain the rest', async () => {
+test('the root page fits a screen, and topics explain the rest', async () => {
   const { code, stdout } = await grp('--help');
   expect(code).toBe(0);
-  const shown = Object.entries(COMMANDS).filter(([, { hidden }]) => !hidden);
-  for (const [id] of shown) expect(stdout).toContain(id.split(':').at(-1));
-  expect(stdout).toContain('grp demo');
+  expect(stdout.split('\n').length).toBeLessThanOrEqual(24);
   expect(stdout.split('\n').filter((line) => line.length > 80)).toEqual([]);
-  for (const topic of ['exit-codes', 'environment', 'json']) {
+  for (const topic of ['commands', 'flags', 'exit-codes', 'environment', 'json']) {
     expect(stdout).toContain(topic);
     expect((await grp('help', topic)).code).toBe(0);
   }
+  const all = (await grp('help', 'commands')).stdout;
+  for (const [id, { hidden }] of Object.entries(COMMANDS))
+    expect(hidden || all.includes(id.split(':').at(-1) ?? '')).toBe(true);
+  expect((await grp('help', 'flags')).stdout).toContain('--tls-ca FILE');
   expect((await grp('help', 'exit-codes')).stdout).toMatch(/5 +unreachable/);
 });
 
+test('node start shows the usual flags, and the others with --all', async () => {
+  const { stdout } = await grp('node', 'start', '--help');
+  expect(stdout).toContain('--join');
+  expect(stdout).not.toContain('--log-level');
+  expect((await grp('node', 'start', '--help', '--all')).stdout).toContain('--log-level');
+});
+
 test('help leaves out what only stays for released scripts', async () => {
-  expect((await grp('--help')).stdout).not.toContain('bench');
-  expect((await grp('node', 'start', '--help')).stdout).not.toContain('--keep-blocks');
+  expect((await grp('help', 'commands')).stdout).not.toMatch(/bench|reset_time| del | map /);
+  expect((await grp('node', 'start', '--help', '--all')).stdout).not.toMatch(
+    /--keep-blocks|--raft-plaintext|--tls-ca /,
+  );
   expect((await grp('kv', 'lock', '--help')).stdout).not.toContain('--once');
 });

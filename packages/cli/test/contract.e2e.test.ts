@@ -1,7 +1,7 @@
 // What is mechanical in the contract of the command line: with --json every leaf gives JSON, also when it fails.
+import { exitCodes } from '@grp/core';
 import { describe, expect, test } from 'vitest';
 import { COMMANDS } from '../src/commands.ts';
-import { exitCodesOf } from '../src/help.ts';
 import { grp, type Outcome } from './support/run.ts';
 
 const ids = Object.keys(COMMANDS);
@@ -20,13 +20,13 @@ const starters = new Set([
 ]);
 const nowhere = 'http://127.0.0.1:1';
 
-function expectError({ code, lines, stderr }: Outcome, id: string): void {
+function expectError({ code, lines, stderr }: Outcome): void {
   expect(lines).toHaveLength(1);
   expect(lines[0]).toMatchObject({
     error: { code: expect.stringMatching(/^[A-Z]+_[A-Z_]+$/), message: expect.any(String) },
   });
   expect(stderr).toBe('');
-  expect((exitCodesOf(id) ?? []).map(([known]) => known)).toContain(String(code));
+  expect(Object.values(exitCodes)).toContain(code);
 }
 
 function expectDocuments({ lines }: Outcome): void {
@@ -39,15 +39,15 @@ describe.each(ids)('%s', (id) => {
   test('an error is a document, with the exit code of its kind', async () => {
     const outcome = await grp(...words, '--no-such-flag', '--json');
     expect(outcome.code).toBe(2);
-    expectError(outcome, id);
+    expectError(outcome);
   });
 
   test.skipIf(starters.has(id))(
-    'without anything to ask it says so in JSON, with a code that its page has',
+    'without anything to ask it says so in JSON, with an exit code of the manual',
     async () => {
       const outcome = await grp(...words, '--json', '--node', nowhere, '--dir', '/nowhere/grp', '--timeout', '300ms');
       expect(outcome.stdout).not.toBe('');
-      (outcome.code === 0 ? expectDocuments : expectError)(outcome, id);
+      (outcome.code === 0 ? expectDocuments : expectError)(outcome);
     },
   );
 });

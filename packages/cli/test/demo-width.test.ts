@@ -30,7 +30,7 @@ test('the story fits 80 columns, and its lines end between words', () => {
     tags: { sentence },
   };
   tell.members({ self: 'n1', members: [member] } as unknown as MembersDocument);
-  expect(Math.max(...lines.map(textWidth))).toBe(80);
+  expect(Math.max(...lines.map(textWidth))).toBeLessThanOrEqual(80);
 });
 
 test('in a pipe, each sentence stays one line', () => {

@@ -18,7 +18,7 @@ describe('errors', () => {
     [['cluster', 'stop'], 2, 'CLI_UNKNOWN_COMMAND', 'grp cluster down'],
     [['kv', 'set', 'a', 'b'], 2, 'CLI_UNKNOWN_COMMAND', 'grp kv put'],
     [['--dir', empty, '--no-color', 'cluster', 'kill', 'n1'], 3, 'CLUSTER_NONE', 'cluster up'],
-    [['zzzzzz'], 2, 'CLI_UNKNOWN_COMMAND', 'grp --help'],
+    [['zzzzzz'], 2, 'CLI_UNKNOWN_COMMAND', 'grp help commands'],
     [['swim', 'members', 'n3'], 2, 'CLI_ARGUMENT', 'grp swim members --help'],
     [['swim', 'members', '--wacth'], 2, 'CLI_UNKNOWN_FLAG', '--watch'],
     [['node', 'start', '--replica-id=3'], 2, 'CLI_UNKNOWN_FLAG', 'Use --name NAME.'],
@@ -63,7 +63,7 @@ describe('errors', () => {
   test('help for what is no command is an error too', async () => {
     const { code, stderr } = await grp('help', 'zzzzzz');
     expect(code).toBe(2);
-    expect(stderr).toContain('grp --help');
+    expect(stderr).toContain('grp help commands');
   });
 
   test('GRP_JSON asks for JSON as --json does', async () => {

@@ -1,7 +1,9 @@
 import { readFileSync } from 'node:fs';
+import { createInterface } from 'node:readline';
 import { PassThrough } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import { outputOf, commandTable, parseLine, parsePipedLine } from '../src/messenger/conversation.ts';
+import { linesWaitingMax } from '../src/frame/line-editor.ts';
 import { jsonScreen, plainScreen, terminalScreen, outputText } from '../src/messenger/run.ts';
 import { coloursFor, terminalOf } from '../src/frame/output.ts';
 import { ScreenModel } from './support/screen.ts';
@@ -119,13 +121,13 @@ describe('what is shown', () => {
 });
 
 describe('on a terminal', () => {
-  function open(): {
+  function open(input = new PassThrough()): {
     terminal: ScreenModel;
     input: PassThrough;
     lines: string[];
     screen: ReturnType<typeof terminalScreen>;
   } {
-    const [terminal, input, lines] = [new ScreenModel(), new PassThrough(), [] as string[]];
+    const [terminal, lines] = [new ScreenModel(), [] as string[]];
     const screen = terminalScreen({
       input,
       output: terminal,
@@ -148,6 +150,16 @@ describe('on a terminal', () => {
       .toEqual(['[tea] ann: news 1', '[tea] ann: news 2', '[tea] ann: news 3', 'tea> half a sen']);
     input.write('tence\r');
     await expect.poll(() => lines).toEqual(['half a sentence']);
+    screen.close();
+  });
+
+  test('a paste arrives whole: with its tabs, also after another editor, and with more lines than may wait', async () => {
+    const input = new PassThrough();
+    createInterface({ input, output: new ScreenModel(), terminal: true }).close();
+    const { lines, screen } = open(input);
+    const pasted = Array.from({ length: linesWaitingMax + 5 }, (_, index) => `price\t${index}\t50`);
+    for (const line of pasted) input.write(`${line}\r`);
+    await expect.poll(() => lines).toEqual(pasted);
     screen.close();
   });
 

@@ -5,7 +5,6 @@ import {
   coloursFor,
   table,
   tableWidth,
-  cutToWidth,
   textWidth,
   terminalOf,
   localTime,
@@ -40,20 +39,32 @@ describe('tables', () => {
     ).toBe('A        B\nx        1\nlonger  22');
   });
 
-  test('are cut to the terminal, the widest column first', () => {
-    const drawn = table([['x'.repeat(100), '12345']], columns, { ...plain, width: 40 });
-    for (const line of drawn.split('\n')) expect(line.length).toBeLessThanOrEqual(40);
-    expect(drawn).toContain('…');
-    expect(drawn).toContain('12345');
+  test('cut nothing at 80 columns: they wrap columns, and say which ones they leave out', () => {
+    const hosts = ['ip-172-31-20-101', 'ip-172-31-20-102', 'ip-172-31-20-103'];
+    const name = 'reports/2026/december/summary part1.txt';
+    const titles = ['NAME', 'BYTES', 'REPLICAS', 'PUT AT'];
+    const drawn = table(
+      [[name, '2 B', hosts.join(' '), '2026-12-20T18:04:05.123Z']],
+      titles.map((title, index) => ({ title, text: (row: readonly string[]) => row[index] ?? '' })),
+      { ...plain, width: 80 },
+    );
+    expect(drawn.split('\n').map((line) => line.split(/ {2,}/))).toEqual([
+      ['NAME', 'BYTES', 'REPLICAS'],
+      [name, '2 B', hosts[0]],
+      ['', hosts[1]],
+      ['', hosts[2]],
+      ['Too narrow for: PUT AT. Add "| cat" to see all.'],
+    ]);
+  });
+
+  test('let a name that is longer than the terminal stay whole', () => {
+    expect(table([['x'.repeat(1_024), '1']], columns, { ...plain, width: 40 })).toContain('x'.repeat(1_024));
   });
 
   test('count the columns that letters take, not their code units', () => {
     const rows = ['ab', '日本', '👩\u200D👧', 'नमस्ते', 'e\u0301'].map((name) => [name, '1']);
     const lines = table(rows, columns, plain).split('\n');
     expect(lines.map((line) => textWidth(line))).toEqual(lines.map(() => textWidth(lines[0] ?? '')));
-    expect(
-      table([['日本語日本語日本語日本語日本語日本語', '1']], columns, { ...plain, width: 20 }).split('\n')[1],
-    ).toBe('日本語日本語日本…  1');
   });
 
   test('do not fill all lines with blanks because of one long name', () => {
@@ -179,11 +190,6 @@ test('a time is that of the reader, and says how far it is from UTC', () => {
     return localTime(at);
   });
   expect(shown).toEqual(['2026-12-21 05:00:05+09:00', '2026-12-20 16:30:05-03:30', '2026-12-20 20:00:05+00:00']);
-});
-
-test('text is cut between letters, never within one', () => {
-  expect(cutToWidth('👩\u200D👧👩\u200D👧', 3)).toBe('👩\u200D👧…');
-  expect(cutToWidth('ab', 2)).toBe('ab');
 });
 
 test('a picture higher than the terminal is cut, not scrolled', () => {

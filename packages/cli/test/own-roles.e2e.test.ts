@@ -103,9 +103,9 @@ test.runIf(isLong)('a backup of a replicated role is restored into a new folder'
 });
 
 test.each(['node start', 'cluster up'])('the help of %s groups the flags by role', async (command) => {
-  const { stdout } = await grp(...command.split(' '), '--role', `swim,${echo}`, '--help');
+  const { stdout } = await grp(...command.split(' '), '--role', `swim,${echo}`, '--help', '--all');
   const sectionOf = (title: string): string => new RegExp(`^${title}\\n[^]*?^(?=\\S)`, 'm').exec(stdout)?.[0] ?? '';
-  expect(sectionOf('ROLE ECHO FLAGS')).toMatch(/--max-count=N +\[env: GRP_MAX_COUNT\] highest count/);
+  expect(sectionOf('ROLE ECHO FLAGS')).toMatch(/--max-count N +highest count/);
   expect(sectionOf('ROLE DFS FLAGS')).toContain('--dfs-replicas');
   expect(sectionOf('ROLE GMS FLAGS')).toContain('--delivery');
   expect(stdout).toMatch(/is the role\s+echo:\s+Serves\s+its\s+options/);

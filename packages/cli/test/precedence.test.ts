@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { type ConfigTable, readConfigFile, settingsOf } from '../src/frame/config-file.ts';
+import { misspeltVariables, valuesFor } from '../src/frame/sources.ts';
 import { completeArgv, givenFlags, wantsJson } from '../src/frame/values.ts';
 import { sourceOptions } from '../src/main.ts';
 import { sectionFlags } from '../src/roles/flags.ts';
@@ -69,6 +70,46 @@ describe('flags > GRP_* > config file > default', () => {
     vi.stubEnv('GRP_DIR', join(folder, 'from-environment'));
     expect(await missing()).toContain('from-environment');
     expect(await missing('--dir', join(folder, 'from-flag'))).toContain('from-flag');
+  });
+});
+
+describe('values that nobody has typed', () => {
+  const values = { role: ['gms'], timeout: '0', group: 'g', 'key-file': 'k', 'token-file': 't', servers: 's' };
+  const nodeFlags = ['role', 'timeout', 'group', 'key-file', 'token-file'];
+  const read = { values, hasSections: false, ownFlags: ['timeout', 'group'], nodeFlags };
+
+  test.each([
+    ['raft:backup', ['key-file', 'token-file', 'servers']],
+    ['swim:keys', ['token-file', 'servers']],
+    ['doctor', ['role', 'group', 'key-file', 'token-file', 'servers']],
+  ])("%s takes from a node's file what means the same", (id, names) => {
+    expect(Object.keys(valuesFor(id, read))).toEqual(names);
+  });
+
+  test('a file without settings of a node gives all its values', () => {
+    const own = { timeout: '1m', group: 'kv' };
+    expect(valuesFor('raft:backup', { ...read, values: own })).toEqual(own);
+  });
+
+  test('an error names the variable or the file that has the value', async () => {
+    vi.stubEnv('GRP_VERSION', '0.2.0');
+    expect((await grp('dfs', 'get', 'a', 'b')).stderr).toContain('--version comes from the variable GRP_VERSION');
+    const config = file('source.yaml', 'timeout: soon\n');
+    expect((await grp('top', '--config', config)).stderr).toContain(`--timeout comes from ${config}`);
+    expect((await grp('dfs', 'get', 'a', 'b', '--version', 'x')).stderr).not.toContain('comes from');
+  });
+
+  test.each([
+    ['GRP_TOKEN', 'GRP_TOKEN_FILE'],
+    ['GRP_DATADIR', 'GRP_DATA_DIR'],
+    ['grp_node', 'GRP_NODE'],
+    ['GRP_NODES', undefined],
+    ['GRP_OLD', undefined],
+    ['GRP_SERVICE_HOST', undefined],
+  ])('the variable %s is taken for a misspelling of %s', (name, meant) => {
+    const own = ['token-file', 'data-dir', 'node', 'old-handshake'];
+    const warnings = misspeltVariables({ [name]: '1' }, own, () => new Set(['nodes']));
+    expect(warnings).toEqual(meant === undefined ? [] : [expect.stringContaining(`Did you mean ${meant}?`)]);
   });
 });
 

@@ -33,7 +33,7 @@ function problemOf(words: readonly string[]): string | undefined {
     )?.[1];
     if (flag === undefined) given++;
     else if (found === undefined && hasOwnRole) return undefined;
-    else if (found === undefined && !['--help', '-h'].includes(flag)) return `no flag ${flag}`;
+    else if (found === undefined && !['--help', '-h', '--all'].includes(flag)) return `no flag ${flag}`;
     else if (found?.type === 'option' && !word.includes('=')) at++;
   }
   return strict && given > Object.keys(args).length ? 'too many arguments' : undefined;
@@ -52,7 +52,6 @@ test('each command in a document exists, with its flags and arguments', async ()
     // After two spaces, a line explains its command.
     const lines = blocks.flatMap((block) => Array.from(block.matchAll(/^(?:\$ )?grp +(\S+(?: \S+)*)/gm)));
     for (const [, line = ''] of [...lines, ...text.matchAll(/`grp +([a-z][^`]*)`/g)]) {
-      if (line === 'backup') continue; // the first line of a backup
       count++;
       const problem = problemOf(wordsOf(line));
       if (problem !== undefined) wrong.push(`${page}: grp ${line}: ${problem}`);

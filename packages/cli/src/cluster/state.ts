@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { open, readFile, rm, writeFile, readdir } from 'node:fs/promises';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isRecord, formatAddress, parseAddress, parseRecord, unlessMissing } from '@grp/core';
@@ -113,6 +114,11 @@ export interface ClusterState {
   /** ISO time of `cluster up`. */
   readonly startedAt: string;
   readonly nodes: readonly ClusterNode[];
+}
+
+/** The directory for what a user keeps between commands, wherever they run. */
+export function userStateDir(): string {
+  return join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state'), 'grp');
 }
 
 function stateFile(dir: string): string {

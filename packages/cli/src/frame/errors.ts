@@ -13,7 +13,7 @@ export const cliError = defineErrors({
   CLI_UNKNOWN_COMMAND: {
     kind: 'usage',
     message: 'There is no command "$command".',
-    hint: `To list all commands: ${grp} --help`,
+    hint: `To list all commands: ${grp} help commands`,
   },
   CLI_UNKNOWN_FLAG: { kind: 'usage', message: 'There is no flag $flags.', hint: 'Add --help to see the flags.' },
   CLI_ARGUMENT: { kind: 'usage', message: '$what', hint: 'Add --help to see the arguments.' },
@@ -161,7 +161,7 @@ export const cliError = defineErrors({
   CLUSTER_NODE_STATE: {
     kind: 'conflict',
     message: 'Node $id is $state. This command needs a node that is $wanted.',
-    hint: `To see its state: ${grp} cluster status`,
+    hint: `To see its state: ${grp} top`,
   },
   CLUSTER_NO_FREE_PORTS: {
     kind: 'usage',
@@ -182,7 +182,7 @@ export const cliError = defineErrors({
   CLUSTER_WAIT_TIMEOUT: {
     kind: 'unreachable',
     message: 'After $timeoutMs ms, $reason.',
-    hint: `To see its state: ${grp} cluster status`,
+    hint: `To see its state: ${grp} top`,
   },
   CLUSTER_NO_LEADER_ROLE: {
     kind: 'usage',

@@ -26,39 +26,86 @@ export function document<Body extends object>(
 
 export interface TableOptions {
   readonly colours: Colours;
-  /** Cells are cut so that lines fit. Undefined: nothing is cut, for pipes. */
+  /** Columns are wrapped or left out so that lines fit. Undefined: a pipe, which gets one line for each row. */
   readonly width: number | undefined;
 }
 
+export interface TableColumn<Row> extends Column<Row> {
+  /** If the terminal is narrow, the columns with the greatest number are left out before any other is wrapped. */
+  readonly spare?: number;
+}
+
 const gap = '  ';
-const cellMin = 6;
+/** A column is not wrapped to less than this. */
+const wrappedMin = 14;
 /**
  * A cell does not widen its column if it is longer than this and more than twice as long as half of the other cells.
  */
 const usualMax = 32;
+/** The next command needs these names and addresses, so their columns stay, like the first one. */
+const namingTitle = /^(?:NAME|NODE|HOST|ADDRESS|HTTP|REPLICAS?|NICK|OWNER|FOR|PATH)$/;
 
-/** A table without lines. If the terminal is narrow, the widest columns are cut first. */
+interface FittedColumn<Row> extends TableColumn<Row> {
+  readonly cells: readonly string[];
+  /** The width of its longest word. */
+  readonly widthMin: number;
+  width: number;
+}
+
+/** A table without lines. It cuts no text: in a narrow terminal, it wraps columns, and then leaves some out. */
 export function table<Row>(
   rows: readonly Row[],
-  columns: readonly Column<Row>[],
+  columns: readonly TableColumn<Row>[],
   { colours, width }: TableOptions,
 ): string {
-  const cells = rows.map((row) => columns.map((column) => sanitizeText(column.text(row), { lengthMax: 1_000 })));
-  const measured = columns.map(({ title }, index) => [title, ...cells.map((line) => line[index] ?? '')].map(textWidth));
-  const widths = width === undefined ? measured.map(usualWidth) : fit(measured.map(widest), width);
-  const align = (cell: string, index: number, paint: (cell: string) => string): string => {
-    const room = widths[index] ?? 0;
-    const shown = width === undefined ? cell : cutToWidth(cell, room);
-    const blanks = ' '.repeat(Math.max(0, room - textWidth(shown)));
-    return columns[index]?.align === 'right' ? blanks + paint(shown) : paint(shown) + blanks;
-  };
-  const head = columns.map(({ title }, index) => align(title, index, colours.dim));
-  const body = rows.map((row, line) =>
-    columns.map(({ paint }, index) =>
-      align(cells[line]?.[index] ?? '', index, (cell) => (paint === undefined ? cell : paint(cell, row))),
-    ),
+  const all = columns.map((column): FittedColumn<Row> => {
+    const cells = rows.map((row) => sanitizeText(column.text(row), { lengthMax: 1_100 }));
+    const titled = (widths: readonly number[]): number => Math.max(textWidth(column.title), usualWidth(widths));
+    const whole = cells.map(textWidth);
+    const natural = width === undefined ? titled(whole) : Math.max(textWidth(column.title), widest(whole));
+    // The name of a file can have spaces, and stays in one piece.
+    const words =
+      column.title === 'NAME'
+        ? titled(whole)
+        : titled(cells.map((cell) => widest(wordsOf(cell).map((word) => textWidth(word.trimEnd())))));
+    return { ...column, cells, width: natural, widthMin: Math.min(natural, Math.max(wrappedMin, words)) };
+  });
+  const shown = width === undefined ? all : fit(all, width);
+  const lineOf = (
+    cellOf: (column: FittedColumn<Row>) => string,
+    paint: (column: Column<Row>, cell: string) => string,
+  ) =>
+    shown
+      .map((column) => {
+        const cell = cellOf(column);
+        const blanks = ' '.repeat(Math.max(0, column.width - textWidth(cell)));
+        const painted = cell === '' ? '' : paint(column, cell);
+        return column.align === 'right' ? blanks + painted : painted + blanks;
+      })
+      .join(gap)
+      .trimEnd();
+  const body = rows.flatMap((row, index) => {
+    const cells = new Map(
+      shown.map((one) => [
+        one,
+        wrapCell(one.cells[index] ?? '', one.title === 'NAME' ? undefined : width && one.width),
+      ]),
+    );
+    return Array.from({ length: widest([...cells.values()].map(({ length }) => length)) }, (_, line) =>
+      lineOf(
+        (column) => cells.get(column)?.[line] ?? '',
+        ({ paint }, cell) => paint?.(cell, row) ?? cell,
+      ),
+    );
+  });
+  const hidden = all.filter((column) => !shown.includes(column) && !column.spare).map(({ title }) => title);
+  const note =
+    hidden.length === 0 ? [] : [colours.dim(`Too narrow for: ${hidden.join(', ')}. Add "| cat" to see all.`)];
+  const head = lineOf(
+    ({ title }) => title,
+    (_, title) => colours.dim(title),
   );
-  return [head, ...body].map((line) => line.join(gap).trimEnd()).join('\n');
+  return [head, ...body, ...note].join('\n');
 }
 
 /** The width for tables on a stream: the terminal's, or undefined for a pipe or file. */
@@ -70,43 +117,50 @@ function widest(widths: readonly number[]): number {
   return widths.reduce((most, one) => Math.max(most, one), 0);
 }
 
-/** Without a terminal, nothing is cut. A single long name should not fill all other lines with blanks. */
+/** A single long name should not fill all other lines with blanks. */
 function usualWidth(widths: readonly number[]): number {
   const middle = widths.toSorted((a, b) => a - b)[Math.floor(widths.length / 2)] ?? 0;
   return widest(widths.filter((width) => width <= Math.max(usualMax, 2 * middle)));
 }
 
-/** Shortens the widest column again and again, until the line fits or no column can be shorter. */
-function fit(natural: readonly number[], width: number): readonly number[] {
-  const room = width - gap.length * (natural.length - 1);
-  let excess = natural.reduce((sum, one) => sum + one, 0) - room;
-  if (excess <= 0) return natural;
-  const widths = [...natural];
-  while (excess > 0) {
-    const widest = Math.max(...widths);
-    if (widest <= cellMin) break;
-    widths[widths.indexOf(widest)] = widest - 1;
-    excess--;
+/** The columns that fit, with their widths. Times, hashes and ids are the widest ones, and are left out first. */
+function fit<Row>(all: readonly FittedColumn<Row>[], width: number): readonly FittedColumn<Row>[] {
+  const kept = new Set(all);
+  const excess = (key: 'width' | 'widthMin'): number =>
+    [...kept].reduce((sum, column) => sum + column[key] + gap.length, -gap.length) - width;
+  for (const column of all.toSorted((a, b) => (b.spare ?? 0) - (a.spare ?? 0)))
+    if (column.spare && excess('width') > 0) kept.delete(column);
+  const optional = all.slice(1).filter(({ title }) => !namingTitle.test(title));
+  for (const column of optional.toReversed().toSorted((a, b) => b.widthMin - a.widthMin))
+    if (excess('widthMin') > 0) kept.delete(column);
+  for (let left = excess('width'); left > 0; left--) {
+    const [longest] = [...kept].filter((one) => one.width > one.widthMin).toSorted((a, b) => b.width - a.width);
+    if (longest === undefined) break;
+    longest.width--;
   }
-  return widths;
+  return [...kept];
+}
+
+/** The words of a cell, each with the spaces or the comma behind it. */
+function wordsOf(cell: string): readonly string[] {
+  return cell.split(/(?<=[ ,])(?! )/);
+}
+
+/** The lines of a cell. A word that is longer than the width stays whole. */
+function wrapCell(cell: string, width: number | undefined): readonly string[] {
+  if (width === undefined || textWidth(cell) <= width) return [cell];
+  const lines: string[] = [];
+  for (const word of wordsOf(cell)) {
+    const last = lines.at(-1);
+    if (last !== undefined && textWidth(last + word.trimEnd()) <= width) lines[lines.length - 1] = last + word;
+    else lines.push(word);
+  }
+  return lines.map((line) => line.trimEnd());
 }
 
 /** How many columns a text needs in a terminal: two for an emoji or a Chinese character, none for a separate accent. */
 export function textWidth(text: string): number {
   return stringWidth(text);
-}
-
-/** Cuts a text to `width` columns. `…` replaces the rest. */
-export function cutToWidth(text: string, width: number): string {
-  if (textWidth(text) <= width) return text;
-  let cut = '';
-  let used = 0;
-  for (const { segment } of new Intl.Segmenter().segment(text)) {
-    used += textWidth(segment);
-    if (used > width - 1) break;
-    cut += segment;
-  }
-  return `${cut}…`;
 }
 
 /** Breaks text into lines, by default at spaces. */

@@ -192,12 +192,12 @@ export function parseName(text: string): string {
  * Converts texts such as `rack=a,zone=b` to a record. For a repeated key, the last value counts.
  * @throws GrpError CLI_VALUE
  */
-export function parseTags(texts: readonly string[]): Record<string, string> {
+export function parseTags(texts: readonly string[], form = 'KEY=VALUE'): Record<string, string> {
   const tags: Record<string, string> = Object.create(null) as Record<string, string>;
   for (const text of texts) {
     const equals = text.indexOf('=');
     const name = parseName(text.slice(0, Math.max(0, equals)));
-    if (name === '') throw valueError(`"${text}" is not a tag.`, 'Write key=value: rack=a');
+    if (name === '') throw valueError(`"${text}" does not have the form ${form}.`);
     tags[name] = parseName(text.slice(equals + 1));
   }
   return { ...tags };

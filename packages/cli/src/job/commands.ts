@@ -7,7 +7,7 @@ import { OwnStreams } from './command-streams.ts';
 import { Hook, hookProblem } from './hook.ts';
 import { argument, duration, toggle } from '../frame/flags.ts';
 import { KvCommand, kvFlags, shownText } from '../kv/commands.ts';
-import { document, localTime } from '../frame/output.ts';
+import { document, localTime, table } from '../frame/output.ts';
 
 const timeOf = (at: number | undefined): string => (at === undefined ? '' : localTime(at));
 
@@ -49,7 +49,7 @@ function changing(action: 'run' | 'pause' | 'resume' | 'remove', summary: string
     description,
     examples: {
       'The job report': `grp job ${verb} report`,
-      'Through another node': `grp job ${verb} report --node http://10.0.0.2:7953`,
+      'Through another node': `grp job ${verb} report --node 10.0.0.2`,
     },
     args: { name: argument('name of the job') },
     flags: kvFlags,
@@ -155,15 +155,19 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
       const jobs = flags.failed ? all.filter((job) => job.failingSince !== undefined || job.isOverdue === true) : all;
       return this.show(document('grp.job.ls/1', { jobs }), () => {
         if (jobs.length === 0) return all.length === 0 ? 'No program has scheduled a job yet.' : 'No job fails.';
-        const lines = this.terminal.table(jobs, [
-          { title: 'JOB', text: ({ name }) => name },
-          { title: 'SCHEDULE', text: ({ cron, timeZone }) => `${cron} ${timeZone ?? 'UTC'}` },
-          { title: 'NEXT RUN', text: ({ next, paused }) => (paused === true ? 'paused' : timeOf(next)) },
-          { title: 'LAST RUN', text: ({ run }) => timeOf(run?.startedAt) },
-          { title: 'HOST', text: ({ run }) => run?.host ?? '' },
-          { title: 'TOOK', text: ({ run }) => (run === undefined ? '' : tookText(run)), align: 'right' },
-          { title: 'RESULT', text: resultText },
-        ]);
+        const lines = table(
+          jobs,
+          [
+            { title: 'JOB', text: ({ name }) => name },
+            { title: 'SCHEDULE', text: ({ cron, timeZone }) => `${cron} ${timeZone ?? 'UTC'}` },
+            { title: 'NEXT RUN', text: ({ next, paused }) => (paused === true ? 'paused' : timeOf(next)) },
+            { title: 'LAST RUN', text: ({ run }) => timeOf(run?.startedAt) },
+            { title: 'HOST', text: ({ run }) => run?.host ?? '' },
+            { title: 'TOOK', text: ({ run }) => (run === undefined ? '' : tookText(run)), align: 'right', spare: 1 },
+            { title: 'RESULT', text: resultText },
+          ],
+          this.terminal,
+        );
         const problems = jobs.flatMap((job) => problemText(job) ?? []);
         return problems.length === 0 ? lines : [lines, '', ...problems].join('\n');
       });
@@ -185,15 +189,19 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
       const runs = flags.failed ? all.filter(({ result }) => result !== undefined && result !== 'ok') : all;
       return this.show(document('grp.job.runs/1', { name, runs }), () => {
         if (runs.length === 0) return all.length === 0 ? `${name} has not run yet.` : `No run of ${name} failed.`;
-        const lines = this.terminal.table(runs, [
-          { title: 'RUN', text: ({ number }) => String(number), align: 'right' },
-          { title: 'DUE', text: ({ at, by }) => `${timeOf(at)}${by === 'hand' ? ' by hand' : ''}` },
-          { title: 'STARTED', text: ({ startedAt }) => timeOf(startedAt) },
-          { title: 'TOOK', text: tookText, align: 'right' },
-          { title: 'ATTEMPT', text: ({ attempt }) => String(attempt), align: 'right' },
-          { title: 'HOST', text: ({ host }) => host },
-          { title: 'RESULT', text: ({ result }) => result ?? 'not ended' },
-        ]);
+        const lines = table(
+          runs,
+          [
+            { title: 'RUN', text: ({ number }) => String(number), align: 'right' },
+            { title: 'DUE', text: ({ at, by }) => `${timeOf(at)}${by === 'hand' ? ' by hand' : ''}` },
+            { title: 'STARTED', text: ({ startedAt }) => timeOf(startedAt) },
+            { title: 'TOOK', text: tookText, align: 'right' },
+            { title: 'ATTEMPT', text: ({ attempt }) => String(attempt), align: 'right' },
+            { title: 'HOST', text: ({ host }) => host },
+            { title: 'RESULT', text: ({ result }) => result ?? 'not ended' },
+          ],
+          this.terminal,
+        );
         const { output = '', error = '' } = runs.find(({ result }) => result !== undefined) ?? {};
         const told = [output.trimEnd(), error].filter((text) => text !== '').flatMap((text) => text.split('\n'));
         return told.length === 0 ? lines : [lines, '', ...told.map(shownText)].join('\n');

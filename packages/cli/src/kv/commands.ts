@@ -139,13 +139,16 @@ export abstract class KvCommand extends GrpCommand {
   }
 }
 
-/** The client of the store has one error for all reasons. Undefined: a server answers, so a majority is missing. */
+/** The client of the store has one error for all reasons. Undefined: the servers know no better one. */
 async function failureOf(urls: readonly string[], flags: KvFlagValues): Promise<GrpError | undefined> {
   const { timeout: timeoutMs = timeoutMsDefault } = flags;
-  const ask = async (url: string): Promise<object> =>
+  const ask = async (url: string): Promise<StatusDocument> =>
     (await NodeClient.open(url, answerMs, flags)).get('/v1/kv/status');
   const asked = await Promise.allSettled(urls.map(ask));
   const failures = asked.flatMap((one) => (one.status === 'rejected' ? [one.reason as GrpError] : []));
+  const [problem] = asked.flatMap((one) => (one.status === 'fulfilled' && one.value.notReady) || []);
+  if (problem !== undefined)
+    return (await import('@grp/kv')).kvError('KV_UNAVAILABLE', { context: { problem: shownText(problem) } });
   if (failures.length < urls.length) return undefined;
   // A node that runs says more than one that is down.
   const failure =

@@ -1,6 +1,5 @@
-import { createInterface, cursorTo, clearScreenDown, moveCursor, type Interface } from 'node:readline';
+import { createInterface } from 'node:readline';
 import { writeFile } from 'node:fs/promises';
-import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -32,7 +31,8 @@ import {
 import type { TlsMaterial } from '../client/tls.ts';
 import { withDefaultPort } from '../frame/values.ts';
 import { dirOf } from '../frame/base.ts';
-import { isAlive, readState } from '../cluster/state.ts';
+import { openLineEditor, type LineEditorOptions } from '../frame/line-editor.ts';
+import { isAlive, readState, userStateDir } from '../cluster/state.ts';
 import { secretOf, readTextFile, pipedLines } from '../frame/input.ts';
 import { cliError } from '../frame/errors.ts';
 
@@ -143,86 +143,10 @@ function safe(text: string): string {
   return sanitizeText(text, { lengthMax: 8_192 });
 }
 
-/** The prompt is drawn at most once in this time. */
-const redrawMs = 30;
-const historySize = 200;
-
-interface TerminalScreenOptions {
-  readonly input: NodeJS.ReadableStream;
-  readonly output: NodeJS.WritableStream;
-  readonly text: Printer;
-  readonly prompt: () => string;
-  readonly complete: (line: string) => [string[], string];
-  readonly onLine: (line: string) => void;
-  /** Ctrl-C on an empty line, or Ctrl-D. */
-  readonly onEnd: () => void;
-}
-
-/**
- * A terminal with a line editor. Messages are written above the typed line, which is then drawn again with its cursor.
- * Many messages at once need only one drawing.
- */
-export function terminalScreen(options: TerminalScreenOptions): Screen & { close(): void } {
-  const { input, output, text, prompt, complete: completer, onLine, onEnd } = options;
-  const editor = createInterface({ input, output, terminal: true, historySize, prompt: prompt(), completer });
-  let waiting = '';
-  let timer: NodeJS.Timeout | undefined;
-  let isClosed = false;
-
-  const draw = (): void => {
-    clearTimeout(timer);
-    timer = undefined;
-    if (isClosed) return;
-    editor.setPrompt(prompt());
-    erase(editor, output);
-    output.write(waiting);
-    waiting = '';
-    editor.prompt(true);
-  };
-  const drawSoon = (): void => {
-    if (!isClosed) timer ??= setTimeout(draw, redrawMs);
-  };
-
-  editor.on('line', (line) => {
-    onLine(line);
-    drawSoon();
-  });
-  editor.on('SIGINT', () => {
-    if (editor.line === '') onEnd();
-    else {
-      editor.write(null, { ctrl: true, name: 'e' });
-      editor.write(null, { ctrl: true, name: 'u' }); // drops the line, as a shell does
-    }
-  });
-  editor.on('close', () => {
-    if (!isClosed) onEnd();
-  });
-  editor.prompt();
-  return {
-    show(shown) {
-      waiting += `${outputText(shown, text)}\n`;
-      drawSoon();
-    },
-    refresh: drawSoon,
-    close() {
-      if (isClosed) return;
-      clearTimeout(timer);
-      erase(editor, output);
-      output.write(waiting);
-      isClosed = true;
-      editor.close();
-    },
-  };
-}
-
-/** Removes the prompt and the typed line from the screen, even if they have several rows. */
-function erase(editor: Interface, output: NodeJS.WritableStream): void {
-  const { rows } = editor.getCursorPos();
-  if (rows > 0) moveCursor(output, 0, -rows);
-  cursorTo(output, 0);
-  clearScreenDown(output);
-  // Otherwise, readline would move up again by the removed rows.
-  (editor as { prevRows?: number }).prevRows = 0;
+/** A terminal with a line editor. Messages are written above the typed line. */
+export function terminalScreen(options: LineEditorOptions & { readonly text: Printer }): Screen & { close(): void } {
+  const { print, refresh, close } = openLineEditor(options);
+  return { show: (output) => print(outputText(output, options.text)), refresh, close };
 }
 
 /** One event per line of JSON. */
@@ -290,8 +214,7 @@ export async function identityOf(
 ): Promise<Pick<OpenMessengerOptions, 'seed' | 'yields'>> {
   if (dataDir !== undefined) return { seed: await storedSeed(dataDir, nick), yields: true };
   try {
-    const state = process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state');
-    return { seed: await storedSeed(join(state, 'grp', 'messenger'), nick), yields: true };
+    return { seed: await storedSeed(join(userStateDir(), 'messenger'), nick), yields: true };
   } catch (cause) {
     if (cause instanceof GrpError && cause.code === 'TRACKER_NICK_INVALID') throw cause;
     warn(
@@ -309,7 +232,6 @@ const progressMs = 5_000;
 /** How long a line may take to follow a `!q`. */
 const afterQuitMs = 10;
 const lineBytesMax = messengerConfig.table.textBytesMax.default;
-const linesWaitingMax = 1_000;
 
 interface RunOptions {
   readonly messenger: Messenger;
@@ -402,25 +324,18 @@ export async function converseOnTerminal({
 }: RunOptions & { readonly text: Printer }): Promise<StopOptions> {
   const { promise: ended, resolve: end } = withResolvers<void>();
   signal.addEventListener('abort', () => end(), { once: true });
-  const lines: string[] = [];
-  let isBusy = true; // lines that are typed before the groups are joined must wait
+  const begun = withResolvers<void>(); // lines that are typed before the groups are joined must wait
   let conversation: Conversation | undefined; // the screen may need the group before the conversation exists
-  const work = async (): Promise<void> => {
-    if (isBusy) return;
-    isBusy = true;
-    for (let line = lines.shift(); line !== undefined; line = lines.shift()) await conversation?.line(line);
-    isBusy = false;
-    if (conversation?.quit !== undefined) end();
-  };
   const screen = terminalScreen({
     input: process.stdin,
     output: process.stdout,
     text,
     prompt: () => promptText(messenger, conversation?.current, text),
     complete: (line) => complete(messenger, conversation?.current, line),
-    onLine(line) {
-      if (lines.length < linesWaitingMax) lines.push(line);
-      void work();
+    async onLine(line) {
+      await begun.promise;
+      if (conversation?.quit === undefined) await conversation?.line(line);
+      if (conversation?.quit !== undefined) end();
     },
     onEnd: () => end(),
   });
@@ -428,8 +343,7 @@ export async function converseOnTerminal({
   try {
     await conversation.greet();
     await conversation.begin();
-    isBusy = false;
-    await work();
+    begun.resolve();
     await ended;
   } finally {
     screen.close();

@@ -117,7 +117,7 @@ function Answer({ store }: { readonly store: LabStore }): JSX.Element {
           ? `${level} keeps every promise in this run.`
           : `${level} breaks ${plural(broken.length, 'promise')} in this run${isExpected(shown, broken) ? ', as the lesson says' : ''}.`}
       </span>
-      <span class="faint">{shown === undefined ? '' : `${count} in ${shown.result.tookMs.toFixed(0)} ms`}</span>
+      <span class="faint">{shown === undefined ? '' : count}</span>
       <label class="check">
         <input
           type="checkbox"

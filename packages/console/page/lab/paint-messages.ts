@@ -1,7 +1,7 @@
 import { type Diagram, firstFrom, isInCone, type MessageLine } from '../../src/lab/diagram.ts';
 import { endOf, xAt } from '../../src/lab/viewport.ts';
 import { inkOf, type Ink } from './palette.ts';
-import { between, cross, font, laneY, type Scene } from './scene.ts';
+import { between, cross, font, laneY, take, wordsBox, type Scene, type Taken } from './scene.ts';
 
 // More than this in one picture is a grey area in any case.
 const messagesMax = 2_500;
@@ -70,8 +70,8 @@ function isOutside({ cone }: Scene, line: MessageLine): boolean {
   return cone !== undefined && !isInCone(cone, line);
 }
 
-/** Draws the messages in sight. */
-export function paintMessages(context: CanvasRenderingContext2D, scene: Scene): void {
+/** Draws the messages in sight, and returns those that may get a label. */
+export function paintMessages(context: CanvasRenderingContext2D, scene: Scene): readonly DrawnMessage[] {
   const { diagram, view, colourOf } = scene;
   const drawn = messagesInSight(scene);
   const isDense = drawn.length > 700;
@@ -98,12 +98,12 @@ export function paintMessages(context: CanvasRenderingContext2D, scene: Scene): 
       context.globalAlpha = 1;
     }
   }
-  if (view.pxPerMs > 3 && !isDense) messageWords(context, scene, drawn);
   context.strokeStyle = colourOf('--red');
   context.lineWidth = 2.2;
   context.beginPath();
   for (const { line, x1, y1 } of drawn) if (line.isLost) cross(context, x1, y1, isDense ? 2.5 : 5);
   context.stroke();
+  return view.pxPerMs > 3 && !isDense ? drawn : [];
 }
 
 function messageEnd(context: CanvasRenderingContext2D, { line, x0, y0, x1, y1 }: DrawnMessage, { head }: Ink): void {
@@ -134,12 +134,17 @@ function messageEnd(context: CanvasRenderingContext2D, { line, x0, y0, x1, y1 }:
   context.fill();
 }
 
-function messageWords(context: CanvasRenderingContext2D, scene: Scene, drawn: readonly DrawnMessage[]): void {
+/** Draws each label at the first free place along its message. */
+export function paintMessageWords(
+  context: CanvasRenderingContext2D,
+  scene: Scene,
+  drawn: readonly DrawnMessage[],
+  taken: Taken,
+): void {
   context.font = font(11);
   context.textAlign = 'center';
   context.lineWidth = 3;
   context.strokeStyle = scene.colourOf('--panel');
-  const taken: { x: number; y: number; width: number }[] = [];
   let last = '';
   for (const { line, x0, y0, x1, y1 } of drawn) {
     // A multicast needs its label only once.
@@ -148,11 +153,10 @@ function messageWords(context: CanvasRenderingContext2D, scene: Scene, drawn: re
       continue;
     last = multicast;
     const width = context.measureText(line.label).width;
-    const x = between(x0, x1, 0.42);
-    const y = between(y0, y1, 0.42) + 3;
-    if (taken.some((other) => Math.abs(other.x - x) < (other.width + width) / 2 + 4 && Math.abs(other.y - y) < 13))
-      continue;
-    taken.push({ x, y, width });
+    const places = [0.42, 0.55, 0.3].map((share) => [between(x0, x1, share), between(y0, y1, share) + 3] as const);
+    const place = places.find(([x, y]) => take(taken, wordsBox(x - width / 2, y, width)));
+    if (place === undefined) continue;
+    const [x, y] = place;
     context.strokeText(line.label, x, y);
     context.fillStyle = inkOf(line.kind, scene.colourOf).colour;
     context.fillText(line.label, x, y);

@@ -1,7 +1,21 @@
 import { type Band, firstFrom, type Diagram, type Point } from '../../src/lab/diagram.ts';
 import { endOf, xAt } from '../../src/lab/viewport.ts';
-import { forEachChoice, paintMessages } from './paint-messages.ts';
-import { clockAt, cross, crown, family, font, footRoom, gutter, laneGap, laneY, type Scene } from './scene.ts';
+import { forEachChoice, paintMessages, paintMessageWords } from './paint-messages.ts';
+import {
+  clockAt,
+  cross,
+  crown,
+  family,
+  font,
+  footRoom,
+  gutter,
+  laneGap,
+  laneY,
+  take,
+  wordsBox,
+  type Scene,
+  type Taken,
+} from './scene.ts';
 
 /** Draws the diagram: bands, lanes, waiting messages, messages, marks, the cursor, and the overview below. */
 export function paint(context: CanvasRenderingContext2D, scene: Scene): void {
@@ -14,12 +28,14 @@ export function paint(context: CanvasRenderingContext2D, scene: Scene): void {
   context.clip();
   context.translate(gutter, 0);
   paintGrid(context, scene);
-  paintBands(context, scene);
+  const taken: Taken = [];
+  paintBands(context, scene, taken);
   paintLanes(context, scene);
   paintCone(context, scene);
   paintHeld(context, scene);
-  paintMessages(context, scene);
-  paintPoints(context, scene);
+  const messages = paintMessages(context, scene);
+  paintPoints(context, scene, taken);
+  paintMessageWords(context, scene, messages, taken);
   paintBreaks(context, scene);
   paintCursor(context, scene);
   context.restore();
@@ -49,7 +65,7 @@ function paintGrid(context: CanvasRenderingContext2D, { view, height, colourOf }
 
 const bandTokens = ['--blue', '--violet', '--pink', '--green', '--amber'];
 
-function paintBands(context: CanvasRenderingContext2D, scene: Scene): void {
+function paintBands(context: CanvasRenderingContext2D, scene: Scene, taken: Taken): void {
   const { diagram, view, colourOf } = scene;
   const depth = Math.min(30, laneGap(scene) * 0.4);
   context.font = font(11);
@@ -65,20 +81,22 @@ function paintBands(context: CanvasRenderingContext2D, scene: Scene): void {
     context.fillRect(x, y, width, depth);
     context.globalAlpha = 1;
     context.fillRect(x, y, 2, depth);
-    bandWords(context, { band, x: Math.max(x, 0), right: x + width, y: y - 4, ink });
+    bandWords(context, { band, x: Math.max(x, 0), right: x + width, y: y - 4, ink }, taken);
   }
 }
 
 function bandWords(
   context: CanvasRenderingContext2D,
   { band, x, right, y, ink }: { band: Band; x: number; right: number; y: number; ink: string },
+  taken: Taken,
 ): void {
   const words = `${band.word} ${band.number}`;
   const width = context.measureText(words).width;
-  if (right - x < width + 8) return;
+  const hasCrown = band.leads && right - x > width + 26;
+  if (right - x < width + 8 || !take(taken, wordsBox(x + 5, y, width + (hasCrown ? 18 : 0)))) return;
   context.fillStyle = ink;
   context.fillText(words, x + 5, y);
-  if (band.leads && right - x > width + 26) crown(context, x + width + 11, y - 9, 11);
+  if (hasCrown) crown(context, x + width + 11, y - 9, 11);
 }
 
 function paintLanes(context: CanvasRenderingContext2D, scene: Scene): void {
@@ -203,21 +221,20 @@ const sparseMax = 150;
 const shownPoints = forEachChoice(({ points }, hidden) => points.filter(({ message = '' }) => !hidden.has(message)));
 
 /** Draws the events of single lanes and of the whole system. */
-function paintPoints(context: CanvasRenderingContext2D, scene: Scene): void {
+function paintPoints(context: CanvasRenderingContext2D, scene: Scene, taken: Taken): void {
   const { view } = scene;
   const points = shownPoints(scene.diagram, scene.hidden);
   const begin = firstFrom(points, view.from - 8 / view.pxPerMs, ({ at }) => at);
   const end = firstFrom(points, endOf(view) + 8 / view.pxPerMs, ({ at }) => at);
   const stride = Math.max(1, Math.ceil((end - begin) / pointsMax));
-  const lastWord = new Map<number, number>();
   const isSparse = end - begin <= sparseMax;
   for (let index = begin; index < end; index++) {
     const point = points[index] as Point;
     const isRare = point.kind !== 'receive' && point.kind !== 'deliver' && point.kind !== 'send';
     if (!isRare && index % stride !== 0) continue;
     const x = xAt(view, point.at);
-    if (point.lane < 0) worldMark(context, scene, { point, x, y: 30, lastWord, isSparse });
-    else pointMark(context, scene, { point, x, y: laneY(scene, point.lane), lastWord, isSparse });
+    if (point.lane < 0) worldMark(context, scene, { point, x, y: 30, taken, isSparse });
+    else pointMark(context, scene, { point, x, y: laneY(scene, point.lane), taken, isSparse });
   }
 }
 
@@ -238,7 +255,7 @@ function paintBreaks(context: CanvasRenderingContext2D, scene: Scene): void {
 function worldMark(
   context: CanvasRenderingContext2D,
   { height, colourOf }: Scene,
-  { point: { label }, x, y, lastWord }: PlacedPoint,
+  { point: { label }, x, y, taken }: PlacedPoint,
 ): void {
   context.strokeStyle = colourOf('--amber');
   context.lineWidth = 1.2;
@@ -249,22 +266,19 @@ function worldMark(
   context.stroke();
   context.setLineDash([]);
   context.font = font(11);
-  const until = x + 4 + context.measureText(label).width;
-  // There are two rows of labels. Labels that fit into neither are only in the list of events.
-  const row = [-1, -2].find((one) => (lastWord.get(one) ?? -Infinity) < x);
+  const { width } = context.measureText(label);
+  const row = [y, y + 13].find((baseline) => take(taken, wordsBox(x + 4, baseline, width)));
   if (row === undefined) return;
-  lastWord.set(row, until);
   context.fillStyle = colourOf('--amber');
   context.textAlign = 'left';
-  context.fillText(label, x + 4, row === -1 ? y : y + 13);
+  context.fillText(label, x + 4, row);
 }
 
 interface PlacedPoint {
   readonly point: Point;
   readonly x: number;
   readonly y: number;
-  /** Lane → where its last words ended, so that words do not run into each other. */
-  readonly lastWord: Map<number, number>;
+  readonly taken: Taken;
   readonly isSparse: boolean;
 }
 
@@ -274,9 +288,9 @@ const middleOf = (x: number, width: number): number => (x < 0 ? x : Math.max(x, 
 function pointMark(
   context: CanvasRenderingContext2D,
   { colourOf, view }: Scene,
-  { point, x, y, lastWord, isSparse }: PlacedPoint,
+  { point, x, y, taken, isSparse }: PlacedPoint,
 ): void {
-  const { kind, lane, label, colour } = point;
+  const { kind, label, colour } = point;
   context.lineWidth = 1.6;
   if (kind === 'deliver' || kind === 'state') {
     context.fillStyle = colour ?? colourOf('--blue');
@@ -307,6 +321,7 @@ function pointMark(
     context.lineTo(x - 6, y);
     context.fill();
   }
+  if (isSparse && kind !== 'receive') taken.push({ left: x - 6, top: y - 6, width: 12, height: 12 });
   if (
     (view.pxPerMs < 1.1 && !isSparse) ||
     kind === 'receive' ||
@@ -318,12 +333,12 @@ function pointMark(
   const words = kind === 'crash' ? '' : kind === 'send' ? `new ${label}` : label;
   const width = context.measureText(words).width;
   const middle = middleOf(x, width);
-  if (words === '' || middle - width / 2 < (lastWord.get(lane) ?? -Infinity) + 6) return;
-  lastWord.set(lane, middle + width / 2);
+  const fits = (offset: number): boolean => take(taken, wordsBox(middle - width / 2, y + offset, width));
+  const below = words === '' ? undefined : (kind === 'send' ? [-11, 20] : [20]).find(fits);
+  if (below === undefined) return;
   context.textAlign = 'center';
   context.lineWidth = 3;
   context.strokeStyle = colourOf('--panel');
-  const below = kind === 'send' ? -11 : 20;
   context.strokeText(words, middle, y + below);
   context.fillStyle = colourOf(kind === 'suspect' || kind === 'trouble' ? '--amber' : '--soft');
   context.fillText(words, middle, y + below);

@@ -86,3 +86,32 @@ export const family = "ui-sans-serif, system-ui, 'Segoe UI', Roboto, 'Noto Sans'
 export function font(size: number): string {
   return `${size}px ${family}`;
 }
+
+/** A rectangle in the diagram, in pixels. */
+interface Box {
+  readonly left: number;
+  readonly top: number;
+  readonly width: number;
+  readonly height: number;
+}
+
+/** The labels and marks of one picture. All kinds of labels share it, so that none covers another. */
+export type Taken = Box[];
+
+/** The box of words of about 11 px, from their left end and their baseline. */
+export function wordsBox(left: number, baseline: number, width: number): Box {
+  return { left: left - 2, top: baseline - 10, width: width + 4, height: 13 };
+}
+
+/** Takes a box if it is free. Words without room are only in the list of events. */
+export function take(taken: Taken, box: Box): boolean {
+  const isFree = taken.every(
+    ({ left, top, width, height }) =>
+      left >= box.left + box.width ||
+      box.left >= left + width ||
+      top >= box.top + box.height ||
+      box.top >= top + height,
+  );
+  if (isFree) taken.push(box);
+  return isFree;
+}

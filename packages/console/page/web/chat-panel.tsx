@@ -238,7 +238,7 @@ function Log({ chat, room, self, at }: ChatPanelProps & { readonly room: string 
           />
         ))}
         {waiting.map((one) => (
-          <Waiting key={one.id} chat={chat} one={one} />
+          <Waiting key={one.id} {...{ chat, one, self }} />
         ))}
       </div>
       {!isAtEnd && <ToEnd chat={chat} newer={newer} />}

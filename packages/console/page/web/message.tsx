@@ -10,10 +10,22 @@ import { fileUrl } from './session.ts';
 import { Avatar, FileFacts } from './signs.tsx';
 
 /** A message that no server has confirmed. */
-export function Waiting({ chat, one }: { readonly chat: ChatStore; readonly one: Unsent }): JSX.Element {
+export function Waiting({
+  chat,
+  one,
+  self,
+}: {
+  readonly chat: ChatStore;
+  readonly one: Unsent;
+  readonly self: string;
+}): JSX.Element {
   const { text, problem } = one;
   return (
     <article class="message waiting" tabIndex={-1}>
+      <Avatar name={self} />
+      <header>
+        <strong>{self}</strong>
+      </header>
       <p dir="auto">{plainText(text)}</p>
       {problem === undefined ? (
         <span class="faint">sending …</span>
