@@ -453,7 +453,7 @@ function nodeColumns({ green, yellow, red }: Colours): readonly TopColumn[] {
 function listColumn({ yellow }: Colours): TopColumn {
   const textOf = ({ alive, suspect, down }: NonNullable<Row['members']>): string =>
     `${alive}${suspect > 0 ? ` ${suspect}?` : ''}${down > 0 ? ` ${down}x` : ''}`;
-  return column('LIST', 0, ({ members }) => (members === null ? '-' : textOf(members)), {
+  return column('LIST', 1, ({ members }) => (members === null ? '-' : textOf(members)), {
     paint: (cell, { members }) => (members !== null && members.suspect + members.down > 0 ? yellow(cell) : cell),
   });
 }

@@ -279,7 +279,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
       await page.getByRole('button', { name: 'Edit' }).click();
       expect(await field.inputValue()).toBe('please keep me');
       await field.press('Enter');
-      await page.getByRole('article').filter({ hasText: 'please keep me' }).getByText('ann').waitFor();
+      await page.getByRole('article').filter({ hasText: 'please keep me' }).locator('time').waitFor();
       await page.context().close();
     },
   );
@@ -291,7 +291,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await logIn(page, 'ann');
     const message = page.getByRole('article').filter({ hasText: 'I never wrote this' });
     await message.waitFor();
-    expect(await message.innerText()).toContain('Not sent: this page has moved to another node.');
+    expect(await message.innerText()).toMatch(/\bann\b[^]*Not sent: this page has moved to another node./);
     await page.context().close();
   });
 
@@ -605,7 +605,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
       await expect.poll(() => page.url()).toMatch(new RegExp(`^(${nodes[1]?.url}|${nodes[2]?.url})/`));
       // Browsers send the cookie to all ports of a host: nobody has to log in again.
       const message = page.getByRole('article').filter({ hasText: 'sent while the node is gone' });
-      await message.getByText('ann').waitFor();
+      await message.locator('time').waitFor();
       expect(await message.count()).toBe(1);
       expect(await page.getByLabel('Message to general').inputValue()).toBe('half a sent');
       await page.context().close();

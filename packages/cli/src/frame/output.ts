@@ -128,7 +128,7 @@ function fit<Row>(all: readonly FittedColumn<Row>[], width: number): readonly Fi
   const kept = new Set(all);
   const excess = (key: 'width' | 'widthMin'): number =>
     [...kept].reduce((sum, column) => sum + column[key] + gap.length, -gap.length) - width;
-  for (const column of all.toSorted((a, b) => (b.spare ?? 0) - (a.spare ?? 0)))
+  for (const column of all.toReversed().toSorted((a, b) => (b.spare ?? 0) - (a.spare ?? 0)))
     if (column.spare && excess('width') > 0) kept.delete(column);
   const optional = all.slice(1).filter(({ title }) => !namingTitle.test(title));
   for (const column of optional.toReversed().toSorted((a, b) => b.widthMin - a.widthMin))
