@@ -17,7 +17,7 @@ type Listener = Protocol | 'other' | 'silent' | Error;
 export const probeMs = 2_000;
 
 /** Sends a request without secrets or effects, and looks at the first bytes of the response. */
-export function listenerAt({ host, port }: HostPort): Promise<Listener> {
+export function listenerAt({ host, port }: HostPort, timeoutMs = probeMs): Promise<Listener> {
   return new Promise((resolve) => {
     const socket = connect({ host, port });
     const end = (found: Listener): void => {
@@ -25,7 +25,7 @@ export function listenerAt({ host, port }: HostPort): Promise<Listener> {
       socket.destroy();
       resolve(found);
     };
-    const timer = setTimeout(() => end(socket.connecting ? new Error(reasons['ETIMEDOUT']) : 'silent'), probeMs);
+    const timer = setTimeout(() => end(socket.connecting ? new Error(reasons['ETIMEDOUT']) : 'silent'), timeoutMs);
     let isConnected = false;
     socket.once('connect', () => {
       isConnected = true;

@@ -1,10 +1,14 @@
 // From the text of `--node` to the port that a command needs.
-import { formatAddress, GrpError, tryParseAddress } from '@grp/core';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { formatAddress, GrpError, systemErrorCode, tryParseAddress } from '@grp/core';
 import { resolveNode } from '../cluster/state.ts';
 import { cliError } from '../frame/errors.ts';
 import { defaultBasePort, portOffsets } from '../frame/values.ts';
 import { listenerAt, placeOf, probeMs } from './failure.ts';
 import { NodeClient, type FileFlags, type NodeStatusDocument } from './http-client.ts';
+
+/** The search for a port waits this long for a host, so that one that is down delays a command only briefly. */
+const patienceMs = 1_000;
 
 /** The nodes that `--node` names: one, or several with commas between. Undefined stands for the default node. */
 export function namedNodes(node: string | undefined): readonly (string | undefined)[] {
@@ -25,12 +29,14 @@ export async function locateNode(
   const given = tryParseAddress(node ?? '');
   const port = (given?.port ?? 0) + portOffsets.http;
   if (given === undefined || given.port === defaultBasePort + portOffsets.http || port > 65_535) return named;
-  const found = await listenerAt(given);
-  if (found === 'http' || found === 'silent') return named;
+  const found = await listenerAt(given, patienceMs);
+  const isDown = found === 'silent' || (found instanceof Error && systemErrorCode(found) !== 'ECONNREFUSED');
+  if (found === 'http' || isDown) return named;
   if (found === 'other' && files['tls-ca'] !== undefined && (await isNode(named.url, files).catch(() => false)))
     return named;
   const url = `http://${formatAddress(given.host, port)}`;
-  return (await hasBasePort(url, given.port, files)) ? { url, isInstead: false } : named;
+  const isBase = (given.port === defaultBasePort && found === 'other') || (await hasBasePort(url, given.port, files));
+  return isBase ? { url, isInstead: false } : named;
 }
 
 /** Asks without the token, because only a node of grp may get that. */
@@ -54,7 +60,7 @@ async function hasBasePort(url: string, base: number, files: FileFlags): Promise
 /**
  * The address of a node's chat server or tracker. The HTTP API knows it. But their users often may not use that, so
  * the port then follows from the address in `--node`.
- * @throws GrpError NODE_ROLE_ABSENT, CHAT_NO_SERVERS, and the errors of the HTTP API if nothing else listens
+ * @throws GrpError CHAT_NO_SERVERS, MESSENGER_NO_TRACKER, and the errors of the HTTP API if nothing else listens
  */
 export async function serviceAddress(
   role: 'chat' | 'tracker',
@@ -62,27 +68,28 @@ export async function serviceAddress(
   node: string | undefined,
 ): Promise<string> {
   const { host, port: httpPort } = placeOf(client.url);
+  const over = new AbortController();
+  const asking = client.get<NodeStatusDocument>('/v1/node/status', over.signal);
+  const hasAnswered = await Promise.race([asking.then(Boolean, () => false), sleep(patienceMs, false, { ref: false })]);
   const given = tryParseAddress(node ?? '')?.port;
-  const guesses = [
-    httpPort - portOffsets.http + portOffsets[role],
-    ...(given ? [given + portOffsets[role], given] : []),
-  ];
-  let ports: NodeStatusDocument['ports'];
-  try {
-    ({ ports } = await client.get<NodeStatusDocument>('/v1/node/status'));
-  } catch (cause) {
-    const places = guesses.filter((port) => port > 0 && port <= 65_535).map((port) => ({ host, port }));
-    const found = await Promise.all(places.map((place) => listenerAt(place)));
-    // A port with TLS does not show its protocol, so only the default port counts.
-    const place = places.find(
-      ({ port }, index) =>
-        found[index] === role || (found[index] === 'other' && port === defaultBasePort + portOffsets[role]),
-    );
-    if (place === undefined) throw cause;
-    return formatAddress(host, place.port);
-  }
-  const port = ports[role];
+  const bases = [httpPort - portOffsets.http, ...(given === undefined ? [] : [given, given - portOffsets[role]])];
+  const guessed = hasAnswered ? undefined : await servicePort(role, host, bases);
+  if (guessed !== undefined) over.abort();
+  const port = guessed ?? (await asking).ports[role];
   if (port !== undefined) return formatAddress(host, port);
   const place = `The node at ${client.url}`;
   throw cliError(role === 'chat' ? 'CHAT_NO_SERVERS' : 'MESSENGER_NO_TRACKER', { context: { place } });
+}
+
+/** The port at which the role responds, for the first of these base ports that has it. */
+async function servicePort(
+  role: 'chat' | 'tracker',
+  host: string,
+  bases: readonly number[],
+): Promise<number | undefined> {
+  const ports = bases.map((base) => base + portOffsets[role]).filter((port) => port > 0 && port <= 65_535);
+  const found = await Promise.all(ports.map((port) => listenerAt({ host, port })));
+  // A port with TLS does not show its protocol, so only the default port counts.
+  const usual = defaultBasePort + portOffsets[role];
+  return ports.find((port, index) => found[index] === role || (found[index] === 'other' && port === usual));
 }

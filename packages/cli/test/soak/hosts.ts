@@ -233,7 +233,7 @@ const parts: Readonly<Record<'page' | 'forms' | 'upgrade', Part>> = {
     for (const line of [...commandsOf('use'), ...commandsOf('backup')]) {
       // A command for raft may be about the group of another role.
       const role = (/--group (\w+)/.exec(line) ?? /grp (\w+)/.exec(line))?.[1] ?? '';
-      if (role === 'swim' || allRoles.includes(role)) await servers.command(1, line);
+      if (['swim', 'backup', 'restore'].includes(role) || allRoles.includes(role)) await servers.command(1, line);
     }
     await whileWriting(servers, allRoles, async (scene) => {
       const wanted = Object.entries(steps).filter(([name]) => new RegExp(values.step).test(name));
