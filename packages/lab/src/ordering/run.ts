@@ -1,4 +1,4 @@
-import { below, chance, pick, type Cancel, type NodeId, type Random, type Transport } from '@grp/core';
+import { below, chance, pick, silentLogger, type Cancel, type NodeId, type Random, type Transport } from '@grp/core';
 import {
   createOrdering,
   decodeMessage,
@@ -327,7 +327,7 @@ export class OrderingSubject {
     // Short queues, so that they fill up and refuse messages.
     const narrow = { transport, clock, random: random.fork('link'), config: { queueBytesMax: 4_096 } };
     const links = under === 'bare' ? bareLinks(transport) : createLinks(narrow);
-    this.group = createOrdering({ order, sequencer, self: this.member, links, clock, config });
+    this.group = createOrdering({ order, sequencer, self: this.member, links, clock, config, logger: silentLogger });
     this.#record({ type: 'start' });
     this.#listen();
   }
