@@ -34,7 +34,11 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
     'raft-explore': { what: 'every order of events in a small Raft group', judges: ['raft'], minutes: 5 },
   },
   'Faults on real nodes': {
-    histories: { what: 'clients under crashes, freezes and partitions', judges: [...stores, 'gms'], minutes: 12 },
+    histories: {
+      what: 'clients and top under crashes, freezes and partitions',
+      judges: [...stores, 'gms', 'console-server'],
+      minutes: 15,
+    },
     damage: { what: 'each file corrupted or lost', judges: stores, minutes: 30 },
     'dfs-kills': { what: 'file servers killed, emptied and corrupted', judges: ['dfs', 'dfs-server'], minutes: 5 },
     jobs: { what: 'no run of a job is missed or repeated', judges: ['jobs', 'kv'], minutes: 10 },

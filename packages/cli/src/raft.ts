@@ -41,7 +41,7 @@ export function nextStepsText({ group, name, dataDir }: FirstServer): string {
   const alone = role === 'dfs' ? ' --dfs-replicas 1' : '';
   return [
     'Next:',
-    `1. Start this server with its usual addresses and key, this folder and this name${alone && '. Leave out --dfs-replicas 1 again when others have joined'}:`,
+    `1. Start this server with its usual addresses and key, this folder and this name${alone && '. When others have joined, leave out --dfs-replicas 1 again, and run "grp dfs setrep 3"'}:`,
     `   ${grp} node start --role swim,${role} --name ${shellWord(name)} --data-dir ${shellWord(dataDir)}${alone}`,
     `2. Start two others with EMPTY folders. They fetch the state and vote by themselves:`,
     `   ${grp} node start --role swim,${role} --name OTHER --data-dir EMPTY --join HOST:PORT`,

@@ -123,6 +123,20 @@ test('people see the order of versions, get several at once, and learn that only
   });
 });
 
+test('top and check-stop name setrep for a file with one replica, and it makes the others', async () => {
+  expect((await json('put', join(own, 'big'), 'single/a', '--replicas', '1')).code).toBe(0);
+  const clients = await clientsOf(cluster);
+  const [holder] = (await statOf(clients, 'single/a')).replicas;
+  expect((await grp('node', 'check-stop', holder?.node ?? '', ...here)).stdout).toContain('grp dfs setrep 3');
+  await expect
+    .poll(async () => (await grp('top', '--once', ...here)).stdout, { timeout: busyMs })
+    .toContain('dfs setrep 3');
+  expect((await json('setrep', '3', 'none/')).code).toBe(3);
+  expect(await json('setrep', '3', 'single/')).toMatchObject({ code: 0, document: { changed: 1, underReplicated: 0 } });
+  expect(await statOf(clients, 'single/a')).toMatchObject({ replicasWanted: 3, underReplicated: false });
+  expect((await json('rm', 'single/a', '--erase')).code).toBe(0);
+});
+
 test.each([
   ['a way up', ['put', 'SRC', '../x'], 2, 'DFS_NAME_INVALID'],
   ['an absolute name', ['put', 'SRC', '/etc/x'], 2, 'DFS_NAME_INVALID'],

@@ -28,7 +28,9 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     const { name, leader, voters } = group;
     const { missing: weak, tolerance } = judgementOf(model, name);
     const leading = rows.find((row) => row.name === leader);
-    const lagging = rows.filter((row) => voters.map(nodeOfServer).includes(row.name) && isLagging(row, name, leading)).length;
+    const lagging = rows.filter(
+      (row) => voters.map(nodeOfServer).includes(row.name) && isLagging(row, name, leading),
+    ).length;
     // A negative number means a lost majority. Laggards and lost files have their own findings.
     const fileSpare = name === 'dfs-meta' ? Math.min(putSpare(model), readSpare(model)) : Infinity;
     const missing = weak.map(({ id }) => id).filter((id) => voters.includes(id));

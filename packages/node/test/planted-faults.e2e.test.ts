@@ -165,13 +165,19 @@ describe('three servers with files and jobs', () => {
     const logs = 'No writes to the file store and the key-value store';
     await expect
       .poll(() => firstLine(nodes[0]))
-      .toMatch(new RegExp(`^${logs} ${time}: 3 of 3 servers running\\. A majority runs, .*:\n {2}grp doctor --peer 1`));
+      .toMatch(
+        new RegExp(
+          `^${logs} ${time}: 3 of 3 servers running\\. Reads fail.* A majority runs, .*:\n {2}grp doctor --peer 1`,
+        ),
+      );
     for (const node of nodes) await post(node, '/v1/node/faults', { block: [] });
     await expect.poll(() => firstLine(nodes[0])).not.toMatch(/^No writes/);
     await Promise.all([nodes[1], nodes[2]].map((node) => node.stop({ leave: false })));
     await expect
       .poll(() => firstLine(nodes[0]))
-      .toMatch(new RegExp(`^${logs} ${time}: 1 of 3 servers running\\. Start one of b and c:\n {2}start b$`));
+      .toMatch(
+        new RegExp(`^${logs} ${time}: 1 of 3 servers running\\. Reads fail.* Start one of b and c:\n {2}start b$`),
+      );
   });
 });
 

@@ -40,6 +40,15 @@ test.each([0, 4_096, 6_000_000])('%i bytes come back, with their digest', async 
   expect((await bytesOf(client.get('a/b.bin', { verify: 'frames' }).stream)).equals(content)).toBe(true);
 });
 
+test('a get of content that no server has fails long before its timeout', async () => {
+  const client = cluster.client({ config: { getTimeoutMs: 3_600_000 } });
+  await client.put('gone', randomBytes(100_000));
+  await expect.poll(async () => (await client.stat('gone')).manifest.holders).toHaveLength(3);
+  const { blob = '' } = (await client.stat('gone')).manifest;
+  await Promise.all(cluster.nodes.map(({ store }) => store.remove(blob)));
+  await expect(bytesOf(client.get('gone').stream)).rejects.toThrow('its content is gone');
+});
+
 test.each([4_096, 2_500_000])('%i bytes are read into memory of the caller', async (bytes) => {
   const client = cluster.client();
   const content = randomBytes(bytes);
