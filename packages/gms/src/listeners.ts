@@ -1,6 +1,6 @@
 // How the events of a member reach the program: listeners get them at once, and readers of an iterator later.
 import { Events, type Cancel, type Clock, type GrpError, type IterateOptions, type Millis } from '@grp/core';
-import { callbackError, checkValue, is, type Report, stoppable } from '@grp/core/edge';
+import { callbackError, checkOptions, checkValue, is, type Report, stoppable } from '@grp/core/edge';
 import type { DeliveredBatch, GroupEvent, GroupEvents } from './api.ts';
 import { gmsError } from './errors.ts';
 
@@ -152,9 +152,12 @@ export class Listeners {
     given: IterateOptions | undefined,
     failsAfterLoss: boolean,
   ): AsyncIterableIterator<Value> {
-    const options = given ?? {};
-    checkValue('events', 'options', options, is.recordOf(is.anything));
-    if (options.onDropped !== undefined) checkValue('events', 'onDropped', options.onDropped, is.function);
+    // `iterate` checks the others.
+    const options = checkOptions('events', given, {
+      onDropped: is.function,
+      bufferMax: is.anything,
+      signal: is.anything,
+    });
     const reader: Reader = {
       position: this.#position,
       given: this.#position,

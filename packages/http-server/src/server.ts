@@ -54,6 +54,14 @@ function handleFailures(app: FastifyInstance, { logger, config, report }: Server
   app.setNotFoundHandler((request, reply) => send(reply, notFound(app, request)));
 }
 
+async function parseJson(_request: FastifyRequest, text: string): Promise<unknown> {
+  try {
+    return JSON.parse(text) as unknown;
+  } catch {
+    throw httpError('NODE_BODY_INVALID', { context: { problem: 'it is not JSON' } });
+  }
+}
+
 /** For errors before the route is known, such as an invalid URL. */
 function frameworkFailure(cause: FastifyError, request: { readonly url?: string }, reply: unknown): void {
   const isFile = request.url?.startsWith('/v1/dfs/files/') === true;
@@ -176,6 +184,8 @@ export function createServer(options: ServerOptions) {
   const { config, clock, logger } = options;
   const app = build(options);
   app.removeContentTypeParser('text/plain');
+  // Fastify's parser changes `Error`, which fails under --frozen-intrinsics. There, no body can change a prototype.
+  if (Object.isFrozen(Error)) app.addContentTypeParser('application/json', { parseAs: 'string' }, parseJson);
   options.guard?.(app);
   handleFailures(app, options);
 

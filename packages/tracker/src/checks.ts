@@ -19,6 +19,21 @@ export const configCheck: Check = is.recordOf(is.anything);
 
 const secretFields: ReadonlySet<string> = new Set(['key', 'token', 'ownerToken', 'nickToken']);
 
+/** A copy of the fields that a command has, and of the options in `more`. @throws GrpError OPTION_UNKNOWN */
+export function fieldsOf(
+  call: string,
+  name: CommandName,
+  given: object | undefined,
+  more: Readonly<Record<string, Check>> = {},
+): Record<string, unknown> {
+  const shape: Shape = commandShapes[name];
+  const checks = { ...more };
+  for (const field in shape) checks[field] = secretFields.has(field) ? secret(is.anything) : is.anything;
+  const meant = 'key' in shape ? { password: 'key' } : {};
+  const fields = checkOptions<object>(call, given, checks, { meant });
+  return Object.fromEntries(Object.entries(fields).filter(([field]) => Object.hasOwn(checks, field)));
+}
+
 /**
  * Makes a command from a copy of its fields. It refuses a wrong field with the same code as a tracker.
  * @param call the function as a program writes it
@@ -28,15 +43,7 @@ export function commandOf(call: string, name: CommandName, fields: object | unde
   if (typeof name !== 'string' || !Object.hasOwn(commandShapes, name)) throw trackerError('TRACKER_COMMAND_UNKNOWN');
   const shape: Shape = commandShapes[name];
   if (fields !== undefined && fields !== null) checkValue(call, 'the fields', fields, is.recordOf(is.anything));
-  const names = Object.keys(shape).map((field) => [field, secretFields.has(field) ? secret(is.anything) : is.anything]);
-  const given = checkOptions<Record<string, unknown>>(
-    `${call} (${name})`,
-    { ...fields },
-    Object.fromEntries(names) as Record<string, Check>,
-    {
-      meant: 'key' in shape ? { password: 'key' } : {},
-    },
-  );
+  const given = fieldsOf(`${call} (${name})`, name, fields);
   const body = readShape(shape, given);
   const code = name === 'report' ? 'TRACKER_METRICS_INVALID' : 'TRACKER_COMMAND_INVALID';
   if (isWrong(body)) throw trackerError(code, { command: name, field: body.wrong });

@@ -9,7 +9,6 @@ import {
   is,
   keyBytes,
   keyCheck,
-  nearestName,
   openChecks,
   required,
   secret,
@@ -40,8 +39,9 @@ const networkChecks: OptionChecks<NetworkOptions> = {
 };
 
 /**
- * Checks the options of an opener: its own, and those of `openNetwork`. Settings of the network stand among them, so an
- * unknown name is refused like an unknown setting.
+ * Checks the options of an opener: its own, and those of `openNetwork`. Settings of the network stand among them, so a
+ * misspelt name is refused like an unknown setting.
+ * @returns the options, without fields for other purposes
  * @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID
  */
 export function checkOpenOptions<Options extends NetworkOptions>(
@@ -51,15 +51,16 @@ export function checkOpenOptions<Options extends NetworkOptions>(
 ): Options {
   const table = { ...networkChecks, ...own };
   checkValue(call, 'options', options, is.recordOf(is.anything));
-  const problems = Object.entries(options).flatMap(([name, value]) => {
-    if (value === undefined || Object.hasOwn(table, name)) return [];
-    const near = nearestName(name, Object.keys(table));
-    return [`${name} is not a setting${near === undefined ? '' : `; did you mean ${near}?`}`];
-  });
-  if (problems.length === 0) return checkOptions(call, options, table as OptionChecks<Options>);
-  const hint = `The options of ${call} are ${Object.keys(table).join(', ')}.`;
-  const context = { problemCount: problems.length };
-  throw new GrpError({ code: 'CONFIG_INVALID', kind: 'usage', message: problems.join('; '), hint, context });
+  const rules = { unknown: 'refuse-misspelt', meant: { allowed: 'allow', allowList: 'allow' } } as const;
+  try {
+    const checked = checkOptions(call, options, table as OptionChecks<Options>, rules);
+    return Object.fromEntries(Object.entries(checked).filter(([name]) => Object.hasOwn(table, name))) as Options;
+  } catch (cause) {
+    if (!(cause instanceof GrpError) || cause.code !== 'OPTION_UNKNOWN') throw cause;
+    const message = `${cause.message} ${cause.hint}`;
+    const hint = `The options of ${call} are ${Object.keys(table).join(', ')}.`;
+    throw new GrpError({ code: 'CONFIG_INVALID', kind: 'usage', message, hint, context: { problemCount: 1 } });
+  }
 }
 
 /** The keyring for the option `keys`. @throws GrpError KEY_SIZE, KEY_LIMIT */

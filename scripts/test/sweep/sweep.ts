@@ -34,7 +34,7 @@ interface Trial {
 }
 
 /** A function or a method. */
-interface Site {
+export interface Site {
   /** Empty for the export itself. */
   readonly method: string;
   prepare(): Promise<Trial>;
@@ -75,16 +75,21 @@ const hugeText = 'x'.repeat(2_000_000);
  */
 export async function sweep(subject: Subject, isSample: boolean): Promise<readonly string[]> {
   const sweeper = new Sweeper(subject, watchProcess(), isSample);
-  if (subject.isPart !== true) await sweeper.site(openingSite(subject));
-  if (typeof subject.methods === 'string') return sweeper.problems();
+  const gone = await visitSites(subject, (site) => sweeper.site(site));
+  return [...(await sweeper.problems()), ...gone.map((name) => `${name}: the handle has no such method`)];
+}
+
+/** Visits the export, and then each method of one handle. Returns the methods of the table that the handle lacks. */
+export async function visitSites(subject: Subject, visit: (site: Site) => Promise<void>): Promise<readonly string[]> {
+  if (subject.isPart !== true) await visit(openingSite(subject));
+  if (typeof subject.methods === 'string') return [];
   const shared = { running: await run(subject) };
   const names = methodNames(shared.running.handle);
   const isIterator = Symbol.asyncIterator in Object(shared.running.handle);
   for (const name of isIterator ? [] : names)
-    if (typeof subject.methods?.[name] !== 'string') await sweeper.site(methodSite(subject, name, shared));
+    if (typeof subject.methods?.[name] !== 'string') await visit(methodSite(subject, name, shared));
   await shared.running.scene.end();
-  const gone = Object.keys(subject.methods ?? {}).filter((name) => !names.includes(name));
-  return [...(await sweeper.problems()), ...gone.map((name) => `${name}: the handle has no such method`)];
+  return Object.keys(subject.methods ?? {}).filter((name) => !names.includes(name));
 }
 
 function openingSite(subject: Subject): Site {

@@ -1,8 +1,8 @@
 // The directory of `grp backup`. Each run writes a subdirectory, which gets its final name when everything is on disk.
-import { readdir, readFile, rename, rm, stat } from 'node:fs/promises';
+import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isRecord, parseRecord, problemOf, unlessMissing } from '@grp/core';
-import { makeFolder, syncFolder } from '@grp/storage/node';
+import { makeFolder, renameFile, syncFolder } from '@grp/storage/node';
 import { cliError } from '../frame/errors.ts';
 import { jsonText } from '../frame/output.ts';
 import { openBackupTarget } from '../frame/transfer.ts';
@@ -60,7 +60,7 @@ export async function finishRun(dir: string, draft: string, manifest: Manifest):
   await target.finish();
   await syncFolder(draft);
   const path = draft.slice(0, -partial.length);
-  await rename(draft, path);
+  await renameFile(draft, path);
   await syncFolder(dir);
   return { ...manifest, path };
 }
@@ -85,7 +85,7 @@ export async function prune(dir: string, newest: Backup): Promise<readonly strin
     if (older === undefined || !replaces(newest, older)) kept.push(path);
     else {
       // If the process ends in between, no half of a backup has a final name.
-      await rename(path, `${path}${partial}`);
+      await renameFile(path, `${path}${partial}`);
       await rm(`${path}${partial}`, { recursive: true, force: true });
     }
   }

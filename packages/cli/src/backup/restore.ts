@@ -1,9 +1,9 @@
 // Checks a backup of a cluster, and fills a data directory from it.
-import { readdir, rename, rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { unlessMissing } from '@grp/core';
 import { checkBackup, restoreGroup } from '@grp/node';
-import { syncFolder } from '@grp/storage/node';
+import { renameFile, syncFolder } from '@grp/storage/node';
 import { checkStoreBackup } from '../dfs/backup.ts';
 import type { GrpCommand } from '../frame/base.ts';
 import { cliError } from '../frame/errors.ts';
@@ -65,7 +65,7 @@ export async function restoreCluster(
       const file = join(path, part.file);
       await withProgress(grp, part, (onProgress) => restoreGroup({ file, dataDir: draft, name, onProgress }));
     }
-    await rename(join(draft, 'raft'), logs);
+    await renameFile(join(draft, 'raft'), logs);
     await syncFolder(dataDir);
   } finally {
     await rm(draft, { recursive: true, force: true });

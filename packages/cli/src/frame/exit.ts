@@ -73,8 +73,22 @@ export function toGrpError(thrown: unknown): GrpError {
   const error = (thrown instanceof Error ? thrown : new Error(String(thrown))) as ParserError;
   const parsed = flagValueError(error) ?? parserError(error);
   if (parsed !== undefined) return parsed;
+  const flag = forbiddingFlag(error);
+  if (flag !== undefined) {
+    const [what, hint] = [
+      `With ${flag}, Node.js forbids what this command needs: ${error.message}`,
+      'Remove this option from NODE_OPTIONS.',
+    ];
+    return cliError('CLI_USAGE', { context: { what }, hint, cause: error });
+  }
   if ('syscall' in error) return cliError('CLI_IO', { context: { what: error.message }, cause: error });
   return cliError('CLI_INTERNAL', { context: { what: error.message }, cause: error });
+}
+
+/** The option of Node.js that has caused the error. oclif and Fastify compile code, and no program can allow that again. */
+function forbiddingFlag(error: Error): string | undefined {
+  if (error instanceof EvalError) return '--disallow-code-generation-from-strings';
+  return 'code' in error && error.code === 'ERR_ACCESS_DENIED' ? '--permission' : undefined;
 }
 
 /** The exit code of an error, by its kind. If a signal has stopped the work, it depends on the signal. */

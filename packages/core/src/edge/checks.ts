@@ -26,8 +26,8 @@ export type OptionChecks<Options> = { readonly [Name in keyof Options]-?: Check 
 
 /** How `checkOptions` treats names that it does not know. */
 export interface OptionRules {
-  /** Default: a process warning, but an error for a likely misspelling of a missing option for keys, tokens or TLS. */
-  readonly unknown?: 'warn' | 'refuse';
+  /** Default: a process warning. A likely misspelling of a missing option for keys, tokens or TLS is always refused. */
+  readonly unknown?: 'warn' | 'refuse-misspelt' | 'refuse';
   /** For names that people try, the option that they mean, if it is spelled quite differently. */
   readonly meant?: Readonly<Record<string, string>>;
   /** The caller continues with the object that it was given, so no value can be converted. */
@@ -223,8 +223,9 @@ export function checkOptions<Options extends object>(
  * `.catch(swim.leave)`. A promise or a `Map` may hold a condition, and a text for an opener may be its directory or key.
  */
 function isHarmless(value: unknown, table: Table): boolean {
-  if (Object.values(table).some((check) => check.isSecret === true || check.isRequired === true)) return false;
-  return typeof value === 'string' || value === true || tagOf(value) === 'Error' || value instanceof Error;
+  if (tagOf(value) === 'Error' || value instanceof Error) return true;
+  const isOpener = Object.values(table).some((check) => check.isSecret === true || check.isRequired === true);
+  return !isOpener && (typeof value === 'string' || value === true);
 }
 
 /** What stands for no options in `isLocal && { local: true }`, and in `process.on('SIGTERM', node.stop)`. */
@@ -308,11 +309,11 @@ function kindOf(name: string): string | undefined {
 }
 
 /** The options for keys, tokens and TLS that an unknown name probably stands for. Any of them gives that protection. */
-function secretsMeant(name: string, near: string | undefined, isSure: boolean, table: Table): readonly string[] {
+function secretsMeant(name: string, near: string | undefined, isMisspelt: boolean, table: Table): readonly string[] {
   const secrets = Object.keys(table).filter((one) => table[one]?.isSecret === true);
   const ofKind = (kind: string | undefined): string[] => secrets.filter((one) => kindOf(one) === kind);
   const isSecretName = secretNames.test(folded(name));
-  if (near !== undefined && secrets.includes(near) && (isSure || isSecretName))
+  if (near !== undefined && secrets.includes(near) && (isMisspelt || isSecretName))
     return near.startsWith('key') ? secrets.filter((one) => one.startsWith('key')) : [near];
   if (!isSecretName) return [];
   const kind = kindOf(name);
@@ -338,7 +339,8 @@ function reportUnknown(
   const known = Object.keys(table);
   const meant = rules.meant !== undefined && Object.hasOwn(rules.meant, name) ? rules.meant[name] : undefined;
   const near = meant ?? nearestName(name, known);
-  const secrets = secretsMeant(name, near, meant !== undefined || isMisspelling(name, near ?? ''), table);
+  const isMisspelt = meant !== undefined || (near !== undefined && isMisspelling(name, near));
+  const secrets = secretsMeant(name, near, isMisspelt, table);
   // For a switch such as `createsBuckets`, `false` is the protection.
   const asksForNothing = isOff && secrets.every((one) => table[one]?.wanted !== is.boolean.wanted);
   const isUnprotected = secrets.length > 0 && !asksForNothing && secrets.every((one) => !given[one]);
@@ -346,7 +348,9 @@ function reportUnknown(
   if (near !== undefined) advice = `Did you mean ${prefix}${near}?`;
   else if (isUnprotected) advice = `Did you mean ${choiceText(secrets.map((one) => prefix + one))}?`;
   const error = edgeError('OPTION_UNKNOWN', { context: { call, name: prefix + name, advice } });
-  if (isUnprotected || rules.unknown === 'refuse') throw error;
+  const isRefused =
+    rules.unknown === 'refuse' || (rules.unknown === 'refuse-misspelt' && isMisspelt && !given[near ?? '']);
+  if (isUnprotected || isRefused) throw error;
   warnOnce(error, `It is ignored. ${advice}`);
 }
 

@@ -37,7 +37,7 @@ import {
   type Stall,
 } from '@grp/core/edge';
 import { utf8 } from '@grp/core/wire';
-import { commandOf, commonChecks, configCheck, cryptoCheck } from '../checks.ts';
+import { commandOf, commonChecks, configCheck, cryptoCheck, fieldsOf } from '../checks.ts';
 import { trackerClientConfig, type TrackerClientConfig } from '../config.ts';
 import { toBase64 } from '../encoding.ts';
 import { faultError, trackerError, unreachedError } from '../errors.ts';
@@ -301,8 +301,7 @@ class Client implements TrackerClient {
   }
 
   async join(group: string, options?: JoinOptions): Promise<JoinedGroup> {
-    checkValue('client.join', 'options', options ?? {}, is.recordOf(is.anything));
-    const { timeoutMs, signal, ...body } = options ?? {};
+    const { timeoutMs, signal, ...body } = fieldsOf('client.join', 'join', options, waitChecks) as JoinOptions;
     const make = (): Command => commandOf('client.join', 'join', { group, ...body });
     const result = (await this.#request('client.join', make, { timeoutMs, signal })) as ResultOf<'join'>;
     // Another notice may have removed this client again before the promise resolves.
