@@ -64,7 +64,7 @@ test('a holder counts the time of its lease from the request for it, also if the
   };
   const openedAt = group.world.now;
   const lock = await settled(group, kv.lock('job', { ttl: 10 }));
-  await group.world.run(7_000); // the first renewal began after 3.3 s, and its answer came after 6.3 s
+  await group.world.run(6_500); // the first renewal began after 3.3 s, and its answer came after 6.3 s
   group.cut('a');
   await group.world.runUntil(() => !lock.isHeld, { withinMs: 60_000 });
   expect(group.world.now - openedAt).toBeLessThan(3_333 + 10_000);

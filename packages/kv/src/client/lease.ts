@@ -102,7 +102,7 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     const { signal } = this;
     backend.closed?.addEventListener('abort', () => this.lose(kvError('KV_CLOSED')), { once: true, signal });
     if (backend.closed?.aborted === true) this.lose(kvError('KV_CLOSED'));
-    void this.#renew();
+    void this.#renew(granted.askedAt);
   }
 
   /** @throws GrpError if the store refuses it */
@@ -202,12 +202,13 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     });
   }
 
-  async #renew(): Promise<void> {
+  /** Each pause counts from the last request, as the lease's time does. So a slow response does not delay the next one. */
+  async #renew(grantAskedAt: Millis): Promise<void> {
     const value = create(LeaseKeepAliveRequest, { ID: this.id });
-    for (;;) {
-      await sleep(this.#clock, this.ttlMs / renewalsPerTtl, this.signal);
+    for (let askedAt = grantAskedAt; ;) {
+      await sleep(this.#clock, Math.max(0, askedAt + this.ttlMs / renewalsPerTtl - this.#clock.now()), this.signal);
       if (this.isLost) return;
-      const askedAt = this.#clock.now();
+      askedAt = this.#clock.now();
       const timeoutMs = this.#validUntil - askedAt;
       try {
         const renewed = await this.#backend.execute(

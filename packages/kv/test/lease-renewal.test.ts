@@ -1,0 +1,19 @@
+import { sleep } from '@grp/core';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { expect, test } from 'vitest';
+import type { KvBackend } from '../src/backend.ts';
+import { KvLease } from '../src/client/lease.ts';
+
+test.each([
+  ['the grant', [7_000]],
+  ['a renewal', [0, 5_600, 1_000]],
+])('a lease of 10 s outlasts an election during %s', async (_, delaysMs) => {
+  const clock = new ManualClock();
+  const execute = async () => {
+    await sleep(clock, delaysMs.shift() ?? 0);
+    return { value: { ID: 1n, TTL: 10n } };
+  };
+  const opening = KvLease.open({ backend: { execute } as unknown as KvBackend, clock, report() {}, tell() {} }, 10, {});
+  await clock.advance(30_000);
+  expect((await opening).isLost).toBe(false);
+});
