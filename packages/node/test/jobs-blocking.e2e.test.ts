@@ -12,6 +12,8 @@ import { createNode, type Node } from '../src/node.ts';
 import type { BlockingHostPlan } from './support/blocking-host.ts';
 
 const program = fileURLToPath(new URL('support/blocking-host.ts', import.meta.url));
+/** With the default, a starved machine has one election after the other, and no lease is renewed. */
+const raft = { electionTimeoutMs: 1_500, quorumTimeoutMs: 3_000 };
 
 test('a process that is blocked for longer than its lease keeps its runs, up to the limit', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'grp-blocking-'));
@@ -22,14 +24,14 @@ test('a process that is blocked for longer than its lease keeps its runs, up to 
   const nodes: Node[] = [];
   for (const name of ['a', 'b']) {
     const place = { name, bind: '127.0.0.1:0', dataDir: join(dir, name) };
-    const node = await createNode({ ...place, roles: ['swim', 'kv'], join: [...seeds], expect: 3, keyFile });
+    const node = await createNode({ ...place, roles: ['swim', 'kv'], join: [...seeds], expect: 3, keyFile, raft });
     onTestFinished(() => node.stop({ leave: false }));
     await node.start();
     seeds.push(`127.0.0.1:${node.status().ports['swim']}`);
     nodes.push(node);
   }
   const [first] = nodes as [Node];
-  const plan: BlockingHostPlan = { dir, keyFile, join: seeds, http: first.http, ttl: 16, blockMs: 36_000 };
+  const plan: BlockingHostPlan = { dir, keyFile, join: seeds, http: first.http, raft, ttl: 16, blockMs: 36_000 };
   const child = spawn(process.execPath, ['--conditions=@grp/source', program, JSON.stringify(plan)]);
   onTestFinished(() => void child.kill('SIGKILL'));
   let stdout = '';

@@ -1,4 +1,5 @@
 // A host whose four jobs work at the same time, while one of them blocks the process. Arguments: a JSON document.
+import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Worker } from 'node:worker_threads';
 import { withResolvers } from '@grp/core/compat';
@@ -12,17 +13,18 @@ export interface BlockingHostPlan {
   readonly keyFile: string;
   readonly join: readonly string[];
   readonly http: string;
+  readonly raft: object;
   readonly ttl: number;
   readonly blockMs: number;
 }
 
-const { dir, keyFile, join, http, ttl, blockMs } = JSON.parse(process.argv[2] ?? '') as BlockingHostPlan;
+const { dir, keyFile, join, http, raft, ttl, blockMs } = JSON.parse(process.argv[2] ?? '') as BlockingHostPlan;
 let loadedCount = 0;
 process.on('worker', (thread: Worker) =>
   thread.on('message', (said) => (loadedCount += Number(said === 'loaded'))).unref(),
 );
 const bind = '127.0.0.1:0';
-const embedded = await openKv({ bind, name: 'c', join, expect: 3, keyFile, dataDir: `${dir}/c` });
+const embedded = await openKv({ bind, name: 'c', join, expect: 3, keyFile, raft, dataDir: `${dir}/c` });
 const stores = {
   embedded,
   connected: connectKv({ servers: [http] }),
@@ -31,11 +33,13 @@ const stores = {
 };
 const allBegun = withResolvers<void>();
 const block = allBegun.promise.then(untilThreadsRun).then(() => {
+  hasBlocked = true;
   process.stdout.write('blocking\n');
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, blockMs);
   return sleep(500);
 });
 let begun = 0;
+let hasBlocked = false;
 
 /** The threads load the sources, which takes longer than a lease lasts on a busy machine. */
 async function untilThreadsRun(): Promise<void> {
@@ -44,6 +48,8 @@ async function untilThreadsRun(): Promise<void> {
 }
 
 async function work({ signal }: JobContext): Promise<void> {
+  // Otherwise the others would wait for the thread of this lease.
+  signal.addEventListener('abort', () => assert.ok(hasBlocked, 'a lease was lost before the block'));
   if (++begun === Object.keys(stores).length) allBegun.resolve();
   await block;
   signal.throwIfAborted();
