@@ -119,6 +119,7 @@ export const routeNotes: Readonly<Record<string, RouteNote>> = {
   'GET /v1/chat/unread': { summary: 'List the rooms with unread messages.', parameters: ['limit?', 'from?'] },
   'GET /v1/chat/users': { summary: 'List accounts.', parameters: ['pattern?', 'after?'] },
   'POST /v1/chat/password': { summary: 'For operators: set the password of an account.' },
+  'POST /v1/chat/create-account': { summary: 'For operators: create an account without an invitation.' },
   'POST /v1/chat/close-account': { summary: 'For operators: close an account.' },
   'POST /v1/chat/close-room': { summary: 'For operators: delete a room with its messages.' },
   'GET /v1/chat/retention': { summary: 'For operators: after how many days messages are forgotten; 0: never.' },

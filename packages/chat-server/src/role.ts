@@ -1,25 +1,13 @@
-import {
-  ChatMachine,
-  createChatServer,
-  stateConfig,
-  type ChatServer,
-  type ServerConfig,
-  type StateConfig,
-} from '@grp/chat';
+import { ChatMachine, createChatServer, stateConfig, type ChatServer, type LocalChat } from '@grp/chat';
 import { defined, formatAddress } from '@grp/core';
-import type { Registry, RoleContext, RoleStop, RunningRole } from '@grp/host';
+import type { Registry, RoleContext, RoleStop, Router, RunningRole } from '@grp/host';
 import type { OfflineState } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
+import { ClosedAccounts } from './closed-accounts.ts';
+import { forwardingLog } from './forwarding-log.ts';
+import type { ChatRoleOptions } from './options.ts';
 import { chatRoutes, operatorRoutes } from './routes.ts';
 import { chatCapacities, checkedChat } from './state.ts';
-
-/** The options of the role chat. */
-export interface ChatRoleOptions {
-  /** Limits of the chat: `stateConfig`. The leader writes its own to the log, so give all servers the same. */
-  readonly limits?: Partial<StateConfig> | undefined;
-  /** Settings of this server: `serverConfig`. */
-  readonly config?: Partial<ServerConfig> | undefined;
-}
 
 const chatGroup = 'chat';
 const graceMs = 300;
@@ -30,7 +18,7 @@ const graceMs = 300;
 const cacheBytesMax = 131_072;
 
 /** Connects the chat's state machine with its raft group and the gRPC port. */
-export async function openChatRole(context: RoleContext, own: ChatRoleOptions): Promise<RunningRole<undefined>> {
+export async function openChatRole(context: RoleContext, own: ChatRoleOptions): Promise<RunningRole<LocalChat>> {
   const machine = new ChatMachine();
   const leveled = { level: () => machine.view.version, raise: (level: number) => machine.raiseLevel(level) };
   const limits = new AgreedLimits(
@@ -38,6 +26,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     { machine, table: stateConfig, group: chatGroup, given: own.limits },
     {
       clientRole: 'chat',
+      servesClients: true,
       cacheBytesMax,
       commandVersion: 2,
       leveled,
@@ -46,7 +35,25 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     },
   );
   const { group } = limits;
-  const server = createServer(context, own, machine, group);
+  const { options, clock, logger } = context;
+  const log = replicatedLog(group, {
+    clock,
+    leader: () => group.leaderClientAddress(),
+    levels: context.raft().levelOf(chatGroup),
+  });
+  const forwarding = forwardingLog(context, group, log);
+  const closed = new ClosedAccounts(context, () => (log.serving ? machine.view : undefined));
+  const server = createChatServer({
+    bind: formatAddress(options.hostOf('chat'), options.portOf('chat')),
+    listener: context.clients.listener('chat'),
+    machine,
+    log,
+    forwardingLog: forwarding,
+    invitedOnly: own.invitedOnly,
+    config: defined({ textBytesMax: own.limits?.textBytesMax, ...defined(own.config ?? {}) }),
+    clock,
+    logger,
+  });
   group.on(({ type }) => {
     if (type !== 'applied') server.noteServing();
   });
@@ -54,57 +61,63 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
   const { port } = await server.start();
   return {
     ...lifecycleOf(group),
+    service: server.local,
     port,
     async start() {
+      closed.watch();
       await group.start();
       const nobodyWaits = (): void => {};
       group.running.then(() => server.noteServing()).catch(nobodyWaits);
     },
     async stop(how) {
+      closed.stop();
       await limits.stop();
-      await stop(group, server, how);
+      await stop(group, server, how).finally(() => forwarding.close());
     },
     notReady: () => group.notReady() ?? limits.notReady(),
     warning: () => limits.warning(),
     capacities: () => chatCapacities(machine, group),
-    reload: ({ cert, key, ca }) => server.setTls({ cert, key, ...(ca && { ca }) }),
-    routes(app) {
-      const resetPassword: ChatServer['resetPassword'] = (...given) => server.resetPassword(...given);
-      const closeAccount: ChatServer['closeAccount'] = (...given) => server.closeAccount(...given);
-      const serving = (): boolean => group.serving && !group.overseer.check.isAside;
-      chatRoutes(app, { reads: server.reads, resetPassword, closeAccount, serving });
-      operatorRoutes(app, {
-        deleteRoom: (...given) => server.deleteRoom(...given),
-        setRetention: (...given) => server.setRetention(...given),
-        ages: () => machine.view.retention.ages,
-        serving,
-      });
-    },
+    routes: (app) => addRoutes(app, { server, machine, closed, serving: () => log.serving }),
     metrics: (registry) => chatMetrics(machine, registry),
   };
+}
+
+interface RouteParts {
+  readonly server: ChatServer;
+  readonly machine: ChatMachine;
+  readonly closed: ClosedAccounts;
+  readonly serving: () => boolean;
+}
+
+function addRoutes(app: Router, { server, machine, closed, serving }: RouteParts): void {
+  chatRoutes(app, {
+    reads: server.reads,
+    createAccount: (...given) => server.createAccount(...given),
+    resetPassword: (...given) => server.resetPassword(...given),
+    async closeAccount(name, signal) {
+      await server.closeAccount(name, signal);
+      // The account is closed even if this fails, and `watch` tries again.
+      return (
+        closed.hasKeys &&
+        closed.endKeys().then(
+          () => true,
+          () => false,
+        )
+      );
+    },
+    serving,
+  });
+  operatorRoutes(app, {
+    deleteRoom: (...given) => server.deleteRoom(...given),
+    setRetention: (...given) => server.setRetention(...given),
+    ages: () => machine.view.retention.ages,
+    serving,
+  });
 }
 
 /** The chat without a running node. */
 export function offlineChat(): OfflineState {
   return { stateMachine: new LimitedState({ machine: new ChatMachine(), table: stateConfig }) };
-}
-
-function createServer(context: RoleContext, own: ChatRoleOptions, machine: ChatMachine, group: HostedGroup) {
-  const { options, clock, logger } = context;
-  const { tls } = options;
-  return createChatServer({
-    bind: formatAddress(options.hostOf('chat'), options.portOf('chat')),
-    machine,
-    config: defined({ textBytesMax: own.limits?.textBytesMax, ...defined(own.config ?? {}) }),
-    log: replicatedLog(group, {
-      clock,
-      leader: () => group.leaderClientAddress(),
-      levels: context.raft().levelOf(chatGroup),
-    }),
-    clock,
-    logger,
-    ...(tls && { tls: { cert: tls.cert, key: tls.key, ...(tls.ca && { ca: tls.ca }) } }),
-  });
 }
 
 /**

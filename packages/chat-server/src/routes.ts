@@ -19,7 +19,9 @@ const sequenceMax = Number.MAX_SAFE_INTEGER;
 export interface ChatRouteOptions {
   readonly reads: ChatReads;
   readonly resetPassword: ChatServer['resetPassword'];
-  readonly closeAccount: ChatServer['closeAccount'];
+  readonly createAccount: ChatServer['createAccount'];
+  /** Resolves with whether the account's S3 keys have ended, too. */
+  readonly closeAccount: (name: string, signal: AbortSignal) => Promise<boolean>;
   /** Whether this server's copy can be read. */
   readonly serving: () => boolean;
 }
@@ -49,20 +51,31 @@ const passwordSchema = {
  * `/v1/chat/…`: the data that a session can read, and what operators can do to accounts. For all other changes,
  * use gRPC.
  */
-export function chatRoutes(app: Router, { reads, resetPassword, closeAccount, serving }: ChatRouteOptions): void {
+export function chatRoutes(app: Router, options: ChatRouteOptions): void {
+  const { reads, createAccount, resetPassword, closeAccount, serving } = options;
+  const config = { logs: ['name'] };
   const schema = { body: { ...passwordSchema.body, properties: { name: text }, required: ['name'] } };
   app.post<{ Body: { readonly name: string } }>(
     '/v1/chat/close-account',
-    { schema },
+    { schema, config },
     async ({ body: { name } }, reply) => {
       if (!serving()) throw chatError('CHAT_RECOVERING');
-      await closeAccount(name, goneSignal(reply));
-      return asDocument('chat.close-account', { name });
+      const keysEnded = await closeAccount(name, goneSignal(reply));
+      return asDocument('chat.close-account', { name, keysEnded });
+    },
+  );
+  app.post<{ Body: { readonly name: string; readonly password: string } }>(
+    '/v1/chat/create-account',
+    { schema: passwordSchema, config },
+    async ({ body: { name, password } }, reply) => {
+      if (!serving()) throw chatError('CHAT_RECOVERING');
+      await createAccount(name, password, goneSignal(reply));
+      return asDocument('chat.create-account', { name });
     },
   );
   app.post<{ Body: { readonly name: string; readonly password: string } }>(
     '/v1/chat/password',
-    { schema: passwordSchema },
+    { schema: passwordSchema, config },
     async ({ body: { name, password } }, reply) => {
       if (!serving()) throw chatError('CHAT_RECOVERING');
       await resetPassword(name, password, goneSignal(reply));
@@ -105,7 +118,8 @@ export function chatRoutes(app: Router, { reads, resetPassword, closeAccount, se
 /** What operators can do to rooms. */
 export function operatorRoutes(app: Router, { deleteRoom, setRetention, ages, serving }: OperatorRouteOptions): void {
   const schemaOf = (properties: object, needed: string) => {
-    return { schema: { body: { type: 'object', additionalProperties: false, properties, required: [needed] } } };
+    const body = { type: 'object', additionalProperties: false, properties, required: [needed] };
+    return { schema: { body }, config: { logs: Object.keys(properties) } };
   };
   const retention = () => {
     const rooms = [...ages()].flatMap(([room, ageMs]) => (room === '' ? [] : { room, days: ageMs / dayMs }));
@@ -120,7 +134,7 @@ export function operatorRoutes(app: Router, { deleteRoom, setRetention, ages, se
       return asDocument('chat.close-room', { room });
     },
   );
-  app.get<{ Querystring: Query }>('/v1/chat/retention', async ({ query }) => {
+  app.get<{ Querystring: Query }>('/v1/chat/retention', { config: { right: 'read' } }, async ({ query }) => {
     checkQuery(query, []);
     if (!serving()) throw chatError('CHAT_RECOVERING');
     return retention();

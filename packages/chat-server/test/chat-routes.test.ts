@@ -59,7 +59,13 @@ function open(count: number) {
     if (name !== 'ann') throw chatError('CHAT_USER_UNKNOWN');
     state.password = password;
   };
-  chatRoutes(server.app, { reads, resetPassword, closeAccount: async () => {}, serving: () => state.serving });
+  chatRoutes(server.app, {
+    reads,
+    resetPassword,
+    createAccount: async () => {},
+    closeAccount: async () => false,
+    serving: () => state.serving,
+  });
   onTestFinished(() => server.close(0));
   const get = async (path: string, headers: Record<string, string> = token) => {
     const { statusCode, body } = await server.app.inject({ method: 'GET', url: `/v1/chat/${path}`, headers });

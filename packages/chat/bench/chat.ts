@@ -105,7 +105,7 @@ function session(address: string): Promise<string> {
   return until(`${address} leads`, 60, async () => {
     const client = new Http2Client(address);
     try {
-      const register = encodeShape(methods.register[1], { requestId, ...account });
+      const register = encodeShape(methods.register[1], { requestId, ...account, invitation: '' });
       if ((await client.ask('/grp.chat.v1.Chat/Register', register)) === undefined) return undefined;
       const answer = await client.ask('/grp.chat.v1.Chat/Login', encodeShape(methods.login[1], account));
       return answer && decodeShape(methods.login[2], answer)?.token;

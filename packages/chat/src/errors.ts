@@ -74,6 +74,11 @@ const texts = {
     message: 'Only the sender can delete a message.',
     hint: 'Log in with the account that sent it.',
   },
+  CHAT_INVITATION_NEEDED: {
+    kind: 'denied',
+    message: 'This chat creates accounts only by invitation.',
+    hint: 'Ask a member for a link. Open it, or run: grp chat register NAME --invitation LINK',
+  },
   CHAT_INVITATION_ENDED: {
     kind: 'not-found',
     message: 'This invitation has ended or was taken back.',

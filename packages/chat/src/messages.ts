@@ -52,7 +52,7 @@ const SendRequest = message({ requestId, room, text: text(3) });
 
 /** The methods of the service `grp.chat.v1.Chat` with one request and one response: the name, the request, the response. */
 export const methods = {
-  register: ['Register', message({ requestId, name: text(2), password: text(3) }), done],
+  register: ['Register', message({ requestId, name: text(2), password: text(3), invitation: text(4) }), done],
   login: ['Login', message({ name: text(1), password: text(2) }), message({ token: text(1), expiresAtMs: uint(2) })],
   logout: ['Logout', message({}), done],
   changePassword: ['ChangePassword', message({ requestId, oldPassword: text(2), newPassword: text(3) }), done],

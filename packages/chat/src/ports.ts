@@ -1,3 +1,6 @@
+import type { CallHandlers, GrpcStatus } from '@grp/grpc';
+import type { MethodName } from './messages.ts';
+
 /** The replicated log that a server needs, such as one of raft. */
 export interface ReplicatedLog {
   /**
@@ -45,4 +48,31 @@ export interface PasswordHasher {
    * @throws GrpError CHAT_BUSY
    */
   verify(password: string, hash: string | undefined): Promise<boolean>;
+}
+
+/** The log of a server for callers in its own process, who cannot go to the leader themselves. */
+export interface ForwardingLog extends ReplicatedLog {
+  /** Whether `propose` is likely to work now, also on a follower. */
+  readonly reachesLeader: boolean;
+}
+
+/** The open end of a stream on a server. */
+export interface StreamCall {
+  readonly peer: string;
+  readonly token: string | undefined;
+  /** False: the client reads too slowly, so wait for `onDrain`. */
+  readonly send: (response: Uint8Array) => boolean;
+  readonly end: () => void;
+  readonly fail: (cause: unknown) => void;
+}
+
+/** A server, for clients in its own process. Requests and responses are encoded as on the network. */
+export interface LocalChat {
+  /** Whether it can carry out all requests now. */
+  isReady(): boolean;
+  unary(method: MethodName, request: Uint8Array, token: string | undefined, signal: AbortSignal): Promise<Uint8Array>;
+  /** @throws GrpError if it refuses the stream */
+  converse(call: StreamCall): CallHandlers;
+  /** What a client on the network would get for this error. */
+  statusOf(cause: unknown): GrpcStatus;
 }

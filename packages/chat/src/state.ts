@@ -98,6 +98,10 @@ export class ChatState implements ChatView {
     if (version === newestVersion) this.sizeBytes -= this.deletedMessages * (overheadBytes - remainderBytes);
   }
 
+  get deletedAccountCount(): number {
+    return this.#deleted.size;
+  }
+
   get accountCount(): number {
     return this.#accounts.size;
   }

@@ -30,6 +30,8 @@ export interface ChatView {
   /** The size that counts towards `stateBytesMax`. */
   readonly sizeBytes: number;
   readonly accountCount: number;
+  /** How many of the accounts are deleted. */
+  readonly deletedAccountCount: number;
   readonly roomCount: number;
   /** The limits that are in force. */
   readonly limits: StateConfig;

@@ -244,11 +244,16 @@ export const chatCommands = {
       'In a script': 'grp chat register ann --password-stdin --json < password',
     },
     args: { name: argument('name of the account: letters, digits, dots, dashes, underscores') },
-    flags: { ...chatFlags, ...passwordFlag },
+    flags: {
+      ...chatFlags,
+      ...passwordFlag,
+      invitation: text('link from "chat invite", if the chat creates accounts only by invitation', 'LINK'),
+    },
     async run({ args, flags }) {
+      const invitation = flags.invitation?.split('/').at(-1);
       const question = { message: 'Password', isNew: true };
       const [password = ''] = await readPasswords(flags['password-stdin'], [question]);
-      await this.withServers(flags, (client) => client.register(args.name, password));
+      await this.withServers(flags, (client) => client.register(args.name, password, { invitation }));
       const where = {
         servers: flags.servers?.join(','),
         'cluster-config': flags['cluster-config'],
@@ -322,6 +327,27 @@ export const chatCommands = {
       );
     },
   }),
+  'chat:create-account': command(RaftCommand, {
+    summary: 'Create an account for somebody, without an invitation',
+    description:
+      'For the operator: asks a node over its HTTP API. Prints a new password. With --chat-invited-only, this creates the first account, which then invites the others.',
+    examples: {
+      'Of the chat on this host': 'grp chat create-account ann',
+      'Of a node elsewhere': 'grp chat create-account ann --node 10.0.0.1:7953 --token-file token --json',
+    },
+    args: { name: argument('name of the account: letters, digits, dots, dashes, underscores') },
+    async run({ args: { name }, flags }) {
+      const password = randomBytes(12).toString('base64url');
+      const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
+      const { timeout: timeoutMs = timeoutMsDefault } = flags;
+      const options = { isRepeatable: false, timeoutMs, group: 'chat' };
+      await servers.ask((client) => client.post('/v1/chat/create-account', { name, password }, timeoutMs), options);
+      return this.show(
+        document('grp.chat.create-account/1', { name, password }),
+        () => `The password of ${sanitizeText(name)}: ${password}`,
+      );
+    },
+  }),
   'chat:reset-password': command(RaftCommand, {
     summary: 'Give somebody who has forgotten the password a new one',
     description:
@@ -347,7 +373,7 @@ export const chatCommands = {
     },
   }),
   'chat:close-account': command(RaftCommand, {
-    summary: "Close somebody's account, with its sessions and invitation links",
+    summary: "Close somebody's account, with its sessions, invitation links and S3 keys",
     description:
       'For the operator: asks a node over its HTTP API. The messages stay, and nobody can register the name again.',
     examples: {
@@ -359,9 +385,16 @@ export const chatCommands = {
       const servers = new GroupClient([await this.leaderClient({ ...flags, group: 'chat' })]);
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
-      await servers.ask((client) => client.post('/v1/chat/close-account', { name }, timeoutMs), options);
+      const { keysEnded = false } = await servers.ask(
+        (client) => client.post<{ readonly keysEnded?: boolean }>('/v1/chat/close-account', { name }, timeoutMs),
+        options,
+      );
+      if (!keysEnded)
+        this.say(
+          `If @${sanitizeText(name)} has S3 keys, check with "grp dfs keys" that they have ended; "grp dfs revoke" ends one.`,
+        );
       return this.show(
-        document('grp.chat.close-account/1', { name }),
+        document('grp.chat.close-account/1', { name, keysEnded }),
         () => `The account ${sanitizeText(name)} is closed.`,
       );
     },

@@ -95,6 +95,7 @@ grp chat delete-room plans
 grp chat join lunch
 grp chat leave lunch
 grp chat close-room lunch
+grp chat create-account guest
 grp chat retention --days 365
 printf 'long password\nlonger password\n' | grp chat passwd --password-stdin
 grp chat logout

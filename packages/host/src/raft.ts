@@ -3,6 +3,7 @@ export { encodeAnswer, newcomer } from '@grp/raft/internal';
 export { raftBackup } from '@grp/storage/internal';
 export { Departure } from './raft/departure.ts';
 export { GroupLevel } from '@grp/raft/protocol';
+export { Forwarding } from './raft/forwarding.ts';
 export { HostedGroup } from './raft/hosted-group.ts';
 export type { Beginning } from './raft/founder.ts';
 export { lineageOfFork } from './raft/identity.ts';

@@ -1,8 +1,7 @@
-import { GrpError, nodeOfServer, type Address, type Clock, type Random, type Streams } from '@grp/core';
+import { nodeOfServer, type Clock, type Random, type Streams } from '@grp/core';
 import type { Membership } from '@grp/host';
-import { overloaded, replicatedLog, type GroupLevel, type HostedGroup } from '@grp/host/raft';
+import { Forwarding, replicatedLog, type GroupLevel, type HostedGroup } from '@grp/host/raft';
 import type { KvMember, ReplicatedLog } from '@grp/kv';
-import { RaftClient } from '@grp/raft';
 
 interface KvLogOptions {
   readonly group: HostedGroup;
@@ -14,9 +13,6 @@ interface KvLogOptions {
   readonly level: GroupLevel;
 }
 
-/** Time for one attempt. The store then repeats the command itself. */
-const attemptMs = 2_000;
-
 /** The log of the store. It accepts commands on every server; followers send them to the leader. */
 export class KvLog implements ReplicatedLog {
   readonly #options: KvLogOptions;
@@ -26,11 +22,12 @@ export class KvLog implements ReplicatedLog {
    * proposal.
    */
   #leads = false;
-  #forwarding: { readonly client: RaftClient; readonly group: string; readonly servers: string } | undefined;
+  readonly #forwarding: Forwarding;
 
   constructor(options: KvLogOptions) {
     const { group, clock } = options;
     this.#options = options;
+    this.#forwarding = new Forwarding(options);
     this.#own = replicatedLog(group, { clock, leader: () => group.leaderClientAddress() });
     group.on((event) => {
       if (event.type === 'role') this.#leads = event.role === 'leader';
@@ -81,15 +78,9 @@ export class KvLog implements ReplicatedLog {
   }
 
   async propose(command: Uint8Array, options: Parameters<ReplicatedLog['propose']>[1]): Promise<Uint8Array> {
-    const client = this.#leads ? undefined : this.#client();
-    if (client === undefined) return this.#own.propose(command, options);
-    try {
-      // The store's requests have their own ids, so they need no session.
-      const timeoutMs = Math.min(options.timeoutMs ?? attemptMs, attemptMs);
-      return await client.propose(command, { ...options, session: 'none', timeoutMs });
-    } catch (cause) {
-      throw cause instanceof GrpError && cause.code === 'RAFT_OVERLOADED' ? overloaded(cause) : cause;
-    }
+    return (
+      (this.#leads ? undefined : this.#forwarding.propose(command, options)) ?? this.#own.propose(command, options)
+    );
   }
 
   readBarrier(options: { readonly signal?: AbortSignal }): Promise<void> {
@@ -97,24 +88,7 @@ export class KvLog implements ReplicatedLog {
   }
 
   close(): void {
-    void this.#forwarding?.client.close();
-    this.#forwarding = undefined;
-  }
-
-  /** Undefined: this server does not know the others yet. */
-  #client(): RaftClient | undefined {
-    const { group, streams, clock, random } = this.#options;
-    const others = group.servers().filter(({ id }) => id !== group.nodeName);
-    if (others.length === 0) return undefined;
-    const servers = others.map(({ peer }) => peer as Address);
-    const key = servers.toSorted().join(' ');
-    const known = this.#forwarding;
-    if (known?.group === group.wireName && known.servers === key) return known.client;
-    // Unanswered commands of the old client end as unknown and are sent again.
-    void known?.client.close();
-    const client = new RaftClient({ streams, clock, random }, { servers, group: group.wireName, label: group.label });
-    this.#forwarding = { client, group: group.wireName, servers: key };
-    return client;
+    this.#forwarding.close();
   }
 }
 

@@ -6,7 +6,8 @@ import type { PageSession } from './session.ts';
 interface ChatAccessOptions {
   /** The chat servers that this node knows now, as `host:port`. */
   readonly servers: () => readonly string[];
-  readonly tls: ChatClientOptions['tls'];
+  /** How to reach them: this node's own server, and the files for TLS to the others. */
+  readonly ways: () => Pick<ChatClientOptions, 'local' | 'tls'>;
   readonly clock: Clock;
 }
 
@@ -21,7 +22,7 @@ const whoAmITimeoutMs = 2_000;
 export type ChatAccess = ReturnType<typeof createChatAccess>;
 
 /** Sends the requests of all users of the page to the chat, over shared connections. */
-export function createChatAccess({ servers, tls, clock }: ChatAccessOptions) {
+export function createChatAccess({ servers, ways, clock }: ChatAccessOptions) {
   const trusted = new Map<string, { readonly name: string; readonly until: number }>();
   let shared: ChatClient | undefined;
 
@@ -30,7 +31,7 @@ export function createChatAccess({ servers, tls, clock }: ChatAccessOptions) {
     if (shared === undefined) {
       const known = servers();
       if (known.length === 0) throw httpError('NODE_WEB_NO_CHAT');
-      shared = new ChatClient({ servers: known, tls, clock });
+      shared = new ChatClient({ servers: known, ...ways(), clock });
     }
     return shared.as(session?.token);
   }

@@ -126,7 +126,7 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
   app.post<{ Body: PageBody }>('/api/account', invited, async (request, reply) => {
     const { body } = request;
     await chat.as(undefined).findInvitation(body.invitation);
-    await chat.as(undefined).register(body.name.trim(), body.password);
+    await chat.as(undefined).register(body.name.trim(), body.password, { invitation: body.invitation });
     const { client, answer } = await logIn(request, reply);
     await client.join('', { invitation: body.invitation });
     return answer;

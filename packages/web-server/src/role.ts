@@ -1,7 +1,9 @@
-import { defined, formatAddress, GrpError, parseAddress, tryParseAddress } from '@grp/core';
+import { X509Certificate } from 'node:crypto';
+import type { ChatClientOptions, LocalChat } from '@grp/chat';
+import { formatAddress, GrpError, parseAddress, tryParseAddress } from '@grp/core';
 import type { Membership, RoleContext, RunningRole } from '@grp/host';
 import { httpError, portOfRole } from '@grp/host/api';
-import { announcePort, isWildcard, reachableHost, type ResolvedOptions } from '@grp/host/internal';
+import { announcePort, isWildcard, reachableHost } from '@grp/host/internal';
 import { PageFiles, pageRoutes } from '@grp/http-server/api';
 import { createServer, isCrossSite, isLink, isLivenessProbe, isSameOrigin, listen } from '@grp/http-server/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
@@ -55,7 +57,7 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
     othersWith(membership, 'web')
       .slice(0, othersMax)
       .map((address) => `${scheme}://${address}`);
-  const chat = createChatAccess({ servers: () => chatServers(context), tls: chatTls(options), clock });
+  const chat = createChatAccess({ servers: () => chatServers(context), ways: () => chatWays(context), clock });
   const files = [...host.roles.values()].find((role) => role.userRoutes !== undefined);
   const routes = files?.userRoutes?.bind(files);
   const hasCommon = own.files === true && routes !== undefined;
@@ -114,7 +116,13 @@ function othersWith(membership: Membership | undefined, service: 'chat' | 'web')
   });
 }
 
-function chatTls({ tls, trust }: ResolvedOptions) {
-  if (tls === undefined) return undefined;
-  return { cert: tls.cert.toString(), key: tls.key.toString(), ...defined({ ca: trust?.toString() }) };
+/** Without `tlsTrust`, a node with a self-signed certificate expects that the other nodes have the same one. */
+function chatWays({ host, clients, options }: RoleContext): Pick<ChatClientOptions, 'local' | 'tls'> {
+  const local = host.roles.get('chat')?.service as LocalChat | undefined;
+  const files = clients.tls();
+  if (files === undefined) return { local };
+  const [cert, key] = [files.cert.toString(), files.key.toString()];
+  const { issuer, subject } = new X509Certificate(cert);
+  const ca = options.trust?.toString() ?? (issuer === subject ? cert : undefined);
+  return { local, tls: { cert, key, ca } };
 }

@@ -152,6 +152,12 @@ const ofChatClient: Effects<ChatClient> = {
   config: settings(clientConfig),
   servers: (use) => registers(use, {}, {}),
   tls: (use) => registers(use, { tls: { cert, key } }, { tls: { ca: cert } }),
+  async local({ open, scene }) {
+    const given = chatOptions();
+    const { local } = scene.own(createChatServer(given)); // it does not listen
+    await (await open({ local })).register('eve', 'a long password');
+    expect(given.machine.view.account('eve')).toBeDefined();
+  },
   credentials: shownIn('chat/test/credentials.e2e.test.ts', { credentials: undefined }),
   // It is deprecated, and says that it has no effect.
   leaders: ({ open }) => open({ leaders: [] }),

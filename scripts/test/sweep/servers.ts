@@ -137,7 +137,7 @@ const grpcSubjects: readonly Subject[] = [
       await once(socket, 'connect').finally(() => socket.destroy());
     },
     beforeStart: ['start'],
-    methods: { start: [bind], setTls: [tls], close: [0] },
+    methods: { start: [bind], setTls: [tls], calls: [], close: [0] },
   }),
   { entry: Health, args: () => [['example.Echo']], methods: { set: [true] } },
   { entry: reflection, args: () => [[opaque(schema)]], methods: 'It returns a Map.' },
@@ -238,6 +238,7 @@ const chatSubjects: readonly Subject[] = [
       scene.own(new chat.ChatClient({ servers: [`127.0.0.1:${(await server.start()).port}`] })),
     works: (_, client) => client.servers(),
     methods: {
+      createAccount: () => [fresh(), password, never()],
       resetPassword: async (_, client) => [await signedUp(client), password, never()],
       closeAccount: async (_, client) => [await signedUp(client), never()],
       deleteRoom: async (_, client) => [await signedUp(client).then(() => ownRoom(client)), never()],

@@ -26,6 +26,8 @@ import {
 } from '@grp/core/edge';
 import type { MethodName, RequestOf, ResponseOf } from '../messages.ts';
 import { Channels, type Security } from './channels.ts';
+import { localFirst, type Ways } from './local.ts';
+import type { LocalChat } from '../ports.ts';
 import { chatError } from '../errors.ts';
 import { clientConfig, type ClientConfig } from '../config.ts';
 import { ChannelCredentials } from '@grpc/grpc-js';
@@ -54,6 +56,8 @@ export interface ChatClientOptions {
   readonly credentials?: GrpcCredentials;
   /** The token from an earlier `login`. */
   readonly token?: string | undefined;
+  /** `local` of a server in this process. While it is ready, the client asks it without a socket. */
+  readonly local?: LocalChat | undefined;
   readonly clock?: Clock;
   readonly random?: Random;
   readonly config?: Partial<ClientConfig>;
@@ -71,7 +75,7 @@ export interface SendOptions extends CallOptions {
   readonly requestId?: Uint8Array | undefined;
 }
 
-/** The options of `join`. */
+/** The options of `join` and `register`. */
 interface JoinOptions extends CallOptions {
   readonly invitation?: string | undefined;
 }
@@ -106,6 +110,7 @@ const clientChecks: OptionChecks<ChatClientOptions> = {
   credentials: secret(is.anything),
   // Servers close the connection if the headers are longer.
   token: secret(is.such('the token of a session', (token) => typeof token === 'string' && token.length <= 65_536)),
+  local: is.objectWith('isReady', 'unary', 'converse', 'statusOf'),
   clock: is.objectWith('now', 'wakeAt'),
   random: is.objectWith('nextU32'),
   config: is.anything,
@@ -181,10 +186,14 @@ export class ChatClient {
     return this.#token;
   }
 
-  /** @throws GrpError CHAT_NAME_INVALID, CHAT_NAME_TAKEN, CHAT_PASSWORD_SIZE, CHAT_UNREACHABLE */
-  async register(name: string, password: string, given?: CallOptions): Promise<void> {
-    const options = checked('register', { name, password }, given);
-    await this.#call('register', { requestId: this.#id(), name, password }, options);
+  /**
+   * @param given `invitation`: the token of an invitation, for servers that create accounts only with one
+   * @throws GrpError CHAT_NAME_INVALID, CHAT_NAME_TAKEN, CHAT_PASSWORD_SIZE, CHAT_INVITATION_NEEDED, CHAT_UNREACHABLE
+   */
+  async register(name: string, password: string, given: JoinOptions = {}): Promise<void> {
+    const more = { invitation: secret(is.string) };
+    const { invitation = '', ...options } = checked('register', { name, password }, given, more);
+    await this.#call('register', { requestId: this.#id(), name, password, invitation }, options);
   }
 
   /**
@@ -443,7 +452,8 @@ export class ChatClient {
     const factor = hashing.includes(method) ? hashingFactor : 1;
     const attemptMs = Math.min(this.#shared.config.attemptMs * factor, timeoutMs);
     const parts = this.#parts();
-    const hedgeMs = parts.timings.hedgeMs * factor;
+    // A second attempt would go to the same local server.
+    const hedgeMs = this.#shared.local?.isReady() === true ? attemptMs : parts.timings.hedgeMs * factor;
     let lackOfUpgrade: string | undefined;
     // The older calls keep the codes that they have had in a release.
     const errorOf = (givenUp: GivenUp): Error =>
@@ -481,10 +491,11 @@ export class ChatClient {
 
 /** What a client has in common with those from `as`. */
 function sharedParts(options: ChatClientOptions) {
-  const { servers, tls, credentials, clock = systemClock(), random = systemRandom() } = options;
+  const { servers, tls, credentials, local, clock = systemClock(), random = systemRandom() } = options;
   const config = clientConfig.resolve(options.config);
-  const channels = new Channels(clock, securityOf(tls, credentials));
-  return { config, channels, directory: new Directory({ servers, channels, clock, random }), random, clock };
+  const network: Ways = new Channels(clock, securityOf(tls, credentials));
+  const channels = local === undefined ? network : localFirst(local, network);
+  return { config, channels, local, directory: new Directory({ servers, channels, clock, random }), random, clock };
 }
 
 function errorAfter(timeoutMs: number): (givenUp: GivenUp) => Error {
@@ -581,7 +592,7 @@ const attemptMs = 2_000;
 
 interface DirectoryOptions {
   readonly servers: readonly string[];
-  readonly channels: Channels;
+  readonly channels: Ways;
   readonly clock: Clock;
   readonly random: Random;
 }

@@ -10,11 +10,12 @@ import {
   type Setback,
 } from '@grp/core';
 import type { ConverseResponse } from '../messages.ts';
-import type { Channels, ConverseStream } from './channels.ts';
+import type { ConverseStream } from './channels.ts';
+import type { Ways } from './local.ts';
 import { messageOf, type ChatMessage } from './results.ts';
 
 interface WatchOptions {
-  readonly channels: Channels;
+  readonly channels: Ways;
   readonly servers: FailoverServers;
   readonly clock: Clock;
   readonly random: Random;

@@ -1,3 +1,5 @@
+import { randomBytes } from 'node:crypto';
+import type { Socket } from 'node:net';
 import { GrpError, type Address, type Clock, type Logger, causeText } from '@grp/core';
 import {
   callbackError,
@@ -10,6 +12,7 @@ import {
   required,
   secret,
   warn,
+  type ClientListener,
   type OptionChecks,
 } from '@grp/core/edge';
 import { decodeShape, encodeShape, type Shape } from '@grp/core/wire';
@@ -20,10 +23,12 @@ import {
   serveUnary,
   status,
   StatusError,
+  type CallHandlers,
   type GrpcCall,
   type GrpcMethod,
   type GrpcMethods,
   type GrpcServerTls,
+  type GrpcStatus,
 } from '@grp/grpc';
 import type { ChatMachine } from '../chat-machine.ts';
 import { chatError } from '../errors.ts';
@@ -37,7 +42,7 @@ import {
   type RequestOf,
   type ResponseOf,
 } from '../messages.ts';
-import type { PasswordHasher, ReplicatedLog } from '../ports.ts';
+import type { ForwardingLog, LocalChat, PasswordHasher, ReplicatedLog, StreamCall } from '../ports.ts';
 import { schema } from '../gen/schema.ts';
 import { AttemptWindows, addressKey, LoginLimits } from './login-limits.ts';
 import { serverConfig, type ServerConfig } from '../config.ts';
@@ -60,6 +65,12 @@ export interface ChatServerOptions {
   readonly hasher?: PasswordHasher;
   readonly logger?: Logger;
   readonly tls?: ChatServerTls;
+  /** The listener of a node. With it, the server opens no socket of its own, and the listener does TLS. */
+  readonly listener?: ClientListener<Socket> | undefined;
+  /** The same log for `local` and for the calls of operators, so that they also work on a follower (default: `log`). */
+  readonly forwardingLog?: ForwardingLog | undefined;
+  /** Whether a new account needs an invitation (default false). */
+  readonly invitedOnly?: boolean | undefined;
   readonly config?: Partial<ServerConfig>;
 }
 
@@ -71,6 +82,9 @@ const optionChecks: OptionChecks<ChatServerOptions> = {
   hasher: is.objectWith('hash', 'verify'),
   logger: openChecks.logger,
   tls: secret(is.recordOf(is.anything)),
+  listener: is.objectWith('listen'),
+  forwardingLog: is.objectWith('propose', 'readBarrier', 'leader'),
+  invitedOnly: is.boolean,
   config: is.anything,
 };
 
@@ -81,6 +95,13 @@ export type ChatReads = Pick<ChatOperations, 'history' | 'rooms' | 'roomPage' | 
 export interface ChatServer {
   /** For other front ends. Use it only while `log.serving` is true. */
   readonly reads: ChatReads;
+  /** For a `ChatClient` in this process. */
+  readonly local: LocalChat;
+  /**
+   * Creates an account without an invitation, so only operators may use it.
+   * @throws GrpError CHAT_NAME_INVALID, CHAT_NAME_TAKEN, CHAT_PASSWORD_SIZE, and errors of the log
+   */
+  createAccount(name: string, password: string, signal: AbortSignal): Promise<void>;
   /**
    * Sets the password of somebody who has forgotten it, and ends all sessions of the account. It asks for no password, so only
    * operators may use it. @throws GrpError CHAT_USER_UNKNOWN, CHAT_PASSWORD_SIZE, and errors of the log
@@ -119,33 +140,30 @@ export interface ChatServer {
 export function createChatServer(given: ChatServerOptions): ChatServer {
   const options = checkOptions('createChatServer', given, optionChecks);
   const { bind, machine, log, clock, hasher = createPasswordHasher() } = options;
+  const { listener, forwardingLog, invitedOnly = false } = options;
   const logger = guardedLogger(options.logger);
   const config = serverConfig.resolve(options.config);
-  const view = () => machine.view;
-  const upkeep = new Upkeep({ log, view, clock, logger, sessionMs: config.sessionMs });
-  const operations = new ChatOperations({ log, hasher, config, view, upkeep, nowMs: () => clock.wallMs() });
+  const streams = new Set<StreamCall>();
+  const parts = { machine, clock, logger, hasher, config: { ...config, invitedOnly }, streams };
+  // Clients on the network go to the leader themselves.
+  const { upkeep, operations, unary, converse } = answersOn(log, parts);
+  const own = answersOn(forwardingLog ?? log, parts);
   const health = new Health([serviceName]);
-  const streams = new Set<OpenStream>();
   const server = new GrpcServer({
     clock,
     tls: options.tls,
+    listener,
     requestBytesMax: config.messageBytesMax,
     connectionsMax: connectionsPerStream * config.streamsMax,
     methods: new Map([
-      ...unaryMethods(
-        log,
-        unaryHandlers(operations, config, () => clock.now()),
-      ),
-      [`/${serviceName}/Converse`, streamMethod(operations, config, { machine, log }, streams)],
+      ...unaryMethods(unary),
+      [`/${serviceName}/Converse`, (call) => converse(streamCallOf(call))],
       ...health.methods,
       ...reflection([schema]),
     ]),
-    errorOf(cause, method) {
-      if (!(cause instanceof GrpError)) {
-        const message = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
-        logger.log('error', 'chat.failed', { method, message });
-      }
-      return grpcError(cause, leaderOf(log));
+    errorOf(cause, method, peer) {
+      if (cause instanceof GrpError && cause.kind === 'denied') listener?.refused(peer, 'denied', cause.code);
+      return statusOf(cause, method, log, logger);
     },
   });
   const noteServing = (): void => {
@@ -156,7 +174,13 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
   };
   return {
     reads: operations,
-    ...operatorCalls(operations),
+    local: {
+      isReady: () => log.serving && forwardingLog?.reachesLeader !== false,
+      unary: (method, request, token, signal) => own.unary(method, request, { token, signal }, 'local'),
+      converse: own.converse,
+      statusOf: (cause) => statusOf(cause, 'local', log, logger),
+    },
+    ...operatorCalls(own.operations),
     noteServing,
     setTls: (tls) => server.setTls(tls),
     async start() {
@@ -175,8 +199,35 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
       upkeep.close();
       health.set(false);
       await server.close(graceMs);
+      for (const stream of streams) stream.fail(chatError('CHAT_RECOVERING'));
     },
   };
+}
+
+type HandlerConfig = ServerConfig & { readonly invitedOnly: boolean };
+
+interface AnswerParts extends Required<Pick<ChatServerOptions, 'machine' | 'clock' | 'logger' | 'hasher'>> {
+  readonly config: HandlerConfig;
+  readonly streams: Set<StreamCall>;
+}
+
+/** What answers requests, and writes their changes to this log. */
+function answersOn(log: ReplicatedLog, { machine, clock, logger, hasher, config, streams }: AnswerParts) {
+  const view = () => machine.view;
+  const upkeep = new Upkeep({ log, view, clock, logger, sessionMs: config.sessionMs });
+  const operations = new ChatOperations({ log, hasher, config, view, upkeep, nowMs: () => clock.wallMs() });
+  const handlers = unaryHandlers(operations, config, () => clock.now());
+  const converse = streamMethod(operations, config, { machine, log }, streams);
+  return { upkeep, operations, unary: unaryAnswers(log, handlers), converse };
+}
+
+/** What a client gets for an error. Errors that are no refusals go to the log. */
+function statusOf(cause: unknown, method: string, log: ReplicatedLog, logger: Logger): GrpcStatus {
+  if (!(cause instanceof GrpError)) {
+    const message = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
+    logger.log('error', 'chat.failed', { method, message });
+  }
+  return grpcError(cause, leaderOf(log));
 }
 
 /** It is asked while an error is answered, so its own error has no caller. */
@@ -191,8 +242,14 @@ function leaderOf(log: ReplicatedLog): string | undefined {
 
 function operatorCalls(
   operations: ChatOperations,
-): Pick<ChatServer, 'resetPassword' | 'closeAccount' | 'deleteRoom' | 'setRetention'> {
+): Pick<ChatServer, 'createAccount' | 'resetPassword' | 'closeAccount' | 'deleteRoom' | 'setRetention'> {
   return {
+    async createAccount(name, password, signal) {
+      checkOptions('ChatServer.createAccount', { signal }, { signal: is.signal });
+      checkValue('ChatServer.createAccount', 'name', name, is.string);
+      checkValue('ChatServer.createAccount', 'password', password, secret(is.string));
+      await operations.register(randomBytes(16), name, password, { token: undefined, signal });
+    },
     async resetPassword(name, password, signal) {
       checkOptions('ChatServer.resetPassword', { signal }, { signal: is.signal });
       checkValue('ChatServer.resetPassword', 'name', name, is.string);
@@ -219,37 +276,53 @@ function operatorCalls(
   };
 }
 
-/** The methods with one request and one response, by path. */
-function unaryMethods(log: ReplicatedLog, unary: UnaryHandlers): GrpcMethods {
+/** Answers a request that has one response. @param peer the client's address, for limits */
+type UnaryAnswer = (method: MethodName, request: Uint8Array, caller: Caller, peer: string) => Promise<Uint8Array>;
+
+function unaryAnswers(log: ReplicatedLog, unary: UnaryHandlers): UnaryAnswer {
   const handlers: Readonly<Record<MethodName, (call: never) => Promise<unknown>>> = {
     ...unary,
     listServers: async () => ({ servers: log.servers?.() ?? [] }),
   };
+  return async (method, bytes, caller, peer) => {
+    // A server that recovers only answers `listServers`.
+    if (!log.serving && method !== 'listServers') throw chatError('CHAT_RECOVERING');
+    const [, request, response] = methods[method] as readonly [string, Shape<object>, Shape<object>];
+    const handler = handlers[method] as (call: object) => Promise<object | undefined>;
+    return encodeShape(response, (await handler({ request: decode(request, bytes), caller, peer })) ?? {});
+  };
+}
+
+/** The methods with one request and one response, by path. */
+function unaryMethods(answer: UnaryAnswer): GrpcMethods {
   return new Map(
-    (Object.keys(methods) as MethodName[]).map((key): [string, GrpcMethod] => {
-      const [name, request, response] = methods[key] as readonly [string, Shape<object>, Shape<object>];
-      const handler = handlers[key] as (call: object) => Promise<object | undefined>;
-      const answer: GrpcMethod = (call) =>
-        serveUnary(call, async (bytes, gone) => {
-          // A server that recovers only answers `listServers`.
-          if (!log.serving && key !== 'listServers') throw chatError('CHAT_RECOVERING');
-          const from = { caller: callerOf(call, gone()), peer: addressKey(call.peer) };
-          return [encodeShape(response, (await handler({ request: decode(request, bytes), ...from })) ?? {})];
-        });
-      return [`/${serviceName}/${name}`, answer];
-    }),
+    (Object.keys(methods) as MethodName[]).map((key): [string, GrpcMethod] => [
+      `/${serviceName}/${methods[key][0]}`,
+      (call) =>
+        serveUnary(call, async (bytes, gone) => [
+          await answer(key, bytes, { token: tokenOf(call), signal: gone() }, addressKey(call.peer)),
+        ]),
+    ]),
   );
 }
 
-type OpenStream = Pick<Parameters<GrpcMethod>[0], 'fail'>;
+function streamCallOf(call: GrpcCall): StreamCall {
+  return {
+    peer: call.peer,
+    token: tokenOf(call),
+    send: (response) => call.send(response),
+    end: () => call.end(),
+    fail: (cause) => call.fail(cause),
+  };
+}
 
 /** The method `Converse`, whose streams are limited in total and by address. */
 function streamMethod(
   operations: ChatOperations,
   { followsMax, streamsMax, streamsPerAddressMax }: ServerConfig,
   { machine, log }: Pick<ChatServerOptions, 'machine' | 'log'>,
-  streams: Set<OpenStream>,
-): GrpcMethod {
+  streams: Set<StreamCall>,
+): (call: StreamCall) => CallHandlers {
   /** By address, in the form of `addressKey`. */
   const streamsOf = new Map<string, number>();
   return (call) => {
@@ -261,9 +334,8 @@ function streamMethod(
     streams.add(call);
     streamsOf.set(address, count + 1);
     const gone = new AbortController();
-    const caller = callerOf(call, gone.signal);
-    const fail = (cause: unknown): void => call.fail(cause);
-    const write = (response: Uint8Array): boolean => call.send(response);
+    const caller = { token: call.token, signal: gone.signal };
+    const { fail, send: write } = call;
     const conversation = new Conversation({ operations, machine, log, caller, followsMax, write, fail });
     // A stream without a valid session ends, so that others can use its slot.
     operations.admit(caller).catch(fail);
@@ -293,9 +365,9 @@ function decode<Request>(shape: Shape<Request>, bytes: Uint8Array): Request {
   return request;
 }
 
-/** Reads the caller from the metadata of a call. */
-function callerOf({ metadata }: GrpcCall, signal: AbortSignal): Caller {
-  return { token: /^Bearer ([\w-]{1,128})$/.exec(metadata.get('authorization') ?? '')?.[1], signal };
+/** Reads the token of a session from the metadata of a call. */
+function tokenOf({ metadata }: GrpcCall): string | undefined {
+  return /^Bearer ([\w-]{1,128})$/.exec(metadata.get('authorization') ?? '')?.[1];
 }
 
 const registrationWindowMs = 3_600_000;
@@ -315,22 +387,15 @@ type UnaryHandlers = {
   readonly [Name in UnaryName]: (call: Call<Name>) => Promise<{} extends ResponseOf<Name> ? unknown : ResponseOf<Name>>;
 };
 
-function unaryHandlers(operations: ChatOperations, config: ServerConfig, now: () => number): UnaryHandlers {
+function unaryHandlers(operations: ChatOperations, config: HandlerConfig, now: () => number): UnaryHandlers {
   const { loginFailuresMax: failuresMax, loginFailuresTotalMax: failuresTotalMax, loginWindowMs: windowMs } = config;
   const logins = new LoginLimits({ failuresMax, failuresTotalMax, windowMs, now });
-  const registrations = new AttemptWindows(registrationWindowMs, now);
   const roomPage = async ({ limit, from }: RequestOf<'listRooms'>, unread: boolean, caller: Caller) => {
     const { rooms, next } = await operations.roomPage({ limit, from: Number(from), unread }, caller);
     return { rooms: rooms.map(roomOf), next };
   };
   return {
-    register: async ({ request, caller, peer }) => {
-      const { count, waitMs } = registrations.of(peer);
-      const seconds = Math.ceil(waitMs / 1_000);
-      if (count >= config.registrationsMax) throw chatError('CHAT_TOO_MANY_ACCOUNTS', { context: { seconds } });
-      registrations.add(peer);
-      return operations.register(request.requestId, request.name, request.password, caller);
-    },
+    register: registration(operations, config, now),
     login: ({ request: { name, password }, caller, peer }) =>
       logins.guess({ name, address: peer }, () => operations.login(name, password, caller)),
     logout: ({ caller }) => operations.logout(caller),
@@ -380,6 +445,21 @@ function unaryHandlers(operations: ChatOperations, config: ServerConfig, now: ()
       const { messages, more } = await operations.search(text, limit, caller);
       return { messages: messages.map(messageOf), more };
     },
+  };
+}
+
+function registration(operations: ChatOperations, config: HandlerConfig, now: () => number): UnaryHandlers['register'] {
+  const registrations = new AttemptWindows(registrationWindowMs, now);
+  return async ({ request, caller, peer }) => {
+    const { count, waitMs } = registrations.of(peer);
+    const seconds = Math.ceil(waitMs / 1_000);
+    if (count >= config.registrationsMax) throw chatError('CHAT_TOO_MANY_ACCOUNTS', { context: { seconds } });
+    if (config.invitedOnly) {
+      if (request.invitation === '') throw chatError('CHAT_INVITATION_NEEDED');
+      await operations.findInvitation(request.invitation, caller);
+    }
+    registrations.add(peer);
+    return operations.register(request.requestId, request.name, request.password, caller);
   };
 }
 

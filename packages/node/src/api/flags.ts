@@ -1,3 +1,4 @@
+import { chatHelp } from '@grp/chat-server/api';
 import { dfsHelp } from '@grp/dfs-server/api';
 import { gmsHelp } from '@grp/gms-server/api';
 import type { Fields } from '@grp/host/api';
@@ -14,4 +15,4 @@ export interface RoleFlags {
 }
 
 /** The part of their definitions that the command line needs before it loads the roles. */
-export const roleFlags: readonly RoleFlags[] = [swimHelp, gmsHelp, dfsHelp, kvHelp, webHelp];
+export const roleFlags: readonly RoleFlags[] = [swimHelp, gmsHelp, chatHelp, dfsHelp, kvHelp, webHelp];

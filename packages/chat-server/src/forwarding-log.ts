@@ -1,0 +1,57 @@
+import type { ForwardingLog, ReplicatedLog } from '@grp/chat';
+import { GrpError, type Millis } from '@grp/core';
+import type { RoleContext } from '@grp/host';
+import { encrypted } from '@grp/host/internal';
+import { Forwarding, type GroupLevel, type HostedGroup } from '@grp/host/raft';
+
+/** A leader of 0.2.0 takes no commands from followers. It is not asked again for this time. */
+const refusedMs: Millis = 60_000;
+
+/** The log of the chat for the page and for operators: a follower sends their commands to the leader. */
+export function forwardingLog(
+  context: RoleContext,
+  group: HostedGroup,
+  own: ReplicatedLog & { readonly leading: boolean; readonly levels: GroupLevel | undefined },
+): ForwardingLog & { close(): void } {
+  const { clock, random } = context;
+  const { levels } = own;
+  const streams = encrypted(context, context.network().streams);
+  const forwarding = new Forwarding({ group, streams, clock, random: random.fork('chat-log') });
+  let refused: { readonly term: number; readonly until: Millis } | undefined;
+  const reachesLeader = (): boolean => {
+    if (!own.serving) return false;
+    const { leader, term } = group.raft.status();
+    return leader !== undefined && (refused?.term !== term || clock.now() >= refused.until);
+  };
+  return {
+    async propose(command, options) {
+      const forwarded = own.leading || !reachesLeader() ? undefined : forwarding.propose(command, options);
+      if (forwarded === undefined) return own.propose(command, options);
+      try {
+        const answer = await forwarded;
+        await own.readBarrier(options); // the caller reads the result in this server's replica
+        return answer;
+      } catch (cause) {
+        if (!(cause instanceof GrpError) || cause.code !== 'RAFT_CLIENTS_REFUSED') throw cause;
+        refused = { term: group.raft.status().term, until: clock.now() + refusedMs };
+        return own.propose(command, options); // its error sends the caller to the leader
+      }
+    },
+    readBarrier: (options) => own.readBarrier(options),
+    leader: () => own.leader(),
+    servers: () => own.servers?.() ?? [],
+    levels: levels && {
+      get current() {
+        return levels.current;
+      },
+      raise: (level) => (own.leading || !reachesLeader() ? levels.raise(level) : levels.obtain(level)),
+    },
+    get serving() {
+      return own.serving;
+    },
+    get reachesLeader() {
+      return reachesLeader();
+    },
+    close: () => forwarding.close(),
+  };
+}

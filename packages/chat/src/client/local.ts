@@ -1,0 +1,88 @@
+// Requests to a server in the same process. They need no socket, so no certificate has to fit.
+import { Duplex } from 'node:stream';
+import type { Setback } from '@grp/core';
+import { create, decodeShape, encodeShape, type Shape } from '@grp/core/wire';
+import type { CallHandlers } from '@grp/grpc';
+import { Metadata, type ServiceError } from '@grpc/grpc-js';
+import {
+  ConverseRequest,
+  ConverseResponse,
+  methods,
+  type MethodName,
+  type RequestOf,
+  type ResponseOf,
+} from '../messages.ts';
+import type { LocalChat } from '../ports.ts';
+import { setbackOrError, type Channels, type ConverseStream } from './channels.ts';
+
+/** How a client reaches the servers. */
+export type Ways = Pick<Channels, 'unary' | 'converse' | 'close'>;
+
+/** Asks the local server while it is ready, whichever server the client has chosen. Otherwise, it uses the network. */
+export function localFirst(local: LocalChat, network: Ways): Ways {
+  return {
+    unary: (question, wait) => (local.isReady() ? ask(local, question, wait) : network.unary(question, wait)),
+    converse: async (server, token) => (local.isReady() ? converse(local, token) : network.converse(server, token)),
+    close: () => network.close(),
+  };
+}
+
+async function ask<Name extends MethodName>(
+  local: LocalChat,
+  {
+    method,
+    request,
+    token,
+  }: { readonly method: Name; readonly request: Partial<RequestOf<Name>>; readonly token: string | undefined },
+  { signal }: { readonly signal: AbortSignal },
+): Promise<ResponseOf<Name> | Setback> {
+  const [, asked, answered] = methods[method] as unknown as readonly [
+    string,
+    Shape<RequestOf<Name>>,
+    Shape<ResponseOf<Name>>,
+  ];
+  try {
+    const response = await local.unary(method, encodeShape(asked, create(asked, request)), token, signal);
+    return decodeShape(answered, response) as ResponseOf<Name>;
+  } catch (cause) {
+    if (signal.aborted) return { type: 'setback', outcome: 'unknown', problem: 'not asked any more' };
+    const outcome = judge(local, cause);
+    if ('type' in outcome) return outcome;
+    throw outcome;
+  }
+}
+
+function converse(local: LocalChat, token: string | undefined): Awaited<ReturnType<Ways['converse']>> {
+  let handlers: CallHandlers | undefined;
+  const stream = new Duplex({
+    objectMode: true,
+    read: () => queueMicrotask(() => stream.destroyed || handlers?.onDrain?.()),
+    write(request: ConverseRequest, _, done) {
+      handlers?.onMessage(Buffer.from(encodeShape(ConverseRequest, request)));
+      done();
+    },
+  });
+  // The reader gets the error. The stream can fail before there is one.
+  stream.on('error', () => {}).once('close', () => handlers?.onClose?.());
+  const fail = (cause: unknown): void => void stream.destroy(cause as Error);
+  try {
+    // The server may use the bytes of a response again.
+    const send = (bytes: Uint8Array): boolean => stream.push(decodeShape(ConverseResponse, Buffer.from(bytes)));
+    handlers = local.converse({ peer: 'local', token, send, end: () => void stream.push(null), fail });
+  } catch (cause) {
+    fail(cause);
+  }
+  const cancel = (): void => void stream.destroy();
+  return {
+    stream: Object.assign(stream, { cancel }) as unknown as ConverseStream,
+    judge: (cause) => judge(local, cause),
+  };
+}
+
+/** The same outcome as for a server on the network. */
+function judge(local: LocalChat, cause: unknown): ReturnType<typeof setbackOrError> {
+  const { code, details, trailers = {} } = local.statusOf(cause);
+  const metadata = new Metadata();
+  for (const [name, value] of Object.entries(trailers)) metadata.set(name, value);
+  return setbackOrError({ code, details, metadata } as unknown as ServiceError, 'this node');
+}

@@ -1,0 +1,59 @@
+import { GrpError, type Address, type Clock, type Random, type Streams } from '@grp/core';
+import { RaftClient } from '@grp/raft';
+import type { HostedGroup } from './hosted-group.ts';
+import { overloaded } from './replicated-log.ts';
+
+interface ForwardingParts {
+  /** It must serve clients. */
+  readonly group: HostedGroup;
+  /** The streams of the raft port, encrypted if the cluster has a key. */
+  readonly streams: Streams;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** Time for one attempt. The service then repeats the command itself. */
+const attemptMs = 2_000;
+
+/** Sends the commands of a follower to its leader. They have no session, so they need ids of their own. */
+export class Forwarding {
+  readonly #parts: ForwardingParts;
+  #known: { readonly client: RaftClient; readonly group: string; readonly servers: string } | undefined;
+
+  constructor(parts: ForwardingParts) {
+    this.#parts = parts;
+  }
+
+  /** Resolves with the leader's response. Undefined: this server does not know the others yet. */
+  propose(
+    command: Uint8Array,
+    options: { readonly signal?: AbortSignal; readonly timeoutMs?: number },
+  ): Promise<Uint8Array> | undefined {
+    const timeoutMs = Math.min(options.timeoutMs ?? attemptMs, attemptMs);
+    return this.#client()
+      ?.propose(command, { ...options, session: 'none', timeoutMs })
+      .catch((cause: unknown) => {
+        throw cause instanceof GrpError && cause.code === 'RAFT_OVERLOADED' ? overloaded(cause) : cause;
+      });
+  }
+
+  close(): void {
+    void this.#known?.client.close();
+    this.#known = undefined;
+  }
+
+  #client(): RaftClient | undefined {
+    const { group, streams, clock, random } = this.#parts;
+    const others = group.servers().filter(({ id }) => id !== group.nodeName);
+    if (others.length === 0) return undefined;
+    const servers = others.map(({ peer }) => peer as Address);
+    const key = servers.toSorted().join(' ');
+    const known = this.#known;
+    if (known?.group === group.wireName && known.servers === key) return known.client;
+    // Unanswered commands of the old client end as unknown and are sent again.
+    void known?.client.close();
+    const client = new RaftClient({ streams, clock, random }, { servers, group: group.wireName, label: group.label });
+    this.#known = { client, group: group.wireName, servers: key };
+    return client;
+  }
+}
