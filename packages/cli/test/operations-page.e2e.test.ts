@@ -1,14 +1,14 @@
-// The commands of docs/operations.md, on hosts of their own. `npm run soak -- hosts` does the same with everything that may happen
+// The commands of docs/operations.md and docs/security.md, on hosts of their own. `npm run soak -- hosts` does the same with everything that may happen
 // to hosts.
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { installed, type Installed } from './support/installed.ts';
 import { Machines } from './support/machines.ts';
-import { blockOf, healthCheck, startCommand, startForms } from './support/operations-page.ts';
+import { blockOf, commandsOf, healthCheck, startCommand, startForms } from './support/operations-page.ts';
 import { Servers, until } from './support/servers.ts';
 
 const tools = ['ip', 'nft', 'unshare'];
@@ -84,3 +84,29 @@ describe.skipIf(!hasHosts)('three hosts (needs root, ip, nft and unshare)', () =
     expect(grp.warnings()).toBe('');
   });
 });
+
+test.skipIf(!hasHosts || spawnSync('openssl', ['version']).error !== undefined)(
+  'the set-up of the security page serves its own network, and no other',
+  async () => {
+    const servers = new Servers(new Machines('grp-safe', 4));
+    const { machines } = servers;
+    const made = mkdtempSync(join(tmpdir(), 'grp-secrets-'));
+    onTestFinished(async () => {
+      await servers.close();
+      for (const folder of [made, machines.folder]) rmSync(folder, { recursive: true, force: true });
+    });
+    await machines.layOut();
+    await machines.move(new Map([[4, '10.98.0.99']]));
+    expect(spawnSync('sh', ['-ec', blockOf('secrets')], { cwd: made }).status).toBe(0);
+    for (const name of readdirSync(made)) machines.writeSecret(name, readFileSync(join(made, name), 'utf8'));
+    for (const host of [1, 2, 3]) servers.start(host, { line: commandsOf('secure-start')[0] ?? '', env: {} });
+    const logs = (): readonly string[] => [1, 2, 3].map((host) => readFileSync(servers.logOf(host), 'utf8'));
+    await until('all are ready', 90_000, () => logs().every((log) => log.includes('node.ready')));
+    const [put = '', account = ''] = commandsOf('secure-use');
+    expect(await servers.command(1, `${put} && ${account}`)).toMatch(/revision \d+\n.*password of ann/);
+    expect(logs().join('')).not.toMatch(/node\.(?:unprotected|open-clients|http-plain)|client\.refused/);
+    await expect(servers.command(4, `${put} --timeout 1s`)).rejects.toThrow(/server2/);
+    expect(logs()[1]).toMatch(/client\.refused.*10\.98\.0\.99.*network/);
+  },
+  180_000,
+);

@@ -193,6 +193,7 @@ export const hostEffects: Effects<Host> = {
     void poke(self);
     await soon(() => meter.droppedCount('receive.not-allowed')).toBe(1);
   },
+  allowClients: shownIn('node/test/access.e2e.test.ts', { allowClients: ['10.0.0.0/8'] }),
   async seed({ open }) {
     const losses = async (): Promise<readonly number[]> => {
       const { self, transport, meter } = contextOf(await open({ seed: 1, name: 'ann', loss: 0.5 })).network();
@@ -232,7 +233,7 @@ const ofWebPage =
 /** The options of a role go to its function. The option `host` has those of its host, which also serves the HTTP API. */
 export const roleEffects: readonly (readonly [typeof swim, Effects<Host>])[] = Array.from<[unknown, Effects<Host>]>([
   [tracker, {}],
-  [chat, {}],
+  [chat, { invitedOnly: shownIn('node/test/access.e2e.test.ts', { invitedOnly: true }) }],
   [raftMap, {}],
   [httpApi, {}],
   [

@@ -13,12 +13,12 @@ export interface PageCommand {
 export const startForms = ['shell', 'unit', 'container', 'pod'] as const;
 export type StartForm = (typeof startForms)[number];
 
-/** The lines of the code block that follows `<!-- run: NAME -->` on the operations or backup page. @throws Error there is none */
+/** The lines of the code block that follows `<!-- run: NAME -->` on the operations, backup or security page. @throws Error there is none */
 export function blockOf(name: string): string {
   // In a list the block is indented.
   const block = new RegExp(`^( *)<!-- run: ${name} -->\\n\\n *\`\`\`\\w*\\n([\\s\\S]*?)^ *\`\`\`$`, 'm');
-  const [, indent = '', lines] = block.exec(read('operations.md') + read('backup.md')) ?? [];
-  if (lines === undefined) throw new Error(`docs/operations.md and docs/backup.md have no block "run: ${name}"`);
+  const [, indent = '', lines] = block.exec(['operations.md', 'backup.md', 'security.md'].map(read).join('')) ?? [];
+  if (lines === undefined) throw new Error(`the manual has no block "run: ${name}"`);
   return lines.replaceAll(new RegExp(`^${indent}`, 'gm'), '');
 }
 
