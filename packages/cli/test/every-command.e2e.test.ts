@@ -131,7 +131,9 @@ grp kv put colour blue
 grp kv get colour
 grp kv watch colour --from 1 --prefix # until: blue
 grp kv txn '{"if":[{"key":"colour","value":"blue"}],"do":[{"put":"colour","value":"green"}]}'
+grp kv ls
 grp kv del colour
+grp kv rm colour
 grp kv compact 2
 grp kv lease grant 60
 grp kv lock backup -- true
@@ -152,6 +154,8 @@ grp raft log --group raft
 grp raft snapshot --group raft
 grp raft verify --group raft # again
 grp raft transfer --group raft # again
+grp backup backups # again
+grp restore backups --data-dir all-restored --name server1
 grp raft backup raft.backup --group raft
 grp raft restore raft.backup --data-dir restored --name server1
 grp raft demote n3 --group raft # again
