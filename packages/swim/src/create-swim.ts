@@ -383,6 +383,12 @@ export class SwimNode implements OpenedSwim {
       const fields = from === undefined ? { hint: ownHint } : { from, hint: joinerHint };
       return this.#ports.logger.log('warn', 'swim.unreached', { name, address, ...fields });
     }
+    if (effect.type === 'stream-only') {
+      const { name, address } = effect.member;
+      const hint =
+        'This member answers only over TCP, so events and queries do not reach it. Allow UDP to its port, both ways.';
+      return this.#ports.logger.log('warn', 'swim.udp-silent', { name, address, hint });
+    }
     if (effect.type === 'reached')
       return this.#ports.logger.log('info', 'swim.reached', { address: this.self.address });
     if (effect.type === 'drop') return this.#ports.meter.drop(effect.reason);

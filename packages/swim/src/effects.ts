@@ -66,6 +66,8 @@ export type Effect =
       readonly member: { readonly name: string; readonly address: Address };
       readonly from: string | undefined;
     }
+  /** A member answers probes only over TCP, so gossip does not reach it. */
+  | { readonly type: 'stream-only'; readonly member: { readonly name: string; readonly address: Address } }
   /** The others can reach this node again. */
   | { readonly type: 'reached' }
   /** A message of a peer was dropped. */

@@ -33,6 +33,8 @@ export interface MemberRecord {
   doesNotKnowUs: boolean;
   /** The next ping names this node, because the member may not know its source address. */
   needsName: boolean;
+  /** The probes since its last direct ack that only TCP has saved. */
+  streamAnswers: number;
   roundTrip: RoundTrip | undefined;
   /**
    * Whether the member's host has refused a connection since its start (`seen`). Usually, the process has ended then.
@@ -204,6 +206,7 @@ export class MemberList {
       isUnconfirmed: false,
       doesNotKnowUs: false,
       needsName: false,
+      streamAnswers: 0,
       roundTrip: undefined,
       refusal: 'none',
       probedCycle: 0,

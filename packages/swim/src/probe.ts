@@ -17,7 +17,7 @@ import { encodePing, openStream, startProbe } from './ping.ts';
 import { noteAnswer } from './reachability.ts';
 import { onRelayedAck } from './relay.ts';
 import { memberHash, observed } from './rules.ts';
-import { canSweep, drop, type Probe, type SwimState } from './state.ts';
+import { emit, canSweep, drop, type Probe, type SwimState } from './state.ts';
 
 // Probes one member per interval, in turn: first directly, then through relays and over TCP at the same time. A probe
 // ends as soon as all of them have answered, not at the end of the interval. SWIM §4.1 and §4.3, Lifeguard §IV-A.
@@ -181,12 +181,17 @@ export function onNack(swim: SwimState, sequence: number, from: Address): void {
   failIfHopeless(swim, probe);
 }
 
+/** So many in a row are no chance, even if a third of all datagrams is lost. */
+const streamAnswersMax = 10;
+
 /** The end of an exchange. False: it does not belong to a probe. */
 export function onProbeReply(swim: SwimState, ticket: number, outcome: StreamMessage | StreamFailure): boolean {
   const probe = [...swim.probing.bySequence.values()].find((one) => one.ticket === ticket);
   if (probe === undefined) return false;
   if (typeof outcome === 'object') {
     if (outcome.type === 'ack' && outcome.sequence === probe.sequence) {
+      if (probe.isWide && ++probe.target.streamAnswers === streamAnswersMax)
+        emit(swim, { type: 'stream-only', member: probe.target });
       succeed(swim, probe, outcome.payload, undefined);
       return true;
     }
@@ -327,6 +332,7 @@ function succeed(swim: SwimState, probe: Probe, payload: Uint8Array, roundTripMs
   const { target } = probe;
   target.heardAt = swim.now;
   if (roundTripMs !== undefined) {
+    target.streamAnswers = 0;
     target.roundTrip = observed(target.roundTrip, roundTripMs);
     swim.probing.roundTrip = observed(swim.probing.roundTrip, roundTripMs);
   }

@@ -262,3 +262,13 @@ test.each([
     expect(new Set(ids)).toEqual(new Set([cluster.node('n1').self.id]));
   }
 });
+
+test('a member that answers only over TCP stays alive, and the log says so once', () => {
+  const lines: Lines = [];
+  const ports = (host: Host, inner: Transport) => ({ ...logging(lines)(host), transport: { ...inner, send() {} } });
+  const cluster = new Cluster({ count: 2, ports }).form();
+  cluster.world.runFor(60_000);
+  expect(cluster.isWhole()).toBe(true);
+  const said = lines.filter(({ by, event }) => by === 'n1' && event === 'swim.udp-silent');
+  expect(said.map(({ fields }) => fields['address'])).toEqual([cluster.address('n2')]);
+});
