@@ -64,8 +64,11 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
     peers: () => [...gone.recent(), ...(group.view?.members ?? [])],
     ready: () => joiner.isJoined && group.trouble === undefined,
     notReady() {
-      const { status, trouble: reason } = group;
-      return reason === undefined ? undefined : { code: status === 'joined' ? 'lagging' : 'group', reason };
+      const { status, trouble } = group;
+      if (trouble === undefined) return undefined;
+      const silent = member.silentPeers();
+      const reason = silent.length === 0 ? trouble : `${trouble}; no response over UDP from ${silent.join(', ')}`;
+      return { code: status === 'joined' ? 'lagging' : 'group', reason };
     },
     joined: () => member.hasHeardOthers(),
     lacksGroup: () => joiner.isJoinOnly && !joiner.isJoined && !group.isGroupFound,
@@ -176,6 +179,13 @@ function createMember(context: GmsContext, worker: Worker) {
   return {
     group,
     hasHeardOthers: (): boolean => carried.stats().peers.some(({ messagesDelivered }) => messagesDelivered > 0),
+    /** The first few addresses that do not answer the greeting of a link. */
+    silentPeers: (): readonly Address[] =>
+      carried
+        .stats()
+        .peers.flatMap(({ peer, state }) => (state === 'greeting' ? peer : []))
+        .toSorted()
+        .slice(0, 3),
     async close(): Promise<void> {
       await group.close();
       judge.stop();

@@ -30,7 +30,7 @@ import { isReplicated, listedRoles } from './role-list.ts';
 import type { HostControl, Role, RoleContext, ServiceOf } from './role.ts';
 import { isRoleReady, type Endpoints, type RunningRole } from './running-role.ts';
 import { keyFingerprint } from './secrets.ts';
-import { SeedWatch } from './silent-seeds.ts';
+import { PortWatch, SeedWatch } from './silent-seeds.ts';
 import { Readiness, serviceCommand, type HostStatus } from './status.ts';
 import { settlesWithin } from './waiting.ts';
 
@@ -77,6 +77,7 @@ export class OpenHost {
   readonly #lifecycle: Lifecycle;
   readonly #readiness: Readiness;
   readonly #seeds: SeedWatch;
+  readonly #portWatch: PortWatch;
   readonly #registry: Registry;
   /** Undefined: the limit of file descriptors is not known. */
   readonly #connections =
@@ -127,6 +128,7 @@ export class OpenHost {
       },
     });
     this.#seeds = new SeedWatch({ options, parts, clock, logger }, networks, () => this.#isAlone());
+    this.#portWatch = new PortWatch({ options, parts, clock, logger }, networks);
     this.#readiness = new Readiness({
       clock,
       logger,
@@ -138,7 +140,9 @@ export class OpenHost {
       tls: () => this.#clients.tls(),
       openClients: () => this.#clients.warning(),
       isAwaited: (role) => this.#isAwaited(role),
-      silentSeeds: () => this.#seeds.silent(),
+      // If the membership has others, a seed has answered, and the cause is another one.
+      silentSeeds: () => ((this.#membership?.members().length ?? 0) > 1 ? undefined : this.#seeds.silent()),
+      closedPorts: () => this.#portWatch.closed(),
       retirement: () => this.#departure?.warning(),
       onChange: (event) => {
         history.note(event);
@@ -366,6 +370,8 @@ export class OpenHost {
 
   async #start(): Promise<void> {
     void this.#seeds.run();
+    if (this.#membership !== undefined)
+      void this.#portWatch.run(this.#membership, () => this.#readiness.missing().length === 0);
     for (const role of this.#all()) if (this.#lifecycle.state === 'starting') await role.start?.();
   }
 
@@ -400,6 +406,7 @@ export class OpenHost {
     const { clock } = this.#resources.parts;
     const deadline = clock.now() + how.timeoutMs;
     this.#seeds.stop();
+    this.#portWatch.stop();
     this.#departure?.close();
     if (how.leave) await this.#raft?.giveUpVotes({ ...how, timeoutMs: how.timeoutMs * votesShare });
     const rest = { ...how, timeoutMs: Math.max(0, Math.round(deadline - clock.now())) };

@@ -1,6 +1,6 @@
-// Names the seeds that do not answer, and why. All roles share this, whichever protocol they join with.
+// Names the seeds and ports that do not answer, and why. All roles share this, whichever protocol they join with.
 import { formatAddress, parseAddress, sleep, type Address, type StreamEnd, type Streams } from '@grp/core';
-import { defaultPort } from './membership.ts';
+import { addressOfRole, defaultPort, type Membership } from './membership.ts';
 import type { Networks } from './networks.ts';
 import type { HostContext } from './options.ts';
 
@@ -99,4 +99,56 @@ function problemAt(streams: Streams, to: Address): Promise<string> {
     const onClose = (end: StreamEnd): void => resolve(problems[end] ?? 'no connection');
     const stream = streams.dial(to, { onOpen, onClose }, { timeoutMs: dialMs });
   });
+}
+
+/** The members that are asked in one check. */
+const membersMax = 8;
+
+/**
+ * While a node is not ready, tries the ports of other members that its roles need. The membership has its own port, so
+ * it does not notice that a firewall closes one of the others.
+ */
+export class PortWatch {
+  readonly #context: SeedContext;
+  readonly #ports: readonly { readonly role: string; readonly streams: Streams }[];
+  readonly #over = new AbortController();
+  #closed: readonly string[] = [];
+
+  constructor(context: SeedContext, networks: Networks) {
+    this.#context = context;
+    this.#ports = [...context.options.ports].flatMap(([role, { protectedBy }]) => {
+      const streams = protectedBy === 'key' ? networks.of(role)?.streams : undefined;
+      return streams === undefined ? [] : { role, streams };
+    });
+  }
+
+  /** The first few ports that failed in the last check, each with its problem. */
+  closed(): readonly string[] {
+    return this.#closed;
+  }
+
+  /** Resolves after `stop`. */
+  async run(membership: Membership, isReady: () => boolean): Promise<void> {
+    const { signal } = this.#over;
+    while (!signal.aborted) {
+      await sleep(this.#context.clock, checkMs, signal);
+      this.#closed = signal.aborted || isReady() ? [] : await this.#check(membership);
+    }
+  }
+
+  stop(): void {
+    this.#over.abort();
+  }
+
+  async #check(membership: Membership): Promise<readonly string[]> {
+    const others = membership.members().filter(({ id, status }) => id !== membership.self.id && status === 'alive');
+    const tries = others.slice(0, membersMax).flatMap((member) =>
+      this.#ports.map(async ({ role, streams }) => {
+        const to = addressOfRole(member, role);
+        const problem = to === undefined ? listens : await problemAt(streams, to);
+        return problem === listens ? [] : `${role} of ${member.name} at ${to} (${problem})`;
+      }),
+    );
+    return (await Promise.all(tries)).flat().slice(0, 3);
+  }
 }

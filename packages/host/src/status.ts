@@ -103,6 +103,8 @@ interface ReadinessParts {
   /** Whether a role is being added to a working cluster, and waits for other nodes to get it. */
   readonly isAwaited?: (role: string) => boolean;
   readonly silentSeeds?: () => readonly string[] | undefined;
+  /** Ports of other members that this node cannot reach. */
+  readonly closedPorts?: () => readonly string[];
   /** Says that the node retires. */
   readonly retirement?: () => Impaired | undefined;
   /** Called when the node becomes ready, or is not ready for other reasons than before. */
@@ -260,7 +262,7 @@ export class Readiness {
   }
 
   #reasons(): readonly Omit<NotReady, 'since'>[] {
-    const { state, roles, disk, isAwaited, silentSeeds } = this.#parts;
+    const { state, roles, disk, isAwaited, silentSeeds, closedPorts } = this.#parts;
     if (state() === 'stopping' || state() === 'stopped')
       return [{ role: 'node', code: 'stopping', reason: 'it is stopping' }];
     const found: Omit<NotReady, 'since'>[] = [];
@@ -274,6 +276,11 @@ export class Readiness {
       const before = waiting.code === 'no-seed' ? 'no seed has answered yet' : `${waiting.reason}; its seeds`;
       found[found.indexOf(waiting)] = { ...waiting, reason: `${before}: ${seeds}` };
     }
+    const ports = closedPorts?.().join(', ') ?? '';
+    // A reason with a command ends with it.
+    const stuck = found.find(({ command }) => command === undefined);
+    if (stuck !== undefined && ports !== '')
+      found[found.indexOf(stuck)] = { ...stuck, reason: `${stuck.reason}; it cannot reach ${ports}` };
     const problem = disk?.problem();
     if (problem !== undefined) found.push({ role: 'disk', code: 'disk', reason: problem });
     if (found.length === 0 && state() === 'starting') found.push({ role: 'node', ...stillStarting });

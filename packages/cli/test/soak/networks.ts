@@ -2,6 +2,7 @@
 // nodes behind each closed port. Judges the address that each node chooses, that each role works or names the cause in its
 // first error, and what `grp doctor --peer` says. Prints one JSON document; exit code 8 when a cell fails. Needs root, `ip`,
 // `nft` and `unshare`.
+// The rows `copies` start copies beside a running original, whose data and health must not change.
 //
 //   npm run soak -- networks [PATTERN] [--old CHECKOUT]
 //
@@ -13,6 +14,7 @@ import type { HostStatus } from '@grp/host';
 import { checkNeeds } from '@grp/testkit/needs';
 import { Machines } from '../support/machines.ts';
 import { Servers, until } from '../support/servers.ts';
+import { tryCopies } from './networks/copies.ts';
 import { clientHost, roleChecks } from './networks/roles.ts';
 import { closedPorts, drop, networks, type Network } from './networks/table.ts';
 
@@ -114,16 +116,22 @@ async function tryClosed(servers: Servers, { role, protocol, port }: (typeof clo
     start(
       servers,
       host,
-      `--role ${[...new Set(['swim', role])].join()} --bind 0.0.0.0 --join server1,server2 --expect 2`,
+      `--role ${[...new Set(['swim', role])].join()} --bind 0.0.0.0${host === 1 ? '' : ' --join server1'}`,
     );
   for (const host of hosts)
     await until(`server${host} runs`, startMs, async () => Boolean(await statusOf(servers, host)));
   const found = await doctor(servers, 'server1');
-  await until('', 5_000, () => servers.isReady(2)).catch(() => {});
-  const error = await roleChecks[role]?.({ servers, hosts, addresses }).catch((cause: Error) => cause.message);
-  const said = [error, await complaints(servers, 1), await complaints(servers, 2)].join('\n');
+  const cause = new RegExp(`\\b${port}\\b`);
+  const told = async (): Promise<string> => {
+    const warnings = readFileSync(servers.logOf(2), 'utf8')
+      .split('\n')
+      .filter((line) => /\bwarn\b/i.test(line) && !line.includes('unprotected'));
+    return [await complaints(servers, 2), ...warnings].join('\n');
+  };
+  await until('', 15_000, async () => (await servers.isReady(2)) || cause.test(await told())).catch(() => {});
+  const error = await roleChecks[role]?.({ servers, hosts, addresses }).catch((thrown: Error) => thrown.message);
   return {
-    [role]: error === undefined ? 'works' : judged(said, new RegExp(`\\b${port}\\b`)),
+    [role]: error === undefined ? 'works' : judged(`${error}\n${await told()}`, cause),
     doctor: judged(found, new RegExp(`${protocol}.*\\b${port}\\b`, 'i')),
   };
 }
@@ -139,6 +147,8 @@ const rows: (readonly [name: string, run: () => Promise<Row>])[] = [
       () => onHosts(setUp, (servers) => tryClosed(servers, closed)),
     ] as const;
   }),
+  ['copies', () => tryCopies(/./)],
+  ...(values.old === undefined ? [] : [['copies beside the old release', () => tryCopies(/./, values.old)] as const]),
 ];
 
 const table: Record<string, Row> = {};
