@@ -39,7 +39,7 @@ export const orderStudy: LabStudy = {
         firstMark(report, ({ mark, lane, label }) => mark === 'deliver' && lane === 'cat' && !label.startsWith('dan')),
       ),
   },
-  seed: 3,
+  seed: 4,
   variant: 'fifo',
   variants: {
     fifo: 'each sender in its own order',
