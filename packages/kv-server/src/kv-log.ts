@@ -1,4 +1,4 @@
-import { nodeOfServer, type Clock, type Random, type Streams } from '@grp/core';
+import { nodeOfServer, silentLogger, type Clock, type Random, type Streams } from '@grp/core';
 import type { Membership } from '@grp/host';
 import { Forwarding, replicatedLog, type GroupLevel, type HostedGroup } from '@grp/host/raft';
 import type { KvMember, ReplicatedLog } from '@grp/kv';

@@ -1,4 +1,4 @@
-import { Keyring, systemClock, systemRandom } from '@grp/core';
+import { Keyring, silentLogger, systemClock, systemRandom } from '@grp/core';
 import { KvMachine, KvService, type KvBackend } from '@grp/kv';
 import { RaftClient } from '@grp/raft';
 import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
@@ -25,7 +25,7 @@ function connect({ servers, group, label, keys, oldHandshake }: LeaseTarget): Pi
   const plain = dialStreams();
   const keyring = keys && new Keyring({ aead: nodeAead(), random, keys });
   const streams = keyring === undefined ? plain : sealStreams({ streams: plain, keyring, oldHandshake });
-  const client = new RaftClient({ streams, clock, random }, { servers, group, label });
+  const client = new RaftClient({ streams, clock, random }, { servers, group, label, logger: silentLogger });
   // A server without a copy, which passes all commands on.
   const service = new KvService({
     machine: new KvMachine(),

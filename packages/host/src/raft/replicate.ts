@@ -1,4 +1,4 @@
-import { jsonCodec } from '@grp/core';
+import { jsonCodec, silentLogger } from '@grp/core';
 import { checkOptions, checkValue, is, required, type Report, type SizedState } from '@grp/core/edge';
 import { RaftClient, type StateMachine, type Versions, type WaitOptions } from '@grp/raft';
 import {
@@ -141,7 +141,10 @@ export function replicate<State, Command, Answer>(
     if (current?.group === wireName) return current.client;
     void current?.client.close();
     const servers = [...new Set([network.self, ...Object.values(raft.status().configuration.addresses)])];
-    current = { client: new RaftClient(ports, { servers, group: wireName, label: group.label }), group: wireName };
+    current = {
+      client: new RaftClient(ports, { servers, group: wireName, label: group.label, logger: silentLogger }),
+      group: wireName,
+    };
     return current.client;
   }
 

@@ -33,8 +33,10 @@ import {
   openChecks,
   reporterOf,
   required,
+  Stalls,
   waitChecks,
   type OptionChecks,
+  type Stall,
 } from '@grp/core/edge';
 import { FrameReader } from '@grp/core/wire';
 import { errorOfText } from '../state/callbacks.ts';
@@ -173,6 +175,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   #cancelSweep: Cancel | undefined;
   #isClosed = false;
   readonly #logger: Logger;
+  readonly #stalls: Stalls;
   readonly #events: Events<RaftClientEvent>;
   readonly #ending = new Ending();
   /** Resolves after `close`. A client does not end by itself. */
@@ -195,6 +198,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#timeoutMs = timeoutMs;
     this.#codec = codec;
     this.#logger = guardedLogger(checked.logger);
+    this.#stalls = new Stalls(ports.clock, checked.logger, 'raft.stalled');
     const report = reporterOf({ onError, logger: this.#logger }, 'raft.error');
     const failed = (cause: unknown): void => report(callbackError('A listener of a raft client', cause));
     this.#events = new Events(failed, ['connected', 'disconnected']);
@@ -271,6 +275,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       this.#isClosed = true;
       this.#cancelPause?.();
       this.#cancelSweep?.();
+      this.#stalls.stop();
       for (const connection of [this.#current, ...this.#old]) connection?.close();
       this.#old.clear();
       for (const asked of this.#waiting.splice(0)) asked.fail(unanswered(asked));
@@ -307,6 +312,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     const asked: Asked = { payload, deadline, isUncertain: false, done, fail };
     this.#send(asked);
     this.#sweepLater();
+    this.#stalls.set(this.#stall, true);
     if (signal === undefined) return promise;
     const abort = (): void => {
       asked.deadline = -Infinity; // the next sweep forgets it
@@ -369,6 +375,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     if (response.type === 'done') {
       this.#backoff.reset();
       this.#servers.worked(address);
+      this.#stalls.progress();
       return asked.done(response);
     }
     if (response.type === 'session-refused') return asked.fail(sessionError(response.reason, asked));
@@ -435,8 +442,15 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       if (current?.isSilent === true) this.#giveUp(current, isRepeatable);
       else if (current?.holdsQuery === true && this.#servers.all.length > 1) this.#giveUp(current, isQuery);
       if (left > 0) this.#sweepLater();
+      else this.#stalls.set(this.#stall, false);
     });
   }
+
+  readonly #stall = (): Stall => ({
+    what: `A request to the group ${this.#group}`,
+    waitsFor: `a leader among ${this.#servers.all.join(', ')}`,
+    hint: 'Check that a majority of these servers runs, and that the network reaches them.',
+  });
 
   /** The request has timed out. */
   #fail({ payload, isUncertain, fail }: Asked): void {

@@ -5,6 +5,7 @@ import {
   GrpError,
   jsonCodec,
   sleep,
+  silentLogger,
   systemClock,
   systemRandom,
   type Clock,
@@ -256,7 +257,8 @@ async function openParts<Command, Answer, Query, Result>(
   if (!(await server.resume(signal))) await server.begin(firstVoter(options), { signal });
   if (autopilot) ends.push(() => giveUpVote(server));
 
-  const asked = { servers: Object.values(servers), group, codec, ...defined({ timeoutMs }) };
+  // The server itself warns when its group has no leader.
+  const asked = { servers: Object.values(servers), group, codec, logger: silentLogger, ...defined({ timeoutMs }) };
   const client = new RaftClient<Command, Answer, Query, Result>({ streams, clock, resolve }, asked);
   ends.push(() => client.close());
   return { server, raft: lastingRaft(server, events, closed.promise), network, client, values };
