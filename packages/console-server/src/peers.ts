@@ -52,7 +52,7 @@ export function peerOfServer({
 export function peersOfGroup(group: HostedGroup): readonly PeerAddress[] {
   return group.servers().flatMap((server) => {
     const peer = server.id === group.raft.status().id ? undefined : peerOfServer(server);
-    return peer === undefined ? [] : { ...peer, name: group.keeper.peer(server.id)?.facts.node ?? peer.name };
+    return peer === undefined ? [] : { ...peer, name: group.manager.peer(server.id)?.facts.node ?? peer.name };
   });
 }
 

@@ -57,7 +57,7 @@ test('a server whose disk has moved is asked under the name of its new node', ()
   const group = {
     servers: () => ['n1', 'n2', 'n3'].map((id, index) => ({ id, peer: `10.0.0.${index + 1}:7950`, http: null })),
     raft: { status: () => ({ id: 'n1' }) },
-    keeper: { peer: (id: string) => (id === 'n3' ? { facts: { node: 'n4' } } : undefined) },
+    manager: { peer: (id: string) => (id === 'n3' ? { facts: { node: 'n4' } } : undefined) },
   };
   expect(peersOfGroup(group as unknown as HostedGroup).map(({ name }) => name)).toEqual(['n2', 'n4']);
 });

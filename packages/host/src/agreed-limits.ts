@@ -127,9 +127,9 @@ export class AgreedLimits {
 
   /** Whether a server may apply entries with other limits. One of release 0.1.0, which tells no time, has its options. */
   #hasOtherServer(limits: Limits): boolean {
-    const { keeper } = this.group;
-    return keeper.servers().some((id) => {
-      const facts = keeper.peer(id)?.facts as ServerFacts | undefined;
+    const { manager } = this.group;
+    return manager.servers().some((id) => {
+      const facts = manager.peer(id)?.facts as ServerFacts | undefined;
       if (facts?.wallMs === undefined) return false;
       const theirs = this.#resolved(facts.firstLimits);
       // A server without entries may still take ours.

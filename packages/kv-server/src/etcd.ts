@@ -51,7 +51,7 @@ function etcdCluster(group: HostedGroup): EtcdCluster {
       return group.wireName;
     },
     status() {
-      if (!group.serving || group.overseer.check.isAside) return undefined;
+      if (!group.serving || group.consistency.check.isAside) return undefined;
       const { id, term, leader, lastIndex, appliedIndex, configuration } = group.raft.status();
       return { id, term, leader, lastIndex, appliedIndex, isLearner: !configuration.voters.includes(id) };
     },

@@ -47,9 +47,9 @@ export class Retirement {
   /** Begins, continues or cancels it, and says what is left. */
   want(isWanted: boolean): Promise<Remainder> {
     this.#isWanted = isWanted;
-    for (const { keeper } of this.#isClosed ? [] : this.#parts.groups()) {
-      if (!isWanted) keeper.stay();
-      else if (!keeper.isLeaving) void keeper.leave();
+    for (const { manager } of this.#isClosed ? [] : this.#parts.groups()) {
+      if (!isWanted) manager.stay();
+      else if (!manager.isLeaving) void manager.leave();
     }
     return this.#next();
   }
@@ -95,7 +95,7 @@ export class Retirement {
     const moves = await Promise.all(Array.from(roles.values(), async (role) => role.retire?.(name, { isCancelled })));
     const sum = (field: 'filesLeft' | 'bytesLeft'): number => moves.reduce((all, one) => all + (one?.[field] ?? 0), 0);
     const voting = groups().filter((group) => hasVote(group));
-    const judged = voting.map(({ keeper }) => judgeGroup(keeper.reports()));
+    const judged = voting.map(({ manager }) => judgeGroup(manager.reports()));
     const waitsFor = [
       ...judged.flatMap(({ name: group, successorNeeded }) => {
         const needed = successorNeeded(name);

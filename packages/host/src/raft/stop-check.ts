@@ -47,8 +47,8 @@ function withLagging(own: GroupReports, told: readonly GroupReports[] = []): Gro
 /** Asks all nodes now. Takes about a second if one is silent. */
 export async function survey({ groups, roles }: Witnesses): Promise<Survey> {
   const reporter = [...roles.values()].find((role) => role.groupReports !== undefined);
-  const [told] = await Promise.all([reporter?.groupReports?.(), ...groups().map(({ keeper }) => keeper.survey())]);
-  const own = groups().map(({ keeper }) => judged(withLagging(keeper.reports(), told)));
+  const [told] = await Promise.all([reporter?.groupReports?.(), ...groups().map(({ manager }) => manager.survey())]);
+  const own = groups().map(({ manager }) => judged(withLagging(manager.reports(), told)));
   return { own, others: told?.filter(({ name }) => !own.some((group) => group.name === name)).map(judged) };
 }
 
@@ -153,7 +153,7 @@ export async function roleObstacles(parts: Witnesses, seen: Survey, node: string
     const group = seen.own.find(({ name }) => name === hosted?.name);
     // The role could not answer: its group forbids the stop already, or does not exist yet.
     const isForbidden = group?.doubt !== undefined && group.obstacleTo(node)?.against === 'stop';
-    if (isForbidden || hosted?.keeper.awaitsOthers() === true) continue;
+    if (isForbidden || hosted?.manager.awaitsOthers() === true) continue;
     for (const against of ['stop', 'discard-disk'] as const) {
       const found = (await role.obstacles?.(node, against)) ?? [];
       for (const { reason, waitMs = null, isUnknown } of found)

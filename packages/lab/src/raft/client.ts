@@ -41,7 +41,7 @@ const attemptMs = 600;
 const attemptsMax = 40;
 
 /** One client of the cluster, with one operation at a time. It writes values that nobody else writes. */
-export class RaftClient {
+export class SimulatedClient {
   readonly #options: RaftClientOptions;
   #session: number | undefined;
   #sequence = 0;

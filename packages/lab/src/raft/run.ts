@@ -20,7 +20,7 @@ import {
   type RaftEvent,
 } from '@grp/sim/checkers';
 import { nodeNames, Run, type RunOptions, type RunReport } from '../engine/run.ts';
-import { RaftClient } from './client.ts';
+import { SimulatedClient } from './client.ts';
 import { leaseExcludesOthers, type LeaseEvent } from './lease-checker.ts';
 import { RaftGroup, type Moment, type RaftMessages, type RaftServer } from './server.ts';
 
@@ -70,7 +70,7 @@ export const smallLimits: Partial<RaftConfig> = {
 /** A simulated raft group with its disks, clients and checkers. */
 export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEvent> {
   readonly world: World<RaftServer>;
-  readonly clients: readonly RaftClient[];
+  readonly clients: readonly SimulatedClient[];
   readonly config: RaftConfig;
   readonly #options: RaftRunOptions;
   readonly #group: RaftGroup;
@@ -211,13 +211,23 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
     });
   }
 
-  #client(name: string): RaftClient {
+  #client(name: string): SimulatedClient {
     const { keys = 4, pauseMs = 30, reads = 'read-index', sessions = 0.5 } = this.#options;
     const random = this.random.fork(`client:${name}`);
     const observe = (event: CommandEvent): void => this.observe(event);
     const hasSession = chance(random, sessions);
     const { world } = this;
-    return new RaftClient({ name, world, random, history: this.#history, observe, keys, hasSession, reads, pauseMs });
+    return new SimulatedClient({
+      name,
+      world,
+      random,
+      history: this.#history,
+      observe,
+      keys,
+      hasSession,
+      reads,
+      pauseMs,
+    });
   }
 
   override observe(event: RaftEvent | CommandEvent | LeaseEvent): void {

@@ -276,7 +276,8 @@ export class ManagedServer {
     if (raft.status().snapshotIndex < appliedIndex) raft.snapshot();
     while (raft.status().snapshotIndex < appliedIndex) {
       if (clock.now() > deadline) return false;
-      await sleep(clock, pollMs, signal);
+      signal?.throwIfAborted();
+      await sleep(clock, pollMs);
     }
     return true;
   }
@@ -286,7 +287,8 @@ export class ManagedServer {
     const { raft, log } = this.#started(this.#refusal === undefined);
     const { clock } = this;
     const deadline = clock.now() + Math.min(timeoutMs, electionMs);
-    while (raft.status().leader === undefined && clock.now() < deadline) await sleep(clock, pollMs, signal);
+    while (raft.status().leader === undefined && clock.now() < deadline && signal?.aborted !== true)
+      await sleep(clock, pollMs);
     await raft.read(() => undefined, defined({ timeoutMs, signal }));
     if (!(await this.takeSnapshot(timeoutMs, signal)))
       throw raftError('RAFT_SNAPSHOT_SLOW', { context: { timeoutMs } });

@@ -360,7 +360,10 @@ function operationsOf<Command, Answer, Query, Result>(
     const timedOut = (): GrpError =>
       raftError('RAFT_STARTING', { context: { group, reason: notReady()?.reason ?? '' } });
     return within(wait, { clock, timedOut }, async (signal) => {
-      for (requireOpen(); notReady() !== undefined; requireOpen()) await sleep(clock, readyPollMs, signal);
+      while (notReady() !== undefined && signal?.aborted !== true) {
+        requireOpen();
+        await sleep(clock, readyPollMs, signal);
+      }
     });
   };
   return {

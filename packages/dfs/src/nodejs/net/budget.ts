@@ -6,7 +6,7 @@ import type { WireFrame } from './frames.ts';
 /**
  * Limits the memory for all transfers of a node. Received content is only counted. Content for sending waits for room.
  */
-export class Budget {
+export class TransferBudget {
   readonly #bytesMax: number;
   usedBytes = 0;
   #relayedBytes = 0;

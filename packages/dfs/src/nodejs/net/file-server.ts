@@ -29,7 +29,7 @@ import { answering, isClock, isReply, isSettings, isStore, resolving } from '../
 import { refusalOf } from '../../request-types.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import { FrameBuffers } from '../store/frame-buffers.ts';
-import { Budget } from './budget.ts';
+import { TransferBudget } from './budget.ts';
 import { checkOf } from './cluster.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
 import { NamedGets } from './outgoing-get.ts';
@@ -106,7 +106,7 @@ export function createFileServer(given: FileServerOptions): FileServer {
   const counters = new Map<string, number>();
   const count = (name: string, by = 1): void => void counters.set(name, (counters.get(name) ?? 0) + by);
   const connections = new Set<ServerConnection>();
-  const budget = new Budget(config.budgetBytes);
+  const budget = new TransferBudget(config.budgetBytes);
   const buffers = new FrameBuffers();
   const peers = new Peers({ streams, config, node, buffers, clock });
   const onDamaged = (blob: string): void => {

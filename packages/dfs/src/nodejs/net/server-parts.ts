@@ -2,7 +2,7 @@ import type { Clock } from '@grp/core';
 import type { MetaReply } from '../../messages.ts';
 import type { BlobStore } from '../store/blob-store.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
-import type { Budget } from './budget.ts';
+import type { TransferBudget } from './budget.ts';
 import type { TransferConfig } from './config.ts';
 import type { Peers } from './peer.ts';
 
@@ -12,7 +12,7 @@ export interface ServerParts {
   readonly store: BlobStore;
   readonly config: TransferConfig;
   readonly clock: Clock;
-  readonly budget: Budget;
+  readonly budget: TransferBudget;
   readonly buffers: FrameBuffers;
   /** For fetching blobs from other servers. */
   readonly peers: Peers;

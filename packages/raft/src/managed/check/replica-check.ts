@@ -169,6 +169,7 @@ export class ReplicaCheck {
     let after: LogIndex = Infinity;
     let againUntil: Millis = deadline;
     for (let askedAt = -Infinity; ; await sleep(clock, pollMs, signal)) {
+      signal?.throwIfAborted();
       const status = raft().status();
       const { index } = this.#mark;
       const isBegun = index > after && this.#digest?.index === index;
