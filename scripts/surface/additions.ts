@@ -433,6 +433,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   cd3d4ef: [
+    ...values('kv/src/store', 'export declare class Store {', ['memory', 'compactionTo']),
     { file: 'dfs/src/messages', before: 'type MetaRequest =', after: `type MetaRequest = ${setReplicas}` },
     { file: 'dfs/src/meta/commands', before: 'type Command =', after: `type Command = ${setReplicas}` },
     // TypeScript cannot compare these types with themselves.

@@ -1,6 +1,6 @@
 // What years do to three real nodes of each store. Prints one JSON document for each part and store; exit code 8: a check has failed.
 //
-// full    The nodes have a small heap, and the store is filled until it refuses. Then a node gets a snapshot, a host is
+// full    The nodes have little memory, and the store is filled until it refuses. Then a node gets a snapshot, a host is
 //         replaced, and data is deleted.
 // steady  The data stays the same. Memory, disk and the time of a start are measured after one round of operations, clients
 //         and replaced hosts, and after `--rounds`. Logs and tables are made short, so that the first round fills them.
@@ -41,11 +41,13 @@ const growthMax = { memoryMiB: [0.1, 4], diskMiB: [0.1, 8], startCpuMs: [0.3, 30
 
 async function open(store: Store, settings: object, heapOf: (name: string) => number): Promise<Cluster> {
   const usage = new URL('support/usage.ts', import.meta.url).href;
+  // Messages and files lie outside the heap, so only a container keeps their stores small.
+  const container = (name: string): string => `data:text/javascript,process.constrainedMemory=()=>${(128 + heapOf(name)) * mebibyte}`;
   const cluster = new Cluster({
     role: store.role,
     port: Number(values.port),
     flags: (dir) => ['--config', join(dir, 'node.json')],
-    execArgv: (name) => [`--max-old-space-size=${heapOf(name)}`, '--expose-gc', '--import', usage],
+    execArgv: (name) => [`--max-old-space-size=${heapOf(name)}`, '--expose-gc', '--import', usage, '--import', container(name)],
   });
   process.stderr.write(`${store.group}: in ${cluster.dir}\n`);
   writeFileSync(join(cluster.dir, 'node.json'), JSON.stringify(settings));
