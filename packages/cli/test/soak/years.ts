@@ -42,12 +42,20 @@ const growthMax = { memoryMiB: [0.1, 4], diskMiB: [0.1, 8], startCpuMs: [0.3, 30
 async function open(store: Store, settings: object, heapOf: (name: string) => number): Promise<Cluster> {
   const usage = new URL('support/usage.ts', import.meta.url).href;
   // Messages and files lie outside the heap, so only a container keeps their stores small.
-  const container = (name: string): string => `data:text/javascript,process.constrainedMemory=()=>${(128 + heapOf(name)) * mebibyte}`;
+  const container = (name: string): string =>
+    `data:text/javascript,process.constrainedMemory=()=>${(128 + heapOf(name)) * mebibyte}`;
   const cluster = new Cluster({
     role: store.role,
     port: Number(values.port),
     flags: (dir) => ['--config', join(dir, 'node.json')],
-    execArgv: (name) => [`--max-old-space-size=${heapOf(name)}`, '--expose-gc', '--import', usage, '--import', container(name)],
+    execArgv: (name) => [
+      `--max-old-space-size=${heapOf(name)}`,
+      '--expose-gc',
+      '--import',
+      usage,
+      '--import',
+      container(name),
+    ],
   });
   process.stderr.write(`${store.group}: in ${cluster.dir}\n`);
   writeFileSync(join(cluster.dir, 'node.json'), JSON.stringify(settings));
