@@ -31,7 +31,7 @@ export const threadError = defineErrors({
   KV_THREAD_ENDED: {
     kind: 'failure',
     message: 'The thread of the store has ended: $problem.',
-    hint: 'Open the store again. Its data directory has all acknowledged writes.',
+    hint: 'Open the store again. Its data directory has all acknowledged writes, and may have the unanswered ones.',
   },
   KV_THREAD_OPTION: {
     kind: 'usage',

@@ -28,7 +28,8 @@ export function httpModule(url: string): Pick<typeof Https, 'Agent' | 'request'>
     const isPlain = typeof options === 'object' && options.agent === undefined && URL.canParse(String(target));
     if (!isPlain || !bypassesProxy(new URL(target).hostname)) return builtIn.request(target, options, onResponse);
     const { Agent, globalAgent } = builtIn;
-    const agent = directAgents.get(globalAgent) ?? new Agent({ ...globalAgent.options, proxyEnv: undefined });
+    const direct = { ...globalAgent.options, proxyEnv: undefined };
+    const agent = directAgents.get(globalAgent) ?? new Agent(direct);
     directAgents.set(globalAgent, agent);
     return builtIn.request(target, { ...options, agent }, onResponse);
   };
