@@ -28,6 +28,8 @@ const annotate = `{ readonly kind: 'annotate'; readonly name: any; readonly vers
 const newRequests = `${annotate} { readonly kind: 'browse'; readonly prefix: any; readonly limit: any } |`;
 const forgetServer = `{ readonly kind: 'forget-server'; readonly node: any } |`;
 const setReplicas = `{ readonly kind: 'set-replicas'; readonly replicas: any; readonly blobs: any } |`;
+const terms = `({ readonly type: 'terms' } & Readonly<Record<'view' | 'isAnswer' | 'memberSet' | 'memberList' | 'order' | 'sequencer' | 'settings', any>>) |`;
+const disagreement = `{ readonly type: 'disagreement'; readonly number: any; readonly peer: any; readonly difference: any } |`;
 const laterWarnings = "'certificate', 'replicas', 'other-group', 'unfounded', 'retiring'";
 const keepBlobs = `{ readonly kind: 'keep-blobs'; readonly reader: any; readonly blobs: any } |`;
 const newReplies = `{ readonly kind: 'browsed'; readonly versions: any; readonly prefixes: any; readonly more: any } |`;
@@ -133,6 +135,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   b3ef1ef: [
+    { file: 'ordering/src/effects', before: 'type Effect =', after: `type Effect = ${disagreement}` },
     ...values('chat/src/view', 'export interface ChatView {', roomEnds),
     ...values('chat/src/message-list', 'export declare class MessageList {', ['forgotten', 'textBytes', 'forget']),
     ...values('chat/src/message-list', 'export declare class MessagePage {', ['isFull', 'drop']),
@@ -433,6 +436,8 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   cd3d4ef: [
+    { file: 'ordering/src/messages', before: 'type Message =', after: `type Message = ${terms}` },
+    { file: 'ordering/src/state', before: 'type Effect =', after: `type Effect = ${disagreement}` },
     ...values('kv/src/store', 'export declare class Store {', ['memory', 'compactionTo']),
     { file: 'dfs/src/messages', before: 'type MetaRequest =', after: `type MetaRequest = ${setReplicas}` },
     { file: 'dfs/src/meta/commands', before: 'type Command =', after: `type Command = ${setReplicas}` },

@@ -17,6 +17,7 @@ import { within, type Stall, type Stalls } from '@grp/core/edge';
 import type { JoinResult, Swim } from './api.ts';
 import { swimError } from './errors.ts';
 
+/** What a `Joiner` needs. */
 export interface JoinerOptions {
   readonly swim: Pick<Swim, 'join' | 'members'>;
   /** The user's seeds. The node is ready when one of them, or one of `remembered`, has answered. */
