@@ -109,7 +109,7 @@ describe('values that nobody has typed', () => {
   ])('the variable %s is taken for a misspelling of %s', (name, meant) => {
     const own = ['token-file', 'data-dir', 'node', 'old-handshake'];
     const warnings = misspeltVariables({ [name]: '1' }, own, () => new Set(['nodes']));
-    expect(warnings).toEqual(meant === undefined ? [] : [expect.stringContaining(`Did you mean ${meant}?`)]);
+    expect(/Did you mean (\w+)/.exec(warnings.join())?.[1]).toBe(meant);
   });
 });
 

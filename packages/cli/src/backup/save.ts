@@ -9,6 +9,7 @@ import type { GrpCommand } from '../frame/base.ts';
 import { cliError } from '../frame/errors.ts';
 import { raftGroupsOf } from '../frame/route-command.ts';
 import { openBackupTarget, transfer } from '../frame/transfer.ts';
+import { isBuiltInRole } from '../roles/names.ts';
 import { beginRun, fileOfGroup, filesGroup, finishRun, prune, type SavedPart } from './directory.ts';
 
 /** The server gets this share of the timeout, so that it can report the reason of a timeout. */
@@ -58,10 +59,13 @@ export async function saveFiles(grp: GrpCommand, clients: readonly NodeClient[],
 
 /** The part of `/v1/cluster/nodes` that says what other nodes store. */
 interface ClusterNodes {
-  readonly nodes: readonly { readonly documents: { readonly 'node.status'?: NodeStatusDocument } }[];
+  readonly nodes: readonly {
+    readonly name: string;
+    readonly documents: { readonly 'node.status'?: NodeStatusDocument };
+  }[];
 }
 
-/** The nodes that answer, and the statuses of all nodes that they know. @throws GrpError if none answers */
+/** The nodes that answer, the statuses of all nodes that they know, and the names of those without one. @throws GrpError if none answers */
 async function survey(clients: readonly NodeClient[]) {
   const ask = async (client: NodeClient) => {
     const status = await client.get<NodeStatusDocument>('/v1/node/status');
@@ -69,13 +73,34 @@ async function survey(clients: readonly NodeClient[]) {
       if (cause instanceof GrpError && cause.kind === 'not-found') return undefined; // a node without the console
       throw cause;
     });
-    return { client, status, others: cluster?.nodes.flatMap(({ documents }) => documents['node.status'] ?? []) ?? [] };
+    return { client, status, others: cluster?.nodes ?? [] };
   };
   const asked = await Promise.allSettled(clients.map(ask));
   const nodes = asked.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
   if (nodes.length === 0) throw (asked[0] as PromiseRejectedResult).reason;
-  const all = nodes.flatMap(({ status, others }) => [status, ...others]);
-  return { nodes, known: [...new Map(all.map((status) => [status.name, status])).values()] };
+  const others = nodes.flatMap((node) => node.others);
+  const all = [
+    ...others.flatMap(({ documents }) => documents['node.status'] ?? []),
+    ...nodes.map(({ status }) => status),
+  ];
+  const known = new Map(all.map((status) => [status.name, status]));
+  const silent = new Set(others.flatMap(({ name }) => (known.has(name) ? [] : name)));
+  return { nodes, known: [...known.values()], silent: [...silent] };
+}
+
+/** The data that a backup cannot have, or of which it cannot know, for people. */
+function leftOutOf(known: readonly NodeStatusDocument[], silent: readonly string[]): readonly string[] {
+  const trackers = known.flatMap(({ name, roles }) => (roles.includes('tracker') ? name : []));
+  const unlisted = known.flatMap(({ roles, raftGroups }) =>
+    raftGroups ? [] : roles.filter((role) => !isBuiltInRole(role)),
+  );
+  return [
+    ...(trackers.length === 0 ? [] : [`the tracker: copy "tracker" from the data directory of ${trackers.join(', ')}`]),
+    ...[...new Set(unlisted)].map(
+      (role) => `the role ${role} of an older release: use "grp raft backup --group ${role}"`,
+    ),
+    ...(silent.length === 0 ? [] : [`any role that runs only on nodes that do not respond: ${silent.join(', ')}`]),
+  ].map((text) => sanitizeText(text));
 }
 
 /** Any server of a group has its whole state, so the next one is asked if one cannot give it. */
@@ -104,21 +129,20 @@ interface ClusterBackup {
  * @throws GrpError BACKUP_NOTHING, and the error of a group that cannot be saved; the directory is unchanged then
  */
 export async function saveCluster(grp: GrpCommand, { clients, dir, timeoutMs, onPart }: ClusterBackup) {
-  const { nodes, known } = await survey(clients);
+  const { nodes, known, silent } = await survey(clients);
   const holders = (group: string) => nodes.filter(({ status }) => raftGroupsOf(status).includes(group));
-  const namesOf = (has: (status: NodeStatusDocument) => boolean): string =>
-    sanitizeText(known.flatMap((status) => (has(status) ? status.name : [])).join(', '));
+  const namesOf = (group: string): string =>
+    sanitizeText(known.flatMap((status) => (raftGroupsOf(status).includes(group) ? status.name : [])).join(', '));
   // The files come last, so that the backup has each file that a saved message or key refers to.
   const groups = [...new Set(known.flatMap(raftGroupsOf))].toSorted(
     (a, b) => Number(a === filesGroup) - Number(b === filesGroup),
   );
   const missing = groups
     .filter((group) => holders(group).length === 0)
-    .map((group) => `the group ${group}: add one of ${namesOf((one) => raftGroupsOf(one).includes(group))} to --node`);
-  const trackers = namesOf(({ roles }) => roles.includes('tracker'));
-  const leftOut = trackers === '' ? [] : [`the tracker: copy "tracker" from the data directory of ${trackers}`];
+    .map((group) => `the group ${group}: add one of ${namesOf(group)} to --node`);
+  const leftOut = leftOutOf(known, silent);
   if (missing.length === groups.length) {
-    const others = [...missing, ...leftOut].map((text) => `For ${text}.`).join(' ');
+    const others = [...missing, ...leftOut].map((text) => `Left out ${text}.`).join(' ');
     throw cliError('BACKUP_NOTHING', { context: { url: nodes[0]?.client.url ?? '' }, hint: others || undefined });
   }
   const at = new Date().toISOString();
