@@ -1,6 +1,14 @@
-import { defined, nodeOfServer } from '@grp/core';
+import { defined } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
-import { bestInformed, type ServerReport } from '@grp/core/judgement';
+import {
+  currentNodeOf,
+  firstNodeOf,
+  bestInformed,
+  type NodeName,
+  type ServerId,
+  type ServerOnNode,
+  type ServerReport,
+} from '@grp/core/judgement';
 import { number, record, records, text, texts, type Json } from './read.ts';
 
 /** The status in swim. Without swim, a node that does not answer is down. */
@@ -26,16 +34,18 @@ export interface Replication {
 /** How a node takes part in one raft group. */
 export interface RaftServer {
   readonly group: string;
-  readonly node: string;
+  readonly node: NodeName;
   /** A node whose disk was emptied runs a server with another id, which is no voter yet. */
-  readonly id: string;
+  readonly id: ServerId;
   readonly role: string;
   readonly term: number;
-  readonly leader: string | undefined;
+  readonly leader: NodeName | undefined;
+  /** The servers that it knows on another node than their first one. */
+  readonly moved?: readonly ServerOnNode[];
   readonly commit: number;
   /** The last entry that it has both stored and applied. */
   readonly position?: Position | undefined;
-  readonly voters: readonly string[];
+  readonly voters: readonly ServerId[];
   /** What the judgement needs of this. */
   readonly facts?: Omit<ServerReport, 'node' | 'ageMs'>;
 }
@@ -44,8 +54,8 @@ export interface RaftGroup {
   readonly name: string;
   /** The newest term that any node reports, and its leader. */
   readonly term: number;
-  readonly leader: string | undefined;
-  readonly voters: readonly string[];
+  readonly leader: NodeName | undefined;
+  readonly voters: readonly ServerId[];
   readonly servers: readonly RaftServer[];
 }
 
@@ -242,7 +252,9 @@ export function clusterModel(document: unknown, now: number): ClusterModel {
 /** When each server of a raft group has last answered the node that was asked. */
 function answersOfServers(self: Json | undefined): ReadonlyMap<string, number> {
   const servers = logsOf(self).flatMap((group) => records(documentOf(self, `raft.status ${group}`)['servers']));
-  const times = servers.map((one) => [nodeOfServer(text(one['id'])), Date.parse(text(one['answeredAt']))] as const);
+  const times = servers.map(
+    (one) => [currentNodeOf(text(one['id']), movedIn([one])), Date.parse(text(one['answeredAt']))] as const,
+  );
   return new Map(times.filter(([, at]) => !Number.isNaN(at)).toSorted(([, a], [, b]) => a - b));
 }
 
@@ -428,10 +440,22 @@ function groupOf(node: Json): GroupPart | undefined {
   };
 }
 
+/** Reads the servers of `grp.raft.status/1`. Releases up to 0.2.0 do not send their nodes. */
+function movedIn(servers: readonly Json[]): readonly ServerOnNode[] {
+  const all = servers.map((one) => ({ id: text(one['id']), node: text(one['node']) }));
+  return all.filter(({ id, node }) => node !== '' && node !== firstNodeOf(id));
+}
+
+/** The node that runs a server of the group, or has run it last. */
+export function nodeIn({ servers }: Pick<RaftGroup, 'servers'>, id: ServerId): NodeName {
+  return currentNodeOf(id, [...servers, ...servers.flatMap(({ moved = [] }) => moved)]);
+}
+
 function raftOf(node: Json, name: string): readonly RaftServer[] {
   return logsOf(node).flatMap((group) => {
     const status = documentOf(node, `raft.status ${group}`);
     if (typeof status['term'] !== 'number') return [];
+    const moved = movedIn(records(status['servers']));
     return [
       {
         group: text(status['group'], group),
@@ -439,7 +463,8 @@ function raftOf(node: Json, name: string): readonly RaftServer[] {
         id: text(status['id'], name),
         role: text(status['role'], '?'),
         term: number(status['term']),
-        leader: nodeOfServer(text(status['leader'])) || undefined,
+        leader: currentNodeOf(text(status['leader']), moved) || undefined,
+        moved,
         commit: number(status['commitIndex']),
         position: {
           era: String(status['term']),

@@ -1,8 +1,7 @@
 // What the documents of all nodes say about each raft group, in the form that the judgement takes.
-import { nodeOfServer } from '@grp/core';
 import type { GroupReports, ServerReport } from '@grp/core/judgement';
 import type { DiskContents } from '@grp/host/internal';
-import { isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import { nodeIn, isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
 import type { ClusterNode } from './cluster.ts';
 import { record, records, text, texts } from './read.ts';
 
@@ -54,12 +53,14 @@ export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, n
     const state = Object.hasOwn(states, code) ? states[code] : isAwaited ? 'empty' : isAbsent ? 'absent' : undefined;
     if (state !== undefined) return [{ ...common, id: null, state }];
     // Only the membership says that it runs. So its vote counts, but no stop relies on it.
-    const id = group?.voters.find((voter) => nodeOfServer(voter) === row.name);
+    const id = group?.voters.find((voter) => nodeIn(group, voter) === row.name);
     if (id === undefined) return [];
     return [{ ...common, id, state: 'member', leader: group?.leader === row.name ? id : undefined }];
   };
   const awayNodes = rows.flatMap((row) => (!isThere(row) && row.roles.includes(role) ? row.name : []));
-  return { name, reports: rows.filter(isThere).flatMap(reportOf), hasContentElsewhere: role === 'dfs', awayNodes };
+  const moved = group?.servers.flatMap((server) => server.moved ?? []) ?? [];
+  const reports = rows.filter(isThere).flatMap(reportOf);
+  return { name, reports, hasContentElsewhere: role === 'dfs', awayNodes, ...(moved.length > 0 && { moved }) };
 }
 
 /** The facts about all groups of the cluster, also about those whose servers cannot tell their status. */

@@ -1,4 +1,4 @@
-import { listText, nodeOfServer, plural } from '@grp/core';
+import { listText, plural } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import type { Weakness } from '@grp/core/judgement';
 import type { NotReadyCode, warningCodes } from '@grp/host/api';
@@ -13,6 +13,7 @@ import {
   type Advice,
 } from './advice.ts';
 import {
+  nodeIn,
   isThere,
   isUnheard,
   isUnseen,
@@ -288,7 +289,10 @@ function voterFindings(model: ClusterModel): readonly Finding[] {
 /** @param needed so many of the missing voters must return */
 function majorityAdvice(rows: Rows, group: RaftGroup, missing: readonly Weakness[], needed: number): Advice {
   if (needed <= 0) {
-    const { commands = [] } = networkAdvice(rows, group.voters.map(nodeOfServer));
+    const { commands = [] } = networkAdvice(
+      rows,
+      group.voters.map((id) => nodeIn(group, id)),
+    );
     return { todo: 'A majority runs, but elects no leader. Check the network between the servers:', commands };
   }
   const withCause = (...causes: readonly Weakness['cause'][]): Rows =>

@@ -1,4 +1,5 @@
-import { listText, nodeOfServer, plural } from '@grp/core';
+import { listText, plural } from '@grp/core';
+import { firstNodeOf } from '@grp/core/judgement';
 import { groupBy } from '@grp/core/compat';
 import type { ClusterModel } from './cluster-state.ts';
 import {
@@ -333,7 +334,7 @@ function factOf(by: string, event: Json, at: number): Fact | undefined {
     }
     case 'raft': {
       if (type !== 'role') return undefined;
-      const leader = nodeOfServer(text(event['leader']));
+      const leader = leaderIn(event);
       const group = text(event['group'], 'raft');
       return { kind: 'role', at, by, group, term: number(event['term']), leader: leader === '' ? undefined : leader };
     }
@@ -543,7 +544,7 @@ export function eventLines(events: readonly Json[]): readonly EventLine[] {
       line(`${text(record(event['member'])['name'], text(event['name']))} ${words}`, tone);
     } else if (noun === 'gms' && type === 'excluded') line('The group has excluded this node', 'bad');
     else if (noun === 'raft' && type === 'role') {
-      const [group, leader] = [text(event['group'], 'raft'), nodeOfServer(text(event['leader']))];
+      const [group, leader] = [text(event['group'], 'raft'), leaderIn(event)];
       if (leader === '' || leaders.get(group) === leader) continue;
       leaders.set(group, leader);
       line(`${leader} leads ${logName(group)}`);
@@ -559,4 +560,9 @@ export function eventLines(events: readonly Json[]): readonly EventLine[] {
     }
   }
   return lines.toReversed();
+}
+
+/** The node that an event names as leader; empty: none. Releases up to 0.2.0 send only the id of its server. */
+function leaderIn(event: Json): string {
+  return text(event['leaderNode'], firstNodeOf(text(event['leader'])));
 }

@@ -3,7 +3,6 @@ import type { Agent, ClientRequest, IncomingMessage } from 'node:http';
 import {
   defined,
   formatAddress,
-  nodeOfServer,
   parseAddress,
   parseRecord,
   tryParseAddress,
@@ -33,26 +32,25 @@ export function peerOfMember({ name, address, tags }: Pick<ClusterMember, 'name'
 
 /** The same for a server of a raft group, for nodes without swim: the port that it has told, otherwise the usual one. */
 export function peerOfServer({
-  id,
+  node,
   peer,
   http,
-}: Pick<ServerAddresses, 'id' | 'peer' | 'http'>): PeerAddress | undefined {
+}: Pick<ServerAddresses, 'node' | 'peer' | 'http'>): PeerAddress | undefined {
   const own = tryParseAddress(peer);
   const port = tryParseAddress(http ?? '')?.port;
   if (own === undefined) return undefined;
   return {
-    name: nodeOfServer(id),
+    name: node,
     host: own.host,
     port: port ?? own.port - raftPort.offset + httpOffset,
     address: peer as Address,
   };
 }
 
-/** The other servers of a group, by the names of their nodes. A server keeps its id if its disk moves to another node. */
+/** The other servers of a group, by the names of their nodes. */
 export function peersOfGroup(group: HostedGroup): readonly PeerAddress[] {
   return group.servers().flatMap((server) => {
-    const peer = server.id === group.raft.status().id ? undefined : peerOfServer(server);
-    return peer === undefined ? [] : { ...peer, name: group.manager.peer(server.id)?.facts.node ?? peer.name };
+    return server.id === group.raft.status().id ? [] : (peerOfServer(server) ?? []);
   });
 }
 

@@ -1,5 +1,4 @@
-import { nodeOfServer } from '@grp/core';
-import { isThere, isUnseen, type NodeRow, type RaftGroup } from './cluster-state.ts';
+import { nodeIn, isThere, isUnseen, type NodeRow, type RaftGroup } from './cluster-state.ts';
 
 /** How a node takes part in a service. */
 export interface Seat {
@@ -19,7 +18,7 @@ export function seatsOfLog(rows: Rows, group: RaftGroup, missing: readonly strin
   const { leader, voters, servers } = group;
   const learners = servers.filter(({ id }) => !voters.includes(id));
   return [...voters, ...learners.map(({ id }) => id)].map((id) => {
-    const node = nodeOfServer(id);
+    const node = nodeIn(group, id);
     const row = rows.find(({ name }) => name === node);
     const own = servers.find((server) => server.id === id);
     const part = !voters.includes(id) ? 'learner' : node === leader && !missing.includes(id) ? 'leader' : 'voter';

@@ -1,7 +1,7 @@
 // The services of a cluster: who leads each, and how many more of its servers may fail.
-import { nodeOfServer, plural } from '@grp/core';
+import { plural } from '@grp/core';
 import { judgeGroup, type GroupJudgement } from '@grp/core/judgement';
-import { isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import { nodeIn, isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
 import { putSpare, readSpare, underReplicatedIn } from './file-health.ts';
 import { logName, reportsOn } from './group-reports.ts';
 import { number } from './read.ts';
@@ -29,7 +29,7 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     const { missing: weak, tolerance } = judgementOf(model, name);
     const leading = rows.find((row) => row.name === leader);
     const lagging = rows.filter(
-      (row) => voters.map(nodeOfServer).includes(row.name) && isLagging(row, name, leading),
+      (row) => voters.some((id) => nodeIn(group, id) === row.name) && isLagging(row, name, leading),
     ).length;
     // A negative number means a lost majority. Laggards and lost files have their own findings.
     const fileSpare = name === 'dfs-meta' ? Math.min(putSpare(model), readSpare(model)) : Infinity;

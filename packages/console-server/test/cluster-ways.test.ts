@@ -55,9 +55,9 @@ test('an older release that cannot send its documents together is asked for each
 
 test('a server whose disk has moved is asked under the name of its new node', () => {
   const group = {
-    servers: () => ['n1', 'n2', 'n3'].map((id, index) => ({ id, peer: `10.0.0.${index + 1}:7950`, http: null })),
+    servers: () =>
+      [1, 2, 4].map((host, index) => ({ id: `n${index + 1}`, node: `n${host}`, peer: `10.0.0.${host}:7950` })),
     raft: { status: () => ({ id: 'n1' }) },
-    manager: { peer: (id: string) => (id === 'n3' ? { facts: { node: 'n4' } } : undefined) },
   };
   expect(peersOfGroup(group as unknown as HostedGroup).map(({ name }) => name)).toEqual(['n2', 'n4']);
 });

@@ -294,7 +294,7 @@ test('HTTP is seven above the base port, unless a member announces another one',
     (tags) => peerOfMember(member('bob', { tags })).port,
   );
   expect(places).toEqual([7_953, 9_000, 7_953, 7_953]);
-  const server = { id: 'bob.0123abcd', peer: '127.0.0.1:7950', http: null };
+  const server = { node: 'bob', peer: '127.0.0.1:7950', http: null };
   expect(peerOfServer(server)).toEqual({ name: 'bob', host: '127.0.0.1', port: 7_953, address });
   expect(peerOfServer({ ...server, http: '127.0.0.1:9000' })?.port).toBe(9_000);
   expect(peerOfServer({ ...server, peer: 'nonsense' })).toBeUndefined();

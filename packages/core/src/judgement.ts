@@ -1,20 +1,23 @@
 // The one judgement of a replicated group: from the facts of its servers to what operators are told. Commands, the console
 // and the metrics show its result, and the simulator checks it. For other packages of grp: these names can change.
 import { listText } from './errors.ts';
-import { nodeOfServer } from './server-id.ts';
+import { currentNodeOf, type NodeName, type ServerId, type ServerOnNode } from './server-id.ts';
+
+export { currentNodeOf, firstNodeOf } from './server-id.ts';
+export type { FirstNodeName, NodeName, ServerId, ServerOnNode } from './server-id.ts';
 
 /** The servers of a group, by their ids. `outgoing` has the former voters while the voters change. */
 export interface GroupServers {
-  readonly voters: readonly string[];
-  readonly outgoing: readonly string[];
-  readonly learners: readonly string[];
+  readonly voters: readonly ServerId[];
+  readonly outgoing: readonly ServerId[];
+  readonly learners: readonly ServerId[];
 }
 
 /** What one node has said about its part in a group. An older release leaves out the facts that it does not know. */
 export interface ServerReport {
-  readonly node: string;
+  readonly node: NodeName;
   /** Null: it runs no server of the group. */
-  readonly id: string | null;
+  readonly id: ServerId | null;
   /** The time since it has said this; `Infinity`: it has been silent since. */
   readonly ageMs: number;
   /**
@@ -24,7 +27,7 @@ export interface ServerReport {
    */
   readonly state: 'member' | 'starting' | 'empty' | 'absent' | 'apart' | 'foreign';
   /** The id of the leader that it follows or is. */
-  readonly leader?: string | undefined;
+  readonly leader?: ServerId | undefined;
   readonly term?: number | undefined;
   /** The servers according to its log. */
   readonly servers?: GroupServers | undefined;
@@ -52,7 +55,9 @@ export interface GroupReports {
   /** The log only describes files, so these facts do not say whether a node has a needed copy. */
   readonly hasContentElsewhere?: boolean;
   /** The nodes that do not run, and had the role according to the membership. */
-  readonly awayNodes?: readonly string[];
+  readonly awayNodes?: readonly NodeName[];
+  /** Servers that last ran on another node than their first one, and may have no report. */
+  readonly moved?: readonly ServerOnNode[];
 }
 
 /** What an operator can do. No action deletes data. */
@@ -109,8 +114,8 @@ const causes = {
 
 /** A server on which the group cannot rely. */
 export interface Weakness {
-  readonly id: string;
-  readonly node: string;
+  readonly id: ServerId;
+  readonly node: NodeName;
   readonly cause: keyof typeof causes;
 }
 
@@ -149,24 +154,27 @@ interface Situation extends Pick<GroupJudgement, 'name' | 'servers' | 'weaknesse
   readonly reports: readonly ServerReport[];
   /** Without those of silent nodes. */
   readonly fresh: readonly ServerReport[];
+  readonly nodeOf: (id: ServerId) => NodeName;
 }
 
 /** Judges a group. It says yes only for a reason: what it does not know counts against a stop. */
-export function judgeGroup({ name, reports }: GroupReports): GroupJudgement {
+export function judgeGroup({ name, reports, moved = [] }: GroupReports): GroupJudgement {
   const fresh = reports.filter(({ ageMs }) => ageMs <= reportAgeMaxMs);
+  const known = [...fresh, ...reports, ...moved];
+  const nodeOf = (id: ServerId): NodeName => currentNodeOf(id, known);
   const informed = bestInformed(fresh);
   const servers = informed?.servers ?? noServers;
   const { voters, outgoing, learners } = servers;
   const weaknesses = [...new Set([...voters, ...outgoing, ...learners])].flatMap((id) => {
-    const cause = causeOf(fresh, id);
-    return cause === undefined ? [] : [{ id, node: nodeOfServer(id), cause }];
+    const cause = causeOf(fresh, id, nodeOf(id));
+    return cause === undefined ? [] : [{ id, node: nodeOf(id), cause }];
   });
   const missing = weaknesses.filter((one) => isMissing(one) && [...voters, ...outgoing].includes(one.id));
   const spareOf = (ids: readonly string[]): number =>
     ids.filter((id) => !missing.some((one) => one.id === id)).length - majorityOf(ids.length);
   const tolerance = Math.min(spareOf(voters), outgoing.length === 0 ? Infinity : spareOf(outgoing));
   const doubt = doubtOf(fresh, informed, { missing, tolerance });
-  const situation = { name, reports, fresh, servers, weaknesses, tolerance, doubt };
+  const situation = { name, reports, fresh, nodeOf, servers, weaknesses, tolerance, doubt };
   return {
     name,
     servers,
@@ -201,9 +209,9 @@ export function bestInformed(fresh: readonly ServerReport[]): ServerReport | und
     )[0];
 }
 
-function causeOf(fresh: readonly ServerReport[], id: string): Weakness['cause'] | undefined {
+function causeOf(fresh: readonly ServerReport[], id: ServerId, home: NodeName): Weakness['cause'] | undefined {
   const own = fresh.find((report) => report.id === id);
-  const { state } = own ?? fresh.find(({ node }) => node === nodeOfServer(id)) ?? { state: 'silent' as const };
+  const { state } = own ?? fresh.find(({ node }) => node === home) ?? { state: 'silent' as const };
   if (state !== 'member' && state !== 'empty') return state;
   if (own === undefined) return 'replaced';
   if (own.isFull === true) return 'full';
@@ -259,7 +267,7 @@ function obstacleTo(situation: Situation, node: string): StopObstacle | undefine
   }
   // An old server may be left from a disk that the node has lost.
   const own = [...servers.voters, ...servers.outgoing, ...servers.learners].filter(
-    (id) => id === said?.id || nodeOfServer(id) === node,
+    (id) => id === said?.id || situation.nodeOf(id) === node,
   );
   const meant = own.find((id) => id === said?.id);
   if (meant === undefined && said?.state === 'starting')

@@ -111,3 +111,16 @@ test.each([
   const { tolerance, doubt } = judgeGroup({ name: 'kv', reports });
   expect([tolerance, doubt?.reason]).toEqual([-1, 'it has no leader: d does not run and e does not run']);
 });
+
+test.each([
+  ['its own report', { reports: [{ node: 'new', id: 'c', ageMs: Infinity, state: 'member' }] }],
+  ['another server', { reports: [], moved: [{ node: 'new', id: 'c' }] }],
+] as const)('a silent server whose directory has moved is missed on its new node, by %s', (_, known) => {
+  const servers = { voters: ['a', 'b', 'c'], outgoing: [], learners: [] };
+  const usual = { state: 'member', ageMs: 0, isCaughtUp: true, leader: 'a', servers } as const;
+  const running = ['a', 'b'].map((id): ServerReport => ({ ...usual, id, node: id }));
+  // The old name now belongs to a host with an empty disk.
+  const reused = { node: 'c', id: null, ageMs: 0, state: 'empty' } as const;
+  const { missing } = judgeGroup({ name: 'kv', ...known, reports: [...running, reused, ...known.reports] });
+  expect(missing).toEqual([{ id: 'c', node: 'new', cause: 'silent' }]);
+});

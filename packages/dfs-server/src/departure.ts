@@ -1,5 +1,5 @@
 // What the role dfs says about a node that is to stop, lose its disk or retire. The master of the store decides.
-import { nodeOfServer, plural, sanitizeText } from '@grp/core';
+import { plural, sanitizeText } from '@grp/core';
 import type { DfsMeta } from '@grp/dfs';
 import type { DfsClient } from '@grp/dfs/node';
 import type { Departure, Intent } from '@grp/dfs/protocol';
@@ -59,10 +59,10 @@ const replacedMax = 100;
 
 /**
  * Forgets the replaced file servers that are too many, the oldest first. One that returns joins again with its copies.
- * @param members the ids of the servers of the metadata's group. Their records show that they must not begin with an empty log
+ * @param members the nodes of the servers of the metadata's group. Their records show that they must not begin with an empty log
  */
 export async function forgetReplaced(client: Client, meta: DfsMeta, members: readonly string[]): Promise<void> {
-  const nodes = new Set(members.map(nodeOfServer));
+  const nodes = new Set(members);
   const replaced = [...meta.state.servers.values()].filter(({ id, up }) => !up && !nodes.has(id));
   for (const { id } of replaced.toSorted((a, b) => a.incarnation - b.incarnation).slice(0, -replacedMax))
     // The leader refuses while a server has an older release. The next node that joins tries again.

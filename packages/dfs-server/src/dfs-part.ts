@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { defined, formatAddress, nodeOfServer, parseAddress, sleep, type Address, type Streams } from '@grp/core';
+import { defined, formatAddress, parseAddress, sleep, type Address, type Streams } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
 import {
   createMetaService,
@@ -251,8 +251,11 @@ export class DfsPart {
     }
     this.#context.noteReady();
     if (this.#stopping.signal.aborted || !this.group.serving) return;
-    const { voters, outgoing, learners } = this.group.raft.status().configuration;
-    await forgetReplaced(this.client, this.meta, [...voters, ...outgoing, ...learners]);
+    await forgetReplaced(
+      this.client,
+      this.meta,
+      this.group.servers().map(({ node }) => node),
+    );
   }
 
   /** The log may have to wait for other nodes. The role starts without it, and is not ready until then. */
@@ -434,7 +437,7 @@ export class DfsPart {
     if (leader === undefined) return undefined;
     if (leader === id) return this.#context.network.self;
     // A data directory keeps its server id when it starts under another name.
-    const node = this.peers.servers().find((server) => server.id === leader)?.name ?? nodeOfServer(leader);
+    const node = this.peers.servers().find((server) => server.id === leader)?.name ?? this.group.manager.nodeOf(leader);
     return this.peers.address(node, 'dfs') ?? this.meta.state.servers.get(node)?.address;
   }
 

@@ -1,7 +1,7 @@
 // Where a node listens: from its options, from the cluster file, or by default.
 import { readFile } from 'node:fs/promises';
 import { createServer as createTcpServer } from 'node:net';
-import { decodeText, formatAddress, invariant, parseAddress, tryParseAddress, type HostPort } from '@grp/core';
+import { decodeText, formatAddress, invariant, parseAddress, type HostPort } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
 import { isLoopback } from '@grp/transport-udp/internal';
 import { unreadable } from './data-dir.ts';
@@ -93,20 +93,6 @@ export function roleAddresses(
   };
 }
 
-/**
- * The port at which others reach a port of a role, or of `http`. With `advertise: HOST:PORT`, all ports at their usual
- * distance from the base port move with it. A port with a number of its own does not.
- */
-export function advertisedPort(
-  { given, base, ports }: Pick<ResolvedOptions, 'given' | 'base' | 'ports'>,
-  role: string,
-  port: number,
-): number {
-  const advertised = tryParseAddress(given.advertise ?? '')?.port ?? 0;
-  const offset = role === 'http' ? httpOffset : ports.get(role)?.offset;
-  return advertised !== 0 && base.port !== 0 && port - base.port === offset ? advertised + offset : port;
-}
-
 /** The ports that other hosts can reach without encryption, with a hint; undefined if there are none. */
 export function unprotectedPorts(
   { keyring, tls, hostOf, ports }: Pick<ResolvedOptions, 'keyring' | 'tls' | 'hostOf' | 'ports'>,
@@ -125,3 +111,5 @@ export function unprotectedPorts(
     hint: `Anybody on the network can read and change this traffic: give ${flags.join(', and ')}.`,
   };
 }
+
+export { advertisedPort } from './ports.ts';

@@ -1,4 +1,4 @@
-import type { Aead, Clock, Random } from '@grp/core';
+import { tryParseAddress, type Aead, type Clock, type HostPort, type Random } from '@grp/core';
 import type { FaultOptions, Faults, Network, NetworkOptions, SeedsResult } from '@grp/transport-udp';
 
 /** The port of a role. */
@@ -26,6 +26,23 @@ export const httpOffset = 7;
 
 /** All replicated roles of a node share this port. */
 export const raftPort: RolePort = { offset: 4, protectedBy: 'key', answersStatus: true };
+
+/** The options of a node that decide its ports. */
+interface PortOptions {
+  readonly given: { readonly advertise?: string | undefined };
+  readonly base: HostPort;
+  readonly ports: ReadonlyMap<string, RolePort>;
+}
+
+/**
+ * The port at which others reach a port of a role, or of `http`. With `advertise: HOST:PORT`, all ports at their usual
+ * distance from the base port move with it. A port with a number of its own does not.
+ */
+export function advertisedPort({ given, base, ports }: PortOptions, role: string, port: number): number {
+  const advertised = tryParseAddress(given.advertise ?? '')?.port ?? 0;
+  const offset = role === 'http' ? httpOffset : ports.get(role)?.offset;
+  return advertised !== 0 && base.port !== 0 && port - base.port === offset ? advertised + offset : port;
+}
 
 /** Reads a port from the tag `ports` of a member, such as `http:7953,raft:7950`; undefined if it is missing or invalid. */
 export function portOfRole(tag: string | undefined, role: string): number | undefined {

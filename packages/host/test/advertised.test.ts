@@ -5,7 +5,7 @@ import type { Address } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { describe, expect, test } from 'vitest';
-import { advertisedPort } from '../src/addresses.ts';
+import { advertisedPort } from '../src/ports.ts';
 import type { DataDir } from '../src/data-dir.ts';
 import type { ResolvedOptions } from '../src/options.ts';
 import { checkBind, namedPeers, openAddressKeeper, warnOfAdvertised } from '../src/own-address.ts';

@@ -1,4 +1,4 @@
-import { formatAddress, nodeOfServer, tryParseAddress } from '@grp/core';
+import { formatAddress, tryParseAddress } from '@grp/core';
 import type { RoleContext } from '@grp/host';
 import { raftBackup, type HostedGroup, type ServerAddresses } from '@grp/host/raft';
 import { EtcdServer, type EtcdCluster, type KvService } from '@grp/kv';
@@ -56,8 +56,8 @@ function etcdCluster(group: HostedGroup): EtcdCluster {
       return { id, term, leader, lastIndex, appliedIndex, isLearner: !configuration.voters.includes(id) };
     },
     members: () =>
-      group.servers().map(({ id, peer, voter, leader, ...server }) => {
-        return { id, name: nodeOfServer(id), peer, client: etcdAddress(server), isLearner: !voter, isLeader: leader };
+      group.servers().map(({ id, node, peer, voter, leader, ...server }) => {
+        return { id, name: node, peer, client: etcdAddress(server), isLearner: !voter, isLeader: leader };
       }),
     transferLeadership: (id) => group.raft.transfer(id),
     async compactLog() {

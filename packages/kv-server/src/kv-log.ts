@@ -1,4 +1,4 @@
-import { nodeOfServer, silentLogger, type Clock, type Random, type Streams } from '@grp/core';
+import type { Clock, Random, Streams } from '@grp/core';
 import type { Membership } from '@grp/host';
 import { Forwarding, replicatedLog, type GroupLevel, type HostedGroup } from '@grp/host/raft';
 import type { KvMember, ReplicatedLog } from '@grp/kv';
@@ -101,12 +101,11 @@ function membersOf({
   membership,
   clock,
 }: Pick<KvLogOptions, 'group' | 'membership' | 'clock'>): readonly KvMember[] {
-  return group.servers().map(({ id, peer, http, leader, answeredAt }) => {
-    const name = nodeOfServer(id);
+  return group.servers().map(({ node: name, peer, http, leader, answeredAt }) => {
     const member = membership?.members().find((one) => one.name === name);
     const hasAnswered = answeredAt !== null && clock.wallMs() - Date.parse(answeredAt) < answerMs;
     const isThere = membership === undefined ? hasAnswered : member?.status === 'alive' || member?.status === 'suspect';
-    const alive = id === group.nodeName || isThere;
+    const alive = name === group.nodeName || isThere;
     return { name, address: member?.address ?? peer, http: http ?? undefined, alive, leader };
   });
 }

@@ -1,4 +1,3 @@
-import { nodeOfServer } from '@grp/core';
 import type { Registry, RoleContext, RunningRole } from '@grp/host';
 import { nodeError } from '@grp/host/api';
 import { encrypted, type OfflineState } from '@grp/host/internal';
@@ -29,7 +28,7 @@ function leaseTarget(
   { keyring, handshakes: { oldHandshake } }: RoleContext['options'],
 ): LeaseTarget | undefined {
   const servers = group.servers();
-  const others = servers.filter(({ id }) => nodeOfServer(id) !== group.nodeName);
+  const others = servers.filter(({ node }) => node !== group.nodeName);
   const voterCount = servers.filter(({ voter }) => voter).length;
   if (voterCount > 0 && others.filter(({ voter }) => voter).length <= voterCount / 2) return undefined;
   return {

@@ -21,7 +21,7 @@ test
       'no role',
       'fail',
       'verdict',
-      { report: (one) => (one.state === 'absent' ? { ...one, id: one.node, state: 'member' } : one) },
+      { report: (one) => (one.state === 'absent' ? { ...one, id: one.node as string, state: 'member' } : one) },
     ],
     [
       'the advice is to wait',

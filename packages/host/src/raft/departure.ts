@@ -1,7 +1,7 @@
 // What happens before and after a node goes: whether it may, the handover of its votes and data, and forgetting it.
-import { nodeOfServer, systemClock } from '@grp/core';
+import { systemClock } from '@grp/core';
 import type { Report } from '@grp/core/edge';
-import { stopVerdict, type StopObstacle, type StopVerdict } from '@grp/core/judgement';
+import { currentNodeOf, stopVerdict, type StopObstacle, type StopVerdict } from '@grp/core/judgement';
 import { asDocument } from '../api/documents.ts';
 import type { DiskContents } from '../disk-contents.ts';
 import { nodeError } from '../errors.ts';
@@ -136,7 +136,7 @@ export class Departure {
 
   #requireKnown(name: string, seen: Survey): void {
     const named = groupsOf(seen).flatMap(({ servers, reports }) => [
-      ...[...servers.voters, ...servers.learners].map(nodeOfServer),
+      ...[...servers.voters, ...servers.learners].map((id) => currentNodeOf(id, reports)),
       // A seed that has been silent since it left the group is no node of the cluster.
       ...reports.flatMap(({ node, ageMs, state }) => (ageMs === Infinity && state !== 'foreign' ? [] : node)),
     ]);

@@ -1,5 +1,5 @@
 // Removes a dead node from the groups of a cluster. A node that lacks a group asks one of its servers.
-import { causeText, GrpError, nodeOfServer, systemClock, type Address, type Clock, type Streams } from '@grp/core';
+import { causeText, GrpError, systemClock, type Address, type Clock, type Streams } from '@grp/core';
 import { reportAgeMaxMs } from '@grp/core/judgement';
 import { PeerRequests, wasConnected } from '@grp/raft/protocol';
 import { addressesOfRole, livingMembers } from '../membership.ts';
@@ -92,8 +92,6 @@ async function forgetElsewhere(parts: ForgettingParts, group: JudgedGroup, node:
 function addressOf({ membership, groups }: Witnesses, node: string): string | undefined {
   const servers = groups().flatMap((group) => group.servers());
   return (
-    addressesOfRole(membership, 'raft').get(node) ??
-    servers.find(({ id }) => nodeOfServer(id) === node)?.peer ??
-    undefined
+    addressesOfRole(membership, 'raft').get(node) ?? servers.find((server) => server.node === node)?.peer ?? undefined
   );
 }

@@ -44,7 +44,7 @@ export class Forwarding {
 
   #client(): RaftClient | undefined {
     const { group, streams, clock, random } = this.#parts;
-    const others = group.servers().filter(({ id }) => id !== group.nodeName);
+    const others = group.servers().filter(({ node }) => node !== group.nodeName);
     if (others.length === 0) return undefined;
     const servers = others.map(({ peer }) => peer as Address);
     const key = servers.toSorted().join(' ');

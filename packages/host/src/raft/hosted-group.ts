@@ -1,4 +1,5 @@
 import { defined, type Address, type Millis } from '@grp/core';
+import type { NodeName } from '@grp/core/judgement';
 import { withResolvers } from '@grp/core/compat';
 import type { MemorySize, SizedState } from '@grp/core/edge';
 import type { Histogram } from '@grp/core/metrics';
@@ -17,12 +18,11 @@ import {
 } from '@grp/raft/protocol';
 import type { SnapshotReader } from '@grp/storage';
 import { makeFolder } from '@grp/storage/node';
-import { advertisedPort } from '../addresses.ts';
 import { clockDoubt } from '../clock-vote.ts';
 import type { DataDir } from '../data-dir.ts';
 import { nodeError } from '../errors.ts';
 import type { RaftContext } from '../options.ts';
-import type { Impaired, RoleStop, Unready } from '../ports.ts';
+import { advertisedPort, type Impaired, type RoleStop, type Unready } from '../ports.ts';
 import { settlesWithin } from '../waiting.ts';
 import type { Contacts } from './contacts.ts';
 import { firstIdentity, openFounder, type Beginning, type GroupFounder } from './founder.ts';
@@ -125,6 +125,7 @@ export class HostedGroup {
       cluster: contacts.listed,
       status: () => this.server.status(),
       self: () => ({ peer: this.#address, ...this.#addresses() }),
+      nodeOf: (id) => this.manager.nodeOf(id),
       peer: (id) => this.manager.peer(id),
     });
     this.#running.promise.catch(() => {}); // nobody may be waiting for it
@@ -174,7 +175,7 @@ export class HostedGroup {
     return this.server.identity?.lineage;
   }
 
-  get nodeName(): string {
+  get nodeName(): NodeName {
     return this.#parts.name;
   }
 
@@ -548,7 +549,8 @@ export class HostedGroup {
     const { name: group } = this;
     if (event.type === 'role') {
       const { role, term, leader = null } = event;
-      publish({ noun: 'raft', type: 'role', group, id: this.server.identity?.id, role, term, leader });
+      const leaderNode = leader === null ? null : this.manager.nodeOf(leader);
+      publish({ noun: 'raft', type: 'role', group, id: this.server.identity?.id, role, term, leader, leaderNode });
     } else if (event.type === 'configuration') {
       const { voters, learners } = event.configuration;
       publish({ noun: 'raft', type: 'configuration', group, index: event.index, voters, learners });

@@ -3,7 +3,8 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { nodeOfServer, parseRecord, shellWord } from '@grp/core';
+import { parseRecord, shellWord } from '@grp/core';
+import { firstNodeOf } from '@grp/core/judgement';
 import type { FolderFormat, Identity, ServerFolder } from '@grp/raft/internal';
 import { nodeError } from '../errors.ts';
 
@@ -97,7 +98,7 @@ export async function storedName(dataDir: string): Promise<string | undefined> {
   for (const group of await groupsIn(dataDir)) {
     // The group reports a damaged file when it starts.
     const identity = await readIdentity(dataDir, group).catch(() => undefined);
-    if (identity !== undefined) return nodeOfServer(identity.id);
+    if (identity !== undefined) return firstNodeOf(identity.id);
   }
   return undefined;
 }

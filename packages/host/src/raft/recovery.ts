@@ -1,7 +1,8 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { defined, nodeOfServer, systemClock, systemRandom } from '@grp/core';
+import { defined, systemClock, systemRandom } from '@grp/core';
+import { firstNodeOf } from '@grp/core/judgement';
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import type { SnapshotPieces, StateMachine } from '@grp/raft';
 import type { Identity, Remains, ServerFolder } from '@grp/raft/internal';
@@ -281,7 +282,7 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
       if (stopped === undefined) await forkWithOthers(folder, identity);
       else {
         const prepare = (remains: Remains): Promise<readonly Uint8Array[]> => {
-          for (const file of stopped.state?.filesLackedBy?.(nodeOfServer(identity.id)) ?? []) lackedFiles.push(file);
+          for (const file of stopped.state?.filesLackedBy?.(firstNodeOf(identity.id)) ?? []) lackedFiles.push(file);
           return stopped.lastCommands(stopped.factsOf(remains, dataDir, lineage), dataDir);
         };
         const { stateMachine, rewrite = stopped.state && (() => {}) } = await stopped.survivor(folder);

@@ -1,11 +1,12 @@
-import { formatAddress, nodeOfServer, tryParseAddress, type Clock, type HostPort, type Millis } from '@grp/core';
+import { formatAddress, tryParseAddress, type Clock, type HostPort, type Millis } from '@grp/core';
+import type { NodeName, ServerId } from '@grp/core/judgement';
 import type { ClusterServer } from '@grp/core/cluster-file';
 import type { RaftNetwork, RaftStatus } from '@grp/raft';
 import type { PeerFacts } from '@grp/raft/protocol';
-import { advertisedPort } from '../addresses.ts';
 import { isLoopback } from '../http/sockets.ts';
 import { addressesOfRole, type Membership } from '../membership.ts';
 import type { RaftContext } from '../options.ts';
+import { advertisedPort } from '../ports.ts';
 import type { ServerFacts } from './questions.ts';
 
 /** The address of a role for clients: from the cluster file, otherwise the host that other servers use. */
@@ -36,7 +37,9 @@ export function httpAddress({ host, port }: HostPort, peer: string): string | nu
 
 /** The current addresses of one server of a group. */
 export interface ServerAddresses {
-  readonly id: string;
+  readonly id: ServerId;
+  /** The node that runs it. */
+  readonly node: NodeName;
   readonly voter: boolean;
   readonly leader: boolean;
   readonly peer: string;
@@ -63,6 +66,7 @@ interface ServerDirectoryOptions {
   readonly cluster: () => readonly ClusterServer[];
   readonly status: () => RaftStatus | undefined;
   readonly self: () => Addresses;
+  readonly nodeOf: (id: ServerId) => NodeName;
   /** What another server has said about itself, and when. */
   readonly peer: (id: string) => { readonly facts: Addresses; readonly heardAt: Millis } | undefined;
 }
@@ -106,7 +110,7 @@ export class ServerDirectory {
     }
     for (const id of ids) {
       if (id === self) continue;
-      const node = nodeOfServer(id);
+      const node = this.#options.nodeOf(id);
       const file = cluster().find((server) => server.id === node)?.peer;
       const candidates = [file, members.get(node), this.#heard.get(id), configuration.addresses[id]];
       const addresses = [...new Set(candidates.filter((address) => address !== undefined))];
@@ -138,6 +142,7 @@ export class ServerDirectory {
         const peer = facts?.peer ?? this.#heard.get(id) ?? configuration.addresses[id] ?? '';
         return {
           id,
+          node: this.#options.nodeOf(id),
           voter: configuration.voters.includes(id),
           leader: id === leader,
           peer,
@@ -157,7 +162,7 @@ export class ServerDirectory {
   #clientOf(id: string, peer: string): string | null {
     const { cluster, membership, clientRole, isInClusterFile } = this.#options;
     if (clientRole === undefined) return null;
-    const node = nodeOfServer(id);
+    const node = this.#options.nodeOf(id);
     const file = cluster().find((server) => server.id === node);
     if (file !== undefined && isInClusterFile) return file.client;
     const member = addressesOfRole(membership, clientRole).get(node);

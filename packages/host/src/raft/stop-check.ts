@@ -1,6 +1,7 @@
 // Collects the facts of all nodes for the judgement, and asks the roles, when a node is to stop or lose its disk.
-import { listText, nodeOfServer } from '@grp/core';
+import { listText } from '@grp/core';
 import {
+  currentNodeOf,
   judgeGroup,
   reportAgeMaxMs,
   type GroupJudgement,
@@ -67,7 +68,7 @@ export function groupsOf({ own, others = [] }: Survey): readonly JudgedGroup[] {
 /** The servers that a node has in a group. An old one may be left from a disk that it has lost. */
 export function serversOf({ servers, reports }: JudgedGroup, node: string): readonly string[] {
   const ids = new Set([...servers.voters, ...servers.outgoing, ...servers.learners]);
-  return [...ids].filter((id) => (reports.find((report) => report.id === id)?.node ?? nodeOfServer(id)) === node);
+  return [...ids].filter((id) => currentNodeOf(id, reports) === node);
 }
 
 /** Why the raft groups need a node or its disk, or why this is not known. */

@@ -1,6 +1,7 @@
 // Keeps a replicated state within the memory of its smallest server. The leader decides before it proposes, so the log
 // needs no new kind of entry, and servers of earlier releases are protected, too.
-import { defineErrors, nodeOfServer, type Clock, type Logger, type Millis } from '@grp/core';
+import { defineErrors, type Clock, type Logger, type Millis } from '@grp/core';
+import { firstNodeOf } from '@grp/core/judgement';
 import {
   callbackError,
   callNow,
@@ -101,7 +102,7 @@ const nothing: MemorySize = { heapBytes: 0, memoryBytes: 0 };
 
 function smallerOf(known: Smallest, id: ServerId, told: unknown): Smallest {
   const isSmaller = Number.isSafeInteger(told) && (told as number) >= 0 && (told as number) < known.maxBytes;
-  return isSmaller ? { server: nodeOfServer(id), maxBytes: told as number } : known;
+  return isSmaller ? { server: firstNodeOf(id), maxBytes: told as number } : known;
 }
 
 /** The server whose proposals a budget judges. */

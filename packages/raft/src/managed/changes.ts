@@ -1,5 +1,5 @@
 // An operator's change of the servers or of the leader. Any server passes it on to the leader.
-import { defined, GrpError, nodeOfServer, sleep, type Clock, type Millis } from '@grp/core';
+import { defined, GrpError, sleep, type Clock, type Millis } from '@grp/core';
 import { raftError } from '../errors.ts';
 import { wasConnected } from '../network/peer-requests.ts';
 import type { MembershipStep } from '../protocol/effects.ts';
@@ -212,7 +212,9 @@ function requireServers(server: ChangingServer, steps: readonly Pick<MembershipS
 function successorOf({ manager }: ChangingServer, { type, id }: MembershipStep): string | undefined {
   if (type !== 'remove') return undefined;
   const meant = manager.serversMeant({ type, id });
-  const successor = manager.servers().find((server) => nodeOfServer(server) === id && !meant.includes(server));
+  const successor = manager
+    .servers()
+    .find((server) => manager.nodeOf(server) === (id as string) && !meant.includes(server));
   return successor && `${id} was the id of an earlier disk. Its node now runs ${successor}, which stays in the group.`;
 }
 
@@ -225,7 +227,7 @@ async function silenceOf(server: ChangingServer, step: MembershipStep): Promise<
   const { id, address } = step;
   try {
     const facts = await server.ask(address, { ask: 'server', group: server.wireName }, questionTimeoutMs);
-    if (facts.id === id || (facts.id !== null && facts.node === id)) return undefined;
+    if (facts.id === id || (facts.id !== null && facts.node === (id as string))) return undefined;
     return facts.id === null
       ? `The node at ${address} has no server of the group ${server.group}.`
       : `The server at ${address} is ${facts.id}, not ${id}.`;

@@ -1,5 +1,5 @@
 // Why a server is not ready. A node adds the command that helps, and a program the function.
-import { nodeOfServer } from '@grp/core';
+import { currentNodeOf, type ServerOnNode } from '@grp/core/judgement';
 import { allServers } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { RoleName, ServerId, Term } from '../protocol/types.ts';
@@ -34,7 +34,12 @@ export interface NotReady {
 }
 
 /** The reason that follows from the status of a server; undefined: it is ready. */
-export function notReadyBy(group: string, status: RaftStatus, isRemoved: boolean): NotReady | undefined {
+export function notReadyBy(
+  group: string,
+  status: RaftStatus,
+  isRemoved: boolean,
+  known: readonly ServerOnNode[] = [],
+): NotReady | undefined {
   const { id, configuration, leader, isRecovering, isCaughtUp } = status;
   const { voters } = configuration;
   if (isRecovering)
@@ -49,7 +54,7 @@ export function notReadyBy(group: string, status: RaftStatus, isRemoved: boolean
       ? { code: 'starting', reason: 'it is not the leader yet' }
       : {
           code: 'no-leader',
-          reason: `there is no leader: a majority of ${voters.map(nodeOfServer).join(', ')} must run`,
+          reason: `there is no leader: a majority of ${voters.map((voter) => currentNodeOf(voter, known)).join(', ')} must run`,
         };
   return isCaughtUp ? undefined : { code: 'behind', reason: 'it has not caught up with the leader yet' };
 }

@@ -196,7 +196,8 @@ export class ManagedServer {
     const { isAside, difference } = this.consistency.check;
     if (isAside && difference !== undefined)
       return { code: 'differs', reason: `in the group ${this.group}, ${differenceText(difference)}` };
-    return notReadyBy(this.group, status, this.manager.isRemoved);
+    const known = status.configuration.voters.map((id) => ({ id, node: this.manager.nodeOf(id) }));
+    return notReadyBy(this.group, status, this.manager.isRemoved, status.leader === undefined ? known : []);
   }
 
   /** Where another server of the group is reached. */

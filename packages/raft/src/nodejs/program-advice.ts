@@ -1,13 +1,6 @@
 // What a server of `openRaft` tells its operator: the call that helps, and warnings about states that last.
-import {
-  listText,
-  nodeOfServer,
-  type Clock,
-  type GrpError,
-  type Logger,
-  type Millis,
-  type OpenOptions,
-} from '@grp/core';
+import { listText, type Clock, type GrpError, type Logger, type Millis, type OpenOptions } from '@grp/core';
+import { firstNodeOf } from '@grp/core/judgement';
 import { warnThrough } from '@grp/core/edge';
 import { raftError } from '../errors.ts';
 import type { NotReady } from '../managed/readiness.ts';
@@ -86,7 +79,7 @@ export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (se
     watchReadiness(code && `${code} ${hasLostDisk}`, notReady, hasLostDisk ? 0 : lastingMs);
 
     const configuration = code === undefined && autopilot !== true ? server.status()?.configuration : undefined;
-    const nameOf = (server: string): string => (listed.includes(server) ? server : nodeOfServer(server));
+    const nameOf = (server: string): string => (listed.includes(server) ? server : firstNodeOf(server));
     const names = configuration && [...new Set(allServers(configuration).map(nameOf))].toSorted();
     const differing = names?.join(' ') === listed.join(' ') ? undefined : names && listText(names);
     watchList(differing, () =>

@@ -1,5 +1,6 @@
 // How the servers of `openRaft` encode their small files and their questions. Nodes have other encodings for the same.
-import { GrpError, isRecord, nodeOfServer, parseRecord, problemOf, systemErrorCode } from '@grp/core';
+import { GrpError, isRecord, parseRecord, problemOf, systemErrorCode } from '@grp/core';
+import { firstNodeOf } from '@grp/core/judgement';
 import { crc32 } from '@grp/core/wire';
 import { raftError } from '../errors.ts';
 import {
@@ -71,7 +72,7 @@ export function programFormat(folder: string, owner: Owner): FolderFormat {
 export async function ownRecord(folder: ServerFolder, { id, group }: Owner): Promise<OwnerRecord | undefined> {
   const record = (await folder.readRecord()) as OwnerRecord | undefined;
   if (record === undefined) return undefined;
-  if (record.group === group && (record.id === id || (isText(record.id) && nodeOfServer(record.id) === id)))
+  if (record.group === group && (record.id === id || (isText(record.id) && firstNodeOf(record.id) === id)))
     return record;
   const context = { folder: folder.path, owner: record.id, ownerGroup: record.group, id };
   throw raftError('RAFT_FOLDER_TAKEN', { context });

@@ -1,4 +1,5 @@
-import { invariant, nodeOfServer } from '@grp/core';
+import { invariant } from '@grp/core';
+import { firstNodeOf } from '@grp/core/judgement';
 import type { MembershipStep, Refusal } from './effects.ts';
 import type { Configuration, Entry, LogIndex, ServerId } from './types.ts';
 
@@ -105,7 +106,7 @@ export function isVoter({ voters, outgoing }: Configuration, id: ServerId): bool
 /** The server with this id, otherwise the only server of the node with this name. Without one, the name is returned. */
 export function serverNamed(configuration: Configuration, name: string): ServerId {
   const servers = allServers(configuration);
-  const [only, ...others] = servers.includes(name) ? [] : servers.filter((id) => nodeOfServer(id) === name);
+  const [only, ...others] = servers.includes(name) ? [] : servers.filter((id) => firstNodeOf(id) === name);
   return only !== undefined && others.length === 0 ? only : name;
 }
 

@@ -47,7 +47,7 @@ export interface RaftStatus {
   readonly damage?: string;
   readonly stoppedFor: string | undefined;
   /** Only on the leader: the progress of each follower. */
-  readonly followers: Readonly<Record<ServerId, FollowerStatus>>;
+  readonly followers: Readonly<Record<string, FollowerStatus>>;
   /** Only on a candidate: the servers that have granted a vote or pre-vote. */
   readonly votes: readonly ServerId[];
 }

@@ -1,5 +1,6 @@
-/** The name of one server and its log. A server whose disk was emptied needs a new id. */
-export type ServerId = string;
+import type { ServerId } from '@grp/core/judgement';
+
+export type { ServerId };
 /** The number of an election. It only rises. 0: before the first election. */
 export type Term = number;
 /** The index of an entry in the log, from 1. */
@@ -53,7 +54,7 @@ export interface Configuration {
   /** Servers that receive the log but do not vote. */
   readonly learners: readonly ServerId[];
   /** The known addresses of servers. */
-  readonly addresses: Readonly<Record<ServerId, string>>;
+  readonly addresses: Readonly<Record<string, string>>;
 }
 
 /** A snapshot that replaces all entries up to `index`. */

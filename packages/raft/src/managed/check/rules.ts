@@ -51,7 +51,7 @@ export interface Verification {
   /** True: all servers were compared, and are equal. False: they differ, or a digest is null, so that it is not known. */
   readonly isEqual: boolean;
   /** The digest of each server; null: it does not answer, is behind, or has another release or version. */
-  readonly digests: Readonly<Record<ServerId, string | null>>;
+  readonly digests: Readonly<Record<string, string | null>>;
   /** Absent: none is known. */
   readonly difference?: ReplicaDifference;
 }

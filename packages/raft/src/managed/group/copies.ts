@@ -3,7 +3,8 @@
 // A server that starts at a new address cannot know whether it was moved or copied. So it first asks its old address and
 // the other servers, and takes no part in raft meanwhile. If an operator changes the servers, it asks at each start, because
 // its log need not have its address. If two servers with one id ever meet, one stops for good.
-import { foundingPatienceMs, nodeOfServer } from '@grp/core';
+import { foundingPatienceMs } from '@grp/core';
+import { firstNodeOf } from '@grp/core/judgement';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import type { GroupFacts, PeerFacts } from './facts.ts';
@@ -31,7 +32,7 @@ const claims: readonly ((a: Twin, b: Twin) => boolean)[] = [
   ({ view }, b) => view.voters.length === 1 && view.isMoved !== true && (view.commandIndex ?? 0) > b.view.lastIndex,
   // Of two servers of `openRaft`, the later one has taken no part yet.
   (a, b) => (a.view.startedAt ?? 0) < (b.view.startedAt ?? 0),
-  ({ id, node }) => nodeOfServer(id ?? '') === node,
+  ({ id, node }) => firstNodeOf(id ?? '') === (node as string),
   ({ view }) => view.isMoved !== true,
   (a, b) => `${a.peer} ${a.node}` < `${b.peer} ${b.node}`,
 ];

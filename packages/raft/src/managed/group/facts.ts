@@ -1,5 +1,6 @@
 // What the servers of a group tell each other about themselves, as JSON on the port of raft.
 import { isRecord } from '@grp/core';
+import type { NodeName } from '@grp/core/judgement';
 import type { LogIndex, ServerId } from '../../protocol/types.ts';
 import { isListOf, isOptional, isText, isWhole } from '../shapes.ts';
 
@@ -18,7 +19,8 @@ export interface GroupId {
 export interface LeaderList {
   /** The leader's last log entry when it wrote this list. The list with the highest index counts. */
   readonly index: LogIndex;
-  readonly ids: readonly ServerId[];
+  /** The ids of removed servers, or the first nodes of pinned ones. */
+  readonly ids: readonly string[];
 }
 
 /** A restored or recovered group goes on instead of a server's own. */
@@ -95,7 +97,7 @@ export interface GroupFacts extends GroupMemory {
 /** The facts that a server sends about itself. */
 export interface PeerFacts {
   /** The name of its node. */
-  readonly node: string;
+  readonly node: NodeName;
   /** Its id in the group; null: it has no log yet. */
   readonly id: ServerId | null;
   /** Its address for other servers. */

@@ -3,7 +3,8 @@
 // The id is not in the log, because older releases must be able to apply every entry. Instead, each voter proposes one,
 // and takes the smallest that it hears from another voter. When all voters have stored the same id, it is final.
 // An id never changes and tells the group's age, so a proposal starts as a mere reading of one clock, until it is compared.
-import { foundingPatienceMs, nodeOfServer, type Millis, type Random } from '@grp/core';
+import { foundingPatienceMs, type Millis, type Random } from '@grp/core';
+import { currentNodeOf, firstNodeOf, type NodeName } from '@grp/core/judgement';
 import { allVoters, majority } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { abilitiesOf, countsAsVoter, hasMutePeer } from '../older-releases.ts';
@@ -81,7 +82,7 @@ export function admits(state: GroupState, from: ServerId, greeting: string): boo
 /** Whether this empty server waits to be added under an id that an earlier disk of its node may have had. */
 function mayHaveLostDisk(state: GroupState): boolean {
   const id = state.identity?.id ?? '';
-  return phaseOf(state) === 'new' && nodeOfServer(id) === id;
+  return phaseOf(state) === 'new' && firstNodeOf(id) === id;
 }
 
 /** Whether this peer has said, as the leader, that this server is no voter. A follower may not know the newest voters. */
@@ -132,6 +133,11 @@ export function peerOf(state: GroupState, id: ServerId): KnownPeer | undefined {
     if (best === undefined || (reachOrder || moveOrder || peer.heardAt - best.heardAt) > 0) best = peer;
   }
   return best;
+}
+
+/** The node that runs a server now, as far as this one knows. */
+export function nodeOf(state: GroupState, id: ServerId): NodeName {
+  return id === state.identity?.id ? state.options.name : currentNodeOf(id, [peerOf(state, id)?.facts]);
 }
 
 /** Tells a group from all others, also from its forks. Undefined: it has no id yet. */

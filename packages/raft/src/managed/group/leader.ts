@@ -1,13 +1,13 @@
 // The leader's care for its group: it adds new servers, moves the votes, forgets dead learners, and tells a server that
 // stops when it may go.
-import { nodeOfServer, type Millis } from '@grp/core';
+import type { Millis } from '@grp/core';
 import { mayGetVote } from '@grp/core/judgement';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { abilitiesOf, hasMutePeer } from '../older-releases.ts';
-import { peerOf } from './identity.ts';
+import { nodeOf, peerOf } from './identity.ts';
 import { isPinned, neverVotes } from './pinned.ts';
 import { hasServer, isFull, knownPeers, type GroupState, type KnownPeer, type RunningServer } from './state.ts';
 import { absenceLimits, isForgotten, voteSteps, type ServerHealth, type VoteSituation } from './votes.ts';
@@ -58,7 +58,7 @@ function hasPreview(state: GroupState, status: RaftStatus): boolean {
 export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) => ServerHealth {
   const servers = allServers(status.configuration);
   const running = servers.filter((id) => isRunning(state, status, id));
-  const runningNodes = new Set(running.map(nodeOfServer));
+  const runningNodes = new Set(running.map((id) => nodeOf(state, id)));
   const healths = new Map(
     servers.map((id): [ServerId, ServerHealth] => {
       const facts = peerOf(state, id)?.facts;
@@ -77,7 +77,7 @@ export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) 
           isAside: isSelf ? state.surroundings.isAside : facts?.view?.isAside,
           isCaughtUp: isSelf ? status.isCaughtUp : hasLog && facts?.view?.isCaughtUp !== false,
           isLeaving: wantsToLeave(state, id),
-          isReplaced: !running.includes(id) && runningNodes.has(nodeOfServer(id)),
+          isReplaced: !running.includes(id) && runningNodes.has(nodeOf(state, id)),
           isBarred: neverVotes(state, id) || (isLearner && (isUnknown || isPinned(state, id))),
         },
       ];

@@ -1,4 +1,5 @@
-import { nodeOfServer, type Machine, type Millis, type Random, type Wake } from '@grp/core';
+import type { Machine, Millis, Random, Wake } from '@grp/core';
+import { firstNodeOf } from '@grp/core/judgement';
 import { allServers, allVoters, majority } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
@@ -209,7 +210,7 @@ function observe(state: GroupState, status: RaftStatus | undefined): void {
 }
 
 function noteDropped(state: GroupState, before: RaftStatus, status: RaftStatus): void {
-  const nodes = allServers(status.configuration).map(nodeOfServer);
+  const nodes: readonly string[] = allServers(status.configuration).map(firstNodeOf);
   // A pinned name stood for a server whose id was not known yet. It still means that node.
   const wasName = (id: ServerId): boolean => nodes.includes(id) && state.memory.pinned?.ids.includes(id) === true;
   const gone = allServers(before.configuration).filter((id) => !wasName(id));

@@ -1,5 +1,5 @@
-import { drive, GrpError, nodeOfServer, type Clock, type Driver, type Logger, type Random } from '@grp/core';
-import { judgeGroup, type GroupReports } from '@grp/core/judgement';
+import { drive, GrpError, type Clock, type Driver, type Logger, type Random } from '@grp/core';
+import { firstNodeOf, judgeGroup, type NodeName, type GroupReports } from '@grp/core/judgement';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { changeRefused } from '../../errors.ts';
 import type { Raft, WaitOptions } from '../../server/node.ts';
@@ -26,6 +26,7 @@ import {
   isCountedAsVoter,
   listedBeginning,
   newGroupId,
+  nodeOf,
   peerOf,
   rivalOf,
   strangersOf,
@@ -90,13 +91,13 @@ function listsAfter(state: GroupState, status: RaftStatus, steps: readonly Membe
   const { memory, dropped } = state;
   const isKnown = (id: ServerId): boolean => [...allServers(status.configuration), ...dropped].includes(id);
   const isNamed = (id: ServerId): boolean =>
-    steps.some((step) => step.id === id || (step.type !== 'remove' && step.id === nodeOfServer(id)));
+    steps.some((step) => step.id === id || (step.type !== 'remove' && (step.id as string) === nodeOf(state, id)));
   const removed = steps.flatMap(({ type, id }) => (type === 'remove' && isKnown(id) ? id : []));
   const removals = [...(memory.removals?.ids ?? []).filter((id) => !isNamed(id)), ...removed].slice(-removalsMax);
   const learners = steps.filter(
     ({ type, id }) => type === 'demote' || (type === 'add-learner' && !status.configuration.voters.includes(id)),
   );
-  const pins = [...new Set([...pinnedNodes(state, status), ...learners.map(({ id }) => nodeOfServer(id))])].toSorted();
+  const pins = [...new Set([...pinnedNodes(state, status), ...learners.map(({ id }) => firstNodeOf(id))])].toSorted();
   if (learners.length > 0 && pins.length > pinnedMax) throw changeRefused('too-many-pins');
   return {
     removals: listAfter(memory.removals, removals, status),
@@ -206,6 +207,11 @@ export class GroupManager {
     return peerOf(this.#state, id);
   }
 
+  /** The node that runs a server now. */
+  nodeOf(id: ServerId): NodeName {
+    return nodeOf(this.#state, id);
+  }
+
   /** The servers of the configuration. */
   servers(): readonly ServerId[] {
     const { status } = this.#state;
@@ -295,7 +301,7 @@ export class GroupManager {
 
   /** @deprecated Use `reports`, which also has what is not known. */
   obstacleToStop(id: ServerId): Obstacle | undefined {
-    const found = judgeGroup(this.reports()).obstacleTo(nodeOfServer(id));
+    const found = judgeGroup(this.reports()).obstacleTo(this.nodeOf(id));
     return found && { reason: found.reason, ...(found.waitMs !== null && { waitMs: found.waitMs }) };
   }
 
@@ -315,7 +321,7 @@ export class GroupManager {
     const found = steps.map(async (step) => {
       const address = 'address' in step ? step.address : undefined;
       const there = address === undefined ? undefined : await this.#ports.ask(address, {}).catch(() => undefined);
-      const isThere = typeof there?.id === 'string' && (there.node === step.id || there.id === step.id);
+      const isThere = typeof there?.id === 'string' && (there.node === (step.id as string) || there.id === step.id);
       const ids = isThere ? [there.id] : this.serversMeant(step);
       return ids.length === 0 ? [step] : ids.map((id) => ({ ...step, id }));
     });

@@ -1,20 +1,20 @@
 // What an operator has decided about single servers: which learners stay learners, and which server a name means.
 //
-// Pinned learners are listed by the name of their node, so that the decision also holds for a node that does not run
+// Pinned learners are listed by the name of their first node, so that the decision also holds for a node that does not run
 // yet, and for one that gets a new disk. Like the group's id, the list is not in the log.
-import { nodeOfServer } from '@grp/core';
+import { firstNodeOf } from '@grp/core/judgement';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { hasLearnersOfPreview } from '../older-releases.ts';
 import { pinnedMax, type LeaderList, type PeerFacts } from './facts.ts';
-import { peerOf } from './identity.ts';
+import { nodeOf, peerOf } from './identity.ts';
 import { hasServer, type GroupState } from './state.ts';
 
 /** Whether this learner stays one until an operator promotes it. */
 export function isPinned(state: GroupState, id: ServerId): boolean {
-  return hasLearnersOfPreview(state) || state.memory.pinned?.ids.includes(nodeOfServer(id)) === true;
+  return hasLearnersOfPreview(state) || state.memory.pinned?.ids.includes(firstNodeOf(id)) === true;
 }
 
 /** Whether the node of this server was told never to vote. */
@@ -24,13 +24,13 @@ export function neverVotes(state: GroupState, id: ServerId): boolean {
 
 /** Whether an operator has added this new server by the name of its node, before its id was known. */
 export function isAwaited(state: GroupState, { node, wantsIn }: PeerFacts): boolean {
-  return wantsIn && hasServer(state, node) && state.memory.pinned?.ids.includes(node) === true;
+  return wantsIn && hasServer(state, node as string) && state.memory.pinned?.ids.includes(node) === true;
 }
 
 /** The pinned nodes that have a learner and no voter. So a promotion or a removal ends the pin, whoever has led. */
 export function pinnedNodes(state: GroupState, { configuration }: RaftStatus): readonly string[] {
-  const voting = new Set(allVoters(configuration).map(nodeOfServer));
-  const nodes = configuration.learners.filter((id) => isPinned(state, id)).map(nodeOfServer);
+  const voting = new Set(allVoters(configuration).map(firstNodeOf));
+  const nodes = configuration.learners.filter((id) => isPinned(state, id)).map(firstNodeOf);
   return [...new Set(nodes)].filter((node) => !voting.has(node)).toSorted();
 }
 
@@ -59,7 +59,7 @@ export function serversMeant(
   { type, id: name }: Pick<MembershipStep, 'type' | 'id'>,
 ): readonly ServerId[] {
   const { status, dropped } = state;
-  const isMeant = (id: ServerId): boolean => id === name || nodeOfServer(id) === name;
+  const isMeant = (id: ServerId): boolean => id === name || nodeOf(state, id) === (name as string);
   const servers = status === undefined ? [] : allServers(status.configuration).filter(isMeant);
   if (type === 'remove') {
     // The command that removes the server of a lost disk must never hit its successor.

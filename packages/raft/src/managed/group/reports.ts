@@ -1,5 +1,4 @@
 // What this server and its peers have said about their group, in the form that the judgement takes.
-import { nodeOfServer } from '@grp/core';
 import type { ServerReport } from '@grp/core/judgement';
 import { allServers } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
@@ -7,7 +6,7 @@ import { abilitiesOf } from '../older-releases.ts';
 import { conflictOf } from './conflict.ts';
 import { isCheckingMove } from './copies.ts';
 import type { GroupFacts } from './facts.ts';
-import { isChecking, peerOf, strangersOf } from './identity.ts';
+import { isChecking, nodeOf, peerOf, strangersOf } from './identity.ts';
 import { healthIn } from './leader.ts';
 import { viewOf } from './machine.ts';
 import { hasServer, knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
@@ -75,7 +74,7 @@ function serverReports(state: GroupState): readonly ServerReport[] {
     const said: ServerReport =
       peer?.reach === 'answers'
         ? peerReport(state, peer)
-        : { node: nodeOfServer(id), id, ageMs: status.followers[id]?.silentMs ?? 0, state: 'member' };
+        : { node: nodeOf(state, id), id, ageMs: status.followers[id]?.silentMs ?? 0, state: 'member' };
     return [{ ...said, isCaughtUp, isFull, isBarred }];
   };
   const others = allServers(status.configuration).filter((id) => id !== status.id);
@@ -93,7 +92,9 @@ export function reportsOf(state: GroupState): readonly ServerReport[] {
     const isTwin = id !== null && hasServer(state, id) && peerOf(state, id) !== peer;
     return isTwin || strangers.includes(peer) || view.lineage !== state.identity?.lineage;
   };
-  const nodes = new Set(state.status === undefined ? [] : allServers(state.status.configuration).map(nodeOfServer));
+  const nodes = new Set(
+    state.status === undefined ? [] : allServers(state.status.configuration).map((id) => nodeOf(state, id)),
+  );
   const outside = knownPeers(state).filter((peer) => {
     const { node, id } = peer.facts;
     // An old address of a server of the group says nothing new.
