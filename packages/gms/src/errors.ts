@@ -78,7 +78,7 @@ export const gmsError = defineErrors({
   GMS_READER_DROPPED: {
     kind: 'usage',
     message: 'A reader of messages() or events() was ended, because nobody read it while the state was needed.',
-    hint: 'Read it in a for await loop, or end it with return() when you no longer need it.',
+    hint: 'Read it in a for await loop, or end it with its signal when you no longer need it.',
   },
   GMS_STATE_INCOMPLETE: {
     kind: 'failure',
