@@ -33,14 +33,19 @@ export async function asked<Kind extends MetaReply['kind']>(
       const { name, version }: { kind: string; name?: string; version?: number | undefined } = request;
       throw dfsError('DFS_NOT_FOUND', { context: defined({ name, version }) });
     }
-    const final = reply?.kind === 'failed' ? finalFailure(reply) : undefined;
-    if (final !== undefined) throw dfsError(final.code, { context: final.context });
+    throwIfFinal(reply);
     const waitedMs = clock.now() - begun;
     if (waitedMs > askTimeoutMs || signal?.aborted === true) {
       throw hasLeader(group) ? unansweredError(reply, Math.round(waitedMs)) : noQuorum(group);
     }
     await sleep(clock, askPauseMs, signal);
   }
+}
+
+/** @throws GrpError if the request has failed, and would fail again */
+export function throwIfFinal(reply: MetaReply | undefined): void {
+  const final = reply?.kind === 'failed' ? finalFailure(reply) : undefined;
+  if (final !== undefined) throw dfsError(final.code, { context: final.context });
 }
 
 /** Undefined: there is no such file. */

@@ -4,7 +4,7 @@ import type { PutFileResult } from '@grp/dfs/node';
 import { assertStoredName, replicationOf } from '@grp/dfs/protocol';
 import { asDocument } from '@grp/host';
 import { isoTime } from '@grp/host/api';
-import { asked } from './asked.ts';
+import { asked, throwIfFinal } from './asked.ts';
 import type { DfsPart } from './dfs-part.ts';
 import { goneVersions } from './gone.ts';
 import type { CheckResult } from './scrubber.ts';
@@ -221,7 +221,12 @@ export class DfsRequests {
 
   /** Changes the replication factor of one page of versions. */
   async setrep({ replicas, prefix = '', lower = false, after, afterVersion, signal }: SetrepInput) {
-    const ask: Ask = (request, kind) => this.#ask(request, kind, { signal });
+    const ask: Ask = async (request, kind) => {
+      // A server of an older release cannot say why it refuses, so this one checks the format level before another is asked.
+      const own = request.kind === 'set-replicas' ? await this.#part.service.answer(request) : undefined;
+      throwIfFinal(own);
+      return own?.kind === kind ? (own as never) : this.#ask(request, kind, { signal });
+    };
     const page = await setReplicas(ask, { replicas, prefix, lower, after, afterVersion });
     return asDocument('dfs.setrep-page', page);
   }
