@@ -81,7 +81,21 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        soak: ['', long-tests, histories, upgrades, mistakes, node-versions, release, deployments, hosts, seeds, years, systems]
+        soak:
+          [
+            '',
+            long-tests,
+            histories,
+            upgrades,
+            mistakes,
+            node-versions,
+            release,
+            deployments,
+            hosts,
+            seeds,
+            years,
+            systems,
+          ]
     env:
       GRP_NO_RETRY: '1' # a second try can hide a race
       SOAK: ${{ matrix.soak }}

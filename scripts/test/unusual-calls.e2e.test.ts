@@ -1,6 +1,8 @@
 // Calls the public surface correctly, but in unusual ways. The tables in sweep/ have a valid call of each export and method.
 // With GRP_RELEASE=CHECKOUT, the same calls go to a release, which must refuse all that this version refuses.
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, expectTypeOf, test } from 'vitest';
+import type { DfsClient } from '../../packages/dfs/src/nodejs/index.ts';
+import type { RaftClient } from '../../packages/raft/src/index.ts';
 import { useRelease } from './sweep/release.ts';
 
 const release = process.env['GRP_RELEASE'];
@@ -41,3 +43,9 @@ test.for(titled(subjects.filter(({ entry, of = entry }) => !lacking.has(of))))(
     expect([...surprises, ...(release === undefined ? escaped : [])]).toEqual([]);
   },
 );
+
+test('the result of closing a client fits the types of both releases', () => {
+  type Result = ReturnType<(DfsClient | RaftClient)['close']>;
+  expectTypeOf<Result>().toExtend<void>();
+  expectTypeOf<Result>().toExtend<Promise<void>>();
+});

@@ -11,9 +11,9 @@ export type Methods = Record<string, (...args: Args) => unknown>;
 const patienceMs = 30_000;
 
 /** The result of a call, whether it throws or rejects. */
-export async function outcomeOf(call: () => unknown): Promise<Outcome> {
+export async function outcomeOf(call: () => unknown, limitMs = patienceMs): Promise<Outcome> {
   let timer: NodeJS.Timeout | undefined;
-  const late = new Promise((_, reject) => (timer = globalThis.setTimeout(reject, patienceMs, new Error('It hangs.'))));
+  const late = new Promise((_, reject) => (timer = globalThis.setTimeout(reject, limitMs, new Error('It hangs.'))));
   try {
     return { value: await Promise.race([call(), late]) };
   } catch (error) {

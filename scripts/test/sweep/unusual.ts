@@ -43,6 +43,9 @@ const forms: Readonly<Record<string, (args: Args, site: Site) => Args>> = {
   },
 };
 
+/** A table may wait for an event that a release does not have. */
+const releaseLimitsMs = { call: 2_000, subject: 8_000 };
+
 /** A call, such as `put settings`, with its error. Undefined: it works. */
 export type Results = ReadonlyMap<string, string | undefined>;
 
@@ -53,15 +56,18 @@ export type Results = ReadonlyMap<string, string | undefined>;
 export async function callUnusually(subject: Subject, isRelease: boolean): Promise<Results> {
   const results = new Map<string, string | undefined>();
   const attempt = async (site: Site, change: (args: Args) => Args): Promise<string | undefined> => {
-    const outcome = await outcomeOf(async () => {
-      const trial = await site.prepare();
-      try {
-        await trial.call(change(trial.args));
-        if (!isRelease) await trial.works();
-      } finally {
-        await trial.end();
-      }
-    });
+    const outcome = await outcomeOf(
+      async () => {
+        const trial = await site.prepare();
+        try {
+          await trial.call(change(trial.args));
+          if (!isRelease) await trial.works();
+        } finally {
+          await trial.end();
+        }
+      },
+      isRelease ? releaseLimitsMs.call : undefined,
+    );
     return 'error' in outcome ? textOf(outcome.error) : undefined;
   };
   const visiting = visitSites(subject, async (site) => {
@@ -71,6 +77,6 @@ export async function callUnusually(subject: Subject, isRelease: boolean): Promi
       if (form(valid, site).some((one, at) => one !== valid[at]))
         results.set(`${site.method} ${name}`.trim(), await attempt(site, (args) => form(args, site)));
   });
-  await (isRelease ? outcomeOf(() => visiting) : visiting);
+  await (isRelease ? outcomeOf(() => visiting, releaseLimitsMs.subject) : visiting);
   return results;
 }
