@@ -26,6 +26,8 @@ test('each deprecation has a note, which names an entry only together with one o
 });
 
 test('a main entry lists its names, so that none becomes public by accident', () => {
-  const entries = globSync('packages/*/src/index.ts', { cwd: root });
-  expect(entries.filter((file) => /^export \* from/m.test(readFileSync(join(root, file), 'utf8')))).toEqual([]);
+  const entries = globSync('packages/*/src/{index,deprecated}.ts', { cwd: root });
+  expect(
+    entries.filter((file) => /^export \* from (?!'.\/deprecated.ts')/m.test(readFileSync(join(root, file), 'utf8'))),
+  ).toEqual([]);
 });

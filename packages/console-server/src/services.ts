@@ -31,7 +31,6 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     const lagging = rows.filter(
       (row) => voters.some((id) => nodeIn(group, id) === row.name) && isLagging(row, name, leading),
     ).length;
-    // A negative number means a lost majority. Laggards and lost files have their own findings.
     const fileSpare = name === 'dfs-meta' ? Math.min(putSpare(model), readSpare(model)) : Infinity;
     const missing = weak.map(({ id }) => id).filter((id) => voters.includes(id));
     const running = voters.length - missing.length;
@@ -41,6 +40,7 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
       leader,
       servers: voters.length,
       running,
+      // Only a lost majority is negative. Laggards and lost files have their own findings.
       spare: Math.min(tolerance, Math.max(0, Math.min(tolerance - lagging, fileSpare))),
       note,
       seats: seatsOfLog(rows, group, missing),
