@@ -1,4 +1,4 @@
-import { GrpError, type Address, type Clock, type Random, type Streams } from '@grp/core';
+import { GrpError, silentLogger, type Address, type Clock, type Random, type Streams } from '@grp/core';
 import { RaftClient } from '@grp/raft';
 import type { HostedGroup } from './hosted-group.ts';
 import { overloaded } from './replicated-log.ts';
@@ -52,7 +52,10 @@ export class Forwarding {
     if (known?.group === group.wireName && known.servers === key) return known.client;
     // Unanswered commands of the old client end as unknown and are sent again.
     void known?.client.close();
-    const client = new RaftClient({ streams, clock, random }, { servers, group: group.wireName, label: group.label });
+    const client = new RaftClient(
+      { streams, clock, random },
+      { servers, group: group.wireName, label: group.label, logger: silentLogger },
+    );
     this.#known = { client, group: group.wireName, servers: key };
     return client;
   }
