@@ -46,12 +46,12 @@ export const threadError = defineErrors({
   KV_THREAD_BUNDLED: {
     kind: 'usage',
     message: 'The thread of the store has no file, because grp is bundled with the program.',
-    hint: 'Bundle a second file that calls serveKvThread(), and give its URL as the option thread. Or keep the packages of grp out of the bundle.',
+    hint: 'Bundle a second file that calls serveKvThread, and give its URL as the option thread. Or keep the packages of grp out of the bundle.',
   },
   KV_THREAD_MISUSED: {
     kind: 'usage',
     message: 'The thread of the store is set up wrongly: $problem.',
-    hint: 'Call openKv({ thread: url }) in the program, and serveKvThread() in the file with that URL.',
+    hint: 'Call openKv in the program, and serveKvThread in the file that its option thread names.',
   },
 });
 
