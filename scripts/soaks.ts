@@ -52,9 +52,9 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
       readsPages: true,
     },
     networks: {
-      what: 'every role on every kind of network',
+      what: 'every role on every kind of network, and copies beside their original',
       judges: ['host', 'link', 'swim', 'messenger', 'transport-udp'],
-      minutes: 5,
+      minutes: 12,
     },
     deployments: { what: 'hosts replaced by empty ones, under writes', judges: stores, minutes: 15 },
     upgrades: { what: 'up and down between releases', judges: stores, minutes: 30 },

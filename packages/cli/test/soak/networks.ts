@@ -8,14 +8,14 @@
 //
 // PATTERN chooses rows by name, such as `IPv6` or `closed`. CHECKOUT is a release that is set up, for the row that mixes it in.
 import { randomBytes } from 'node:crypto';
-import { readFileSync, rmSync } from 'node:fs';
+import { cpSync, readFileSync, rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import type { HostStatus } from '@grp/host';
 import { checkNeeds } from '@grp/testkit/needs';
 import { Machines } from '../support/machines.ts';
 import { Servers, until } from '../support/servers.ts';
 import { tryCopies } from './networks/copies.ts';
-import { clientHost, roleChecks } from './networks/roles.ts';
+import { clientHost, roleChecks, type Cluster } from './networks/roles.ts';
 import { closedPorts, drop, networks, type Network } from './networks/table.ts';
 
 checkNeeds({ root: true, commands: ['ip', 'nft', 'unshare'] });
@@ -26,6 +26,8 @@ const startMs = 90_000;
 
 /** By role or check: `works`, `names the cause: …`, or `FAILS: …`. */
 type Row = Record<string, string>;
+
+type KvServers = { readonly servers: readonly { name: string; alive: boolean; leader: boolean }[] };
 
 const failure = (cause: unknown): string => `FAILS: ${cause instanceof Error ? cause.message : String(cause)}`;
 
@@ -83,6 +85,12 @@ async function doctor(servers: Servers, peer: string, flags = ''): Promise<strin
   return bad.map(({ message }) => message).join('\n');
 }
 
+async function tryRoles(cluster: Cluster): Promise<Row> {
+  const row: Row = {};
+  for (const [role, check] of Object.entries(roleChecks)) row[role] = await check(cluster).then(() => 'works', failure);
+  return row;
+}
+
 async function tryNetwork(servers: Servers, { flags, advertised, fails, oldHost, hasKey }: Network): Promise<Row> {
   const all = [1, 2, 3];
   const key = hasKey === true ? keyFlag : '';
@@ -103,9 +111,30 @@ async function tryNetwork(servers: Servers, { flags, advertised, fails, oldHost,
   const addresses = hosts.map((host) => advertised[host - 1] ?? '');
   const blamed = await doctor(servers, addresses.join(), key);
   row['doctor'] = blamed === '' ? 'works' : failure(blamed);
-  for (const [role, check] of Object.entries(roleChecks))
-    row[role] = await check({ servers, hosts, addresses }).then(() => 'works', failure);
-  return row;
+  return { ...row, ...(await tryRoles({ servers, hosts, addresses })) };
+}
+
+/** The directory of server3 starts as server4, which then leads. Afterwards, server1 restarts. */
+async function tryMoved(servers: Servers): Promise<Row> {
+  const hosts = [1, 2, 4];
+  const flags = `--role ${Object.keys(roleChecks).join()} --bind 0.0.0.0 --join server1,server2,server3 --expect 3`;
+  await servers.openDoors([...hosts, 3]);
+  for (const host of [1, 2, 3]) start(servers, host, flags);
+  for (const host of [1, 2, 3]) await ready(servers, host);
+  await servers.stop(3);
+  cpSync(servers.machines.dataFolder(3), servers.machines.dataFolder(4), { recursive: true });
+  start(servers, 4, `${flags} --priority 9`);
+  await ready(servers, 4);
+  await servers.stop(1);
+  start(servers, 1, flags);
+  await ready(servers, 1);
+  const isNamed = async (): Promise<boolean> => {
+    const { servers: members } = JSON.parse((await servers.ask(1, 'GET', '/v1/kv/status')).body) as KvServers;
+    return members.every(({ alive }) => alive) && members.find(({ leader }) => leader)?.name === 'server4';
+  };
+  const name = await until('server4 leads under its name', startMs, isNamed).then(() => 'works', failure);
+  const command = await servers.command(1, 'grp raft transfer server2 --group kv && grp raft transfer server4 --group kv').then(() => 'works', failure);
+  return { name, command, ...(await tryRoles({ servers, hosts, addresses: hosts.map((host) => `10.98.0.${host}:7946`) })) };
 }
 
 async function tryClosed(servers: Servers, { role, protocol, port }: (typeof closedPorts)[number]): Promise<Row> {
@@ -147,6 +176,7 @@ const rows: (readonly [name: string, run: () => Promise<Row>])[] = [
       () => onHosts(setUp, (servers) => tryClosed(servers, closed)),
     ] as const;
   }),
+  ['a moved directory', () => onHosts(undefined, tryMoved)],
   ['copies', () => tryCopies(/./)],
   ...(values.old === undefined ? [] : [['copies beside the old release', () => tryCopies(/./, values.old)] as const]),
 ];
