@@ -84,7 +84,7 @@ test('no hint that replaces that of a table names a function', () => {
 });
 
 test('each command that a hint names exists', () => {
-  const ids = Object.keys(COMMANDS);
+  const ids = [...Object.keys(COMMANDS), 'help'];
   const hints = errors.map(({ text }) => text.hint ?? '').join('\n');
   const named = [...hints.matchAll(/[:"`] ?\$?grp ([a-z]+)(?: ([a-z][a-z-]*))?/g)];
   expect(named.length).toBeGreaterThan(10);

@@ -1,4 +1,4 @@
-import { sanitizeText, type GrpError } from '@grp/core';
+import { sanitizeText, systemErrorCode, type GrpError } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { Fields, Given, Route, Terminal } from '@grp/node/api';
 import type { Interfaces, Config } from '@oclif/core';
@@ -89,6 +89,11 @@ export abstract class GrpCommand extends Command {
     // oclif sorts `argv`, and thereby moves a word that occurs twice.
     const words = parsed.raw.filter(({ type }) => type === 'arg').map(({ input }) => input);
     return { ...parsed, argv: words };
+  }
+
+  /** Whether a flag is on the command line, and not from a variable or the config file. */
+  isTyped(flag: string): boolean {
+    return givenFlags(this.#typed ?? [], {}).has(flag);
   }
 
   /** Reads the flags again, with the present config file. */
@@ -285,7 +290,7 @@ export abstract class GrpCommand extends Command {
   }
 
   protected override async catch(error: Error): Promise<never> {
-    if ('code' in error && error.code === 'EEXIT') throw error;
+    if (systemErrorCode(error) === 'EEXIT') throw error;
     throw withSources(await this.#causeOf(toGrpError(error)), this.#sources); // `runCli` prints all errors
   }
 

@@ -4,7 +4,7 @@ import { policyText, trackerApi } from '@grp/node/api';
 import { withReason } from '../client/failure.ts';
 import { serviceAddress } from '../client/locate.ts';
 import { Flags } from '../frame/oclif.ts';
-import { command, GrpCommand } from '../frame/base.ts';
+import { command, GrpCommand, type GlobalFlags } from '../frame/base.ts';
 import { routeCommands } from '../frame/route-command.ts';
 import { choice, argument, list, text, whole, toggle } from '../frame/flags.ts';
 import { secretOf } from '../frame/input.ts';
@@ -98,8 +98,7 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       throw usageError('Your name is missing.', 'Set it, for example: --nick ann');
     const [{ openMessenger }, run] = await Promise.all([import('@grp/messenger'), import('./run.ts')]);
     const { signal } = this.armSignals();
-    const isAsked = flags.tracker === undefined && flags.node !== undefined;
-    const tracker = isAsked ? await serviceAddress('tracker', await this.client(flags), flags.node) : flags.tracker;
+    const tracker = flags.tracker ?? (await trackerOfNode(this, flags));
     const { key, ...given } = await run.messengerInput({ ...flags, tracker });
     const timeoutMs = flags.timeout ?? 10_000;
     /** The events of the start, such as the message of the day. */
@@ -146,6 +145,17 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
     }
   },
 });
+
+/** Undefined: the default. A node in a variable or a file may be meant for other commands, and have no tracker. */
+async function trackerOfNode(grp: GrpCommand, flags: GlobalFlags): Promise<string | undefined> {
+  if (flags.node === undefined) return undefined;
+  try {
+    return await serviceAddress('tracker', await grp.client(flags), flags.node);
+  } catch (cause) {
+    if (grp.isTyped('node')) throw cause;
+    return undefined;
+  }
+}
 
 /** Asks for names until the tracker accepts one. Undefined: the person has given up. */
 async function connectAsking(
