@@ -133,8 +133,14 @@ async function tryMoved(servers: Servers): Promise<Row> {
     return members.every(({ alive }) => alive) && members.find(({ leader }) => leader)?.name === 'server4';
   };
   const name = await until('server4 leads under its name', startMs, isNamed).then(() => 'works', failure);
-  const command = await servers.command(1, 'grp raft transfer server2 --group kv && grp raft transfer server4 --group kv').then(() => 'works', failure);
-  return { name, command, ...(await tryRoles({ servers, hosts, addresses: hosts.map((host) => `10.98.0.${host}:7946`) })) };
+  const command = await servers
+    .command(1, 'grp raft transfer server2 --group kv && grp raft transfer server4 --group kv')
+    .then(() => 'works', failure);
+  return {
+    name,
+    command,
+    ...(await tryRoles({ servers, hosts, addresses: hosts.map((host) => `10.98.0.${host}:7946`) })),
+  };
 }
 
 async function tryClosed(servers: Servers, { role, protocol, port }: (typeof closedPorts)[number]): Promise<Row> {

@@ -46,7 +46,12 @@ const ways: Readonly<Record<string, Way>> = {
   'fork, other names': { ...fork, names: other, isForOlder: true },
   'fork, same names, one copy missing': { ...fork, names: { a: 'a', b: 'b' }, isForOlder: true },
   'fork, same names, other key': { ...fork, names: same, hasOwnKey: true },
-  'fork of a single copy': { ...fork, names: { a: 'x' }, command: [...fork.command, '--single-copy'], isForOlder: true },
+  'fork of a single copy': {
+    ...fork,
+    names: { a: 'x' },
+    command: [...fork.command, '--single-copy'],
+    isForOlder: true,
+  },
   'recovery of a single copy': {
     names: { a: 'x' },
     command: ['raft', 'recover', '--group', 'kv', '--accept-data-loss', '--key-file', 'cluster.key', '--json'],
