@@ -5,15 +5,14 @@
  *
  * @module
  */
-import type { LocalChat } from '@grp/chat';
 import { defineRole } from '@grp/host';
 import { chatHelp, type ChatRoleOptions } from './options.ts';
 
 export { chatLines, importChat, type ImportedChat } from './archive.ts';
 export type { ChatRoleOptions } from './options.ts';
 
-/** The role chat: one of the servers of a replicated chat, for gRPC clients. Its service is `local` of a `ChatClient`. */
-export const chat = defineRole<ChatRoleOptions, LocalChat>({
+/** The role chat: one of the servers of a replicated chat, for gRPC clients. */
+export const chat = defineRole<ChatRoleOptions>({
   ...chatHelp,
   settings: {
     limits: async () => (await import('@grp/chat')).stateConfig,

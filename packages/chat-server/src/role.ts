@@ -17,8 +17,11 @@ const graceMs = 300;
  */
 const cacheBytesMax = 131_072;
 
+/** The web page of the same node uses `local`. */
+type RunningChat = RunningRole<undefined> & { readonly local: LocalChat };
+
 /** Connects the chat's state machine with its raft group and the gRPC port. */
-export async function openChatRole(context: RoleContext, own: ChatRoleOptions): Promise<RunningRole<LocalChat>> {
+export async function openChatRole(context: RoleContext, own: ChatRoleOptions): Promise<RunningChat> {
   const machine = new ChatMachine();
   const leveled = { level: () => machine.view.version, raise: (level: number) => machine.raiseLevel(level) };
   const limits = new AgreedLimits(
@@ -61,7 +64,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
   const { port } = await server.start();
   return {
     ...lifecycleOf(group),
-    service: server.local,
+    local: server.local,
     port,
     async start() {
       closed.watch();

@@ -19,7 +19,15 @@ export {
 } from './http/serve.ts';
 export { isLoopback, listenError, refuseSlow, refuseUnreadable } from './http/sockets.ts';
 export { cpuSecondsOf, load, machineOf, percentile, round } from './measuring.ts';
-export { addressesOfRole, addressOfRole, announcePort, defaultPort, isSeed, livingMembers } from './membership.ts';
+export {
+  addressesOfRole,
+  addressOfRole,
+  announcePort,
+  defaultPort,
+  isSeed,
+  livingMembers,
+  tlsNameIn,
+} from './membership.ts';
 export { encrypted, FaultSet, type FaultChange, type NodeFaults } from './networks.ts';
 export type { HostContext, ResolvedOptions } from './options.ts';
 export { reachableHost } from './own-address.ts';

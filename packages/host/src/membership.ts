@@ -67,3 +67,23 @@ export function announcePort(membership: Membership, name: string, port: number,
     logger.log('warn', 'node.http-unannounced', { message: causeText(cause) });
   }
 }
+
+/** The tag with the DNS name that a member's certificate has. */
+const tlsNameTag = 'tls-name';
+
+/** Tells the other nodes under which name TLS clients reach this one. */
+export function announceTlsName(membership: Membership, name: string | undefined, logger: Logger): void {
+  const { [tlsNameTag]: before, ...tags } = membership.self.tags;
+  if (before === name) return;
+  try {
+    membership.setTags(name === undefined ? tags : { ...tags, [tlsNameTag]: name });
+  } catch (cause) {
+    // The tags of this member are too long. Then the web page of other nodes uses its IP address.
+    logger.log('warn', 'node.name-unannounced', { message: causeText(cause) });
+  }
+}
+
+/** Undefined: the member has announced no valid name. */
+export function tlsNameIn(tags: Readonly<Record<string, string>>): string | undefined {
+  return /^[\w.-]{1,253}$/.exec(tags[tlsNameTag] ?? '')?.[0];
+}

@@ -13,7 +13,7 @@ import { createMetrics } from './host-metrics.ts';
 import type { Host, HostEvent } from './host.ts';
 import { EventHub, type NodeEventBody } from './http/events.ts';
 import { Lifecycle } from './lifecycle.ts';
-import { livingMembers, type Membership } from './membership.ts';
+import { announceTlsName, livingMembers, type Membership } from './membership.ts';
 import { Registry } from '@grp/core/metrics';
 import { encrypted, type Networks } from './networks.ts';
 import type { HostContext, ResolvedOptions } from './options.ts';
@@ -193,18 +193,16 @@ export class OpenHost {
     this.#readiness.watch();
     this.#resources.addressKeeper?.watch(() => this.#isAmongOthers());
     opened.push({ what: 'readiness', run: async () => this.#readiness.stop() });
+    const { clock } = this.#resources.parts;
+    const reload = secretsReload(options, { clients: this.#clients, clock, roles: () => this.#all() });
     return hostHandle({
       name,
       service: this.#service,
       status: () => this.#status(),
-      reload: secretsReload(options, {
-        clients: this.#clients,
-        clock: this.#resources.parts.clock,
-        roles: () => this.#all(),
-      }),
+      reload: () => reload().then(() => this.#announceName()),
       lifecycle: this.#lifecycle,
       events: this.#listeners,
-      clock: this.#resources.parts.clock,
+      clock,
       report: this.#report,
     });
   }
@@ -368,7 +366,13 @@ export class OpenHost {
     return this.#membership?.self.id ?? (`${this.#resources.name}#${this.#startedAt}` as NodeId);
   }
 
+  #announceName(): void {
+    const membership = this.#membership;
+    if (membership !== undefined) announceTlsName(membership, this.#clients.name, this.#resources.options.logger);
+  }
+
   async #start(): Promise<void> {
+    this.#announceName();
     void this.#seeds.run();
     if (this.#membership !== undefined)
       void this.#portWatch.run(this.#membership, () => this.#readiness.missing().length === 0);

@@ -75,6 +75,28 @@ test('each node serves the page and the commands for accounts, and leads clients
   }
 });
 
+test('a node without the role chat serves the page', async () => {
+  const [first] = nodes as [Node];
+  const node = await createNode({
+    roles: ['swim'],
+    bind: 'localhost:0',
+    join: [`localhost:${portOf(first, 'swim')}`],
+    web: '127.0.0.1:0',
+    console: join(folder, 'page'),
+    keys: [oldKey],
+    // The chat has mTLS, and trusts this certificate, which is also for clients.
+    tlsCert: file('page.cert', cert),
+    tlsKey: file('page.key', key),
+    tlsTrust: file('page.trust', teamCa),
+  });
+  onTestFinished(() => node.stop());
+  await node.start();
+  const body = { name: 'nobody', password };
+  await expect
+    .poll(async () => (await ask(portOf(node, 'web'), 'POST /api/session', { body, ca: cert })).text)
+    .toContain('CHAT_LOGIN_REFUSED');
+});
+
 test('each secret is rotated under writes, watches and a held lock, and no request fails', async () => {
   const tokenFile = file('client.token', oldToken);
   const clients = nodes.map((node) =>

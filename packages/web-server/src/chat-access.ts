@@ -6,14 +6,16 @@ import type { PageSession } from './session.ts';
 interface ChatAccessOptions {
   /** The chat servers that this node knows now, as `host:port`. */
   readonly servers: () => readonly string[];
-  /** How to reach them: this node's own server, and the files for TLS to the others. */
-  readonly ways: () => Pick<ChatClientOptions, 'local' | 'tls'>;
+  /** This node's own server, if it has one. */
+  readonly local: () => ChatClientOptions['local'];
+  /** For the other servers. */
+  readonly tls: () => ChatClientOptions['tls'];
   readonly clock: Clock;
 }
 
 /**
  * After the chat has confirmed a session, it counts as valid for this time, so that uploads and downloads need not ask
- * each time.
+ * another node each time.
  */
 const trustedMs = 10_000;
 const trustedMax = 10_000;
@@ -22,16 +24,18 @@ const whoAmITimeoutMs = 2_000;
 export type ChatAccess = ReturnType<typeof createChatAccess>;
 
 /** Sends the requests of all users of the page to the chat, over shared connections. */
-export function createChatAccess({ servers, ways, clock }: ChatAccessOptions) {
+export function createChatAccess({ servers, local, tls, clock }: ChatAccessOptions) {
   const trusted = new Map<string, { readonly name: string; readonly until: number }>();
   let shared: ChatClient | undefined;
+  /** The client with the previous TLS files, whose requests and streams continue. */
+  let previous: ChatClient | undefined;
 
   /** Returns a client for one session, or for the login. @throws GrpError NODE_WEB_NO_CHAT */
   function as(session: PageSession | undefined): ChatClient {
     if (shared === undefined) {
       const known = servers();
       if (known.length === 0) throw httpError('NODE_WEB_NO_CHAT');
-      shared = new ChatClient({ servers: known, ...ways(), clock });
+      shared = new ChatClient({ servers: known, local: local(), tls: tls(), clock });
     }
     return shared.as(session?.token);
   }
@@ -45,7 +49,7 @@ export function createChatAccess({ servers, ways, clock }: ChatAccessOptions) {
     async check(session: PageSession): Promise<string> {
       const now = clock.now();
       const known = trusted.get(session.token);
-      if (known !== undefined && known.until > now) return known.name;
+      if (known !== undefined && known.until > now && local()?.isReady() !== true) return known.name;
       const client = as(session);
       const name = await client.whoAmI({ timeoutMs: whoAmITimeoutMs }).catch(async (cause: unknown) => {
         if ((cause as { readonly code?: unknown }).code !== 'CHAT_UNREACHABLE') throw cause;
@@ -61,7 +65,15 @@ export function createChatAccess({ servers, ways, clock }: ChatAccessOptions) {
     },
     /** Forgets a session after the logout. */
     forget: ({ token }: PageSession) => trusted.delete(token),
-    close: () => shared?.close(),
+    /** Uses the current TLS files for further requests. */
+    renew(): void {
+      if (shared === undefined) return;
+      previous?.close();
+      [previous, shared] = [shared, undefined];
+    },
+    close(): void {
+      for (const client of [previous, shared]) client?.close();
+    },
   };
 }
 

@@ -1,9 +1,10 @@
 import { X509Certificate } from 'node:crypto';
+import type { Socket } from 'node:net';
 import type { ChatClientOptions, LocalChat } from '@grp/chat';
 import { formatAddress, GrpError, parseAddress, tryParseAddress } from '@grp/core';
-import type { Membership, RoleContext, RunningRole } from '@grp/host';
+import type { ClientListener, Membership, RoleContext, RunningRole } from '@grp/host';
 import { httpError, portOfRole } from '@grp/host/api';
-import { announcePort, isWildcard, reachableHost } from '@grp/host/internal';
+import { announcePort, tlsNameIn, isWildcard, reachableHost } from '@grp/host/internal';
 import { PageFiles, pageRoutes } from '@grp/http-server/api';
 import { createServer, isCrossSite, isLink, isLivenessProbe, isSameOrigin, listen } from '@grp/http-server/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
@@ -28,36 +29,33 @@ function isOwn({ headers, host }: FastifyRequest): boolean {
   return site === undefined ? isSameOrigin(headers.origin, host) : !isCrossSite(site);
 }
 
+function recordRefusals(app: FastifyInstance, listener: ClientListener<Socket>): void {
+  app.addHook('onError', async ({ ip }, _reply, cause) => {
+    if (cause instanceof GrpError && cause.kind === 'denied') listener.refused(ip, 'denied', cause.code);
+  });
+}
+
 const closeGraceMs = 500;
 const othersMax = 16;
 
 /** The web page for chat and files. It has its own port, which does not offer the operator's API. */
 export function openWebRole(context: RoleContext, own: WebPageOptions): RunningRole<undefined> {
-  const { options, clock, membership, host } = context;
+  const { options, clock, membership, host, report } = context;
   const { given, config, logger, tls } = options;
   const { behindProxy = false } = own;
   const at = parseAddress(own.address);
   const scheme = tls === undefined ? 'http' : 'https';
   // Users of the page have no client certificates.
   const listener = context.clients.listener('web', { asksCertificate: false });
-  const server = createServer({
-    config,
-    clock,
-    logger,
-    report: context.report,
-    guard: guardPage,
-    trustProxy: behindProxy,
-  });
+  const server = createServer({ config, clock, logger, report, guard: guardPage, trustProxy: behindProxy });
   const { app } = server;
-  app.addHook('onError', async ({ ip }, _reply, cause) => {
-    if (cause instanceof GrpError && cause.kind === 'denied') listener.refused(ip, 'denied', cause.code);
-  });
+  recordRefusals(app, listener);
   // For browsers whose node has stopped.
   const others = () =>
     othersWith(membership, 'web')
       .slice(0, othersMax)
       .map((address) => `${scheme}://${address}`);
-  const chat = createChatAccess({ servers: () => chatServers(context), ways: () => chatWays(context), clock });
+  const chat = createChatAccess(chatWays(context));
   const files = [...host.roles.values()].find((role) => role.userRoutes !== undefined);
   const routes = files?.userRoutes?.bind(files);
   const hasCommon = own.files === true && routes !== undefined;
@@ -75,6 +73,7 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
   messageStream(app, chat);
   if (routes !== undefined) fileScope(app, routes, chat, hasCommon);
   let port = 0;
+  let { cert } = tls ?? {};
   return {
     async listen() {
       const listening = await listen(app, at, listener);
@@ -90,6 +89,10 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningR
     },
     start() {
       if (membership !== undefined) announcePort(membership, 'web', port, logger);
+    },
+    reload(next) {
+      if (cert?.equals(next.cert) === false) chat.renew();
+      ({ cert } = next);
     },
     async close() {
       await server.close(closeGraceMs);
@@ -112,17 +115,24 @@ function othersWith(membership: Membership | undefined, service: 'chat' | 'web')
   return (membership?.members() ?? []).flatMap(({ id, address, tags, status }) => {
     const port = portOfRole(tags['ports'], service);
     if (id === membership?.self.id || status !== 'alive' || port === undefined) return [];
-    return formatAddress(parseAddress(address).host, port);
+    return formatAddress(tlsNameIn(tags) ?? parseAddress(address).host, port);
   });
 }
 
+function chatWays(context: RoleContext): Parameters<typeof createChatAccess>[0] {
+  return {
+    servers: () => chatServers(context),
+    local: () => (context.host.roles.get('chat') as { readonly local?: LocalChat } | undefined)?.local,
+    tls: () => chatTls(context),
+    clock: context.clock,
+  };
+}
+
 /** Without `tlsTrust`, a node with a self-signed certificate expects that the other nodes have the same one. */
-function chatWays({ host, clients, options }: RoleContext): Pick<ChatClientOptions, 'local' | 'tls'> {
-  const local = host.roles.get('chat')?.service as LocalChat | undefined;
+function chatTls({ clients, options }: RoleContext): ChatClientOptions['tls'] {
   const files = clients.tls();
-  if (files === undefined) return { local };
+  if (files === undefined) return undefined;
   const [cert, key] = [files.cert.toString(), files.key.toString()];
   const { issuer, subject } = new X509Certificate(cert);
-  const ca = options.trust?.toString() ?? (issuer === subject ? cert : undefined);
-  return { local, tls: { cert, key, ca } };
+  return { cert, key, ca: options.trust?.toString() ?? (issuer === subject ? cert : undefined) };
 }

@@ -95,5 +95,16 @@ export async function secretOf(file: string | undefined): Promise<string | undef
 /** The token file that a flag names, undefined without the flag. @throws GrpError as `readSecret` */
 export async function tokenFileOf(file: string | undefined): Promise<TokenFile | undefined> {
   if (file === undefined) return undefined;
-  return new TokenFile(file, await readSecret(file));
+  if (await isPlainFile(file)) return new TokenFile(file, await readSecret(file));
+  const text = piped.get(file) ?? readSecret(file);
+  piped.set(file, text);
+  return new TokenFile(file, await text);
+}
+
+/** The content of pipes, such as `--token-file <(pass grp)`, which can be read only once. */
+const piped = new Map<string, Promise<string>>();
+
+/** False for a pipe. @throws GrpError CLI_FILE_UNREADABLE */
+export async function isPlainFile(file: string): Promise<boolean> {
+  return (await stat(file).catch(unreadable(file))).isFile();
 }

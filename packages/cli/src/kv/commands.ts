@@ -10,6 +10,7 @@ import { NodeClient } from '../client/http-client.ts';
 import { isAlive, readState } from '../cluster/state.ts';
 import { readTls } from '../client/tls.ts';
 import { list, deprecated, duration, argument, optionalArgument, text, toggle, whole } from '../frame/flags.ts';
+import { isPlainFile, tokenFileOf } from '../frame/input.ts';
 import { parseWhole } from '../frame/values.ts';
 import { waitFor } from '../frame/wait.ts';
 import { startGuarded } from '../guarded-command.ts';
@@ -97,9 +98,12 @@ export abstract class KvCommand extends GrpCommand {
     const tls = await readTls(flags);
     const urls = (await this.#clients(flags)).map(({ url }) => url);
     const isSecure = Object.keys(tls).length > 0 || urls.some((url) => url.startsWith('https:'));
+    const tokenFile = flags['token-file'];
+    const { token } = (await tokenFileOf(tokenFile)) ?? {};
+    const login = tokenFile !== undefined && (await isPlainFile(tokenFile)) ? { tokenFile } : { token };
     const kv = connectKv({
       servers: urls.map((url) => new URL(url).host),
-      transport: httpTransport({ tokenFile: flags['token-file'], tls: isSecure && tls, errorOf: errorFromAnswer }),
+      transport: httpTransport({ ...login, tls: isSecure && tls, errorOf: errorFromAnswer }),
       timeoutMs: flags.timeout ?? timeoutMsDefault,
     });
     try {

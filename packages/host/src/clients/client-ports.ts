@@ -38,7 +38,7 @@ export class ClientPorts implements Clients {
   readonly #hosts = new Map<string, string>();
   #tls: TlsFiles | undefined;
   /** The name of this node that its certificate has. */
-  #name: string | undefined;
+  name: string | undefined;
 
   constructor(options: ResolvedOptions, clock: Clock, numbers: () => Readonly<Record<string, number>>) {
     this.#options = options;
@@ -75,15 +75,14 @@ export class ClientPorts implements Clients {
   setTls(tls: TlsFiles): void {
     this.#tls = tls;
     const certificate = new X509Certificate(tls.cert);
-    this.#name = this.#options.names.find((name) => certificate.checkHost(name) !== undefined);
+    this.name = this.#options.names.find((name) => certificate.checkHost(name) !== undefined);
     for (const [port, { asksCertificate }] of this.#open) port.setTls(filesFor(tls, asksCertificate));
   }
 
   named(address: string | null): string | null {
-    const at = this.#name === undefined ? undefined : tryParseAddress(address ?? '');
-    return this.#name === undefined || at === undefined || isIP(at.host) === 0
-      ? address
-      : formatAddress(this.#name, at.port);
+    if (this.name === undefined || address === null) return address;
+    const at = tryParseAddress(address);
+    return at === undefined || isIP(at.host) === 0 ? address : formatAddress(this.name, at.port);
   }
 
   /** The host on which the port of a role listens. */

@@ -139,6 +139,7 @@ export class EtcdServer {
       admit: (call, response) => {
         if (isOpen(call.path)) return;
         this.#admit(call);
+        if (!tokens.isNeeded) return;
         this.#jsonCalls.set(response, call);
         response.once('close', () => this.#jsonCalls.delete(response));
       },

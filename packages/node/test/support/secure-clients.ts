@@ -14,6 +14,8 @@ const agent = new Agent({ keepAlive: true });
 interface Asking {
   readonly token?: string | undefined;
   readonly headers?: Readonly<Record<string, string>>;
+  /** Default: the team's CA. */
+  readonly ca?: Buffer;
   readonly body?: object | string | undefined;
 }
 
@@ -21,7 +23,7 @@ interface Asking {
 export async function open(
   port: number,
   route: string,
-  { token, headers, body }: Asking = {},
+  { token, headers, body, ca }: Asking = {},
 ): Promise<IncomingMessage> {
   const [method, path] = route.split(' ');
   const all = {
@@ -29,7 +31,7 @@ export async function open(
     ...(body !== undefined && { 'content-type': 'application/json' }),
     ...headers,
   };
-  const sent = request({ host: 'localhost', port, method, path, headers: all, agent, ...trusted });
+  const sent = request({ host: 'localhost', port, method, path, headers: all, agent, ...trusted, ...(ca && { ca }) });
   sent.end(typeof body === 'object' ? JSON.stringify(body) : body);
   const [response] = (await once(sent, 'response')) as [IncomingMessage];
   sent.on('error', () => {});
