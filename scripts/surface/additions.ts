@@ -30,7 +30,7 @@ const forgetServer = `{ readonly kind: 'forget-server'; readonly node: any } |`;
 const setReplicas = `{ readonly kind: 'set-replicas'; readonly replicas: any; readonly blobs: any } |`;
 const terms = `({ readonly type: 'terms' } & Readonly<Record<'view' | 'isAnswer' | 'memberSet' | 'memberList' | 'order' | 'sequencer' | 'settings', any>>) |`;
 const disagreement = `{ readonly type: 'disagreement'; readonly number: any; readonly peer: any; readonly difference: any } |`;
-const laterWarnings = "'certificate', 'replicas', 'other-group', 'unfounded', 'retiring'";
+const laterWarnings = "'certificate', 'replicas', 'other-group', 'unfounded', 'retiring', 'open-clients'";
 const keepBlobs = `{ readonly kind: 'keep-blobs'; readonly reader: any; readonly blobs: any } |`;
 const newReplies = `{ readonly kind: 'browsed'; readonly versions: any; readonly prefixes: any; readonly more: any } |`;
 
@@ -339,7 +339,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
     { file: 'host/src/ports', before: "'other-group'", after: "'other-group', 'differs'" },
     { file: 'host/src/ports', before: "'certificate'", after: laterWarnings },
-    ...values('chat/src/state', 'export interface ChatView {', roomEnds),
+    ...values('chat/src/state', 'export interface ChatView {', [...roomEnds, 'deletedAccountCount']),
     ...values('chat/src/model', 'export declare class MessageList {', ['forgotten', 'textBytes', 'forget']),
     ...values('chat/src/model', 'export declare class MessagePage {', ['isFull', 'drop']),
     ...values('chat/src/server/server', 'export interface ChatServer {', ['deleteRoom', 'setRetention']),
@@ -436,6 +436,19 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   cd3d4ef: [
+    ...values('host/src/options', 'extends ListedRole = ListedRole> {', ['names', 'tokens']),
+    ...values('host/src/options', 'export interface HostContext {', ['clients']),
+    ...values('host/src/raft/hosted-group', 'export declare class HostedGroup {', [
+      'server',
+      'manager',
+      'consistency',
+      'lineage',
+    ]),
+    ...values('raft/src/check/replica-check', 'export declare class ReplicaCheck {', ['resume', 'clear']),
+    ...values('raft/src/group/keeper', 'export declare class GroupKeeper {', ['isCountedAsVoter']),
+    { file: 'host/src/ports', before: "'retiring'", after: "'retiring', 'open-clients'" },
+    ...values('chat/src/view', 'export interface ChatView {', ['deletedAccountCount']),
+    ...values('chat/src/server/server', 'export interface ChatServer {', ['local', 'createAccount']),
     { file: 'ordering/src/messages', before: 'type Message =', after: `type Message = ${terms}` },
     { file: 'ordering/src/state', before: 'type Effect =', after: `type Effect = ${disagreement}` },
     ...values('kv/src/store', 'export declare class Store {', ['memory', 'compactionTo']),

@@ -8,6 +8,7 @@ import { connect } from 'node:tls';
 import { ChatClient } from '@grp/chat';
 import { connectKv } from '@grp/kv';
 import { cert, key } from '@grp/testkit/certificate';
+import { freePorts } from '@grp/testkit/free-ports';
 import { renewedPair, serverPair, teamCa } from '@grp/testkit/team-certificates';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { createNode, type Node } from '../src/node.ts';
@@ -29,11 +30,13 @@ const portOf = (node: Node, name: 'http' | 'chat' | 'web' | 'swim'): number =>
 
 beforeAll(async () => {
   mkdirSync(join(folder, 'page'));
-  for (const name of ['a', 'b', 'c']) {
+  // With port 0, a member does not tell the others the port of its chat.
+  const bases = await freePorts(3, 9);
+  for (const [index, name] of ['a', 'b', 'c'].entries()) {
     const node = await createNode({
       name,
       roles: ['swim', 'kv', 'chat'],
-      bind: 'localhost:0',
+      bind: `localhost:${bases[index]}`,
       join: nodes.map((other) => `localhost:${portOf(other, 'swim')}`),
       expect: 3,
       web: '127.0.0.1:0',
