@@ -31,6 +31,7 @@ export default defineConfig({
           name: 'unit',
           ...native,
           ...files.unit,
+          execArgv: [...sources, '--disable-warning=GrpWarning'], // many tests provoke them, and listeners still get them
           testTimeout: 180_000, // simulations take five times as long on a busy machine
           hookTimeout: 60_000,
           expect: { poll: { timeout: 60_000, interval: 20 } },
