@@ -1,7 +1,7 @@
 // The API reference: one module for each entry point of each published package.
 // What is exported without a docstring, and what a docstring gets wrong, is an error.
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import {
   Application,
   Converter,
@@ -106,7 +106,11 @@ const deprecatedExport =
 
 function isDeprecatedIn(entry: string, name: string): boolean {
   const [file = ''] = [...entryPoints()].find(([, one]) => one === entry) ?? [];
-  const lists = readFileSync(file, 'utf8').match(deprecatedExport) ?? [];
+  const text = readFileSync(file, 'utf8');
+  const apart = text.includes("from './deprecated.ts'")
+    ? readFileSync(join(dirname(file), 'deprecated.ts'), 'utf8')
+    : '';
+  const lists = `${text}${apart}`.match(deprecatedExport) ?? [];
   return lists.some((list) => list.slice(list.indexOf('*/')).split(/\W+/).includes(name));
 }
 
@@ -121,7 +125,9 @@ async function convertCurrent(app: Application): Promise<ProjectReflection> {
   });
   const read = ts.sys.readFile.bind(ts.sys);
   ts.sys.readFile = (path) =>
-    /\/src\/(?:.*\/)?(?:index|protocol)\.ts$/.test(path) ? read(path)?.replaceAll(deprecatedExport, '') : read(path);
+    /\/src\/(?:.*\/)?(?:index|protocol|deprecated)\.ts$/.test(path)
+      ? read(path)?.replaceAll(deprecatedExport, '')
+      : read(path);
   try {
     return await convert(app);
   } finally {

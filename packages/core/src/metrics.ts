@@ -1,4 +1,8 @@
-// Metrics in the text format of Prometheus. For other packages of grp: these names can change.
+/**
+ * Metrics in the text format of Prometheus. For other packages of grp: these names can change in any release.
+ *
+ * @module
+ */
 import { checkValue, is } from './edge/checks.ts';
 import { callbackError, callNow, isThenable, warn, type Report } from './edge/guard.ts';
 import { within } from './edge/handle.ts';
@@ -72,7 +76,7 @@ export class Registry {
   readonly #clock: Clock | undefined;
   readonly #report: Report;
 
-  /** @param ports.report gets the error of a metric, which is then left out. With a clock, so is one that takes too long. */
+  /** `report` gets the error of a metric, which is then left out. With a clock, so is one that takes too long. */
   constructor({ clock, report = warn }: { readonly clock?: Clock; readonly report?: Report } = {}) {
     this.#clock = clock;
     this.#report = report;

@@ -11,13 +11,7 @@ export type { FoundingInput, FoundingMemory, FoundingOptions, FoundingPeer } fro
 export type { FoundingQuestion, FoundingRound, FoundingRules } from './managed/founding.ts';
 export { GroupLevel } from './managed/level/group-level.ts';
 export type { LeveledState } from './managed/level/rules.ts';
-export {
-  hasValidLevels,
-  levelEntry,
-  levelInEntry,
-  type LevelFacts,
-  type LevelQuestion,
-} from './managed/level/rules.ts';
+export { levelEntry, levelInEntry, type LevelFacts, type LevelQuestion } from './managed/level/rules.ts';
 export { MemoryStorage } from './server/memory-storage.ts';
 export type { Message } from './protocol/messages.ts';
 export type { PlaintextPhase } from './network/network.ts';
@@ -45,7 +39,6 @@ export type { Command, Configuration, Entry, HardState, LogIndex, LogPosition } 
 export type { Payload, RoleName, ServerId, SnapshotInfo, Term } from './protocol/types.ts';
 export { decodeMessage, encodeMessage } from './protocol/messages.ts';
 export { PayloadCodec } from './protocol/payload.ts';
-export { isGroupMemory, isPeerFacts, isPeerQuestion } from './managed/group/facts.ts';
 export type { GroupMemory, PeerAnswer, PeerFacts, PeerQuestion, Verdict } from './managed/group/facts.ts';
 export type { GroupAdvice, GroupConflict } from './managed/group/conflict.ts';
 export { forkedMemory } from './managed/group/identity.ts';
@@ -61,5 +54,5 @@ export { machineOfState, type StateFunctions } from './state/state-functions.ts'
 export { checkVersioned, valueMachine, type AnswerFormat } from './state/value-machine.ts';
 export { digestsOfMap, sizedMap } from './state/map-state-machine.ts';
 export { refuseLoss } from './server/lone-server.ts';
-export { lossText, type Loss } from './server/loss.ts';
+export type { Loss } from './server/loss.ts';
 export { Budget, budgetOf, memoryCheck, sizedValues } from './managed/budget.ts';

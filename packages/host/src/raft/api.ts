@@ -112,10 +112,14 @@ export const raftApi = {
       'The first group of the first local node': 'grp raft verify',
       'The key-value store, for a script': 'grp raft verify --group kv --json',
     },
-    flags: { group, timeoutMs, clearAlarm: toggle('first end the alarm about replicas that differ, on all servers') },
-    logs: ['group', 'clearAlarm'],
+    flags: {
+      group,
+      timeoutMs,
+      'clear-alarm': toggle('first end the alarm about replicas that differ, on all servers'),
+    },
+    logs: ['group', 'clear-alarm'],
     waitMs: 60_000,
-    answer: (raft: RaftRequests, input) => raft.verify(input.group, input.timeoutMs, input.clearAlarm),
+    answer: (raft: RaftRequests, input) => raft.verify(input.group, input.timeoutMs, input['clear-alarm']),
     text: ({ group: name, index, isEqual, digests }) =>
       [
         ...Object.entries(digests).map(

@@ -225,6 +225,7 @@ async function stoppedRole(roles: RecoveredRoles, group: string) {
 
 /** The options of `forkGroups`. */
 export interface ForkOptions {
+  /** The copied data folder, whose node must not run. */
   readonly dataDir: string;
   /** The label of the new cluster. */
   readonly label: string;

@@ -45,7 +45,7 @@ const transferTimeoutMs: Millis = 4_000;
 
 /**
  * Changes the servers, and returns the leader's document. It has a `warning` if a new server does not respond.
- * @param how.isPatient also waits, for the whole timeout, until a learner has caught up and an earlier change has ended
+ * With `isPatient`, it also waits, for the whole timeout, until a learner has caught up and an earlier change has ended
  */
 export function changeServers(
   server: ChangingServer,

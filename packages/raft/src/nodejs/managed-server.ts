@@ -288,8 +288,10 @@ export class ManagedServer {
     const { raft, log } = this.#started(this.#refusal === undefined);
     const { clock } = this;
     const deadline = clock.now() + Math.min(timeoutMs, electionMs);
-    while (raft.status().leader === undefined && clock.now() < deadline && signal?.aborted !== true)
+    while (raft.status().leader === undefined && clock.now() < deadline) {
+      signal?.throwIfAborted();
       await sleep(clock, pollMs);
+    }
     await raft.read(() => undefined, defined({ timeoutMs, signal }));
     if (!(await this.takeSnapshot(timeoutMs, signal)))
       throw raftError('RAFT_SNAPSHOT_SLOW', { context: { timeoutMs } });
@@ -377,9 +379,11 @@ export class ManagedServer {
     return keepsName ? { id: name, bootstrap: undefined } : newcomer(name);
   }
 
-  #openLog(identity: Identity, origin: Origin, signal?: AbortSignal): Promise<void> {
-    this.#opening = this.#openNow(identity, origin, signal);
-    return this.#opening;
+  async #openLog(identity: Identity, origin: Origin, signal?: AbortSignal): Promise<void> {
+    // A log that has lost its identity keeps the id of its group, so that the leader takes it back.
+    this.#opening = this.#openNow(identity, this.#hasOrphanedLog ? 'stored' : origin, signal);
+    await this.#opening;
+    await this.#opening; // the first poll may have begun to open it again
   }
 
   /** Lets a server with an empty log begin again with another identity. */

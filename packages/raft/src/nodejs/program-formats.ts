@@ -40,14 +40,19 @@ export function firstVoter({ id, servers }: Owner, voters: readonly string[] = O
   return { id, bootstrap: voters.length === 0 ? undefined : { voters, addresses } };
 }
 
-/** JSON with a field `checksum`. Release 0.1.0 writes none. */
+/** The fields in the files of release 0.1.0, which have no checksum. */
+const olderFields = ['id', 'group', 'voters', 'groupId', 'removals'];
+
+/** JSON with a field `checksum`. */
 export function programFormat(folder: string, owner: Owner): FolderFormat {
   return {
     encode: (value) => JSON.stringify({ ...value, checksum: checksumOf(value) }),
     decode(text) {
       const record = parseRecord(text);
       const { checksum, ...value } = record ?? {};
-      return record !== undefined && (checksum === undefined || checksum === checksumOf(value)) ? value : undefined;
+      // A flipped bit in the name of the field must not turn a file into one without a checksum.
+      const isOlder = checksum === undefined && Object.keys(value).every((name) => olderFields.includes(name));
+      return record !== undefined && (isOlder || checksum === checksumOf(value)) ? value : undefined;
     },
     recordOf({ id, bootstrap, ...lineages }): OwnerRecord {
       return { id, group: owner.group, voters: bootstrap?.voters ?? [], ...lineages };
