@@ -1,32 +1,34 @@
-// A group that continues from one of three servers after the disks of the others were lost.
-import { rm, writeFile } from 'node:fs/promises';
+// A group that continues from one of three servers after the disks of the others were lost, and forks of copies.
+import { cp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { createNode, type Node } from '../src/node.ts';
-import { goOnFromSurvivor } from '../src/recovery.ts';
+import { forkGroups, goOnFromSurvivor } from '../src/recovery.ts';
 import { raftStatusOf, read, untilReady, writeAtLeader } from './support/raft-nodes.ts';
 
-test('emptied servers of a cluster file do not found the old group again: they join the new one', async () => {
+const names = ['a', 'b', 'c'];
+
+/** A cluster file with free ports, and the function that starts one of its nodes. */
+async function cluster(listed = names, label?: string) {
   const folder = await temporaryFolder();
-  const names = ['a', 'b', 'c'];
-  const addresses = (await freePorts(names.length * 2)).map((port) => `127.0.0.1:${port}`);
-  const servers = names.map((name, at) => [name, { client: addresses[at * 2], peer: addresses[at * 2 + 1] }]);
+  const addresses = (await freePorts(listed.length * 2)).map((port) => `127.0.0.1:${port}`);
+  const servers = listed.map((name, at) => [name, { client: addresses[at * 2], peer: addresses[at * 2 + 1] }]);
   const clusterConfig = join(folder, 'cluster.json');
   await writeFile(clusterConfig, JSON.stringify({ servers: Object.fromEntries(servers) }));
   const startOne = async (name: string): Promise<Node> => {
-    const node = await createNode({
-      roles: ['raft'],
-      name,
-      clusterConfig,
-      dataDir: join(folder, name),
-      http: '127.0.0.1:0',
-    });
+    const dataDir = join(folder, name);
+    const node = await createNode({ roles: ['raft'], name, label, clusterConfig, dataDir, http: '127.0.0.1:0' });
     onTestFinished(() => node.stop({ leave: false }));
     await node.start();
     return node;
   };
+  return { folder, addresses, startOne };
+}
+
+test('emptied servers of a cluster file do not found the old group again: they join the new one', async () => {
+  const { folder, startOne } = await cluster();
   const nodes = await Promise.all(names.map(startOne));
   await untilReady(nodes);
   await writeAtLeader(nodes, 'k');
@@ -43,4 +45,32 @@ test('emptied servers of a cluster file do not found the old group again: they j
     expect((await read(node, 'k')).body).toMatchObject({ value: 'x' });
   }
   await expect.poll(async () => (await raftStatusOf(survivor))['voters']).toHaveLength(3);
+});
+
+test('beside a running original, a copy is not recovered, and its forks have the data and none of its addresses', async () => {
+  const [original, single, whole] = [await cluster(), await cluster(['a'], 'one'), await cluster(names, 'all')];
+  const first = await Promise.all(names.map(original.startOne));
+  await untilReady(first);
+  await writeAtLeader(first, 'k');
+  for (const node of first) await read(node, 'k');
+  await Promise.all(first.map((node) => node.stop()));
+  await cp(join(original.folder, 'a'), join(single.folder, 'a'), { recursive: true });
+  for (const name of names) await cp(join(original.folder, name), join(whole.folder, name), { recursive: true });
+  const running = await Promise.all(names.map(original.startOne));
+  await untilReady(running);
+
+  const dataDir = join(single.folder, 'a');
+  await expect(goOnFromSurvivor({ dataDir, confirm: async () => {} })).rejects.toMatchObject({
+    code: 'RAFT_GROUP_RUNS',
+  });
+  expect(await forkGroups({ dataDir, label: 'one', singleCopy: true })).toMatchObject({ lackedFiles: [] });
+  for (const name of names) await forkGroups({ dataDir: join(whole.folder, name), label: 'all' });
+  const forks = await Promise.all([single.startOne('a'), ...names.map(whole.startOne)]);
+  await untilReady(forks);
+  for (const node of forks) {
+    expect((await read(node, 'k')).body).toMatchObject({ value: 'x' });
+    const known = Object.values((await raftStatusOf(node))['addresses'] as object);
+    expect(known.filter((address: string) => original.addresses.includes(address))).toEqual([]);
+  }
+  await writeAtLeader(running, 'later');
 });

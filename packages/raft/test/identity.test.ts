@@ -7,6 +7,7 @@ import { admits, mustStartOver, nextGroupId, rivalOf, strangersOf } from '../src
 import { nextSteps } from '../src/managed/group/leader.ts';
 import { ManagerMachine, verdictOn, viewOf } from '../src/managed/group/machine.ts';
 import { reportsOf } from '../src/managed/group/reports.ts';
+import type { KnownPeer } from '../src/managed/group/state.ts';
 import type { RaftStatus } from '../src/index.ts';
 
 const final: GroupId = { value: 'x', state: 'final' };
@@ -65,6 +66,19 @@ describe('a server', () => {
     ['final', '?x', true],
   ])('whose id x is %s answers the greeting %s with %s', (state, greeting, isAdmitted) => {
     expect(admits(stateOf({ groupId: { value: 'x', state } }), 'b', greeting)).toBe(isAdmitted);
+  });
+
+  test.each<[said: string, verdict: object, isAdmitted: boolean, startsOver: boolean]>([
+    ['the leader says that it is no voter', { isVoter: false }, true, false],
+    ['the leader says that it is a voter', { isVoter: true }, false, true],
+    ['a leader of 0.2.0 has its address among the voters', { view: { leader: 'b', voters: ['a:1'] } }, false, true],
+    ['only a follower says that it is no voter', { isVoter: false, view: { leader: 'c' } }, false, false],
+  ])('that is empty and has its name as id, if %s', (_said, verdict, isAdmitted, startsOver) => {
+    const state = stateOf({ voters: [], lastIndex: 0, peers: { b: { phase: 'member', leader: 'b' } } });
+    const peer = state.peers.get('b:1') as KnownPeer;
+    const view = { ...peer.facts.view, ...(verdict as { view?: object }).view };
+    Object.assign(peer, { verdict: { ...peer.verdict, ...verdict, view } });
+    expect([admits(state, 'b', '=x'), mustStartOver(state)]).toEqual([isAdmitted, startsOver]);
   });
 
   test('takes a server of another lineage for a stranger, also with the same id of the group', () => {

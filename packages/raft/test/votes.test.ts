@@ -6,6 +6,7 @@ const running: ServerHealth = { absentMs: undefined, isCaughtUp: true, isLeaving
 const states: Readonly<Record<string, Partial<ServerHealth>>> = {
   behind: { isCaughtUp: false },
   full: { isFull: true },
+  differs: { isAside: true },
   leaving: { isLeaving: true },
   left: { isLeaving: true, absentMs: 0 },
   replaced: { isReplaced: true, absentMs: 0 },
@@ -28,6 +29,7 @@ function situation(text: string, { min = 3, max = 7, isFirst = false } = {}) {
 describe('the leader', () => {
   test.each<[claim: string, servers: string, steps: string, options?: Parameters<typeof situation>[1]]>([
     ['keeps three voters for four hosts', 'a b c | d', ''],
+    ['gives no vote to a learner whose state differs', 'a b c:5 | d:differs', ''],
     ['keeps one voter for two hosts', 'a | b', ''],
     ['grows from one voter to three', 'a | b c', '+b +c'],
     ['grows to five voters', 'a b c | d e', '+d +e'],

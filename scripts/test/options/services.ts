@@ -185,6 +185,7 @@ const ofRaft: Effects<RaftServer> = {
   keys: servesClient(keys),
   key: servesClient(keys[0], { keys }),
   oldHandshake: oldHandshake(addressOf),
+  autopilot: shownIn('raft/test/operations.e2e.test.ts', { autopilot: true }),
   onFault: shownIn('raft/test/options.e2e.test.ts', { onFault: nothing }),
   folder: (use) => dataDir({ ...use, work: (options) => use.work({ dataDir: undefined, folder: options['dataDir'] }) }),
   id: async ({ open }) =>

@@ -1,10 +1,11 @@
 // Valid calls of the packages with servers and clients: tracker, messenger, raft and storage.
+import { join } from 'node:path';
 import { expect, vi } from 'vitest';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { jsonCodec, silentLogger, systemClock } from '../../../packages/core/src/index.ts';
 import { createMessenger, openMessenger } from '../../../packages/messenger/src/index.ts';
 import * as raft from '../../../packages/raft/src/index.ts';
-import { connectRaft, openRaft } from '../../../packages/raft/src/nodejs/index.ts';
+import { connectRaft, openRaft, recoverRaft, restoreRaft } from '../../../packages/raft/src/nodejs/index.ts';
 import { checkStateMachine } from '../../../packages/raft/src/nodejs/testing/index.ts';
 import { openLog } from '../../../packages/storage/src/index.ts';
 import { nodeDisk } from '../../../packages/storage/src/nodejs/index.ts';
@@ -100,7 +101,7 @@ async function counts(server: Pick<Opened<typeof openRaft>, 'propose' | 'read'>)
   expect(await server.read('count', { timeoutMs: 20_000 })).toBeGreaterThanOrEqual(count as number);
 }
 
-export const raftSubject = subject<Opened<typeof openRaft>>({
+export const raftSubject = subject<Opened<typeof openRaft>, string>({
   entry: openRaft,
   args: async (scene) => [{ ...(await raftOptions(scene)), memory: { usedBytes: () => 0, grows: () => true } }],
   async works(server) {
@@ -108,8 +109,29 @@ export const raftSubject = subject<Opened<typeof openRaft>>({
     server.raft.snapshot();
   },
   event: 'applied',
-  methods: { propose: ['add', wait], read: ['count', wait], verify: [wait], close: [] },
+  start: (_server, scene) => join(scene.folder(), 'backup'),
+  methods: {
+    propose: ['add', wait],
+    read: ['count', wait],
+    verify: [wait],
+    notReady: [],
+    ready: [wait],
+    metrics: [],
+    change: [[{ type: 'promote', id: 'a' }], wait],
+    backup: (_server, file) => [file, wait],
+    clearAlarm: [],
+    close: [],
+  },
 });
+
+/** The options of a server that has run and is stopped, and its backup. */
+async function stoppedRaft(scene: Scene) {
+  const [options, file] = [await raftOptions(scene), join(scene.folder(), 'backup')];
+  await using server = await openRaft(options);
+  await server.propose('add', { timeoutMs: 20_000 });
+  await server.backup(file);
+  return { options, file };
+}
 
 export const raftClientSubject = subject<Opened<typeof connectRaft>>({
   entry: connectRaft,
@@ -188,6 +210,15 @@ export const serviceSubjects: readonly Subject[] = [
   }),
   raftSubject,
   raftClientSubject,
+  // Their first argument has the checks of `openRaft`.
+  plain(restoreRaft, async (scene) => [
+    opaque(await raftOptions(scene)),
+    { file: (await scene.shared('raft', stoppedRaft)).file },
+  ]),
+  plain(recoverRaft, async (scene) => [
+    opaque({ ...(await scene.shared('raft', stoppedRaft)).options, stateMachine: counter() }),
+    { acceptDataLoss: false },
+  ]),
   subject<Opened<typeof raft.createRaft>, void>({
     entry: raft.createRaft,
     async args(scene) {

@@ -1,0 +1,37 @@
+import { silentLogger, type Clock, type LogFields } from '@grp/core';
+import { expect, test } from 'vitest';
+import type { NotReady } from '../src/index.ts';
+import type { ManagedServer } from '../src/nodejs/managed-server.ts';
+import { adviceWatch } from '../src/nodejs/program-advice.ts';
+
+/** The warnings of the server a, which is polled at these times. */
+function warnings(
+  times: readonly number[],
+  given: { voters: string[]; id?: string; notReady?: NotReady; autopilot?: true },
+) {
+  const { voters, id = 'a', notReady, autopilot } = given;
+  const found: unknown[] = [];
+  const logger = { log: (_level: string, _event: string, fields?: LogFields) => void found.push(fields?.['message']) };
+  const options = { id: 'a', group: 'raft', servers: { a: 'a:1', b: 'b:1' }, dataDir: 'data', logger, autopilot };
+  let now = 0;
+  const watch = adviceWatch(options, { now: () => now } as Clock, silentLogger);
+  const status = () => ({ configuration: { voters, outgoing: [], learners: [] } });
+  const server = { identity: { id }, notReady: () => notReady, status, manager: { strangers: () => [] } };
+  for (now of times) watch(server as unknown as ManagedServer);
+  return found;
+}
+
+test('a list of servers that differs from the group gives one warning, unless that passes or autopilot ends it', () => {
+  const message = 'The option servers of a names a and b, but the group raft has the servers a.';
+  expect(warnings([0, 10_000, 20_000], { voters: ['a'] })).toEqual([message]);
+  expect(warnings([0, 9_000], { voters: ['a'] })).toEqual([]);
+  expect(warnings([0, 10_000], { voters: ['a'], autopilot: true })).toEqual([]);
+  expect(warnings([0, 10_000], { voters: ['a', 'b.0a1b2c3d'] })).toEqual([]);
+});
+
+test('a server that has lost its disk says at once what to do', () => {
+  const notReady = { code: 'not-added', reason: 'it waits to be added' } as const;
+  const advice = expect.stringMatching(/autopilot: true.*type: 'remove', id: 'a' .*id: 'a.0a1b2c3d', address: 'a:1'/);
+  expect(warnings([0, 20_000], { voters: [], id: 'a.0a1b2c3d', notReady })).toEqual([advice]);
+  expect(warnings([0], { voters: [], notReady })).toEqual([]);
+});
