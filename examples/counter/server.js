@@ -1,7 +1,8 @@
 // One of three servers that count. Run it with its name, which servers.json explains: node server.js a
+// To begin a new group from a backup, first run: node server.js a restore FILE
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { openRaft } from '@grp/raft/node';
+import { openRaft, restoreRaft } from '@grp/raft/node';
 
 const id = process.argv[2] ?? '';
 const places = JSON.parse(readFileSync('servers.json', 'utf8'));
@@ -13,16 +14,34 @@ if (!Object.hasOwn(places, id)) {
 // In production, each deployment has only its own version.
 const { createCounters } = await import(process.argv[3] === '2' ? './counters-2.js' : './counters-1.js');
 
-const raft = await openRaft({
+const options = {
   id,
   servers: Object.fromEntries(Object.entries(places).map(([name, place]) => [name, place.raft])),
   dataDir: `data-${id}`,
   stateMachine: createCounters(),
-});
+  autopilot: true, // the group replaces a server that has lost its directory
+};
+
+if (process.argv[3] === 'restore') {
+  const { at } = await restoreRaft(options, { file: process.argv[4] });
+  console.log(`data-${id} has the counters of ${at}. Start this server first, then the others with empty directories.`);
+  process.exit(0);
+}
+
+const raft = await openRaft(options);
+
+/** For operators. A real service offers these on a port that only they can reach. */
+const operations = {
+  'GET /-/ready': async () => (raft.notReady() === undefined ? [200, 'ready'] : [503, raft.notReady().reason]),
+  'GET /-/metrics': async () => [200, await raft.metrics()],
+  'POST /-/backup': async () => [200, (await raft.backup(`${id}.backup`)).at],
+};
 
 /** GET /tea reads a counter, POST /tea?add=2 changes it, and PUT /tea?max=9 limits it (version 2). */
 async function answer({ method, url }) {
   const { pathname, searchParams } = new URL(url, 'http://localhost');
+  const operation = operations[`${method} ${pathname}`];
+  if (operation !== undefined) return operation();
   const name = decodeURIComponent(pathname.slice(1));
   if (method === 'GET') return [200, await raft.read(name)];
   if (method === 'PUT') {

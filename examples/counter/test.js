@@ -1,11 +1,12 @@
 // Checks the state machine. Then starts the three servers, kills each of them with SIGKILL while they count, deploys
-// version 2 under writes, and compares the sums.
-import { spawn } from 'node:child_process';
+// version 2 under writes, replaces a server, restores a backup, and compares the sums.
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { checkStateMachine } from '@grp/raft/testing';
 import { createCounters as previous } from './counters-1.js';
 import { createCounters as machine } from './counters-2.js';
@@ -41,10 +42,16 @@ try {
   }
   expectEqual(await ask('a', 'POST', '?add=-100'), '409');
   await deploy();
-  for (const name of names) running[name].kill('SIGTERM');
-  const codes = await Promise.all(names.map((name) => once(running[name], 'close')));
-  expectEqual(codes.map(([code]) => code).join(), '0,0,0');
+  await stop(['c']);
+  rmSync(join(folder, 'data-c'), { recursive: true });
+  await startReady('c', sum);
+  await ask('c', 'POST', '', '-/backup');
+  await stop(names);
   await checkStateMachine({ machine, commands, backup: join(folder, 'data-a') }); // replays the real log
+  for (const name of names) rmSync(join(folder, `data-${name}`), { recursive: true });
+  execFileSync(process.execPath, [program, 'a', 'restore', 'c.backup'], { cwd: folder });
+  for (const name of names) await startReady(name, sum);
+  await stop(names);
   console.log(`counted to ${sum}, and every server was killed once`);
 } finally {
   for (const child of Object.values(running)) child.kill('SIGKILL');
@@ -81,6 +88,19 @@ async function start(name, version = '1') {
   });
   await Promise.race([once(running[name].stdout, 'data'), once(running[name], 'close')]);
   if (running[name].exitCode !== null) throw new Error(`the server ${name} has ended`);
+}
+
+async function startReady(name, sum) {
+  await start(name, '2');
+  const deadline = Date.now() + 60_000;
+  while ((await ask(name, 'GET', '', '-/ready')) !== 'ready' && Date.now() < deadline) await sleep(50);
+  expectEqual(await ask(name, 'GET', '', '-/ready'), 'ready');
+  expectEqual(await ask(name, 'GET'), `${sum}`);
+}
+
+async function stop(stopped) {
+  for (const name of stopped) running[name].kill('SIGTERM');
+  for (const [code] of await Promise.all(stopped.map((name) => once(running[name], 'close')))) expectEqual(code, 0);
 }
 
 async function ask(name, method, query = '', counter = 'tea') {
