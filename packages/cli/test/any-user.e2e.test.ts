@@ -6,7 +6,8 @@ import { installed } from './support/installed.ts';
 
 /** What Node.js does for a user id that `/etc/passwd` lacks. */
 const nameless = `const os = require('node:os');
-os.userInfo = os.homedir = () => { throw new Error('uv_os_get_passwd returned ENOENT'); };
+os.userInfo = () => { throw new Error('uv_os_get_passwd returned ENOENT'); };
+os.homedir = () => process.env.HOME ?? os.userInfo();
 require('node:module').syncBuiltinESMExports();`;
 
 test.each([

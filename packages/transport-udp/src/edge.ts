@@ -57,7 +57,7 @@ export function checkOpenOptions<Options extends NetworkOptions>(
     return Object.fromEntries(Object.entries(checked).filter(([name]) => Object.hasOwn(table, name))) as Options;
   } catch (cause) {
     if (!(cause instanceof GrpError) || cause.code !== 'OPTION_UNKNOWN') throw cause;
-    const message = `${cause.message} ${cause.hint}`;
+    const message = `${String(cause.context['name'])} is not a setting; ${cause.hint?.replace('Did', 'did')}`;
     const hint = `The options of ${call} are ${Object.keys(table).join(', ')}.`;
     throw new GrpError({ code: 'CONFIG_INVALID', kind: 'usage', message, hint, context: { problemCount: 1 } });
   }
