@@ -236,6 +236,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   '508310f': [
+    ...values('node/src/raft/server-directory', 'export interface ServerPlace {', ['node']),
     ...values('dfs/src/nodejs/store/blob-reader', 'export declare class BlobReader {', ['outlive']),
     ...values('dfs/src/nodejs/store/blob-writer', 'export declare class BlobWriter {', ['ended']),
     ...values('dfs/src/nodejs/net/peer', 'export declare class Peers {', ['isClosed']),
@@ -445,7 +446,9 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       'lineage',
     ]),
     ...values('raft/src/check/replica-check', 'export declare class ReplicaCheck {', ['resume', 'clear']),
-    ...values('raft/src/group/keeper', 'export declare class GroupKeeper {', ['isCountedAsVoter']),
+    ...values('raft/src/group/keeper', 'export declare class GroupKeeper {', ['isCountedAsVoter', 'nodeOf']),
+    ...values('host/src/raft/server-directory', 'export interface ServerAddresses {', ['node']),
+    { file: 'swim/src/effects', before: 'type Effect =', after: "type Effect = { readonly type: 'stream-only' } |" },
     { file: 'host/src/ports', before: "'retiring'", after: "'retiring', 'open-clients'" },
     ...values('chat/src/view', 'export interface ChatView {', ['deletedAccountCount']),
     ...values('chat/src/server/server', 'export interface ChatServer {', ['local', 'createAccount']),

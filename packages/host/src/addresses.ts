@@ -111,5 +111,3 @@ export function unprotectedPorts(
     hint: `Anybody on the network can read and change this traffic: give ${flags.join(', and ')}.`,
   };
 }
-
-export { advertisedPort } from './ports.ts';

@@ -1,5 +1,4 @@
 // For other packages of grp. These names can change in any release.
-export { advertisedPort } from './addresses.ts';
 export { isOwnHost, isWildcard } from '@grp/transport-udp/internal';
 export { readOwnText, writeAtomically, openDataDir } from './data-dir.ts';
 export { diskContents, type DiskContents } from './disk-contents.ts';
@@ -32,7 +31,7 @@ export { encrypted, FaultSet, type FaultChange, type NodeFaults } from './networ
 export type { HostContext, ResolvedOptions } from './options.ts';
 export { reachableHost } from './own-address.ts';
 export { loadPeers, openPeersFile, type PeersFile } from './peers-file.ts';
-export { httpOffset, raftPort, type HostParts } from './ports.ts';
+export { advertisedPort, httpOffset, raftPort, type HostParts } from './ports.ts';
 export { digestOf, Recorder, type RecordedMark, type RecordedMessage, type RecordedRequest } from './record.ts';
 export { arrangeRoles, isReplicated, listedRoles, withDefault } from './role-list.ts';
 export type { OfflineState } from './role.ts';
