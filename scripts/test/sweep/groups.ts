@@ -95,6 +95,7 @@ export const groupSubject = subject<Opened<typeof openGroup>, Opened<typeof open
   args: () => [{ bind, name: 'ann', state: opaque(valueState({ capture: () => 1, restore: nothing })) }],
   async start(group, scene) {
     const peer = scene.own(await openGroup({ bind, name: 'bob' }));
+    group.on('message', nothing); // a state needs all messages
     await group.join();
     await peer.join([group.self.address]);
     return peer;
@@ -175,6 +176,7 @@ function stateSubjects(name: string, valid: () => object, wrap: (state: never) =
       async start(group, scene) {
         const peer = scene.own(await entry(valid()));
         const [first, second] = side === 'gives' ? [group, peer] : [peer, group];
+        for (const member of [first, second]) member.on('message', nothing); // a state needs all messages
         await first.join();
         await second.join([first.self.address]);
         return peer;
