@@ -322,13 +322,13 @@ export class DfsPart {
    * @throws GrpError RAFT_REPLICAS_DIFFER
    */
   get local(): DfsSource {
-    const { overseer } = this.group;
-    if (overseer.check.isAside) throw overseer.problem;
+    const { consistency } = this.group;
+    if (consistency.check.isAside) throw consistency.problem;
     return this.#local;
   }
 
   #openObjectStore(): ReturnType<typeof objectStore> {
-    const differs = (): boolean => this.group.overseer.check.isAside;
+    const differs = (): boolean => this.group.consistency.check.isAside;
     return objectStore({ ...this.objects, meta: this.meta, differs, clock: this.#context.clock });
   }
 

@@ -235,7 +235,8 @@ describe.concurrent.each<[Kind, number]>([
     const waitsForOperator = (): boolean => kind === 'program' && a.notReady() === 'not-added';
     await vi.waitUntil(() => [undefined, 'other-group'].includes(a.notReady()) || waitsForOperator(), patient);
     if (a.notReady() === 'other-group') return 'refuses';
-    const { id, isCaughtUp } = a.status();
+    const { id, isCaughtUp, configuration } = a.status();
+    expect(kind !== 'autopilot' || configuration.voters.includes(id)).toBe(true);
     expect(isCaughtUp).toBe(!waitsForOperator());
     if (waitsForOperator()) {
       await a.change?.([
@@ -244,9 +245,9 @@ describe.concurrent.each<[Kind, number]>([
       ]);
       await a.change?.([{ type: 'promote', id }]);
     }
-    const hasAllVoters = ({ configuration: { voters, outgoing } }: RaftStatus): boolean =>
+    const hasAllVoters = ({ voters, outgoing }: RaftStatus['configuration']): boolean =>
       voters.includes(id) && voters.length === size && outgoing.length === 0;
-    await vi.waitUntil(() => hasAllVoters(a.status()), patient);
+    await vi.waitUntil(() => hasAllVoters(a.status().configuration), patient);
     const count = await a.add('a command after the accident');
     if (count !== acknowledged + 1) return 'loses data';
     await vi.waitUntil(() => a.count === count, patient);

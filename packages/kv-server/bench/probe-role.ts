@@ -47,9 +47,9 @@ function deedsOf({ clock, host }: RoleContext) {
       return statusOf(group().raft);
     },
     scrub: () => scrub().then(() => statusOf(group().raft)),
-    verify: () => group().overseer.check.verify(),
+    verify: () => group().consistency.check.verify(),
     async remove({ id }: { readonly id: string }) {
-      await group().keeper.changeByOperator([{ type: 'remove', id }], {});
+      await group().manager.changeByOperator([{ type: 'remove', id }], {});
       return {};
     },
   };

@@ -49,7 +49,7 @@ export class KvLog implements ReplicatedLog {
   }
 
   differs(): boolean {
-    return this.#options.group.overseer.check.isAside;
+    return this.#options.group.consistency.check.isAside;
   }
 
   notReady(): string | undefined {

@@ -24,7 +24,7 @@ export async function setAside(
   const all = await groupsIn(options.dataDir);
   const groups = all.filter((name) => (options.group ?? name) === name);
   if (groups.length === 0) {
-    const group = options.group === undefined ? 'a raft group' : `the group ${options.group}`;
+    const group = options.group ?? 'of any role';
     const context = { group, folder: options.dataDir, groups: all.join(', ') || 'none' };
     throw recoveryError('RECOVERY_NO_SERVER', { context });
   }

@@ -1,6 +1,7 @@
 // The one assembly of a Raft server. `openRaft` and the host of a node both run it.
 import { defined, sleep, type Clock, type GrpError, type Logger, type Millis, type Random } from '@grp/core';
 import { within, type MemorySize, type SizedState } from '@grp/core/edge';
+import { firstNodeOf } from '@grp/core/judgement';
 import { Histogram } from '@grp/core/metrics';
 import { newestLevel, openLog, type Log, type LogConfig, type SnapshotReader } from '@grp/storage';
 import { levelMark, nodeDisk, type NodeDisk } from '@grp/storage/node';
@@ -17,6 +18,7 @@ import { lineageToAdopt, wireGroup } from '../managed/lineage.ts';
 import type { AskServer, GroupAnswers, GroupQuestion } from '../managed/questions.ts';
 import { notReadyBy, notReadyByConflict, roleNews, type NotReady } from '../managed/readiness.ts';
 import type { RaftNetwork } from '../network/network.ts';
+import { allVoters } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { ServerId } from '../protocol/types.ts';
 import { refuseLoss } from '../server/lone-server.ts';
@@ -197,7 +199,10 @@ export class ManagedServer {
     if (isAside && difference !== undefined)
       return { code: 'differs', reason: `in the group ${this.group}, ${differenceText(difference)}` };
     const known = status.configuration.voters.map((id) => ({ id, node: this.manager.nodeOf(id) }));
-    return notReadyBy(this.group, status, this.manager.isRemoved, status.leader === undefined ? known : []);
+    return (
+      notReadyBy(this.group, status, this.manager.isRemoved, status.leader === undefined ? known : []) ??
+      this.#awaitedVote(status)
+    );
   }
 
   /** Where another server of the group is reached. */
@@ -300,6 +305,15 @@ export class ManagedServer {
 
   get #isEmbedded(): boolean {
     return this.#options.recoverCommand === undefined;
+  }
+
+  /** A platform replaces the next pod of a program when this one is ready, so the lost disk must no longer count by then. */
+  #awaitedVote({ id, configuration }: RaftStatus): NotReady | undefined {
+    if (!this.#isEmbedded || this.#options.voters === undefined) return undefined;
+    const isEarlier = (voter: ServerId): boolean => voter !== id && firstNodeOf(voter) === firstNodeOf(id);
+    const lost = allVoters(configuration).find((voter) => isEarlier(voter) && !this.manager.running().includes(voter));
+    if (lost === undefined || this.manager.permanentLearners().includes(id)) return undefined;
+    return { code: 'not-added', reason: `it waits to replace the voter ${lost}` };
   }
 
   #started(mayServe: boolean): OpenServer {
