@@ -3,9 +3,8 @@ import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { isIPv6, SocketAddress } from 'node:net';
-import { networkInterfaces } from 'node:os';
 import { formatAddress, parseAddress } from '@grp/core';
-import { hostAddresses, isLoopback, isWildcard, pathBytes } from '@grp/transport-udp/internal';
+import { hostAddresses, isLoopback, isWildcard, pathBytes, systemInterfaces } from '@grp/transport-udp/internal';
 import { portsPerNode, takenPort } from './cluster/up.ts';
 import { ok, problem, warning, type Finding } from './doctor-finding.ts';
 
@@ -39,7 +38,9 @@ export async function checkMtu(
 ): Promise<Finding> {
   const every = isWildcard(host);
   const linkBytesWanted = datagramBytes + (isIPv6(host) ? 40 : 20);
-  const names = Object.entries(networkInterfaces())
+  const interfaces = Object.entries(systemInterfaces());
+  if (interfaces.length === 0) return ok('mtu', 'This system does not list its network interfaces.');
+  const names = interfaces
     .filter(
       ([, addresses]) =>
         addresses?.some(({ address, internal }) => (every ? !internal : canonical(address) === canonical(host))) ===

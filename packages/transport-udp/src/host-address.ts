@@ -36,7 +36,16 @@ export interface HostAddress {
   readonly cidr: string | null;
 }
 
-const systemFacts: HostFacts = { interfaces: networkInterfaces, sourceTo, defaultLink };
+/** As `networkInterfaces` of Node.js. Empty: a sandbox forbids this question. */
+export function systemInterfaces(read = networkInterfaces): ReturnType<HostFacts['interfaces']> {
+  try {
+    return read();
+  } catch {
+    return {};
+  }
+}
+
+const systemFacts: HostFacts = { interfaces: systemInterfaces, sourceTo, defaultLink };
 /** A name with more addresses has them in the same few networks. */
 const routesMax = 8;
 
@@ -87,7 +96,7 @@ export function hostAddresses({ interfaces }: Pick<HostFacts, 'interfaces'> = sy
 
 /** Whether this IP address belongs to this host. */
 export function isOwnHost(host: string): boolean {
-  const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  const own = Object.values(systemInterfaces()).flatMap((addresses) => addresses ?? []);
   return isLoopback(host) || own.some(({ address }) => address === canonicalHost(host.replace(/%.*/, '')));
 }
 

@@ -1,6 +1,13 @@
 // For other packages of grp. These names can change in any release.
 export { allowList, isLoopback, isWildcard } from './endpoints.ts';
-export { chooseHostAddress, hostAddresses, isBridge, isInNetwork, isOwnHost } from './host-address.ts';
+export {
+  chooseHostAddress,
+  hostAddresses,
+  isBridge,
+  isInNetwork,
+  isOwnHost,
+  systemInterfaces,
+} from './host-address.ts';
 export { pathBytes } from './options.ts';
 export { helloOf } from './sealed/old-handshake.ts';
 export {
