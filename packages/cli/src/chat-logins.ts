@@ -50,6 +50,15 @@ function userDir(): string {
   return join(userStateDir(), 'chat');
 }
 
+/** Where a command looks for logins, in this order. */
+function placesOf(dir: string): readonly string[] {
+  try {
+    return [dir, userDir()];
+  } catch {
+    return [dir]; // a user without a home directory
+  }
+}
+
 /** A login, with the directory that has it. */
 export interface FoundLogin extends Login {
   readonly dir: string;
@@ -57,7 +66,7 @@ export interface FoundLogin extends Login {
 
 /** Like `readLogin`, with the user's own logins as the fallback. */
 export async function findLogin(dir: string, name?: string): Promise<FoundLogin | undefined> {
-  for (const place of [dir, userDir()]) {
+  for (const place of placesOf(dir)) {
     const login = await readLogin(place, name).catch((cause: GrpError) => {
       if (cause.code !== 'CHAT_NOT_LOGGED_IN') throw cause;
     });
@@ -83,7 +92,7 @@ export async function keepLogins(dir: string | undefined, login: Login, servers:
 /** Deletes a session that has ended, wherever it is kept. */
 export async function forgetLogins(dir: string, login: Login | undefined): Promise<void> {
   if (login === undefined) return;
-  for (const place of [dir, userDir()]) {
+  for (const place of placesOf(dir)) {
     const kept = await readLogin(place, login.name).catch(() => undefined);
     if (kept?.token === login.token) await forgetLogin(place, login);
   }
