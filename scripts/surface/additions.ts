@@ -437,6 +437,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   cd3d4ef: [
+    ...values('raft/src/budget', 'export declare class Budget {', ['used']),
     ...values('host/src/options', 'extends ListedRole = ListedRole> {', ['names', 'tokens']),
     ...values('host/src/options', 'export interface HostContext {', ['clients']),
     ...values('host/src/raft/hosted-group', 'export declare class HostedGroup {', [
@@ -444,6 +445,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
       'manager',
       'consistency',
       'lineage',
+      'firstLimits',
     ]),
     ...values('raft/src/check/replica-check', 'export declare class ReplicaCheck {', ['resume', 'clear']),
     ...values('raft/src/group/keeper', 'export declare class GroupKeeper {', ['isCountedAsVoter', 'nodeOf']),

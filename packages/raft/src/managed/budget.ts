@@ -148,6 +148,11 @@ export class Budget {
     return { limit, usedBytes, maxBytes, server: maxBytes === peer.maxBytes ? peer.server : this.#ports.name };
   }
 
+  /** @deprecated Use `used`. */
+  get usedBytes(): number {
+    return this.#state.usedBytes();
+  }
+
   get used(): MemorySize {
     const memoryBytes = this.#state.usedBytes();
     return { heapBytes: this.#state.heapBytes?.() ?? memoryBytes, memoryBytes };
