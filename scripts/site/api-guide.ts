@@ -15,7 +15,7 @@ import { tiers } from './tiers.ts';
 
 /** As `docs/stability.md` has them. */
 const lowLevel = /\/(?:protocol|wire|edge|compat|checkers|conformance|levels|runs|trace)$/;
-const internal = /\/(?:api|internal|host\/raft|host\/recovery|core\/cluster-file|core\/judgement)$/;
+const internal = /\/(?:api|internal|host\/raft|host\/recovery|core\/cluster-file|core\/judgement|core\/metrics)$/;
 
 /** Options that mean the same in every package, so that their sources need no comment. */
 const commonOptions: ReadonlyMap<string, string> = new Map([

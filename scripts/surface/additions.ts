@@ -452,6 +452,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     ...values('host/src/raft/server-directory', 'export interface ServerAddresses {', ['node']),
     { file: 'swim/src/effects', before: 'type Effect =', after: "type Effect = { readonly type: 'stream-only' } |" },
     { file: 'host/src/ports', before: "'retiring'", after: "'retiring', 'open-clients'" },
+    { file: 'host/src/ports', before: "'differs'", after: "'differs', 'lagging'" },
     ...values('chat/src/view', 'export interface ChatView {', ['deletedAccountCount']),
     ...values('chat/src/server/server', 'export interface ChatServer {', ['local', 'createAccount']),
     { file: 'ordering/src/messages', before: 'type Message =', after: `type Message = ${terms}` },
