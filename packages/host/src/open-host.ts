@@ -372,11 +372,13 @@ export class OpenHost {
   }
 
   async #start(): Promise<void> {
-    this.#announceName();
     void this.#seeds.run();
     if (this.#membership !== undefined)
       void this.#portWatch.run(this.#membership, () => this.#readiness.missing().length === 0);
-    for (const role of this.#all()) if (this.#lifecycle.state === 'starting') await role.start?.();
+    for (const role of this.#all()) {
+      if (this.#lifecycle.state === 'starting') await role.start?.();
+      if (this.#lifecycle.state === 'starting' && role.service === this.#membership) this.#announceName();
+    }
   }
 
   /** Whether this node works together with another one, which therefore reaches its address. */

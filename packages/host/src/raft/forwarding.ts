@@ -31,7 +31,7 @@ export class Forwarding {
   ): Promise<Uint8Array> | undefined {
     const timeoutMs = Math.min(options.timeoutMs ?? attemptMs, attemptMs);
     return this.#client()
-      ?.propose(command, { ...options, session: 'none', timeoutMs })
+      ?.propose(command, { ...(options.signal && { signal: options.signal }), session: 'none', timeoutMs })
       .catch((cause: unknown) => {
         throw cause instanceof GrpError && cause.code === 'RAFT_OVERLOADED' ? overloaded(cause) : cause;
       });
