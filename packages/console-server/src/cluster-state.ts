@@ -395,7 +395,14 @@ const startMs = 15_000;
 /** An election or a change of the view is over sooner. A host that is busy for a moment is not slow. */
 const briefMs = { notReady: 3_000, warnings: 20_000 };
 /** These do not pass by themselves, so they are told at once. */
-const lastingCodes: ReadonlySet<string> = new Set(['damage', 'retiring', 'superseded', 'differs', 'lagging']);
+const lastingCodes: ReadonlySet<string> = new Set([
+  'open-clients',
+  'damage',
+  'retiring',
+  'superseded',
+  'differs',
+  'lagging',
+]);
 
 const isNewNode = (status: Json): boolean => number(status['uptimeMs'], startMs) < startMs;
 
