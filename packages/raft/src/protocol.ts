@@ -13,6 +13,7 @@ export { GroupLevel } from './managed/level/group-level.ts';
 export type { LeveledState } from './managed/level/rules.ts';
 export { levelEntry, levelInEntry, type LevelFacts, type LevelQuestion } from './managed/level/rules.ts';
 export { MemoryStorage } from './server/memory-storage.ts';
+export { movedSteps } from './managed/older-releases.ts';
 export type { Message } from './protocol/messages.ts';
 export type { PlaintextPhase } from './network/network.ts';
 export {

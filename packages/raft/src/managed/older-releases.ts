@@ -1,4 +1,6 @@
 // What the servers of older releases cannot do. The rules ask for an ability by its name, and only this file knows releases.
+import type { MembershipStep } from '../protocol/effects.ts';
+import type { Configuration, ServerId } from '../protocol/types.ts';
 import type { GroupFacts, PeerAnswer } from './group/facts.ts';
 import type { GroupState } from './group/state.ts';
 
@@ -48,4 +50,19 @@ export function isFromPreview(state: GroupState, isMember: boolean, fellows: rea
 /** Whether the group comes from a preview, and no leader has pinned the learners that it had there. */
 export function hasLearnersOfPreview({ memory, options }: GroupState): boolean {
   return memory.pinned === undefined && memory.isFromPreview === true && options.wasAlwaysAutomatic !== true;
+}
+
+/**
+ * The steps that store new addresses of servers in the configuration.
+ * @deprecated Use `openRaft` with `autopilot`, whose leader does this by itself.
+ */
+export function movedSteps(
+  configuration: Configuration,
+  running: readonly { readonly id: ServerId; readonly address: string }[],
+): readonly MembershipStep[] {
+  if (configuration.outgoing.length > 0) return [];
+  const { voters, learners, addresses } = configuration;
+  return running
+    .filter(({ id, address }) => (voters.includes(id) || learners.includes(id)) && addresses[id] !== address)
+    .map(({ id, address }) => ({ type: voters.includes(id) ? 'add-voter' : 'add-learner', id, address }));
 }
