@@ -4,7 +4,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { MessageChannel, receiveMessageOnPort, Worker, workerData } from 'node:worker_threads';
 import { causeText, systemErrorCode, type GrpError } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
-import { guardedLogger, loaderFlags, reporterOf, tagOf } from '@grp/core/edge';
+import { guardedLogger, ownThreadOptions, reporterOf, tagOf } from '@grp/core/edge';
 import type { Role } from '@grp/host';
 import { arrangeRoles } from '@grp/host/internal';
 import { Kv } from '@grp/kv';
@@ -77,7 +77,7 @@ export async function openThread(given: ServerOptions, ownFile: URL | undefined)
     for (let got = receiveMessageOnPort(port); got !== undefined; got = receiveMessageOnPort(port))
       receive(got.message as Reply | News);
     port.close();
-    const death = last === undefined ? deathOf(crash ?? `it has exited with code ${code}`) : undefined;
+    const death = last === undefined ? deathOf(crash ?? `it has exited with code ${code}`, isOpen) : undefined;
     const error = death ?? last?.error;
     if (death !== undefined && isOpen) reporterOf({ onError, logger }, 'kv.thread-ended')(death);
     ended.resolve(error);
@@ -110,17 +110,18 @@ function startWorker(data: ThreadData, isOwnFile: boolean): Worker {
     maxYoungGenerationSizeMb: youngMiB,
   };
   // A file of the program may need its loaders, so it gets all flags.
-  const flags = isOwnFile ? {} : { execArgv: loaderFlags() };
+  const flags = isOwnFile ? {} : ownThreadOptions();
   try {
     return new Worker(start, { eval: true, ...flags, resourceLimits, workerData: data, transferList: [data.port] });
   } catch (cause) {
-    throw deathOf(cause);
+    throw deathOf(cause, false);
   }
 }
 
-function deathOf(cause: unknown): GrpError {
+function deathOf(cause: unknown, wasOpen: boolean): GrpError {
   const isFull = systemErrorCode(cause) === 'ERR_WORKER_OUT_OF_MEMORY';
-  const hint = isFull ? 'Raise --max-old-space-size, which also counts for the thread, and start again.' : undefined;
+  const otherHint = wasOpen ? undefined : 'It could not start. Remove this cause, or leave out the option thread.';
+  const hint = isFull ? 'Raise --max-old-space-size, which also counts for the thread, and start again.' : otherHint;
   return threadError('KV_THREAD_ENDED', { context: { problem: causeText(cause) }, cause, hint });
 }
 

@@ -2,6 +2,7 @@
 import { execFile, execFileSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Keyring, systemRandom, type Logger } from '@grp/core';
@@ -121,13 +122,23 @@ test.each<[string, Partial<OpenKvOptions>, string]>([
   ['KV_THREAD_OPTION', { keyring }, 'keyring cannot cross.*Give keyFile or keys'],
   ['KV_THREAD_OPTION', { roles: [swim({ create: () => undefined as never })] }, 'swim.create cannot cross'],
   ['KV_THREAD_ROLE_MISSING', { roles: [local()] }, 'role local.*module: import.meta.url'],
-  ['KV_THREAD_ENDED', { thread: new URL('data:text/javascript,') }, 'does not call serveKvThread'],
+  ['KV_THREAD_ENDED', { thread: new URL('data:text/javascript,') }, 'does not call serveKvThread.*could not start'],
 ])('what a thread cannot use is refused with %s (%#)', async (code, options, text) => {
   const error = (await openKv({ ...(await place()), ...options }).catch((cause: unknown) => cause)) as Error & {
     hint: string;
   };
   expect(error).toMatchObject({ code });
   expect(`${error.message} ${error.hint}`).toMatch(new RegExp(text));
+});
+
+test('the modules that NODE_OPTIONS preloads stay out of the thread', async () => {
+  const file = join(await temporaryFolder(), 'my tracer.cjs');
+  await writeFile(file, "throw new Error('its port is in use');");
+  const path = JSON.stringify(file);
+  vi.stubEnv('NODE_OPTIONS', `${process.env['NODE_OPTIONS'] ?? ''} -r ${path} --require=${path} --import ${path}`);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await using kv = await openKv(await place());
+  expect(await kv.get('a')).toBeUndefined();
 });
 
 test('serveKvThread is refused outside the thread', () => {

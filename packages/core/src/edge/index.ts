@@ -26,4 +26,4 @@ export { keyBytes, keyCheck } from './keys.ts';
 export type { Allowance, BudgetStatus, MemorySize, Shortfall, SizedState } from './sized-state.ts';
 export { Stalls, warnThrough, type Stall } from './stalls.ts';
 export { checkJson, jsonText } from '../values.ts';
-export { loaderFlags } from './threads.ts';
+export { ownThreadOptions } from './threads.ts';

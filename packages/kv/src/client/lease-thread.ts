@@ -4,7 +4,7 @@ import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageChannel, parentPort, receiveMessageOnPort, Worker, type MessagePort } from 'node:worker_threads';
 import { causeText, type Cancel, type Millis } from '@grp/core';
-import { loaderFlags } from '@grp/core/edge';
+import { ownThreadOptions } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type { KvBackend, LeaseRoute } from '../backend.ts';
 import { LeaseKeepAliveRequest } from '../messages.ts';
@@ -82,7 +82,7 @@ export class LeaseThread {
       // In a bundle of one file, the thread would run the whole program again.
       if (![workerData.self, workerData.module].every((url) => /\/lease-[\w-]+\.[jt]s$/.test(url)))
         throw new Error('the packages of grp are bundled with the program');
-      const worker = new Worker(start, { eval: true, execArgv: loaderFlags(), workerData, transferList: [port2] });
+      const worker = new Worker(start, { eval: true, ...ownThreadOptions(), workerData, transferList: [port2] });
       worker.on('error', warnOfFailure).unref();
       signal.addEventListener('abort', () => void worker.terminate(), { once: true });
     } catch (cause) {

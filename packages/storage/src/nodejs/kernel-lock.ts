@@ -4,6 +4,7 @@ import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { systemErrorCode } from '@grp/core';
+import { ownThreadOptions } from '@grp/core/edge';
 
 /**
  * `held`: this process has the lock until `release`. `busy`: another process has it. `unsupported`: this version of
@@ -125,7 +126,12 @@ try {
 
 async function holdInWorker(file: string): Promise<() => Promise<void>> {
   const execArgv = [sqliteFlag, '--disable-warning=ExperimentalWarning'];
-  const worker = new Worker(workerSource, { eval: true, execArgv, workerData: { file, statement, patienceMs } });
+  const worker = new Worker(workerSource, {
+    eval: true,
+    ...ownThreadOptions(),
+    execArgv,
+    workerData: { file, statement, patienceMs },
+  });
   const end = async (): Promise<void> => {
     await worker.terminate();
   }; // closes the database, too
