@@ -6,15 +6,8 @@ import { isRoleFactory, type Role, type RoleFactory } from '@grp/host';
 import type { KvBackend, WatchedEvents } from '@grp/kv';
 import { swim } from '@grp/swim-server';
 import { openServer, threadError, type ServerOptions } from './open-server.ts';
-import {
-  dataOfError,
-  detached,
-  send,
-  type Call,
-  type Channel,
-  type RoleData,
-  type ThreadData,
-} from './thread-messages.ts';
+import { dataOfError, send, type Call, type Channel, type RoleData, type ThreadData } from './thread-messages.ts';
+import { detached, packings } from './thread-packing.ts';
 
 /** Log lines that wait for a program that is blocked. More are dropped and counted. */
 const waitingLinesMax = 10_000;
@@ -97,9 +90,9 @@ function loggerOn(port: Channel, waitingLines: Int32Array): Logger {
 /** Returns the listener for the calls on a channel. */
 function answering(backend: KvBackend, channel: Channel): (call: Call) => void {
   const running = new Map<number, { readonly over: AbortController; readonly watch?: AsyncIterator<WatchedEvents> }>();
-  const reply = async (id: number, ask: () => Promise<unknown>): Promise<void> => {
+  const reply = async (id: number, ask: () => Promise<unknown>, pack: (value: unknown) => unknown): Promise<void> => {
     try {
-      send(channel, { type: 'value', id, value: detached(await ask()) });
+      send(channel, { type: 'value', id, value: pack(await ask()) });
     } catch (cause) {
       send(channel, { type: 'error', id, error: dataOfError(cause) });
     }
@@ -108,11 +101,14 @@ function answering(backend: KvBackend, channel: Channel): (call: Call) => void {
     if (call.type === 'close') return;
     const { id } = call;
     if (call.type === 'call') {
-      const over = call.hasSignal ? new AbortController() : undefined;
+      const { request, response } = packings[call.method];
+      const { timeoutMs, requestId, hasSignal } = call.options ?? {};
+      const over = hasSignal === true ? new AbortController() : undefined;
       if (over !== undefined) running.set(id, { over });
-      const args = [...call.args, { ...call.options, signal: over?.signal }];
+      const options = { timeoutMs, requestId, signal: over?.signal };
+      const args = call.request === undefined ? [options] : [request.unpack(call.request), options];
       const method = backend[call.method] as (...given: unknown[]) => Promise<unknown>;
-      void reply(id, () => method.apply(backend, args)).then(() => running.delete(id));
+      void reply(id, () => method.apply(backend, args), response.pack).then(() => running.delete(id));
     } else if (call.type === 'cancel') {
       const { over, watch } = running.get(id) ?? {};
       running.delete(id);
@@ -123,7 +119,7 @@ function answering(backend: KvBackend, channel: Channel): (call: Call) => void {
         const over = new AbortController();
         running.set(id, { over, watch: backend.watch(call.range, { signal: over.signal })[Symbol.asyncIterator]() });
       }
-      void reply(id, async () => (await running.get(id)?.watch?.next())?.value);
+      void reply(id, async () => (await running.get(id)?.watch?.next())?.value, detached);
     }
   };
 }

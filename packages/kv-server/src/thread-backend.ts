@@ -7,7 +7,8 @@ import {
   type WatchedRange,
   type WatchOptions,
 } from '@grp/kv';
-import { detached, errorOfData, send, type Call, type Channel, type Method, type Reply } from './thread-messages.ts';
+import { errorOfData, send, type Call, type Channel, type Reply } from './thread-messages.ts';
+import { detached, packings, type Method } from './thread-packing.ts';
 
 interface Waiting {
   readonly resolve: (value: never) => void;
@@ -34,11 +35,11 @@ export class ThreadBackend implements KvBackend {
     return this.#over.signal;
   }
 
-  readonly execute: KvBackend['execute'] = (request, options) => this.#call('execute', [request], options);
-  readonly range: KvBackend['range'] = (request, options) => this.#call('range', [request], options);
-  readonly timeToLive: KvBackend['timeToLive'] = (request, options) => this.#call('timeToLive', [request], options);
-  readonly leases: KvBackend['leases'] = (options) => this.#call('leases', [], options);
-  readonly members: NonNullable<KvBackend['members']> = (options) => this.#call('members', [], options);
+  readonly execute: KvBackend['execute'] = (request, options) => this.#call('execute', request, options);
+  readonly range: KvBackend['range'] = (request, options) => this.#call('range', request, options);
+  readonly timeToLive: KvBackend['timeToLive'] = (request, options) => this.#call('timeToLive', request, options);
+  readonly leases: KvBackend['leases'] = (options) => this.#call('leases', undefined, options);
+  readonly members: NonNullable<KvBackend['members']> = (options) => this.#call('members', undefined, options);
 
   async *watch(range: WatchedRange, { signal }: WatchOptions = {}): AsyncGenerator<WatchedEvents, void, void> {
     const id = ++this.#lastId;
@@ -75,15 +76,13 @@ export class ThreadBackend implements KvBackend {
     this.#waiting.clear();
   }
 
-  #call<Value>(method: Method, args: readonly unknown[], given: ExecuteOptions = {}): Promise<Value> {
+  async #call<Value>(method: Method, request: unknown, given: ExecuteOptions = {}): Promise<Value> {
     const { signal, timeoutMs, requestId } = given;
     const id = ++this.#lastId;
-    const options = { timeoutMs, requestId };
-    return this.#ask(
-      id,
-      { type: 'call', id, method, args: detached(args), options, hasSignal: signal !== undefined },
-      signal,
-    );
+    const call = { type: 'call', id, method, request: packings[method].request.pack(request) } as const;
+    const hasOptions = (signal ?? timeoutMs ?? requestId) !== undefined;
+    const whole = hasOptions ? { ...call, options: { timeoutMs, requestId, hasSignal: signal !== undefined } } : call;
+    return packings[method].response.unpack(await this.#ask(id, whole, signal)) as Value;
   }
 
   #ask<Value>(id: number, call: Call, signal: AbortSignal | undefined): Promise<Value> {

@@ -1,7 +1,8 @@
 // What a program and the thread of its server say to each other.
 import type { MessagePort } from 'node:worker_threads';
 import { causeText, GrpError, type GrpErrorInit, type Logger } from '@grp/core';
-import type { Kv } from '@grp/kv';
+import type { ExecuteOptions, Kv } from '@grp/kv';
+import type { Method } from './thread-packing.ts';
 
 /** A role, as it crosses to the thread. */
 export interface RoleData {
@@ -29,18 +30,16 @@ export interface ThreadData {
   isServed?: boolean;
 }
 
-/** The methods of a backend that return a promise. The last argument of each is its options. */
-export type Method = 'execute' | 'range' | 'timeToLive' | 'leases' | 'members';
-
 /** A message to the server. `id` names a call or a watch, whose `next` is answered with its next changes. */
 export type Call =
   | {
       readonly type: 'call';
       readonly id: number;
       readonly method: Method;
-      readonly args: readonly unknown[];
-      readonly options: object;
-      readonly hasSignal: boolean;
+      /** Packed. Undefined: the method takes only options. */
+      readonly request: unknown;
+      /** Most calls have none. */
+      readonly options?: Omit<ExecuteOptions, 'signal'> & { readonly hasSignal: boolean };
     }
   | { readonly type: 'watch'; readonly id: number; readonly range: Parameters<Kv['backend']['watch']>[0] }
   | { readonly type: 'next' | 'cancel'; readonly id: number }
@@ -95,16 +94,4 @@ export function errorOfData({ name, message, stack, code, kind, hint, context, c
   const cause = first && errorOfData(first);
   if (code !== undefined && kind !== undefined) return new GrpError({ code, kind, message, hint, context, cause });
   return Object.assign(new Error(message, { cause }), { name, stack }, code !== undefined && { code });
-}
-
-/** A copy of a message in which bytes have their own memory. With a view, all of the buffer behind it would be sent. */
-export function detached<Value>(value: Value): Value {
-  if (typeof value !== 'object' || value === null) return value;
-  if (value instanceof Uint8Array)
-    return (value.length === value.buffer.byteLength ? value : new Uint8Array(value)) as Value;
-  if (Array.isArray(value)) return value.map(detached) as Value;
-  if (ArrayBuffer.isView(value)) return value; // of another realm
-  const copy = { ...value };
-  for (const name in copy) copy[name] = detached(copy[name]);
-  return copy;
 }
