@@ -28,7 +28,8 @@ export interface RoleCapacity extends Capacity {
 export function memoryCapacity(name: string, budget: BudgetStatus | undefined, remove: string): readonly Capacity[] {
   if (budget === undefined) return [];
   const { limit, usedBytes: used, maxBytes, server } = budget;
-  const more = limit === 'heap' ? 'more heap (--max-old-space-size)' : 'more memory';
+  const more =
+    limit === 'heap' ? 'more heap (--max-old-space-size)' : 'more memory (or raise memoryBudgetBytes, if it is set)';
   const wayOut = `${remove}, or give ${server} ${more}, because it has the least`;
   return [{ name, used, max: Math.max(1, maxBytes), unit: 'bytes', wayOut }];
 }

@@ -124,7 +124,8 @@ export function decodeAnswer(bytes: Uint8Array): Answer {
 export function errorOfRefusal({ code, context }: Extract<AnswerBody, { case: 'refusal' }>['value']): GrpError {
   const facts = Object.fromEntries(context.map(({ key = '', value = '' }) => [key, value]));
   if (code === 'KV_FULL' && facts['server'] !== undefined) {
-    const more = facts['limit'] === 'heap' ? 'heap (--max-old-space-size)' : 'memory';
+    const more =
+      facts['limit'] === 'heap' ? 'heap (--max-old-space-size)' : 'memory (or raise memoryBudgetBytes, if it is set)';
     const hint = `The memory of ${facts['server']} sets this limit. Delete some keys, which still works, or give that server more ${more}.`;
     return kvError(code, { context: facts, hint });
   }
