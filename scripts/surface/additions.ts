@@ -263,10 +263,12 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     { file: 'node/src/role', before: 'raft: () => RaftHost', after: 'raft: () => any' },
     { file: 'node/src/raft/raft-requests', before: 'undefined): HostedGroup', after: 'undefined): any' },
     { file: 'node/src/api/node', before: 'interface NodeHandle {', after: 'interface NodeHandle { departure: any;' },
-    { file: 'node/src/ports', before: "'no-store'", after: "'no-store', 'other-group', 'differs'" },
+    { file: 'node/src/ports', before: "'no-store'", after: "'no-store', 'other-group', 'differs', 'lagging'" },
     { file: 'node/src/ports', before: "'certificate'", after: laterWarnings },
     ...values('node/src/raft/raft-requests', 'export declare class RaftRequests {', ['verify']),
     ...values('chat/src/model', 'export declare class MessageList {', ['deletedCount']),
+    ...values('node/src/dfs/dfs-requests', 'export declare class DfsRequests {', ['setrep']),
+    { file: 'node/src/dfs/dfs-requests', before: 'others: number;', after: 'others: number; replication: any;' },
     ...values('s3/src/access', 'export declare class Access {', ['withinQuota']),
     { file: 'dfs/src/messages', before: 'type MetaRequest =', after: `type MetaRequest = ${keepBlobs}` },
     // Further flags, and further fields of documents. The record has the earlier ones.

@@ -66,7 +66,7 @@ interface GroupPart {
   readonly view: number;
   readonly leader: string | undefined;
   readonly members: readonly string[];
-  readonly founding: string;
+  readonly founding?: string;
   readonly sequence: number;
   readonly orderHash: string;
 }
@@ -373,7 +373,7 @@ export function isLagging(row: NodeRow, of: string, leader: NodeRow | undefined)
   const { reach, raft, group } = row;
   const own =
     of === 'gms'
-      ? group && { era: group.founding, index: group.sequence }
+      ? group && { era: group.founding ?? '', index: group.sequence }
       : raft.find((one) => one.group === of)?.position;
   const wanted = leader?.earlier?.get(of);
   return reach === 'ok' && wanted !== undefined && own?.era === wanted.era && own.index < wanted.index;

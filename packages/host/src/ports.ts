@@ -87,8 +87,6 @@ export const notReadyCodes = [
   'unreached',
   /** A multicast group takes no messages here. */
   'group',
-  /** This member of a multicast group has made no progress for some seconds. */
-  'lagging',
   /** A group of servers waits for the servers with which it is to begin. */
   'unfounded',
   /** This server must first be added to its group. */
@@ -106,6 +104,8 @@ export const notReadyCodes = [
   'other-group',
   /** The state of this server differs from that of the majority. */
   'differs',
+  /** This member of a multicast group has made no progress for some seconds. */
+  'lagging',
 ] as const;
 
 /** Why a role is not ready, for programs. */
