@@ -30,6 +30,7 @@ const forgetServer = `{ readonly kind: 'forget-server'; readonly node: any } |`;
 const setReplicas = `{ readonly kind: 'set-replicas'; readonly replicas: any; readonly blobs: any } |`;
 const terms = `({ readonly type: 'terms' } & Readonly<Record<'view' | 'isAnswer' | 'memberSet' | 'memberList' | 'order' | 'sequencer' | 'settings', any>>) |`;
 const disagreement = `{ readonly type: 'disagreement'; readonly number: any; readonly peer: any; readonly difference: any } |`;
+const withReplication = { before: 'others: number;', after: 'others: number; replication: any;' };
 const laterWarnings = "'certificate', 'replicas', 'other-group', 'unfounded', 'retiring', 'open-clients'";
 const keepBlobs = `{ readonly kind: 'keep-blobs'; readonly reader: any; readonly blobs: any } |`;
 const newReplies = `{ readonly kind: 'browsed'; readonly versions: any; readonly prefixes: any; readonly more: any } |`;
@@ -135,6 +136,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     },
   ],
   b3ef1ef: [
+    { file: 'node/src/api/dfs', ...withReplication },
     { file: 'ordering/src/effects', before: 'type Effect =', after: `type Effect = ${disagreement}` },
     ...values('chat/src/view', 'export interface ChatView {', roomEnds),
     ...values('chat/src/message-list', 'export declare class MessageList {', ['forgotten', 'textBytes', 'forget']),
@@ -268,7 +270,7 @@ const additions: Readonly<Record<string, readonly Addition[]>> = {
     ...values('node/src/raft/raft-requests', 'export declare class RaftRequests {', ['verify']),
     ...values('chat/src/model', 'export declare class MessageList {', ['deletedCount']),
     ...values('node/src/dfs/dfs-requests', 'export declare class DfsRequests {', ['setrep']),
-    { file: 'node/src/dfs/dfs-requests', before: 'others: number;', after: 'others: number; replication: any;' },
+    ...['dfs/dfs-requests', 'dfs/api'].map((file) => ({ file: `node/src/${file}`, ...withReplication })),
     ...values('s3/src/access', 'export declare class Access {', ['withinQuota']),
     { file: 'dfs/src/messages', before: 'type MetaRequest =', after: `type MetaRequest = ${keepBlobs}` },
     // Further flags, and further fields of documents. The record has the earlier ones.
