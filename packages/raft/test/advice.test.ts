@@ -7,16 +7,24 @@ import { adviceWatch } from '../src/nodejs/program-advice.ts';
 /** The warnings of the server a, which is polled at these times. */
 function warnings(
   times: readonly number[],
-  given: { voters: string[]; id?: string; notReady?: NotReady; autopilot?: true },
+  given: {
+    voters: string[];
+    id?: string;
+    notReady?: NotReady;
+    autopilot?: true;
+    lineage?: string;
+    leaderlessMs?: number;
+  },
 ) {
-  const { voters, id = 'a', notReady, autopilot } = given;
+  const { voters, id = 'a', notReady, autopilot, lineage, leaderlessMs } = given;
   const found: unknown[] = [];
   const logger = { log: (_level: string, _event: string, fields?: LogFields) => void found.push(fields?.['message']) };
   const options = { id: 'a', group: 'raft', servers: { a: 'a:1', b: 'b:1' }, dataDir: 'data', logger, autopilot };
   let now = 0;
   const watch = adviceWatch(options, { now: () => now } as Clock, silentLogger);
   const status = () => ({ configuration: { voters, outgoing: [], learners: [] } });
-  const server = { identity: { id }, notReady: () => notReady, status, manager: { strangers: () => [] } };
+  const manager = { strangers: () => [], invitedMembers: () => [{ view: { leaderlessMs } }] };
+  const server = { identity: { id, lineage }, notReady: () => notReady, status, manager };
   for (now of times) watch(server as unknown as ManagedServer);
   return found;
 }
@@ -34,4 +42,18 @@ test('a server that has lost its disk says at once what to do', () => {
   const advice = expect.stringMatching(/autopilot: true.*type: 'remove', id: 'a' .*id: 'a.0a1b2c3d', address: 'a:1'/);
   expect(warnings([0, 20_000], { voters: [], id: 'a.0a1b2c3d', notReady })).toEqual([advice]);
   expect(warnings([0], { voters: [], notReady })).toEqual([]);
+});
+
+test('an empty server whose group has lost its majority does not promise that it will be added', () => {
+  const notReady = { code: 'not-added', reason: 'it waits to be added' } as const;
+  const given = { voters: [], id: 'a.0a1b2c3d', notReady, autopilot: true as const };
+  expect(warnings([0, 10_000], { ...given, leaderlessMs: 500 })).toEqual([expect.stringContaining('by itself')]);
+  expect(warnings([0, 10_000], { ...given, leaderlessMs: 10_000 })).toEqual([expect.stringContaining('recoverRaft')]);
+});
+
+test('a restored server that meets another group says how to keep the restored data', () => {
+  const given = { voters: ['a'], notReady: { code: 'other-group', reason: 'it has another group' } as const };
+  const advice = expect.stringContaining('start this server first');
+  expect(warnings([0, 10_000], { ...given, lineage: '0a1b2c3d' })).toEqual([advice]);
+  expect(warnings([0, 10_000], given)).toEqual([expect.not.stringContaining('start this server first')]);
 });

@@ -1,5 +1,5 @@
 // What an operator does with servers of `openRaft`. The accidents in their directories are in the tests of the host.
-import { readFileSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { LogFields } from '@grp/core';
 import { freePorts } from '@grp/testkit/free-ports';
@@ -41,7 +41,7 @@ test('a server says when it is ready, reads with its own code, and is added from
   const listed = ['a', 'b'];
   const a = await open('a', { listed });
   expect(a.notReady()).toMatchObject({ code: 'no-leader', reason: expect.stringContaining('recoverRaft') });
-  await expect(a.ready({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'RAFT_STARTING' });
+  await expect(a.ready({ timeoutMs: 30 })).rejects.toMatchObject({ code: 'RAFT_STARTING' });
   const b = await open('b', { listed });
   await Promise.all([a.ready(wait), b.ready(wait)]);
   expectTypeOf(await a.propose('ann')).toBeNumber();
@@ -76,6 +76,8 @@ test('a backup becomes a new group, which grows by itself and serves the clients
   const backup = await old.backup(file);
   await client.propose('lost');
   await expect(old.backup(join(root, 'missing', 'backup'))).rejects.toMatchObject({ code: 'RAFT_FILE_FAILED' });
+  const locked = { code: 'DISK_LOCKED', hint: expect.stringContaining('Stop the server') };
+  await expect(restoreRaft(optionsOf('a'), { file })).rejects.toMatchObject(locked);
   await old.close();
 
   await expect(restoreRaft(optionsOf('a'), { file })).rejects.toMatchObject({ code: 'RAFT_LOG_TAKEN' });
@@ -105,6 +107,9 @@ test('a recovery refuses beside a leader, continues from one server, and fences 
   });
   await Promise.all([b.close(), c.close()]);
 
+  const dataDir = join(root, 'mistyped');
+  await expect(recoverRaft({ ...optionsOf('a'), dataDir }, { acceptDataLoss: true })).rejects.toThrow(dataDir);
+  expect(existsSync(dataDir)).toBe(false);
   const before = readFileSync(join(root, 'a', 'server.json'), 'utf8');
   expect(await recoverRaft(optionsOf('a'), { acceptDataLoss: false })).toMatchObject({ voters: ['a', 'b', 'c'] });
   expect(readFileSync(join(root, 'a', 'server.json'), 'utf8')).toBe(before);

@@ -3,6 +3,7 @@ import { listText, type Clock, type GrpError, type Logger, type Millis, type Ope
 import { firstNodeOf } from '@grp/core/judgement';
 import { warnThrough } from '@grp/core/edge';
 import { raftError } from '../errors.ts';
+import { hasQuorum } from '../managed/group/identity.ts';
 import type { NotReady } from '../managed/readiness.ts';
 import { allServers } from '../protocol/configurations.ts';
 import type { ManagedServer } from './managed-server.ts';
@@ -26,10 +27,13 @@ function adviceOn({ code }: NotReady, server: ManagedServer, { id: name, servers
   const add = `{ type: 'add-learner', id: '${id}', address: '${servers[name]}' }`;
   const promote = `server.change([{ type: 'promote', id: '${id}' }])`;
   const refill = 'stop this server, move its directory away, and start it as a new server';
+  const recover = 'stop all servers and call recoverRaft on one that has its data, or restoreRaft';
   switch (code) {
     case 'no-leader':
-      return 'if their disks are lost permanently, stop all servers and call recoverRaft on one, or restoreRaft';
+      return `if their disks are lost permanently, ${recover}`;
     case 'not-added':
+      if (isLeaderless(server))
+        return `that needs a leader, and the group has none; start a majority of its voters, or if their disks are lost permanently, ${recover}`;
       if (autopilot === true) return 'a leader with autopilot: true does this by itself';
       return id === name
         ? `call server.change([${add}]), and then ${promote}`
@@ -40,12 +44,25 @@ function adviceOn({ code }: NotReady, server: ManagedServer, { id: name, servers
       return `if the majority is right, ${refill}; to keep its state, call server.clearAlarm()`;
     case 'other-group':
     case 'superseded':
-      return server.conflict?.advice.action === 'wait'
-        ? 'this group continues if the other one stays without a leader'
-        : `this directory may hold writes that the other side lacks; to join that group, ${refill}`;
+      if (server.conflict?.advice.action === 'wait')
+        return 'this group continues if the other one stays without a leader';
+      if (code === 'other-group' && isRestoredAlone(server))
+        return `this directory was restored or recovered; to continue with its data, stop all servers, move the directories of the others away, and start this server first; to join the other group instead, ${refill}`;
+      return `this directory may hold writes that the other side lacks; to join that group, ${refill}`;
     default:
       return undefined;
   }
+}
+
+/** Whether the servers that respond have been without a leader for longer than an election takes. */
+function isLeaderless({ manager }: ManagedServer): boolean {
+  const members = manager.invitedMembers();
+  return members.length > 0 && members.every(({ view }) => view !== undefined && !hasQuorum(view));
+}
+
+/** Whether this server is still the only voter after a restore or a recovery. */
+function isRestoredAlone(server: ManagedServer): boolean {
+  return server.identity?.lineage !== undefined && server.status()?.configuration.voters.length === 1;
 }
 
 /** The error for requests to a server that is fenced; undefined: it is not. */
@@ -76,7 +93,8 @@ export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (se
     const hasLostDisk = code === 'not-added' && autopilot !== true && server.identity?.id !== id;
     const hint = 'server.notReady() gives the current reason.';
     const notReady = (): GrpError => raftError('RAFT_STARTING', { context: { group, reason }, hint });
-    watchReadiness(code && `${code} ${hasLostDisk}`, notReady, hasLostDisk ? 0 : lastingMs);
+    const isStuck = code === 'not-added' && isLeaderless(server);
+    watchReadiness(code && `${code} ${hasLostDisk} ${isStuck}`, notReady, hasLostDisk ? 0 : lastingMs);
 
     const configuration = code === undefined && autopilot !== true ? server.status()?.configuration : undefined;
     const nameOf = (server: string): string => (listed.includes(server) ? server : firstNodeOf(server));

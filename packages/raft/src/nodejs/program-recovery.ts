@@ -1,6 +1,7 @@
 // Restores or recovers the directory of a stopped server of `openRaft`.
 import { createReadStream } from 'node:fs';
-import { jsonCodec } from '@grp/core';
+import { stat } from 'node:fs/promises';
+import { GrpError, jsonCodec } from '@grp/core';
 import { checkOptions, guardedLogger, is, reporterOf, required } from '@grp/core/edge';
 import { backupParts, contentOf, firstPart, raftFactsIn, type RaftBackupFacts } from '@grp/storage/internal';
 import { nodeDisk } from '@grp/storage/node';
@@ -89,7 +90,7 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
  * with the same options, and then the other servers with empty directories.
  * @param options those of `openRaft`. The state machine gets the whole log
  * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE,
- * RAFT_FOLDER_TAKEN, DISK_LOCKED
+ * RAFT_FOLDER_TAKEN, RAFT_FILE_FAILED, DISK_LOCKED
  */
 export async function recoverRaft<Command, Answer, Query = Command, Result = Answer>(
   options: RaftServerOptions<Command, Answer, Query, Result>,
@@ -101,6 +102,8 @@ export async function recoverRaft<Command, Answer, Query = Command, Result = Ans
   const report = reporterOf({ onError, logger: guardedLogger(checked.logger) }, 'raft.error');
   const levels = () => ({ obtain: async () => undefined });
   const { stateMachine } = valueMachine(checked.stateMachine, { codec, report, levels });
+  // The lock would create a directory whose name is mistyped.
+  await stat(checked.dataDir).catch(fileFailure(checked.dataDir));
   return withFolder(checked, async (folder) => {
     if ((await folder.lastIndex()) === 0) throw offlineError('RAFT_LOG_EMPTY');
     await claimFolder(folder, checked, true);
@@ -147,6 +150,10 @@ async function withFolder<Value>(
   options: Parameters<typeof lockedFolder>[0],
   use: (folder: ServerFolder) => Promise<Value>,
 ): Promise<Value> {
-  const { folder, release } = await lockedFolder(options);
+  const { folder, release } = await lockedFolder(options).catch((cause: unknown) => {
+    if (!(cause instanceof GrpError) || cause.code !== 'DISK_LOCKED') throw cause;
+    const { code, kind, message, context } = cause;
+    throw new GrpError({ code, kind, message, context, hint: 'Stop the server first. Nothing was changed.' });
+  });
   return use(folder).catch(fileFailure(folder.path)).finally(release);
 }
