@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { invariant } from '@grp/core';
 import { declareAllDown, DfsMeta, serviceConfig, type RepairStatus } from '@grp/dfs';
 import { openBlobStore, type DfsClient } from '@grp/dfs/node';
@@ -85,9 +86,11 @@ export function offlineMetadata(): OfflineState {
     stateMachine: new LimitedState(limitedMeta(meta)),
     // Otherwise, the remaining server would count copies on lost servers and delete its own.
     lastCommands: () => declareAllDown(meta),
-    filesLackedBy(node) {
+    // The metadata lists replicas by node name, and the directory may have had several names. So the disk decides.
+    async lackedFiles(dataDir) {
+      await using store = await openBlobStore({ dataDir: join(dataDir, folder), exclusive: false });
       const { blobs, inline } = meta.state;
-      const lacked = [...blobs.values()].filter(({ blob, holders }) => !holders.includes(node) && !inline.get(blob));
+      const lacked = [...blobs.values()].filter(({ blob }) => !store.has(blob) && !inline.get(blob));
       return [...new Set(lacked.map(({ name }) => name))].toSorted();
     },
   };

@@ -53,8 +53,8 @@ export interface OfflineState {
   readonly rewrite?: () => void;
   /** Commands that end the log of the old group. */
   readonly lastCommands?: () => readonly Uint8Array[];
-  /** The names of the stored files of which a node has no replica. */
-  readonly filesLackedBy?: (node: string) => readonly string[];
+  /** The names of the stored files of which this locked data directory has no replica. */
+  readonly lackedFiles?: (dataDir: string) => Promise<readonly string[]>;
 }
 
 /** A role with its options, as `createHost` takes it. One value can be used for several hosts. */

@@ -1,6 +1,7 @@
 // A group that continues from one of three servers after the disks of the others were lost, and forks of copies.
 import { cp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { dfs } from '@grp/dfs-server';
 import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
@@ -45,6 +46,21 @@ test('emptied servers of a cluster file do not found the old group again: they j
     expect((await read(node, 'k')).body).toMatchObject({ value: 'x' });
   }
   await expect.poll(async () => (await raftStatusOf(survivor))['voters']).toHaveLength(3);
+});
+
+test('the fork of a directory that has had two node names names only the files that are not on its disk', async () => {
+  const [dataDir, bare] = [await temporaryFolder(), await temporaryFolder()];
+  for (const name of ['first', 'second']) {
+    await using node = await createNode({ roles: ['dfs'], name, dataDir, bind: '127.0.0.1:0', dfsReplicas: 1 });
+    await node.start();
+    await expect.poll(() => node.status().ready).toBe(true);
+    await node.service(dfs)?.put(name, new Uint8Array(200_000));
+    await node.stop();
+  }
+  await cp(dataDir, bare, { recursive: true, filter: (path) => path !== join(dataDir, 'dfs') });
+  const fork = { label: 'one', singleCopy: true };
+  expect(await forkGroups({ dataDir, ...fork })).toMatchObject({ lackedFiles: [] });
+  expect(await forkGroups({ dataDir: bare, ...fork })).toMatchObject({ lackedFiles: ['first', 'second'] });
 });
 
 test('beside a running original, a copy is not recovered, and its forks have the data and none of its addresses', async () => {

@@ -2,7 +2,6 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { defined, systemClock, systemRandom } from '@grp/core';
-import { firstNodeOf } from '@grp/core/judgement';
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import type { SnapshotPieces, StateMachine } from '@grp/raft';
 import type { Identity, Remains, ServerFolder } from '@grp/raft/internal';
@@ -282,8 +281,8 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
       const stopped = stoppedRoles[at];
       if (stopped === undefined) await forkWithOthers(folder, identity);
       else {
-        const prepare = (remains: Remains): Promise<readonly Uint8Array[]> => {
-          for (const file of stopped.state?.filesLackedBy?.(firstNodeOf(identity.id)) ?? []) lackedFiles.push(file);
+        const prepare = async (remains: Remains): Promise<readonly Uint8Array[]> => {
+          for (const file of (await stopped.state?.lackedFiles?.(dataDir.folder)) ?? []) lackedFiles.push(file);
           return stopped.lastCommands(stopped.factsOf(remains, dataDir, lineage), dataDir);
         };
         const { stateMachine, rewrite = stopped.state && (() => {}) } = await stopped.survivor(folder);
