@@ -113,6 +113,19 @@ describe('a learner stays one until it is promoted', () => {
     expect(operator.voters).toEqual(operator.nodes.filter((name) => name !== first && name !== second));
   });
 
+  test('if its disk has moved, and a new server votes on its first node', async () => {
+    const operator = await group(3);
+    const moved = await operator.addCopy(await operator.platform.image('n3'));
+    await operator.untilReady([moved]);
+    operator.platform.start('n3', operator.flags, { disk: 'empty' });
+    await operator.untilReady([...operator.nodes, operator.add()]);
+    await operator.until('five voters', () => operator.configuration?.voters.length === 5);
+    await operator.change({ type: 'demote', id: moved });
+    await operator.world.run(8_000);
+    expect(leaderOf(operator).keeper.permanentLearners()).toEqual(operator.configuration?.learners);
+    expect(operator.configuration?.learners).toEqual([operator.platform.host(moved).status()?.id]);
+  });
+
   test('if an operator has added it by its name before it ran, also without seeds', async () => {
     const operator = await group(4);
     const name = operator.add({ cluster: 'not started', join: true });

@@ -29,9 +29,10 @@ export function isAwaited(state: GroupState, { node, wantsIn }: PeerFacts): bool
 
 /** The pinned nodes that have a learner and no voter. So a promotion or a removal ends the pin, whoever has led. */
 export function pinnedNodes(state: GroupState, { configuration }: RaftStatus): readonly string[] {
-  const voting = new Set(allVoters(configuration).map(firstNodeOf));
-  const nodes = configuration.learners.filter((id) => isPinned(state, id)).map(firstNodeOf);
-  return [...new Set(nodes)].filter((node) => !voting.has(node)).toSorted();
+  // After a move, a voter on the first node of a learner is not its successor.
+  const voting = new Set(allVoters(configuration).map((id) => nodeOf(state, id)));
+  const pinned = configuration.learners.filter((id) => isPinned(state, id) && !voting.has(nodeOf(state, id)));
+  return [...new Set(pinned.map(firstNodeOf))].toSorted();
 }
 
 /** The list that replaces `before`. It is `before` itself if the entries are the same. */
