@@ -33,6 +33,8 @@ interface ChannelParts {
   readonly handshakes?: Pick<SealStreamsOptions, 'oldHandshake' | 'meter'>;
   readonly clock: Clock;
   readonly name: () => string;
+  /** The label of the cluster. A copy of a cluster can have the same node names and keys. */
+  readonly label?: string | undefined;
   readonly token: () => string | undefined;
   /** The tokens with which others may read. */
   readonly readers: () => readonly string[];
@@ -73,7 +75,7 @@ function parseAnswer(text: string): PeerAnswer {
 
 /** Answers the questions of other nodes until the ports close. Undefined: this node has no port for them. */
 export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
-  const { keyring, handshakes, clock, token } = parts;
+  const { keyring, handshakes, clock, token, label = '' } = parts;
   const encrypt = (streams: Streams) => (keyring ? sealStreams({ streams, keyring, clock, ...handshakes }) : streams);
   const ports = parts.ports.map(encrypt);
   for (const port of ports) port.onAccept((stream) => answerQuestion(stream, parts));
@@ -84,7 +86,7 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
     const known = keyring === undefined ? token() : undefined;
     const proof = known && provePeer(known, { method: 'GET', path, node }, clock.wallMs());
     const stream = own.dial(address, handlers);
-    stream.write(Buffer.from(`${JSON.stringify({ node, path, proof }).padEnd(questionBytesMin)}\n`));
+    stream.write(Buffer.from(`${JSON.stringify({ node, label, path, proof }).padEnd(questionBytesMin)}\n`));
     return stream;
   };
 
@@ -206,10 +208,11 @@ function answerQuestion(stream: ByteStream, parts: ChannelParts): StreamHandlers
  */
 function refusalOf(
   path: string,
-  { node, proof }: Readonly<Record<string, unknown>>,
-  { keyring, name, token, readers, clock }: ChannelParts,
+  { node, label, proof }: Readonly<Record<string, unknown>>,
+  { keyring, name, label: own = '', token, readers, clock }: ChannelParts,
 ): number | undefined {
-  if (node !== name()) return 421;
+  // Nodes before 0.3.0 name no label.
+  if (node !== name() || (label ?? own) !== own) return 421;
   if (keyring !== undefined) return undefined;
   if (token() === undefined) return confidential.test(path) ? 403 : undefined;
   const request = { method: 'GET', path, node: name() };

@@ -38,7 +38,8 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
   const { keyFile, tokenFile } = given;
   const settings = { keyFile: keyFile && resolve(keyFile), tokenFile: tokenFile && resolve(tokenFile), dfsReplicas };
   const get = (url: string) => app.inject({ url, headers: defined({ authorization: token() && `Bearer ${token()}` }) });
-  const channel = openPeerChannel({ ...admission, ports: host.statusStreams, keyring, handshakes, tokens, get, hub });
+  const [ports, label] = [host.statusStreams, given.label];
+  const channel = openPeerChannel({ ...admission, ports, label, keyring, handshakes, tokens, get, hub });
   const local = async (shown: string | undefined) => ({
     ...(await localDocuments(app, { clock, token: shown, groups: groups() })),
     'node.settings': settings,

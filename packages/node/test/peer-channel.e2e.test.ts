@@ -32,7 +32,7 @@ async function started(options: Partial<NodeOptions>): Promise<Node> {
 }
 
 /** What another node with this key or token uses to ask `node`. */
-async function asker(node: Node, { keyring, token }: { readonly keyring?: Keyring; readonly token?: string }) {
+async function asker(node: Node, { keyring, token, label }: { readonly keyring?: Keyring; readonly token?: string; readonly label?: string }) {
   const clock = systemClock();
   const network = await openNetwork({ bind: '127.0.0.1:0' });
   onTestFinished(() => network.close());
@@ -41,6 +41,7 @@ async function asker(node: Node, { keyring, token }: { readonly keyring?: Keyrin
     keyring,
     clock,
     name: () => 'bob',
+    label,
     token: () => token,
     readers: () => [],
     tokens: { onWithdrawn: () => () => {} },
@@ -67,6 +68,14 @@ test.each(['swim', 'gms', 'raft'] as const)(
     expect(await ask(self)).toEqual({ reach: 'refused', reason: 'its process has ended' });
   },
 );
+
+test('a node of another cluster reads nothing, although name and key fit', async () => {
+  const node = await started({ keyring: keyringOf(), label: 'staging' });
+  const answers = [];
+  for (const label of ['staging', 'other', ''])
+    answers.push(await (await asker(node, { keyring: keyringOf(), label })).ask(self));
+  expect(answers.map(({ reach }) => reach === 'ok')).toEqual([true, false, false]);
+});
 
 test('another key or none reads nothing, and the key opens no other route', async () => {
   const node = await started({ keyring: keyringOf() });
