@@ -33,6 +33,7 @@ interface Port extends HostPort {
 interface Probing {
   readonly timeoutMs: number;
   readonly keyring: Keyring | undefined;
+  readonly label: string | undefined;
 }
 
 /** What a port does. */
@@ -49,6 +50,7 @@ export async function checkPeer(
   timeoutMs: number,
   family: 4 | 6 = 4,
   key?: Uint8Array,
+  label?: string,
 ): Promise<readonly Finding[]> {
   const { host: name, port } = parseAddress(text, 7_946);
   let host: string;
@@ -59,7 +61,8 @@ export async function checkPeer(
   } catch {
     return [problem('peer-name', `${name} has no address.`, 'Check the name, or use the IP address.')];
   }
-  const probing = { timeoutMs, keyring: key && new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [key] }) };
+  const keyring = key && new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [key] });
+  const probing = { timeoutMs, keyring, label };
   return (await Promise.all([checkRoles({ host, port }, probing), checkSkew(host, port, timeoutMs)])).flat();
 }
 
@@ -82,12 +85,12 @@ async function checkRoles(base: HostPort, probing: Probing): Promise<readonly Fi
 }
 
 /** The ports at which other nodes look for the peer, from its list of members. Undefined: it sends no list. */
-async function listedPorts(base: HostPort, { timeoutMs, keyring }: Probing): Promise<readonly Port[] | undefined> {
+async function listedPorts(base: HostPort, { timeoutMs, ...wrapping }: Probing): Promise<readonly Port[] | undefined> {
   const socket = connect({ ...base, signal: AbortSignal.timeout(timeoutMs) });
-  const reader = new StreamReader({ keyring });
+  const reader = new StreamReader(wrapping);
   try {
     // A list without members changes nothing.
-    socket.write(encodeStream({ type: 'push-pull', join: true, nodes: [], userState: new Uint8Array(0) }, { keyring }));
+    socket.write(encodeStream({ type: 'push-pull', join: true, nodes: [], userState: new Uint8Array(0) }, wrapping));
     for await (const bytes of socket) {
       const answer = reader.push(bytes as Buffer);
       if (answer === undefined) continue;
@@ -143,13 +146,13 @@ async function tryUdp(port: Port, probing: Probing): Promise<Outcome['udp']> {
 async function isAnswered(
   { role, host, port }: Port,
   bytes: number,
-  { timeoutMs, keyring }: Probing,
+  { timeoutMs, ...wrapping }: Probing,
 ): Promise<boolean> {
   // Not connected, because a host with several addresses may answer from another one.
   const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
   try {
     const heard = once(socket, 'message', { signal: AbortSignal.timeout(timeoutMs) });
-    const datagram = role === 'swim' ? pingOf(bytes, keyring) : probeDatagram(bytes, keyring);
+    const datagram = role === 'swim' ? pingOf(bytes, wrapping) : probeDatagram(bytes, wrapping.keyring);
     for (let count = 0; count < datagrams; count++) socket.send(datagram, port, host);
     await heard;
     return true;
@@ -164,11 +167,11 @@ async function isAnswered(
 // last field, whose length follows in two bytes.
 const pingHead = Buffer.from('\u0000\u0083\u00A5SeqNo\u0001\u00A4Node\u00A0\u00A3Pad\u00C5', 'latin1');
 
-function pingOf(bytes: number, keyring: Keyring | undefined): Uint8Array {
-  const ping = Buffer.alloc(bytes - datagramOverheadBytes({ keyring }));
+function pingOf(bytes: number, wrapping: Omit<Probing, 'timeoutMs'>): Uint8Array {
+  const ping = Buffer.alloc(Math.max(bytes - datagramOverheadBytes(wrapping), pingHead.length + 2));
   pingHead.copy(ping);
   ping.writeUInt16BE(ping.length - pingHead.length - 2, pingHead.length);
-  return sealDatagram([ping], { keyring });
+  return sealDatagram([ping], wrapping);
 }
 
 function findingsOf(outcome: Outcome, probing: Probing): readonly Finding[] {
@@ -190,7 +193,7 @@ function tcpFinding(where: string, { role, tcp, udp = 'none', isListed }: Outcom
   return problem('peer-tcp', message, 'Check the route to the peer, and whether both use IPv4 or both IPv6.');
 }
 
-function udpFinding(where: string, { udp, isListed }: Outcome, { timeoutMs, keyring }: Probing): Finding {
+function udpFinding(where: string, { udp, isListed }: Outcome, { timeoutMs, keyring, label }: Probing): Finding {
   if (udp === 'all') return ok('peer-udp', `UDP reaches ${where}, also with ${pathBytes} bytes.`);
   if (udp === 'short')
     return problem(
@@ -203,10 +206,11 @@ function udpFinding(where: string, { udp, isListed }: Outcome, { timeoutMs, keyr
   // A peer that has sent its list runs, and has the same key and label.
   if (isListed) return problem('peer-udp', message, allow);
   const key = keyring === undefined ? 'a cluster key: give it in --key-file' : 'another cluster key';
+  const other = label === undefined ? 'a label (give it in --label)' : 'another label';
   return warning(
     'peer-udp',
     message,
-    `${allow} A peer does not answer either if it is frozen, has a label, or has ${key}.`,
+    `${allow} A peer does not answer either if it is frozen, has ${other}, or has ${key}.`,
   );
 }
 

@@ -245,6 +245,7 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
     bind: text('address that the node will use (default: 127.0.0.1:7946)', 'H:P'),
     peer: list('addresses of other nodes to check, separated by commas', 'H:P'),
     'key-file': text('key file to check; pings to peers use it', 'FILE'),
+    label: text('label of the cluster; pings to peers use it', 'LABEL'),
     'data-dir': text('folder on the disk to check (default: the current folder)', 'DIR'),
   },
   async run({ flags }) {
@@ -266,7 +267,7 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
       ...(flags['key-file'] === undefined ? [] : [checkKeyFile(flags['key-file'])]),
       ...peers.map(async (peer) => {
         const { checkPeer } = await import('./doctor-peer.ts');
-        return checkPeer(peer, flags.timeout ?? 2_000, isIPv6(host) ? 6 : 4, key);
+        return checkPeer(peer, flags.timeout ?? 2_000, isIPv6(host) ? 6 : 4, key, flags.label);
       }),
     ]);
     const checks = [
