@@ -54,20 +54,23 @@ test('without HTTP clocks are not compared', async () => {
   });
 });
 
-test.each([undefined, 'staging'])('a peer with a cluster key and the label %s answers a doctor that has both', async (label) => {
-  const [clusterKey, keyFile] = [randomBytes(32), join(mkdtempSync(join(tmpdir(), 'grp-doctor-')), 'key')];
-  writeFileSync(keyFile, clusterKey.toString('base64'), { mode: 0o600 });
-  await using node = await createNode({ roles: ['swim', 'gms'], bind: '127.0.0.1:0', keyFile, label });
-  await node.start();
-  const findings = await checkPeer(`127.0.0.1:${node.status().ports.swim}`, 10_000, 4, clusterKey, label);
-  const { swim, gms } = node.status().ports;
-  expect(findings.filter(({ check }) => check !== 'clock-skew').map(({ message }) => message)).toEqual([
-    `TCP reaches 127.0.0.1:${swim} (swim).`,
-    `UDP reaches 127.0.0.1:${swim} (swim), also with 1200 bytes.`,
-    `TCP reaches 127.0.0.1:${gms} (gms).`,
-    `UDP reaches 127.0.0.1:${gms} (gms), also with 1200 bytes.`,
-  ]);
-});
+test.each([undefined, 'staging'])(
+  'a peer with a cluster key and the label %s answers a doctor that has both',
+  async (label) => {
+    const [clusterKey, keyFile] = [randomBytes(32), join(mkdtempSync(join(tmpdir(), 'grp-doctor-')), 'key')];
+    writeFileSync(keyFile, clusterKey.toString('base64'), { mode: 0o600 });
+    await using node = await createNode({ roles: ['swim', 'gms'], bind: '127.0.0.1:0', keyFile, label });
+    await node.start();
+    const findings = await checkPeer(`127.0.0.1:${node.status().ports.swim}`, 10_000, 4, clusterKey, label);
+    const { swim, gms } = node.status().ports;
+    expect(findings.filter(({ check }) => check !== 'clock-skew').map(({ message }) => message)).toEqual([
+      `TCP reaches 127.0.0.1:${swim} (swim).`,
+      `UDP reaches 127.0.0.1:${swim} (swim), also with 1200 bytes.`,
+      `TCP reaches 127.0.0.1:${gms} (gms).`,
+      `UDP reaches 127.0.0.1:${gms} (gms), also with 1200 bytes.`,
+    ]);
+  },
+);
 
 test('a path that carries short datagrams alone is found', async () => {
   const socket = createSocket('udp4');

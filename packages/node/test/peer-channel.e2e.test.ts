@@ -32,7 +32,10 @@ async function started(options: Partial<NodeOptions>): Promise<Node> {
 }
 
 /** What another node with this key or token uses to ask `node`. */
-async function asker(node: Node, { keyring, token, label }: { readonly keyring?: Keyring; readonly token?: string; readonly label?: string }) {
+async function asker(
+  node: Node,
+  { keyring, token, label }: { readonly keyring?: Keyring; readonly token?: string; readonly label?: string },
+) {
   const clock = systemClock();
   const network = await openNetwork({ bind: '127.0.0.1:0' });
   onTestFinished(() => network.close());

@@ -1,7 +1,7 @@
 // A group that continues from one of three servers after the disks of the others were lost, and forks of copies.
 import { cp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { dfs } from '@grp/dfs-server';
+import { DfsClient } from '@grp/dfs/node';
 import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
@@ -54,7 +54,8 @@ test('the fork of a directory that has had two node names names only the files t
     await using node = await createNode({ roles: ['dfs'], name, dataDir, bind: '127.0.0.1:0', dfsReplicas: 1 });
     await node.start();
     await expect.poll(() => node.status().ready).toBe(true);
-    await node.service(dfs)?.put(name, new Uint8Array(200_000));
+    const client = new DfsClient({ servers: [`127.0.0.1:${node.status().ports.dfs}`] });
+    await client.put(name, new Uint8Array(200_000)).finally(() => client.close());
     await node.stop();
   }
   await cp(dataDir, bare, { recursive: true, filter: (path) => path !== join(dataDir, 'dfs') });
