@@ -14,6 +14,7 @@ function warnings(
     autopilot?: true;
     lineage?: string;
     leaderlessMs?: number;
+    addresses?: string[];
   },
 ) {
   const { voters, id = 'a', notReady, autopilot, lineage, leaderlessMs } = given;
@@ -23,7 +24,10 @@ function warnings(
   let now = 0;
   const watch = adviceWatch(options, { now: () => now } as Clock, silentLogger);
   const status = () => ({ configuration: { voters, outgoing: [], learners: [] } });
-  const manager = { strangers: () => [], invitedMembers: () => [{ view: { leaderlessMs } }] };
+  const manager = {
+    strangers: () => [],
+    invitedMembers: () => [{ view: { leaderlessMs, voters: given.addresses ?? [] } }],
+  };
   const server = { identity: { id, lineage }, notReady: () => notReady, status, manager };
   for (now of times) watch(server as unknown as ManagedServer);
   return found;
@@ -56,4 +60,11 @@ test('a restored server that meets another group says how to keep the restored d
   const advice = expect.stringContaining('start this server first');
   expect(warnings([0, 10_000], { ...given, lineage: '0a1b2c3d' })).toEqual([advice]);
   expect(warnings([0, 10_000], given)).toEqual([expect.not.stringContaining('start this server first')]);
+});
+
+test('after the second lost disk of a server, the advice also removes the voter of that disk', () => {
+  const given = { voters: [], notReady: { code: 'not-added', reason: 'it waits to be added' } as const };
+  const advice = expect.stringContaining("{ type: 'remove', id: 'a' }, { type: 'add-learner', id: 'a',");
+  expect(warnings([0], { ...given, addresses: ['a:1', 'b:1'] })).toEqual([advice]);
+  expect(warnings([0, 10_000], { ...given, addresses: ['b:1'] })).toEqual([expect.not.stringContaining('remove')]);
 });

@@ -22,10 +22,12 @@ export function advisedNotReady(server: ManagedServer, options: Advised): NotRea
   return found && advice !== undefined ? { code: found.code, reason: `${found.reason}; ${advice}` } : found;
 }
 
-function adviceOn({ code }: NotReady, server: ManagedServer, { id: name, servers, autopilot }: Advised) {
+function adviceOn({ code }: NotReady, server: ManagedServer, options: Advised) {
+  const { id: name, servers, autopilot } = options;
   const id = server.identity?.id ?? name;
   const add = `{ type: 'add-learner', id: '${id}', address: '${servers[name]}' }`;
   const promote = `server.change([{ type: 'promote', id: '${id}' }])`;
+  const replace = `set autopilot: true on all servers, or call server.change([{ type: 'remove', id: '${name}' }, ${add}]), and then ${promote}`;
   const refill = 'stop this server, move its directory away, and start it as a new server';
   const recover = 'stop all servers and call recoverRaft on one that has its data, or restoreRaft';
   switch (code) {
@@ -35,9 +37,10 @@ function adviceOn({ code }: NotReady, server: ManagedServer, { id: name, servers
       if (isLeaderless(server))
         return `that needs a leader, and the group has none; start a majority of its voters, or if their disks are lost permanently, ${recover}`;
       if (autopilot === true) return 'a leader with autopilot: true does this by itself';
+      if (!hasLostVoter(server, options)) return `call server.change([${add}]), and then ${promote}`;
       return id === name
-        ? `call server.change([${add}]), and then ${promote}`
-        : `the group had a voter ${name}, whose data this directory lacks, so this server has the new id ${id}; set autopilot: true on all servers, or call server.change([{ type: 'remove', id: '${name}' }, ${add}]), and then ${promote}`;
+        ? `the group has a voter at this address, whose data this directory lacks; ${replace}; if that voter had another name, remove that one`
+        : `the group had a voter ${name}, whose data this directory lacks, so this server has the new id ${id}; ${replace}`;
     case 'removed':
       return `to bring it back, call server.change([${add}]) on another server`;
     case 'differs':
@@ -52,6 +55,12 @@ function adviceOn({ code }: NotReady, server: ManagedServer, { id: name, servers
     default:
       return undefined;
   }
+}
+
+/** For an empty server: whether it replaces a voter. If that one was a replacement, too, only its address shows this. */
+function hasLostVoter({ identity, manager }: ManagedServer, { id, servers }: Owner): boolean {
+  if (identity !== undefined && identity.id !== id) return true;
+  return manager.invitedMembers().some(({ view }) => view?.voters.includes(servers[id] as string));
 }
 
 /** Whether the servers that respond have been without a leader for longer than an election takes. */
@@ -90,7 +99,7 @@ export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (se
   const toldStrangers = new Set<string>();
   return (server) => {
     const { code, reason = '' } = advisedNotReady(server, options) ?? {};
-    const hasLostDisk = code === 'not-added' && autopilot !== true && server.identity?.id !== id;
+    const hasLostDisk = code === 'not-added' && autopilot !== true && hasLostVoter(server, options);
     const hint = 'server.notReady() gives the current reason.';
     const notReady = (): GrpError => raftError('RAFT_STARTING', { context: { group, reason }, hint });
     const isStuck = code === 'not-added' && isLeaderless(server);
