@@ -95,6 +95,11 @@ export class LimitedState implements StateMachine {
     this.#use(this.#first);
   }
 
+  /** Snapshots have the present limits from now on. Only for a state that becomes the first one of a new group. */
+  keepInSnapshots(): void {
+    this.#isInLog = true;
+  }
+
   /** The entry that changes the present limits to these. */
   entryFor(limits: Limits): Uint8Array {
     return framed({ limits, before: this.#limits });

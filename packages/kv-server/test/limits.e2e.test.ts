@@ -1,8 +1,9 @@
 // The limits of the store are in its log.
-import { readFile, rm } from 'node:fs/promises';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createHost, defineRole } from '@grp/host';
-import { goOnFromSurvivor } from '@grp/host/recovery';
+import { goOnFromSurvivor, restoreGroup } from '@grp/host/recovery';
+import { httpApi } from '@grp/http-server';
 import { levelMark } from '@grp/storage/node';
 import { swim } from '@grp/swim-server';
 import { freePorts } from '@grp/testkit/free-ports';
@@ -98,6 +99,24 @@ test('a recovery applies the entries with limits that are not in the log', async
   await goOnFromSurvivor({ dataDir: at.dataDir, confirm: async () => {} }, [kv]);
   await using store = await openKv(at);
   expect(await store.get('refused')).toBeUndefined();
+});
+
+test('a restore writes limits to the log that were not in it, and the backup leaves the level as it is', async () => {
+  const [old, first, second] = [await releasedStore(), await place(), await place()];
+  const file = join(await temporaryFolder(), 'kv.backup');
+  {
+    await using host = await createHost({ ...old, roles: [swim(), kv({ limits }), httpApi()] });
+    await host.start();
+    await host.ready();
+    await host.service(kv)?.put('short', 'x');
+    await writeFile(file, await (await fetch(`${host.status().http}/v1/raft/backup?group=kv`)).bytes());
+  }
+  await restoreGroup({ file, dataDir: first.dataDir, name: 'restored' }, [kv]);
+  await using restored = await openKv({ ...first, name: 'restored' });
+  await using added = await openKv({ ...second, join: [first.bind], neverVote: true });
+  await expect.poll(async () => (await added.get('short', { local: true }))?.value, patient).toBe('x');
+  for (const store of [restored, added]) await expect(store.put('long', long)).rejects.toMatchObject({ kind: 'usage' });
+  expect([levelOf(old), levelOf(first)]).toEqual([1, 4]);
 });
 
 test('openKv gives config to the host and the store, takes the names of createNode, and can be cancelled', async () => {

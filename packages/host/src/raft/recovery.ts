@@ -57,7 +57,7 @@ export async function restoreGroup(options: RestoreOptions, roles: RecoveredRole
   const facts = raftFactsOf(file, await firstPart(parts));
   const { group, index, term, bytes: allBytes } = facts;
   const saved = contentOf(parts, (done) => onProgress(done, allBytes));
-  const content = await restoredContent(await replicatedFacts(roles, group)?.offline(), saved);
+  const content = await restoredContent(await replicatedFacts(roles, group)?.offline(), saved, facts);
   const lineage = await beginGroup({ dataDir, name, group, position: { index, term }, content });
   return { ...facts, lineage };
 }
@@ -66,13 +66,18 @@ export async function restoreGroup(options: RestoreOptions, roles: RecoveredRole
 async function restoredContent(
   state: OfflineState | undefined,
   saved: AsyncIterable<Uint8Array>,
+  { firstLimits }: RaftBackupFacts,
 ): Promise<SnapshotPieces> {
   if (state?.rewrite === undefined) return saved;
   const { stateMachine, rewrite } = state;
   const { SessionedStateMachine } = await import('@grp/raft');
+  const { LimitedState } = await import('../limited-state.ts');
+  const limited = firstLimits !== undefined && stateMachine instanceof LimitedState ? stateMachine : undefined;
+  limited?.beginWith(firstLimits ?? {});
   const machine = new SessionedStateMachine(stateMachine);
   return (async function* rewritten() {
     await machine.restore(saved);
+    limited?.keepInSnapshots();
     rewrite();
     yield* machine.snapshot();
   })();

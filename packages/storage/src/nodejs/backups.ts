@@ -16,6 +16,8 @@ export interface RaftBackupFacts {
   readonly at: string;
   /** The server that wrote it. */
   readonly server: string;
+  /** The limits of the state that are no defaults. Those in the content, if it has any, count instead. */
+  readonly firstLimits?: object;
 }
 
 const readBytes = 262_144;
@@ -41,13 +43,20 @@ function watchResult(what: string, result: unknown): void {
  * @param ending returns what follows the content. `size` is the number of bytes before it
  */
 export async function* raftBackup(
-  origin: { readonly name: string; readonly nodeName: string; readonly at?: string },
+  origin: {
+    readonly name: string;
+    readonly nodeName: string;
+    readonly at?: string;
+    readonly firstLimits?: { own(): object } | undefined;
+  },
   snapshot: SnapshotReader,
   ending: (encoder: BackupEncoder, size: number) => Iterable<Uint8Array> = (encoder) => [encoder.end()],
 ): AsyncGenerator<Uint8Array> {
   const { name: group, nodeName: server, at = new Date().toISOString() } = origin;
   const { index, term, sizeBytes: bytes } = snapshot.info;
-  const facts: RaftBackupFacts = { kind: 'raft', group, index, term, bytes, at, server };
+  const firstLimits = origin.firstLimits?.own() ?? {};
+  const unusual = Object.keys(firstLimits).length > 0 && { firstLimits };
+  const facts: RaftBackupFacts = { kind: 'raft', group, index, term, bytes, at, server, ...unusual };
   const encoder = new BackupEncoder();
   const parts = [encoder.begin(), encoder.facts(facts)];
   let size = 0;
