@@ -1,5 +1,6 @@
 import { checkOptions, checkValue, is, type OptionChecks } from './edge/checks.ts';
-import { callbackError, guarded, isThenable, warn } from './edge/guard.ts';
+import { edgeError } from './edge/errors.ts';
+import { callbackError, guarded, isThenable, warn, warnOnce } from './edge/guard.ts';
 import { stoppable } from './edge/handle.ts';
 import type { Cancel } from './ports.ts';
 
@@ -78,7 +79,12 @@ export class Events<Event> {
   on(listener: (event: Event) => void): Cancel;
   on(first: unknown, second?: unknown): Cancel {
     const hasName = typeof first === 'string' || (typeof first !== 'function' && second !== undefined);
-    if (hasName) checkValue('on', 'the name', first, this.#names === undefined ? is.name : is.oneOf(...this.#names));
+    const names = this.#names === undefined ? is.name : is.oneOf(...this.#names);
+    // Programs listen to `error` everywhere, because an EventEmitter would end the process otherwise.
+    if (first === 'error' && !names.holds(first)) {
+      const context = { call: 'on', name: 'the name', wanted: names.wanted, given: '"error"' };
+      warnOnce(edgeError('ARGUMENT_INVALID', { context }), 'The listener is never called. Use the option onError.');
+    } else if (hasName) checkValue('on', 'the name', first, names);
     const listener = (hasName ? second : first) as (event: Event) => unknown;
     checkValue('on', 'the listener', listener, is.function);
     // A function of its own, so that one listener can be added twice.

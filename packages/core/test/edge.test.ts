@@ -248,6 +248,8 @@ describe('events', () => {
     expect(heard).toEqual([{ type: 'up' }]);
     expect(() => events.on('Up' as 'up', () => {})).toThrow('the name must be "up" or "down", but it is "Up"');
     expect(() => events.on('up' as never)).toThrow('the listener must be a function, but it is missing');
+    events.on('error' as 'up', () => {});
+    expect(warnings).toEqual([expect.stringContaining('The listener is never called')]);
   });
 
   test('cause a warning if a listener rejects', async () => {

@@ -187,6 +187,9 @@ test('a key or a lease ends after its time to live', async () => {
   expect(counts).toEqual([4, 3, 2, 1]);
   expect([lease.ttlMs, lease.isLost, entry?.value]).toEqual([3_000, false, 'me']);
   expect(await kv.renewLease(entry?.lease ?? 0n)).toBe(30);
+  await kv.put('permanent', '', { ttl: 0 });
+  await clock.advance(2_000);
+  expect(await kv.get('permanent')).toBeDefined();
 });
 
 test('a wait for others ends after waitMs or timeoutMs, and leaves no key', async () => {

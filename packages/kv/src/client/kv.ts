@@ -194,8 +194,8 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
       lease: whole('lease', checked.lease ?? 0n),
       ...flags,
     };
-    const ttl = ttlOf(checked) ?? undefined;
-    if (ttl === undefined) return (await this.#calls.execute({ case: 'put', value: request }, checked)).revision;
+    const ttl = ttlOf(checked) ?? 0;
+    if (ttl === 0) return (await this.#calls.execute({ case: 'put', value: request }, checked)).revision;
     if (request.lease !== 0n)
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'a key has a time to live or a lease, not both' } });
     const { signal, timeoutMs } = checked;

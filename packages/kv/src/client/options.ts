@@ -25,7 +25,7 @@ export interface KvListOptions extends KvReadOptions {
 export interface KvPutOptions extends ReadOptions {
   /** The key is deleted after this time, which is rounded up to whole seconds. It gets a lease of its own. */
   readonly ttlMs?: number | undefined;
-  /** @deprecated Use `ttlMs`. This one is in seconds, and emits a warning that the key will end. */
+  /** @deprecated Use `ttlMs`. This one is in seconds, and emits a warning that the key will end. 0: it stays. */
   readonly ttl?: number | undefined;
   /** The key is deleted when this lease ends. */
   readonly lease?: bigint | undefined;
