@@ -17,7 +17,7 @@ export const gmsError = defineErrors({
   GMS_NO_QUORUM: {
     kind: 'no-quorum',
     message: 'This member cannot reach a majority of its group.',
-    hint: 'Nothing was sent. The group continues when a majority answers again. To see who is missing: grp gms view',
+    hint: 'Nothing was sent. The group continues when a majority answers again.',
   },
   GMS_TOO_FEW: {
     kind: 'no-quorum',
@@ -41,7 +41,7 @@ export const gmsError = defineErrors({
   },
   GMS_JOIN_TIMEOUT: {
     kind: 'unreachable',
-    message: 'No member of the group at $seeds accepted this member within $timeoutMs ms.',
+    message: 'No member of the group at $seeds $step within $timeoutMs ms.',
     hint: joinHint,
   },
   GMS_SEEDS_INVALID: {

@@ -55,6 +55,7 @@ import { addressesCheck, joinChecks, optionChecks, portChecks } from './checks.t
 import { Comparisons } from './comparisons.ts';
 import { gmsConfig, type GmsConfig } from './config.ts';
 import type { Effect, Input, JoinFailure } from './state.ts';
+import type { JoinDelay } from './status.ts';
 import { gmsError } from './errors.ts';
 import { Listeners } from './listeners.ts';
 import { GroupMachine } from './machine.ts';
@@ -94,9 +95,6 @@ const countCheck = is.number({ min: -Infinity, max: Infinity });
 
 const leftOut = 'it was left out of the group meanwhile';
 
-const noReturnHint =
-  'Nothing was sent. The group continues when a majority answers again. Crashed members can return only if all members join with the option expect, so restart all of them then.';
-
 /** The effects that the program does not see. */
 const unseen: ReadonlySet<Effect['type']> = new Set(['send', 'fan-out', 'hint', 'watch', 'forget', 'log']);
 
@@ -133,8 +131,11 @@ class GroupNode implements OpenedGroup<unknown> {
   readonly #stalls: Stalls;
   readonly #cancels: Cancel[] = [];
   #welcome: Welcome | undefined;
-  /** The state would lack a message that nobody gets, and the program has not been told so yet. */
-  #mustBeHeard: boolean;
+  readonly #hasState: boolean;
+  /** The program knows that its state lacks a message. */
+  #isToldUnheard = false;
+  /** Bytes of the state in this transfer, and in the longest one of this join. A transfer that repeats them is no progress. */
+  readonly #received = { bytes: 0, bytesMax: -1 };
   /** Frames that the application may read after their delivery. */
   readonly #kept = new WeakSet<Uint8Array>();
   /** A listener may read the batch that is being delivered again later. */
@@ -161,12 +162,11 @@ class GroupNode implements OpenedGroup<unknown> {
     this.#logger = logger;
     this.#clock = clock;
     this.#stalls = new Stalls(clock, ports.logger, 'gms.stalled');
-    this.#mustBeHeard = state !== undefined;
+    this.#hasState = state !== undefined;
     this.#config = gmsConfig.resolve(options.config);
-    const { self } = this;
     const config = this.#config;
     const machine = new GroupMachine({
-      self,
+      self: this.self,
       group,
       label: options.label,
       delivery,
@@ -197,7 +197,8 @@ class GroupNode implements OpenedGroup<unknown> {
     this.#captures = new Captures(transfer);
     this.#restores = new Restores(transfer);
     this.#comparisons = new Comparisons({ ...transfer, self: id, clock, patienceMs: config.stateTimeoutMs });
-    this.#joining = new Joining({ clock, config, push, resolve: ports.resolve, view: () => this.#view });
+    const delay = (): JoinDelay => machine.joinDelay;
+    this.#joining = new Joining({ clock, config, push, resolve: ports.resolve, view: () => this.#view, delay });
     const describe = (): Stall | undefined => machine.stall;
     this.#driver = drive<Input, Effect>({
       machine: {
@@ -363,7 +364,7 @@ class GroupNode implements OpenedGroup<unknown> {
     if (payload.length > max) throw gmsError('GMS_PAYLOAD_TOO_LARGE', { context: { bytes: payload.length, max } });
     if (status === 'joining' || status === 'excluded') throw gmsError('GMS_NOT_JOINED', { context: { status } });
     if (this.#machine.isMinority)
-      throw gmsError('GMS_NO_QUORUM', this.#machine.mayRecover ? {} : { hint: noReturnHint });
+      throw gmsError('GMS_NO_QUORUM', { hint: `Nothing was sent. ${this.#machine.minorityAdvice}` });
     const { shortage } = this.#machine;
     if (shortage !== undefined) throw gmsError('GMS_TOO_FEW', { context: shortage });
     if (this.#joining.isLeaving) throw gmsError('GMS_CLOSED');
@@ -475,6 +476,7 @@ class GroupNode implements OpenedGroup<unknown> {
         return this.#receipts.covered(effect.next, gmsError('GMS_OUTCOME_UNKNOWN', { context }));
       }
       case 'state':
+        this.#received.bytesMax = -1;
         return this.#beginWelcome(effect);
       case 'joined':
         return this.#joining.onJoined();
@@ -501,15 +503,24 @@ class GroupNode implements OpenedGroup<unknown> {
         if (!this.#listeners.areReadersDone)
           this.#receipts.rejectAll(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: this.#whyOut } }));
         if ((effect.missedCount ?? 0) > 0) this.#warn(incompleteState('no-donor'));
+        this.#received.bytes = 0;
         return this.#restores.begin(effect.transfer, effect.missedCount !== undefined);
       case 'restore-chunk':
-        this.#stalls.progress();
+        this.#countReceived(effect.bytes.length);
         return this.#restores.chunk(effect.bytes, effect.isLast);
       case 'restore-abort':
         return this.#restores.abort();
       default:
         return;
     }
+  }
+
+  #countReceived(count: number): void {
+    const received = this.#received;
+    received.bytes += count;
+    if (received.bytes <= received.bytesMax) return;
+    received.bytesMax = received.bytes;
+    this.#stalls.progress();
   }
 
   #onJoinFailed(failure: JoinFailure): void {
@@ -548,12 +559,15 @@ class GroupNode implements OpenedGroup<unknown> {
     this.#mayReadLater = isHeard;
     const { batches } = this.#listeners;
     if (batches.listenerCount > 0) batches.emit(deliveredBatch(batch));
-    else if (!isHeard && this.#mustBeHeard) {
-      this.#mustBeHeard = false;
-      this.#warn(incompleteState('unheard'));
-    }
+    else if (!isHeard && this.#hasState) this.#onUnheard();
     if (this.#mayReadLater) this.#kept.add(batch.message.frame);
     if (isHeard) eachDelivery(batch, (delivery) => this.#emitMessage(delivery));
+  }
+
+  #onUnheard(): void {
+    this.#machine.noteUnheard();
+    if (!this.#isToldUnheard) this.#warn(incompleteState('unheard'));
+    this.#isToldUnheard = true;
   }
 
   #emitMessage({ sequence, view, sender, payload: bytes }: Delivery): void {

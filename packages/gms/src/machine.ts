@@ -42,7 +42,7 @@ import {
   onLeaveDeadline,
 } from './lifecycle.ts';
 import { askToVerify, onDigested, onMark, onVerifyRequest } from './marks.ts';
-import { continueAfterLoss, mayRecover, onMeetDeadline, onPresence, tellOutsider } from './meeting.ts';
+import { continueAfterLoss, onMeetDeadline, onPresence, tellOutsider } from './meeting.ts';
 import { askToLeave, markFailedAt, onApplication, onSlow, suspect, trust } from './membership.ts';
 import type { ControlMessage, GroupMessage, JoinRefusal } from './messages.ts';
 import {
@@ -84,7 +84,19 @@ import {
   type Input,
   type MachineOptions,
 } from './state.ts';
-import { isWaiting, lagOf, noteProgress, shortageOf, stallOf, statusOf, troubleOf, type Shortage } from './status.ts';
+import {
+  isWaiting,
+  joinDelayOf,
+  minorityAdvice,
+  type JoinDelay,
+  lagOf,
+  noteProgress,
+  shortageOf,
+  stallOf,
+  statusOf,
+  troubleOf,
+  type Shortage,
+} from './status.ts';
 
 /**
  * One member of a group as a deterministic machine. PROTOCOL.md describes its messages and states, and
@@ -106,9 +118,9 @@ export class GroupMachine implements Machine<Input, Effect> {
     return this.#group.flush.isMinority;
   }
 
-  /** Whether the group continues if its crashed members start again. */
-  get mayRecover(): boolean {
-    return mayRecover(this.#group);
+  /** Who is missing then, and how the group can continue. */
+  get minorityAdvice(): string {
+    return minorityAdvice(this.#group);
   }
 
   /** Whether this member joins, is blocked, or has messages that it cannot deliver yet. */
@@ -119,6 +131,11 @@ export class GroupMachine implements Machine<Input, Effect> {
   /** Whom it waits for then. Undefined: the wait ends by itself at a known time. */
   get stall(): Stall | undefined {
     return stallOf(this.#group);
+  }
+
+  /** How far its join has come. */
+  get joinDelay(): JoinDelay {
+    return joinDelayOf(this.#group);
   }
 
   /** Set if the group has too few members to accept messages. */
@@ -163,6 +180,11 @@ export class GroupMachine implements Machine<Input, Effect> {
 
   get drops(): Readonly<Record<string, number>> {
     return this.#group.drops;
+  }
+
+  /** The application has missed a delivery, so new members should take the state from another member. */
+  noteUnheard(): void {
+    this.#group.donor.turnedAway ??= new Set();
   }
 
   /** Counts a received message that could not be used. */

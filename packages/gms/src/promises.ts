@@ -4,6 +4,7 @@ import type { JoinOptions, MulticastOptions, Receipt, SeedResolver, View } from 
 import type { GmsConfig } from './config.ts';
 import type { Input, JoinFailure } from './state.ts';
 import { gmsError } from './errors.ts';
+import type { JoinDelay } from './status.ts';
 
 interface Pending {
   readonly number: number;
@@ -96,6 +97,7 @@ interface JoiningOptions {
   readonly push: (input: Input) => void;
   readonly resolve: SeedResolver | undefined;
   readonly view: () => View | undefined;
+  readonly delay: () => JoinDelay;
 }
 
 const refusalTexts = {
@@ -137,8 +139,10 @@ export class Joining {
       this.#options.push({ type: 'abandon' });
       waiting.reject(cause);
     };
-    const context = { timeoutMs: ms, seeds: seeds.join(', ') };
-    this.#bound(waiting.promise, signal, ms, giveUp, () => gmsError('GMS_JOIN_TIMEOUT', { context }));
+    this.#bound(waiting.promise, signal, ms, giveUp, () => {
+      const { step, hint } = this.#options.delay();
+      return gmsError('GMS_JOIN_TIMEOUT', { context: { timeoutMs: ms, seeds: seeds.join(', '), step }, hint });
+    });
     const foundWith = options.foundWith?.slice() as Address[] | undefined;
     const founding =
       expect === undefined ? undefined : { expect: countOf(expect), nodes: countOf(nodes), joinOnly, foundWith };

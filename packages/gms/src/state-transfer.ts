@@ -102,6 +102,7 @@ export function stopTransfer(group: GroupState): void {
 /** The state is complete. */
 export function endTransfer(group: GroupState): void {
   const { intake } = group;
+  group.donor.turnedAway = undefined;
   intake.donor = undefined;
   intake.head = undefined;
   intake.isRestored = false;
@@ -174,9 +175,17 @@ export function onStateRequest(group: GroupState, from: Address, { transfer, lev
   donor.requests = donor.requests.filter((request) => request.from !== from); // this request replaces the old one
   if (needsState === true && hasNoStateFor(group, from))
     send(group, from, { kind: 'state-refused', transfer, isFinal: true, hasNone: true });
-  else if (group.isSettled && donor.requests.length < group.config.membersMax)
+  else if (group.isSettled && donor.requests.length < group.config.membersMax && !turnAway(group, from))
     donor.requests.push({ from, transfer, level });
   else send(group, from, { kind: 'state-refused', transfer, isFinal: false });
+}
+
+// A member whose state may lack messages refuses each new member once. That one returns only if no other member has helped it.
+function turnAway({ donor: { turnedAway }, table }: GroupState, asker: Address): boolean {
+  if (turnedAway === undefined || table?.rankAt(asker) === undefined || table.size <= 2) return false;
+  if (turnedAway.delete(asker)) return false;
+  turnedAway.add(asker);
+  return true;
 }
 
 // If no member has a state, only the oldest of the new members may keep its own. The others wait and take that one.
@@ -229,6 +238,7 @@ export function startDonations(group: GroupState): void {
 export function keepDonations(group: GroupState, table: ViewTable | undefined): void {
   const { donor } = group;
   donor.requests = donor.requests.filter(({ from }) => table?.rankAt(from) !== undefined);
+  for (const asker of donor.turnedAway ?? []) if (table?.rankAt(asker) === undefined) donor.turnedAway?.delete(asker);
   for (const { id, to } of Array.from(donor.donations.values()))
     if (table?.rankAt(to) === undefined) endDonation(group, id);
 }

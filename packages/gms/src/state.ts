@@ -315,6 +315,8 @@ class DonorState {
   /** Requests that wait for their turn. */
   requests: { readonly from: Address; readonly transfer: number; readonly level: number }[] = [];
   nextId = 1;
+  /** Set while the state may lack messages: the new members that this one has refused for that reason. */
+  turnedAway: Set<Address> | undefined;
 }
 
 export interface Donation {

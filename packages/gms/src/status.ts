@@ -88,8 +88,15 @@ function lostMembers(group: GroupState): string {
 function remedyOf(group: GroupState): string {
   if (!mayRecover(group))
     return 'repair the network, or restart all members, because crashed ones can return only with the option expect';
-  const where = group.options.hasUniqueNames ? 'with the same names, on any host' : 'at the same addresses';
-  return `repair the network, or start them again ${where}`;
+  const { options, founding, self } = group;
+  const restart = 'repair the network, or start them again';
+  if (options.hasUniqueNames) return `${restart} with the same names, on any host`;
+  if (founding !== undefined) return `${restart} at the same addresses`;
+  return `repair the network, or start the other member again at the same address, with the seed ${self.address}. Without a seed, it creates a second group, unless both members use the option expect`;
+}
+
+export function minorityAdvice(group: GroupState): string {
+  return `${lostMembers(group)}. To continue, ${remedyOf(group)}.`;
 }
 
 function listed(names: readonly string[]): string {
@@ -112,6 +119,22 @@ export function stallOf(group: GroupState): Stall | undefined {
 }
 
 type Wait = Omit<Stall, 'what'>;
+
+/** For the error of a join that has timed out. */
+export interface JoinDelay {
+  /** What no member has done. */
+  readonly step: string;
+  readonly hint: string;
+}
+
+export function joinDelayOf(group: GroupState): JoinDelay {
+  const { table, founding } = group;
+  const step = table === undefined ? 'accepted this member' : 'completed the transfer of the state';
+  const stall = table === undefined && founding === undefined ? undefined : stallOf(group);
+  if (stall === undefined) return { step, hint: joinHint };
+  const { waitsFor, hint = 'Check that these nodes run, and that UDP packets reach them.' } = stall;
+  return { step, hint: `It waited for ${waitsFor}. ${hint}` };
+}
 
 function searchStall(group: GroupState): Wait | undefined {
   const { decision } = group.search;

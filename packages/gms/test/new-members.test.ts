@@ -65,6 +65,45 @@ describe('a new member', () => {
     expect(warnings).toEqual([expect.stringContaining('no listener and no reader')]);
   });
 
+  test.each(['b', 'c', 'd'])('prefers any other donor to %s, which has missed messages', async (deaf) => {
+    const { world, node, lists, listen, join } = openLists(['a', 'b', 'c', 'd', 'e', 'f', 'g']);
+    listen(...world.names.filter((name) => name !== deaf));
+    for (const name of ['a', 'b', 'c', 'd']) await outcome(world, join(name));
+    await outcome(world, node('a').multicast('milk'));
+    await world.run(100);
+    await outcome(world, Promise.all(['e', 'f', 'g'].map((name) => join(name))));
+    expect([lists['e'], lists['f'], lists['g']]).toEqual([['milk'], ['milk'], ['milk']]);
+  });
+
+  test('joins although all members have missed messages', async () => {
+    const { world, node, join } = openLists(['a', 'b', 'c']);
+    for (const name of ['a', 'b']) await outcome(world, join(name));
+    await outcome(world, node('a').multicast('milk'));
+    await world.run(100);
+    expect(await outcome(world, join('c', 1_000))).toMatchObject({ members: { length: 3 } });
+  });
+
+  test('whose restore hangs is warned once, and its error names the donor', async () => {
+    const warnings: string[] = [];
+    const state = valueState({ capture: () => 'milk', restore: () => new Promise(() => {}) });
+    const world = groupWorld(['a', 'b'], () => ({ state }), 1, undefined, warnings);
+    await outcome(world, world.node('a').join());
+    expect(await outcome(world, world.node('b').join([addressOf(world, 'a')], { timeoutMs: 23_000 }))).toMatchObject({
+      message: expect.stringContaining('completed the transfer of the state'),
+      hint: expect.stringContaining('It waited for the state from a. Check that restore returns'),
+    });
+    expect(warnings).toEqual([expect.stringContaining('the state from a')]);
+  });
+
+  test('that finds too few nodes for expect says so in its error', async () => {
+    const { world, node } = openLists(['a', 'b', 'c']);
+    const addresses = world.names.map((name) => addressOf(world, name));
+    void node('b').join(addresses, { expect: 3 });
+    expect(await outcome(world, node('a').join(addresses, { expect: 3, timeoutMs: 3_000 }))).toMatchObject({
+      hint: expect.stringContaining('2 of 3 nodes are there'),
+    });
+  });
+
   test('takes the state from the only member that has one', async () => {
     const { world, node, lists, listen, join } = openLists(['a', 'sender1', 'sender2', 'b', 'c']);
     listen('a', 'b', 'c');
@@ -141,6 +180,18 @@ describe('without expect, after a crash of the majority', () => {
     expect(lists).toEqual({ a: ['milk'], b: ['milk'] });
     expect(warnings).toEqual([expect.stringMatching(/waits for a majority: 1 of 2 members do not answer \([ab]\)/)]);
     expect(await outcome(world, node(survivor).multicast('tea'))).toMatchObject({ sequence: 2 });
+  });
+
+  test('the survivor of a pair names the seed and the option, if the creator returns without a seed', async () => {
+    const { world, node, join } = openLists(['a', 'b']);
+    await joinAll(world);
+    world.crash('a', 'host');
+    await world.run(20_000);
+    world.restart('a');
+    await outcome(world, join('a'));
+    await world.run(20_000);
+    const hint = expect.stringMatching(`do not answer \\(a\\).* seed ${addressOf(world, 'b')}.* option expect`);
+    await expect(node('b').multicast('tea')).rejects.toMatchObject({ code: 'GMS_NO_QUORUM', hint });
   });
 
   test('a larger group stays blocked, and both sides name the option', async () => {
