@@ -65,7 +65,7 @@ import type { Effect, Input } from './effects.ts';
 import { swimError } from './errors.ts';
 import { joinStall, LastingJoins } from './joiner.ts';
 import { SwimMachine } from './machine.ts';
-import { Requests, resolveLiteral } from './requests.ts';
+import { checkJoined, Requests, resolveLiteral } from './requests.ts';
 import { userEventBytes } from './serf/events.ts';
 import { eventBytesMax, passOnBytesMax, queryBytesMax, responseBytes, responseBytesMax } from './serf/limits.ts';
 import { StreamEdge } from './streams.ts';
@@ -153,7 +153,7 @@ export class SwimNode implements OpenedSwim {
     const attemptMs = this.#config.streamTimeoutMs;
     const swim: Pick<Swim, 'join' | 'members'> = {
       join: (seeds, how) =>
-        this.#running(() => this.#requests.join(seeds, { timeoutMs: attemptMs, signal: how?.signal })),
+        this.#running(() => this.#requests.contact(seeds, { timeoutMs: attemptMs, signal: how?.signal })),
       members: () => this.members(),
     };
     const resolve = ports.resolve ?? (async (seeds: readonly string[]) => resolveLiteral(seeds));
@@ -185,7 +185,8 @@ export class SwimNode implements OpenedSwim {
       const own = [...seeds];
       if (keepTrying) return this.#joins.join(own, wait);
       const { signal, timeoutMs = this.#config.streamTimeoutMs } = wait;
-      return this.#stalls.during(this.#requests.join(own, { timeoutMs, signal }), () => joinStall(this, own));
+      const joined = this.#requests.contact(own, { timeoutMs, signal }).then(checkJoined);
+      return this.#stalls.during(joined, () => joinStall(this, own));
     });
   }
 

@@ -16,6 +16,7 @@ import { withResolvers } from '@grp/core/compat';
 import { within, type Stall, type Stalls } from '@grp/core/edge';
 import type { JoinResult, Swim } from './api.ts';
 import { swimError } from './errors.ts';
+import { checkJoined } from './requests.ts';
 
 /** What a `Joiner` needs. */
 export interface JoinerOptions {
@@ -175,13 +176,15 @@ export class Joiner {
       return false;
     } catch (cause) {
       if (signal.aborted) return false;
+      // A node reminds its operator. A program hears of each reason once.
+      const isRepeated = logPrefix === 'swim' && attempt > 1 && causeText(cause) === causeText(this.lastFailure);
       this.lastFailure = cause;
       const kind = cause instanceof GrpError ? cause.kind : 'failure';
       if (cause instanceof GrpError && (kind === 'conflict' || (kind === 'usage' && seeds.length > 0))) {
         this.#options.onFatal(cause);
         return false;
       }
-      logger.log(seeds.length > 0 ? 'warn' : 'info', `${logPrefix}.join-failed`, {
+      logger.log(seeds.length > 0 && !isRepeated ? 'warn' : 'info', `${logPrefix}.join-failed`, {
         attempt,
         message: causeText(cause),
       });
@@ -199,9 +202,12 @@ export function joinStall(swim: Pick<Swim, 'members'>, seeds: readonly string[])
   return { what: `The join of ${members[0]?.name}`, waitsFor: `a response from ${silent.join(', ')}`, hint };
 }
 
+/** Here, `swim.join` also resolves if all seeds have failed. */
 type Ports = Pick<JoinerOptions, 'swim' | 'resolve' | 'clock' | 'random' | 'logger'> & { readonly stalls: Stalls };
 
 const pauses = { joinRetryMinMs: 250, joinRetryMaxMs: 10_000 };
+/** No further attempt helps with such a seed. */
+const invalidSeedCodes: ReadonlySet<string> = new Set(['ADDRESS_INVALID', 'SEED_INVALID']);
 
 /** The calls of `join` with `keepTrying`. The last one that has succeeded continues to look for its seeds. */
 export class LastingJoins {
@@ -219,13 +225,25 @@ export class LastingJoins {
   async join(seeds: readonly string[], wait: WaitOptions): Promise<JoinResult> {
     const { stalls, ...ports } = this.#ports;
     const { promise, resolve, reject } = withResolvers<JoinResult>();
+    let failed: JoinResult['failed'] = [];
+    const attempt: Swim['join'] = async (some, how) => {
+      const result = await ports.swim.join(some, how);
+      ({ failed } = result);
+      try {
+        return checkJoined(result);
+      } catch (cause) {
+        if (failed.filter(({ code }) => invalidSeedCodes.has(code)).length === seeds.length) reject(cause);
+        throw cause;
+      }
+    };
     const joiner = new Joiner({
       ...ports,
+      swim: { join: attempt, members: () => ports.swim.members() },
       seeds,
       remembered: [],
       logPrefix: 'swim',
       config: { ...pauses, joinTimeoutMs: this.#attemptMs },
-      onJoined: (result = { contacted: [], failed: [] }) => resolve(result),
+      onJoined: (result = { contacted: [], failed }) => resolve(result),
       onFatal: reject,
     });
     const timedOut = (): Error =>

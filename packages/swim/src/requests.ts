@@ -1,6 +1,6 @@
 import { formatAddress, tryParseAddress, type Address, type Cancel, type Clock } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
-import type { KeyReport, QueryOptions, QueryResult } from './api.ts';
+import type { JoinResult, KeyReport, QueryOptions, QueryResult } from './api.ts';
 import type { Effect, Input } from './effects.ts';
 import { swimError } from './errors.ts';
 import type { ResolvedSeeds, SeedResolver } from './config.ts';
@@ -26,7 +26,10 @@ export class Requests {
   }
 
   /** Contacts seeds that are addresses during this call, and names after a lookup. `timeoutMs` includes both. */
-  async join(seeds: readonly string[], { timeoutMs, signal }: { timeoutMs: number; signal: AbortSignal | undefined }) {
+  async contact(
+    seeds: readonly string[],
+    { timeoutMs, signal }: { timeoutMs: number; signal: AbortSignal | undefined },
+  ) {
     let failures: ResolvedSeeds['failures'] = [];
     let cancelTimer: Cancel = () => {};
     const joined = this.#ask<Extract<Effect, { type: 'joined' }>>((ticket) => {
@@ -41,11 +44,7 @@ export class Requests {
     }, signal);
     const { contacted, failed } = await joined.finally(cancelTimer);
     const unreached = failed.map(({ address, reason }) => ({ seed: address, code: 'SWIM_SEED', message: reason }));
-    const allFailed = [...failures, ...unreached];
-    // A list of seeds that names only this node itself is fine: the first node of a cluster has no one to contact.
-    if (contacted.length === 0 && allFailed.length > 0)
-      throw joinFailed(allFailed.map(({ seed, message }) => `${seed} (${message})`));
-    return { contacted, failed: allFailed };
+    return { contacted, failed: [...failures, ...unreached] };
   }
 
   /** Resolves when the machine has told the other members, after `timeoutMs`, or when `signal` aborts. */
@@ -119,6 +118,15 @@ export class Requests {
   #push(input: Extract<Input, { type: 'join' | 'end-join' | 'ask' | 'manage-keys' }>): void {
     if (!this.#toMachine(input)) this.fail(input.ticket, swimError('SWIM_BUSY', { context: { what: 'inputs' } }));
   }
+}
+
+/** @throws GrpError SWIM_JOIN_FAILED */
+export function checkJoined(result: JoinResult): JoinResult {
+  const { contacted, failed } = result;
+  // A list of seeds that names only this node itself is fine: the first node of a cluster has no one to contact.
+  if (contacted.length === 0 && failed.length > 0)
+    throw joinFailed(failed.map(({ seed, message }) => `${seed} (${message})`));
+  return result;
 }
 
 function joinFailed(seeds: readonly string[]): Error {

@@ -8,8 +8,12 @@ const keepTrying = true;
 /** The seed ann does not run yet. */
 function withoutSeed() {
   const stalls: unknown[] = [];
+  const warnings: string[] = [];
   const logger: Logger = {
-    log: (_, event, fields) => void (event === 'swim.stalled' && stalls.push(fields?.['message'])),
+    log(level, event, fields) {
+      if (level === 'warn') warnings.push(event);
+      if (event === 'swim.stalled') stalls.push(fields?.['message']);
+    },
   };
   const world = createWorld<OpenedSwim>({
     seed: 1,
@@ -30,14 +34,15 @@ function withoutSeed() {
     await world.run(ms);
     return Promise.race([settled, Promise.resolve('waits')]);
   };
-  return { world, seed, bob: world.node('bob'), stalls, outcome };
+  return { world, seed, bob: world.node('bob'), stalls, warnings, outcome };
 }
 
 test('a join waits for its seed, says so once, and finds the seed again after it has left and returned', async () => {
-  const { world, seed, bob, stalls, outcome } = withoutSeed();
+  const { world, seed, bob, stalls, warnings, outcome } = withoutSeed();
   const joining = bob.join([seed], { keepTrying });
   expect(await outcome(joining, 30_000)).toBe('waits');
   expect(stalls).toEqual([expect.stringContaining(`It waits for a response from ${seed}.`)]);
+  expect(warnings.toSorted()).toEqual(['swim.join-failed', 'swim.stalled']);
   world.restart('ann');
   expect(await outcome(joining, 11_000)).toMatchObject({ contacted: [seed] });
   await outcome(world.node('ann').leave(), 6_000);
@@ -47,10 +52,19 @@ test('a join waits for its seed, says so once, and finds the seed again after it
   expect(world.node('ann').members()).toMatchObject([{ name: 'ann' }, { name: 'bob', status: 'alive' }]);
 });
 
-test('a member among its own seeds continues alone, without a warning', async () => {
+test('a member among its own seeds continues alone, and its result names the silent ones', async () => {
   const { seed, bob, stalls, outcome } = withoutSeed();
-  expect(await outcome(bob.join([seed, bob.self.address], { keepTrying }), 15_000)).toMatchObject({ contacted: [] });
+  expect(await outcome(bob.join([seed, bob.self.address], { keepTrying }), 15_000)).toMatchObject({
+    contacted: [],
+    failed: [{ seed }],
+  });
   expect(stalls).toEqual([]);
+});
+
+test('a join fails at once if no seed is host:port', async () => {
+  const { seed, bob, outcome } = withoutSeed();
+  expect(await outcome(bob.join(['ann:99999'], { keepTrying }), 10)).toMatchObject({ code: 'SWIM_JOIN_FAILED' });
+  expect(await outcome(bob.join(['ann:99999', seed], { keepTrying }), 1_000)).toBe('waits');
 });
 
 test('the time limit, the signal and the end of the member end the attempts', async () => {
