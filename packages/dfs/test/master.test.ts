@@ -147,6 +147,19 @@ describe('a copy', () => {
     expect(master.of('copy')).toMatchObject([{ order: { blob: blobId(2), to: { id: 'n3' } } }]);
   });
 
+  test('does not wait for a blob that has got all copies that are possible, and wants more', () => {
+    const master = new Master(2);
+    for (const blob of [1, 2]) master.log.put(`f${blob}`, blob, ['n1'], { replicas: 1 });
+    for (const blob of [1, 2]) {
+      master.log.do({ kind: 'set-replicas', replicas: 3, blobs: [blobId(blob)] });
+      master.give({ type: 'applied' });
+      master.wait(2_500);
+      expect(master.of('copy').at(-1)).toMatchObject({ order: { blob: blobId(blob), to: { id: 'n2' } } });
+      master.copied(master.of('copy').at(-1) as Of<'copy'>);
+    }
+    expect(master.machine.status()).toMatchObject({ idle: true, copiesDone: 2 });
+  });
+
   test('from a bad source drops the source and is made from another', () => {
     const master = new Master(4);
     master.put(1, 1, 2, 3);

@@ -20,6 +20,8 @@ interface ActiveCopy {
 /** If this many entries of the queue cannot be copied now, the others wait as well. */
 const passesMax = 256;
 const rebuildMs = 50;
+/** A queue of which nothing is being copied is made again after this time, so that it does not keep other blobs out. */
+const stuckMs = 1_000;
 /** Blobs that one search finds. When they are copied, the next search finds others. */
 const queueMax = 4_000;
 /**
@@ -98,6 +100,7 @@ export class Repair {
     this.#refill(context);
     this.#rebuild(context);
     this.#start(context);
+    if (this.#queue.length > 0 && this.#copies.size === 0) context.wakeAt(this.#rebuiltAt + stuckMs);
     for (const { deadline, ack } of this.#copies.values()) if (ack === undefined) context.wakeAt(deadline);
     this.#busyAt = this.#copies.size > 0 ? context.now : undefined;
   }
@@ -215,7 +218,8 @@ export class Repair {
     }
     for (const until of context.reporting.values()) context.wakeAt(until);
     const servers = [state.serversChangedAt, ...context.reporting.keys(), '-', ...context.retiring].join(' ');
-    if (this.#queue.length > 0 && servers === this.#serversSeen) return;
+    const isStuck = this.#copies.size === 0 && now >= this.#rebuiltAt + stuckMs;
+    if (this.#queue.length > 0 && servers === this.#serversSeen && !isStuck) return;
     if (now - this.#rebuiltAt < rebuildMs && servers === this.#serversSeen) {
       context.wakeAt(this.#rebuiltAt + rebuildMs);
       return;
