@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { busyMs, isLong } from '@grp/testkit/long';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { killNode, restartNode, killClusterNow } from '../src/cluster/control.ts';
 import { getBytes, putBytes, statOf, untilRepaired, sendFile, openSource } from '../src/dfs/files.ts';
 import type { RaftStatusDocument, RepairDocument } from '@grp/node/api';
@@ -135,6 +135,15 @@ test('top and check-stop name setrep for a file with one replica, and it makes t
   expect(await json('setrep', '3', 'single/')).toMatchObject({ code: 0, document: { changed: 1, underReplicated: 0 } });
   expect(await statOf(clients, 'single/a')).toMatchObject({ replicasWanted: 3, underReplicated: false });
   expect((await json('rm', 'single/a', '--erase')).code).toBe(0);
+});
+
+test('setrep reports no success while there are fewer servers than replicas', async () => {
+  const alone = join(dir, 'alone');
+  onTestFinished(() => killClusterNow(alone));
+  await runGrp('cluster', 'up', '-n', '1', '--role', 'swim,dfs', '--base-port', '0', '--detach', '--dir', alone);
+  await grp('dfs', 'put', join(own, 'big'), 'a', '--replicas', '1', '--dir', alone);
+  const result = await runGrp('dfs', 'setrep', '3', '--dir', alone);
+  expect(result).toMatchObject({ code: 1, documents: [{ changed: 1, underReplicated: 1 }] });
 });
 
 test.each([

@@ -499,7 +499,7 @@ const DfsSetrep = command(DfsCommand, {
   summary: 'Raise the replication factor of stored files',
   description: `Changes all versions of the files and S3 objects whose names start with PREFIX, and waits for their new replicas. If the command is interrupted, repeat it. New files follow --dfs-replicas of the nodes.
 At the first use, all file servers must run, and afterwards release 0.2.0 cannot open their data.
-Exit code 1: replicas are still missing, and the store makes no progress.`,
+Exit code 1: replicas are still missing, and the store makes no progress or has too few running servers.`,
   examples: {
     'After a single server has grown to three': 'grp dfs setrep 3',
     'Fewer replicas for one directory': 'grp dfs setrep 2 logs/ --lower --json',
@@ -537,14 +537,23 @@ Exit code 1: replicas are still missing, and the store makes no progress.`,
       }
     const { found, changed, higher } = counts;
     if (found === 0 && prefix !== '')
-      throw (await import('@grp/dfs')).dfsError('DFS_NOT_FOUND', { context: { name: `${prefix}…` } });
+      throw (await import('@grp/dfs')).dfsError('DFS_NOT_FOUND', {
+        context: { name: `${prefix}…` },
+        hint: `No name begins with this prefix. To list the files: ${invocation()} dfs ls`,
+      });
     const onStatus = ({ underReplicated }: RepairDocument): void =>
       tell(`Replicas are missing for ${plural(underReplicated, 'version')}.`);
     const end = flags['no-wait'] ? undefined : await this.untilCopied(flags, { stillMax: 5 * patientCount, onStatus });
-    const underReplicated = end?.underReplicated;
+    // The repair counts only the replicas that the running servers could store.
+    const running = end?.servers.filter(({ up }) => up).length ?? replicas;
+    const isShort = running < replicas && found > 0;
+    const underReplicated = isShort ? found : end?.underReplicated;
     if (underReplicated) process.exitCode = 1;
     const answer = document('grp.dfs.setrep/1', { replicas, prefix, ...counts, ...defined({ underReplicated }) });
     const status = `${invocation()} dfs repair --status`;
+    const why = isShort
+      ? `The store has only ${plural(running, 'running file server')}, and makes them when more run.`
+      : `See why: ${status}`;
     return this.show(answer, () =>
       [
         changed === 0
@@ -553,7 +562,7 @@ Exit code 1: replicas are still missing, and the store makes no progress.`,
         higher > 0 && `Left ${plural(higher, 'version')} at a higher factor. To change that, add --lower.`,
         underReplicated === undefined && `The store makes the replicas now. To watch it: ${status}`,
         underReplicated === 0 && changed > 0 && 'All replicas are stored.',
-        underReplicated && `Replicas are still missing for ${plural(underReplicated, 'version')}. See why: ${status}`,
+        underReplicated && `Replicas are still missing for ${plural(underReplicated, 'version')}. ${why}`,
       ]
         .filter(Boolean)
         .join('\n'),
