@@ -1,6 +1,6 @@
 // A file store of three processes: what one survivor has is read, exported, and goes on as a store of its own.
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -90,6 +90,7 @@ test('without a majority one node still lists, gives and exports its files, mark
   });
   expect(readFileSync(join(out, 'big')).equals(big)).toBe(true);
   expect(readFileSync(join(out, 'notes', 'a.txt'), 'utf8')).toBe('a');
+  for (const file of [join(out, 'big'), renamed.path]) expect(statSync(file).mode & 0o777).toBe(0o600);
   expect(readFileSync(renamed.path, 'utf8')).toBe('b');
 });
 

@@ -461,6 +461,27 @@ test('a client that breaks off is no error of the server', async () => {
   await other.close();
 });
 
+test('removing a key ends its running upload, and no other', async () => {
+  const bucket = await newBucket();
+  await server.access.changeBucket(bucket.slice(1), () => ({ rights: { eve: 'write' } }));
+  const key = await server.access.createKey('eve');
+  const begin = (client: TestClient, name: string) => {
+    const upload = request(client.link('PUT', `${bucket}/${name}`), {
+      method: 'PUT',
+      headers: { 'content-length': 4 },
+    });
+    upload.write('be');
+    return upload;
+  };
+  const [ended, kept] = [begin(new TestClient(port, key), 'ended'), begin(ann, 'kept')];
+  const failed = once(ended, 'error');
+  await expect.poll(() => server.status().running).toBe(2);
+  await server.access.removeKey(key.id);
+  expect(await failed).toMatchObject([{ code: 'ECONNRESET' }]);
+  const [answer] = (await once(kept.end('ef'), 'response')) as [IncomingMessage];
+  expect([answer.resume().statusCode, (await ann.send('GET', `${bucket}/ended`)).status]).toEqual([200, 404]);
+});
+
 test('a server that stops finishes what was begun, and sends clients to other servers', async () => {
   const bucket = await newBucket();
   await server.access.changeBucket(bucket.slice(1), () => ({ rights: { '*': 'write' } }));
