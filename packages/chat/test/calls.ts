@@ -50,28 +50,28 @@ type Method = (
 export class TestServer {
   readonly machine = new ChatMachine();
   readonly log = new LocalLog(this.machine);
-  readonly #server: ChatServer;
+  readonly server: ChatServer;
   readonly #clients: Client[] = [];
   #request = 0;
   port = 0;
 
   constructor(options: Partial<ChatServerOptions> = {}) {
     const bind = '127.0.0.1:0' as Address;
-    this.#server = createChatServer({ bind, machine: this.machine, log: this.log, clock: systemClock(), ...options });
+    this.server = createChatServer({ bind, machine: this.machine, log: this.log, clock: systemClock(), ...options });
   }
 
   async start(): Promise<this> {
-    this.port = (await this.#server.start()).port;
+    this.port = (await this.server.start()).port;
     return this;
   }
 
   setTls(tls: ChatServerTls): void {
-    this.#server.setTls(tls);
+    this.server.setTls(tls);
   }
 
   async close(): Promise<void> {
     for (const client of this.#clients) client.close();
-    await this.#server.close(100);
+    await this.server.close(100);
   }
 
   client(creds: ChannelCredentials = credentials.createInsecure()): Client {

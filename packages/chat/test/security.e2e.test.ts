@@ -1,7 +1,8 @@
 // Who gets in, who does not, and what guessing costs.
+import { systemClock, type Clock } from '@grp/core';
 import { credentials } from '@grpc/grpc-js';
 import { isLong } from '@grp/testkit/long';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { ChatClient } from '../src/client/client.ts';
 import type { PasswordHasher } from '../src/ports.ts';
 import { createPasswordHasher } from '../src/server/passwords.ts';
@@ -24,6 +25,40 @@ class FastHasher implements PasswordHasher {
     return hash === `hash of ${password}`;
   }
 }
+
+describe('requests from the same process', () => {
+  test('share the limit of wrong passwords for one name with those from the network', async () => {
+    const config = { loginFailuresMax: 2, loginFailuresTotalMax: 2 };
+    const chat = await new TestServer({ hasher: new FastHasher(), config }).start();
+    onTestFinished(() => chat.close());
+    const page = new ChatClient({ servers: [`127.0.0.1:${chat.port}`], local: chat.server.local });
+    onTestFinished(() => page.close());
+    await chat.arrive('ann');
+    for (const password of ['guess one', 'guess two']) await chat.failure('login', { name: 'ann', password });
+    await expect(page.login('ann', 'guess three')).rejects.toMatchObject({ code: 'CHAT_TOO_MANY_GUESSES' });
+  });
+
+  test('do not begin a retention at the time of a clock that has jumped ahead', async () => {
+    const [real, dayMs] = [systemClock(), 86_400_000];
+    let aheadMs = 0;
+    const clock: Clock = {
+      now: () => real.now(),
+      wallMs: () => real.wallMs() + aheadMs,
+      wakeAt: (at, callback) => real.wakeAt(at, callback),
+    };
+    const chat = await new TestServer({ hasher: new FastHasher(), clock }).start();
+    onTestFinished(() => chat.close());
+    const client = new ChatClient({ servers: [`127.0.0.1:${chat.port}`] });
+    onTestFinished(() => client.close());
+    await client.register('ann', 'a long password');
+    await client.login('ann', 'a long password');
+    await client.send('general', 'today');
+    aheadMs = 365 * dayMs;
+    await client.login('ann', 'a long password');
+    await chat.server.setRetention({ ageMs: 30 * dayMs }, new AbortController().signal);
+    expect(chat.machine.view.room('general')?.messages.forgotten).toBe(0);
+  });
+});
 
 describe('log-ins', () => {
   const hasher = new FastHasher();

@@ -144,10 +144,12 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
   const logger = guardedLogger(options.logger);
   const config = serverConfig.resolve(options.config);
   const streams = new Set<StreamCall>();
-  const parts = { machine, clock, logger, hasher, config: { ...config, invitedOnly }, streams };
+  const upkeep = new Upkeep({ log, view: () => machine.view, clock, logger, sessionMs: config.sessionMs });
+  const logins = loginLimits(config, clock);
+  const parts = { machine, clock, hasher, config: { ...config, invitedOnly }, streams, logins };
   // Clients on the network go to the leader themselves.
-  const { upkeep, operations, unary, converse } = answersOn(log, parts);
-  const own = answersOn(forwardingLog ?? log, parts);
+  const { operations, unary, converse } = answersOn(log, upkeep, parts);
+  const own = answersOn(forwardingLog ?? log, upkeep.through(forwardingLog ?? log), parts);
   const health = new Health([serviceName]);
   const server = new GrpcServer({
     clock,
@@ -206,19 +208,28 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
 
 type HandlerConfig = ServerConfig & { readonly invitedOnly: boolean };
 
-interface AnswerParts extends Required<Pick<ChatServerOptions, 'machine' | 'clock' | 'logger' | 'hasher'>> {
+interface AnswerParts extends Required<Pick<ChatServerOptions, 'machine' | 'clock' | 'hasher'>> {
   readonly config: HandlerConfig;
   readonly streams: Set<StreamCall>;
+  readonly logins: LoginLimits;
+}
+
+function loginLimits(config: ServerConfig, clock: Clock): LoginLimits {
+  const { loginFailuresMax: failuresMax, loginFailuresTotalMax: failuresTotalMax, loginWindowMs: windowMs } = config;
+  return new LoginLimits({ failuresMax, failuresTotalMax, windowMs, now: () => clock.now() });
 }
 
 /** What answers requests, and writes their changes to this log. */
-function answersOn(log: ReplicatedLog, { machine, clock, logger, hasher, config, streams }: AnswerParts) {
+function answersOn(
+  log: ReplicatedLog,
+  upkeep: Upkeep,
+  { machine, clock, hasher, config, streams, logins }: AnswerParts,
+) {
   const view = () => machine.view;
-  const upkeep = new Upkeep({ log, view, clock, logger, sessionMs: config.sessionMs });
   const operations = new ChatOperations({ log, hasher, config, view, upkeep, nowMs: () => clock.wallMs() });
-  const handlers = unaryHandlers(operations, config, () => clock.now());
+  const handlers = unaryHandlers(operations, logins, config, () => clock.now());
   const converse = streamMethod(operations, config, { machine, log }, streams);
-  return { upkeep, operations, unary: unaryAnswers(log, handlers), converse };
+  return { operations, unary: unaryAnswers(log, handlers), converse };
 }
 
 /** What a client gets for an error. Errors that are no refusals go to the log. */
@@ -387,9 +398,12 @@ type UnaryHandlers = {
   readonly [Name in UnaryName]: (call: Call<Name>) => Promise<{} extends ResponseOf<Name> ? unknown : ResponseOf<Name>>;
 };
 
-function unaryHandlers(operations: ChatOperations, config: HandlerConfig, now: () => number): UnaryHandlers {
-  const { loginFailuresMax: failuresMax, loginFailuresTotalMax: failuresTotalMax, loginWindowMs: windowMs } = config;
-  const logins = new LoginLimits({ failuresMax, failuresTotalMax, windowMs, now });
+function unaryHandlers(
+  operations: ChatOperations,
+  logins: LoginLimits,
+  config: HandlerConfig,
+  now: () => number,
+): UnaryHandlers {
   const roomPage = async ({ limit, from }: RequestOf<'listRooms'>, unread: boolean, caller: Caller) => {
     const { rooms, next } = await operations.roomPage({ limit, from: Number(from), unread }, caller);
     return { rooms: rooms.map(roomOf), next };

@@ -33,10 +33,17 @@ export class Upkeep {
   /** The deleted messages that were left when space was last freed. */
   #deletedLeft = 0;
   #sessions = { lookedAt: -Infinity, wereTooLong: false };
-  #steady: { readonly timeMs: number; readonly readAt: number } | undefined;
+  #steady: { last?: { readonly timeMs: number; readonly readAt: number } } = {};
 
   constructor(options: UpkeepOptions) {
     this.#options = options;
+  }
+
+  /** For the same server's requests that take another way to the log. A server has only one steady time. */
+  through(log: ReplicatedLog): Upkeep {
+    const other = new Upkeep({ ...this.#options, log });
+    other.#steady = this.#steady;
+    return other;
   }
 
   start(): void {
@@ -67,19 +74,21 @@ export class Upkeep {
 
   /** Call it before each proposal: the steady time must begin before this server's clock has written to the log. */
   beginSteadyTime(): void {
-    if (this.#steady !== undefined) return;
+    if (this.#steady.last !== undefined) return;
     const { log, view, clock } = this.#options;
-    if (log.serving) this.#steady = { timeMs: view().nowMs || clock.wallMs(), readAt: clock.now() };
+    if (log.serving) this.#steady.last = { timeMs: view().nowMs || clock.wallMs(), readAt: clock.now() };
   }
 
   /** The time at which a first retention begins. It starts at that of the log, and follows this clock without jumps. */
   steadyMs(): number {
     const { view, clock } = this.#options;
     this.beginSteadyTime();
-    if (this.#steady === undefined) return view().nowMs;
+    const { last } = this.#steady;
+    if (last === undefined) return view().nowMs;
     const readAt = clock.now();
-    this.#steady = { timeMs: followClock(this.#steady.timeMs, clock.wallMs(), readAt - this.#steady.readAt), readAt };
-    return Math.floor(this.#steady.timeMs);
+    const timeMs = followClock(last.timeMs, clock.wallMs(), readAt - last.readAt);
+    this.#steady.last = { timeMs, readAt };
+    return Math.floor(timeMs);
   }
 
   /** Whether the time of the log is far ahead of this clock, and cannot go back by itself. */
