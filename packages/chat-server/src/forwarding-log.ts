@@ -1,11 +1,16 @@
 import type { ForwardingLog, ReplicatedLog } from '@grp/chat';
 import { GrpError, type Millis } from '@grp/core';
 import type { RoleContext } from '@grp/host';
-import { encrypted } from '@grp/host/internal';
+import { encrypted, isLoopback } from '@grp/host/internal';
 import { Forwarding, type GroupLevel, type HostedGroup } from '@grp/host/raft';
 
-/** A leader of 0.2.0 takes no commands from followers. It is not asked again for this time. */
+/** A leader that takes no commands from followers, such as one of 0.2.0, is not asked again for this time. */
 const refusedMs: Millis = 60_000;
+
+/** A forwarded command has passed the check of the password, so a leader takes none on a port that is open to strangers. */
+export function takesForwarded({ keyring, hostOf }: Pick<RoleContext['options'], 'keyring' | 'hostOf'>): boolean {
+  return keyring !== undefined || isLoopback(hostOf('raft'));
+}
 
 /** The log of the chat for the page and for operators: a follower sends their commands to the leader. */
 export function forwardingLog(

@@ -4,7 +4,7 @@ import type { Registry, RoleContext, RoleStop, Router, RunningRole } from '@grp/
 import type { OfflineState } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
 import { ClosedAccounts } from './closed-accounts.ts';
-import { forwardingLog } from './forwarding-log.ts';
+import { forwardingLog, takesForwarded } from './forwarding-log.ts';
 import type { ChatRoleOptions } from './options.ts';
 import { chatRoutes, operatorRoutes } from './routes.ts';
 import { chatCapacities, checkedChat } from './state.ts';
@@ -29,7 +29,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     { machine, table: stateConfig, group: chatGroup, given: own.limits },
     {
       clientRole: 'chat',
-      servesClients: true,
+      servesClients: takesForwarded(context.options),
       cacheBytesMax,
       commandVersion: 2,
       leveled,
