@@ -127,7 +127,13 @@ async function writeStandalone(root: string, to: string, libraries: readonly str
     for (const extension of ['js', 'd.ts'])
       writeFileSync(join(to, `${name}.${extension}`), `export * from './${target}';\n`);
   }
-  writeFileSync(join(to, 'grp.js'), `#!/usr/bin/env node\nimport './node_modules/@grp/cli/bin/run.js';\n`);
+  // npm links to this file, and with --preserve-symlinks-main a relative import would start at the link.
+  const command = `#!/usr/bin/env node
+import { realpathSync } from 'node:fs';
+import { pathToFileURL } from 'node:url';
+await import(new URL('node_modules/@grp/cli/bin/run.js', pathToFileURL(realpathSync(new URL(import.meta.url)))));
+`;
+  writeFileSync(join(to, 'grp.js'), command);
   chmodSync(join(to, 'grp.js'), 0o755);
 }
 
