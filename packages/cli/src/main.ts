@@ -2,7 +2,6 @@ import { fileURLToPath } from 'node:url';
 import { readFileSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import type { GrpError } from '@grp/core';
-import { allowFunctionConstructor } from './frame/compile.ts';
 import { isOn, wantsJson } from './frame/values.ts';
 import { jsonText } from './frame/output.ts';
 import { otherRolesIn } from './roles/names.ts';
@@ -23,7 +22,6 @@ export interface CliOptions {
 export async function runCli(given: readonly string[], { root, pjson }: CliOptions): Promise<number> {
   guardPipes();
   describeUser();
-  allowFunctionConstructor();
   const argv = await wordsFirst(given);
   // A starting node must not end when logs are rotated. Later it has its own listener.
   if (argv[0] === 'node' && argv[1] === 'start') process.on('SIGHUP', ignore);

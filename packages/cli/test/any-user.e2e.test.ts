@@ -11,12 +11,12 @@ os.homedir = () => process.env.HOME ?? os.userInfo();
 require('node:module').syncBuiltinESMExports();`;
 
 test.each([
-  ['--no-deprecation --preserve-symlinks-main --require ./nameless.cjs', /USAGE/],
-  ['--disallow-code-generation-from-strings', /eval stays forbidden[^]*USAGE/],
-])('the command runs without HOME and SHELL, and with %s', async (options, text) => {
+  ['--no-deprecation --preserve-symlinks-main --require ./nameless.cjs', 0, /USAGE/],
+  ['--disallow-code-generation-from-strings', 2, /With --disallow-code-generation-from-strings, Node\.js forbids/],
+])('without HOME and SHELL, and with %s, the command ends with %i', async (options, code, text) => {
   const cwd = await temporaryFolder();
   writeFileSync(join(cwd, 'nameless.cjs'), nameless);
-  const line = 'env -u HOME -u SHELL -u NODE_REDIRECT_WARNINGS grp kv put --help 2>&1';
+  const line = 'env -u HOME -u SHELL grp kv put --help 2>&1';
   const { ended } = (await installed()).start(line, { cwd, env: { NODE_OPTIONS: options } });
-  expect(await ended).toMatchObject({ code: 0, stdout: expect.stringMatching(text) });
+  expect(await ended).toMatchObject({ code, stdout: expect.stringMatching(text) });
 });

@@ -85,7 +85,7 @@ export function toGrpError(thrown: unknown): GrpError {
   return cliError('CLI_INTERNAL', { context: { what: error.message }, cause: error });
 }
 
-/** The option of Node.js that has caused the error. */
+/** The option of Node.js that has caused the error. oclif and Fastify compile code, and no program can allow that again. */
 function forbiddingFlag(error: Error): string | undefined {
   if (error instanceof EvalError) return '--disallow-code-generation-from-strings';
   return 'code' in error && error.code === 'ERR_ACCESS_DENIED' ? '--permission' : undefined;
