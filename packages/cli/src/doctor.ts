@@ -5,11 +5,12 @@ import { randomUUID } from 'node:crypto';
 import { dirname, join, resolve } from 'node:path';
 import { GrpError, parseAddress, sanitizeText } from '@grp/core';
 import type { ClusterOverview } from '@grp/node/api';
+import { withTokenFile } from './client/failure.ts';
 import type { NodeStatusDocument } from './client/http-client.ts';
 import { ok, problem, warning, type Finding } from './doctor-finding.ts';
 import { command, GrpCommand, type GlobalFlags } from './frame/base.ts';
 import { list, text } from './frame/flags.ts';
-import { document } from './frame/output.ts';
+import { document, hanging, tableWidth } from './frame/output.ts';
 
 const filesWanted = 4_096;
 const clockSampleMs = 200;
@@ -168,22 +169,46 @@ function looksMade(key: Uint8Array): boolean {
 /** The share of failed requests that is normal, for instance while a node is down. */
 const s3FailuresMax = 0.01;
 
-/** The node that --node names, or one with this base port on this machine. Undefined: there is none, or it does not answer. */
-async function runningNode(grp: GrpCommand, flags: GlobalFlags, port: number) {
-  if (flags.node === undefined && port === 0) return undefined;
+interface NodeCheck {
+  /** Absent: no node has responded. */
+  readonly node?: { readonly name: string; readonly ports: readonly number[] };
+  readonly findings: readonly Finding[];
+}
+
+/** A node that was named, or that refuses the request, is worth a warning. On a host without a node, nothing is wrong. */
+function unaskedNode(cause: unknown, flags: GlobalFlags): NodeCheck {
+  if (!(cause instanceof GrpError)) throw cause;
+  if (flags.node === undefined && cause.kind !== 'denied' && cause.context['isTls'] !== true) return { findings: [] };
+  const { message, hint } = withTokenFile(cause, flags['token-file']);
+  return {
+    findings: [
+      warning('node-running', `The node and its cluster were not checked. ${message}`, hint ?? 'Check --node.'),
+    ],
+  };
+}
+
+/** Checks the node that --node names, or one with this base port on this machine. */
+async function checkNode(grp: GrpCommand, flags: GlobalFlags, port: number): Promise<NodeCheck> {
+  if (flags.node === undefined && port === 0) return { findings: [] };
   const node = flags.node ?? `127.0.0.1:${port + 7}`;
   const client = await grp.client({ ...flags, node }, 1_000);
-  const status = await client.get<NodeStatusDocument>('/v1/node/status').catch(() => undefined);
-  if (status === undefined) return undefined;
-  const { name, ready, roles } = status;
+  let status: NodeStatusDocument;
+  try {
+    status = await client.get<NodeStatusDocument>('/v1/node/status');
+  } catch (cause) {
+    return unaskedNode(cause, flags);
+  }
+  const { name, ready, roles, notReady = [] } = status;
+  const runs = `The node ${name} runs${flags.node === undefined ? ' here' : ''}`;
+  const reasons = notReady.map(({ role, reason }) => `${role}: ${reason}`).join('; ') || `it is ${status.state}`;
   const ports = Object.values(status.ports).filter((port) => port !== undefined);
   const health = roles.includes('swim')
     ? await client.get<{ readonly unreachedAt?: string }>('/v1/swim/health').catch(() => undefined)
     : undefined;
   const findings = [
     ready
-      ? ok('node-running', `The node ${name} runs here and is ready.`)
-      : warning('node-running', `The node ${name} runs here and is not ready.`, 'See why: grp node status'),
+      ? ok('node-running', `${runs} and is ready.`)
+      : warning('node-running', `${runs} and is not ready (${reasons}).`, 'Watch its cluster: grp top'),
   ];
   const cluster = await clusterFindings(grp, { ...flags, node });
   if (status.s3 !== undefined) findings.push(checkS3(status.s3, ready && cluster.isServing));
@@ -195,7 +220,7 @@ async function runningNode(grp: GrpCommand, flags: GlobalFlags, port: number) {
         'Start it with --advertise and an address that the others can reach, and allow UDP and TCP to its port.',
       ),
     );
-  return { name, ports, findings: [...findings, ...cluster.findings] };
+  return { node: { name, ports }, findings: [...findings, ...cluster.findings] };
 }
 
 /** An open port is of no use while the node or its cluster cannot serve requests. */
@@ -204,7 +229,7 @@ export function checkS3({ url, requests, failed }: NonNullable<NodeStatusDocumen
   if (!isServing) return warning('s3', `Requests of S3 clients to ${url} can fail now. ${counts}`, 'See why: grp top');
   const text = `S3 clients can use ${url}. ${counts}`;
   const isFailing = failed > requests * s3FailuresMax;
-  return isFailing ? warning('s3', text, 'See why: grp node status, and s3.failed in the log') : ok('s3', text);
+  return isFailing ? warning('s3', text, 'See why: grp top, and s3.failed in the log') : ok('s3', text);
 }
 
 /** The node waits for silent nodes before it judges. */
@@ -252,7 +277,7 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
     const { host, port } = parseAddress(flags.bind ?? '127.0.0.1:7946', 7_946);
     const peers = flags.peer ?? [];
     for (const peer of peers) parseAddress(peer, 7_946); // an invalid address is a usage error, not a finding
-    const node = await runningNode(this, flags, port);
+    const { node, findings: ofNode } = await checkNode(this, flags, port);
     const { checkBuffers, checkDatagrams, checkMtu, checkPorts, checkReach } = await import('./doctor-network.ts');
     const key = await primaryKey(flags['key-file']);
     const found = await Promise.all([
@@ -272,7 +297,7 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
     ]);
     const checks = [
       checkRuntime(process.versions.node),
-      ...(node?.findings ?? []),
+      ...ofNode,
       ...(flags.bind === undefined ? [] : checkReach(host, peers)),
       ...found.flat(),
     ];
@@ -292,8 +317,9 @@ async function primaryKey(file: string | undefined): Promise<Uint8Array | undefi
 function reportText(grp: GrpCommand, checks: readonly Finding[]): string {
   const { green, yellow, red, dim } = grp.colours;
   const marks = { ok: green('ok     '), warning: yellow('warning'), problem: red('problem') };
+  const width = tableWidth(process.stdout);
   const lines = checks.flatMap(({ status, message, fix }) => [
-    `${marks[status]}  ${sanitizeText(message)}`,
+    hanging(`${marks[status]}  `, sanitizeText(message, { lengthMax: 2_000 }), width),
     ...(fix === undefined ? [] : [`         ${dim('→')} ${sanitizeText(fix)}`]),
   ]);
   const bad = checks.filter(({ status }) => status !== 'ok').length;

@@ -6,7 +6,7 @@ import { bytesText, nodeApi, timeText } from '@grp/node/api';
 import { command, GrpCommand } from './frame/base.ts';
 import { type NodeSpec, type NodeTemplate, runNode, type ReadyDocument } from './run-node.ts';
 import { choice, deprecated, duration, inGroup, list, share, text, toggle, whole } from './frame/flags.ts';
-import { document, statusText } from './frame/output.ts';
+import { document, hanging, statusText, tableWidth } from './frame/output.ts';
 import type { NodeStatusDocument, NodeClient } from './client/http-client.ts';
 import { cliError, usageError } from './frame/errors.ts';
 import { departureCommands } from './node-departure.ts';
@@ -241,7 +241,8 @@ function nodeText(grp: GrpCommand, status: NodeStatusDocument): string {
     .flatMap(([label, value]) => {
       if (typeof value !== 'string') return [];
       const safe = sanitizeText(value);
-      return `${grp.colours.dim(label.padEnd(8))} ${label === 'state' ? statusText(safe, grp.colours) : safe}`;
+      const shown = label === 'state' ? statusText(safe, grp.colours) : safe;
+      return hanging(`${grp.colours.dim(label.padEnd(8))} `, shown, tableWidth(process.stdout));
     })
     .join('\n');
 }

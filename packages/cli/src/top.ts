@@ -1,3 +1,4 @@
+import { stripVTControlCharacters } from 'node:util';
 import { GrpError, listText, sanitizeText } from '@grp/core';
 import { anySignal, groupBy } from '@grp/core/compat';
 import {
@@ -338,7 +339,7 @@ export function topText(sample: TopSample, { colours, width, before, log = [] }:
   const rows = sample.nodes.map((node): Row => ({ ...node, rates: ratesOf(node, sample, before) }));
   const happened = log.map((line) => sanitizeText(line).slice(0, (width ?? 100) - 1));
   return [
-    headline(sample, colours),
+    headline(sample, colours, width),
     ...findingLines(sample, colours, width),
     ...reasonLines(sample, colours, width),
     '',
@@ -384,15 +385,18 @@ function reasonLines({ nodes, findings = [] }: TopSample, { yellow }: Colours, w
   });
 }
 
-function headline({ at, nodes, through }: TopSample, { bold, green, yellow }: Colours): string {
+function headline({ at, nodes, through }: TopSample, { bold, green, yellow }: Colours, width = 100): string {
   const running = nodes.filter(({ state }) => state === 'running').length;
   const ready = nodes.filter((node) => node.ready).length;
   const unknown = nodes.filter(isUnknown).length;
   const counts = `${running} running, ${ready} ready${unknown === 0 ? '' : `, ${unknown} unknown`}`;
   const whole = `${nodes.length} node${nodes.length === 1 ? '' : 's'}, ${counts}`;
   const paint = ready === nodes.length ? green : yellow;
-  const teller = through === undefined ? '' : `  as ${sanitizeText(through.name)} sees them`;
-  return `${bold('grp top')}  ${at.slice(11, 19)} UTC  ${paint(whole)}${teller}`;
+  const line = `${bold('grp top')}  ${at.slice(11, 19)} UTC  ${paint(whole)}`;
+  if (through === undefined) return line;
+  const teller = `as ${sanitizeText(through.name)} sees them`;
+  const fits = stripVTControlCharacters(`${line}  ${teller}`).length < width;
+  return `${line}${fits ? '  ' : '\n'}${teller}`;
 }
 
 type TopColumn = TableColumn<Row>;

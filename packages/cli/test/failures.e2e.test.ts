@@ -91,10 +91,14 @@ interface Failure {
   readonly isSlow?: boolean;
   /** The commands that do not meet this failure. */
   readonly except?: RegExp | undefined;
+  /** By command, the exit code and the code of the error on which scripts of earlier releases rely. */
+  readonly released?: Readonly<Record<string, { readonly code?: number; readonly name?: string }>>;
 }
 
+const unavailable = { 'kv:put': { name: 'KV_UNAVAILABLE' }, 'job:ls': { name: 'KV_UNAVAILABLE' } };
+
 const failures: Readonly<Record<string, Failure>> = {
-  'nothing listens': { open: async () => '127.0.0.1:1', cause: /connection refused/, code: 5 },
+  'nothing listens': { open: async () => '127.0.0.1:1', cause: /connection refused/, code: 5, released: unavailable },
   'another protocol': {
     open: () => listening((socket) => socket.end('SSH-2.0-other\r\n')),
     cause: /another protocol/,
@@ -133,6 +137,7 @@ const failures: Readonly<Record<string, Failure>> = {
     },
     cause: /majority|no leader|quorum/,
     code: 7,
+    released: { ...unavailable, 'raft:verify': { code: 1, name: 'RAFT_NOT_VERIFIED' } },
     isSlow: true,
     except:
       /^(?:(?:node|swim|tracker):.*|top|console|messenger|gms:.*|chat:retention|raft:(?:status|snapshot)|kv:(?:members|endpoints)|dfs:(?:store|export))$/,
@@ -142,6 +147,7 @@ const failures: Readonly<Record<string, Failure>> = {
     open: () => listening(() => {}),
     cause: /did not answer within \d+ ms/,
     code: 5,
+    released: unavailable,
     isSlow: true,
     except: isLong ? undefined : /^node:(?:check-stop|retire)$/,
   },
@@ -174,13 +180,28 @@ describe('every command that needs a node', () => {
     const wrong: string[] = [];
     const waits = (id: string): boolean => failure.isSlow === true || retries.test(id);
     const run = async (id: string): Promise<void> => {
-      const { code, text } = await failureOf(id, argvOf(id, node, waits(id)));
-      if (code !== failure.code || !failure.cause.test(text)) wrong.push(`${id}: ${code} ${text}`);
+      const { code, name, text } = await failureOf(id, argvOf(id, node, waits(id)));
+      const released = failure.released?.[id] ?? {};
+      const isRight = code === (released.code ?? failure.code) && name === (released.name ?? name);
+      if (!isRight || !failure.cause.test(text)) wrong.push(`${id}: ${code} ${name} ${text}`);
     };
     for (const id of tried) if (!waits(id)) await run(id);
     await Promise.all(tried.filter(waits).map(run));
     expect(wrong).toEqual([]);
   });
+});
+
+test('a wrong token is not reported as a missing one, and the doctor names it', async () => {
+  const node = hostOf(await running('strict', { roles: ['swim'], tokenFile: file('right', 'a-secret-of-sixteen') }));
+  const argv = ['--node', node, '--token-file', file('wrong', 'another-secret-of-sixteen')];
+  const refused = { code: 4, name: 'NODE_TOKEN_REFUSED', text: expect.stringContaining(`token in ${file('wrong')}`) };
+  for (const id of ['kv:ls', 'swim:members', 'top']) expect(await failureOf(id, argv)).toEqual(refused);
+  expect((await grp('doctor', ...argv)).stdout).toContain('were not checked. The node refuses the token');
+});
+
+test('the doctor says why a node is not ready', async () => {
+  const node = hostOf(await running('lonely', { roles: ['kv'], join: ['127.0.0.1:1'], expect: 3 }));
+  expect((await grp('doctor', '--node', node)).stdout).toMatch(/lonely runs and is not ready \(.*kv: /);
 });
 
 test('--node takes the base port of a node, and several nodes, for every protocol', async () => {

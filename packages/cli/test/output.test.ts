@@ -2,6 +2,7 @@ import { describe, expect, test, vi, afterEach } from 'vitest';
 import { bandwidthText, membersText, type BandwidthDocument, type MembersDocument } from '@grp/node/api';
 import picocolors from 'picocolors';
 import {
+  hanging,
   coloursFor,
   table,
   tableWidth,
@@ -55,6 +56,12 @@ describe('tables', () => {
       ['', hosts[2]],
       ['Too narrow for: PUT AT. Add "| cat" to see all.'],
     ]);
+  });
+
+  test('leave out the replicas of a file, and not its size, if long host names do not fit', () => {
+    const row = ['reports/2026/december/summary.txt', '2 B', 'ip-172-31-112-201.eu-central-1.compute.internal'];
+    const three = ['NAME', 'BYTES', 'REPLICAS'].map((title, index) => ({ title, text: () => row[index] ?? '' }));
+    expect(table([row], three, { ...plain, width: 80 })).toMatch(/summary.txt +2 B\nToo narrow for: REPLICAS\./);
   });
 
   test('let a name that is longer than the terminal stay whole', () => {
@@ -227,4 +234,9 @@ describe('a watch without a terminal', () => {
   test('fails when it never could begin', async () => {
     await expect(watch([new Error('wrong address'), 'a'])).rejects.toThrow('wrong address');
   });
+});
+
+test('a text is wrapped beside its label, but not in a pipe', () => {
+  expect(hanging('ports ', 'swim 7946, kv 7954', 20)).toBe('ports swim 7946, kv\n      7954');
+  expect(hanging('ports ', 'swim 7946, kv 7954', undefined)).toBe('ports swim 7946, kv 7954');
 });

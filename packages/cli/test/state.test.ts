@@ -121,7 +121,10 @@ describe('the state of a cluster', () => {
     await updateState(dir, () => [node('n1')]);
     expect(await resolveNode(undefined, dir)).toEqual({ url: 'http://127.0.0.1:7953', isInstead: true });
     expect(await resolveNode('server2', dir)).toMatchObject({ url: 'http://server2:7953' });
-    await expect(resolveNode('n1', dir)).rejects.toMatchObject({ code: 'CLI_NODE_UNREACHABLE' });
+    await expect(resolveNode('n1', dir)).rejects.toMatchObject({
+      code: 'CLI_NODE_UNREACHABLE',
+      hint: expect.stringContaining('cluster restart n1'),
+    });
   });
 
   test('an unknown id is answered with the known ones', async () => {

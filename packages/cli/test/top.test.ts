@@ -69,6 +69,14 @@ test('problems stand above the table, with the time and a command to copy', () =
   expect(changesBetween(now, next)).toEqual(['n1 does not answer: n4 tells of the cluster now (http://10.0.0.4:7953)']);
 });
 
+test('a long host name fits in 80 columns, and stays whole', () => {
+  const name = 'ip-172-31-112-201.eu-central-1.compute.internal';
+  const through = { name, http: 'http://172.31.112.201:7953' };
+  const lines = topText({ ...sample(3, node(name)), through }, { colours, width: 80 }).split('\n');
+  expect(lines[1]).toBe(`as ${name} sees them`);
+  expect(lines.filter((line) => line.length > 80)).toEqual([]);
+});
+
 test('each replicated log has a column, with the role of each node', () => {
   const log = (group: string, role: 'leader' | 'follower', term: number) => {
     return { group, role, term, leader: 'n1', commitIndex: 9, appliedIndex: 9 };

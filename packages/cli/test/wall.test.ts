@@ -50,6 +50,16 @@ describe('the wall', () => {
     expect(second).toBe('  10.144.100.102:7953 unknown   no answer in time');
   });
 
+  test('cuts no host name at 80 columns', () => {
+    const names = [1, 2].map((host) => `ip-172-31-112-20${host}.eu-central-1.compute.internal`);
+    const wall = new Wall(names);
+    for (const name of names) wall.update(name, { status: 'joined' });
+    for (const name of names) wall.show(name, at(1, '#000001'));
+    const lines = drawWall(wall, { ...plain, width: 80 }).split('\n');
+    expect(lines.map((line) => line.trim())).toEqual(expect.arrayContaining(names));
+    expect(lines.filter((line) => line.length > 80)).toEqual([]);
+  });
+
   test('keeps the first difference, and never says equal again', () => {
     const wall = new Wall(['n1', 'n2']);
     wall.show('n1', at(7, '#000001'));

@@ -68,10 +68,10 @@ export function addAdvice(command: string, rows: Rows): Advice {
 
 export function reasonAdvice({ name, disk, http }: NodeRow, code: string, todo = ''): Advice {
   if (code === 'disk') return diskAdvice(name, disk?.folder);
-  if (http === undefined) return { todo: `${todo} On ${name}, see its state:`.trim(), commands: ['grp node status'] };
+  if (http === undefined) return { todo: `${todo} On ${name}, check the node:`.trim(), commands: ['grp doctor'] };
   return {
-    todo: `${todo} See the state of ${name}:`.trim(),
-    commands: [`grp node status --node ${new URL(http).host}`],
+    todo: `${todo} Check ${name}:`.trim(),
+    commands: [`grp doctor --node ${new URL(http).host}`],
   };
 }
 

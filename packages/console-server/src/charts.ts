@@ -106,7 +106,7 @@ export const alerts: readonly AlertDefinition[] = [
     for: '1m',
     severity: 'critical',
     summary: `{{ $labels.role }} of the node ${node} cannot work.`,
-    action: 'grp node status shows the reason.',
+    action: 'grp doctor shows the reason.',
   },
   {
     name: 'GrpReplicaBehind',
@@ -138,7 +138,7 @@ export const alerts: readonly AlertDefinition[] = [
     for: '5m',
     severity: 'warning',
     summary: `The node ${node} works, but has a problem: {{ $labels.code }}.`,
-    action: 'grp node status shows the details.',
+    action: 'grp doctor shows the details.',
   },
   {
     name: 'GrpLimitNear',
@@ -146,7 +146,7 @@ export const alerts: readonly AlertDefinition[] = [
     for: '1m',
     severity: 'critical',
     summary: `The node ${node} has almost reached its limit for {{ $labels.limit }}.`,
-    action: 'grp node status shows the way out.',
+    action: 'grp doctor shows the way out.',
   },
   {
     name: 'GrpS3Fails',
@@ -154,7 +154,7 @@ export const alerts: readonly AlertDefinition[] = [
     severity: 'warning',
     expr: 'sum by (job, instance) (rate(grp_s3_requests_total{status=~"50[03]"}[5m])) > 0.01 * sum by (job, instance) (rate(grp_s3_requests_total[5m]))',
     summary: `The node ${node} cannot answer more than 1 % of the requests of S3 clients.`,
-    action: 'grp node status and grp dfs repair --status show the reason.',
+    action: 'grp doctor and grp dfs repair --status show the reason.',
   },
   {
     name: 'GrpMembersDiffer',

@@ -507,9 +507,13 @@ const warningRules: Readonly<
   'disk-slow': [(name) => `The disk of ${name} is slow`, 'find what uses the disk:', 'iostat -x 5 2'],
   damage: [(name) => `${name} has damaged files`, 'check the disk for errors:', 'sudo dmesg | grep -i "i/o error"'],
   replicas: [(name) => `${name} has found replicas that differ`, 'compare them:', 'grp raft verify'],
-  'other-group': [(name) => `${name} has met another group`, 'see its state:', 'grp node status'],
-  unfounded: [(name) => `A new role of ${name} does not work yet`, 'see its state:', 'grp node status'],
-  'open-clients': [(name) => `${name} accepts clients from all networks`, 'see its ports:', 'grp node status'],
+  'other-group': [(name) => `${name} has met another group`, 'follow this advice, and check the result:', 'grp top'],
+  unfounded: [(name) => `A new role of ${name} does not work yet`, 'see which nodes have the role:', 'grp top'],
+  'open-clients': [
+    (name) => `${name} accepts clients from all networks`,
+    'restart it with this flag, and check the result:',
+    'grp doctor',
+  ],
   certificate: [
     (name) => `${name} needs a new certificate`,
     'replace the files of --tls-cert and --tls-key, and let the node read them:',
@@ -522,7 +526,7 @@ function limitRule(code: string): (typeof warningRules)['slow'] | undefined {
   const limit = /^(.+)-limit$/.exec(code)?.[1];
   if (limit === undefined) return undefined;
   const what = (name: string): string => `${name} is running out of room for ${limit}`;
-  return [what, 'take this way out before requests fail, and check the result:', 'grp node status'];
+  return [what, 'take this way out before requests fail, and check the result:', 'grp doctor'];
 }
 
 function warningFindings(rows: Rows): readonly Finding[] {
@@ -533,8 +537,8 @@ function warningFindings(rows: Rows): readonly Finding[] {
         const rule = Object.entries(warningRules).find(([known]) => known === code)?.[1] ?? limitRule(code);
         const [what, todo, command] = rule ?? [
           (one: string) => `${one} has a problem`,
-          'see its state:',
-          'grp node status',
+          'check the host:',
+          'grp doctor',
         ];
         const advice = code === 'disk-low' ? diskAdvice(name, disk?.folder) : undefined;
         return {

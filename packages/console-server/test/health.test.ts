@@ -100,6 +100,14 @@ test.each<[what: string, colour: string, cluster: Cluster, ...sentences: RegExp[
   expect(level === 'well' ? 'green' : loses === 'service' ? 'red' : 'amber').toBe(colour);
 });
 
+test('the advice for a node teaches the doctor', () => {
+  const warned = {
+    status: { warnings: [{ role: 'kv', code: 'memory-limit', reason: 'almost full', since: iso(90) }] },
+  };
+  for (const b of [deaf, warned])
+    expect(healthOf(modelOf({ nodes: { b } })).flatMap(({ commands = [] }) => commands)).toEqual(['grp doctor']);
+});
+
 test('no stop and no tolerance relies on a replica that stays behind', () => {
   expect([spareOf(modelOf({})), spareOf(modelOf({ nodes: { b: stuck } }))]).toEqual([1, 0]);
   const { obstacleTo } = judgeGroup(reportsOn(modelOf({ nodes: { b: stuck } }), 'dfs-meta'));

@@ -92,7 +92,7 @@ async function survey(clients: readonly NodeClient[]) {
 function leftOutOf(known: readonly NodeStatusDocument[], silent: readonly string[]): readonly string[] {
   const trackers = known.flatMap(({ name, roles }) => (roles.includes('tracker') ? name : []));
   const unlisted = known.flatMap(({ roles, raftGroups }) =>
-    raftGroups ? [] : roles.filter((role) => !isBuiltInRole(role)),
+    raftGroups ? [] : roles.filter((role): boolean => !isBuiltInRole(role)),
   );
   return [
     ...(trackers.length === 0 ? [] : [`the tracker: copy "tracker" from the data directory of ${trackers.join(', ')}`]),
@@ -139,7 +139,9 @@ export async function saveCluster(grp: GrpCommand, { clients, dir, timeoutMs, on
   );
   const missing = groups
     .filter((group) => holders(group).length === 0)
-    .map((group) => `the group ${group}: add one of ${namesOf(group)} to --node`);
+    .map(
+      (group) => `${group === filesGroup ? 'the files' : `the group ${group}`}: add one of ${namesOf(group)} to --node`,
+    );
   const leftOut = leftOutOf(known, silent);
   if (missing.length === groups.length) {
     const others = [...missing, ...leftOut].map((text) => `Left out ${text}.`).join(' ');

@@ -95,7 +95,20 @@ export async function withReason(
   if (found.includes(undefined)) return cause;
   // A server that runs says more than one that is down.
   const { message, hint } = found.find((one) => one?.cause === cause) ?? found[0] ?? cause;
-  return new GrpError({ code: cause.code, kind: cause.kind, message, hint, context: cause.context, cause });
+  return reworded(cause, { message, hint });
+}
+
+/** Gives an error a better explanation. It keeps its code and context, because scripts read them. */
+export function reworded(cause: GrpError, better: Partial<Pick<GrpError, 'kind' | 'message' | 'hint'>>): GrpError {
+  const { kind = cause.kind, message = cause.message, hint } = better;
+  return new GrpError({ code: cause.code, kind, message, hint, context: cause.context, cause });
+}
+
+/** The node's response is the same for a missing token and for a wrong one. Other errors stay as they are. */
+export function withTokenFile(cause: GrpError, file: string | undefined): GrpError {
+  if (cause.code !== 'NODE_TOKEN_REFUSED' || file === undefined) return cause;
+  const hint = "Give --token-file a copy of the node's token file.";
+  return reworded(cause, { message: `The node refuses the token in ${file}.`, hint });
 }
 
 /** The reasons for which a role waits for other nodes. */

@@ -4,10 +4,10 @@ import { open, readFile, rm, writeFile, readdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isRecord, formatAddress, parseAddress, parseRecord, unlessMissing } from '@grp/core';
+import { isRecord, formatAddress, parseAddress, parseRecord, shellWord, unlessMissing } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { checkValue, is } from '@grp/core/edge';
-import { cliError } from '../frame/errors.ts';
+import { cliError, invocation } from '../frame/errors.ts';
 import { parseNodeUrl, portOffsets } from '../frame/values.ts';
 
 export interface ProcessMark {
@@ -355,5 +355,6 @@ export async function resolveNode(
   const meant = node === undefined && first !== undefined ? first : requireNode(state, node ?? '');
   if (isAlive(meant)) return { url: meant.http, isInstead: false };
   const reason = `${meant.id} of the cluster in ${dir} does not run`;
-  throw cliError('CLI_NODE_UNREACHABLE', { context: { url: meant.http, reason } });
+  const hint = `Start it again: ${invocation()} cluster restart ${meant.id} --dir ${shellWord(dir)}`;
+  throw cliError('CLI_NODE_UNREACHABLE', { context: { url: meant.http, reason }, hint });
 }

@@ -10,7 +10,7 @@ import { type ConfigTable, readConfigFile, type Section, settingsOf } from './co
 import { sectionFlags } from '../roles/flags.ts';
 import { type GivenRoles, loadGivenRoles, noRoles, startCommands } from '../roles/given.ts';
 import { otherRolesIn } from '../roles/names.ts';
-import { probeMs, quorumFailure } from '../client/failure.ts';
+import { probeMs, quorumFailure, reworded, withTokenFile } from '../client/failure.ts';
 import { NodeClient, type NodeEvent, type NodeStatusDocument } from '../client/http-client.ts';
 import { locateNode, namedNodes } from '../client/locate.ts';
 import { globalFlags, withVariables } from './flags.ts';
@@ -52,6 +52,7 @@ export abstract class GrpCommand extends Command {
   #typed: readonly string[] | undefined;
   /** The clients that were opened last. */
   #asked: readonly NodeClient[] = [];
+  #tokenFile: string | undefined;
   #sources: readonly ValueSource[] = [];
   /** By the text in `--node`, because the search for a port takes several requests. */
   readonly #located = new Map<string | undefined, ReturnType<typeof locateNode>>();
@@ -186,6 +187,7 @@ export abstract class GrpCommand extends Command {
       if (isInstead && !this.jsonEnabled()) await this.#sayWhoAnswers(client, dir);
       return client;
     };
+    this.#tokenFile = flags['token-file'];
     this.#asked = await Promise.all(namedNodes(flags.node).map(open));
     return this.#asked as [NodeClient, ...NodeClient[]];
   }
@@ -294,8 +296,9 @@ export abstract class GrpCommand extends Command {
     throw withSources(await this.#causeOf(toGrpError(error)), this.#sources); // `runCli` prints all errors
   }
 
-  /** If time has run out, the node may know why. */
+  /** Names the cause behind a refusal or a timeout. If time has run out, the node may know why. */
   async #causeOf(error: GrpError): Promise<GrpError> {
+    if (error.kind === 'denied') return withTokenFile(error, this.#tokenFile);
     const client = this.#asked.find(({ url }) => url === error.context['url']) ?? this.#asked[0];
     const [noun = ''] = (this.id ?? '').split(':');
     const isOfRole = ['dfs', 'chat', 'gms'].includes(noun);
@@ -305,7 +308,10 @@ export abstract class GrpCommand extends Command {
     const status = await client
       .get<NodeStatusDocument>('/v1/node/status', AbortSignal.timeout(probeMs))
       .catch(() => undefined);
-    return quorumFailure(client.url, status?.notReady ?? [], isOfRole ? noun : undefined) ?? error;
+    const found = quorumFailure(client.url, status?.notReady ?? [], isOfRole ? noun : undefined);
+    if (found === undefined) return error;
+    // For `raft verify`, exit code 1 means "not compared", whatever the reason.
+    return error.code === 'RAFT_NOT_VERIFIED' ? reworded(error, { message: found.message, hint: error.hint }) : found;
   }
 
   protected override logJson(value: unknown): void {

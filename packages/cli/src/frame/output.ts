@@ -43,7 +43,7 @@ const wrappedMin = 14;
  */
 const usualMax = 32;
 /** The next command needs these names and addresses, so their columns stay, like the first one. */
-const namingTitle = /^(?:NAME|NODE|HOST|ADDRESS|HTTP|REPLICAS?|NICK|OWNER|FOR|PATH)$/;
+const namingTitle = /^(?:NAME|NODE|HOST|ADDRESS|HTTP|REPLICA|NICK|OWNER|FOR|PATH)$/;
 
 interface FittedColumn<Row> extends TableColumn<Row> {
   readonly cells: readonly string[];
@@ -173,6 +173,13 @@ export function wrap(prose: string, width: number, at = ' '): string {
     else lines.push(word);
   }
   return lines.join('\n');
+}
+
+/** A label and its text. In a terminal, the text is wrapped beside the label. */
+export function hanging(label: string, prose: string, width: number | undefined): string {
+  if (width === undefined) return label + prose;
+  const indent = textWidth(label);
+  return label + wrap(prose, width - indent).replaceAll('\n', `\n${' '.repeat(indent)}`);
 }
 
 /** The settings with which the API's texts are printed. */

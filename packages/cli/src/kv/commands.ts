@@ -6,6 +6,7 @@ import { anySignal } from '@grp/core/compat';
 import type { KvTransaction, Kv, KvEntry, KvLock } from '@grp/kv';
 import { cliError, errorFromAnswer, valueError } from '../frame/errors.ts';
 import { dirOf, GrpCommand, type GlobalFlags, command } from '../frame/base.ts';
+import { reworded } from '../client/failure.ts';
 import { NodeClient } from '../client/http-client.ts';
 import { isAlive, readState } from '../cluster/state.ts';
 import { readTls } from '../client/tls.ts';
@@ -110,7 +111,8 @@ export abstract class KvCommand extends GrpCommand {
       return await work(kv);
     } catch (cause) {
       if (!(cause instanceof GrpError) || cause.code !== 'KV_UNAVAILABLE') throw cause;
-      throw (await failureOf(isSecure ? urls.map((url) => url.replace('http:', 'https:')) : urls, flags)) ?? cause;
+      const found = await failureOf(isSecure ? urls.map((url) => url.replace('http:', 'https:')) : urls, flags);
+      throw found === undefined ? cause : reworded(cause, found);
     } finally {
       await kv.close();
     }
@@ -157,8 +159,10 @@ async function failureOf(urls: readonly string[], flags: KvFlagValues): Promise<
   // A node that runs says more than one that is down.
   const failure =
     failures.find(({ context }) => context['isTls'] === true || context['reason'] === undefined) ?? failures[0];
-  if (failure?.code !== 'CLI_NODE_TIMEOUT') return failure;
+  if (failure?.kind !== 'unreachable' || failure.context['isTls'] === true) return failure;
+  // A node that is down now may have received the request before.
   const hint = `${failure.hint} An unanswered write may still take effect.`;
+  if (failure.code !== 'CLI_NODE_TIMEOUT') return reworded(failure, { hint });
   return cliError('CLI_NODE_TIMEOUT', { context: { ...failure.context, timeoutMs }, hint });
 }
 

@@ -141,8 +141,7 @@ interface DrawOptions {
   readonly help: string | undefined;
 }
 
-/** Long enough for an IPv4 address with its port. */
-const nameWidthMax = 21;
+const stripTitle = 'LAST COLOURS';
 const blockWidth = 6;
 
 /**
@@ -153,9 +152,13 @@ export function drawWall(wall: Wall, options: DrawOptions): string {
   const { colours, depth, width, selected, help } = options;
   const { state } = wall;
   const { workers } = state;
-  const nameOf = ({ id, name = id }: WallWorker): string => sanitizeText(name, { lengthMax: nameWidthMax });
+  const nameOf = ({ id, name = id }: WallWorker): string => sanitizeText(name);
   const nameWidth = Math.max('WORKER'.length, ...workers.map((worker) => nameOf(worker).length));
-  const title = `  ${'WORKER'.padEnd(nameWidth)} ${'STATUS'.padEnd(9)} ${'VIEW'.padStart(6)} ${'SEQUENCE'.padStart(8)} COLOUR  `;
+  const titles = `${'STATUS'.padEnd(9)} ${'VIEW'.padStart(6)} ${'SEQUENCE'.padStart(8)} COLOUR  `;
+  const beside = `  ${'WORKER'.padEnd(nameWidth)} ${titles}`;
+  // A long name gets a line of its own, so that the colours keep their room.
+  const isBeside = beside.length + stripTitle.length <= width;
+  const title = isBeside ? beside : `  ${titles}`;
   const cell = depth >= 8 ? 1 : 2;
   const room = Math.max(0, Math.floor((width - title.length) / (cell === 1 ? 1 : 3)));
   const newest = Math.max(...workers.map(({ sequence }) => sequence));
@@ -163,7 +166,7 @@ export function drawWall(wall: Wall, options: DrawOptions): string {
   const lines = workers.map((worker) => {
     const mark = `${worker.id === selected ? '›' : ' '}${worker.leads ? '★' : ' '}`;
     const status = paint(sanitizeText(worker.status).padEnd(9), worker.status, colours);
-    const head = `${mark}${nameOf(worker).padEnd(nameWidth)} ${status}`;
+    const head = `${mark}${isBeside ? `${nameOf(worker).padEnd(nameWidth)} ` : `${nameOf(worker)}\n  `}${status}`;
     if (worker.status === 'unknown') return `${head} ${colours.dim(sanitizeText(worker.reason ?? ''))}`;
     const view = (worker.view === null ? '–' : `v${worker.view}`).padStart(6);
     const strip = wall
@@ -173,7 +176,7 @@ export function drawWall(wall: Wall, options: DrawOptions): string {
     return `${head} ${view} ${String(worker.sequence).padStart(8)} ${swatch(worker.colour, blockWidth, depth)}  ${strip}`;
   });
   return [
-    colours.dim(`${title}LAST COLOURS`),
+    colours.dim(title + stripTitle),
     ...lines,
     '',
     lamp(state, colours),
@@ -184,7 +187,7 @@ export function drawWall(wall: Wall, options: DrawOptions): string {
 function lamp({ equal, divergedAt, stuckAt, behind }: WallState, colours: Colours): string {
   if (divergedAt !== undefined) return colours.red(`● DIVERGED: different colours after message ${divergedAt}`);
   if (stuckAt !== undefined) return colours.red(`● STUCK: a worker waits in vain for message ${stuckAt}`);
-  const names = behind.map(({ id, name = id }) => sanitizeText(name, { lengthMax: nameWidthMax }));
+  const names = behind.map(({ id, name = id }) => sanitizeText(name));
   if (names.length > 0)
     return colours.yellow(`○ equal so far, but the last messages are missing at ${names.join(', ')}`);
   if (equal === undefined) return colours.dim('○ nothing to compare yet');

@@ -51,8 +51,11 @@ export async function grp(...argv: readonly string[]): Promise<Outcome> {
 
 let loaded: Promise<Config> | undefined;
 
-/** Runs a command that is to fail, and gives its exit code and its error. Several can run at once. */
-export async function failureOf(id: string, argv: readonly string[]): Promise<{ code: number; text: string }> {
+/** Runs a command that is to fail, and gives its exit code, and the code and text of its error. Several can run at once. */
+export async function failureOf(
+  id: string,
+  argv: readonly string[],
+): Promise<{ code: number; name?: string; text: string }> {
   const { exitCodeOf, toGrpError } = native('../../src/frame/exit.ts') as typeof Exit;
   const { root, pjson } = sourceOptions();
   const options = { root: fileURLToPath(root), pjson, ignoreManifest: true };
@@ -62,7 +65,7 @@ export async function failureOf(id: string, argv: readonly string[]): Promise<{ 
     return { code: 0, text: '' };
   } catch (thrown) {
     const error = toGrpError(thrown);
-    return { code: exitCodeOf(error), text: `${error.message} ${error.hint}` };
+    return { code: exitCodeOf(error), name: error.code, text: `${error.message} ${error.hint}` };
   }
 }
 
