@@ -152,6 +152,13 @@ test.each([
   expect(budget.status.server).toBe(server);
 });
 
+test('the limit names the node that runs a moved server now', () => {
+  const { budget } = leaderWith({ heapBytes: 0, memoryBytes: 0 });
+  const peer = { facts: { budgetBytes: 5, node: 'moved' }, reach: 'answers', heardAt: 0 };
+  budget.look({ servers: () => ['a', 'v'], peer: () => peer });
+  expect(budget.status.server).toBe('moved');
+});
+
 test('each loss of history is told with its size, and a server without peers keeps more', async () => {
   const rooms: number[] = [];
   const { budget, clock, log } = leaderWith({ heapBytes: 0, memoryBytes: 0 }, (_, heapBytes = 0) => {

@@ -100,9 +100,9 @@ interface Smallest {
 const unlimited: Smallest = { server: '', maxBytes: Infinity };
 const nothing: MemorySize = { heapBytes: 0, memoryBytes: 0 };
 
-function smallerOf(known: Smallest, id: ServerId, told: unknown): Smallest {
+function smallerOf(known: Smallest, server: string, told: unknown): Smallest {
   const isSmaller = Number.isSafeInteger(told) && (told as number) >= 0 && (told as number) < known.maxBytes;
-  return isSmaller ? { server: firstNodeOf(id), maxBytes: told as number } : known;
+  return isSmaller ? { server, maxBytes: told as number } : known;
 }
 
 /** The server whose proposals a budget judges. */
@@ -178,9 +178,11 @@ export class Budget {
       const peer = peers.peer(id);
       const isDown = peer === undefined || (peer.reach !== 'answers' && clock.now() - peer.heardAt > downMs);
       if (isDown && learners.includes(id)) continue;
-      const told = (peer?.facts ?? {}) as Partial<Record<keyof BudgetFacts, unknown>>;
-      heap = smallerOf(heap, id, told.heapBudgetBytes ?? told.budgetBytes);
-      memory = smallerOf(memory, id, told.memoryBudgetBytes ?? told.budgetBytes);
+      const told = (peer?.facts ?? {}) as Partial<Record<keyof BudgetFacts | 'node', unknown>>;
+      // The directory of the server may have moved to another node.
+      const node = typeof told.node === 'string' ? told.node : firstNodeOf(id);
+      heap = smallerOf(heap, node, told.heapBudgetBytes ?? told.budgetBytes);
+      memory = smallerOf(memory, node, told.memoryBudgetBytes ?? told.budgetBytes);
     }
     this.#smallestPeers = { heap, memory };
     this.#isAlone = others.length === 0;
