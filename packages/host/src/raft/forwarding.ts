@@ -44,7 +44,8 @@ export class Forwarding {
 
   #client(): RaftClient | undefined {
     const { group, streams, clock, random } = this.#parts;
-    const others = group.servers().filter(({ node }) => node !== group.nodeName);
+    // A fork has no address of a server whose copy has not started.
+    const others = group.servers().filter(({ node, peer }) => node !== group.nodeName && peer !== '');
     if (others.length === 0) return undefined;
     const servers = others.map(({ peer }) => peer as Address);
     const key = servers.toSorted().join(' ');

@@ -1,0 +1,24 @@
+import { systemRandom, type Streams } from '@grp/core';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { expect, test } from 'vitest';
+import { Forwarding } from '../src/raft/forwarding.ts';
+import type { HostedGroup } from '../src/raft/hosted-group.ts';
+
+test('a follower forwards a command although a fork has forgotten the address of a third server', async () => {
+  const servers = Object.entries({ a: '10.0.0.1:7950', b: '10.0.0.2:7950', c: '' });
+  const group = { nodeName: 'a', wireName: 'kv', servers: () => servers.map(([node, peer]) => ({ node, peer })) };
+  const dialled: string[] = [];
+  const dial = (address: string) => (dialled.push(address), { write: () => true, end() {}, abort() {} });
+  const clock = new ManualClock();
+  const forwarding = new Forwarding({
+    group: group as unknown as HostedGroup,
+    streams: { dial } as unknown as Streams,
+    clock,
+    random: systemRandom(),
+  });
+  const answer = forwarding.propose(new Uint8Array(1), {})?.catch(() => {});
+  await clock.advance(100);
+  expect(dialled).toEqual(['10.0.0.2:7950']);
+  forwarding.close();
+  await answer;
+});
