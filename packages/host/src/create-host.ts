@@ -43,7 +43,10 @@ export async function assembleHost(given: HostOptions, parts: HostParts): Promis
   let host: OpenHost | undefined;
   try {
     const dataDir = given.dataDir === undefined ? undefined : await openDataDir(given.dataDir);
-    if (dataDir !== undefined) opened.push({ what: 'data folder', run: () => dataDir.release() });
+    if (dataDir !== undefined) {
+      opened.push({ what: 'data folder', run: () => dataDir.release() });
+      await (await import('./raft/identity.ts')).checkLabelOfFork(dataDir.folder, options.given.label);
+    }
     const networks = await openNetworks(options, parts);
     opened.push({ what: 'network', run: () => networks.close() });
     const name = options.given.name ?? networks.defaultName;

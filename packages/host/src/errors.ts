@@ -95,6 +95,11 @@ export const nodeError = defineErrors({
     message: 'The data folder $folder is in use by process $pid on $host.',
     hint: 'Stop that process first, or use another folder.',
   },
+  NODE_LABEL_OF_FORK: {
+    kind: 'conflict',
+    message: 'The data folder $folder was forked for the label $label, which this node does not have.',
+    hint: 'Add --label $label, so that the node cannot join the original cluster. To change the label, run "grp raft fork" again on each copy.',
+  },
   NODE_DATA_DIR_UNUSABLE: {
     kind: 'failure',
     message: 'The data folder $folder cannot be used: $problem.',

@@ -48,7 +48,7 @@ test('emptied servers of a cluster file do not found the old group again: they j
   await expect.poll(async () => (await raftStatusOf(survivor))['voters']).toHaveLength(3);
 });
 
-test('the fork of a directory that has had two node names names only the files that are not on its disk', async () => {
+test('the fork of a directory that has had two node names names the files that are not on its disk, and needs its label', async () => {
   const [dataDir, bare] = [await temporaryFolder(), await temporaryFolder()];
   for (const name of ['first', 'second']) {
     await using node = await createNode({ roles: ['dfs'], name, dataDir, bind: '127.0.0.1:0', dfsReplicas: 1 });
@@ -62,6 +62,13 @@ test('the fork of a directory that has had two node names names only the files t
   const fork = { label: 'one', singleCopy: true };
   expect(await forkGroups({ dataDir, ...fork })).toMatchObject({ lackedFiles: [] });
   expect(await forkGroups({ dataDir: bare, ...fork })).toMatchObject({ lackedFiles: ['first', 'second'] });
+
+  // Its label keeps it from the original, as long as it has a group of the fork.
+  const open = (label?: string) => createNode({ roles: ['dfs'], dataDir, bind: '127.0.0.1:0', label });
+  for (const label of [undefined, 'other'])
+    await expect(open(label)).rejects.toMatchObject({ code: 'NODE_LABEL_OF_FORK' });
+  await rm(join(dataDir, 'raft'), { recursive: true });
+  await (await open()).stop();
 });
 
 test('beside a running original, a copy is not recovered, and its forks have the data and none of its addresses', async () => {

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { parseRecord, shellWord } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import type { FolderFormat, Identity, ServerFolder } from '@grp/raft/internal';
+import { readOwnText, writeAtomically } from '../data-dir.ts';
 import { nodeError } from '../errors.ts';
 
 /**
@@ -14,6 +15,29 @@ import { nodeError } from '../errors.ts';
  */
 export function lineageOfFork(label: string): string {
   return checksum(`fork 2 ${label}`).slice(0, 8);
+}
+
+const forkFile = 'fork.json';
+const forkSchema = 'grp.node.fork/1';
+
+/** Stores the label for which a data folder is forked. */
+export function saveLabelOfFork(dataDir: string, label: string): Promise<void> {
+  return writeAtomically(join(dataDir, forkFile), `${JSON.stringify({ schema: forkSchema, label })}\n`);
+}
+
+/**
+ * Only the label keeps swim and gms of a fork apart from the original, so its node must not start with another one.
+ * @throws GrpError NODE_LABEL_OF_FORK
+ */
+export async function checkLabelOfFork(dataDir: string, given = ''): Promise<void> {
+  const { schema, label } = parseRecord((await readOwnText(join(dataDir, forkFile), 4_096)) ?? '') ?? {};
+  if (schema !== forkSchema || typeof label !== 'string' || label === given) return;
+  for (const group of await groupsIn(dataDir)) {
+    // The groups of the fork may have been set aside since. A group reports a damaged file when it starts.
+    const identity = await readIdentity(dataDir, group).catch(() => undefined);
+    if (identity?.lineage === lineageOfFork(label))
+      throw nodeError('NODE_LABEL_OF_FORK', { context: { folder: dataDir, label: shellWord(label) } });
+  }
 }
 
 /** The folder of a group's log in a data folder. */

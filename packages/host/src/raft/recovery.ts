@@ -11,7 +11,7 @@ import { forgetPeers } from '../peers-file.ts';
 import type { OfflineState, ReplicatedFacts, Role } from '../role.ts';
 import { readKeyFile } from '../secrets.ts';
 import { raftFactsOf, readBackup, recoveryError } from './backup.ts';
-import { groupFolder, groupsIn, isFolderOfProgram, lineageOfFork, logFolder } from './identity.ts';
+import { groupFolder, groupsIn, isFolderOfProgram, lineageOfFork, logFolder, saveLabelOfFork } from './identity.ts';
 
 /** The roles, or their factories, whose groups may be in a data folder. */
 export type RecoveredRoles = readonly Pick<Role, 'definition'>[];
@@ -278,6 +278,7 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
 
   try {
     await forgetPeers(dataDir.folder);
+    await saveLabelOfFork(dataDir.folder, label);
     for (const [at, group] of all.entries()) {
       const folder = await groupFolder(dataDir.folder, group);
       const identity = await folder.readIdentity();
