@@ -405,12 +405,15 @@ const kindOfStatus: Readonly<Record<number, ErrorKind>> = {
   504: 'unreachable',
 };
 
+const tokenHint =
+  'Give --token-file FILE. If you did, the node does not have the first token of this file, or no longer.';
+
 /** Creates an error from the answer of a node. */
 export function errorFromAnswer(status: number, body: unknown, url: string): GrpError {
   const error = isRecord(body) && isRecord(body['error']) ? body['error'] : undefined;
   if (typeof error?.['code'] !== 'string' || typeof error['message'] !== 'string')
     return cliError('CLI_NODE_ANSWER', { context: { url, reason: `status ${status}` } });
-  const hint = error['code'] === 'NODE_TOKEN_REFUSED' ? "Give the node's token file: --token-file FILE" : error['hint'];
+  const hint = error['code'] === 'NODE_TOKEN_REFUSED' ? tokenHint : error['hint'];
   return new GrpError({
     code: sanitizeText(error['code'], { lengthMax: 80 }),
     message: sanitizeText(error['message'], { lengthMax: 1_000 }),
