@@ -28,7 +28,8 @@ function leaseTarget(
   { keyring, handshakes: { oldHandshake } }: RoleContext['options'],
 ): LeaseTarget | undefined {
   const servers = group.servers();
-  const others = servers.filter(({ node }) => node !== group.nodeName);
+  // A fork has no address of a server whose copy has not started.
+  const others = servers.filter(({ node, peer }) => node !== group.nodeName && peer !== '');
   const voterCount = servers.filter(({ voter }) => voter).length;
   if (voterCount > 0 && others.filter(({ voter }) => voter).length <= voterCount / 2) return undefined;
   return {

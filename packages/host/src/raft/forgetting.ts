@@ -90,7 +90,7 @@ async function forgetElsewhere(parts: ForgettingParts, group: JudgedGroup, node:
 
 /** The port of raft of another node. */
 function addressOf({ membership, groups }: Witnesses, node: string): string | undefined {
-  const servers = groups().flatMap((group) => group.servers());
+  const servers = groups().flatMap((group) => group.servers().filter(({ peer }) => peer !== ''));
   return (
     addressesOfRole(membership, 'raft').get(node) ?? servers.find((server) => server.node === node)?.peer ?? undefined
   );
