@@ -1,4 +1,5 @@
 // Who gets in, who does not, and what guessing costs.
+import { once } from 'node:events';
 import { systemClock, type Clock } from '@grp/core';
 import { credentials } from '@grpc/grpc-js';
 import { isLong } from '@grp/testkit/long';
@@ -58,6 +59,18 @@ describe('requests from the same process', () => {
     await chat.server.setRetention({ ageMs: 30 * dayMs }, new AbortController().signal);
     expect(chat.machine.view.room('general')?.messages.forgotten).toBe(0);
   });
+});
+
+test('closing an account ends its stream in a quiet room', async () => {
+  const chat = await new TestServer({ hasher: new FastHasher() }).start();
+  onTestFinished(() => chat.close());
+  await chat.arrive('ann');
+  const stream = chat.converse(await chat.login('ann'));
+  stream.write({ request: { case: 'follow', value: { room: 'news', afterSequence: 0n } } } as never);
+  await once(stream, 'data');
+  const ended = once(stream, 'error');
+  await chat.server.closeAccount('ann', new AbortController().signal);
+  expect(await ended).toMatchObject([{ code: UNAUTHENTICATED }]);
 });
 
 describe('log-ins', () => {

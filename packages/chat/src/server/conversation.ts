@@ -67,6 +67,11 @@ export class Conversation {
     this.#followed.clear();
   }
 
+  /** Ends the stream if it follows a room that its session may no longer read. */
+  checkRights(): void {
+    if (this.#followed.size > 0) this.#pump();
+  }
+
   /** The client has read its messages, so there is space for more. */
   resume(): void {
     this.#isFull = false;

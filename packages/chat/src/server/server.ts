@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { GrpError, type Address, type Clock, type Logger, causeText } from '@grp/core';
+import { GrpError, type Address, type Cancel, type Clock, type Logger, causeText } from '@grp/core';
 import {
   callbackError,
   callNow,
@@ -228,7 +228,7 @@ function answersOn(
   const view = () => machine.view;
   const operations = new ChatOperations({ log, hasher, config, view, upkeep, nowMs: () => clock.wallMs() });
   const handlers = unaryHandlers(operations, logins, config, () => clock.now());
-  const converse = streamMethod(operations, config, { machine, log }, streams);
+  const converse = streamMethod(operations, config, { machine, log, clock }, streams);
   return { operations, unary: unaryAnswers(log, handlers), converse };
 }
 
@@ -327,15 +327,26 @@ function streamCallOf(call: GrpcCall): StreamCall {
   };
 }
 
+/** Rights are checked before each message. A stream in a quiet room ends within this time after it has lost them. */
+const rightsLookMs = 1_000;
+
 /** The method `Converse`, whose streams are limited in total and by address. */
 function streamMethod(
   operations: ChatOperations,
   { followsMax, streamsMax, streamsPerAddressMax }: ServerConfig,
-  { machine, log }: Pick<ChatServerOptions, 'machine' | 'log'>,
+  { machine, log, clock }: Pick<ChatServerOptions, 'machine' | 'log' | 'clock'>,
   streams: Set<StreamCall>,
 ): (call: StreamCall) => CallHandlers {
   /** By address, in the form of `addressKey`. */
   const streamsOf = new Map<string, number>();
+  const conversations = new Set<Conversation>();
+  let cancelLook: Cancel | undefined;
+  const lookLater = (): void => {
+    cancelLook = clock.wakeAt(clock.now() + rightsLookMs, () => {
+      lookLater();
+      for (const conversation of conversations) conversation.checkRights();
+    });
+  };
   return (call) => {
     if (!log.serving) throw chatError('CHAT_RECOVERING');
     const address = addressKey(call.peer);
@@ -348,6 +359,7 @@ function streamMethod(
     const caller = { token: call.token, signal: gone.signal };
     const { fail, send: write } = call;
     const conversation = new Conversation({ operations, machine, log, caller, followsMax, write, fail });
+    if (conversations.add(conversation).size === 1) lookLater();
     // A stream without a valid session ends, so that others can use its slot.
     operations.admit(caller).catch(fail);
     return {
@@ -357,6 +369,8 @@ function streamMethod(
       onClose: () => {
         gone.abort();
         conversation.close();
+        conversations.delete(conversation);
+        if (conversations.size === 0) cancelLook?.();
         streams.delete(call);
         const left = (streamsOf.get(address) ?? 1) - 1;
         if (left > 0) streamsOf.set(address, left);
