@@ -360,6 +360,7 @@ function operationsOf<Command, Answer, Query, Result>(
     const timedOut = (): GrpError =>
       raftError('RAFT_STARTING', { context: { group, reason: notReady()?.reason ?? '' } });
     return within(wait, { clock, timedOut }, async (signal) => {
+      // oxlint-disable-next-line no-unmodified-loop-condition -- the timeout aborts the signal
       while (notReady() !== undefined && signal?.aborted !== true) {
         requireOpen();
         await sleep(clock, readyPollMs, signal);
