@@ -31,6 +31,7 @@ export default defineConfig({
           name: 'unit',
           ...native,
           ...files.unit,
+          setupFiles: './scripts/forget-warnings.ts',
           execArgv: [...sources, '--disable-warning=GrpWarning'], // many tests provoke them, and listeners still get them
           testTimeout: 180_000, // simulations take five times as long on a busy machine
           hookTimeout: 60_000,
@@ -49,7 +50,7 @@ export default defineConfig({
           ...files.e2e,
           pool: 'forks',
           globalSetup: './scripts/test-run.ts',
-          setupFiles: './scripts/test-file.ts',
+          setupFiles: ['./scripts/forget-warnings.ts', './scripts/test-file.ts'],
           env: {
             // Processes that run from sources start in two thirds of the time. The unit tests have filled this folder.
             NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node'),

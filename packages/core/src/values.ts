@@ -1,6 +1,6 @@
 import { checkValue, is, tagOf } from './edge/checks.ts';
 import { edgeError } from './edge/errors.ts';
-import { isThenable, warn } from './edge/guard.ts';
+import { isFirstWarning, isThenable, warn } from './edge/guard.ts';
 import { causeText, GrpError } from './errors.ts';
 
 /** True for an object that is not an array, such as a parsed JSON object. */
@@ -125,12 +125,9 @@ export function checkJson(value: unknown, isExtended = false): boolean {
   return checkJson(value, isExtended);
 }
 
-let hasWarnedOfLevel = false;
-
 /** Names the first `Map`, `Set`, `bigint`, `NaN` or `Infinity` of a state that `checkJson` has taken. It warns once. */
 export function warnOfLevel(state: unknown): void {
-  if (hasWarnedOfLevel) return;
-  hasWarnedOfLevel = true;
+  if (!isFirstWarning('VALUE_RAISES_LEVEL')) return;
   const walk = { ...newWalk(true), stopsAtExtension: true };
   const error = edgeError('VALUE_RAISES_LEVEL', { context: { value: lossText(lossIn(state, walk, 0), walk) } });
   warn(error, error.hint);

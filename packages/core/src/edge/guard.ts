@@ -31,15 +31,21 @@ export function warn(error: GrpError, advice?: string): void {
   emitWarning(message, { code: error.code, cause: error.cause, detail: typeof stack === 'string' ? stack : undefined });
 }
 
-const warned = new Set<string>();
+/** The subjects of the warnings that come only once. Tests empty it, because their files share a process. */
+export const warned: Set<string> = new Set();
 const warnedMax = 1_024;
+
+/** True only at the first call with this subject. */
+export function isFirstWarning(subject: string): boolean {
+  if (warned.has(subject)) return false;
+  if (warned.size === warnedMax) warned.clear();
+  warned.add(subject);
+  return true;
+}
 
 /** As `warn`, but once for each message, because the call may stand in a loop. */
 export function warnOnce(error: GrpError, advice: string): void {
-  if (warned.has(error.message)) return;
-  if (warned.size === warnedMax) warned.clear();
-  warned.add(error.message);
-  warn(error, advice);
+  if (isFirstWarning(error.message)) warn(error, advice);
 }
 
 /**
