@@ -207,7 +207,7 @@ describe('studies', () => {
   test('lab run draws one, says what each saw, and ends well because it expects the violations', async () => {
     const { code, stdout, stderr } = await grp('lab', 'run', 'order');
     expect([code, stderr]).toEqual([0, '']);
-    expect(stdout).toMatch(/^order under fifo \(each sender in its own order\), seed 3\./);
+    expect(stdout).toMatch(/^order under fifo \(each sender in its own order\), seed 4\./);
     expect(stdout).toMatch(/cat sees +dan-1 bob-1 dan-2 ann-1/);
     expect(stdout).toContain('Violated, as the lesson expects of fifo');
     for (const line of stdout.split('\n')) expect(line.length).toBeLessThanOrEqual(100);

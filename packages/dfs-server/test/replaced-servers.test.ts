@@ -14,6 +14,6 @@ test.each<[string, number, MetaReply | undefined, string[]]>([
     asked.push(one);
     return reply;
   };
-  await forgetReplaced({ request }, { state: { servers } } as never, ['n1.0123abcd']);
+  await forgetReplaced({ request }, { state: { servers } } as never, ['n1']);
   expect(asked).toEqual(forgotten.map((node) => ({ kind: 'forget-server', node })));
 });

@@ -8,9 +8,15 @@ type Options = ConstructorParameters<typeof KvLog>[0];
 function open(members?: readonly object[]) {
   const clock = new ManualClock();
   const servers = [
-    { id: 'a', peer: '127.0.0.1:7948', http: null, leader: true, answeredAt: null },
-    { id: 'b.d36f29c2', peer: '127.0.0.1:7958', http: null, answeredAt: new Date(clock.wallMs()).toISOString() },
-    { id: 'c', peer: '127.0.0.1:7968', http: null, answeredAt: null },
+    { id: 'a', node: 'a', peer: '127.0.0.1:7948', http: null, leader: true, answeredAt: null },
+    {
+      id: 'b.d36f29c2',
+      node: 'b',
+      peer: '127.0.0.1:7958',
+      http: null,
+      answeredAt: new Date(clock.wallMs()).toISOString(),
+    },
+    { id: 'c', node: 'c', peer: '127.0.0.1:7968', http: null, answeredAt: null },
   ];
   const group = { nodeName: 'a', servers: () => servers, on: () => () => {} };
   const log = new KvLog({ group, clock, membership: members && { members: () => members } } as unknown as Options);
