@@ -404,6 +404,8 @@ test('a web page cannot write, and a client without the token neither', async ()
   expect((await post(port, '/v3/kv/put', body, { authorization, 'content-type': 'text/plain' }))[0]).toBe(400);
   expect(service.revision).toBe(1);
   expect((await post(port, '/v3/kv/put', body, { authorization }))[0]).toBe(200);
+  expect((await post(port, '/v3/kv/put', body, { authorization: 'Bearer secret' }))[0]).toBe(200);
+  expect((await post(port, '/v3/kv/put', body, { authorization: 'Bearer other' }))[0]).not.toBe(200);
 });
 
 test('a lock whose request was cancelled before its answer is free', async () => {

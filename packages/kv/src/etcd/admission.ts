@@ -52,7 +52,7 @@ export function refusalOf({ tokens, refused }: Gate, call: Asking): StatusError 
   const { path, metadata } = call;
   const right = rights.get(path);
   // Clients send what `Authenticate` has given them.
-  const sent = metadata.get('token') ?? metadata.get('authorization');
+  const sent = metadata.get('token') ?? metadata.get('authorization')?.replace(/^Bearer +/i, '');
   const refusal = right === null ? undefined : tokens.refusalOf(sent, right ?? 'all');
   if (refusal === undefined) return undefined;
   refused(call.peer, refusal, refusal === 'right' ? `${path} with the token ${tokens.nameOf(sent)}` : path);
