@@ -220,13 +220,14 @@ People log in with their old passwords. Accounts without a password hash are imp
       name,
     });
     const imported = { dataDir, name, accounts, rooms, messages, withoutPassword, lineage };
+    const steps = await nextStepsText({ group: 'chat', name, dataDir });
     return this.show(document('grp.chat.import/1', imported), () =>
       [
         `${dataDir} holds a chat with ${accounts - withoutPassword} accounts, ${rooms} rooms, ${messages} messages.`,
         ...(withoutPassword === 0
           ? []
           : [`${withoutPassword} accounts had no hash of a password: their names are free.`]),
-        nextStepsText({ group: 'chat', name, dataDir }),
+        steps,
       ].join('\n'),
     );
   },

@@ -32,13 +32,14 @@ interface FirstServer {
   readonly dataDir: string;
 }
 
-/** The next commands after a group was started again on one server. */
-export function nextStepsText({ group, name, dataDir }: FirstServer): string {
-  const owner = group === 'dfs-meta' ? 'dfs' : group;
+/** The next commands after a group was started again on one server. They name the roles of all groups in its directory. */
+export async function nextStepsText({ group, name, dataDir }: FirstServer): Promise<string> {
+  const { groupsIn } = await import('@grp/host/raft');
+  const owners = [...new Set([group, ...(await groupsIn(dataDir))])].map((one) => (one === 'dfs-meta' ? 'dfs' : one));
   // The group of somebody's own role has its name, but `--role` takes its file or package.
-  const role = isBuiltInRole(owner) ? owner : 'FILE_OF_THE_ROLE';
+  const role = owners.map((owner) => (isBuiltInRole(owner) ? owner : 'FILE_OF_THE_ROLE')).join(',');
   // One file server cannot store the majority of three copies.
-  const alone = role === 'dfs' ? ' --dfs-replicas 1' : '';
+  const alone = group === 'dfs-meta' ? ' --dfs-replicas 1' : '';
   return [
     'Next:',
     `1. Start this server with its usual addresses and key, this folder and this name${alone && '. When others have joined, leave out --dfs-replicas 1 again, and run "grp dfs setrep 3"'}:`,
@@ -116,10 +117,10 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
       confirm,
     });
     const recovered = { dataDir, group, id, lastIndex, lastTerm, formerVoters: voters, lineage, ...(lost && { lost }) };
-    return this.show(document('grp.raft.recover/1', recovered), () =>
-      [`The group ${group} now has one server, ${id}.`, nextStepsText({ group, name: nodeOfServer(id), dataDir })].join(
-        '\n',
-      ),
+    const steps = await nextStepsText({ group, name: nodeOfServer(id), dataDir });
+    return this.show(
+      document('grp.raft.recover/1', recovered),
+      () => `The group ${group} now has one server, ${id}.\n${steps}`,
     );
   },
 });
@@ -239,11 +240,9 @@ Changes after the backup are lost. People stay logged in.`,
       const { group, index, bytes, at, lineage } = await restoreGroup({ file, dataDir, name, onProgress });
       drawn.close();
       const restored = { dataDir, name, group, index, bytes, at, lineage };
+      const steps = await nextStepsText({ group, name, dataDir });
       return this.show(document('grp.raft.restore/1', restored), () =>
-        [
-          `${dataDir} holds the group ${group} as it was at ${at}, up to entry ${index}.`,
-          nextStepsText({ group, name, dataDir }),
-        ].join('\n'),
+        [`${dataDir} holds the group ${group} as it was at ${at}, up to entry ${index}.`, steps].join('\n'),
       );
     } finally {
       drawn.close();

@@ -6,7 +6,7 @@ export { GroupLevel } from '@grp/raft/protocol';
 export { Forwarding } from './raft/forwarding.ts';
 export { HostedGroup } from './raft/hosted-group.ts';
 export type { Beginning } from './raft/founder.ts';
-export { lineageOfFork } from './raft/identity.ts';
+export { groupsIn, lineageOfFork } from './raft/identity.ts';
 export { RaftHost } from './raft/raft-host.ts';
 export { lifecycleOf, overloaded, replicatedLog } from './raft/replicated-log.ts';
 export type { ServerAddresses } from './raft/server-directory.ts';

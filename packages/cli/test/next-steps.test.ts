@@ -1,0 +1,13 @@
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { expect, test } from 'vitest';
+import { nextStepsText } from '../src/raft.ts';
+
+test('the commands after a recovery start the roles of all groups in the directory', async () => {
+  const dataDir = await temporaryFolder();
+  for (const group of ['chat', 'dfs-meta', 'kv']) mkdirSync(join(dataDir, 'raft', group), { recursive: true });
+  const text = await nextStepsText({ group: 'kv', name: 'a', dataDir });
+  expect(text).toContain(`--role swim,kv,chat,dfs --name a --data-dir ${dataDir}\n`);
+  expect(text).toContain('--role swim,kv,chat,dfs --name OTHER');
+});
