@@ -13,10 +13,7 @@ import { soaksFor } from './soaks.ts';
 
 const root = resolve(import.meta.dirname, '..');
 const needs = workspaceNeeds(root);
-const { values, positionals } = parseArgs({
-  allowPositionals: true,
-  options: { since: { type: 'string', default: 'main' } },
-});
+const { values, positionals } = readArguments();
 const named = positionals.map((name) => name.replace(/^(?:@grp|packages)\/|\/$/g, ''));
 const unknown = named.find((name) => !needs.has(name));
 if (unknown !== undefined) end(2, `There is no package ${unknown}. Use one of: ${[...needs.keys()].join(', ')}.`);
@@ -38,6 +35,14 @@ run('unit tests', 'vitest', ['run', '--project', 'unit', ...folders.map((folder)
 
 const soaks = soaksFor(changed.filter((file) => !isPrivate(file)).flatMap((file) => packageOf(file) ?? []));
 if (soaks.length > 0) process.stderr.write(`These soaks judge the changed packages: ${soaks.join(', ')}.\n`);
+
+function readArguments() {
+  try {
+    return parseArgs({ allowPositionals: true, options: { since: { type: 'string', default: 'main' } } });
+  } catch {
+    return end(2, 'usage: npm run check [-- PACKAGE…] [--since COMMIT]');
+  }
+}
 
 function changedFiles(since: string): readonly string[] {
   if (spawnSync('git', ['merge-base', since, 'HEAD'], { cwd: root }).status !== 0)
