@@ -1,4 +1,4 @@
-// `tsup` in the folder of a package builds its JavaScript.
+// `tsup` in the directory of a package builds its JavaScript.
 import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { defineConfig, type Options } from 'tsup';

@@ -52,7 +52,7 @@ export default defineConfig({
           globalSetup: './scripts/test-run.ts',
           setupFiles: ['./scripts/forget-warnings.ts', './scripts/test-file.ts'],
           env: {
-            // Processes that run from sources start in two thirds of the time. The unit tests have filled this folder.
+            // Processes that run from sources start in two thirds of the time. The unit tests have filled this directory.
             NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node'),
           },
           maxWorkers: 5,

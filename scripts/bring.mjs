@@ -1,7 +1,7 @@
 // Installs a version of Node.js or of a package once, and prints where it is:
 //
 //   node scripts/bring.mjs node 20.19.0    prints the path of the program
-//   node scripts/bring.mjs npm 12.2.3      prints the folder of the package
+//   node scripts/bring.mjs npm 12.2.3      prints the directory of the package
 import { join } from 'node:path';
 import { bring, fail, nodePackage } from './set-up.mjs';
 

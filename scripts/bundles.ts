@@ -16,7 +16,7 @@ export const compact = {
 } as const satisfies BuildOptions;
 
 /**
- * Writes an installed CommonJS package, with all that it needs, as its main file in the folder `to`.
+ * Writes an installed CommonJS package, with all that it needs, as its main file in the directory `to`.
  * @param apart - packages that it still imports
  */
 export async function bundlePackage(folder: string, to: string, apart: readonly string[]): Promise<void> {

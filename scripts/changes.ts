@@ -10,7 +10,7 @@ export function gitNames(root: string, ...args: readonly string[]): readonly str
   return printed.split('\0').filter((name) => name !== '');
 }
 
-/** The folder in `packages` that has a file. */
+/** The directory in `packages` that has a file. */
 export function packageOf(file: string): string | undefined {
   return /^packages\/([^/]+)\//.exec(file)?.[1];
 }
@@ -25,7 +25,7 @@ export function isSetting(file: string): boolean {
   return /^(?:pnpm-(?:lock|workspace)\.yaml|tsconfig[\w.]*\.json|\w+\.config\.ts)$/.test(file);
 }
 
-/** The folders with the unit tests that changed files can affect. `scripts` has the tests of the manual. */
+/** The directories with the unit tests that changed files can affect. `scripts` has the tests of the manual. */
 export function affectedFolders(files: readonly string[], needs: Needs): readonly string[] {
   const affects = (file: string, name: string): boolean =>
     isSetting(file) ||

@@ -2,7 +2,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /**
  * The longest files start first, so that no worker has a long one left when the others have ended. Among those with real
- * processes, files that need a processor alternate with files that mostly wait: so both cores have work, and no test
+ * processes, files that need a CPU alternate with files that mostly wait: so both cores have work, and no test
  * runs beside four busy ones. The order that vitest remembers from an earlier run is missing in a fresh clone.
  */
 const longest = `

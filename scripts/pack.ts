@@ -61,7 +61,7 @@ function packPublished(one: PublicPackage, to: string): string {
   return finish(one, work, to);
 }
 
-/** Adds the pages to the folder `package` in `work`, packs it, and removes `work`. */
+/** Adds the pages to the directory `package` in `work`, packs it, and removes `work`. */
 function finish({ folder, manifest }: PublicPackage, work: string, to: string): string {
   writePages(`packages/${basename(folder)}`, join(work, 'package'));
   const file = join(to, `${manifest.name.replace('@grp/', 'grp-')}-${manifest.version}.tgz`);
@@ -92,9 +92,9 @@ async function packStandalone({ folder, manifest }: PublicPackage, to: string): 
 }
 
 /**
- * Writes a folder that has the command `grp` and the libraries, with all that they need: Node alone runs it, and npm has
- * nothing to download or to run. The packages lie in a `node_modules` of the folder, where npm does not look for more.
- * @param libraries - those that can be imported from beside the folder: `swim.js` for `@grp/swim`, `storage/node.js` for
+ * Writes a directory that has the command `grp` and the libraries, with all that they need: Node alone runs it, and npm has
+ * nothing to download or to run. The packages lie in a `node_modules` of the directory, where npm does not look for more.
+ * @param libraries - those that can be imported from beside the directory: `swim.js` for `@grp/swim`, `storage/node.js` for
  *   `@grp/storage/node`, with their types
  */
 async function writeStandalone(root: string, to: string, libraries: readonly string[]): Promise<void> {
@@ -205,7 +205,7 @@ const ownFiles: ReadonlySet<string> = new Set([
 ]);
 const page = join('dist', 'console') + sep;
 
-/** The files of a package. It does not enter the folders of other packages or of tools, which can change meanwhile. */
+/** The files of a package. It does not enter the directories of other packages or of tools, which can change meanwhile. */
 function filesIn(folder: string, below = ''): readonly string[] {
   return readdirSync(join(folder, below), { withFileTypes: true }).flatMap((entry) => {
     if (entry.name === 'node_modules' || entry.name === 'tsconfig.json' || entry.name.startsWith('.')) return [];
@@ -265,7 +265,7 @@ const specifier = /(?:\bfrom\s*|\bimport\s*\(?\s*|\brequire\()['"]([^'"]+)['"]/g
 
 /**
  * The declarations that a TypeScript program reads when it imports these files: of our packages file by file, of others the
- * whole folder.
+ * whole directory.
  */
 function declarationFiles(entries: readonly string[]): ReadonlySet<string> {
   const found = new Set<string>();

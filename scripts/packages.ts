@@ -17,9 +17,9 @@ export interface Manifest {
   readonly exports?: Readonly<Record<string, unknown>>;
 }
 
-/** An installed package, and where it goes in a tree of `node_modules` folders without links. */
+/** An installed package, and where it goes in a tree of `node_modules` directories without links. */
 export interface Placed {
-  /** Its folder today. */
+  /** Its directory today. */
   readonly source: string;
   /** Relative to the root of the tree, such as `node_modules/a/node_modules/b`. */
   readonly path: string;
@@ -65,7 +65,7 @@ function visibleFrom(placed: ReadonlyMap<string, Placed>, owner: string, name: s
   return placed.get(`node_modules/${name}`);
 }
 
-/** Where Node finds a package from a folder. */
+/** Where Node finds a package from a directory. */
 export function installedFolder(name: string, from: string): string | undefined {
   for (let folder = from; ; folder = dirname(folder)) {
     const candidate = join(folder, 'node_modules', name);
@@ -93,7 +93,7 @@ export function publicPackages(root: string): readonly PublicPackage[] {
     .filter(({ manifest }) => manifest.private !== true);
 }
 
-/** For each folder in `packages`, the folders whose code it or its tests run: its own, and all that it needs. */
+/** For each directory in `packages`, the directories whose code it or its tests run: its own, and all that it needs. */
 export function workspaceNeeds(root: string): ReadonlyMap<string, ReadonlySet<string>> {
   const names = readdirSync(join(root, 'packages')).toSorted();
   const manifests = new Map(names.map((name) => [name, readManifest(join(root, 'packages', name))]));

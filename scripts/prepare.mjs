@@ -23,7 +23,7 @@ else if (!isDevelopment) build();
 
 /**
  * For `npm install -g GIT-URL` npm first runs `npm install` in its temporary clone, and hands `--global` down to it: that links
- * the clone into the global folder, where the package itself is about to be written.
+ * the clone into the global directory, where the package itself is about to be written.
  */
 function removeOwnLink() {
   const prefix = process.env.npm_config_global === 'true' ? process.env.npm_config_global_prefix : undefined;
@@ -31,7 +31,7 @@ function removeOwnLink() {
   const link = join(prefix, process.platform === 'win32' ? '' : 'lib', 'node_modules', 'grp');
   if (!existsSync(link) || !lstatSync(link).isSymbolicLink() || realpathSync(link) !== realpathSync(root)) return;
   unlinkSync(link);
-  mkdirSync(link); // npm had made this folder, and goes on to write into it
+  mkdirSync(link); // npm had made this directory, and goes on to write into it
 }
 
 function build() {

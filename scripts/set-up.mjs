@@ -60,7 +60,7 @@ function isSetUp(needsSite) {
 /** What is left to do after an install, also after one that a developer ran with `pnpm install`. */
 export function finishInstall({ hasSite = true } = {}) {
   const node = setUpNode();
-  // So that the tools of this folder run on Node 24 wherever they are started from. Links need a privilege on Windows; the PATH
+  // So that the tools of this directory run on Node 24 wherever they are started from. Links need a privilege on Windows; the PATH
   // does it there.
   if (node !== undefined && !windows) {
     const link = `${nodeLink}.${process.pid}`;
@@ -152,13 +152,13 @@ export function nodePackage() {
   return nodePackages[`${process.platform}-${process.arch}`];
 }
 
-/** The folder with Node 24 for this platform; undefined: there is none, and the Node that runs this has to do. */
+/** The directory with Node 24 for this platform; undefined: there is none, and the Node that runs this has to do. */
 function nodeFolder() {
   const name = nodePackage();
   return name === undefined ? undefined : join(folderOf(name, nodeVersion), 'node_modules', name, 'bin');
 }
 
-/** Brings Node 24, and gives its folder. */
+/** Brings Node 24, and gives its directory. */
 export function setUpNode() {
   const name = nodePackage();
   if (name !== undefined) {
@@ -179,7 +179,7 @@ function isBrought(name, version) {
   return existsSync(join(folderOf(name, version), 'node_modules', name, 'package.json'));
 }
 
-/** Installs one package into a folder of its own, once; gives the folder. */
+/** Installs one package into a directory of its own, once; gives the directory. */
 export function bring(name, version) {
   const folder = folderOf(name, version);
   if (isBrought(name, version)) return folder;
@@ -197,7 +197,7 @@ export function bring(name, version) {
   return folder;
 }
 
-/** Runs npm in a folder, without scripts of the packages that it installs; gives whether it succeeded. */
+/** Runs npm in a directory, without scripts of the packages that it installs; gives whether it succeeded. */
 function runNpm(args, folder) {
   const npm = process.env.npm_execpath;
   const [command, first] = npm?.endsWith('.js') ? [process.execPath, [npm]] : ['npm', []];

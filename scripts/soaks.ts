@@ -5,7 +5,7 @@ import { isPrivate, isSetting, packageOf, type Needs } from './changes.ts';
 /** A long test. Its program is `test/soak/NAME.ts` of a package or of `scripts`, and begins with its flags. */
 export interface Soak {
   readonly what: string;
-  /** Folders in `packages`. `all`: every package. */
+  /** Directories in `packages`. `all`: every package. */
   readonly judges: readonly string[] | 'all';
   /** Roughly, on two cores and with the default flags. */
   readonly minutes: number;

@@ -7,7 +7,7 @@ import { withoutDisk } from './test-steps.ts';
 
 // For `--base-port 0`, in this process and in those that it starts.
 process.env['GRP_FREE_PORTS'] = await ownPorts();
-// The command keeps keys and completion scripts there, by default in the home folder.
+// The command keeps keys and completion scripts there, by default in the home directory.
 for (const name of ['XDG_STATE_HOME', 'XDG_CACHE_HOME'])
   process.env[name] = join(process.env['TEST_INSTALLED'] as string, '..', randomUUID());
 

@@ -110,7 +110,7 @@ export function noticesText(dependencies: readonly Dependency[]): string {
 
 These packages are installed together with grp's packages. \`scripts/third-party.ts\` generates this page from the lockfile.
 \`npm test\` fails if the page is outdated, or if a package has another licence than ${allowedLicences.join(', ')}.
-Each package contains its licence text, in its own folder or in the \`LICENSES.txt\` of the package that bundles it.
+Each package contains its licence text, in its own directory or in the \`LICENSES.txt\` of the package that bundles it.
 
 ${line(head)}
 ${line(widths.map((width) => '-'.repeat(width)))}

@@ -69,7 +69,7 @@ kv = await openKv({
     console.error(error.message);
     process.exit(1); // the platform starts the process again
   },
-  clockRevisions: true, // tokens grow even if all processes lose their folders
+  clockRevisions: true, // tokens grow even if all processes lose their directories
 });
 
 jobs = openJobs(kv);

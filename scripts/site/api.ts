@@ -60,7 +60,7 @@ async function open(): Promise<Application> {
   );
 }
 
-/** Modules are called as they are imported, not as their folders are. */
+/** Modules are called as they are imported, not as their directories are. */
 function rename(project: ProjectReflection, points: ReadonlyMap<string, string>): void {
   const byFile = new Map([...points].map(([file, name]) => [file.replace(/^packages.|(?:.index)?\.ts$/g, ''), name]));
   for (const module of project.children ?? []) module.name = byFile.get(module.name) ?? module.name;

@@ -68,7 +68,7 @@ async function writeAssets(folder: string, searched: Searched): Promise<void> {
   writeFileSync(join(folder, 'LICENSES.txt'), notices.map((file) => readFileSync(file, 'utf8')).join('\n\n'));
 }
 
-/** The images, sources and folders that pages link to, and those that such files link to. */
+/** The images, sources and directories that pages link to, and those that such files link to. */
 function linkedFiles(pages: readonly Page[]): readonly string[] {
   const files = new Set(pages.map(({ source }) => source));
   for (const file of files) {

@@ -1,4 +1,4 @@
-// Which files are pages of the site, and where they are in it. The site has the folders of the repository.
+// Which files are pages of the site, and where they are in it. The site has the directories of the repository.
 import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
 import { join, matchesGlob, posix } from 'node:path';
 import { tiers } from './tiers.ts';
@@ -62,7 +62,7 @@ export function isImage(path: string): boolean {
   return matchesGlob(path, '**/*.{png,svg,jpg,gif,webp}');
 }
 
-/** The file of the repository that a relative link leads to. For a folder, it is its README if it has one. */
+/** The file of the repository that a relative link leads to. For a directory, it is its README if it has one. */
 export function targetOf(from: string, link: string): string {
   const path = posix.join(posix.dirname(from), decodeURI(link)).replace(/\/$/, '');
   return existsSync(join(root, path, 'README.md')) ? posix.join(path, 'README.md') : path;
@@ -72,7 +72,7 @@ export function isFolder(path: string): boolean {
   return statSync(join(root, path), { throwIfNoEntry: false })?.isDirectory() === true;
 }
 
-/** Where the site shows a file or folder of the repository. Links name files, because `file:` has no index pages. */
+/** Where the site shows a file or directory of the repository. Links name files, because `file:` has no index pages. */
 export function urlOf(source: string): string {
   if (isImage(source)) return source;
   if (source === 'README.md') return 'overview.html';

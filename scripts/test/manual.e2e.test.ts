@@ -9,7 +9,7 @@ const root = join(import.meta.dirname, '../..');
 /** `npm test` has built the packages, which then load faster. */
 const conditions = process.env['TEST_BUILT'] === undefined ? ['--conditions=@grp/source'] : [];
 
-/** Runs a program of a page in a folder of its own, and returns what it has printed. */
+/** Runs a program of a page in a directory of its own, and returns what it has printed. */
 async function outputOf(code: string): Promise<string> {
   const cwd = projectForPrograms();
   onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));

@@ -98,7 +98,7 @@ function withPatience(code: string): string {
 }
 
 async function run(file: string): Promise<{ readonly code: number | string; readonly errors: string }> {
-  // In a folder of its own: programs may write files.
+  // In a directory of its own: programs may write files.
   const cwd = file.replace(/\.ts$/, '');
   if (!existsSync(cwd)) mkdirSync(cwd);
   const child = spawn(process.execPath, [...flags, file], { cwd, stdio: ['ignore', 'ignore', 'pipe'], timeout: runMs });

@@ -17,7 +17,7 @@ import { brokenLinks } from './support/site-links.ts';
 type Browser = Awaited<ReturnType<typeof openBrowser>>;
 
 const work = mkdtempSync(join(tmpdir(), 'grp-site-'));
-const folder = join(work, 'any folder');
+const folder = join(work, 'any directory');
 const base = `${pathToFileURL(folder).href}/`;
 
 beforeAll(() => Promise.all([writeManual(folder), writeLab(join(folder, 'lab'))]), 240_000);
@@ -66,7 +66,7 @@ const why = noBrowser === undefined ? '' : ` (skipped: ${noBrowser})`;
 describe.skipIf(noBrowser !== undefined)(`the site in a browser${why}`, () => {
   let browser: Browser;
   let page: Awaited<ReturnType<Browser['newPage']>>;
-  /** Errors of scripts, and requests that fail or leave the folder. */
+  /** Errors of scripts, and requests that fail or leave the directory. */
   const problems: string[] = [];
 
   beforeAll(async () => {
@@ -86,7 +86,7 @@ describe.skipIf(noBrowser !== undefined)(`the site in a browser${why}`, () => {
   });
   afterAll(() => browser?.close());
 
-  /** The links of the results, from the folder of the site. */
+  /** The links of the results, from the directory of the site. */
   async function search(query: string): Promise<readonly string[]> {
     await page.getByRole('searchbox').fill(query);
     await page.locator(`#search ol[data-query="${query}"]`).waitFor({ state: 'attached' });

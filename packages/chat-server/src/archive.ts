@@ -1,4 +1,4 @@
-// The chat as lines of JSON: from a backup, and into the data folder of a new server.
+// The chat as lines of JSON: from a backup, and into the data directory of a new server.
 import { isUtf8 } from 'node:buffer';
 import type { ArchiveOptions, ArchiveReader } from '@grp/chat';
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';

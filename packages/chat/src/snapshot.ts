@@ -10,7 +10,7 @@ export const snapshotError = defineErrors({
   CHAT_SNAPSHOT_INVALID: {
     kind: 'failure',
     message: 'The snapshot of the chat is invalid: $problem.',
-    hint: 'Start this server with an empty data folder. It then fetches the data from another one.',
+    hint: 'Start this server with an empty data directory. It then fetches the data from another one.',
   },
 });
 

@@ -176,7 +176,7 @@ describe('a token', () => {
         ? server.failure('deleteAccount', { password: `guess number ${guess}` }, { token })
         : server.failure(
             'changePassword',
-            { oldPassword: `guess ${guess}`, newPassword: 'stolen for good' },
+            { oldPassword: `guess ${guess}`, newPassword: 'stolen permanently' },
             { token },
           ),
     );
@@ -189,7 +189,7 @@ describe('a token', () => {
 test.runIf(isLong)('a log-in takes as long for a name that there is as for one that there is not', async () => {
   const server = await new TestServer({ hasher: createPasswordHasher(), config: { loginFailuresMax: 1_000 } }).start();
   await server.arrive('ann');
-  // Processor time, which other programs on the machine do not disturb; in turn, so that warming up counts for both.
+  // CPU time, which other programs on the machine do not disturb; in turn, so that warming up counts for both.
   const spent = { ann: 0, nobody: 0 };
   for (let round = 0; round < 12; round++) {
     for (const name of ['ann', 'nobody'] as const) {

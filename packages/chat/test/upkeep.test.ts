@@ -114,7 +114,7 @@ describe('a wrong clock', () => {
   test.each([
     ['behind', -yearMs],
     ['ahead', yearMs],
-  ])('that was %s costs no young message at the first retention, and keeps none for good', async (_, aheadMs) => {
+  ])('that was %s costs no young message at the first retention, and keeps none permanently', async (_, aheadMs) => {
     const { world, machine, view, chat, id, login, pass, texts } = open();
     const ann = await login('ann');
     await chat.send(id(), 'general', 'old', ann);

@@ -103,7 +103,7 @@ function setNetem(host: number, { roundTripMs, lossPercent }: Link): void {
   run(`tc -n ${switchSpace} qdisc replace dev far-port${host} root ${netem}`);
 }
 
-/** The socket on which a relay takes commands. Only this mount namespace sees its folder. */
+/** The socket on which a relay takes commands. Only this mount namespace sees its directory. */
 function controlOf(host: number): string {
   return `/run/netns/relay${host}`;
 }

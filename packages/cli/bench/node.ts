@@ -182,7 +182,7 @@ async function restartSeconds(nodes: readonly ClusterNode[], cluster: ClusterCom
 async function measureObjects(nodes: readonly ClusterNode[], cluster: ClusterCommand): Promise<void> {
   const client = filesOf(nodes);
   const put = (number: number): Promise<unknown> => {
-    // In 7,300 folders in turn, so that the names do not arrive in their order.
+    // In 7,300 directories in turn, so that the names do not arrive in their order.
     const name = `bucket/${2_000 + (number % 20)}/${Math.floor(number / 20) % 365}/${String(number).padStart(9, '0')}`;
     const attributes = JSON.stringify({ e: randomBytes(16).toString('hex'), t: 'image/jpeg' });
     return client.put(name, randomBytes(100), { keep: 1, attributes });

@@ -4,7 +4,7 @@ import { markdownTable, ratioOf, tableText, valuesText, type Figure } from '@grp
 /** A benchmark that takes `turnOptions`, and prints a JSON document with the field `table`. */
 export interface Section {
   readonly name: string;
-  /** The package whose `bench` folder has it. */
+  /** The package whose `bench` directory has it. */
   readonly of: string;
   readonly args?: readonly string[];
   /** For `bench -- large`: ten times the size. Missing: the section does not run there. */

@@ -36,7 +36,7 @@ const learnTimeoutMs = 1_000;
 /** Where a command finds the chat. */
 interface Servers {
   readonly all: readonly string[];
-  /** Those that a login keeps. Undefined: the local cluster, whose folder has the addresses. */
+  /** Those that a login keeps. Undefined: the local cluster, whose directory has the addresses. */
   readonly kept: readonly string[] | undefined;
 }
 

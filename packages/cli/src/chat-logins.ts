@@ -5,7 +5,7 @@ import { makeFolder, userStateDir, writeAtomically } from './cluster/state.ts';
 import { dirOf } from './frame/base.ts';
 import { readSecret } from './frame/input.ts';
 
-/** An account that is logged in from this folder. */
+/** An account that is logged in from this directory. */
 export interface Login {
   readonly name: string;
   readonly token: string;
@@ -19,13 +19,13 @@ export interface Login {
 const lastFile = 'chat-login.json';
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,31}$/;
 
-/** Each account has its own file, so that several people can use one folder. */
+/** Each account has its own file, so that several people can use one directory. */
 function fileOf(dir: string, name: string): string {
   return join(dir, `chat-login-${name.toLowerCase()}.json`);
 }
 
 /**
- * The login of an account in a folder, or the last login there. Undefined: nobody is logged in.
+ * The login of an account in a directory, or the last login there. Undefined: nobody is logged in.
  * @throws GrpError CHAT_NOT_LOGGED_IN if this account is not logged in, CLI_KEY_FILE_OPEN if others may read the file
  */
 export async function readLogin(dir: string, name?: string): Promise<Login | undefined> {

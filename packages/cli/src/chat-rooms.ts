@@ -125,7 +125,7 @@ export const roomCommands = {
   'chat:retention': command(RaftCommand, {
     summary: 'Show or set after how many days messages are forgotten',
     description:
-      'For the operator: asks a node over its HTTP API. By default, messages stay. With --days, older messages are removed at once and for good. If a room has a retention of its own, the shorter one counts.',
+      'For the operator: asks a node over its HTTP API. By default, messages stay. With --days, older messages are removed at once and permanently. If a room has a retention of its own, the shorter one counts.',
     examples: {
       'For all rooms and conversations': 'grp chat retention --days 365',
       'For one room': 'grp chat retention alerts --days 7',

@@ -199,7 +199,7 @@ For backups use "raft backup", which is faster and keeps people logged in.`,
 
 const ChatImport = command(GrpCommand, {
   summary: 'Start a new chat from a file of "chat export"',
-  description: `Writes rooms, authors, times and messages into the empty data folder of one server. Start this server afterwards; other servers join with empty folders.
+  description: `Writes rooms, authors, times and messages into the empty data directory of one server. Start this server afterwards; other servers join with empty directories.
 People log in with their old passwords. Accounts without a password hash are imported as deleted ones: their messages stay, and their names are free.`,
   examples: {
     'Restore; the output shows the next command': 'grp chat import chat.jsonl --data-dir /var/lib/grp --name server1',
@@ -207,7 +207,7 @@ People log in with their old passwords. Accounts without a password hash are imp
   },
   args: { file: argument('a file that "chat export" wrote') },
   flags: {
-    'data-dir': text('data folder of the first server of the new chat', 'DIR'),
+    'data-dir': text('data directory of the first server of the new chat', 'DIR'),
     name: text('name of this server', 'NAME'),
   },
   async run({ args, flags }) {
@@ -296,7 +296,7 @@ export const chatCommands = {
   'chat:logout': command(ChatCommand, {
     summary: 'Log out of the chat',
     description: 'Ends the session on all servers and deletes it from this host.',
-    examples: { 'From this folder': 'grp chat logout', 'In a script': 'grp chat logout --json' },
+    examples: { 'From this directory': 'grp chat logout', 'In a script': 'grp chat logout --json' },
     flags: sessionFlags,
     async run({ flags }) {
       const login = await findLogin(dirOf(flags), flags.as);

@@ -41,7 +41,7 @@ PowerShell: grp completion powershell >> $PROFILE`,
   },
   async run({ args }) {
     const shell = args.shell as keyof typeof files;
-    // The plugin writes the scripts of all shells into the cache folder; its own command only explains where.
+    // The plugin writes the scripts of all shells into the cache directory; its own command only explains where.
     await this.config.runCommand('autocomplete:create', []);
     const script = await readFile(join(this.config.cacheDir, 'autocomplete', 'functions', ...files[shell]), 'utf8');
     return this.show(document('grp.completion.script/1', { shell, script }), () => script.trimEnd());

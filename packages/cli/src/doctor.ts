@@ -65,7 +65,7 @@ const slowMs = 20;
 const freeBytesWanted = 1_073_741_824;
 
 /**
- * Measures how long an fsync takes on the disk of a folder. Every confirmed write of raft, chat and dfs waits for one.
+ * Measures how long an fsync takes on the disk of a directory. Every confirmed write of raft, chat and dfs waits for one.
  */
 export async function checkDisk(given: string | undefined): Promise<readonly Finding[]> {
   const wanted = resolve(given ?? '.');
@@ -86,7 +86,7 @@ export async function checkDisk(given: string | undefined): Promise<readonly Fin
     return [...missing, speed, await freeSpace(folder)];
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
-    // Not every node stores data, and no folder was named.
+    // Not every node stores data, and no directory was named.
     if (given === undefined)
       return [ok('disk', `${folder} is not writable (${code ?? message}). To check a disk, use --data-dir.`)];
     return [
@@ -95,7 +95,7 @@ export async function checkDisk(given: string | undefined): Promise<readonly Fin
         folder === wanted
           ? `${folder} cannot be written (${code ?? message}).`
           : `${wanted} does not exist and cannot be created: ${folder} is not writable (${code ?? message}).`,
-        'Use --data-dir with a folder in which this user can write, on a disk with free space.',
+        'Use --data-dir with a directory in which this user can write, on a disk with free space.',
       ),
     ];
   } finally {
@@ -103,7 +103,7 @@ export async function checkDisk(given: string | undefined): Promise<readonly Fin
   }
 }
 
-/** The folder itself, or the nearest one above it that exists. */
+/** The directory itself, or the nearest one above it that exists. */
 async function existing(folder: string): Promise<string> {
   const found = await stat(folder).catch((cause: NodeJS.ErrnoException) => cause);
   const isMissing = 'code' in found && found.code === 'ENOENT';
@@ -271,7 +271,7 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
     peer: list('addresses of other nodes to check, separated by commas', 'H:P'),
     'key-file': text('key file to check; pings to peers use it', 'FILE'),
     label: text('label of the cluster; pings to peers use it', 'LABEL'),
-    'data-dir': text('folder on the disk to check (default: the current folder)', 'DIR'),
+    'data-dir': text('directory on the disk to check (default: the current directory)', 'DIR'),
   },
   async run({ flags }) {
     const { host, port } = parseAddress(flags.bind ?? '127.0.0.1:7946', 7_946);

@@ -239,7 +239,7 @@ const exitCodeRows: readonly (readonly [code: string, meaning: string])[] = [
   [String(exitCodes['not-found']), 'not found: no such node, file, cluster'],
   [String(exitCodes.denied), 'denied: missing or wrong token, or others can read a secret file'],
   [String(exitCodes.unreachable), 'unreachable, or timed out'],
-  [String(exitCodes.conflict), 'conflict: name, port or folder already in use, or not the leader'],
+  [String(exitCodes.conflict), 'conflict: name, port or directory already in use, or not the leader'],
   [String(exitCodes['no-quorum']), 'no quorum, or not ready'],
   [String(exitCodes.violated), 'a check failed, or a measured guarantee was violated'],
   ['130, 143', 'ended by a second SIGINT or SIGTERM, or interrupted before the work was done'],
@@ -247,7 +247,7 @@ const exitCodeRows: readonly (readonly [code: string, meaning: string])[] = [
 
 const environmentRows: readonly (readonly [name: string, meaning: string])[] = [
   ['GRP_<FLAG>', 'a value for any flag: GRP_BASE_PORT for --base-port; 1 or true for switches; commas in lists'],
-  ['GRP_NODE, GRP_DIR', 'the node to ask; the folder of the local cluster'],
+  ['GRP_NODE, GRP_DIR', 'the node to ask; the directory of the local cluster'],
   ['GRP_CONFIG', 'a YAML or JSON file with values for flags, and a section of settings for each role'],
   ['GRP_KEY_FILE, GRP_TOKEN_FILE', 'files with secrets'],
   ['GRP_FREE_PORTS', 'the range from which --base-port 0 and the demo take ports (default: 12000-31999)'],

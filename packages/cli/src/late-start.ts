@@ -13,7 +13,7 @@ const lateDisk: readonly string[] = ['ENOENT', 'ENODEV', 'ENXIO', 'ENOTCONN', 'E
 const retryMs = 500;
 const remindMs = 30_000;
 
-/** Whether a node cannot be opened because an address, a name or the disk of its folder is not there yet. */
+/** Whether a node cannot be opened because an address, a name or the disk of its directory is not there yet. */
 function isLate(error: unknown): error is GrpError {
   if (!(error instanceof GrpError)) return false;
   const passing = error.code === 'NODE_DATA_DIR_UNUSABLE' ? lateDisk : lateAddress;

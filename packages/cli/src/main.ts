@@ -9,7 +9,7 @@ import { exitCodeOf, toGrpError } from './frame/exit.ts';
 
 /** Options of `runCli`. */
 export interface CliOptions {
-  /** The package's folder, with package.json and, when built, oclif.manifest.json. */
+  /** The package's directory, with package.json and, when built, oclif.manifest.json. */
   readonly root: URL;
   /** Replaces package.json. The manifest is ignored then. */
   readonly pjson?: unknown;

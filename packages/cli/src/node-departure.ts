@@ -175,7 +175,7 @@ Exit code 7: --timeout has passed. Without that flag: it has been unknown for 15
 
 const NodeForget = command(GrpCommand, {
   summary: nodeApi.forget.summary,
-  description: `For a host that will not return. No data is deleted, and a node with this name and an empty folder can join later.
+  description: `For a host that will not return. No data is deleted, and a node with this name and an empty directory can join later.
 Exit code 6: the node still runs. Exit code 7: a group may still have it; the answer says why.`,
   examples: {
     'A host that is lost': 'grp node forget server3',
@@ -198,15 +198,15 @@ Exit code 6: the node still runs. Exit code 7: a group may still have it; the an
 });
 
 const NodeSetAside = command(GrpCommand, {
-  summary: 'Move the data of another group out of a data folder',
-  description: `Use this if a node is not ready because its folder has another group than the cluster. Stop the node first. At its next start with --join, it joins as a new server.
-Nothing is deleted. To read the old data, start a node alone with the new folder as --data-dir, and read with --local.`,
+  summary: 'Move the data of another group out of a data directory',
+  description: `Use this if a node is not ready because its directory has another group than the cluster. Stop the node first. At its next start with --join, it joins as a new server.
+Nothing is deleted. To read the old data, start a node alone with the new directory as --data-dir, and read with --local.`,
   examples: {
     'A node that was first tried alone': 'grp node set-aside --data-dir /var/lib/grp',
     'Only its key-value store': 'grp node set-aside --data-dir /var/lib/grp --group kv',
   },
   flags: {
-    'data-dir': text('data folder of the node, which must not be running', 'DIR'),
+    'data-dir': text('data directory of the node, which must not be running', 'DIR'),
     group: text('raft group: chat, dfs-meta, kv, raft or your role (default: all)', 'NAME'),
     'keep-files': toggle('after "raft recover" on another node: leave the stored files, which the group uses again'),
   },

@@ -102,7 +102,7 @@ A role of your own is a module whose default export comes from defineRole of @gr
     advertise: text('address where others reach this node, if it is not --bind; its port moves all ports', 'H:P'),
     join: list('addresses or DNS names of any members, separated by commas', 'H:P'),
     http: text('address of the HTTP API (default: 127.0.0.1, first port + 7)', 'H:P'),
-    'data-dir': text('folder for data (default: none, so nothing is stored)', 'DIR'),
+    'data-dir': text('directory for data (default: none, so nothing is stored)', 'DIR'),
     'cluster-config': text(
       'file with the first servers; --name says which one this is. Also --config-file, with chat as the default role',
       'FILE',

@@ -42,9 +42,9 @@ export async function nextStepsText({ group, name, dataDir }: FirstServer): Prom
   const alone = group === 'dfs-meta' ? ' --dfs-replicas 1' : '';
   return [
     'Next:',
-    `1. Start this server with its usual addresses and key, this folder and this name${alone && '. When others have joined, leave out --dfs-replicas 1 again, and run "grp dfs setrep 3"'}:`,
+    `1. Start this server with its usual addresses and key, this directory and this name${alone && '. When others have joined, leave out --dfs-replicas 1 again, and run "grp dfs setrep 3"'}:`,
     `   ${grp} node start --role swim,${role} --name ${shellWord(name)} --data-dir ${shellWord(dataDir)}${alone}`,
-    `2. Start two others with EMPTY folders. They fetch the state and vote by themselves:`,
+    `2. Start two others with EMPTY directories. They fetch the state and vote by themselves:`,
     `   ${grp} node start --role swim,${role} --name OTHER --data-dir EMPTY --join HOST:PORT`,
     `3. Wait until all three vote:`,
     `   ${grp} top`,
@@ -80,7 +80,7 @@ For all groups and the files: grp backup DIR`,
 
 const RaftRecover = command(GrpCommand, {
   summary: 'LAST RESORT: continue from one server after the majority is lost for ever',
-  description: `Use this only if so many servers have lost their disks that the others can never be a majority again. If the lost servers can return, start them instead: nothing is lost then. It also lets a server that runs alone go on without the damaged part of its log.
+  description: `Use this only if so many servers have lost their disks that the others can never be a majority again. If the lost servers can return, start them instead: nothing is lost then. It also lets a server that runs alone go on without the corrupt part of its log.
 
 WHAT MAY BE LOST: commands that other servers acknowledged and this one had not received yet, usually the last moments before the failure.
 
@@ -97,7 +97,7 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
     'Without a question, for scripts': 'grp raft recover --data-dir /var/lib/grp --group dfs-meta --accept-data-loss',
   },
   flags: {
-    'data-dir': text('data folder of this server, which must not be running', 'DIR'),
+    'data-dir': text('data directory of this server, which must not be running', 'DIR'),
     group: groupFlag.group,
     'key-file': text('key file of the cluster, to ask the old group whether it still has a leader', 'FILE'),
     'accept-data-loss': toggle('do not ask for confirmation'),
@@ -128,13 +128,13 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
 const RaftRefill = command(GrpCommand, {
   summary: 'Give up the copy of a server that differs from the others',
   description: `Use this if a node is not ready because its state differs from that of the majority. The majority can be wrong, so first find out which copy is right.
-Stop the node. This command says what it gives up, asks, and moves the group's data to a new folder. At its next start with --join, the node gets the state of the others.`,
+Stop the node. This command says what it gives up, asks, and moves the group's data to a new directory. At its next start with --join, the node gets the state of the others.`,
   examples: {
     'Asks before it changes anything': 'grp raft refill --data-dir /var/lib/grp --group kv',
     'Without a question, for scripts': 'grp raft refill --data-dir /var/lib/grp --group kv --accept-data-loss',
   },
   flags: {
-    'data-dir': text('data folder of the node, which must not be running', 'DIR'),
+    'data-dir': text('data directory of the node, which must not be running', 'DIR'),
     group: text('raft group: chat, dfs-meta, kv, raft or your role', 'NAME'),
     'accept-data-loss': toggle('do not ask for confirmation'),
   },
@@ -203,7 +203,7 @@ function factsText({ group, id, voters, learners, lastIndex, lastTerm, isCut, lo
 
 const RaftRestore = command(GrpCommand, {
   summary: 'Start a new raft group from a backup, or check it',
-  description: `Writes the backup into the empty data folder of one server. Start this server afterwards; other servers join with empty folders. Names and addresses can be new. Servers of the old group cannot join.
+  description: `Writes the backup into the empty data directory of one server. Start this server afterwards; other servers join with empty directories. Names and addresses can be new. Servers of the old group cannot join.
 Changes after the backup are lost. People stay logged in.`,
   examples: {
     'Check the backup': 'grp raft restore chat.backup --check',
@@ -212,7 +212,7 @@ Changes after the backup are lost. People stay logged in.`,
   args: { file: argument('a file that "raft backup" wrote') },
   flags: {
     check: toggle('only check the file and show what it contains'),
-    'data-dir': text('data folder of the first server of the new group', 'DIR'),
+    'data-dir': text('data directory of the first server of the new group', 'DIR'),
     name: text('name of this server', 'NAME'),
   },
   async run({ args, flags }) {
@@ -266,7 +266,7 @@ function forkText(groups: readonly string[], label: string, lackedFiles: readonl
 }
 
 const RaftFork = command(GrpCommand, {
-  summary: 'Make a cluster of its own from copied data folders',
+  summary: 'Make a cluster of its own from copied data directories',
   description: `For example, to make staging from the disks of production. Run it on each copy, with the same label. Then start the copies with this label and their own --join. They keep their data, forget the addresses of the old cluster, and can never connect to it.
 Copy the disks of all voters at the same moment. With only one copy, give --single-copy: its server becomes the only voter, and the command names the stored files that it lacks.`,
   examples: {
@@ -274,7 +274,7 @@ Copy the disks of all voters at the same moment. With only one copy, give --sing
     'From one copy, for a script': 'grp raft fork --data-dir /var/lib/grp --label staging --single-copy --json',
   },
   flags: {
-    'data-dir': text('copied data folder, whose node must not be running', 'DIR'),
+    'data-dir': text('copied data directory, whose node must not be running', 'DIR'),
     label: text('label of the new cluster', 'LABEL'),
     'single-copy': toggle('this is the only copy: make its server the only voter'),
   },
@@ -366,12 +366,12 @@ export const raftCommands = {
       'Works even if the node is not running. Changes nothing. Prints a summary and the last entries, or those from --from on. With --json, one document per line.',
     examples: {
       'Of a local node, also one that was killed': 'grp raft log --node n3',
-      'Of a data folder, the first ten entries':
+      'Of a data directory, the first ten entries':
         'grp raft log --data-dir /var/lib/grp --group chat --from 1 --limit 10 --json',
     },
     flags: {
       ...groupFlag,
-      'data-dir': text('data folder of the node (default: that of a local node)', 'DIR'),
+      'data-dir': text('data directory of the node (default: that of a local node)', 'DIR'),
       from: whole('from this index on', 1, Number.MAX_SAFE_INTEGER),
       limit: whole('number of entries (default: 100)', 1, 1_000_000_000),
     },
@@ -385,7 +385,7 @@ export const raftCommands = {
       if (this.jsonEnabled()) this.emit(document('grp.raft.log/1', { ...log, ...leftOut }));
       else {
         const { group, firstIndex, lastIndex, snapshotIndex, damage } = log;
-        const harm = damage === null ? '' : ', damaged (--json says how)';
+        const harm = damage === null ? '' : ', corrupt (--json says how)';
         this.print(
           `${sanitizeText(group)}: entries ${firstIndex} to ${lastIndex}, snapshot of ${snapshotIndex}${harm}`,
         );
@@ -398,7 +398,7 @@ export const raftCommands = {
   }),
 };
 
-/** The data folder of the local node that is named, or of the first one. */
+/** The data directory of the local node that is named, or of the first one. */
 async function localData(flags: RaftFlagValues): Promise<string> {
   const dir = dirOf(flags);
   const state = await requireState(dir);

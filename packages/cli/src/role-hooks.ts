@@ -24,7 +24,7 @@ export function resolve<Context extends ResolveContext, Result>(
   return next(name, { ...context, parentURL });
 }
 
-/** The specifier for which `resolve` finds the package `name` from the folder with this URL. */
+/** The specifier for which `resolve` finds the package `name` from the directory with this URL. */
 export function packageIn(folderUrl: string, name: string): string {
   return fromFolder + encodeURIComponent(JSON.stringify([name, folderUrl]));
 }

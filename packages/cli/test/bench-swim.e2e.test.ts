@@ -15,7 +15,7 @@ const run = {
   wronged: [],
 };
 
-/** Where this test's benchmarks have their folders: others may run at the same time. */
+/** Where this test's benchmarks have their directories: others may run at the same time. */
 const scratch = mkdtempSync(join(tmpdir(), 'bench-test-'));
 afterAll(() => rmSync(scratch, { recursive: true, force: true }));
 
@@ -65,7 +65,7 @@ test.runIf(isLong)('beside serf: the same figures of both, and a table', async (
   expect(await bench.ended).toBe(0);
   const figure = /^ +5 {2}killed: first list, p50 +\d+\.\d\d s +\d+\.\d\d s +\d+\.\d\d$/m;
   expect(bench.stdout()).toMatch(figure);
-  // Serf agents sometimes miss a leave for good: that is then what the table says of them, never of ours.
+  // Serf agents sometimes miss a leave permanently: that is then what the table says of them, never of ours.
   expect(bench.stdout()).toMatch(/^ +5 {2}leave: last list, max +\d+\.\d\d s +(\d+\.\d\d s|never)/m);
   expect(bench.stdout()).toMatch(/^PROMISED +MEASURED +WANTED$/m);
   expect(bench.stderr()).toMatch(/^serf, 5 members: kill 1\/1: first list \d/m);

@@ -101,7 +101,7 @@ describe('comparison', () => {
     expect(figure(stuck, 'killed: last list, max')).toMatchObject({ theirs: 'never', ratio: null });
     expect(figure(undefined, 'killed: first list, max')).toMatchObject({ ours: 1.2, theirs: null, ratio: null });
     const silent = { ...good, steady: { ...good.steady, cpuPercent: 0 } } as SizeResult;
-    expect(figure(silent, 'idle: processor per member')).toMatchObject({ theirs: 0, ratio: null });
+    expect(figure(silent, 'idle: CPU per member')).toMatchObject({ theirs: 0, ratio: null });
     expect(figure({ ...good, steady: null, members: 5 }, 'idle: UDP packets sent')).toMatchObject({ theirs: null });
   });
 });

@@ -38,7 +38,7 @@ test('a login survives cd, and one in the directory comes first', async () => {
   expect(await findLogin(join(here, '.grp'))).toBeUndefined();
 });
 
-test('two people are logged in from one folder: the last one counts, or the one that is named', async () => {
+test('two people are logged in from one directory: the last one counts, or the one that is named', async () => {
   const dir = folder();
   await keepLogin(dir, ann);
   await keepLogin(dir, bob);

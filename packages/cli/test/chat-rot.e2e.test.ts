@@ -36,7 +36,7 @@ async function statusOf(dir: string, node: string): Promise<RaftStatusDocument> 
   return NodeClient.local(http, 5_000).get<RaftStatusDocument>('/v1/raft/status');
 }
 
-/** Snapshots are files that can be damaged, too. */
+/** Snapshots are files that can be corrupt, too. */
 async function takeSnapshots(dir: string): Promise<void> {
   const nodes = (await readState(dir))?.nodes ?? [];
   await Promise.allSettled(nodes.map(({ http }) => NodeClient.local(http, 10_000).post('/v1/raft/snapshot', {})));

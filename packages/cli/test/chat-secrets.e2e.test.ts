@@ -25,7 +25,7 @@ afterAll(() => {
   killClusterNow(dir);
 });
 
-/** Every file below the data folders and the logs. */
+/** Every file below the data directories and the logs. */
 async function allFiles(): Promise<readonly { readonly path: string; readonly bytes: Buffer }[]> {
   const found: { readonly path: string; readonly bytes: Buffer }[] = [];
   for (const folder of ['nodes', 'logs']) {

@@ -158,7 +158,7 @@ describe('a detached cluster', () => {
     expect((await runGrp('swim', 'members', '--node', 'n1', ...here)).code).toBe(5);
   });
 
-  test('was recorded, each life in a file of its own; its folder is one trace', async () => {
+  test('was recorded, each life in a file of its own; its directory is one trace', async () => {
     expect(readdirSync(join(dir, 'recordings'))).toEqual(['n1-1.trace', 'n2-1.trace', 'n3-1.trace', 'n3-2.trace']);
     const { code, documents } = await runGrp('lab', 'replay', dir, join(dir, 'recordings', 'n1-1.trace'));
     expect(code).toBe(0);

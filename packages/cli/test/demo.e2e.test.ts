@@ -6,7 +6,7 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { killNode } from '../src/cluster/control.ts';
 import { startGrp } from './support/process.ts';
 
-/** A demo with a temporary folder of its own, because other tests run demos, too. */
+/** A demo with a temporary directory of its own, because other tests run demos, too. */
 async function startDemo(...flags: readonly string[]) {
   const folder = await temporaryFolder();
   const folders = (): readonly string[] =>

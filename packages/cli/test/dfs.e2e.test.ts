@@ -152,8 +152,8 @@ test.each([
   ['4 KiB of name', ['put', 'SRC', 'x'.repeat(4_096)], 2, 'DFS_NAME_INVALID'],
   ['no UTF-8', ['put', 'SRC', '\uFFFD'], 2, 'DFS_NAME_INVALID'],
   ['no source', ['put', '/nowhere/at/all', 'x'], 3, 'DFS_SOURCE_UNREADABLE'],
-  ['a folder as a source', ['put', tmpdir(), 'x'], 3, 'DFS_SOURCE_UNREADABLE'],
-  ['a folder that is not there', ['get', 'dir/big', '/nowhere/at/all/x'], 1, 'DFS_TARGET_UNWRITABLE'],
+  ['a directory as a source', ['put', tmpdir(), 'x'], 3, 'DFS_SOURCE_UNREADABLE'],
+  ['a directory that is not there', ['get', 'dir/big', '/nowhere/at/all/x'], 1, 'DFS_TARGET_UNWRITABLE'],
   ['no range', ['get', 'dir/big', '-', '--range', '9-1'], 2, 'DFS_'],
 ] as const)('bad input: %s', async (_what, argv, code, error) => {
   const words = argv.map((word) => (word === 'SRC' ? join(own, 'big') : word));

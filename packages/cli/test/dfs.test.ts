@@ -63,7 +63,7 @@ test('a process that ends now takes its half of a file along, and never a whole 
   await given.discard();
 });
 
-test('a folder gets the last part of the name, and nothing is written beside it', async () => {
+test('a directory gets the last part of the name, and nothing is written beside it', async () => {
   const at = folder();
   mkdirSync(join(at, 'in'));
   for (const name of ['a/b/c.txt', 'a\\c.txt']) {
@@ -150,7 +150,7 @@ test('a device is written to as it is', async () => {
   expect(existsSync('/dev/null')).toBe(true);
 });
 
-test('a folder is refused, with a command that stores it as an archive', async () => {
+test('a directory is refused, with a command that stores it as an archive', async () => {
   const at = join(folder(), 'my photos');
   mkdirSync(at);
   const refused = { code: 'DFS_SOURCE_UNREADABLE', hint: expect.stringContaining(`tar c '${at}' | `) };

@@ -126,7 +126,7 @@ describe('a disk', () => {
       { status: 'problem', fix: expect.stringContaining('--data-dir') },
     ]);
   });
-  test('whose folder the node would make is tried where that is to be', async () => {
+  test('whose directory the node would make is tried where that is to be', async () => {
     const own = mkdtempSync(join(folder, 'disk-'));
     const [missing, speed] = await checkDisk(join(own, 'new', 'data'));
     expect(missing).toMatchObject({ check: 'data-dir', status: 'ok', message: expect.stringContaining('makes it') });

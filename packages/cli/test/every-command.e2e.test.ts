@@ -11,7 +11,7 @@ import { foreignOutput, installed, type Installed, type InstalledProcess } from 
 /**
  * Lines of the shell, in order. After `#`, `until: TEXT` says that a command goes on, and what it prints first; it is
  * then ended, unless the line ends with `&`. `again` allows for an election or a slow peer. The paragraphs between two
- * lines `---` run at the same time. The first one needs no cluster, and has a folder of its own.
+ * lines `---` run at the same time. The first one needs no cluster, and has a directory of its own.
  */
 const script = String.raw`
 grp --help

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { exportPlaces } from '../src/dfs/backup.ts';
 
-test('a name is its path below the folder', () => {
+test('a name is its path below the directory', () => {
   const places = exportPlaces('out');
   expect(places.pathOf('notes/2026/ä b.txt')).toBe(join('out', 'notes', '2026', 'ä b.txt'));
   expect(places.renamed).toEqual([]);
@@ -16,7 +16,7 @@ test('names that would meet in one path get places of their own, and are listed'
   expect(places.renamed.map(({ name }) => name)).toEqual(names.filter((name) => name !== 'a' && name !== 'c/d'));
 });
 
-test('no name leaves the folder', () => {
+test('no name leaves the directory', () => {
   const places = exportPlaces('out');
   for (const name of ['photos/../../x', 'photos/..', 'photos/./a', 'photos/a\0b', 'photos/..\\x'])
     expect(places.pathOf(name)).toMatch(/^out.grp-renamed.\d$/);

@@ -20,7 +20,7 @@ afterAll(() => killClusterNow(cluster));
 describe('files', () => {
   const put = (source: string, name: string) => runGrp('dfs', 'put', source, name, '--replicas', '1', ...here);
 
-  test('that are put into a folder keep their names in it', async () => {
+  test('that are put into a directory keep their names in it', async () => {
     mkdirSync(join(folder, 'own'));
     for (const name of ['a.tar', 'b.tar']) writeFileSync(join(folder, 'own', name), name);
     const done = [await put(join(folder, 'own/a.tar'), 'backup/'), await put(join(folder, 'own/b.tar'), 'backup/')];

@@ -58,7 +58,7 @@ const cleanMs = 100;
 // What an empty program takes from start to end on a machine at rest; a clean end takes less.
 const emptyMs = 50;
 
-/** How many times slower than such a machine this one is now, at least 1: its pages, its disk and its processor together. */
+/** How many times slower than such a machine this one is now, at least 1: its pages, its disk and its CPU together. */
 function slowness(): number {
   const startedAt = performance.now();
   spawnSync(process.execPath, ['-e', '0']);

@@ -80,7 +80,7 @@ test('a node runs roles from a file and a package, with options from flags, vari
   expect(await node.ended).toBe(0);
 });
 
-test.runIf(isLong)('a backup of a replicated role is restored into a new folder', async () => {
+test.runIf(isLong)('a backup of a replicated role is restored into a new directory', async () => {
   const seats = file(
     'seats.mjs',
     readFileSync(new URL('../../../examples/own-role/seats.js', import.meta.url), 'utf8'),
@@ -114,7 +114,7 @@ test.each(['node start', 'cluster up'])('the help of %s groups the flags by role
 test.each([
   ['a missing file', './nowhere.js', 3, /no file .*nowhere\.js/],
   ['a missing file without ./', 'roles/nowhere.js', 3, /no file .*nowhere\.js/],
-  ['a folder', folder, 3, /is a folder/],
+  ['a directory', folder, 3, /is a directory/],
   ['a missing package', '@acme/nothing', 3, /no package has this name/],
   ['a mistyped role of grp', 'swm', 2, /There is no role swm/],
   ['a module of Node.js', 'dns', 2, /There is no role dns/],

@@ -113,11 +113,11 @@ describe('a running chat', () => {
     expect(await check(altered)).toEqual([1, 'STORAGE_BACKUP_DAMAGED']);
     expect(await check(Buffer.from('no backup'))).toEqual([2, 'STORAGE_NO_BACKUP']);
     const again = await runGrp('raft', 'restore', file, '--data-dir', nodeFiles(dir, 'n1').data, '--name', 'n1');
-    expect(again.code).toBe(6); // the folder is in use
+    expect(again.code).toBe(6); // the directory is in use
   });
 });
 
-describe('a chat whose majority is gone for good', () => {
+describe('a chat whose majority is gone permanently', () => {
   test('goes on from the survivor; the servers of the old group come back and stay outside', async () => {
     const all = ['n1', 'n2', 'n3'];
     await client.send('general', 'everybody has this');

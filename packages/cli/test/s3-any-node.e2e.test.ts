@@ -51,7 +51,7 @@ function awsRounds(): Record<string, readonly string[]> {
 
 const restic = `RESTIC_PASSWORD=x restic -q --no-cache -r s3:http://${endpoint}/$b`;
 
-/** For each client that is installed: commands that store the folder `source` in the bucket `$b`, and read it into the folder `$b`. */
+/** For each client that is installed: commands that store the directory `source` in the bucket `$b`, and read it into the directory `$b`. */
 function roundsOfClients(): Record<string, readonly string[]> {
   const hasRclone = versionOf('rclone') !== undefined;
   return {

@@ -30,7 +30,7 @@ const ask = async (url: string, files: Parameters<typeof NodeClient.open>[2] = {
 test.each([
   ['a private key', key, 'tls-ca', /private key instead/],
   ['an empty file', '', 'tls-ca', /it has none/],
-  ['a damaged certificate', String(cert).replace(/\n[^\n]{40}/, '\nAAAA'), 'tls-ca', /corrupt/],
+  ['a corrupt certificate', String(cert).replace(/\n[^\n]{40}/, '\nAAAA'), 'tls-ca', /corrupt/],
 ])('an authority that is %s is named, with the flag', async (name, content, flag, problem) => {
   const caFile = file(`${name}.pem`, content);
   const asked = ask('https://localhost:1', { 'tls-ca': caFile });

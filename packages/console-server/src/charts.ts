@@ -11,7 +11,7 @@ export interface ChartDefinition {
   readonly label?: string;
   /** All nodes have the same value, so the chart has no line for each node. */
   readonly isShared?: true;
-  /** `share`: 1 is a whole processor core. */
+  /** `share`: 1 is a whole CPU core. */
   readonly unit: 'per second' | 'bytes' | 'share' | 'seconds' | 'files';
   /** The metric grows, and the chart shows how fast. */
   readonly isRate?: true;

@@ -116,10 +116,10 @@ export interface NodeRow {
   readonly isNew?: boolean;
   readonly notReady: readonly Reason[];
   readonly warnings: readonly Reason[];
-  /** The disk of its data folder; undefined without one. */
+  /** The disk of its data directory; undefined without one. */
   readonly disk: { readonly bytes: number; readonly freeBytes: number; readonly folder: string } | undefined;
   readonly memoryBytes: number | undefined;
-  /** Processor cores in use. */
+  /** CPU cores in use. */
   readonly cores: number | undefined;
   /** How far its clock is ahead of that of the reader, and when it was last set, by the reader's clock. */
   readonly clock: { readonly aheadMs: number; readonly setAt: number } | undefined;

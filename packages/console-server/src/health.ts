@@ -502,10 +502,10 @@ const warningRules: Readonly<
     readonly [what: (name: string) => string, todo: string, command: string]
   >
 > = {
-  slow: [(name) => `The host of ${name} is too slow`, 'find what uses the processor:', 'top -b -n 1 | head -20'],
+  slow: [(name) => `The host of ${name} is too slow`, 'find what uses the CPU:', 'top -b -n 1 | head -20'],
   'disk-low': [(name) => `The disk of ${name} is almost full`, '', ''],
   'disk-slow': [(name) => `The disk of ${name} is slow`, 'find what uses the disk:', 'iostat -x 5 2'],
-  damage: [(name) => `${name} has damaged files`, 'check the disk for errors:', 'sudo dmesg | grep -i "i/o error"'],
+  damage: [(name) => `${name} has corrupt files`, 'check the disk for errors:', 'sudo dmesg | grep -i "i/o error"'],
   replicas: [(name) => `${name} has found replicas that differ`, 'compare them:', 'grp raft verify'],
   'other-group': [(name) => `${name} has met another group`, 'follow this advice, and check the result:', 'grp top'],
   unfounded: [(name) => `A new role of ${name} does not work yet`, 'see which nodes have the role:', 'grp top'],

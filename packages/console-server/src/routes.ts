@@ -34,7 +34,7 @@ interface LocalOptions {
   readonly shared?: boolean;
   /** The raft groups of this node, among them those of other roles than grp's. */
   readonly groups?: readonly string[];
-  /** Reads what its data folder has. */
+  /** Reads what its data directory has. */
   readonly disk?: (() => Promise<object>) | undefined;
 }
 

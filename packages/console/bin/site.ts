@@ -1,4 +1,4 @@
-// Builds the lab as a folder of files that any web server can publish: `npm run site -- DIR`.
+// Builds the lab as a directory of files that any web server can publish: `npm run site -- DIR`.
 import { mkdir, readdir } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { build } from 'vite';
@@ -6,12 +6,12 @@ import { build } from 'vite';
 const [folder, ...more] = process.argv.slice(2);
 if (folder === undefined || folder.startsWith('-') || more.length > 0) fail('usage: npm run site -- DIR', 2);
 
-// npm changes to the folder of the project. INIT_CWD is the folder in which the command was typed.
+// npm changes to the directory of the project. INIT_CWD is the directory in which the command was typed.
 const outDir = resolve(process.env['INIT_CWD'] ?? '.', folder);
 const files = await mkdir(outDir, { recursive: true })
   .then(() => readdir(outDir))
   .catch((cause: unknown) => fail(`cannot write to ${outDir}: ${cause instanceof Error ? cause.message : ''}`, 1));
-if (files.length > 0) fail(`${outDir} is not empty. Name a new folder, or delete this one first.`, 1);
+if (files.length > 0) fail(`${outDir} is not empty. Name a new directory, or delete this one first.`, 1);
 
 await build({
   configFile: false,

@@ -149,7 +149,7 @@ describe.skipIf(noBrowser !== undefined)(`the lab as a static site${why}`, () =>
     await page.close();
   });
 
-  test('a folder with files is refused and stays as it is', async () => {
+  test('a directory with files is refused and stays as it is', async () => {
     const before = readFileSync(join(folder, 'index.html'), 'utf8');
     await expect(build(folder)).rejects.toMatchObject({ code: 1, stderr: expect.stringContaining('is not empty') });
     expect(readFileSync(join(folder, 'index.html'), 'utf8')).toBe(before);

@@ -46,7 +46,7 @@ test.each([
   expect(partsOf(fileLine(file), options)).toMatchObject([file]);
 });
 
-test('search results and notifications name a file without its folder', () => {
+test('search results and notifications name a file without its directory', () => {
   const message = { room: '@bob', text: 'sign this\n.rooms/@2:8/contract.txt (version 9, 5 bytes)' };
   expect(partsOf(message.text, { people: [], folder: folderIn(message) })[1]).toMatchObject({ name: 'contract.txt' });
   expect(plainText(message.text)).toBe('sign this\ncontract.txt');

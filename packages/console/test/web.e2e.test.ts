@@ -502,7 +502,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
 
   test.runIf(isLong).each(widths)('files of a room are searched and sorted (%i px)', async (width) => {
     const page = await openAs('ann', `${nodes[0]?.url}/#/chat/sorted-${width}`, width);
-    // People can choose files before the page knows the folder of the room.
+    // People can choose files before the page knows the directory of the room.
     await page.route('**/api/rooms/people?*', (route) => void setTimeout(() => void route.continue(), 300));
     await page.getByRole('region', { name: 'Room' }).getByRole('link', { name: 'Files' }).click();
     for (const [name, text] of [

@@ -22,7 +22,7 @@ export interface ServerReport {
   readonly ageMs: number;
   /**
    * `member`: it has the log. `starting`: it reads or recovers its log. `empty`: it has nothing that the group counts on.
-   * `absent`: the node runs without the role. `apart`: it serves nothing, because its folder has another group or is a
+   * `absent`: the node runs without the role. `apart`: it serves nothing, because its directory has another group or is a
    * copy. `foreign`: it has another group, and may serve that.
    */
   readonly state: 'member' | 'starting' | 'empty' | 'absent' | 'apart' | 'foreign';
@@ -103,8 +103,8 @@ const causes = {
   silent: ['does not run', 'start'],
   replaced: ['has a new disk', 'wait'],
   absent: ['runs without this role', 'add-role'],
-  apart: ['has another group in its data folder', 'set-aside'],
-  foreign: ['has another group in its data folder', 'ask'],
+  apart: ['has another group in its data directory', 'set-aside'],
+  foreign: ['has another group in its data directory', 'ask'],
   starting: ['is starting', 'wait'],
   full: ['has a full or failing disk', 'free-space'],
   differs: ['differs from the other replicas', 'refill'],

@@ -114,7 +114,7 @@ export interface Streams {
 }
 
 /**
- * Files in one folder. Names can contain `/`. Written bytes can be lost, completely or partly, until `sync` resolves.
+ * Files in one directory. Names can contain `/`. Written bytes can be lost, completely or partly, until `sync` resolves.
  */
 export interface Disk {
   /** Reads bytes into new memory. The result is shorter only at the end of the file. @throws GrpError DISK_NOT_FOUND, DISK_IO */
@@ -137,19 +137,19 @@ export interface Disk {
    * @throws GrpError DISK_NOT_FOUND, DISK_IO, also when the disk is full
    */
   sync(file: string): Promise<void>;
-  /** Syncs created, renamed and removed names in the folder `prefix` ('' for the root). */
+  /** Syncs created, renamed and removed names in the directory `prefix` ('' for the root). */
   syncDirectory(prefix: string): Promise<void>;
   rename(from: string, to: string): Promise<void>;
   remove(file: string): Promise<void>;
   /**
    * @throws GrpError DISK_NOT_FOUND, also if somebody else has replaced a file that this disk has open; DISK_IO, with the
-   * problem `ESTALE` if that has happened to the whole folder
+   * problem `ESTALE` if that has happened to the whole directory
    */
   size(file: string): Promise<number>;
   /** Names that start with `prefix`, sorted by code unit. */
   list(prefix: string): Promise<readonly string[]>;
   freeBytes(): Promise<number>;
-  /** Locks the folder for this process. @throws GrpError DISK_LOCKED if another process has locked it */
+  /** Locks the directory for this process. @throws GrpError DISK_LOCKED if another process has locked it */
   lock(): Promise<() => Promise<void>>;
 }
 

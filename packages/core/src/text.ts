@@ -144,7 +144,7 @@ export class TextLines {
 }
 
 function troubleOf(bytes: Uint8Array, encoding: Encoding | undefined): string {
-  if (encoding !== 'utf-8') return 'is damaged UTF-16';
+  if (encoding !== 'utf-8') return 'is corrupt UTF-16';
   let good = 0; // the number of valid bytes
   for (let bad = bytes.length + 1; bad - good > 1;) {
     const middle = Math.floor((good + bad) / 2);
@@ -270,7 +270,7 @@ export function sanitizeText(text: string, options: SanitizeOptions = {}): strin
   return `${cut}…`;
 }
 
-/** Characters in settings files that come from chats, web pages and word processors, and what to do about them. */
+/** Characters in settings files that come from chats, web pages and word CPUs, and what to do about them. */
 const habits: readonly (readonly [pattern: RegExp, problem: string])[] = [
   [/^\s*```/, 'has the ``` of a chat or web page: remove it'],
   [/^\s*(?:\/\/|\/\*)/, 'is a comment after // or /*: remove it'],

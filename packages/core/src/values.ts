@@ -28,11 +28,11 @@ export function systemErrorCode(cause: unknown): string | undefined {
 }
 
 const problems: Readonly<Record<string, string>> = {
-  ENOENT: 'there is no such file or folder',
+  ENOENT: 'there is no such file or directory',
   EACCES: 'permission denied',
   EPERM: 'permission denied',
-  EISDIR: 'it is a folder',
-  ENOTDIR: 'a part of the path is not a folder',
+  EISDIR: 'it is a directory',
+  ENOTDIR: 'a part of the path is not a directory',
   EROFS: 'the file system is read-only',
   ENOSPC: 'the disk is full',
   EDQUOT: 'the quota is used up',
@@ -48,7 +48,7 @@ export function problemOf(cause: unknown): string {
   return problems[code ?? ''] ?? code ?? (isRecord(cause) ? causeText(cause) : 'unknown');
 }
 
-/** For `catch` after a read: the file or folder does not exist. Other errors are thrown again. */
+/** For `catch` after a read: the file or directory does not exist. Other errors are thrown again. */
 export function unlessMissing(cause: unknown): undefined {
   if (systemErrorCode(cause) !== 'ENOENT') throw cause;
   return undefined;

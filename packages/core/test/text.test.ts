@@ -49,7 +49,7 @@ describe('a file of text', () => {
     ['bytes after a mark that they contradict', Buffer.from([0xef, 0xbb, 0xbf, 0xe4]), 'line 1 is not UTF-8'],
     ['NUL within text', Buffer.from('name\ntea\0time\n'), 'line 2 has a NUL character'],
     ['UTF-32', Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), 'it is UTF-32'],
-    ['UTF-16 cut in a character', little('\uFEFFab\ncd').subarray(0, -1), 'line 2 is damaged UTF-16'],
+    ['UTF-16 cut in a character', little('\uFEFFab\ncd').subarray(0, -1), 'line 2 is corrupt UTF-16'],
     ['one letter of UTF-16 without a mark', little('a'), 'too short to tell the order'],
   ])('%s is refused with the cause', (_, bytes, problem) => {
     expect(() => decodeText(bytes, 'a.txt')).toThrow(

@@ -6,7 +6,7 @@ export const dfsServerConfig = defineConfig({
   transfersMax: setting(64, 'count', [1, 4_096]),
   /** A client that makes no progress for this time is disconnected. Longer than the timeout of the file store. */
   transferStallMs: setting(35_000, 'ms', [100, 3_600_000]),
-  /** Pause between two checks of all stored content. Reads find damaged content, too. */
+  /** Pause between two checks of all stored content. Reads find corrupt content, too. */
   dfsScrubIntervalMs: setting(3_600_000, 'ms', [100, 2_147_483_647]),
   /** Speed of this check: a terabyte takes half a day. */
   dfsScrubBytesPerSecond: setting(20_971_520, 'bytes', [1_024, 1_099_511_627_776]),

@@ -442,7 +442,7 @@ export class DfsPart {
   }
 
   /**
-   * The id and role of a metadata server with an empty folder. At the first start of the cluster, it can be one of the
+   * The id and role of a metadata server with an empty directory. At the first start of the cluster, it can be one of the
    * first voters, with the node's name as id. Otherwise, it is a learner with a new id, which the leader adds. Undefined:
    * no first voters were given, so the running nodes create the group themselves.
    */
@@ -467,7 +467,7 @@ export class DfsPart {
   }
 
   /**
-   * Whether another node's metadata contains a file server with this node's name. Then this node has lost its folder.
+   * Whether another node's metadata contains a file server with this node's name. Then this node has lost its directory.
    */
   async #isRemembered(): Promise<boolean> {
     const asked = this.peers.others().map(async (address) => {

@@ -56,7 +56,7 @@ export class Registration {
   readonly #options: RegistrationOptions;
   readonly #stop = sharedAbortController();
   readonly #rotten = new Set<string>();
-  /** All damaged copies since the start. The same one can be found several times until it is replaced. */
+  /** All corrupt copies since the start. The same one can be found several times until it is replaced. */
   readonly #damaged = new Set<string>();
   #lostFiles = 0;
   #damagedAt: Millis = -Infinity;
@@ -106,7 +106,7 @@ export class Registration {
     return [...this.#retiringAt.keys()];
   }
 
-  /** Reports a damaged copy on this server to the metadata, which then creates a new copy. */
+  /** Reports a corrupt copy on this server to the metadata, which then creates a new copy. */
   damaged(blob: string): void {
     if (this.#rotten.has(blob) || this.#rotten.size >= rotReportsMax) return;
     this.#rotten.add(blob);
@@ -126,11 +126,11 @@ export class Registration {
     if (this.#options.clock.now() - this.#damagedAt > dayMs) return undefined;
     const { size } = this.#damaged;
     if (size === 0) {
-      const reason = `somebody has removed or replaced ${plural(this.#lostFiles, 'file')} in its folder; it writes the content again`;
+      const reason = `somebody has removed or replaced ${plural(this.#lostFiles, 'file')} in its directory; it writes the content again`;
       return { code: 'damage', reason };
     }
     const found = `${plural(size, 'copy', 'copies')} ${size === 1 ? 'was' : 'were'}`;
-    return { code: 'damage', reason: `${found} damaged on its disk; other servers replace them` };
+    return { code: 'damage', reason: `${found} corrupt on its disk; other servers replace them` };
   }
 
   /**
@@ -260,7 +260,7 @@ export class Registration {
 
   /**
    * @param isFirst the server has just joined. Then it does not read the small blobs that the metadata knows, because a disk
-   * needs minutes or hours for a million of them. Readers and the regular check find damaged ones
+   * needs minutes or hours for a million of them. Readers and the regular check find corrupt ones
    */
   async #described(page: readonly StoredBlob[], isFirst: boolean) {
     const { store, sha256Of } = this.#options;

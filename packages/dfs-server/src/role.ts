@@ -24,7 +24,7 @@ import { dfsCapacities, limitedMeta } from './state.ts';
 const folder = 'dfs';
 
 /**
- * Connects the parts of the file store: the metadata with its raft group, the content with the data folder and the
+ * Connects the parts of the file store: the metadata with its raft group, the content with the data directory and the
  * port, and failure detection with swim.
  */
 export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promise<RunningRole<DfsClient>> {
@@ -33,7 +33,7 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
   const member = host.service(swim);
   if (dataDir === undefined) throw nodeError('NODE_DATA_DIR_NEEDED', { context: { group: folder } });
   invariant(member !== undefined, 'swim is opened before the roles that need it');
-  // The data folder is locked already.
+  // The data directory is locked already.
   const store = await openBlobStore({
     dataDir: dataDir.file(folder),
     exclusive: false,

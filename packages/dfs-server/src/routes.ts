@@ -182,7 +182,7 @@ function resultLine({ node, copies, damaged, lostFiles, problem }: NonNullable<C
   if (problem !== undefined)
     return `NOT checked: ${sanitizeText(node)}, because of this error: ${sanitizeText(problem)}`;
   const lost = lostFiles === 0 ? '' : `; ${plural(lostFiles, 'removed or replaced file')} written again`;
-  return `Checked ${sanitizeText(node)}: ${plural(copies, 'copy', 'copies')}, ${damaged} damaged${lost}.`;
+  return `Checked ${sanitizeText(node)}: ${plural(copies, 'copy', 'copies')}, ${damaged} corrupt${lost}.`;
 }
 
 function reachLines({ checking, notAsked = [], checked = [] }: Partial<CheckReach>): readonly string[] {

@@ -18,7 +18,7 @@ interface UnnamedPorts {
 }
 
 /**
- * Notices content that is older than the metadata, whose folder was lost. Until the names are back, or a person deletes the
+ * Notices content that is older than the metadata, whose directory was lost. Until the names are back, or a person deletes the
  * mark, the node warns, and no content without a name is collected as garbage.
  */
 export class UnnamedContent {
@@ -56,7 +56,7 @@ export class UnnamedContent {
   warning(): Impaired | undefined {
     if (!this.#isLost()) return undefined;
     const ways = [
-      'to get the files back, stop the node and put back a copy of its folder raft/dfs-meta, or run "grp dfs restore" with a backup',
+      'to get the files back, stop the node and put back a copy of its directory raft/dfs-meta, or run "grp dfs restore" with a backup',
       `the old content stays until you delete ${this.#ports.file}`,
     ];
     const reason = `it has content of files that the list of files does not know, because that list was lost and has begun again; ${ways.join('; ')}`;

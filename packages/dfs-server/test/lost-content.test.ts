@@ -42,7 +42,7 @@ const failing = (code: string) => () => Promise.reject(new GrpError({ code, kind
 
 test.each([
   ['lacks it, too', true, failing('DFS_BLOB_NOT_FOUND'), 20],
-  ['has a damaged copy', true, failing('DFS_BLOB_DAMAGED'), 20],
+  ['has a corrupt copy', true, failing('DFS_BLOB_DAMAGED'), 20],
   ['is down', false, failing('DFS_BLOB_NOT_FOUND'), 0],
   ['has not reported its copy yet', true, async () => 'digest', 0],
   ['is busy', true, failing('DFS_BUSY'), 0],

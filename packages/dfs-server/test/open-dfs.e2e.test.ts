@@ -18,7 +18,7 @@ test('openDfs stores a file, serves it to other programs, and has it after a res
   expect(content.equals(await again.read('notes/today'))).toBe(true);
 });
 
-test('openDfs says what it has waited for, and frees its folder', async () => {
+test('openDfs says what it has waited for, and frees its directory', async () => {
   const options = { bind: '127.0.0.1:0', dataDir: await temporaryFolder(), expect: 3, timeoutMs: 100 };
   for (let attempt = 0; attempt < 2; attempt++)
     await expect(openDfs(options)).rejects.toMatchObject({

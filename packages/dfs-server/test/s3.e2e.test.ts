@@ -141,7 +141,7 @@ test('a port that another program uses is named, with what to do', async () => {
   });
 });
 
-test('files that exist become objects when an operator makes a bucket of their folder', async () => {
+test('files that exist become objects when an operator makes a bucket of their directory', async () => {
   const client = new TestClient(portOf(0), key);
   await fetch(`${nodes[0]?.status().http}/v1/dfs/files/papers%2Fa`, { method: 'PUT', body: 'old' });
   expect((await client.send('PUT', '/papers')).all('Code')).toEqual(['BucketAlreadyExists']);

@@ -27,7 +27,7 @@ export interface Cluster {
   /** The HTTP API of the first node. */
   readonly url: string;
   readonly s3Ports: readonly number[];
-  /** Stops the node n3, and starts it again with an empty folder. */
+  /** Stops the node n3, and starts it again with an empty directory. */
   readonly empty: () => Promise<void>;
   readonly stop: () => Promise<unknown>;
   /** Resolves when all servers are up, every file has its copies, and nothing waits to be deleted. */
@@ -44,7 +44,7 @@ export interface Bench {
   }) => Promise<Cluster>;
 }
 
-/** Runs a benchmark in a new folder. Afterwards, its clusters are stopped, and the folder is gone. */
+/** Runs a benchmark in a new directory. Afterwards, its clusters are stopped, and the directory is gone. */
 export async function withBench(measure: (bench: Bench) => Promise<void>): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'grp-bench-dfs-'));
   const over = new AbortController();

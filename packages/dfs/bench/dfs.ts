@@ -132,7 +132,7 @@ async function middleFigures(cluster: Cluster, ceph: Ceph | undefined, limit: Li
   ];
 }
 
-/** Creates a bucket, whose objects are the files in the folder with its name. Gets go round the nodes. */
+/** Creates a bucket, whose objects are the files in the directory with its name. Gets go round the nodes. */
 async function openBucket({ url, s3Ports }: Cluster, bucket: string, atOnce: number) {
   const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"user":"bench"}' };
   const key = (await (await fetch(`${url}/v1/dfs/key`, request)).json()) as Key;

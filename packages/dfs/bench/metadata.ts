@@ -1,5 +1,5 @@
 // What the metadata of very many files costs a node: `npm run bench -- metadata [--files 100000] [--objects] [--turns 5] [--json]`. Steps are measured in
-// processor time of this thread, so that other work of the machine does not count: for so long, the node does nothing else.
+// CPU time of this thread, so that other work of the machine does not count: for so long, the node does nothing else.
 import { randomBytes } from 'node:crypto';
 import { parseArgs } from 'node:util';
 import { figureOf, inTurns, tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';

@@ -44,8 +44,8 @@ const errorOf = defineErrors({
   },
   DFS_CORRUPT: {
     kind: 'violated',
-    message: 'The received content of $file is damaged: $problem.',
-    hint: 'Nothing was saved. Try again: the damaged copy was reported and will be replaced.',
+    message: 'The received content of $file is corrupt: $problem.',
+    hint: 'Nothing was saved. Try again: the corrupt copy was reported and will be replaced.',
   },
   DFS_SOURCE_CHANGED: {
     kind: 'failure',
@@ -76,7 +76,7 @@ const errorOf = defineErrors({
   },
   DFS_STORE_UNUSABLE: {
     kind: 'failure',
-    message: 'Cannot use the data folder: $problem.',
+    message: 'Cannot use the data directory: $problem.',
     hint: 'Check that it exists, is writable, and that no other process uses it.',
   },
   DFS_SERVERS_MISSING: {
@@ -87,7 +87,7 @@ const errorOf = defineErrors({
   DFS_SNAPSHOT_INVALID: {
     kind: 'failure',
     message: 'The snapshot of the list of files is invalid: $problem.',
-    hint: 'Start this node with an empty metadata folder. It then fetches the list from another node.',
+    hint: 'Start this node with an empty metadata directory. It then fetches the list from another node.',
   },
 });
 

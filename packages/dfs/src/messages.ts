@@ -157,7 +157,7 @@ export const requestShape = union({
       blobs: list(6, heldBlob),
     }),
   ],
-  /** A server's copy of a blob is missing or damaged. The master has the server check it. */
+  /** A server's copy of a blob is missing or corrupt. The master has the server check it. */
   'rot-report': [13, message({ node: text(1), incarnation: uint(2), blob: hex(3) })],
   /**
    * A server has started. It puts the incarnation from the answer into each acknowledgement. `life` is a random id of
@@ -206,11 +206,11 @@ export const requestShape = union({
    */
   'keep-blobs': [30, message({ reader: hex(1), blobs: hexes(2) })],
   /**
-   * The file server that gets it begins to read all its copies, and reports the damaged ones.
+   * The file server that gets it begins to read all its copies, and reports the corrupt ones.
    * With the same `check` again, it only says whether it has finished.
    */
   'check-copies': [31, message({ check: optional(text(1)) })],
-  /** Removes a server that is lost for good from the list of servers. If it still runs, it joins again. */
+  /** Removes a server that is lost permanently from the list of servers. If it still runs, it joins again. */
   'forget-server': [18, message({ node: text(1) })],
   /** Sets the replication factor of the versions with these blobs, at most 1,000. The master then makes or deletes replicas. */
   'set-replicas': [19, message({ replicas: uint(1), blobs: hexes(2) })],

@@ -8,7 +8,7 @@ const encoder = new TextEncoder();
 /**
  * Why a text is no valid file name, as part of a sentence. Undefined: it is valid. A name has 1 to 1,024 bytes of
  * UTF-8, such as `logs/2026/a b.txt`. Absolute names and the parts `.` and `..` are refused, because a client that
- * saves a file with such a name could write outside its folder. NUL is refused because file systems do not support it,
+ * saves a file with such a name could write outside its directory. NUL is refused because file systems do not support it,
  * and a lone surrogate because it is not valid UTF-8. Names are compared byte by byte, without normalisation.
  */
 export function nameProblem(name: string): string | undefined {

@@ -359,7 +359,7 @@ describe('a snapshot', () => {
     expect(copy.meta.state.files.countOf('long')).toBe(1_001);
   });
 
-  test('that is damaged is refused, and the state stays', () => {
+  test('that is corrupt is refused, and the state stays', () => {
     const log = busyLog();
     const before = log.meta.snapshot();
     expect(() => log.meta.restore(before.subarray(0, before.length - 3))).toThrow(

@@ -100,7 +100,7 @@ function configOf(count: number): string {
   ].join('\n');
 }
 
-// A daemon keeps its lock and its ring's number in folders of the system: each gets folders of its own.
+// A daemon keeps its lock and its ring's number in directories of the system: each gets directories of its own.
 function startDaemon(host: number, config: string): ChildProcess {
   const script =
     'mount -t tmpfs none /run && mkdir -p /run/corosync /var/lib/corosync && ' +
@@ -116,7 +116,7 @@ function start(host: number, command: string, args: readonly string[], stdout: '
   return child;
 }
 
-/** The drivers start with the ring; the daemons' processor time is looked up when a driver begins and ends to count. */
+/** The drivers start with the ring; the daemons' CPU time is looked up when a driver begins and ends to count. */
 async function drive(
   driver: string,
   cell: Cell,

@@ -266,7 +266,7 @@ export interface TypedGroupOptions extends GroupOptions {
 export interface BatchOptions {
   /**
    * The listener reads each batch while it runs, and not again later. Then the group can free the memory of the messages at
-   * once. With messages of 1 KB, this saves half of the processor time. Default: false.
+   * once. With messages of 1 KB, this saves half of the CPU time. Default: false.
    */
   readonly isReadOnce?: boolean;
 }

@@ -583,7 +583,7 @@ class GroupNode implements OpenedGroup<unknown> {
     this.#listeners.emit({ type: 'message', sequence, view, sender, payload });
   }
 
-  /** With messages of 1 KB, half of the processor time goes into garbage collections if they have to free the frames. */
+  /** With messages of 1 KB, half of the CPU time goes into garbage collections if they have to free the frames. */
   #free(frames: readonly Uint8Array[]): void {
     if (this.#ports.links.copies !== true || !this.#outbox.isEmpty) return;
     for (const frame of frames) if (!this.#kept.has(frame)) freeBytes(frame);

@@ -75,7 +75,7 @@ export function foundGroup(group: GroupState): void {
   group.wasBlocked = false;
 }
 
-/** The majority of the view is lost for good. Continues the group with the state of this member. */
+/** The majority of the view is lost permanently. Continues the group with the state of this member. */
 export function goOnAlone(group: GroupState): void {
   const { table, self } = group;
   if (table === undefined) return;

@@ -308,7 +308,7 @@ async function decompressed(message: Buffer, encoding: string | undefined, maxOu
     const isTooLong = (cause as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE';
     throw isTooLong
       ? refusal(status.RESOURCE_EXHAUSTED, `a decompressed request has more than ${maxOutputLength} bytes`)
-      : refusal(status.INTERNAL, 'a compressed request is damaged');
+      : refusal(status.INTERNAL, 'a compressed request is corrupt');
   }
 }
 

@@ -229,7 +229,7 @@ export async function readFirstLimits(folder: string): Promise<{} | undefined> {
   const document = parseRecord(text);
   const limits = document?.['limits'] ?? {};
   if (document?.['schema'] === schema && document['checksum'] === checksum(JSON.stringify(limits))) return limits;
-  const context = { folder, problem: `${firstFile} in it is damaged` };
+  const context = { folder, problem: `${firstFile} in it is corrupt` };
   throw nodeError('NODE_DATA_DIR_UNUSABLE', { context, hint: 'Copy this file from another server.' });
 }
 

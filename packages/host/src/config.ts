@@ -29,7 +29,7 @@ export const hostConfig = defineConfig(
     recordBytesMax: setting(67_108_864, 'bytes', [65_536, 17_179_869_184]),
     /** Events that wait for the disk. Beyond this, they are only counted. */
     recordBufferBytesMax: setting(4_194_304, 'bytes', [65_536, 268_435_456]),
-    /** Events, figures and log lines of the last hours, in memory and again in the data folder. */
+    /** Events, figures and log lines of the last hours, in memory and again in the data directory. */
     historyBytesMax: setting(4_194_304, 'bytes', [65_536, 268_435_456]),
     /** How often the node checks its data disk. A check that takes longer counts as a failure. */
     diskCheckMs: setting(10_000, 'ms', [100, 3_600_000]),

@@ -15,9 +15,9 @@ import { resolveOptions } from './resolve-options.ts';
 import { arrangeRoles, isReplicated, listedRoles } from './role-list.ts';
 
 /**
- * Creates one node of a cluster: locks its data folder, opens its ports, and opens its roles. Call `start()` to join the
+ * Creates one node of a cluster: locks its data directory, opens its ports, and opens its roles. Call `start()` to join the
  * cluster.
- * @throws GrpError for an invalid option (kind `usage`), a port or folder in use (`conflict`), or an unreadable file
+ * @throws GrpError for an invalid option (kind `usage`), a port or directory in use (`conflict`), or an unreadable file
  * @example
  * await using host = await createHost({ join: ['10.0.0.1:7946'], dataDir: 'data', roles: [swim(), kv()] });
  * await host.start();
@@ -44,7 +44,7 @@ export async function assembleHost(given: HostOptions, parts: HostParts): Promis
   try {
     const dataDir = given.dataDir === undefined ? undefined : await openDataDir(given.dataDir);
     if (dataDir !== undefined) {
-      opened.push({ what: 'data folder', run: () => dataDir.release() });
+      opened.push({ what: 'data directory', run: () => dataDir.release() });
       await (await import('./raft/identity.ts')).checkLabelOfFork(dataDir.folder, options.given.label);
     }
     const networks = await openNetworks(options, parts);

@@ -50,7 +50,7 @@ export async function readText(file: string, bytesMax: number): Promise<string |
   }
 }
 
-/** Like `readText`, for a file that only nodes write. Empty: it is so damaged that it is no text any more. */
+/** Like `readText`, for a file that only nodes write. Empty: it is so corrupt that it is no text any more. */
 export async function readOwnText(file: string, bytesMax: number): Promise<string | undefined> {
   try {
     return await readText(file, bytesMax);
@@ -87,17 +87,17 @@ export function unreadable(file: string): (cause: unknown) => never {
   };
 }
 
-/** A folder that belongs to this process until `release`. */
+/** A directory that belongs to this process until `release`. */
 export interface DataDir {
   readonly folder: string;
   /** The path of a file in it. */
   file(name: string): string;
-  /** Releases the folder. Further calls do nothing. */
+  /** Releases the directory. Further calls do nothing. */
   release(): Promise<void>;
 }
 
 /**
- * Creates the folder if necessary (mode 0700) and locks it with `lockFolder`.
+ * Creates the directory if necessary (mode 0700) and locks it with `lockFolder`.
  * @throws GrpError NODE_DATA_DIR_LOCKED, NODE_DATA_DIR_UNUSABLE, NODE_DATA_FORBIDDEN
  */
 export async function openDataDir(path: string): Promise<DataDir> {
@@ -123,7 +123,7 @@ function isFull(cause: unknown): boolean {
 
 /**
  * Like `openDataDir`, for a command that changes the data of a stopped node. Nodes usually run as a user of their own, and
- * could not read files of root. So if root runs the command, the whole process acts as the owner of the folder until
+ * could not read files of root. So if root runs the command, the whole process acts as the owner of the directory until
  * `release`. Load all modules before, because this user may not be able to read them.
  */
 export async function openDataDirAsOwner(path: string): Promise<DataDir> {
@@ -157,7 +157,7 @@ async function becomeOwner(folder: string): Promise<() => void> {
   return beRoot;
 }
 
-/** A folder that does not exist yet will belong to the owner of the one above it. */
+/** A directory that does not exist yet will belong to the owner of the one above it. */
 async function ownerOf(folder: string): Promise<{ readonly uid: number; readonly gid: number }> {
   try {
     return await stat(folder);
@@ -168,7 +168,7 @@ async function ownerOf(folder: string): Promise<{ readonly uid: number; readonly
 }
 
 /**
- * The error if the system has forbidden this process to use a file in its data folder, for example because root has
+ * The error if the system has forbidden this process to use a file in its data directory, for example because root has
  * written it. Undefined: `cause` is another error.
  */
 export function forbiddenIn(folder: string | undefined, cause: unknown): GrpError | undefined {
@@ -190,7 +190,7 @@ export function forbiddenIn(folder: string | undefined, cause: unknown): GrpErro
   return undefined;
 }
 
-/** The file, or the folder above it that hides it. */
+/** The file, or the directory above it that hides it. */
 function nearest(file: string): { readonly file: string; readonly uid: number } | undefined {
   try {
     return { file, uid: lstatSync(file).uid };
@@ -202,7 +202,7 @@ function nearest(file: string): { readonly file: string; readonly uid: number } 
 /** `low`: free some space soon. `full`, `failing`: the node is not ready. */
 type DiskState = 'ok' | 'low' | 'full' | 'failing';
 
-/** The disk of the data folder, as `/v1/node/status` shows it. */
+/** The disk of the data directory, as `/v1/node/status` shows it. */
 export interface DiskStatus {
   readonly state: DiskState;
   readonly bytes: number;
@@ -210,7 +210,7 @@ export interface DiskStatus {
   readonly freeBytes: number;
   /** Why the state is not `ok`. */
   readonly problem?: string;
-  /** The data folder. */
+  /** The data directory. */
   readonly folder?: string;
 }
 
@@ -238,7 +238,7 @@ const fullShare = 0.01;
 const slowChecks = 3;
 const slowMs = 500;
 
-/** Checks the disk of the data folder: its free space, and whether writes succeed. */
+/** Checks the disk of the data directory: its free space, and whether writes succeed. */
 export class DataDisk {
   readonly #parts: DataDiskParts;
   readonly #check: CheckDisk;

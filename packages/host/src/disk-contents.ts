@@ -1,26 +1,26 @@
-// What a data folder has beside the groups that run. A verdict on its disk must account for it.
+// What a data directory has beside the groups that run. A verdict on its disk must account for it.
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { unlessMissing } from '@grp/core';
 
-/** A folder below `set-aside`. */
+/** A directory below `set-aside`. */
 interface AsideFolder {
   readonly folder: string;
   /** It has only earlier states of these groups, to which the node still belongs. Empty: it has other data. */
   readonly copyOf: readonly string[];
 }
 
-/** The data in the folder of a node. */
+/** The data in the directory of a node. */
 export interface DiskContents {
   /** Also those of roles that do not run. */
   readonly groups: readonly string[];
   readonly setAside: readonly AsideFolder[];
 }
 
-/** More folders below `set-aside` are not looked into, and count as one with other data. */
+/** More directories below `set-aside` are not looked into, and count as one with other data. */
 export const asideFoldersMax = 16;
 
-/** Reads what a data folder has. Data that cannot be read is no copy of anything. */
+/** Reads what a data directory has. Data that cannot be read is no copy of anything. */
 export async function diskContents(dataDir: string | undefined): Promise<DiskContents> {
   if (dataDir === undefined) return { groups: [], setAside: [] };
   const { groupFolder, groupsIn } = await import('./raft/identity.ts');

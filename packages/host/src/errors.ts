@@ -21,7 +21,7 @@ export const nodeError = defineErrors({
   NODE_LIMITS_DIFFER: {
     kind: 'failure',
     message: 'This server has applied entries of the group $group with other limits than the leader: $difference.',
-    hint: 'Start it again: it then applies them with the limits of the leader. If it had other limits for a long time, replace it by a server with an empty folder.',
+    hint: 'Start it again: it then applies them with the limits of the leader. If it had other limits for a long time, replace it by a server with an empty directory.',
   },
   NODE_LIMITS_INVALID: {
     kind: 'failure',
@@ -83,36 +83,36 @@ export const nodeError = defineErrors({
   NODE_LOG_UNWRITABLE: {
     kind: 'failure',
     message: 'The log file $file cannot be written: $problem.',
-    hint: 'Use an existing folder in which this process can write.',
+    hint: 'Use an existing directory in which this process can write.',
   },
   NODE_RECORD_UNWRITABLE: {
     kind: 'failure',
     message: 'The recording $file cannot be written: $problem.',
-    hint: 'Use a folder in which this process can write.',
+    hint: 'Use a directory in which this process can write.',
   },
   NODE_DATA_DIR_LOCKED: {
     kind: 'conflict',
-    message: 'The data folder $folder is in use by process $pid on $host.',
-    hint: 'Stop that process first, or use another folder.',
+    message: 'The data directory $folder is in use by process $pid on $host.',
+    hint: 'Stop that process first, or use another directory.',
   },
   NODE_LABEL_OF_FORK: {
     kind: 'conflict',
-    message: 'The data folder $folder was forked for the label $label, which this node does not have.',
+    message: 'The data directory $folder was forked for the label $label, which this node does not have.',
     hint: 'Add --label $label, so that the node cannot join the original cluster. To change the label, run "grp raft fork" again on each copy.',
   },
   NODE_DATA_DIR_UNUSABLE: {
     kind: 'failure',
-    message: 'The data folder $folder cannot be used: $problem.',
+    message: 'The data directory $folder cannot be used: $problem.',
     hint: 'This process must be able to write in it.',
   },
   NODE_DATA_FORBIDDEN: {
     kind: 'denied',
     message: 'This node runs as user $user and must not use $file, which belongs to $owner.',
-    hint: 'This user must own the data folder.',
+    hint: 'This user must own the data directory.',
   },
   NODE_DATA_DIR_NEEDED: {
     kind: 'usage',
-    message: 'The role $group needs a data folder.',
+    message: 'The role $group needs a data directory.',
     hint: 'Set --data-dir (in a program: dataDir). Without it, a restarted server could cause data loss.',
   },
   RAFT_GROUP_UNKNOWN: {
@@ -163,7 +163,7 @@ export const nodeError = defineErrors({
   RAFT_LOG_NONE: {
     kind: 'not-found',
     message: '$folder contains no raft log$group.',
-    hint: 'Use the data folder of a node with the role raft, kv, chat or dfs. Groups in this folder: $groups.',
+    hint: 'Use the data directory of a node with the role raft, kv, chat or dfs. Groups in this directory: $groups.',
   },
   // Like the error of raft, with a hint for the HTTP API.
   RAFT_NOT_LEADER: {

@@ -39,7 +39,7 @@ interface HistoryParts {
 
 /**
  * What has happened on a node in the last hours: events, lines of the log, and figures. At the limit, the oldest half of
- * a part is dropped. With a folder, the history survives a restart, except for the last second before a crash.
+ * a part is dropped. With a directory, the history survives a restart, except for the last second before a crash.
  */
 export class History {
   readonly #clock: Clock;
@@ -200,7 +200,7 @@ const kept: ReadonlySet<string> = new Set([
 class Part {
   readonly #clock: Clock;
   readonly #halfMax: number;
-  /** Undefined: only in memory. After `close`, the folder may belong to another process. */
+  /** Undefined: only in memory. After `close`, the directory may belong to another process. */
   #file: string | undefined;
   #older: Line[] = [];
   #newer: Line[] = [];

@@ -18,7 +18,7 @@ interface NodeMetricsOptions {
   readonly connectionsRefused?: () => number;
   readonly clientsRefused?: () => readonly Sample[];
   readonly timerDelayMs: () => number;
-  /** The disk of the data folder, if there is one. */
+  /** The disk of the data directory, if there is one. */
   readonly disk: () => DiskStatus | undefined;
   /** Undefined: the node has no key. */
   readonly handshakes?: () => HandshakeReport | undefined;
@@ -43,7 +43,7 @@ export function createMetrics(options: NodeMetricsOptions, registry = new Regist
       ({ warnings }) => warnings().map(({ role, code }) => [{ role, code }, 1]),
     ],
     grp_node_timer_delay_seconds: [
-      'Average delay of timers: the process does not get the processor in time.',
+      'Average delay of timers: the process does not get the CPU in time.',
       ({ timerDelayMs }) => Math.round(timerDelayMs()) / 1_000,
     ],
   });
@@ -73,10 +73,10 @@ export function createMetrics(options: NodeMetricsOptions, registry = new Regist
     ],
   });
   registry.add(options.disk, {
-    grp_node_disk_bytes: ['Size of the disk that holds the data folder.', ({ bytes }) => bytes],
-    grp_node_disk_free_bytes: ['Free space on the disk that holds the data folder.', ({ freeBytes }) => freeBytes],
+    grp_node_disk_bytes: ['Size of the disk that holds the data directory.', ({ bytes }) => bytes],
+    grp_node_disk_free_bytes: ['Free space on the disk that holds the data directory.', ({ freeBytes }) => freeBytes],
     grp_node_disk_state: [
-      '1 for the state of the disk that holds the data folder: ok, low, full or failing.',
+      '1 for the state of the disk that holds the data directory: ok, low, full or failing.',
       ({ state }) => [[{ state }, 1]],
     ],
   });

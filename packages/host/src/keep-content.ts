@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { makeFolder, syncFolder } from '@grp/storage/node';
 
 /**
- * Gives all files in a folder a second name below `to`, which needs no space. So they stay when metadata that has lost
+ * Gives all files in a directory a second name below `to`, which needs no space. So they stay when metadata that has lost
  * entries takes them for garbage.
  */
 export async function keepContent(from: string, to: string): Promise<void> {

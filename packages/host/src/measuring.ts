@@ -14,7 +14,7 @@ export function load(): number {
   return round(loadavg()[0] ?? 0, 1);
 }
 
-/** Processor seconds that processes have used so far, as Linux counts them. */
+/** CPU seconds that processes have used so far, as Linux counts them. */
 export function cpuSecondsOf(pids: readonly number[]): number {
   let ticks = 0;
   for (const pid of pids) {

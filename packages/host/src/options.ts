@@ -32,7 +32,7 @@ export interface ListedRole {
 /** The options of a host apart from its roles. */
 export interface CommonOptions extends OpenOptions {
   /**
-   * Unique among the running members, `[A-Za-z0-9.-]{1,63}`. Default: the name of the servers in the data folder, otherwise
+   * Unique among the running members, `[A-Za-z0-9.-]{1,63}`. Default: the name of the servers in the data directory, otherwise
    * the advertised host and port joined by `-`.
    */
   readonly name?: string | undefined;
@@ -53,7 +53,7 @@ export interface CommonOptions extends OpenOptions {
    */
   readonly http?: string | undefined;
   /**
-   * The folder for everything that the node must keep for its next start, such as the addresses of other nodes. Only
+   * The directory for everything that the node must keep for its next start, such as the addresses of other nodes. Only
    * one process can use it. Without it, the node writes nothing to disk.
    */
   readonly dataDir?: string | undefined;
@@ -110,7 +110,7 @@ export interface CommonOptions extends OpenOptions {
    * with seeds joins one.
    */
   readonly clusterConfig?: string | undefined;
-  /** False: with an empty data folder, this node never founds a raft group, but only joins one (default true). */
+  /** False: with an empty data directory, this node never founds a raft group, but only joins one (default true). */
   readonly bootstrap?: boolean | undefined;
   /**
    * Whether this node accepts the unencrypted streams of raft servers of earlier versions, although it has a key

@@ -62,7 +62,7 @@ export function namedPeers(
 
 /**
  * The host at which others reach a socket that listens on all addresses. Undefined: there is no network.
- * @param dataDir the folder of the node, which may have the address by which its cluster knows it
+ * @param dataDir the directory of the node, which may have the address by which its cluster knows it
  */
 export async function reachableHost(
   bound: string,
@@ -79,7 +79,7 @@ export async function reachableHost(
   });
 }
 
-/** Whether a node has run in this folder. */
+/** Whether a node has run in this directory. */
 function hasHistory(dataDir: string): Promise<boolean> {
   return stat(join(dataDir, 'history')).then(
     () => true,
@@ -100,7 +100,7 @@ export type AddressKeeper = NonNullable<Awaited<ReturnType<typeof openAddressKee
 
 /**
  * Stores the advertised host once the node has worked with others under it. Call this before the history is opened,
- * because a folder with only that is taken for one of an earlier release. Undefined: there is nothing to keep.
+ * because a directory with only that is taken for one of an earlier release. Undefined: there is nothing to keep.
  */
 export async function openAddressKeeper(
   dataDir: DataDir | undefined,

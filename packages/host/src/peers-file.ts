@@ -18,9 +18,9 @@ export type PeersFile = ReturnType<typeof openPeersFile>;
 
 /**
  * Stores the addresses of live members, so that a restarted node finds its cluster even if its seeds no longer exist.
- * If the file is missing, damaged or outdated, only an attempt to join fails. While a node sees no other member, the
- * file stays unchanged. Undefined: this node has no data folder.
- * @param name of the file in the data folder
+ * If the file is missing, corrupt or outdated, only an attempt to join fails. While a node sees no other member, the
+ * file stays unchanged. Undefined: this node has no data directory.
+ * @param name of the file in the data directory
  * @param snapshot returns the live members, without this node
  */
 export function openPeersFile(
@@ -97,7 +97,7 @@ export async function loadPeers({ dataDir, logger }: PeersContext, name: string)
   }
 }
 
-/** Deletes the files of all roles from a copied data folder, so that its node does not join the original cluster. */
+/** Deletes the files of all roles from a copied data directory, so that its node does not join the original cluster. */
 export async function forgetPeers(folder: string): Promise<void> {
   const names = (await readdir(folder)).filter((name) => /^(?:peers|[\w-]+-peers-.*)\.json$/.test(name));
   await Promise.all(names.map((name) => rm(join(folder, name), { force: true })));

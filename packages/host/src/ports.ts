@@ -100,7 +100,7 @@ export const notReadyCodes = [
   'behind',
   /** The file server has not joined the file store. */
   'no-store',
-  /** The data folder belongs to another group than that of the other nodes. */
+  /** The data directory belongs to another group than that of the other nodes. */
   'other-group',
   /** The state of this server differs from that of the majority. */
   'differs',
@@ -123,13 +123,13 @@ export interface Unready {
 
 /** Every kind of problem with which a node still works. */
 export const warningCodes = [
-  /** The process does not get the processor in time. */
+  /** The process does not get the CPU in time. */
   'slow',
   /** The data disk is almost full. */
   'disk-low',
   /** Writes to the data disk take long. */
   'disk-slow',
-  /** Stored content was damaged. */
+  /** Stored content was corrupt. */
   'damage',
   /** The certificate ends soon, or has ended. */
   'certificate',

@@ -239,7 +239,7 @@ function hex(word: number): string {
 
 /**
  * Also records all log lines above the level debug, for example about groups of a tracker, restarts of a file server,
- * and damaged disks.
+ * and corrupt disks.
  */
 export function tapLogger(logger: Logger, recorder: Recorder): Logger {
   return {

@@ -24,7 +24,7 @@ export interface RoleDefinition<Options = never, Service = unknown> extends Decl
   readonly module?: string;
   /** A port of its own, for other nodes or for clients. */
   readonly port?: RolePort;
-  /** It keeps a replicated log, so the host opens the port of raft and needs a data folder. */
+  /** It keeps a replicated log, so the host opens the port of raft and needs a data directory. */
   readonly replicated?: boolean | ReplicatedFacts;
   /** These roles are opened before it. The host adds those that it was not given. */
   readonly needs?: readonly (() => Role)[];
@@ -38,10 +38,10 @@ export interface RoleDefinition<Options = never, Service = unknown> extends Decl
   open(context: RoleContext, options: Options): RunningRole<Service> | Promise<RunningRole<Service>>;
 }
 
-/** What is needed to recover the group of a role in the folder of a stopped node. */
+/** What is needed to recover the group of a role in the directory of a stopped node. */
 export interface ReplicatedFacts {
   readonly group: string;
-  /** A folder in the data folder whose content has a meaning only with the log of the group. */
+  /** A directory in the data directory whose content has a meaning only with the log of the group. */
   readonly contentFolder?: string;
   offline(): Promise<OfflineState>;
 }

@@ -104,7 +104,7 @@ export interface RunningRole<Service = unknown> {
   obstacles?(name: string, intent: 'stop' | 'discard-disk'): Promise<readonly Obstacle[]>;
   /** The facts of all nodes about their raft groups. The console has this, so that a node can judge roles that it lacks. */
   groupReports?(): Promise<readonly GroupReports[]>;
-  /** What another node says about its data folder; undefined: it does not answer. The console has this. */
+  /** What another node says about its data directory; undefined: it does not answer. The console has this. */
   diskOf?(name: string): Promise<DiskContents | undefined>;
   /** Begins or continues to move the data of this node away, or ends that. It is called each second. */
   retire?(name: string, how: { readonly isCancelled: boolean }): Promise<RetireProgress>;

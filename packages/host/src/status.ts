@@ -43,7 +43,7 @@ export interface HostStatus {
   readonly notReady: readonly NotReady[];
   /** Problems of a node that still works. Nodes of earlier versions do not tell this and the fields below. */
   readonly warnings?: readonly NodeWarning[];
-  /** The disk of the data folder; null without a data folder. */
+  /** The disk of the data directory; null without a data directory. */
   readonly disk: DiskStatus | null;
   readonly faults: NodeFaults;
   readonly process?: ProcessStatus;
@@ -60,7 +60,7 @@ export interface HostStatus {
 /** The resources that the process of a node uses, and its clock. */
 export interface ProcessStatus {
   readonly memoryBytes: number;
-  /** Processor cores in use, on average over the last seconds. */
+  /** CPU cores in use, on average over the last seconds. */
   readonly cores: number;
   /** The wall-clock time of the node, in Unix ms. */
   readonly wallMs: number;
@@ -126,7 +126,7 @@ const electionMs = 3_000;
 /** Average delay of timers from which on a node counts as slow. */
 const slowMs = 200;
 
-/** Measures the process: whether it gets the processor in time, what it uses, and whether its clock was changed. */
+/** Measures the process: whether it gets the CPU in time, what it uses, and whether its clock was changed. */
 export class ProcessWatch {
   readonly #clock: Clock;
   #dueAt: Millis;

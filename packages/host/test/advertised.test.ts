@@ -60,7 +60,7 @@ test.each([
   expect(advertisedPort({ ...options, ports: new Map([['chat', { offset: 5 }]]) }, role, port)).toBe(expected);
 });
 
-test.each([false, true])('the address is stored once the node works with others (old folder: %s)', async (isOld) => {
+test.each([false, true])('the address is stored once the node works with others (old directory: %s)', async (isOld) => {
   const folder = mkdtempSync(join(tmpdir(), 'grp-address-'));
   if (isOld) mkdirSync(join(folder, 'history'));
   const dataDir = { folder, file: (name: string) => join(folder, name) } as DataDir;

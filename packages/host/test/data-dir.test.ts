@@ -10,7 +10,7 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 const locked = { code: 'NODE_DATA_DIR_LOCKED', kind: 'conflict' };
 
-test('the folder is made for its owner alone, claimed, and given free', async () => {
+test('the directory is made for its owner alone, claimed, and given free', async () => {
   const folder = join(await temporaryFolder(), 'a', 'b');
   const dir = await openDataDir(folder);
   expect((await stat(folder)).mode & 0o777).toBe(0o700);
@@ -63,7 +63,7 @@ test.each([
   ['another host', JSON.stringify({ pid: 1, host: 'elsewhere' })],
   ['an unknown process', ''],
   ['nonsense', 'null'],
-])('the record of %s is respected: in doubt the folder is in use', async (_, text) => {
+])('the record of %s is respected: in doubt the directory is in use', async (_, text) => {
   const folder = await temporaryFolder();
   await writeFile(join(folder, 'lock'), text);
   await expect(openDataDir(folder)).rejects.toMatchObject({
@@ -109,7 +109,7 @@ test('a record that somebody else has written meanwhile is not removed', async (
   expect(await readFile(join(folder, 'lock'), 'utf8')).toBe('theirs');
 });
 
-test('what is no folder cannot be used', async () => {
+test('what is no directory cannot be used', async () => {
   const folder = await temporaryFolder();
   await writeFile(join(folder, 'file'), '');
   await expect(openDataDir(join(folder, 'file'))).rejects.toMatchObject({ code: 'NODE_DATA_DIR_UNUSABLE' });
@@ -140,7 +140,7 @@ async function startOf(pid: number): Promise<string> {
 const otherUser = 65_534;
 const isRoot = process.geteuid?.() === 0; // only root can give files to others
 
-test.runIf(isRoot)('a group that root restores belongs to the owner of the data folder', async () => {
+test.runIf(isRoot)('a group that root restores belongs to the owner of the data directory', async () => {
   const above = await temporaryFolder();
   await chmod(above, 0o755);
   await chown(above, otherUser, otherUser);

@@ -73,7 +73,7 @@ test('a disk that does not answer is failing, and is not asked again meanwhile',
   expect(asked).toBe(1);
 });
 
-test('a real folder is measured, and nothing is left in it', async () => {
+test('a real directory is measured, and nothing is left in it', async () => {
   const folder = await openDataDir(await temporaryFolder());
   onTestFinished(() => folder.release());
   const clock = new ManualClock();

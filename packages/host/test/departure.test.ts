@@ -17,7 +17,7 @@ function kv(voters: readonly string[], leader?: string): GroupReports {
   return { name: 'kv', reports: [absent, { node: 'b', id: 'b', ageMs: 0, state: 'member', leader, servers }] };
 }
 
-/** The node a. The node d tells of the same folder, and the others tell nothing. */
+/** The node a. The node d tells of the same directory, and the others tell nothing. */
 function nodeWith(groups: readonly GroupReports[], dataDir?: string): Departure {
   const diskOf = async (name: string) => (name === 'd' ? diskContents(dataDir) : undefined);
   const role = { groupReports: async () => groups, diskOf } as unknown as RunningRole;
@@ -77,7 +77,7 @@ test.each([
   ]);
 });
 
-test('too many folders that are set aside count as one', async () => {
+test('too many directories that are set aside count as one', async () => {
   const dataDir = await temporaryFolder();
   const folder = join(dataDir, 'set-aside');
   for (let index = 0; index <= asideFoldersMax; index++) await mkdir(join(folder, `${index}`), { recursive: true });

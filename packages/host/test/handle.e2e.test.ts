@@ -45,7 +45,7 @@ test('a wait ends with its time or its signal, and the node goes on', async () =
   expect([host.status().state, errors]).toMatchObject(['stopped', [{ code: 'ARGUMENT_INVALID' }]]);
 });
 
-test('a signal cancels the opening, also of a role that never opens, and frees the folder', async () => {
+test('a signal cancels the opening, also of a role that never opens, and frees the directory', async () => {
   const [dataDir, cancel] = [await temporaryFolder(), new AbortController()];
   const stuck = defineRole({
     name: 'stuck',

@@ -19,7 +19,7 @@ test('the history survives a restart, also if the last line is incomplete', asyn
   history.tap(recordingLogger()).log('warn', 'dfs.rot', { blob: 'ä' });
   await history.close();
   history.tap(recordingLogger()).log('info', 'node.stopped');
-  expect(clock.pendingCount).toBe(0); // otherwise, the process would write to a folder that it has released
+  expect(clock.pendingCount).toBe(0); // otherwise, the process would write to a directory that it has released
   await appendFile(join(folder, 'events.jsonl'), '\n{"at":5,"noun":"sw');
   const next = await History.open({ clock, bytesMax, folder });
   const at = clock.wallMs();
@@ -69,7 +69,7 @@ test('memory and disk have a limit, and the newest lines stay', async () => {
   expect(lines(history.since('log', 0, 500)).at(-1)?.['event']).toBe('line 1999');
 });
 
-test('messages, debug lines and very long lines are not kept, and a folder that cannot be written changes nothing', async () => {
+test('messages, debug lines and very long lines are not kept, and a directory that cannot be written changes nothing', async () => {
   const folder = join(await temporaryFolder(), 'file');
   await writeFile(folder, '');
   const clock = new ManualClock();

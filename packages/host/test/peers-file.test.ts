@@ -90,7 +90,7 @@ test('a large cluster leaves a bounded file', async () => {
 });
 
 test.each(['', 'nonsense', '{}', '[]', 'null', '{"schema":"grp.node.peers/2","peers":[]}', `"${'x'.repeat(300_000)}"`])(
-  'a damaged file counts as none, and is said in the log',
+  'a corrupt file counts as none, and is said in the log',
   async (text) => {
     const { load, file, logger } = await setUp();
     await writeFile(file, text);

@@ -58,7 +58,7 @@ test.each(['superseded', 'other-group'] as const)(
     const conflict = { cause, other: 'b', advice: { action: 'set-aside', node: 'a' } } as const;
     const told = (isFinal: boolean): string => conflictReason({ ...conflict, isFinal }, place).reason;
     expect(told(true)).toMatch(
-      /if b and its group are gone for good, .*"grp raft recover --data-dir \/data --group kv"/,
+      /if b and its group are gone permanently, .*"grp raft recover --data-dir \/data --group kv"/,
     );
     expect(told(false)).not.toContain('recover');
     for (const isFinal of [true, false]) expect(told(isFinal)).toContain('may hold writes that the other side lacks');

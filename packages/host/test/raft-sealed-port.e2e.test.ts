@@ -18,7 +18,7 @@ function keyringOf(byte: number): Keyring {
   return new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [new Uint8Array(32).fill(byte)] });
 }
 
-/** A node without a data folder; its address. */
+/** A node without a data directory; its address. */
 async function node(keyring: Keyring | undefined): Promise<string> {
   const network = await openNetwork({ bind: '127.0.0.1:0' });
   ends.push(() => network.close());
@@ -45,7 +45,7 @@ const sealed =
   (streams: Streams): Streams =>
     sealStreams({ streams, keyring: keyringOf(byte) });
 
-test('a node that has a key and no data folder answers questions only to holders of the key', async () => {
+test('a node that has a key and no data directory answers questions only to holders of the key', async () => {
   const address = await node(keyringOf(1));
   expect(await ask(address, sealed(1))).toBe('ann');
   expect(await ask(address, plain)).toBe('RAFT_PEER_SILENT');

@@ -132,7 +132,7 @@ test.each<readonly [string, () => readonly unknown[]]>([
   ['one cannot be used: the offset 7 of its port is that of the HTTP API', () => [at('one', 7)]],
   ['its name needs 2 to 32', () => [made('../up')()]],
   ['the host uses this name itself', () => [made('node')()]],
-  ['The role counter needs a data folder', () => [counter()]],
+  ['The role counter needs a data directory', () => [counter()]],
   [
     'needs replicated: true',
     () => [made('one', ({ replicate }) => ({ service: replicate({ initial: {}, apply: burn }) }))()],

@@ -62,7 +62,7 @@ test('errors never show what a secret file holds', async () => {
   expect(JSON.stringify(refusal) + String(refusal)).not.toContain('hunter2');
 });
 
-test('a file that is not there, a folder, and one that is too long', async () => {
+test('a file that is not there, a directory, and one that is too long', async () => {
   const folder = await temporaryFolder();
   await expect(readKeyFile(join(folder, 'none'))).rejects.toMatchObject({
     code: 'NODE_FILE_UNREADABLE',

@@ -10,7 +10,7 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 const address = '127.0.0.1:7950' as Address;
 const alone = { cluster: [], seeds: [], given: {} } as unknown as ResolvedOptions;
 
-/** What a server does with its folder at the start. */
+/** What a server does with its directory at the start. */
 async function identityIn(folder: string, name: string) {
   const files = await groupFolder(folder, 'kv', folder);
   const identity = (await files.readIdentity()) ?? firstIdentity({ name, address }, alone);

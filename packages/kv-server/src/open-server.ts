@@ -16,7 +16,7 @@ export interface ServerOptions
   readonly config?: (HostOptions['config'] & KvRoleOptions['config']) | undefined;
   /** Further roles, such as `httpApi()` for the command line and `connectKv`, or `swim()` with options (default: none). */
   readonly roles?: readonly Role[] | undefined;
-  /** The folder for this server's copy. Only one process can use it, unless they `share` it. */
+  /** The directory for this server's copy. Only one process can use it, unless they `share` it. */
   readonly dataDir: string;
   /**
    * Processes with the same `dataDir` share one server: one runs it, the others use it, and one of them takes it over when
@@ -132,7 +132,7 @@ async function openWithOthers(
   return openShared({ ...parts, dataDir, address: bind ?? defaultBind, settings, warn, signal, logger, onError });
 }
 
-/** Locks the data folder, and opens the ports. */
+/** Locks the data directory, and opens the ports. */
 async function buildServer(options: HostOptions, timeoutMs: number, clock: Clock): Promise<OwnServer> {
   const { signal } = options;
   const host = await createHost(options);

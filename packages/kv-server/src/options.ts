@@ -9,7 +9,7 @@ export interface KvRoleOptions {
   readonly config?: Partial<KvServiceConfig> | undefined;
   /**
    * Whether a new store takes its first revision from the clock. Its fencing tokens are then greater than those of an
-   * earlier store whose folders are lost (default false).
+   * earlier store whose directories are lost (default false).
    */
   readonly clockRevisions?: boolean | undefined;
 }

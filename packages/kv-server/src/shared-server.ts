@@ -1,5 +1,5 @@
-// Several processes of one host use one server of the store. The lock of the data folder decides which one runs it. That
-// process answers the others on a port of loopback, which it names in a file of the folder, together with a secret.
+// Several processes of one host use one server of the store. The lock of the data directory decides which one runs it. That
+// process answers the others on a port of loopback, which it names in a file of the directory, together with a secret.
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
@@ -33,7 +33,7 @@ import {
 } from '@grp/kv';
 import type { SharedTarget } from './lease-shared.ts';
 
-/** A server in this process that holds the data folder. */
+/** A server in this process that holds the data directory. */
 export interface OwnServer {
   readonly service: KvService;
   /** Resolves when the store answers. */
@@ -46,7 +46,7 @@ interface SharedOptions extends OpenOptions {
   readonly dataDir: string;
   /** The name of the server in errors. */
   readonly address: string;
-  /** @throws GrpError NODE_DATA_DIR_LOCKED if another process has the folder */
+  /** @throws GrpError NODE_DATA_DIR_LOCKED if another process has the directory */
   readonly build: () => Promise<OwnServer>;
   /** The options that all processes should agree on, as text. */
   readonly settings: string;
@@ -69,7 +69,7 @@ const bodyBytesMax = 2_000_000;
 const requestMsMax: Millis = 60_000;
 const lookMs: Millis = 50;
 const failedMs: Millis = 1_000;
-/** A process that has held the folder for so long without the file does not share it. */
+/** A process that has held the directory for so long without the file does not share it. */
 const doorMs: Millis = 10_000;
 /** When a whole host stops, its processes get their signals at about the same time. */
 const togetherMs: Millis = 200;
@@ -127,7 +127,7 @@ class Share {
     get: async (_, path, options) => this.#through((to, server) => to.get(server, path, options)),
   };
 
-  /** Starts the server, or connects to the process that runs it. An error: the folder is locked, but nobody answers yet. */
+  /** Starts the server, or connects to the process that runs it. An error: the directory is locked, but nobody answers yet. */
   async find(): Promise<{ readonly service: KvService } | { readonly ended: Promise<void> } | GrpError> {
     const { build, settings, warn } = this.#options;
     const own = await build().catch((cause: unknown) => {
@@ -205,7 +205,7 @@ class Share {
       );
     });
     const stop = async (leave: boolean): Promise<void> => {
-      await rm(this.#file, { force: true }).catch(() => {}); // while the folder is still locked
+      await rm(this.#file, { force: true }).catch(() => {}); // while the directory is still locked
       server.close();
       await own.stop({ leave }).finally(() => server.closeAllConnections());
     };
@@ -228,7 +228,7 @@ class Share {
     void own.closed.then((cause) => cause && this.failed.resolve(cause));
     this.#stopOwn = async () => {
       if (others.size > 0) await sleep(clock, togetherMs);
-      // If another process goes on with this folder, the host keeps its place and its vote.
+      // If another process goes on with this directory, the host keeps its place and its vote.
       await stop(others.size === 0);
     };
     return { service: own.service };

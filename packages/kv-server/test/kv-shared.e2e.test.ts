@@ -107,7 +107,7 @@ test('of three that start together, the last one left has all data, and a watch 
   expect(events).not.toContain('kv.shared');
 });
 
-test('only the owner of the folder can use the server, and other options are reported', async () => {
+test('only the owner of the directory can use the server, and other options are reported', async () => {
   const { open, events, file } = await opener();
   await open();
   expect((await stat(file)).mode & 0o777).toBe(0o600);
@@ -117,7 +117,7 @@ test('only the owner of the folder can use the server, and other options are rep
   expect(events).toContain('kv.shared');
 });
 
-test('a folder stays locked unless both processes share it', async () => {
+test('a directory stays locked unless both processes share it', async () => {
   const { open } = await opener();
   const alone = await open({ share: undefined });
   await expect(open({ timeoutMs: 200 })).rejects.toMatchObject({ code: 'NODE_DATA_DIR_LOCKED' });

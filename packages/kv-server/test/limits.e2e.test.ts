@@ -145,7 +145,7 @@ test.each([false, true])('closed and onError of openKv tell why its node has end
   expect([await store.closed, errors]).toMatchObject([{ code: 'NODE_FAILED' }, [{ code: 'NODE_FAILED' }]]);
 });
 
-test('a second openKv in one process says that this process has the folder, and works with share', async () => {
+test('a second openKv in one process says that this process has the directory, and works with share', async () => {
   const at = await place();
   await using first = await openKv({ ...at, share: true });
   const hint = expect.stringMatching(/That is this process.*share: true/);

@@ -105,7 +105,7 @@ const texts = {
   KV_SNAPSHOT_INVALID: {
     kind: 'failure',
     message: 'The snapshot of the store is invalid: $problem.',
-    hint: 'Start this server with an empty data folder. It then fetches the data from another one.',
+    hint: 'Start this server with an empty data directory. It then fetches the data from another one.',
   },
   KV_LOCK_LOST: {
     kind: 'conflict',

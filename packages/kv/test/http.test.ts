@@ -237,7 +237,7 @@ test('close lets writes finish that have begun, but waits only 3 seconds for ser
   expect(machine.state.store.revision).toBe(2);
 });
 
-test('what a server refuses for good is thrown, and silence ends as unavailable', async () => {
+test('what a server refuses permanently is thrown, and silence ends as unavailable', async () => {
   const refusing = (code: string, kind: 'denied' | 'no-quorum'): KvTransport => ({
     post: async () => {
       throw new GrpError({ code, kind, message: code });

@@ -251,7 +251,7 @@ test('a snapshot that begins while another one is read has the newest values', (
   expect(second).toEqual(snapshotBytes(machine));
 });
 
-test('a snapshot that is cut or damaged is refused, and the state stays', () => {
+test('a snapshot that is cut or corrupt is refused, and the state stays', () => {
   const machine = new KvMachine();
   apply(machine, put('a', '1'));
   const whole = snapshotBytes(machine);

@@ -47,7 +47,7 @@ measured('form', () => {
 });
 if (!isConverged(world)) throw new Error('all members have joined, but some lists are not complete');
 process.stderr.write(
-  `All lists were complete after ${figures['formVirtualSeconds']} virtual seconds, which took ${figures['formCpuSeconds']} s of processor time.\n`,
+  `All lists were complete after ${figures['formVirtualSeconds']} virtual seconds, which took ${figures['formCpuSeconds']} s of CPU time.\n`,
 );
 measured('settle', () => {
   // Until the last news of the joins has died out.

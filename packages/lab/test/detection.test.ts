@@ -96,7 +96,7 @@ test.each([0, 0.1])('loss %d: 200 members that start at the same time know each 
   expect(run.report().violations).toEqual([]);
 });
 
-test.each([0, 0.1])('loss %d: clocks that jump and drift and slow processors cost nobody the membership', (loss) => {
+test.each([0, 0.1])('loss %d: clocks that jump and drift and slow CPUs cost nobody the membership', (loss) => {
   for (let seed = 1; seed <= 5; seed++) {
     const { violations, counts } = skewRun({ seed, nodeCount: 7, network: { loss }, durationMs: 60_000 });
     expect(violations).toEqual([]);

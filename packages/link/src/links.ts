@@ -48,7 +48,7 @@ export interface LinksOptions {
   readonly transport: Transport | RefusingTransport;
   /**
    * On the port of the transport, and closed with the links. With them, peers that get many messages get them over TCP,
-   * which needs a fraction of the processor time. Peers without streams, or behind a firewall, get datagrams.
+   * which needs a fraction of the CPU time. Peers without streams, or behind a firewall, get datagrams.
    */
   readonly streams?: Streams | undefined;
   /** Default: the system's. */

@@ -68,7 +68,7 @@ const blockBytes = 65_536;
 const freeBlocksMax = 64;
 
 /**
- * Carries the messages of peers with much traffic over byte streams, which need a fraction of the processor time of
+ * Carries the messages of peers with much traffic over byte streams, which need a fraction of the CPU time of
  * datagrams. Messages stay in order: those over the links come first, then a ticket, then those over the stream. While a
  * stream is open, its sender sends nothing over the links. If it breaks, both sides report a reset and use the links.
  */

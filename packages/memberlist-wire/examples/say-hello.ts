@@ -13,7 +13,7 @@ const aead: Aead = {
     try {
       return Buffer.concat([decipher.update(sealed.subarray(0, -16)), decipher.final()]);
     } catch {
-      return undefined; // another key, or damaged
+      return undefined; // another key, or corrupt
     }
   },
 };

@@ -222,7 +222,7 @@ class MessengerNode implements Messenger<unknown> {
       isIgnored: (name) => this.#ignored.size > 0 && this.#ignored.has(foldName(name)),
     };
     this.tracker.on((event) => this.#onTracker(event));
-    // A messenger cannot work once its client has failed for good.
+    // A messenger cannot work once its client has failed permanently.
     this.tracker.closed.then((error) => error && this.#ending.end(() => this.#stop({}), error)).catch(() => {});
   }
 

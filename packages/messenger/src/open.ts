@@ -47,7 +47,7 @@ export interface OpenMessengerOptions extends Given, OpenOptions {
   readonly advertise?: string | undefined;
   /** The secret key of the member, 32 bytes. A member with the same key can use its nick again. Default: a new key. */
   readonly seed?: Uint8Array | undefined;
-  /** A folder that keeps the secret key of each nick, in place of `seed`. */
+  /** A directory that keeps the secret key of each nick, in place of `seed`. */
   readonly dataDir?: string | undefined;
   /** TLS for the connection to the tracker. Without it, the connection is not encrypted. */
   readonly tls?: TlsClientOptions | undefined;

@@ -6,7 +6,7 @@ import { messengerPort, openRoom, screen, viewOf, type Room } from './support/wo
 const names = ['ann', 'bob', 'eve', 'joe'];
 const orders = ['total', 'isis', 'fifo'] as const;
 
-/** A group in which the path between two members is broken for good, in one direction or both. */
+/** A group in which the path between two members is broken permanently, in one direction or both. */
 async function withBrokenPath(seed: number): Promise<Room> {
   const random = seededRandom(seed).fork('path');
   const room = await openRoom({ seed, network: { loss: below(random, 5) / 100 } });

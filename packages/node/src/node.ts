@@ -34,7 +34,7 @@ export interface Node extends Omit<Host, 'status' | 'service'> {
 
 /**
  * Creates a node: opens its sockets and the HTTP API, and builds its roles. Call `start()` to join the cluster.
- * @throws GrpError for an invalid option (kind `usage`), a port or folder in use (`conflict`), or an unreadable file
+ * @throws GrpError for an invalid option (kind `usage`), a port or directory in use (`conflict`), or an unreadable file
  * @example
  * const node = await createNode({ roles: ['swim'], join: ['10.0.0.1:7946'] });
  * await node.start();

@@ -36,7 +36,7 @@ export interface NodeOptions extends Omit<HostOptions, 'roles' | 'config'> {
   readonly extraRoles?: readonly Role[] | undefined;
   /** The options and settings of grp's roles, by role. */
   readonly roleOptions?: RoleOptions | undefined;
-  /** Folder of the built console, which is then served at `/`. */
+  /** Directory of the built console, which is then served at `/`. */
   readonly console?: string | undefined;
   /** `host:port` for the web page of the chat (default: none). */
   readonly web?: string | undefined;
@@ -77,7 +77,7 @@ export interface NodeOptions extends Omit<HostOptions, 'roles' | 'config'> {
   readonly dfsReplicas?: number | undefined;
   /**
    * Whether the store of the role kv takes its first revision from the clock. Its fencing tokens are then greater than
-   * those of an earlier store whose folders are lost. Give it to all servers (default false).
+   * those of an earlier store whose directories are lost. Give it to all servers (default false).
    */
   readonly kvClockRevisions?: boolean | undefined;
   /** Settings of swim that differ from its preset. */

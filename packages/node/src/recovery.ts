@@ -1,4 +1,4 @@
-// The recovery of raft groups, for a data folder with any roles of grp.
+// The recovery of raft groups, for a data directory with any roles of grp.
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import {
   forkGroups as fork,
@@ -57,7 +57,7 @@ export async function goOnFromSurvivor(options: GoOnOptions): Promise<ContinuedG
 }
 
 /**
- * Makes the groups in a stopped node's copied data folder those of a new cluster, with the same data. It forgets the
+ * Makes the groups in a stopped node's copied data directory those of a new cluster, with the same data. It forgets the
  * addresses of the cluster from which it was copied, and can never connect to it.
  * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
  */
@@ -66,7 +66,7 @@ export function forkGroups(options: ForkOptions): Promise<ForkedGroups> {
 }
 
 /**
- * Moves raft groups of a stopped node into a new folder below `set-aside`, so that the node joins as a new server.
+ * Moves raft groups of a stopped node into a new directory below `set-aside`, so that the node joins as a new server.
  * @param options.group default: all groups
  * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
  */

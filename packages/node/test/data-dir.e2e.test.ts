@@ -13,7 +13,7 @@ import { createNode } from '../src/node.ts';
 const locked = { code: 'NODE_DATA_DIR_LOCKED', kind: 'conflict' };
 const isRootOnLinux = process.platform === 'linux' && process.getuid?.() === 0;
 
-test('a folder is refused while another process holds it, and free as soon as that is killed', async () => {
+test('a directory is refused while another process holds it, and free as soon as that is killed', async () => {
   const folder = await temporaryFolder();
   const holder = await holdElsewhere(folder, []);
   await expect(openDataDir(folder)).rejects.toMatchObject({ ...locked, context: { pid: holder.pid } });
@@ -23,7 +23,7 @@ test('a folder is refused while another process holds it, and free as soon as th
 });
 
 test.skipIf(!isRootOnLinux)(
-  'containers that share a folder exclude each other, and a killed one leaves it free for any host name',
+  'containers that share a directory exclude each other, and a killed one leaves it free for any host name',
   async () => {
     const folder = await temporaryFolder();
     const holder = await holdElsewhere(folder, container('first'));
@@ -43,7 +43,7 @@ test('a node that is stopped while it opens its log leaves nothing behind', asyn
   while (!existsSync(join(dataDir, 'raft/kv/log'))) await setImmediate();
   await node.stop();
   await expect(started).rejects.toMatchObject({ code: 'NODE_STOPPED' });
-  // A server that still runs would soon lead its group, and write to a folder that another process may use.
+  // A server that still runs would soon lead its group, and write to a directory that another process may use.
   await setTimeout(1_000);
   expect(logger.events().at(-1)).toBe('node.stopped');
 });
@@ -54,7 +54,7 @@ function container(host: string): readonly string[] {
   return [...namespaces, 'sh', '-c', `hostname ${host}; exec "$@"`, 'sh'];
 }
 
-/** Resolves when a process of its own holds the folder. */
+/** Resolves when a process of its own holds the directory. */
 async function holdElsewhere(folder: string, wrapper: readonly string[]): Promise<ChildProcess> {
   const program = `
     import { openDataDir } from ${JSON.stringify(fileURLToPath(new URL('../../host/src/data-dir.ts', import.meta.url)))};

@@ -58,7 +58,7 @@ test('after a restore and after a recovery, tokens are greater than the lost one
   expect(await kv.list({ prefix: '' })).toMatchObject([{ value: 'blue', revision: 2 }, { value: 'large' }]);
 });
 
-test('with kvClockRevisions, tokens also grow when all servers begin with empty folders', async () => {
+test('with kvClockRevisions, tokens also grow when all servers begin with empty directories', async () => {
   const ports = await freePorts(2, 10);
   const options = { join: ports.map((port) => `127.0.0.1:${port}`), expect: 2, kvClockRevisions: true };
   const tokens: number[] = [];

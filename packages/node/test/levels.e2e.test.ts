@@ -1,4 +1,4 @@
-// Real servers and folders at the first use of a private room. `npm run soak -- upgrades` does this with the real releases.
+// Real servers and directories at the first use of a private room. `npm run soak -- upgrades` does this with the real releases.
 import { cpSync, globSync } from 'node:fs';
 import { join } from 'node:path';
 import { ChatClient } from '@grp/chat';

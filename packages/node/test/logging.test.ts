@@ -85,5 +85,5 @@ test('a log file is for its owner alone, and goes on by its name after it was re
       .split('\n')
       .map((line) => (JSON.parse(line) as { event: string }).event);
   expect([await events(`${file}.1`), await events(file)]).toEqual([['a', 'b'], ['c']]);
-  expect(() => createLogger({ file: join(folder, 'none', 'node.log') })).toThrow('there is no such file or folder');
+  expect(() => createLogger({ file: join(folder, 'none', 'node.log') })).toThrow('there is no such file or directory');
 });

@@ -124,7 +124,7 @@ test('the later of two nodes with one name stops, and says why', async () => {
   expect(first.status()).toMatchObject({ state: 'running', ready: true });
 });
 
-test('stop over HTTP answers first; then ports and folder are free for the next life, which finds its peers again', async () => {
+test('stop over HTTP answers first; then ports and directory are free for the next life, which finds its peers again', async () => {
   const dataDir = await temporaryFolder();
   const options = { name: 'bob', bind: await freeAddress(), http: await freeAddress(), dataDir };
   const [ann, bob] = [await openNode({ name: 'ann' }), await openNode(options)];

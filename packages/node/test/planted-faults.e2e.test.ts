@@ -149,14 +149,14 @@ describe('three servers with files and jobs', () => {
     clock.lateMs = 0;
   });
 
-  test('a file server with damaged blocks', async () => {
+  test('a file server with corrupt blocks', async () => {
     const body = randomBytes(300_000);
     const stored = await fetch(`${nodes[0].http}/v1/dfs/files/big`, { method: 'PUT', body });
     expect(stored.status).toBeLessThan(300);
     expect(await flip(join(dir, 'c', 'dfs'), body.subarray(1_000, 1_032))).toBe(true);
     await expect
       .poll(() => firstLine(nodes[0]))
-      .toMatch(new RegExp(`^c has damaged files ${time}: 1 copy was damaged .*:\n {2}sudo dmesg`));
+      .toMatch(new RegExp(`^c has corrupt files ${time}: 1 copy was corrupt .*:\n {2}sudo dmesg`));
   });
 
   test('a log without a leader, and a lost majority', async () => {
@@ -181,7 +181,7 @@ describe('three servers with files and jobs', () => {
   });
 });
 
-/** Changes a byte of a text in a file of a folder. */
+/** Changes a byte of a text in a file of a directory. */
 async function flip(folder: string, text: Buffer): Promise<boolean> {
   for (const entry of await readdir(folder, { recursive: true, withFileTypes: true })) {
     if (!entry.isFile()) continue;
@@ -215,9 +215,9 @@ test('a node with another key', async () => {
   await expect.poll(() => firstLine(a)).toMatch(line);
 });
 
-test.runIf(isLong)('a server whose folder has another group', async () => {
+test.runIf(isLong)('a server whose directory has another group', async () => {
   const dir = await temporaryFolder();
-  onTestFinished(async () => void (await stopAll())); // before their folder is removed
+  onTestFinished(async () => void (await stopAll())); // before their directory is removed
   const roles = ['swim', 'raft'] as const;
   const a = await start({ roles, name: 'a', dataDir: join(dir, 'a') });
   const alone = await start({ roles, name: 'd', dataDir: join(dir, 'd') });

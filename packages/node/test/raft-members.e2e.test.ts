@@ -62,7 +62,7 @@ test('nodes that were started without `expect` say what is missing, and found th
   expect(await raftStatusOf(first)).toMatchObject({ voters: names });
 });
 
-test('a node that comes later, or back with an empty folder, is taken in by itself', async () => {
+test('a node that comes later, or back with an empty directory, is taken in by itself', async () => {
   const folder = await temporaryFolder();
   const nodes = await foundedByThree(folder);
   const victim = nodes.find((node) => node.name === 'b') as Node;

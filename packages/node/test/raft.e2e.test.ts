@@ -63,7 +63,7 @@ test('the role raft alone: a map that survives a restart, compare-and-set, statu
   expect((await map(again, { type: 'get', key: 'colour' })).body).toMatchObject({ value: 'green' });
 });
 
-test('a role that keeps a log needs a data folder, and a cluster file must name the server', async () => {
+test('a role that keeps a log needs a data directory, and a cluster file must name the server', async () => {
   await expect(createNode({ roles: ['raft'], bind: '127.0.0.1:0' })).rejects.toMatchObject({
     code: 'NODE_DATA_DIR_NEEDED',
   });

@@ -52,7 +52,7 @@ async function runMember({ order, addresses, rank, bytes, outstanding }: Plan): 
 
 type Answers = Readonly<Record<'ready' | 'installed', object>> & { readonly figures: MemberFigures };
 
-/** Multicasts that every member has delivered, in a second and in a second of processor time of all. */
+/** Multicasts that every member has delivered, in a second and in a second of CPU time of all. */
 async function measureGroup(plans: readonly Plan[], seconds: number): Promise<{ perSecond: number; perCpu: number }> {
   const members = plans.map((plan) => new BenchProcess<Answers>(new URL(import.meta.url), plan));
   await Promise.all(members.map((member) => member.answer('ready')));

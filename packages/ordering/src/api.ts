@@ -140,7 +140,7 @@ export interface OrderingStatistics {
   readonly flushes: { readonly count: number; readonly lastMs: number };
   /** Whom this member waits for: to deliver own messages, or to end a flush. */
   readonly waitingFor: readonly NodeId[];
-  /** Rejected messages, by reason. They were damaged, outdated or forged. */
+  /** Rejected messages, by reason. They were corrupt, outdated or forged. */
   readonly refused: Readonly<Record<string, number>>;
 }
 

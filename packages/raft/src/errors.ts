@@ -155,18 +155,18 @@ export const raftError = defineErrors({
   },
   RAFT_FOLDER_TAKEN: {
     kind: 'conflict',
-    message: 'The folder $folder belongs to the server $owner of the group $ownerGroup, not to $id.',
-    hint: 'Give each server a folder of its own.',
+    message: 'The directory $folder belongs to the server $owner of the group $ownerGroup, not to $id.',
+    hint: 'Give each server a directory of its own.',
   },
   RAFT_OTHER_GROUP: {
     kind: 'conflict',
-    message: 'The folder $folder has another group $group than the server $other.',
-    hint: 'To join that group, stop this server, move its folder away, and start it as a new server. Nothing was deleted.',
+    message: 'The directory $folder has another group $group than the server $other.',
+    hint: 'To join that group, stop this server, move its directory away, and start it as a new server. Nothing was deleted.',
   },
   RAFT_FOLDER_COPIED: {
     kind: 'conflict',
-    message: 'The server $id of the group $group runs twice, so the one with the folder $folder has stopped.',
-    hint: 'To add a server, start it with an empty folder and a new id. To move one, stop it first. Nothing was deleted.',
+    message: 'The server $id of the group $group runs twice, so the one with the directory $folder has stopped.',
+    hint: 'To add a server, start it with an empty directory and a new id. To move one, stop it first. Nothing was deleted.',
   },
   RAFT_STOPPED: {
     kind: 'failure',

@@ -33,7 +33,7 @@ const conflictsOf = ({ nodes, platform }: Operator) =>
     return conflict && `${conflict.cause}: ${conflict.advice.action} ${conflict.advice.node}`;
   });
 
-describe('a copy of a folder', () => {
+describe('a copy of a directory', () => {
   test('stops beside its original, and joins as a new server; if it goes on, the checks notice', async () => {
     expect((await playOperator(1, { names: ['clone'], count: 1 })).violations).toEqual([]);
     const { violations } = await playOperator(1, { mistakes: { ignoresOriginal: true }, names: ['clone'], count: 1 });
@@ -329,7 +329,7 @@ describe.runIf(isLong)('a group that was replaced', () => {
     },
   );
 
-  test('goes on by a recovery of its own, if the recovered server is gone for good', async () => {
+  test('goes on by a recovery of its own, if the recovered server is gone permanently', async () => {
     const operator = await recovered('n2', 'n3');
     const { platform } = operator;
     operator.nodes = ['n2', 'n3'];

@@ -1,4 +1,4 @@
-// Whole servers on the simulator's disks, whose files are damaged while they are stopped and while they run.
+// Whole servers on the simulator's disks, whose files are corrupt while they are stopped and while they run.
 import { isDeepStrictEqual } from 'node:util';
 import type { Disk, GrpError } from '@grp/core';
 import { createWorld, type Host, type World } from '@grp/sim';
@@ -157,7 +157,7 @@ describe('a server that runs alone', () => {
       }
       const named = files.has(file) ? file : file.replace(/[\d-]+\.snapshot/, '*.snapshot');
       if (!refusal.message.includes(named)) wrong.push(`${what}: ${refusal.message}`);
-      if (!isDeepStrictEqual(cluster.files('a'), files)) wrong.push(`${what}: the folder has changed`);
+      if (!isDeepStrictEqual(cluster.files('a'), files)) wrong.push(`${what}: the directory has changed`);
     }
     expect(wrong).toEqual([]);
     expect([...outcomes].toSorted()).toEqual(['RAFT_DATA_LOST', 'whole']);
@@ -207,14 +207,14 @@ describe('a server that runs alone', () => {
     expect(raft.status()).toMatchObject({ role: 'follower', isRecovering: true });
   });
 
-  test.each(['a damaged entry', 'a removed newest file'])(
+  test.each(['a corrupt entry', 'a removed newest file'])(
     'goes on after %s only when a person agrees',
     async (kind) => {
       const cluster = await new Cluster(['a']).fill();
       const { lastIndex } = (await cluster.leader()).status();
       cluster.cut('a');
       const newest = [...cluster.files('a')].find(([, bytes]) => Buffer.from(bytes).includes('key-159'))?.[0] as string;
-      const file = kind === 'a damaged entry' ? cluster.rot('a', 'key-120', '.seg') : newest;
+      const file = kind === 'a corrupt entry' ? cluster.rot('a', 'key-120', '.seg') : newest;
       if (file === newest) await cluster.settle(cluster.world.host('a').disk.remove(file));
       const recover = async (disk: Disk, prepare: (found: Survival) => Promise<[]>): Promise<Survival> => {
         await using log = await openLog({ disk, clock: cluster.world.host('a').clock, config: small });

@@ -106,7 +106,7 @@ function serverWith(peers: Record<string, Release | undefined>, { marked = 1, ro
 }
 
 describe('a leader', () => {
-  test('marks its folder before it proposes the level, once for all requests', async () => {
+  test('marks its directory before it proposes the level, once for all requests', async () => {
     const { level, after } = serverWith({ b: 'today', c: '508310f0' });
     expect(await Promise.all([level.raise(2), level.raise(2)])).toEqual([undefined, undefined]);
     expect(await after()).toEqual(['mark 2', 'propose 2']);
@@ -122,7 +122,7 @@ describe('a leader', () => {
     expect([await after(5_000), level.current]).toEqual([[], 1]);
   });
 
-  test('proposes nothing while its folder cannot be marked', async () => {
+  test('proposes nothing while its directory cannot be marked', async () => {
     const { level, world, after } = serverWith({ b: 'today', c: 'today' });
     world.isDiskFull = true;
     expect((await level.raise(2))?.problem).toMatch(/a cannot write/);
@@ -157,7 +157,7 @@ describe('a server', () => {
     expect(await after()).toEqual(['mark 2', 'tell b 2', ...Array<string>(heldMax).fill('send b')]);
   });
 
-  test('does not answer a peer of a higher level before its folder is marked', () => {
+  test('does not answer a peer of a higher level before its directory is marked', () => {
     const { level, world } = serverWith({});
     world.isDiskFull = true;
     expect(level.follow(2)).toBe(false);
@@ -203,7 +203,7 @@ describe('a server', () => {
     expect(await after(5_000)).toEqual(['mark 1']);
   });
 
-  test('marks its folder again if a snapshot of level 1 arrives', async () => {
+  test('marks its directory again if a snapshot of level 1 arrives', async () => {
     const { machine, world, after } = serverWith({});
     for (const stateLevel of [2, 1]) {
       world.stateLevel = stateLevel;

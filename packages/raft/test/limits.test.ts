@@ -55,7 +55,7 @@ test('requests that are too many for one turn are refused as too many, and the r
   expect(taken.at(-1)).toEqual({ type: 'space', isLow: false });
 });
 
-test('damaged entries are removed before others are added, also if the disk is full at first', () => {
+test('corrupt entries are removed before others are added, also if the disk is full at first', () => {
   const calls: string[] = [];
   let isFull = true;
   let tell: (event: { type: 'room' }) => void = () => {};

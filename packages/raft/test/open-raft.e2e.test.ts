@@ -242,7 +242,7 @@ test('a group that serves no clients says so, and so does a state machine withou
   }
 });
 
-test('a server whose folder has another group is refused, and keeps its data', async () => {
+test('a server whose directory has another group is refused, and keeps its data', async () => {
   const addresses = await freeAddresses(['a', 'b', 'c']);
   const alone = await open('a', { a: addresses['a'] as string });
   await alone.propose({ name: 'visits', add: 5 });
@@ -270,7 +270,7 @@ test('with the option memory, a state that the heap cannot hold takes only comma
   expect(await server.propose({ name: 'tea', add: -1 })).toBe(1);
 });
 
-test('a copy of a folder stops beside its original, and counts as moved without it', async () => {
+test('a copy of a directory stops beside its original, and counts as moved without it', async () => {
   const { copy: address = '', ...addresses } = await freeAddresses(['copy', 'a', 'b', 'c']);
   const [a, , c] = await Promise.all([open('a', addresses), open('b', addresses), open('c', addresses)]);
   await a.propose({ name: 'visits', add: 1 });

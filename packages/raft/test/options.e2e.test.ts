@@ -92,7 +92,7 @@ test('signal cancels the opening, and timeoutMs a call', async () => {
   const opening = open('a', { signal: controller.signal });
   controller.abort(new Error('enough'));
   await expect(opening).rejects.toThrow('enough');
-  const server = await open('a', { timeoutMs: 50 }); // the port and the folder are free
+  const server = await open('a', { timeoutMs: 50 }); // the port and the directory are free
   await expect(server.propose(1)).rejects.toMatchObject({ code: 'RAFT_NO_LEADER' });
   expect(() => connectRaft({ servers: ['127.0.0.1:1'], signal: controller.signal })).toThrow('enough');
 });
@@ -114,7 +114,7 @@ test.each([
   expect(existsSync(join(folder, 'a'))).toBe(false);
 });
 
-test('with folder, a dataDir for another purpose is ignored', async () => {
+test('with directory, a dataDir for another purpose is ignored', async () => {
   const { folder, open } = await group('a');
   await open('a', { folder: join(folder, 'older') } as never);
   expect(['older', 'a'].map((name) => existsSync(join(folder, name)))).toEqual([true, false]);

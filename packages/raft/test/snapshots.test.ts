@@ -173,7 +173,7 @@ test('a snapshot is not installed if its entries have been committed while it ar
   expect(script.take('n1', 'install-snapshot')).toEqual([]);
 });
 
-test('while a server installs a snapshot, it does not stand for election, and a damaged one changes nothing', () => {
+test('while a server installs a snapshot, it does not stand for election, and a corrupt one changes nothing', () => {
   const script = new Script({ voters: three, config: bare });
   receiveBytes(script, 0, 4);
   script.elect('n1');

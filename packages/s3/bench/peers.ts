@@ -43,7 +43,7 @@ const key = { id: `GK${randomBytes(12).toString('hex')}`, secret: randomBytes(32
 const threeFrom = (first: number): readonly number[] => [first, first + 1, first + 2];
 const upWithinMs = 60_000;
 
-/** Runs one program in a folder, which also gets its log. */
+/** Runs one program in a directory, which also gets its log. */
 function programIn(folder: string, command: string, signal: AbortSignal, variables: Record<string, string> = {}) {
   const options = { cwd: folder, env: { ...process.env, HOME: folder, ...variables }, signal };
   const pids: number[] = [];
@@ -90,7 +90,7 @@ async function startMinio(folder: string, signal: AbortSignal): Promise<Server> 
     MINIO_ROOT_PASSWORD: key.secret,
     MINIO_UPDATE: 'off',
     MINIO_BROWSER: 'off',
-    // Otherwise, it refuses folders on the disk of the system.
+    // Otherwise, it refuses directories on the disk of the system.
     MINIO_CI_CD: '1',
   });
   const drives = ports.map((port) => `http://${host}:${port}${join(folder, String(port))}`);

@@ -37,11 +37,11 @@ interface Row {
   readonly what: string;
   readonly perSecond: number;
   readonly megabytesPerSecond: number;
-  /** Processor time of all servers for one request. On a busy machine, this says more than the rate. */
+  /** CPU time of all servers for one request. On a busy machine, this says more than the rate. */
   readonly cpuMs: number;
 }
 
-/** The processor time of these processes until now, from their 14th and 15th field in hundredths of a second. */
+/** The CPU time of these processes until now, from their 14th and 15th field in hundredths of a second. */
 function cpuMsOf(pids: readonly number[]): number {
   const ticks = pids.flatMap((pid) => {
     const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];

@@ -220,8 +220,8 @@ export class Access {
   }
 
   /**
-   * Creates a bucket. Undefined: there is one, or the store has other files in the folder with this name.
-   * @param adopts files that are already in the folder become objects of the bucket
+   * Creates a bucket. Undefined: there is one, or the store has other files in the directory with this name.
+   * @param adopts files that are already in the directory become objects of the bucket
    * @throws GrpError S3_BUCKET_NAME
    */
   async createBucket(bucket: Omit<Bucket, 'createdAt'>, adopts: boolean): Promise<Bucket | undefined> {

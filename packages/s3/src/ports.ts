@@ -108,7 +108,7 @@ export interface ObjectStore {
   /** Undefined: there was nothing to remove. */
   remove(name: string, removal: StoreRemoval): Promise<{ readonly version: number } | undefined>;
   /**
-   * The length of all versions in a folder: a bucket such as `photos/`, or the prefix of some parts. Without this function, each
+   * The length of all versions in a directory: a bucket such as `photos/`, or the prefix of some parts. Without this function, each
    * put into a bucket with a quota lists the bucket.
    */
   bytesIn?(folder: string): Promise<number>;
@@ -148,7 +148,7 @@ export async function filesWith(store: ObjectStore, prefix: string): Promise<rea
   }
 }
 
-/** The length of all versions in a folder. */
+/** The length of all versions in a directory. */
 export async function bytesIn(store: ObjectStore, folder: string): Promise<number> {
   if (store.bytesIn !== undefined) return store.bytesIn(folder);
   let bytes = 0;

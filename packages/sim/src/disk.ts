@@ -453,7 +453,7 @@ function apply(entries: Map<string, FileImage>, change: EntryChange): void {
   else if (change.type === 'unlink') entries.delete(change.name);
   else {
     const file = entries.get(change.from);
-    // The creation may be unsaved in another folder: then there is nothing to rename yet.
+    // The creation may be unsaved in another directory: then there is nothing to rename yet.
     if (file !== undefined) entries.set(change.to, file);
     entries.delete(change.from);
   }
@@ -505,7 +505,7 @@ export interface DiskFaults {
   readonly syncError?: number;
   /** Syncs that succeed although the data is only in the disk's cache. */
   readonly lostSync?: number;
-  /** Reads that find one bit flipped, for good. */
+  /** Reads that find one bit flipped, permanently. */
   readonly rot?: number;
   /** More time for each operation. */
   readonly slowMs?: Millis;

@@ -31,5 +31,5 @@ export const diskError = defineErrors({
   DISK_NOT_FOUND: { kind: 'not-found', message: 'There is no file $file.' },
   DISK_IO: { kind: 'failure', message: '$operation of $file failed: input/output error.' },
   DISK_FULL: { kind: 'failure', message: 'The disk is full: $operation of $file.', hint: 'Free some space.' },
-  DISK_LOCKED: { kind: 'conflict', message: 'The folder is in use by another process.' },
+  DISK_LOCKED: { kind: 'conflict', message: 'The directory is in use by another process.' },
 });

@@ -247,7 +247,7 @@ function stirText(state: number, text: string): number {
 /** 32 bits of the bytes; for telling two runs apart, not against an adversary. */
 export function digest32(bytes: Uint8Array): number {
   const length = bytes.length;
-  // two lanes, which a processor stirs side by side
+  // two lanes, which a CPU stirs side by side
   let even = length ^ 0x9e3779b9;
   let odd = 0x243f6a88;
   let index = 0;

@@ -98,7 +98,7 @@ export interface World<App> {
   setCpuMs(name: string, ms: Millis): void;
   disk(name: string): DiskControl;
   /**
-   * Ends all faults: repairs the network, the disks, the clocks and the processors, and resumes or restarts all nodes.
+   * Ends all faults: repairs the network, the disks, the clocks and the CPUs, and resumes or restarts all nodes.
    */
   calm(): void;
   /** Calls the listener when `calm` is called, before it ends any fault. */

@@ -317,7 +317,7 @@ describe('the disk suite refuses', () => {
   test('nothing of the simulated one', async () => expect(await run(() => ({}))).toBe(''));
   test('one that forgets to sync', async () =>
     expect(await run(() => ({ sync: async () => {} }))).toContain('keeps what was synced when the power is cut'));
-  test('one that forgets to sync the folder', async () =>
+  test('one that forgets to sync the directory', async () =>
     expect(await run(() => ({ syncDirectory: async () => {} }))).toContain('when the power is cut'));
   test('one that throws another error', async () =>
     expect(

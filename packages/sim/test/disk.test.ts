@@ -41,7 +41,7 @@ describe('a power cut', () => {
     expect([...seen].some((picture) => !isPrefix(picture))).toBe(true);
   });
 
-  test('takes a file whose folder was not synced, with a chance', async () => {
+  test('takes a file whose directory was not synced, with a chance', async () => {
     const left = new Set<string>();
     for (let seed = 0; seed < 20; seed++) {
       const world = one({ seed });
@@ -99,7 +99,7 @@ describe('a power cut', () => {
 });
 
 describe('a bad disk', () => {
-  test('a failed flush loses the bytes for good, although a second one says yes', async () => {
+  test('a failed flush loses the bytes permanently, although a second one says yes', async () => {
     const world = one();
     const disk = world.node('a');
     await done(world, disk.write('f', 0, filled(512, 1)));
@@ -145,7 +145,7 @@ describe('a bad disk', () => {
     expect(world.disk('a').peek('f')).toEqual(filled(10, 1));
   });
 
-  test('rots one bit at a time, for good', async () => {
+  test('rots one bit at a time, permanently', async () => {
     const world = one();
     const disk = world.node('a');
     await done(world, disk.write('f', 0, filled(100, 0)));

@@ -115,7 +115,7 @@ describe('pause and resume', () => {
   });
 });
 
-describe('slow processor', () => {
+describe('slow CPU', () => {
   test('each callback takes its time, and what comes meanwhile waits', () => {
     const world = two();
     world.setCpuMs('a', 10);

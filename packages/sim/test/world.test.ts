@@ -99,7 +99,7 @@ describe('datagrams', () => {
     expect(order.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 100 }, (_, index) => index));
   });
 
-  test('are lost, doubled, held back and damaged as often as asked', () => {
+  test('are lost, doubled, held back and corrupt as often as asked', () => {
     const lossy = two({ network: { loss: 0.3 } });
     const heard = burst(lossy, 2_000).length;
     expect(heard).toBeGreaterThan(1_300);

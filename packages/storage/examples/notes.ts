@@ -1,4 +1,4 @@
-// A log in a folder. Acknowledged entries are still there after a restart.
+// A log in a directory. Acknowledged entries are still there after a restart.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -7,7 +7,7 @@ import { storageError } from './errors.ts';
 /** The options of `openBlobs`. */
 export interface OpenBlobsOptions {
   readonly disk: Disk;
-  /** The folder below the disk's root (default `blobs`). */
+  /** The directory below the disk's root (default `blobs`). */
   readonly folder?: string;
   /** Locks the disk (default true). Use false if the caller has the lock, as an open log does. */
   readonly exclusive?: boolean;

@@ -8,7 +8,7 @@ export const limitCheck: Check = is.number({ min: 0, max: Infinity });
 export const objectCheck: Check = is.such('an object', (value) => typeof value === 'object' && value !== null);
 export const diskCheck: Check = required(is.objectWith('read', 'list'));
 export const folderCheck: Check = is.such(
-  "the name of a folder below the disk's root",
+  "the name of a directory below the disk's root",
   (value) => typeof value === 'string' && !/^$|^\/|\0|(?:^|\/)\.\.(?:\/|$)/.test(value),
 );
 const listCheck = is.such('an array', Array.isArray);

@@ -195,7 +195,7 @@ export function encodeLevelMark(level: number): Uint8Array {
   return bytes;
 }
 
-/** A damaged mark counts as one of the newest level. @throws GrpError STORAGE_NEWER */
+/** A corrupt mark counts as one of the newest level. @throws GrpError STORAGE_NEWER */
 export function decodeLevelMark(file: string, bytes: Uint8Array): number {
   if (bytes.length < headerBytes || viewOf(bytes).getUint32(44, true) !== crc32(bytes, 0, 44)) return newestLevel;
   const version = viewOf(bytes).getUint32(4, true);

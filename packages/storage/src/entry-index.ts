@@ -2,7 +2,7 @@ import { invariant } from '@grp/core';
 
 /** The location of an entry's frame. */
 export interface Position {
-  /** The segment's id; 0 if the entry is damaged. */
+  /** The segment's id; 0 if the entry is corrupt. */
   readonly segment: number;
   readonly offset: number;
   /** The size of the whole frame. */
@@ -11,7 +11,7 @@ export interface Position {
 
 const growBy = 1_024;
 
-/** The location and term of each entry of the log. Each needs 20 bytes in typed arrays. Damaged entries have no location. */
+/** The location and term of each entry of the log. Each needs 20 bytes in typed arrays. Corrupt entries have no location. */
 export class EntryIndex {
   first = 1;
   /** The index of the first entry in the arrays. */
@@ -49,7 +49,7 @@ export class EntryIndex {
     };
   }
 
-  /** 0 if it is unknown, which happens only for damaged entries. */
+  /** 0 if it is unknown, which happens only for corrupt entries. */
   term(index: number): number {
     invariant(this.has(index), 'the entry is in the log');
     return this.#terms[this.#start + index - this.first] as number;
@@ -65,7 +65,7 @@ export class EntryIndex {
     this.push(term, 0, 0, 0);
   }
 
-  /** Sets a new location for an existing entry, damaged or not. */
+  /** Sets a new location for an existing entry, corrupt or not. */
   replace(index: number, term: number, position: Position): void {
     this.#countLive(this.position(index).segment, -1);
     this.#set(index, term, position);
@@ -103,7 +103,7 @@ export class EntryIndex {
     this.holeCount = 0;
   }
 
-  /** Runs of damaged entries, ascending. */
+  /** Runs of corrupt entries, ascending. */
   holes(): readonly { readonly from: number; readonly to: number }[] {
     const found: { from: number; to: number }[] = [];
     if (this.holeCount === 0) return found;

@@ -16,18 +16,18 @@ export const storageError = defineErrors({
   STORAGE_FAILED: {
     kind: 'failure',
     message: 'The disk of $folder failed, and the log has stopped: $problem.',
-    hint: 'Repair the disk, then restart the node. The log returns all acknowledged data, or reports what is damaged.',
+    hint: 'Repair the disk, then restart the node. The log returns all acknowledged data, or reports what is corrupt.',
   },
   STORAGE_CLOSED: { kind: 'usage', message: 'The log of $folder is closed.' },
   STORAGE_DAMAGED: {
     kind: 'failure',
-    message: '$what in $file is damaged.',
-    hint: 'Fetch it from another server. The damaged file was not changed.',
+    message: '$what in $file is corrupt.',
+    hint: 'Fetch it from another server. The corrupt file was not changed.',
   },
   STORAGE_NEWER: {
     kind: 'usage',
     message: 'A newer release of grp wrote $file (format version $version; this release reads versions up to $known).',
-    hint: 'Use the newer release, or an empty folder.',
+    hint: 'Use the newer release, or an empty directory.',
   },
   STORAGE_NO_BACKUP: {
     kind: 'usage',
@@ -41,7 +41,7 @@ export const storageError = defineErrors({
   },
   STORAGE_BACKUP_DAMAGED: {
     kind: 'failure',
-    message: 'The backup $file is damaged at byte $at: $problem.',
+    message: 'The backup $file is corrupt at byte $at: $problem.',
     hint: 'Copy it again, or use another backup.',
   },
   STORAGE_NOT_FOUND: { kind: 'not-found', message: 'There is no $what.' },
@@ -58,7 +58,7 @@ export function lacksDescriptor(cause: unknown): boolean {
   return problem === 'EMFILE' || problem === 'ENFILE';
 }
 
-/** Whether the error of a read means that the stored bytes are damaged or gone. */
+/** Whether the error of a read means that the stored bytes are corrupt or gone. */
 export function isUnreadable(cause: unknown): cause is GrpError {
   const codes = ['STORAGE_DAMAGED', 'DISK_NOT_FOUND', 'DISK_IO'];
   return cause instanceof GrpError && codes.includes(cause.code) && !lacksDescriptor(cause);

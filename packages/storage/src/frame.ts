@@ -14,7 +14,7 @@ export const frameTypes = {
   mark: 6,
   /** Entries up to an index are no longer needed. */
   compact: 7,
-  /** An entry that replaces a damaged one. */
+  /** An entry that replaces a corrupt one. */
   repair: 8,
   /** The segment ends here; another one follows. */
   seal: 9,
@@ -29,7 +29,7 @@ const magic = 0x4c67;
 export interface FrameHeader {
   readonly type: number;
   /**
-   * The number of truncations, resets and repairs so far, modulo 256. It shows whether one of them was in a damaged
+   * The number of truncations, resets and repairs so far, modulo 256. It shows whether one of them was in a corrupt
    * part.
    */
   readonly epoch: number;
@@ -111,7 +111,7 @@ export function readHeader(view: DataView, bytes: Uint8Array, at: number, seed: 
   };
 }
 
-/** Reads a whole frame at `at`; undefined if it is incomplete or damaged. The payload is a view. */
+/** Reads a whole frame at `at`; undefined if it is incomplete or corrupt. The payload is a view. */
 export function readFrame(view: DataView, bytes: Uint8Array, at: number, seed: number): FrameContent | undefined {
   const header = readHeader(view, bytes, at, seed);
   const body = at + frameHeaderBytes;

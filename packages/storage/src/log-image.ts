@@ -22,7 +22,7 @@ export class LogImage {
     return { index: last, term: this.term(last) ?? 0 };
   }
 
-  /** 0: unknown, because the entry is damaged. Undefined: neither in the log nor directly before it. */
+  /** 0: unknown, because the entry is corrupt. Undefined: neither in the log nor directly before it. */
   term(index: number): number | undefined {
     if (this.index.has(index)) return this.index.term(index);
     if (index === this.compacted.index) return this.compacted.term;
@@ -81,14 +81,14 @@ export class LogImage {
   /** The log continues after a snapshot, which replaces all entries before it. */
   startAfter(point: LogPoint): void {
     const isWithin = point.index < this.index.last && point.index >= this.index.first - 1;
-    // If this entry has another term, the log differs from the snapshot. If it is damaged, it may be equal; then the
+    // If this entry has another term, the log differs from the snapshot. If it is corrupt, it may be equal; then the
     // comparison with the leader's log decides about later entries.
     const term = isWithin ? (this.term(point.index) ?? 0) : undefined;
     if (term === point.term || term === 0) this.#compact(point);
     else this.#resetTo(point);
   }
 
-  /** Adds the entries that are missing between the compacted index and the first entry, as damaged ones. */
+  /** Adds the entries that are missing between the compacted index and the first entry, as corrupt ones. */
   completeFront(): void {
     const { index, compacted } = this;
     if (index.first <= compacted.index + 1) return;
@@ -112,7 +112,7 @@ export class LogImage {
     this.unsettled = record.unsettled;
   }
 
-  // A valid frame says that the log ends here. Missing entries before it are damaged, and later ones were truncated.
+  // A valid frame says that the log ends here. Missing entries before it are corrupt, and later ones were truncated.
   #endAt({ index, term }: LogPoint): void {
     // This is the first existing frame, or a truncation went back to before it. Older segments are not needed any more.
     if (!this.#isBegun || index < this.index.first - 1) {

@@ -32,8 +32,8 @@ export class LogReader {
 
   /**
    * Returns the entries from `from` to `to`: at least one, and at most `bytesMax` bytes of frames after the first.
-   * Stops before a damaged one.
-   * @throws GrpError STORAGE_DAMAGED if the first one is damaged
+   * Stops before a corrupt one.
+   * @throws GrpError STORAGE_DAMAGED if the first one is corrupt
    */
   async read(from: number, to: number, bytesMax: number): Promise<readonly Entry[]> {
     const run = this.#plan(from, to, bytesMax);

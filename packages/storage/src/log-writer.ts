@@ -146,7 +146,7 @@ export class LogWriter {
     const { type, index } = content;
     if (type === frameTypes.truncate) this.#cutBack(index - 1);
     if (type === frameTypes.reset) this.#cutBack(0);
-    // Changes of earlier entries are counted, so that the recovery knows whether a damaged part contained one.
+    // Changes of earlier entries are counted, so that the recovery knows whether a corrupt part contained one.
     const isRewriting = type === frameTypes.truncate || type === frameTypes.reset || type === frameTypes.repair;
     if (isRewriting) this.#epoch = (this.#epoch + 1) & 255;
     this.#makeRoom(frameBytes(content.payload.length));
@@ -200,7 +200,7 @@ export class LogWriter {
     return this.#savedId === this.#durableId && this.#savedEnd === this.#syncedEnd;
   }
 
-  // A write would hide that the state file is lost. `checkFiles` reports that, and a replaced folder, too.
+  // A write would hide that the state file is lost. `checkFiles` reports that, and a replaced directory, too.
   async #needsNote(): Promise<boolean> {
     if (this.#isNoted) return false;
     return this.#parts.state.lostFile().then(

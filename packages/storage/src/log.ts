@@ -41,8 +41,8 @@ export interface LogEntries {
   peek(from: number, to: number, bytesMax: number): readonly Entry[] | undefined;
   /**
    * Returns the entries from `from` to `to`, inclusive, or fewer: at least one, and at most about `bytesMax` bytes
-   * after it. Stops before a damaged one.
-   * @throws GrpError STORAGE_DAMAGED if the first one is damaged
+   * after it. Stops before a corrupt one.
+   * @throws GrpError STORAGE_DAMAGED if the first one is corrupt
    */
   read(from: number, to: number, bytesMax: number): Promise<readonly Entry[]>;
   /** Like `read`, but never from memory, so it finds damage on the disk. Use it only for synced entries. */
@@ -83,21 +83,21 @@ export interface Log extends Listenable<LogEvent>, Closable {
    * @throws as `append`
    */
   reset(point: LogPoint): Ticket;
-  /** Replaces damaged entries by those of other servers. @throws as `append` */
+  /** Replaces corrupt entries by those of other servers. @throws as `append` */
   repair(entries: readonly Entry[]): Ticket;
   /**
-   * Declares the damage resolved, so that it is not reported again. Call this when no entry is damaged or uncertain any
+   * Declares the damage resolved, so that it is not reported again. Call this when no entry is corrupt or uncertain any
    * more.
    */
   settle(): Ticket;
   /**
-   * Looks for lost files, and writes nothing more into them. If the whole folder was removed or replaced, the log fails.
+   * Looks for lost files, and writes nothing more into them. If the whole directory was removed or replaced, the log fails.
    * @throws GrpError STORAGE_FAILED, STORAGE_CLOSED
    */
   checkFiles?(): Promise<LostFiles>;
   /** Stores the commit index with the next batch, as a hint for the next start. */
   hintCommit(index: number): void;
-  /** Waits until everything is synced or the log has failed, and releases the folder. Further calls do nothing. */
+  /** Waits until everything is synced or the log has failed, and releases the directory. Further calls do nothing. */
   close(): Promise<void>;
   /** As `close`. */
   [Symbol.asyncDispose](): Promise<void>;
@@ -125,7 +125,7 @@ export class OpenLog implements Log, LogOwner {
   readonly snapshots: SnapshotStore;
   readonly entryBytesMax: number;
   readonly #ended = withResolvers<Error | undefined>();
-  /** After a failure of the disk, this resolves at once. `close` still has to release the folder. */
+  /** After a failure of the disk, this resolves at once. `close` still has to release the directory. */
   readonly closed = this.#ended.promise;
   readonly #ground: LogGround;
   readonly #patience: PatientDisk;
@@ -186,7 +186,7 @@ export class OpenLog implements Log, LogOwner {
     const copies = await newest(found, this.#reader);
     const first = await pool.makeFirst(openingBytesOf(copies));
     await this.#writer.begin(first, previous, copies);
-    // An unfinished segment of an earlier start can be reused. Damaged segments stay until a compaction removes them.
+    // An unfinished segment of an earlier start can be reused. Corrupt segments stay until a compaction removes them.
     const isVain = (id: number): boolean => id > previous.id && id === tail.segment;
     const kept = found.segments.filter(({ id }) => !isVain(id));
     const isSound = this.recovered.damage === undefined;
@@ -281,7 +281,7 @@ export class OpenLog implements Log, LogOwner {
 
   settle(): Ticket {
     const image = this.#image;
-    invariant(image.index.holeCount === 0, 'every damaged entry is repaired or gone');
+    invariant(image.index.holeCount === 0, 'every corrupt entry is repaired or gone');
     this.#settledBy = this.#control({ type: frameTypes.settle, ...image.last, payload: noPayload });
     return this.#settledBy;
   }

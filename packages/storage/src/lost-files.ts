@@ -4,7 +4,7 @@ import { lacksDescriptor } from './errors.ts';
 
 /**
  * Whether a file is no longer the one that the log has written.
- * @throws GrpError DISK_IO if the disk cannot tell, or if the whole folder is lost, which may now belong to another process
+ * @throws GrpError DISK_IO if the disk cannot tell, or if the whole directory is lost, which may now belong to another process
  */
 export async function isLost(disk: Disk, file: string, bytesMin: number): Promise<boolean> {
   try {

@@ -24,7 +24,7 @@ import { TailCache } from './tail-cache.ts';
 export interface OpenLogOptions extends OpenOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  /** The folder below the disk's root (default `log`). Several logs can share a disk in different folders. */
+  /** The directory below the disk's root (default `log`). Several logs can share a disk in different directories. */
   readonly folder?: string;
   readonly config?: Partial<LogConfig>;
   /** Locks the disk, so that no other process opens it (default true). Use false if the caller has the lock. */

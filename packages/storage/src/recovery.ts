@@ -19,7 +19,7 @@ import { storageError } from './errors.ts';
 import type { StateFile, StateFound } from './state-file.ts';
 import type { Damage, DamageSites, Recovered, SnapshotInfo } from './types.ts';
 
-/** Everything that was found in a log's folder. */
+/** Everything that was found in a log's directory. */
 export interface RecoveredLog {
   readonly image: LogImage;
   /** Segments in use, oldest first. */
@@ -72,7 +72,7 @@ export interface PreviousSegment {
 /** A segment file by its first bytes. */
 interface Candidate extends SegmentFile {
   readonly declaredBytes: number | undefined;
-  /** Undefined: the segment has no frames, or this one is damaged. */
+  /** Undefined: the segment has no frames, or this one is corrupt. */
   readonly start: StartRecord | undefined;
   /** Whether its first batch is complete. */
   readonly isBegun: boolean;
@@ -253,7 +253,7 @@ function lacksSuccessor({ used, unused, isSealed, found }: Ending): boolean {
   const last = used.at(-1)?.id ?? 0;
   if ((found.record?.activeId ?? 0) > last) return true;
   const later = unused.filter(({ id }) => id > last);
-  // Without the state file, it is unknown whether an incomplete start frame is damaged.
+  // Without the state file, it is unknown whether an incomplete start frame is corrupt.
   if (!found.isWhole && later.some(({ isPristine, start }) => !isPristine && start !== undefined)) return true;
   return isSealed && later[0]?.isPristine !== true;
 }

@@ -22,14 +22,14 @@ export interface ScanSource {
   readonly file: string;
   /** The current size of the file, which may have been shortened. */
   readonly sizeBytes: number;
-  /** The size from its header; undefined: the header is damaged. */
+  /** The size from its header; undefined: the header is corrupt. */
   readonly declaredBytes: number | undefined;
   /** The end of this segment according to a later one; undefined: unknown. */
   readonly end: number | undefined;
   readonly isLast: boolean;
 }
 
-/** A damaged part, and its known data. */
+/** A corrupt part, and its known data. */
 interface Gap {
   readonly from: number;
   readonly segment: number;
@@ -75,9 +75,9 @@ export class Scan {
   isSealed = false;
   /** Whether the last read segment is shorter than it was made. */
   isCut = false;
-  /** The segments with a damaged or incomplete part. */
+  /** The segments with a corrupt or incomplete part. */
   readonly damagedIds = new Set<number>();
-  /** The number of damaged parts that were synced before. */
+  /** The number of corrupt parts that were synced before. */
   damageCount = 0;
 
   constructor(disk: Disk, image: LogImage) {
@@ -122,7 +122,7 @@ export class Scan {
     this.#finish(source, at);
   }
 
-  // A valid frame of a later batch proves that the gap was synced before, so it is damaged. A frame of the same batch
+  // A valid frame of a later batch proves that the gap was synced before, so it is corrupt. A frame of the same batch
   // proves nothing, because the batch may just be incomplete.
   #take(source: ScanSource, frame: WholeFrame): void {
     const [gap] = this.#open as [Gap | undefined];
@@ -177,7 +177,7 @@ export class Scan {
     gap.chain = header?.crc;
   }
 
-  // The content of a gap was synced before, so it is damaged.
+  // The content of a gap was synced before, so it is corrupt.
   #cross({ lost, isUnknown, bytes, chain }: Gap, epochAfter: number): void {
     this.damageCount++;
     for (const header of lost) {

@@ -2,7 +2,7 @@ import { crc32 } from '@grp/core/wire';
 import { getUint53, numbers, viewOf } from './frame.ts';
 import type { LogPoint } from './types.ts';
 
-/** The format version of all files in a log's folder. PROTOCOL.md describes how the next version can read this one. */
+/** The format version of all files in a log's directory. PROTOCOL.md describes how the next version can read this one. */
 export const formatVersion = 1;
 export const segmentHeaderBytes = 64;
 const magic = 0x474f_4c47; // "GLOG"
@@ -39,7 +39,7 @@ export function encodeSegmentHeader({ id, sizeBytes }: SegmentFile): Uint8Array 
   return bytes;
 }
 
-/** Undefined: the header is damaged or incomplete. */
+/** Undefined: the header is corrupt or incomplete. */
 export function decodeSegmentHeader(
   bytes: Uint8Array,
 ): { readonly version: number; readonly id: number; readonly sizeBytes: number } | undefined {

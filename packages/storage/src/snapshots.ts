@@ -41,12 +41,12 @@ interface Held {
   state?: 'unreadable' | 'overwritten';
 }
 
-/** Stores the snapshots of a log in its folder. */
+/** Stores the snapshots of a log in its directory. */
 export class SnapshotStore implements Snapshots {
   readonly #disk: Disk;
   readonly #folder: string;
   #held: Held | undefined;
-  /** The index of the newest damaged snapshot; 0: none. */
+  /** The index of the newest corrupt snapshot; 0: none. */
   #lostIndex = 0;
   #damaged: string[] = [];
   #draftCount = 0;
@@ -63,12 +63,12 @@ export class SnapshotStore implements Snapshots {
     return this.#held?.info;
   }
 
-  /** The index of a snapshot newer than the latest that is damaged. */
+  /** The index of a snapshot newer than the latest that is corrupt. */
   get lostIndex(): number | undefined {
     return this.#lostIndex > (this.latest?.index ?? 0) ? this.#lostIndex : undefined;
   }
 
-  /** The files that `load` has found damaged. */
+  /** The files that `load` has found corrupt. */
   get damagedFiles(): readonly string[] {
     return this.#damaged;
   }
@@ -104,7 +104,7 @@ export class SnapshotStore implements Snapshots {
     this.#damaged = this.#damaged.filter((file) => file > (this.#held?.file ?? ''));
   }
 
-  /** Damaged snapshots no longer matter. */
+  /** Corrupt snapshots no longer matter. */
   async forgetDamaged(): Promise<void> {
     this.#lostIndex = 0;
     for (const file of this.#damaged.splice(0)) await this.#disk.remove(file).catch(unlessGone);
@@ -148,7 +148,7 @@ export class SnapshotStore implements Snapshots {
     };
   }
 
-  /** Ends all writers, because the folder may then belong to another process. The next start removes their files. */
+  /** Ends all writers, because the directory may then belong to another process. The next start removes their files. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.allSettled(this.#steps);

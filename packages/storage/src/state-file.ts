@@ -24,7 +24,7 @@ export interface StateFound {
   /** The newest valid slot. */
   readonly record: StateRecord | undefined;
   readonly generation: number;
-  /** Whether no slot is damaged, so that nothing newer was lost. */
+  /** Whether no slot is corrupt, so that nothing newer was lost. */
   readonly isWhole: boolean;
 }
 

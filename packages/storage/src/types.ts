@@ -20,7 +20,7 @@ export interface IndexRange {
 }
 
 /**
- * The damage of a log. A server with a damaged log must not vote, acknowledge or lead. First it must use `repair`,
+ * The damage of a log. A server with a corrupt log must not vote, acknowledge or lead. First it must use `repair`,
  * `truncate` or `reset` with the help of other servers, and then `settle`.
  */
 export interface Damage {
@@ -30,7 +30,7 @@ export interface Damage {
    */
   readonly corrupt: readonly IndexRange[];
   /**
-   * From here on, acknowledged entries may be missing, because the end of the log is incomplete or damaged. Undefined:
+   * From here on, acknowledged entries may be missing, because the end of the log is incomplete or corrupt. Undefined:
    * the end is complete.
    */
   readonly uncertainFrom: number | undefined;
@@ -41,13 +41,13 @@ export interface Damage {
   readonly certainTo: number;
   /** `suspect`: a newer hard state than the returned one may be lost. */
   readonly hardState: 'intact' | 'suspect';
-  /** The index of a lost or damaged snapshot, or the lowest possible value of it. */
+  /** The index of a lost or corrupt snapshot, or the lowest possible value of it. */
   readonly snapshotLost: number | undefined;
 }
 
 /** Where the damage of a log is. */
 export interface DamageSites {
-  /** The damaged or missing files, below the disk's root. */
+  /** The corrupt or missing files, below the disk's root. */
   readonly files: readonly string[];
   /** The newest file is missing or too short, or lacks writes that were synced. No power cut does this. */
   readonly isEndLost: boolean;

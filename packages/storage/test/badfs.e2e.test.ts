@@ -121,7 +121,7 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
     await expectAll(data, told.durable);
   });
 
-  test('write:enospc for good: nothing is acknowledged that is not written', async () => {
+  test('write:enospc permanently: nothing is acknowledged that is not written', async () => {
     const data = freshFolder();
     const told = run(data, 2_000, 'write:enospc:60+');
     expect(told.status).toBe(5);

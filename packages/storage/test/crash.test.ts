@@ -204,7 +204,7 @@ test.each(isLong ? [1, 2, 3] : [1])(
   },
 );
 
-test('a process killed at any operation of the disk loses nothing, and nothing looks damaged', async () => {
+test('a process killed at any operation of the disk loses nothing, and nothing looks corrupt', async () => {
   const { count, damaged } = await crashEverywhere('process', 4);
   expect([count > 80, damaged]).toEqual([true, 0]);
 });

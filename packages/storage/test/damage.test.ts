@@ -158,7 +158,7 @@ test('the last segment cut off anywhere says that its end is uncertain', async (
 });
 
 describe('repair', () => {
-  /** Two places are damaged: one entry in the middle, and the end. */
+  /** Two places are corrupt: one entry in the middle, and the end. */
   function twice(): Files {
     const damaged = copyOf(files);
     const last = newestSegment();
@@ -175,7 +175,7 @@ describe('repair', () => {
   const openFiles = (damaged: Files): ReturnType<typeof openLog> =>
     openLog({ disk: memoryDisk(damaged), clock, config });
 
-  test('damage is reported until it is settled, over restarts, and the damaged bytes stay as they are', async () => {
+  test('damage is reported until it is settled, over restarts, and the corrupt bytes stay as they are', async () => {
     const damaged = twice();
     const damage = {
       corrupt: [{ from: 90, to: 90 }],
@@ -192,7 +192,7 @@ describe('repair', () => {
       await log.close();
     }
     const log = await openFiles(damaged);
-    expect(() => log.settle()).toThrow('every damaged entry is repaired or gone');
+    expect(() => log.settle()).toThrow('every corrupt entry is repaired or gone');
     log.repair([entry(90, 2)]);
     expect(await log.entries.read(90, 90, 0)).toEqual([entry(90, 2)]);
     log.append([entry(110, 3)]);

@@ -6,7 +6,7 @@ import { bytes, done, durable, entries, entry, eventsOf, oneHost, open, readAll,
 const failing = (code: string): unknown => expect.objectContaining({ code });
 
 describe('a failed sync', () => {
-  test('stops the log for good, is never tried again, and nothing more is acknowledged', async () => {
+  test('stops the log permanently, is never tried again, and nothing more is acknowledged', async () => {
     const world = oneHost();
     const log = await open(world);
     await world.run(1_000);

@@ -1,4 +1,4 @@
-// The lock of a folder between Node.js 20, which cannot lock files, and the Node.js of the tests, which can.
+// The lock of a directory between Node.js 20, which cannot lock files, and the Node.js of the tests, which can.
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync } from 'node:fs';
@@ -71,7 +71,7 @@ async function moveToContainer(folder: string): Promise<void> {
 
 afterAll(() => rm(work, { recursive: true, force: true }));
 
-describe.skipIf(process.platform !== 'linux')('the lock of a folder', () => {
+describe.skipIf(process.platform !== 'linux')('the lock of a directory', () => {
   beforeAll(async () => {
     const bring = resolve(import.meta.dirname, '../../../scripts/bring.mjs');
     nodes.old = execFileSync(process.execPath, [bring, 'node', '20.19.0'], { encoding: 'utf8' });

@@ -60,12 +60,12 @@ test.each([
   expect(await readdir(folder)).toEqual(['lock']);
 });
 
-test('a folder that is not there is named as the reason', async () => {
+test('a directory that is not there is named as the reason', async () => {
   const { folder } = await lockedFile();
   await expect(lockByKernel(join(folder, 'none', 'lock'))).rejects.toMatchObject({ code: 'ENOENT' });
 });
 
-test('a process that copies its own folder keeps it until it ends, and the copy is free', async () => {
+test('a process that copies its own directory keeps it until it ends, and the copy is free', async () => {
   const { folder } = await lockedFile();
   const [data, copy] = [join(folder, 'data'), join(folder, 'copy')];
   const copying = `

@@ -5,7 +5,7 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
 import { makeFolder } from '../src/nodejs/index.ts';
 
-test('a folder and its parents are private, also if several callers make them at once', async () => {
+test('a directory and its parents are private, also if several callers make them at once', async () => {
   const root = await temporaryFolder();
   await Promise.all(['b/c', 'b/c', 'b/d'].map((path) => makeFolder(join(root, 'a', path))));
   for (const path of ['a', 'a/b/c', 'a/b/d']) expect((await stat(join(root, path))).mode & 0o777).toBe(0o700);
@@ -23,7 +23,7 @@ test('a file in the way, and a link to a disk that is not mounted, give the erro
 });
 
 test.skipIf(!existsSync('/proc/self'))(
-  'a parent that takes no folders gives an error, and no endless loop',
+  'a parent that takes no directories gives an error, and no endless loop',
   async () => {
     await expect(makeFolder('/proc/none/a')).rejects.toMatchObject({ syscall: 'mkdir', path: '/proc/none' });
   },

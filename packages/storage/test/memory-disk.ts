@@ -43,7 +43,7 @@ export function memoryDisk(files: Map<string, Uint8Array>): Disk {
   };
 }
 
-/** A copy that can be damaged. */
+/** A copy that can be corrupt. */
 export function copyOf(files: ReadonlyMap<string, Uint8Array>): Map<string, Uint8Array> {
   return new Map([...files].map(([name, bytes]) => [name, bytes.slice()]));
 }

@@ -1,4 +1,4 @@
-// What a log must hold, and whether what was found on a disk is that, or is reported as damaged.
+// What a log must hold, and whether what was found on a disk is that, or is reported as corrupt.
 import type { Entry, LogInspection, Log, Damage } from '../src/index.ts';
 
 export interface Expected {

@@ -41,14 +41,14 @@ async function inFolder(body: (folder: string) => Promise<void>): Promise<void> 
   }
 }
 
-test('names stay below the folder, and files are their owner’s alone', async () => {
+test('names stay below the directory, and files are their owner’s alone', async () => {
   await inFolder(async (folder) => {
     const disk = nodeDisk(join(folder, 'deep', 'er'));
     await disk.write('log/1', 0, new Uint8Array(10));
     expect(statSync(join(folder, 'deep/er/log/1')).mode & 0o777).toBe(0o600);
     expect(statSync(join(folder, 'deep/er/log')).mode & 0o777).toBe(0o700);
     for (const name of ['../x', '/etc/x', 'a/../../x', '.lock'])
-      await expect(disk.write(name, 0, new Uint8Array(1))).rejects.toThrow('below the folder');
+      await expect(disk.write(name, 0, new Uint8Array(1))).rejects.toThrow('below the directory');
     disk.close();
   });
 });
@@ -67,7 +67,7 @@ test.skipIf(process.platform !== 'linux')('a write and its sync in one request g
     await disk.remove('b');
     await disk.writeDurably?.('b', 0, Uint8Array.of(4));
     expect(await disk.read('b', 0, 9)).toEqual(Uint8Array.of(4));
-    await expect(disk.writeDurably?.('../x', 0, Uint8Array.of(1))).rejects.toThrow('below the folder');
+    await expect(disk.writeDurably?.('../x', 0, Uint8Array.of(1))).rejects.toThrow('below the directory');
     disk.close();
     expect('writeDurably' in nodeDisk(folder, { sync: 'inline' })).toBe(false);
   });
@@ -137,7 +137,7 @@ test.skipIf(process.platform !== 'linux')(
   },
 );
 
-test('a log notices that its open files were replaced, and fails if its whole folder was', async () => {
+test('a log notices that its open files were replaced, and fails if its whole directory was', async () => {
   const above = mkdtempSync(join(tmpdir(), 'grp-disk-'));
   const folder = join(above, 'data');
   const disk = nodeDisk(folder);

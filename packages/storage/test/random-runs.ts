@@ -221,7 +221,7 @@ export class RandomRuns {
     return [];
   }
 
-  /** Repairs what is damaged from what "peers" have, as raft does. */
+  /** Repairs what is corrupt from what "peers" have, as raft does. */
   async settle(): Promise<void> {
     const { log, world, durable } = this;
     const { damage } = log.recovered;

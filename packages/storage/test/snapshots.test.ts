@@ -73,7 +73,7 @@ describe('a snapshot', () => {
     await log.close();
   });
 
-  test('that is being written ends with the log, because the folder may then belong to another process', async () => {
+  test('that is being written ends with the log, because the directory may then belong to another process', async () => {
     const disk = memoryDisk(new Map());
     const log = await openLog({ disk, clock });
     await log.snapshots.create({ index: 1, term: 1 }).commit();

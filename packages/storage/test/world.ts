@@ -62,7 +62,7 @@ export function entries(from: number, to: number, term = 1): Entry[] {
   return Array.from({ length: to - from + 1 }, (_, at) => entry(from + at, term));
 }
 
-/** All entries that can be read, by index; damaged ones are left out. */
+/** All entries that can be read, by index; corrupt ones are left out. */
 export async function readAll(
   world: World<Host>,
   { entries: held }: Pick<Log, 'entries'>,

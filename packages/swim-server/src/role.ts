@@ -22,7 +22,7 @@ import { swimEventBody, SwimRequests } from './swim-requests.ts';
 const rememberedMax = 16;
 const peersFile = 'peers.json';
 
-/** Connects swim with its port, the seeds, the data folder, the event stream, the metrics and the HTTP API. */
+/** Connects swim with its port, the seeds, the data directory, the event stream, the metrics and the HTTP API. */
 export async function openSwimRole(context: RoleContext, own: SwimRoleOptions): Promise<RunningRole<Swim>> {
   const { options, clock, random, logger, publish, recorder } = context;
   const swim = createMember(context, own);

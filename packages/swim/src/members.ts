@@ -144,7 +144,7 @@ export class MemberList {
 
   /**
    * Notes that a message alive with this number changes nothing until the member's status changes. This is faster to look
-   * up than the member, above all in simulations, whose lists do not fit into the processor's cache.
+   * up than the member, above all in simulations, whose lists do not fit into the CPU's cache.
    */
   hear(record: MemberRecord, message: number): void {
     this.#heard[record.heard % heardMax] = 0;

@@ -69,7 +69,7 @@ test('without a key: 60,000 altered, random and forged datagrams are survived, a
   cluster.events.length = 0;
   expect(heldMebibytes() - heldBefore).toBeLessThan(4);
   expectBounded(cluster);
-  // Nobody can be kept out for good: when it is over, every member is alive in every list again.
+  // Nobody can be kept out permanently: when it is over, every member is alive in every list again.
   const tookMs = world.runUntilSync(() => cluster.isWhole(), { withinMs: 60_000 });
   expect(tookMs).toBeLessThan(60_000);
   world.runFor(60_000);

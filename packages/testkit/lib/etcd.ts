@@ -13,7 +13,7 @@ export interface EtcdCluster {
   readonly endpoints: readonly string[];
   readonly processes: readonly ChildProcess[];
   etcdctl(...args: readonly string[]): Promise<unknown>;
-  /** Kills the servers, and starts them with empty folders, or from a file of `etcdctl snapshot save`. */
+  /** Kills the servers, and starts them with empty directories, or from a file of `etcdctl snapshot save`. */
   replace(snapshot?: string): Promise<void>;
   stop(): Promise<void>;
 }

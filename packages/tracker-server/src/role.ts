@@ -12,7 +12,7 @@ import { TrackerRequests } from './tracker-requests.ts';
 
 const folder = 'tracker';
 
-/** Connects a tracker with its port, the data folder, the metrics and the HTTP API. */
+/** Connects a tracker with its port, the data directory, the metrics and the HTTP API. */
 export function openTrackerRole(context: RoleContext, config: Partial<TrackerConfig> = {}): RunningRole<Tracker> {
   const { dataDir, logger, noteReady } = context;
   const disk = dataDir && nodeDisk(join(dataDir.folder, folder));

@@ -105,7 +105,7 @@ test('what is wrong is said in the API’s form', async () => {
   ]);
 });
 
-test('groups and policies survive in the data folder', async () => {
+test('groups and policies survive in the data directory', async () => {
   const dataDir = await temporaryFolder();
   const first = await openNode({ dataDir });
   await first.start();

@@ -70,12 +70,12 @@ const table = {
   TRACKER_JOURNAL_CORRUPT: {
     kind: 'failure',
     message:
-      'The journal is damaged at byte $offset, before records that were safely written. Its file is journal.jsonl.',
-    hint: 'Restore the data folder from a copy, or start with an empty one.',
+      'The journal is corrupt at byte $offset, before records that were safely written. Its file is journal.jsonl.',
+    hint: 'Restore the data directory from a copy, or start with an empty one.',
   },
   TRACKER_KEY_DAMAGED: {
     kind: 'failure',
-    message: 'The file tracker.key in the data folder is damaged or missing, or does not fit tracker.pub.',
+    message: 'The file tracker.key in the data directory is corrupt or missing, or does not fit tracker.pub.',
     hint: 'Put back a copy of both. If tracker.key is right, delete tracker.pub. For a new key, which clients must accept again, delete both.',
   },
   TRACKER_JOURNAL_NEWER: {
@@ -157,7 +157,7 @@ const table = {
   TRACKER_SEED_FILE: {
     kind: 'failure',
     message: 'The key of this member cannot be kept in $file: $problem.',
-    hint: 'Repair the file, or choose another folder. If you delete the file, the member gets a new key and loses its roles.',
+    hint: 'Repair the file, or choose another directory. If you delete the file, the member gets a new key and loses its roles.',
   },
   TRACKER_SEED_INVALID: {
     kind: 'usage',

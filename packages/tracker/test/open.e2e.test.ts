@@ -40,7 +40,7 @@ test('clients with only a tracker and a nick meet, and send each other values', 
   expect(() => bob.verifyTicket('coffee', '')).toThrow(expect.objectContaining({ code: 'TRACKER_NOT_MEMBER' }));
 });
 
-test('a tracker keeps its key and groups in a folder, which only one tracker can use', async () => {
+test('a tracker keeps its key and groups in a directory, which only one tracker can use', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'grp-tracker-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
   const first = await serve({ dataDir, bind: await freeAddress() });
@@ -69,7 +69,7 @@ test('a first connection that fails says so, and does not promise another attemp
   });
 });
 
-test('a tracker does not replace a damaged or missing key', async () => {
+test('a tracker does not replace a corrupt or missing key', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'grp-tracker-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
   await (await serve({ dataDir })).close();
@@ -120,7 +120,7 @@ test('each option of tracker and client takes effect', async () => {
   expect([await ann.closed, await served.closed]).toEqual([undefined, undefined]);
 });
 
-test('a folder keeps one private key for each nick, and a damaged one is not replaced', async () => {
+test('a directory keeps one private key for each nick, and a corrupt one is not replaced', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'grp-member-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
   const { address: tracker } = await serve();

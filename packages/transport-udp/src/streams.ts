@@ -288,7 +288,7 @@ class SocketStream implements ByteStream {
     this.#writable = false;
     const { connecting, destroyed, writableEnded, writableFinished } = this.#socket;
     // A socket that is still connecting would first wait for the connection. A socket that is ending normally cannot be
-    // reset; Node.js would use the processor without end when the process exits.
+    // reset; Node.js would use the CPU without end when the process exits.
     if (connecting || (writableEnded && !writableFinished)) this.#socket.destroy();
     else if (!destroyed) this.#socket.resetAndDestroy();
   }

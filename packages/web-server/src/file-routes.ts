@@ -14,7 +14,7 @@ const offered: readonly RegExp[] = [
   /^POST \/v1\/dfs\/restore-version$/,
 ];
 
-/** The files of rooms. Each room has a folder with its id, such as `.rooms/general/`. */
+/** The files of rooms. Each room has a directory with its id, such as `.rooms/general/`. */
 const roomsFolder = '.rooms/';
 
 /** The id of the room to which a file belongs. Undefined: it belongs to everybody. */

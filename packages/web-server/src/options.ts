@@ -4,7 +4,7 @@ import { text, toggle } from '@grp/host/api';
 export interface WebPageOptions {
   /** `host:port`. Other hosts may reach it only with TLS, or behind a proxy. */
   readonly address: string;
-  /** The folder of the built page. */
+  /** The directory of the built page. */
   readonly page: string;
   /** Whether everybody with a chat account can read and change all files of the role dfs (default false). */
   readonly files?: boolean | undefined;

@@ -3,7 +3,7 @@
 //   npm run soak -- mistakes [PACKAGE | PACKAGE/NAME]…
 //
 // Each mistake is a patch in `packages/*/test/mistakes`, which names the test file that should fail. The patches are applied
-// in a copy of this folder. Exit code 0, or 8 if a test fails without a mistake, or a mistake is not noticed; 2: usage.
+// in a copy of this directory. Exit code 0, or 8 if a test fails without a mistake, or a mistake is not noticed; 2: usage.
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, globSync, mkdtempSync, readdirSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,7 +12,7 @@ import { inspect } from 'node:util';
 import { createVitest } from 'vitest/node';
 import { readMistakes, type Mistake } from './support/mistakes.ts';
 
-/** Processor time in which the tests must notice a mistake. */
+/** CPU time in which the tests must notice a mistake. */
 const secondsMax = 60;
 /** The smallest share of the mistakes that a test notices. */
 const noticedMin = 0.95;
@@ -46,7 +46,7 @@ async function areGreen(copy: string, mistakes: readonly Mistake[]): Promise<boo
   const files = [...new Set(mistakes.flatMap(({ test }) => test ?? []))];
   const { failure, seconds } = await runTests(copy, files, Infinity);
   const result = failure === undefined ? 'pass' : `fail without a mistake: ${failure}`;
-  process.stdout.write(`${files.length} test files ${result} (${seconds.toFixed(1)} s of processor time)\n\n`);
+  process.stdout.write(`${files.length} test files ${result} (${seconds.toFixed(1)} s of CPU time)\n\n`);
   return failure === undefined;
 }
 
@@ -67,7 +67,7 @@ async function plantAll(copy: string, mistakes: readonly Mistake[]): Promise<boo
   const noticed = mistakes.length - missed.length;
   const share = noticed / mistakes.length;
   process.stdout.write(`\n${noticed} of ${mistakes.length} mistakes noticed (${Math.floor(share * 100)} %)`);
-  process.stdout.write(` in ${Math.round(sum)} s of processor time\n`);
+  process.stdout.write(` in ${Math.round(sum)} s of CPU time\n`);
   for (const { file, text } of missed) process.stdout.write(`\nNot noticed: ${file}\n${text}\n`);
   return isExpected && share >= noticedMin;
 }
@@ -93,10 +93,10 @@ async function runTests(root: string, files: readonly string[], limit: number): 
   };
   const timer = setInterval(() => {
     if (seconds() < limit) return;
-    process.stdout.write(`not noticed within ${limit} s of processor time\n`);
+    process.stdout.write(`not noticed within ${limit} s of CPU time\n`);
     process.exit(8); // a test that never ends can only be stopped with this process
   }, 500);
-  // Threads, because their processor time is that of this process.
+  // Threads, because their CPU time is that of this process.
   const run = { watch: false, bail: 1, cache: false, pool: 'threads', maxWorkers: 1 } as const;
   process.env['GRP_LONG'] = '1'; // with all seeds
   const vitest = await createVitest({ root, project: ['unit'], reporters: [{}], ...run });

@@ -1,5 +1,5 @@
 // Tests a release without publishing it: packs all packages, and installs them as somebody does who has only Node.js and npm, with an
-// empty home folder and no other tool of Node.js on the PATH. Then makes the next version in a copy of the repository,
+// empty home directory and no other tool of Node.js on the PATH. Then makes the next version in a copy of the repository,
 // and publishes it to a registry on loopback.
 //
 //   npm run soak -- release [--node VERSION,…] [--npm VERSION,…] [--only STEP,…] [--release COMMIT] [--tests REGEX] [--keep]
@@ -286,7 +286,7 @@ interface Machine {
   readonly node: string;
   readonly npm: string;
   readonly home: string;
-  /** A folder for programs, apart from the home folder. */
+  /** A directory for programs, apart from the home directory. */
   readonly work: string;
   /** Runs a command. @throws Error when its exit code is not 0 */
   readonly run: (command: string, args: readonly string[], folder?: string) => Promise<string>;
@@ -334,7 +334,7 @@ function plainMachine(node: string, npm: string, folder: string): Machine {
   };
 }
 
-/** The path of a version that npm brings once: of the program `node`, or the folder of another package. */
+/** The path of a version that npm brings once: of the program `node`, or the directory of another package. */
 function brought(what: string): string {
   const args = [resolve('scripts/bring.mjs'), ...what.split(' ')];
   return execFileSync(process.execPath, args, { encoding: 'utf8' }).trim();

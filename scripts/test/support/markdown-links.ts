@@ -2,7 +2,7 @@ import { existsSync, globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fragmentOf } from '../../site/pages.ts';
 
-/** The relative links in Markdown files that leave a folder, or lead to no file or heading in it. */
+/** The relative links in Markdown files that leave a directory, or lead to no file or heading in it. */
 export function deadLinks(
   folder: string,
   files: readonly string[] = globSync('**/*.md', { cwd: folder }),

@@ -20,7 +20,7 @@ function agreeing(scene: Scene): Promise<string> {
   });
 }
 
-/** The state in the folder is damaged. So each call ends after its checks, and before it starts or signals a process. */
+/** The state in the directory is corrupt. So each call ends after its checks, and before it starts or signals a process. */
 function onCluster(entry: Subject['entry'], args: (dir: string) => Args): Subject {
   return {
     entry,

@@ -1,4 +1,4 @@
-// Valid calls of the functions for backups, and for the folder of a stopped node.
+// Valid calls of the functions for backups, and for the directory of a stopped node.
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';

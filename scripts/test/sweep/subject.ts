@@ -6,7 +6,7 @@ import { onTestFinished } from 'vitest';
 
 const sharedHandles = new Map<string, Promise<unknown>>();
 
-/** Owns what one valid call needs, such as peers and folders. */
+/** Owns what one valid call needs, such as peers and directories. */
 export class Scene {
   readonly #ends: (() => unknown)[] = [];
 

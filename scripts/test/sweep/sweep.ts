@@ -40,7 +40,7 @@ export interface Site {
   prepare(): Promise<Trial>;
 }
 
-/** Their defaults are fixed ports and folders, which belong to other programs. So they are never left out. */
+/** Their defaults are fixed ports and directories, which belong to other programs. So they are never left out. */
 const placeNames = new Set([
   'bind',
   'dataDir',

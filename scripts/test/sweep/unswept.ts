@@ -33,7 +33,7 @@ export const unswept: Readonly<Record<string, Readonly<Record<string, string>>>>
     node: 'recoveryError',
     s3: 's3Error',
   },
-  'It encodes or decodes a format. The tests of its package give it damaged bytes.': {
+  'It encodes or decodes a format. The tests of its package give it corrupt bytes.': {
     chat: 'archiveLines ArchiveReader',
     core: 'TextLines',
     'memberlist-wire': `datagramOverheadBytes decodeCoordinatePayload decodeFilter decodeSerf decodeTags

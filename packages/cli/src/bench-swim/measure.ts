@@ -677,7 +677,7 @@ function figuresOf(size: SizeResult): readonly (readonly [what: string, unit: st
     ['idle: UDP packets sent', '1/s', wire?.udp.packets ?? null],
     ['idle: UDP sent, own count', 'B/s', own?.ipBytes ?? null],
     ['idle: TCP sent, with headers', 'B/s', wire?.tcp.ipBytes ?? null],
-    ['idle: processor per member', '%', cpuPercent ?? null],
+    ['idle: CPU per member', '%', cpuPercent ?? null],
     ['idle: memory per member', 'MB', residentBytes ? round(residentBytes / 1e6, 1) : null],
   ];
 }

@@ -23,7 +23,7 @@ type SwimBenchOptions = Parameters<typeof planOf>[0] & {
   /** The version of grp. */
   readonly version: string;
   readonly against: string | undefined;
-  /** The folder for the logs of all members. Undefined: they are not kept. */
+  /** The directory for the logs of all members. Undefined: they are not kept. */
   readonly logs: string | undefined;
   /** Ends the benchmark with the figures so far. */
   readonly signal: AbortSignal;
@@ -38,7 +38,7 @@ export async function runSwimBench({ version, against, logs, signal, onProgress,
   const serf = against === 'none' ? undefined : serfVersion();
   if (serf === undefined && against !== 'none') onProgress('serf is not installed: measuring ours alone');
   const folder = logs ?? mkdtempSync(join(tmpdir(), 'grp-bench-'));
-  // Its own folders are made with `recursive`, which never returns below /proc.
+  // Its own directories are made with `recursive`, which never returns below /proc.
   await makeFolder(join(folder, `grp-${plan.sizes[0]}`), { isPlain: true });
   const startedAt = new Date();
   const loadBefore = load();

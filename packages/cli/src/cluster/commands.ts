@@ -293,7 +293,7 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
     description: 'If the node is running, it leaves first. Returns when it works again, or after --timeout (30s).',
     examples: {
       'Bring a killed node back': 'grp cluster restart n3',
-      'With an empty data folder': 'grp cluster restart n3 --empty --json',
+      'With an empty data directory': 'grp cluster restart n3 --empty --json',
     },
     args: node,
     flags: { empty: toggle('delete its data first') },

@@ -182,7 +182,7 @@ async function startError(dir: string, id: string): Promise<GrpError> {
 
 /** Options of `bringDown`. */
 export interface DownOptions {
-  /** The folder that `bringUp` was given. */
+  /** The directory that `bringUp` was given. */
   readonly dir: string;
   /** How long a graceful leave may take before the process is killed. */
   readonly timeoutMs: number;

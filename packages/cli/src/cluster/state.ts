@@ -125,7 +125,7 @@ function stateFile(dir: string): string {
   return join(dir, 'state.json');
 }
 
-/** The files of one node below the cluster's folder. */
+/** The files of one node below the cluster's directory. */
 export function nodeFiles(dir: string, id: string) {
   const folder = join(dir, 'nodes', id);
   return {
@@ -138,7 +138,7 @@ export function nodeFiles(dir: string, id: string) {
   };
 }
 
-/** The state in a folder; undefined when there is no cluster. @throws GrpError CLUSTER_STATE_INVALID */
+/** The state in a directory; undefined when there is no cluster. @throws GrpError CLUSTER_STATE_INVALID */
 export async function readState(dir: string): Promise<ClusterState | undefined> {
   const file = stateFile(dir);
   const text = await readFile(file, 'utf8').catch(unlessMissing);
@@ -211,7 +211,7 @@ export async function updateNode(dir: string, id: string, change: Partial<Cluste
   );
 }
 
-/** Creates a folder and its parents. Most commands create none, and so do not load the package. */
+/** Creates a directory and its parents. Most commands create none, and so do not load the package. */
 export async function makeFolder(folder: string, options?: { readonly isPlain: boolean }): Promise<void> {
   await (await import('@grp/storage/node')).makeFolder(folder, options);
 }
@@ -275,12 +275,12 @@ function isState(value: unknown): value is ClusterState {
   );
 }
 
-/** Where the nodes of a cluster record, below its folder. */
+/** Where the nodes of a cluster record, below its directory. */
 const recordingsFolder = 'recordings';
 
 const ending = '.trace';
 
-/** Removes the recordings of the last cluster in this folder, and creates an empty folder for new ones. */
+/** Removes the recordings of the last cluster in this directory, and creates an empty directory for new ones. */
 export async function clearRecordings(dir: string): Promise<void> {
   const folder = join(dir, recordingsFolder);
   await rm(folder, { recursive: true, force: true });
@@ -295,7 +295,7 @@ export async function nextRecording(dir: string, id: string): Promise<string> {
 }
 
 /**
- * The recordings in a folder, or in the folder of a cluster, sorted by name. Numbers in names are compared as numbers.
+ * The recordings in a directory, or in the directory of a cluster, sorted by name. Numbers in names are compared as numbers.
  */
 export async function recordingsOf(folder: string): Promise<readonly string[]> {
   const inner = join(folder, recordingsFolder);
@@ -335,7 +335,7 @@ export async function writeClusterConfig(dir: string, nodes: readonly ClusterNod
 /**
  * Finds the node for a command: the one of `--node` (a URL, a host with or without a port, or the id of a local node),
  * otherwise the first running node of the cluster in `dir`, otherwise the default address on this host.
- * `isInstead`: the folder has a cluster, but it is stopped.
+ * `isInstead`: the directory has a cluster, but it is stopped.
  * @throws GrpError CLI_VALUE, CLUSTER_NONE, CLUSTER_NODE_UNKNOWN, CLI_NODE_UNREACHABLE for a local node that does not
  * run
  */

@@ -235,7 +235,7 @@ const host = '127.0.0.1';
 
 /** Options of `bringUp`. */
 export interface UpOptions {
-  /** The folder for the state, the logs and the data of the nodes. */
+  /** The directory for the state, the logs and the data of the nodes. */
   readonly dir: string;
   /** The number of nodes. Their names are `n1`, `n2`, and so on. */
   readonly count: number;
@@ -245,7 +245,7 @@ export interface UpOptions {
   readonly template: NodeTemplate;
   /** Roles that do not belong to grp. Each node imports them. */
   readonly ownRoles?: readonly OwnRoleSpec[] | undefined;
-  /** Each node records its messages and decisions in the folder. Recordings of an earlier cluster are deleted. */
+  /** Each node records its messages and decisions in the directory. Recordings of an earlier cluster are deleted. */
   readonly record?: boolean | undefined;
   /** The format of the nodes' logs. */
   readonly logFormat: NodeSpec['logFormat'];
@@ -305,7 +305,7 @@ async function basePorts({ dir, basePort, count, template, ownRoles }: UpOptions
   return ports;
 }
 
-/** The ports of the last cluster in this folder, if they are free. Its servers know each other by these ports. */
+/** The ports of the last cluster in this directory, if they are free. Its servers know each other by these ports. */
 async function formerPorts(dir: string, count: number, step: number): Promise<readonly number[] | undefined> {
   const nodes = (await readState(dir))?.nodes ?? [];
   const ports = nodes.map(({ bind }) => parseAddress(bind).port);
@@ -350,7 +350,7 @@ async function startOne(options: UpOptions, node: ClusterNode, join: readonly st
   const { dir, template, ownRoles, logFormat, timeoutMs, signal } = options;
   const { id, bind, http, roles } = node;
   const { web, s3 } = node.ports;
-  const folder = resolve(dir); // `cluster restart` may run in another folder
+  const folder = resolve(dir); // `cluster restart` may run in another directory
   const files = nodeFiles(folder, id);
   const mark = await launch(dir, id, {
     options: {

@@ -18,13 +18,13 @@ function consolePackage(): string | undefined {
   return fromSources ? fileURLToPath(new URL('../../../console/', import.meta.url)) : undefined;
 }
 
-/** The folder of the built page, even if it is not built yet. Nodes read it when a browser requests the page. */
+/** The directory of the built page, even if it is not built yet. Nodes read it when a browser requests the page. */
 export function consoleFolder(): string {
   return fileURLToPath(new URL(fromSources ? '../../../console/dist' : './console', import.meta.url));
 }
 
 /**
- * The folder of the built page. If grp runs from sources, a missing or old page is built first, which takes about two
+ * The directory of the built page. If grp runs from sources, a missing or old page is built first, which takes about two
  * seconds. The published command contains the page.
  * @throws GrpError CONSOLE_BUILD_FAILED, CONSOLE_NONE
  */
@@ -76,7 +76,7 @@ async function newest(path: string): Promise<number> {
   return Math.max(0, ...times);
 }
 
-/** Builds the page in another folder and then replaces the old one, so that a node never reads an incomplete page. */
+/** Builds the page in another directory and then replaces the old one, so that a node never reads an incomplete page. */
 async function build(sources: string, folder: string): Promise<void> {
   const part = `${folder}.${process.pid}`;
   try {

@@ -643,7 +643,7 @@ type Talker = ReturnType<typeof talker>;
 /** Starts a process with `grp messenger --json`, connected by pipes. */
 function talker(nick: string, tracker: string, dir: string) {
   const argv = ['messenger', '--tracker', tracker, '--nick', nick, '--group', group, '--order', 'total', '--json'];
-  argv.push('--data-dir', join(dir, 'messenger')); // not the keys in the user's home folder
+  argv.push('--data-dir', join(dir, 'messenger')); // not the keys in the user's home directory
   const child = spawn(process.execPath, [...cliEntry(), ...argv], { stdio: ['pipe', 'pipe', 'ignore'] });
   child.stdin.on('error', () => {}); // it was killed during a write
   const own = {

@@ -412,12 +412,12 @@ async function digestsOf(client: NodeClient, name: string): Promise<readonly str
   }
 }
 
-/** The folder for files whose names cannot be paths. */
+/** The directory for files whose names cannot be paths. */
 const otherFolder = 'grp-renamed';
 
 /**
- * Chooses a path in a folder for each name in a store. Names that some file systems do not distinguish (`A` and `a`,
- * `a//b` and `a/b`), that are no path inside the folder, and a file with the name of a folder (`a` and `a/b`), get a number instead, on every system.
+ * Chooses a path in a directory for each name in a store. Names that some file systems do not distinguish (`A` and `a`,
+ * `a//b` and `a/b`), that are no path inside the directory, and a file with the name of a directory (`a` and `a/b`), get a number instead, on every system.
  */
 export function exportPlaces(dir: string) {
   /** The files whose names cannot be their paths. */
@@ -426,7 +426,7 @@ export function exportPlaces(dir: string) {
   const folders = new Set<string>([otherFolder]);
   const claim = (name: string): boolean => {
     const parts = name.normalize('NFC').toLowerCase().split('/');
-    // S3 clients can store `a/../../b`. A backslash separates folders on some systems, and no system supports longer parts.
+    // S3 clients can store `a/../../b`. A backslash separates directories on some systems, and no system supports longer parts.
     const isPath = parts.every((part) => !/^\.{0,2}$|[\\\0]/.test(part) && Buffer.byteLength(part) <= 255);
     const whole = parts.join('/');
     const above = parts.slice(1).map((_, index) => parts.slice(0, index + 1).join('/'));

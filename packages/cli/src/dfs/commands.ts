@@ -191,15 +191,15 @@ Exit code 1: some files could not be read. The command lists them; all others ar
 });
 
 const DfsExport = command(DfsCommand, {
-  summary: 'Save all readable files into a folder, and list the others',
+  summary: 'Save all readable files into a directory, and list the others',
   description: `Saves the newest version of each file. Works without a majority: the names then come from one node, and the latest changes may be missing. Use --node to try several nodes, and keep the best result.
 Exit code 1: some files are missing.`,
   examples: {
     Everything: 'grp dfs export rescued',
-    'Only a folder, from another node, as JSON':
+    'Only a directory, from another node, as JSON':
       'grp dfs export rescued --prefix reports/ --node http://10.0.0.1:7953 --json',
   },
-  args: { dir: argument('folder to write to; created if it does not exist') },
+  args: { dir: argument('directory to write to; created if it does not exist') },
   flags: { prefix: text('only files whose names start with this', 'PREFIX') },
   async run({ args, flags }) {
     const { dir } = args;
@@ -229,13 +229,13 @@ function reportText(dir: string, { files, bytes, missing, renamed }: ExportRepor
 const DfsGet = command(DfsCommand, {
   summary: 'Save a file from the store',
   description: `Gets the newest acknowledged version, or the one in --version. DST is replaced only when the content is complete and its SHA-256 is right. It keeps its permissions and its owner.
-To save all files of a folder: grp dfs export DIR --prefix logs/`,
+To save all files of a directory: grp dfs export DIR --prefix logs/`,
   examples: {
     'The newest version': 'grp dfs get reports/2026/report.pdf report.pdf',
     'An older one': 'grp dfs get config.json old.json --version 42',
     'The first kilobyte': 'grp dfs get logs/a.txt head.txt --range 0-1023 --json',
   },
-  args: { name: argument('name in the store'), dst: argument('file or folder to write, or - for stdout') },
+  args: { name: argument('name in the store'), dst: argument('file or directory to write, or - for stdout') },
   flags: {
     ...flagsOf(fileQuery.get),
     range: text('only these bytes: 0-99, 100-, or -100 for the last hundred', 'FROM-TO'),
@@ -276,7 +276,7 @@ To save all files of a folder: grp dfs export DIR --prefix logs/`,
 const versionsMax = 1_000;
 
 const DfsGetVersions = command(DfsCommand, {
-  summary: 'Save the newest versions of a file into a folder',
+  summary: 'Save the newest versions of a file into a directory',
   description: `Each version becomes a file such as 2-v17-report.pdf: the 2nd of the versions that the store keeps, which has the number 17.
 If the store keeps fewer than N versions, the command saves all of them. It keeps 5, unless "dfs put --keep" says otherwise.`,
   examples: {
@@ -286,7 +286,7 @@ If the store keeps fewer than N versions, the command saves all of them. It keep
   args: {
     name: argument('name in the store'),
     n: argument(`how many versions: 1 to ${versionsMax}`),
-    folder: argument('folder to write to; created if it does not exist'),
+    folder: argument('directory to write to; created if it does not exist'),
   },
   flags: flagsOf({ local: fileQuery.get.local }),
   async run({ args, flags }) {
@@ -339,13 +339,13 @@ const DfsPut = command(DfsCommand, {
     'Creates a new version. Returns when a majority of the copies is on disk. If the command is interrupted, nothing is stored.',
   examples: {
     'A file': 'grp dfs put report.pdf reports/2026/report.pdf',
-    'Into a folder, under its own name': 'grp dfs put report.pdf reports/2026/',
+    'Into a directory, under its own name': 'grp dfs put report.pdf reports/2026/',
     'From a pipe': 'grp dfs put - backups/home.tar',
     'Only if nobody has changed it since version 42': 'grp dfs put config.json config.json --if-version 42 --json',
   },
   args: {
     src: argument('file to read, or - for stdin'),
-    name: argument('name in the store: up to 1,024 bytes, such as logs/a.txt; or a folder, such as logs/'),
+    name: argument('name in the store: up to 1,024 bytes, such as logs/a.txt; or a directory, such as logs/'),
   },
   flags: flagsOf(fileQuery.put),
   async run({ args, flags }) {
@@ -589,7 +589,7 @@ export const dfsCommands = {
   'dfs:delete': removeCommand('delete', 'The same as "dfs rm"'),
   'dfs:repair': command(DfsCommand, {
     summary: 'Check all stored files, or show the state of the repair',
-    description: `The nodes read every copy and replace damaged and missing ones. They also do this by themselves, when a node fails and in regular checks.
+    description: `The nodes read every copy and replace corrupt and missing ones. They also do this by themselves, when a node fails and in regular checks.
 The command waits for the end. It shows what each node has found, and names those that it could not ask. If the content of a file is gone, the exit code is 1.
 With --status, the command only shows the state. Idle means that no copy is missing.`,
     examples: {
@@ -624,7 +624,7 @@ With --status, the command only shows the state. Idle means that no copy is miss
   }),
   'dfs:cat': command(DfsCommand, {
     summary: 'Print a file from the store',
-    description: `If the content is damaged, the exit code says so, but the output may already be in use. "dfs get" avoids this.
+    description: `If the content is corrupt, the exit code says so, but the output may already be in use. "dfs get" avoids this.
 With --json, prints one document with text, or base64 if the content is not UTF-8.`,
     examples: {
       'A file': 'grp dfs cat logs/a.txt',

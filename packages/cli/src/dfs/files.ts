@@ -30,7 +30,7 @@ export function filePath(name: string, query: Readonly<Record<string, unknown>> 
 }
 
 /**
- * The name for a put. A file that is put into a folder, such as `backup/`, keeps its own name there, as with `cp`.
+ * The name for a put. A file that is put into a directory, such as `backup/`, keeps its own name there, as with `cp`.
  * @throws GrpError DFS_SOURCE_NAMELESS for a pipe
  */
 export async function nameOfPut(source: string, given: string): Promise<string> {

@@ -201,7 +201,7 @@ export abstract class GrpCommand extends Command {
     return clients[0];
   }
 
-  /** The user may have meant the stopped cluster in the folder, so this says which node answers instead. */
+  /** The user may have meant the stopped cluster in the directory, so this says which node answers instead. */
   async #sayWhoAnswers(client: NodeClient, dir: string): Promise<void> {
     if (this.#hasSaid) return;
     this.#hasSaid = true;
@@ -319,7 +319,7 @@ export abstract class GrpCommand extends Command {
   }
 }
 
-/** The folder of the local cluster. */
+/** The directory of the local cluster. */
 export function dirOf(flags: Pick<GlobalFlags, 'dir'>): string {
   return flags.dir ?? '.grp';
 }

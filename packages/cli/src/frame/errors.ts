@@ -37,7 +37,7 @@ export const cliError = defineErrors({
   CLI_ROLE_NOT_FOUND: {
     kind: 'not-found',
     message: 'Cannot find the role $role: $problem.',
-    hint: 'Give the path of its file, such as ./my-role.js, or the name of a package that is installed in this folder.',
+    hint: 'Give the path of its file, such as ./my-role.js, or the name of a package that is installed in this directory.',
   },
   CLI_ROLE_BROKEN: {
     kind: 'usage',
@@ -88,7 +88,7 @@ export const cliError = defineErrors({
   CLI_IO: {
     kind: 'failure',
     message: '$what',
-    hint: 'Check that the file or folder exists, that you may use it, and that the disk has space.',
+    hint: 'Check that the file or directory exists, that you may use it, and that the disk has space.',
   },
   CLI_INTERRUPTED: { kind: 'failure', message: 'Interrupted by $signal: $what.' },
   CLI_INTERNAL: {
@@ -140,7 +140,7 @@ export const cliError = defineErrors({
   CLUSTER_NONE: {
     kind: 'not-found',
     message: '"cluster up" has started no cluster in $dir.',
-    hint: `Start one with "${grp} cluster up", or use another folder with --dir. "${grp} top" shows nodes that were started by hand.`,
+    hint: `Start one with "${grp} cluster up", or use another directory with --dir. "${grp} top" shows nodes that were started by hand.`,
   },
   CLUSTER_EXISTS: {
     kind: 'conflict',
@@ -279,7 +279,7 @@ export const cliError = defineErrors({
   },
   DFS_SOURCE_NAMELESS: {
     kind: 'usage',
-    message: '$folder is a folder, and content from stdin has no file name.',
+    message: '$folder is a directory, and content from stdin has no file name.',
     hint: 'Give the complete name, such as backup/home.tar.',
   },
   DFS_SOURCE_CHANGED: {
@@ -294,7 +294,7 @@ export const cliError = defineErrors({
   },
   DFS_TARGET_NAME: {
     kind: 'usage',
-    message: 'Cannot save "$name" in the folder $folder, because the name does not end with a file name.',
+    message: 'Cannot save "$name" in the directory $folder, because the name does not end with a file name.',
     hint: 'Give the name of the file to write.',
   },
   DFS_CUT_SHORT: {
@@ -304,7 +304,7 @@ export const cliError = defineErrors({
   },
   DFS_ALTERED: {
     kind: 'violated',
-    message: 'The received content is damaged: its SHA-256 is $found instead of $expected.',
+    message: 'The received content is corrupt: its SHA-256 is $found instead of $expected.',
     hint: 'Nothing was saved. Try again. If this happens again, report it.',
   },
   DFS_JSON_TOO_LONG: {
@@ -372,13 +372,13 @@ export const cliError = defineErrors({
   },
   RECOVERY_DATA_DIR_NEEDED: {
     kind: 'usage',
-    message: 'The data folder of the server is missing.',
+    message: 'The data directory of the server is missing.',
     hint: 'Set --data-dir.',
   },
   RECOVERY_FIRST_SERVER_NEEDED: {
     kind: 'usage',
     message: 'The first server of the new group is missing.',
-    hint: 'Set --data-dir to its empty data folder, and --name to its name.',
+    hint: 'Set --data-dir to its empty data directory, and --name to its name.',
   },
   RECOVERY_NOT_CONFIRMED: {
     kind: 'usage',

@@ -16,7 +16,7 @@ export function withVariables<Taken extends Interfaces.FlagInput>(flags: Taken):
 export const globalFlags = withVariables({
   json: Flags.boolean({ ...global, description: 'print JSON: one document, or one per line for streams' }),
   node: text('the node to ask: a host, host:port, a URL, or a local node (n3); several with commas', 'HOST', global),
-  dir: text('folder of the local cluster: state, logs, data (default: .grp)', 'DIR', global),
+  dir: text('directory of the local cluster: state, logs, data (default: .grp)', 'DIR', global),
   config: text('YAML or JSON file with values for flags; flags and GRP_* variables override it', 'FILE', global),
   timeout: duration('how long to wait before giving up (500ms, 5s, 2m)', global),
   'token-file': text('file with the bearer token of the HTTP API', 'FILE', global),

@@ -31,10 +31,10 @@ export interface Target {
 
 /**
  * Writes to a temporary file, which replaces the target when it is complete. The target keeps its owner, its permissions
- * and its other names. If it is a link, the file behind the link gets the content. If it is a folder, the file in it gets
+ * and its other names. If it is a link, the file behind the link gets the content. If it is a directory, the file in it gets
  * the last part of `name`, and this must not be a link. Devices and pipes are written directly.
  * @param options isPrivate: only the owner may read the file. isNameGiven: false if the name of the file comes from the store,
- *   so anybody may have chosen it; a link with this name is refused, because it may lead out of the folder
+ *   so anybody may have chosen it; a link with this name is refused, because it may lead out of the directory
  * @throws GrpError DFS_TARGET_UNWRITABLE, DFS_TARGET_NAME
  */
 export async function openTarget(
@@ -72,7 +72,7 @@ async function isLink(path: string): Promise<boolean> {
 }
 
 function placeIn(given: string, name: string): string {
-  // Only the last part of the name is used, so the file is always in this folder.
+  // Only the last part of the name is used, so the file is always in this directory.
   const last = name.split(/[/\\]/).at(-1) ?? '';
   if (last === '' || last === '.' || last === '..')
     throw cliError('DFS_TARGET_NAME', { context: { folder: given, name } });

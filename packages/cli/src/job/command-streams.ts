@@ -234,7 +234,7 @@ interface Pipe {
 
 /**
  * Makes a real pipe. Those of Node.js are sockets, which a command cannot open as `/dev/stdout`.
- * Undefined: this system has no `mkfifo`, or no folder for temporary files.
+ * Undefined: this system has no `mkfifo`, or no directory for temporary files.
  */
 async function makePipe(): Promise<Pipe | undefined> {
   if (!isPosix) return undefined;

@@ -340,7 +340,7 @@ const simEventsMax = 1_000_000;
 
 /**
  * Reads files of `lab run --out`, `sim run --trace` and `node start --record`. The first two are run again, and must
- * have the same hash. Several files, or a folder, are the recordings of several nodes.
+ * have the same hash. Several files, or a directory, are the recordings of several nodes.
  * @throws GrpError CLI_FILE_UNREADABLE, LAB_RECORDING_INVALID, LAB_HASH_DIFFERS
  */
 export async function openSource(sources: readonly string[], replay: Replay): Promise<Source> {
@@ -359,7 +359,7 @@ export async function openSource(sources: readonly string[], replay: Replay): Pr
   return { type: 'lesson', run, trace: run.report.trace };
 }
 
-/** The list of files, each one once. Folders are replaced by the recordings in them. */
+/** The list of files, each one once. Directories are replaced by the recordings in them. */
 async function filesOf(sources: readonly string[]): Promise<readonly string[]> {
   const files = new Set<string>();
   for (const source of sources) {

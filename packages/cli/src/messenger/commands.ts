@@ -77,7 +77,7 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
     group: list('groups to join; lines go to the first', 'NAME'),
     'group-key-file': text('file with the key of the groups (mode 600)', 'FILE'),
     'data-dir': text(
-      'folder that keeps the key of each nick, to which its roles belong (default: ~/.local/state/grp/messenger)',
+      'directory that keeps the key of each nick, to which its roles belong (default: ~/.local/state/grp/messenger)',
       'DIR',
     ),
     plain: toggle('without a line editor, for scripts'),

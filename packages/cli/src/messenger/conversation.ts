@@ -473,7 +473,7 @@ export const commandTable = {
   invite: { short: 'n', takes: 'NICK', does: 'invite somebody' },
   uninvite: { short: 'un', takes: 'NICK', does: 'take back an invitation' },
   kick: { short: 'k', takes: 'NICK [REASON…]', does: 'put somebody out' },
-  ban: { short: 'b', takes: 'NICK [REASON…]', does: 'put somebody out for good' },
+  ban: { short: 'b', takes: 'NICK [REASON…]', does: 'put somebody out permanently' },
   unban: { short: 'ub', takes: '[NICK]', does: 'lift a ban, or list the bans' },
   role: { short: 'r', takes: 'NICK owner|moderator|voice|member', does: 'give somebody a role' },
 } as const;

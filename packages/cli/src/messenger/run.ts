@@ -173,7 +173,7 @@ type MessengerFlags = { readonly tls: boolean } & Partial<
 
 const trackerDefault = '127.0.0.1:7949';
 
-/** The tracker of the local cluster in a folder, otherwise the default address. */
+/** The tracker of the local cluster in a directory, otherwise the default address. */
 async function trackerOf(dir: string): Promise<string> {
   const nodes = (await readState(dir))?.nodes ?? [];
   const node = nodes.find((one) => one.ports['tracker'] !== undefined && isAlive(one));
@@ -204,7 +204,7 @@ export async function messengerInput(flags: MessengerFlags): Promise<MessengerIn
 
 /**
  * The key of a nick, which is the same at each start. A second window with this nick is refused while the first is open.
- * If the default folder cannot be used, as in some containers, the key is new, and `warn` says so.
+ * If the default directory cannot be used, as in some containers, the key is new, and `warn` says so.
  * @throws GrpError TRACKER_NICK_INVALID, TRACKER_SEED_FILE
  */
 export async function identityOf(

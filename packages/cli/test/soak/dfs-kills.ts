@@ -134,7 +134,7 @@ async function flipBits(count: number): Promise<void> {
   const { copiesDone } = await repairOf(all);
   const copies = copiesDone < before ? copiesDone : copiesDone - before; // a new leader counts from zero
   if (unfit > 0) problems.push(`${unfit} files have less than three good copies`);
-  if (count > 0 && copies === 0) problems.push('no damaged copy was replaced');
+  if (count > 0 && copies === 0) problems.push('no corrupt copy was replaced');
   Object.assign(figures, { flips: count, copies, mendedMs: Math.round(performance.now() - askedAt) });
 }
 

@@ -164,7 +164,7 @@ const steps: Readonly<Record<string, (scene: Scene, name: string) => Promise<voi
     await measured(scene, name, () => start(scene, [2, 3]), false);
   },
 
-  async 'majority lost for good'(scene, name) {
+  async 'majority lost permanently'(scene, name) {
     const { servers } = scene;
     await whileHeld(scene, async () => {
       await stop(scene, hosts, 'SIGKILL');

@@ -152,7 +152,7 @@ async function untilWhole(): Promise<number> {
   return Math.round(performance.now() - from);
 }
 
-/** 20 folders with 365 folders each, so that objects arrive in all places of the bucket. */
+/** 20 directories with 365 directories each, so that objects arrive in all places of the bucket. */
 function keyOf(number: number): string {
   const [year, day] = [number % 20, Math.floor(number / 20) % 365];
   return `${2_000 + year}/${String(day).padStart(3, '0')}/${String(number).padStart(9, '0')}`;
@@ -208,7 +208,7 @@ async function fill(from: number, to: number) {
   return { putsPerSecond, cpuMsPerPut: round((cpuMsOfAll() - cpuMs) / (to - from)), errors, longestPutMs: longestMs };
 }
 
-/** The processor time of all nodes until now, from the 14th and 15th field of `stat`, in hundredths of a second. */
+/** The CPU time of all nodes until now, from the 14th and 15th field of `stat`, in hundredths of a second. */
 function cpuMsOfAll(): number {
   const ticks = nodes.map(({ child }) => {
     if (child === undefined) return 0;
@@ -267,7 +267,7 @@ function memoryOf({ child }: Running): number {
   return Math.round(Number(kibibytes) / 1_024);
 }
 
-/** The space that a folder needs on the disk. */
+/** The space that a directory needs on the disk. */
 function bytesIn(folder: string): number {
   const sizes = readdirSync(folder, { recursive: true, encoding: 'utf8' }).map(
     (name) => 512 * (lstatSync(join(folder, name), { throwIfNoEntry: false })?.blocks ?? 0),

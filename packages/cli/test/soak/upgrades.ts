@@ -157,7 +157,7 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
     await cluster.roll(nodes, newer);
 
     if (newer.level >= 2) await data.useFeatures();
-    // Folders that only commit 508310f0 has written do not keep an older release out.
+    // Directories that only commit 508310f0 has written do not keep an older release out.
     const guard = isOlderOut && newer.name !== 'today' ? today() : newer;
     if (guard !== newer) await cluster.roll(nodes, guard);
     await step(`up again${newer.level >= 2 ? `; private room and object in use, on ${guard.name}` : ''}`);
@@ -165,7 +165,7 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
     if (isOlderOut) {
       await cluster.expectRefusedFolder('c', older);
       await cluster.roll(['c'], guard);
-      await step('down: the older release refused the folder');
+      await step('down: the older release refused the directory');
     } else {
       await eventually(async () => {
         if (globSync('c/raft/*/log/9999*', { cwd: cluster.folder }).length > 0) throw new Error('c still has a mark');
@@ -204,7 +204,7 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
     await eventually(() => data.setQuota());
     await cluster.expectRefusedFolder('c', older);
     await cluster.roll(['c'], newer);
-    await step('a quota waited for all nodes, and then the older release refused the folder');
+    await step('a quota waited for all nodes, and then the older release refused the directory');
   } catch (cause) {
     cluster.explain();
     throw cause;

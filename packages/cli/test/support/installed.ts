@@ -13,10 +13,10 @@ const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 /** `npm run soak -- node-versions` names another one. */
 export const nodeVersion = process.env['GRP_TEST_NODE'] ?? `${/\d+\.\d+/.exec(engines.node)?.[0]}.0`;
 
-/** The installed package, below the folder that `install` was given. */
+/** The installed package, below the directory that `install` was given. */
 export const packageIn = (folder: string): string => join(folder, 'lib/node_modules/@grp/cli');
 
-/** Packs the command, and installs it as the README says. `bin` of the folder then has `grp` and `node`. */
+/** Packs the command, and installs it as the README says. `bin` of the directory then has `grp` and `node`. */
 export async function install(folder: string): Promise<void> {
   const kept = Object.entries(process.env).filter(([name]) => !/^npm_/i.test(name));
   const run = (program: string, ...args: readonly string[]) =>

@@ -15,7 +15,7 @@ const enter = `hostname "$1"; mount --bind "$2/etc" /etc; mount --bind "$2/lib" 
 export interface RunOptions {
   readonly stdio?: StdioOptions;
   readonly env?: Readonly<Record<string, string>>;
-  /** The folder of the grp whose command is run (default: this one). */
+  /** The directory of the grp whose command is run (default: this one). */
   readonly checkout?: string | undefined;
 }
 
@@ -127,7 +127,7 @@ export class Machines {
     return join(this.folder, this.nameOf(host), 'etc');
   }
 
-  /** A folder with the command `grp` of a checkout. */
+  /** A directory with the command `grp` of a checkout. */
   #commandOf(checkout: string): string {
     const folder = join(this.folder, 'bin', checkout.replaceAll('/', '_'));
     // A file that is open for writing cannot be executed, and other hosts execute this one already.

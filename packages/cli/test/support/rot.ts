@@ -31,7 +31,7 @@ export interface Rotten {
 }
 
 /**
- * Damages one file of a folder tree: a flipped bit, or a cut. Every file may be hit, the lock and the notes beside the log
+ * Damages one file of a directory tree: a flipped bit, or a cut. Every file may be hit, the lock and the notes beside the log
  * too; most bytes of a segment are zeros made ahead, so most of the hits are aimed at what was written.
  */
 export async function rot(folder: string, draw: Draw): Promise<Rotten> {
@@ -107,7 +107,7 @@ export interface RotRound {
   readonly draw: Draw;
 }
 
-/** Kills, damages one file of each victim, and starts again. Answers what was damaged, and what did not start. */
+/** Kills, damages one file of each victim, and starts again. Answers what was corrupt, and what did not start. */
 export async function rotRound({ dir, ids, victims, all, draw }: RotRound): Promise<{
   readonly rotten: readonly string[];
   readonly problems: readonly string[];

@@ -1,4 +1,4 @@
-// Stores the files of a folder as objects, reads them again into another folder: `s3-sdk-client.ts ENDPOINT BUCKET FROM TO`.
+// Stores the files of a directory as objects, reads them again into another directory: `s3-sdk-client.ts ENDPOINT BUCKET FROM TO`.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CreateBucketCommand, GetObjectCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';

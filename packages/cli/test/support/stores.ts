@@ -20,7 +20,7 @@ export interface Store {
   leader(): Promise<ChildProcess>;
   /** Takes a backup, and returns a function that restores it. Only for one server. */
   backUp(): Promise<() => Promise<void>>;
-  /** Starts the servers again with empty folders. */
+  /** Starts the servers again with empty directories. */
   wipe(): Promise<void>;
   stop(): Promise<void>;
 }

@@ -440,7 +440,7 @@ export class ChatStore {
 
   /**
    * Sends the waiting messages one after the other, so that they keep their order. Each is repeated until a server
-   * confirms it or refuses it for good, or its author has logged out.
+   * confirms it or refuses it permanently, or its author has logged out.
    */
   async #deliver(): Promise<void> {
     if (this.#isDelivering) return;

@@ -21,7 +21,7 @@ export interface ComposerProps {
   readonly self: string;
 }
 
-/** Stores files in the folder of the open room, and adds them to the draft. */
+/** Stores files in the directory of the open room, and adds them to the draft. */
 export async function attach(
   { chat, files, room }: Omit<ComposerProps, 'self'>,
   chosen: readonly File[],

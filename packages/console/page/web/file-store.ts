@@ -22,7 +22,7 @@ export interface FileVersion {
 /** A file on its way to the store. */
 export interface Upload {
   readonly id: string;
-  /** It begins with that of its folder, as the name of a stored file. */
+  /** It begins with that of its directory, as the name of a stored file. */
   readonly name: string;
   /** Goes with a message. Then it never replaces another file. */
   readonly isAttached: boolean;
@@ -64,7 +64,7 @@ export class FileStore {
   readonly #ask: SessionStore['ask'];
   readonly #session: SessionStore['session'];
   readonly #waiting: (() => void)[] = [];
-  /** The folder that was opened last. People can choose files before it is known. */
+  /** The directory that was opened last. People can choose files before it is known. */
   #opened = Promise.resolve('');
   #running = 0;
   #lists = 0;
@@ -89,7 +89,7 @@ export class FileStore {
     });
   }
 
-  /** The name of a file without its folder. */
+  /** The name of a file without its directory. */
   label(name: string): string {
     return name.slice(this.folder.value?.length);
   }
@@ -311,7 +311,7 @@ function put(
     request.addEventListener('abort', () => resolve(undefined));
     signal.addEventListener('abort', () => request.abort(), { once: true });
     request.addEventListener('error', () => {
-      // A folder, or a file that was moved, fails in the same way as the connection.
+      // A directory, or a file that was moved, fails in the same way as the connection.
       file
         .slice(0, 1)
         .arrayBuffer()

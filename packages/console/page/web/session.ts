@@ -32,7 +32,7 @@ interface SessionPage {
   readonly restart: () => void;
 }
 
-/** Who is logged in, and whether the node is there. When it has gone for good, the page goes on at another node. */
+/** Who is logged in, and whether the node is there. When it has gone permanently, the page goes on at another node. */
 export function createSession(page: SessionPage) {
   /** `undefined` until the node has said who is logged in, and after the end of the session; `null`: nobody. */
   const session = signal<Session | null | undefined>(undefined);

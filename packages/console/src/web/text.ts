@@ -20,7 +20,7 @@ export interface SharedFile {
 interface TextOptions {
   /** The names of all accounts. */
   readonly people: readonly string[];
-  /** The folder of the room: files of other rooms stay text. */
+  /** The directory of the room: files of other rooms stay text. */
   readonly folder: string | undefined;
 }
 
@@ -97,10 +97,10 @@ function numberIn(digits: string | undefined): number | undefined {
   return digits === undefined ? undefined : Number(digits);
 }
 
-/** The folder of a message's files, if the id of its room is not at hand. A conversation's id differs from its name. */
+/** The directory of a message's files, if the id of its room is not at hand. A conversation's id differs from its name. */
 export function folderIn({ room, text }: { readonly room: string; readonly text: string }): string | undefined {
   if (room.startsWith('@')) return /^\.rooms\/@[^/\n]+\//m.exec(text)?.[0];
-  // If a room of this name was deleted before, the folder has a number.
+  // If a room of this name was deleted before, the directory has a number.
   const numbered = [...text.matchAll(/^\.rooms\/([^/\n:]+):\d+\//gm)].find(([, name]) => name === room);
   return numbered?.[0] ?? `.rooms/${room}/`;
 }

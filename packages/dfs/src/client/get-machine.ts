@@ -270,7 +270,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       this.#steadySince = this.#now;
     }
     this.#backoff.reset();
-    // Each copy may be damaged in another frame.
+    // Each copy may be corrupt in another frame.
     this.#lackingNow.clear();
     this.#sources.add(this.#read.from.id);
     if (this.#given >= this.#length) this.#finishReading();

@@ -27,7 +27,7 @@ const partsPerCommand = 100;
 /** Its files are deletion markers with the parts that are left. */
 const leftPrefix = `${ownPrefix}left/`;
 
-/** The first folder of a name; for the store's own files, the whole folder. */
+/** The first directory of a name; for the store's own files, the whole directory. */
 function folderOf(name: string): string {
   return name.slice(0, 1 + (name.startsWith(ownPrefix) ? name.lastIndexOf('/') : name.indexOf('/')));
 }
@@ -87,7 +87,7 @@ export class MetaState {
     return server !== undefined && server.up && server.incarnation === incarnation;
   }
 
-  /** The length of all versions in a folder at the top, such as `photos/`, or with the prefix of some parts. */
+  /** The length of all versions in a directory at the top, such as `photos/`, or with the prefix of some parts. */
   bytesIn(folder: string): number {
     return this.#folders.get(folder) ?? 0;
   }

@@ -328,7 +328,7 @@ function wordAt(digits: string, at: number): number {
   let word = 0;
   for (let index = at; index < at + 8; index++) {
     const code = digits.charCodeAt(index);
-    // Only letters have bit 6. This avoids a branch that the processor cannot predict.
+    // Only letters have bit 6. This avoids a branch that the CPU cannot predict.
     word = (word << 4) | ((code + 9 * (code >> 6)) & 15);
   }
   return word >>> 0;

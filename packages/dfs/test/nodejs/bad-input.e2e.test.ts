@@ -51,7 +51,7 @@ test('full disks: a put says so, nothing of it is visible, and what was there st
   await client.put('after', Buffer.from('there is room again'));
 });
 
-test('a data folder that is read-only is refused at the start, with what is wrong', async () => {
+test('a data directory that is read-only is refused at the start, with what is wrong', async () => {
   const path = join(folder.above, 'locked');
   if (!mount(path, 'ro,size=1m')) chmodSync(path, 0o500);
   await expect(openBlobStore({ dir: path })).rejects.toMatchObject({

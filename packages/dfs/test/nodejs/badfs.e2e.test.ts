@@ -91,7 +91,7 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
     await expectAll(data, told);
   });
 
-  test('write:enospc for good: it is told, and removals still go on', async () => {
+  test('write:enospc permanently: it is told, and removals still go on', async () => {
     const data = join(folder, 'full');
     const told = run(data, 400, 'write:enospc:30+');
     expect([told.problem, told.lines.includes('failed')]).toEqual(['DFS_DISK_FULL', false]);

@@ -322,7 +322,7 @@ test('a wipe that was cut short is ended by the next start', async () => {
   expect((await open()).status().blobs).toBe(0);
 });
 
-test('one process per folder', async () => {
+test('one process per directory', async () => {
   const first = await openBlobStore({ dir: folder.path, config: small });
   opened.push(first);
   await expect(openBlobStore({ dir: folder.path })).rejects.toMatchObject({ code: 'DISK_LOCKED' });
@@ -340,7 +340,7 @@ test('without room beside the reserve it takes no blob, and still gives and remo
   expect(await full.remove(blob)).toBe(true);
 });
 
-test('a folder that cannot be is told clearly', async () => {
+test('a directory that cannot be is told clearly', async () => {
   closeSync(openSync(join(folder.above, 'file'), 'w'));
   await expect(openBlobStore({ dir: join(folder.above, 'file', 'below') })).rejects.toMatchObject({
     code: 'DFS_STORE_UNUSABLE',

@@ -75,7 +75,7 @@ describe('memory of the caller', () => {
     return client;
   }
 
-  test('has the right bytes although two copies are damaged', async () => {
+  test('has the right bytes although two copies are corrupt', async () => {
     const client = await stored();
     for (const [index, { id }] of cluster.nodes.slice(1).entries()) {
       const large = join(folder.above, id, 'large');
@@ -292,7 +292,7 @@ describe('a copy in this process', () => {
     expect((await bytesOf(client.get('here', { known, range }).stream)).equals(content.subarray(1e6, 3e6))).toBe(true);
   });
 
-  test('is damaged: another server has the rest', async () => {
+  test('is corrupt: another server has the rest', async () => {
     const client = await stored();
     const large = join(folder.above, 'n1', 'large');
     const file = openSync(join(large, readdirSync(large)[0] ?? ''), 'r+');

@@ -14,7 +14,7 @@ const removedCount = 14;
 const blobOf = (number: number): string => String(number).padStart(32, '0');
 const diskCalls = new Set(['open', 'list', 'remove', 'sync', 'freeBytes', 'write', 'read', 'size', 'truncate']);
 
-/** The folder and its files, except that the call with this number fails. */
+/** The directory and its files, except that the call with this number fails. */
 function failingAt(number: number, code: string) {
   const calls = { count: 0 };
   const wrap = <Target extends object>(target: Target, isFolder: boolean): Target =>

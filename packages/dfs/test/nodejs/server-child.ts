@@ -13,7 +13,7 @@ import {
 } from '../../src/nodejs/index.ts';
 import { memoryLog } from './cluster.ts';
 
-/** What the parent gives: the folder, this server's id, all ids, and the first server's address if this is another. */
+/** What the parent gives: the directory, this server's id, all ids, and the first server's address if this is another. */
 interface ServerOrder {
   readonly folder: string;
   readonly id: string;

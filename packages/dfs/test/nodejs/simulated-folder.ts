@@ -1,4 +1,4 @@
-// The folder of a store on the disk of a simulated host, so that seeds find what a crash, a torn write or a full disk does.
+// The directory of a store on the disk of a simulated host, so that seeds find what a crash, a torn write or a full disk does.
 import { GrpError, silentLogger } from '@grp/core';
 import type { Host } from '@grp/sim';
 import { BlobStore } from '../../src/nodejs/store/blob-store.ts';

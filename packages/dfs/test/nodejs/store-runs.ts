@@ -38,7 +38,7 @@ export async function storeRuns(seed: number): Promise<SeedOutcome> {
       if (opened.has(blob) && !isGood) {
         // A later write may have reached the disk before this one. The store tells its readers, and the master replaces it.
         if (one.state === 'unsure') await opened.remove(blob);
-        else violate(`run ${run}: ${blob} of ${one.bytes} is damaged`);
+        else violate(`run ${run}: ${blob} of ${one.bytes} is corrupt`);
       }
       const isHere = opened.has(blob);
       if (one.state === 'stored' && !isHere) violate(`run ${run}: ${blob} of ${one.bytes} is gone`);
@@ -47,7 +47,7 @@ export async function storeRuns(seed: number): Promise<SeedOutcome> {
     }
     for (const { blob } of opened.list(100_000)) if (!known.has(blob)) violate(`run ${run}: nobody stored ${blob}`);
     const { damaged } = await scrub(opened, { onDamaged: () => {}, bytesPerSecond: 1e12 });
-    if (damaged > 0) violate(`run ${run}: the scrub found ${damaged} damaged blobs`);
+    if (damaged > 0) violate(`run ${run}: the scrub found ${damaged} corrupt blobs`);
   }
 
   for (let run = 1; run <= runs && violations.length === 0; run++) {

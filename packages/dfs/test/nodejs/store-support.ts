@@ -7,7 +7,7 @@ import { frameBytes } from '../../src/nodejs/store/config.ts';
 import { FrameBuffers, frameCrc, type Frame } from '../../src/nodejs/store/frame-buffers.ts';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 
-/** A folder to be, in one that exists for copies of it. */
+/** A directory to be, in one that exists for copies of it. */
 export function tempFolder(): { readonly path: string; readonly above: string; readonly remove: () => void } {
   const above = mkdtempSync(join(tmpdir(), 'grp-dfs-test-'));
   return { path: join(above, 'data'), above, remove: () => rmSync(above, { recursive: true, force: true }) };

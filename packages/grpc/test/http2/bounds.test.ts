@@ -14,7 +14,7 @@ setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
 const opened = frame(types.headers, 4, 1, block);
 
-/** Runs the work, and gives the processor time that it took in ms. Other programs on the machine do not count. */
+/** Runs the work, and gives the CPU time that it took in ms. Other programs on the machine do not count. */
 function cpuMs(work: () => void): number {
   const before = process.cpuUsage().user;
   work();

@@ -54,7 +54,7 @@ export const recoveryError = defineErrors({
   },
   BACKUP_FILE_ALTERED: {
     kind: 'failure',
-    message: 'In the backup $file, the content of $name is damaged.',
+    message: 'In the backup $file, the content of $name is corrupt.',
     hint: 'Use another backup.',
   },
   BACKUP_WITHOUT_FILES: {
@@ -70,7 +70,7 @@ export const recoveryError = defineErrors({
   RECOVERY_NO_SERVER: {
     kind: 'not-found',
     message: '$folder contains no server of the group $group.',
-    hint: 'Groups in this folder: $groups. Set --data-dir to the data folder of a stopped server.',
+    hint: 'Groups in this directory: $groups. Set --data-dir to the data directory of a stopped server.',
   },
   RECOVERY_ROLE_UNKNOWN: {
     kind: 'usage',

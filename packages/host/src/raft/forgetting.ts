@@ -58,7 +58,7 @@ export async function forgetHere(parts: Witnesses, group: JudgedGroup, node: str
 /** A group without its majority cannot remove a server, and a recovery is the only way on if the others stay away. */
 function inDoubt({ tolerance, missing }: JudgedGroup, reason: string): Forgetting {
   const isLost = tolerance < 0 && missing.some(({ cause }) => cause === 'silent' || cause === 'replaced');
-  const hint = '; start a majority, or if their disks are lost for good, see "grp raft recover --help"';
+  const hint = '; start a majority, or if their disks are lost permanently, see "grp raft recover --help"';
   return { isRemoved: false, obstacle: isLost ? `${reason}${hint}` : reason };
 }
 

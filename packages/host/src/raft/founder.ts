@@ -1,4 +1,4 @@
-// Decides what a server with an empty folder becomes: a first voter, or a new server that waits to be added.
+// Decides what a server with an empty directory becomes: a first voter, or a new server that waits to be added.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Address } from '@grp/core';
@@ -25,13 +25,13 @@ const fileBytesMax = 262_144;
 const answerTimeoutMs = 1_000;
 
 /**
- * Decides the identity of a server with an empty folder. It can wait until the first voters are known. Undefined: the
+ * Decides the identity of a server with an empty directory. It can wait until the first voters are known. Undefined: the
  * options decide.
  */
 export type Beginning = (self: { readonly name: string; readonly address: Address }) => Promise<Identity | undefined>;
 
 /**
- * The identity of a server with an empty folder that does not found a group with others. The servers of the cluster file
+ * The identity of a server with an empty directory that does not found a group with others. The servers of the cluster file
  * are the first voters. Without this file, a node without seeds creates a group alone, and a node with seeds joins one.
  */
 export function firstIdentity(
@@ -129,5 +129,5 @@ async function readMemory(path: string, folder: string): Promise<FoundingMemory 
   } catch {
     // An unreadable promise must not count as no promise.
   }
-  throw nodeError('NODE_DATA_DIR_UNUSABLE', { context: { folder, problem: 'founding.json in it is damaged' } });
+  throw nodeError('NODE_DATA_DIR_UNUSABLE', { context: { folder, problem: 'founding.json in it is corrupt' } });
 }

@@ -71,7 +71,7 @@ interface GroupPlace {
   readonly hasFiles: boolean;
 }
 
-/** The reason for a server whose folder does not fit the other servers. It has the advice also as data. */
+/** The reason for a server whose directory does not fit the other servers. It has the advice also as data. */
 export function conflictReason(
   conflict: GroupConflict,
   { group, dataDir, label, hasFiles }: GroupPlace,
@@ -87,14 +87,14 @@ export function conflictReason(
   }[advice.action];
   const isReplaced = isFinal && (cause === 'superseded' || cause === 'other-group');
   const wayBack = isReplaced
-    ? `this server stays stopped, also after a restart; if ${other} and its group are gone for good, stop this node and go on from its data with "${recoverCommand(group, dataDir)}"; `
+    ? `this server stays stopped, also after a restart; if ${other} and its group are gone permanently, stop this node and go on from its data with "${recoverCommand(group, dataDir)}"; `
     : '';
   const todo = {
-    'set-aside': `${wayBack}this folder ${mayHoldWrites}; to join that group, stop this node, run this command, which deletes nothing, and start the node with --join: ${command}`,
+    'set-aside': `${wayBack}this directory ${mayHoldWrites}; to join that group, stop this node, run this command, which deletes nothing, and start the node with --join: ${command}`,
     fork: `to make a cluster of its own, stop each node with such a copy, run this command there, and start it again: ${command}`,
     wait:
       isSilent === true
-        ? `wait: ${other} does not answer, and its group may still take writes; if that group is gone for good, restart this node`
+        ? `wait: ${other} does not answer, and its group may still take writes; if that group is gone permanently, restart this node`
         : `wait: this group goes on if that of ${other} stays without a leader`,
   }[advice.action];
   return { code, reason: `${finding}; ${todo}`, cause, advice, ...(command !== undefined && { command }) };
@@ -117,7 +117,7 @@ export function strangerWatch(group: string, dataDir: string, logger: Logger) {
     for (const stranger of strangers.filter((one) => !told.has(keyOf(one)))) {
       const hint =
         refusal ??
-        `Its data folder has another group ${group} than ${dataDir}, so it is refused. It ${mayHoldWrites}. To let it join, stop it, and run there: ${setAsideCommand(group, 'DIR')}`;
+        `Its data directory has another group ${group} than ${dataDir}, so it is refused. It ${mayHoldWrites}. To let it join, stop it, and run there: ${setAsideCommand(group, 'DIR')}`;
       logger.log(refusal === undefined ? 'warn' : 'error', 'raft.other-group', { group, node: stranger.node, hint });
     }
     told = new Set(strangers.map(keyOf));
@@ -130,7 +130,7 @@ const patienceMs = 60_000;
 /**
  * Returns a function to call regularly. It logs what an operator can do if the majority of a group does not return, once
  * for each loss of the majority.
- * @param folder the data folder of the node
+ * @param folder the data directory of the node
  */
 export function majorityWatch(group: string, folder: string, logger: Logger) {
   let aloneSince: Millis | undefined;
@@ -148,7 +148,7 @@ export function majorityWatch(group: string, folder: string, logger: Logger) {
     if (hasTold || now - aloneSince < patienceMs) return;
     hasTold = true;
     const recover = recoverCommand(group, folder);
-    const hint = `Start these servers with their disks: then nothing is lost. If their disks are lost for good, stop all remaining servers and continue from one of them: ${recover}`;
+    const hint = `Start these servers with their disks: then nothing is lost. If their disks are lost permanently, stop all remaining servers and continue from one of them: ${recover}`;
     logger.log('error', 'raft.majority-away', { group, missing: missing.join(' '), hint });
   };
 }

@@ -45,7 +45,7 @@ import { httpAddress, ownClientAddress, ServerDirectory, type ServerAddresses } 
 export interface OpenOptions extends ConsistentState {
   /** With it, the leader keeps the state within the memory of the smallest server. */
   readonly sized?: SizedState | undefined;
-  /** Decides the server's identity if its folder is empty (default: from the cluster file and the seeds). */
+  /** Decides the server's identity if its directory is empty (default: from the cluster file and the seeds). */
   readonly begin?: Beginning | undefined;
   /** Describes an applied entry for recordings. */
   readonly describe?: ((command: Uint8Array, answer: Uint8Array) => readonly string[]) | undefined;
@@ -198,7 +198,7 @@ export class HostedGroup {
     return this.server.isServing;
   }
 
-  /** Whether its folder belongs to another group than that of the other nodes, or this is not known yet. */
+  /** Whether its directory belongs to another group than that of the other nodes, or this is not known yet. */
   get mayBeStranger(): boolean {
     // Only a leader proves that the servers around a log are its own.
     return (
@@ -291,7 +291,7 @@ export class HostedGroup {
     return withCommand(found, { group, id, address: this.#address, dataDir: this.#parts.dataDir.folder });
   }
 
-  /** Why this server must not store its time for good; undefined: a majority of the voters has about the same. */
+  /** Why this server must not store its time permanently; undefined: a majority of the voters has about the same. */
   clockDoubt(): string | undefined {
     const { clock } = this.#parts;
     const { id, configuration } = this.raft.status();

@@ -20,7 +20,7 @@ export function lineageOfFork(label: string): string {
 const forkFile = 'fork.json';
 const forkSchema = 'grp.node.fork/1';
 
-/** Stores the label for which a data folder is forked. */
+/** Stores the label for which a data directory is forked. */
 export function saveLabelOfFork(dataDir: string, label: string): Promise<void> {
   return writeAtomically(join(dataDir, forkFile), `${JSON.stringify({ schema: forkSchema, label })}\n`);
 }
@@ -33,14 +33,14 @@ export async function checkLabelOfFork(dataDir: string, given = ''): Promise<voi
   const { schema, label } = parseRecord((await readOwnText(join(dataDir, forkFile), 4_096)) ?? '') ?? {};
   if (schema !== forkSchema || typeof label !== 'string' || label === given) return;
   for (const group of await groupsIn(dataDir)) {
-    // The groups of the fork may have been set aside since. A group reports a damaged file when it starts.
+    // The groups of the fork may have been set aside since. A group reports a corrupt file when it starts.
     const identity = await readIdentity(dataDir, group).catch(() => undefined);
     if (identity?.lineage === lineageOfFork(label))
       throw nodeError('NODE_LABEL_OF_FORK', { context: { folder: dataDir, label: shellWord(label) } });
   }
 }
 
-/** The folder of a group's log in a data folder. */
+/** The directory of a group's log in a data directory. */
 export function logFolder(dataDir: string, group: string): string {
   return join(dataDir, 'raft', group);
 }
@@ -89,7 +89,7 @@ export function nodeFormat(dataDir: string, group: string): FolderFormat {
   };
 }
 
-/** The files of a group in a data folder. @param path default: where a node has them */
+/** The files of a group in a data directory. @param path default: where a node has them */
 export async function groupFolder(
   dataDir: string,
   group: string,
@@ -99,7 +99,7 @@ export async function groupFolder(
   return new raft.ServerFolder({ path, group, format: nodeFormat(dataDir, group) });
 }
 
-/** Undefined: the folder contains no server. @throws GrpError NODE_DATA_DIR_UNUSABLE if it is damaged */
+/** Undefined: the directory contains no server. @throws GrpError NODE_DATA_DIR_UNUSABLE if it is corrupt */
 export async function readIdentity(dataDir: string, group: string): Promise<Identity | undefined> {
   return (await groupFolder(dataDir, group)).readIdentity();
 }
@@ -109,7 +109,7 @@ export function isFolderOfProgram(dataDir: string): boolean {
   return ['server.json', 'log'].every((name) => existsSync(join(dataDir, name))) && !existsSync(join(dataDir, 'raft'));
 }
 
-/** The raft groups in a data folder, in alphabetical order. */
+/** The raft groups in a data directory, in alphabetical order. */
 export async function groupsIn(dataDir: string): Promise<readonly string[]> {
   const entries = await readdir(join(dataDir, 'raft'), { withFileTypes: true }).catch(() => []);
   return entries
@@ -117,10 +117,10 @@ export async function groupsIn(dataDir: string): Promise<readonly string[]> {
     .toSorted();
 }
 
-/** The name that a node had when its servers began; undefined: the folder has no server. */
+/** The name that a node had when its servers began; undefined: the directory has no server. */
 export async function storedName(dataDir: string): Promise<string | undefined> {
   for (const group of await groupsIn(dataDir)) {
-    // The group reports a damaged file when it starts.
+    // The group reports a corrupt file when it starts.
     const identity = await readIdentity(dataDir, group).catch(() => undefined);
     if (identity !== undefined) return firstNodeOf(identity.id);
   }

@@ -118,7 +118,7 @@ export class RaftHost {
     if (await settlesWithin(clock, leaving, { ms: timeoutMs, signal })) return;
     logger.log('warn', 'raft.votes-kept', {
       timeoutMs,
-      hint: 'The group may still need this node: keep its data folder.',
+      hint: 'The group may still need this node: keep its data directory.',
     });
   }
 

@@ -33,7 +33,7 @@ const pageBytes = 1_048_576;
 
 /**
  * Reads the raft log of a group without changing it, even while the node runs. Without `wanted`, it is that of the
- * first role in the folder.
+ * first role in the directory.
  * @throws GrpError RAFT_LOG_NONE, DISK_IO, STORAGE_NEWER
  */
 export async function readRaftLog(dataDir: string, wanted: string | undefined, roles: RecoveredRoles) {

@@ -13,7 +13,7 @@ import { readKeyFile } from '../secrets.ts';
 import { raftFactsOf, readBackup, recoveryError } from './backup.ts';
 import { groupFolder, groupsIn, isFolderOfProgram, lineageOfFork, logFolder, saveLabelOfFork } from './identity.ts';
 
-/** The roles, or their factories, whose groups may be in a data folder. */
+/** The roles, or their factories, whose groups may be in a data directory. */
 export type RecoveredRoles = readonly Pick<Role, 'definition'>[];
 
 /** Called with the number of restored bytes and of all bytes. */
@@ -23,7 +23,7 @@ type OnProgress = (doneBytes: number, allBytes: number) => void;
 export interface RestoreOptions {
   /** The backup. */
   readonly file: string;
-  /** The data folder of the new group's first node, which must not run. */
+  /** The data directory of the new group's first node, which must not run. */
   readonly dataDir: string;
   /** The name that this node will have. */
   readonly name: string;
@@ -47,13 +47,13 @@ export async function checkBackup(file: string, onProgress: OnProgress = () => {
 
 /**
  * Creates a new group with one server from a backup. Servers of the old group cannot join it. If the process ends
- * early, the folder has no log.
+ * early, the directory has no log.
  * @throws GrpError RESTORE_FOLDER_TAKEN, NODE_DATA_DIR_LOCKED, and as `readBackup`
  */
 export async function restoreGroup(options: RestoreOptions, roles: RecoveredRoles): Promise<RestoredGroup> {
   const { file, dataDir, name, onProgress = () => {} } = options;
   const parts = readBackup(file);
-  // Checks the file first, so that an invalid one creates no folder.
+  // Checks the file first, so that an invalid one creates no directory.
   const facts = raftFactsOf(file, await firstPart(parts));
   const { group, index, term, bytes: allBytes } = facts;
   const saved = contentOf(parts, (done) => onProgress(done, allBytes));
@@ -118,7 +118,7 @@ export async function beginGroup({ name, group, position, content, ...given }: G
 export interface SurvivorFacts extends Remains {
   readonly group: string;
   readonly lost?: NonNullable<Remains['lost']> & {
-    /** The folder that keeps the stored content as it is now, if the group has any. */
+    /** The directory that keeps the stored content as it is now, if the group has any. */
     readonly contentKeptIn?: string;
   };
   /** The addresses of the old group at which nobody has responded. Its servers may still run. */
@@ -127,9 +127,9 @@ export interface SurvivorFacts extends Remains {
 
 /** The options of `goOnFromSurvivor`. */
 export interface GoOnOptions {
-  /** The data folder of the remaining server, which must not run. */
+  /** The data directory of the remaining server, which must not run. */
   readonly dataDir: string;
-  /** Required if the folder contains several groups. */
+  /** Required if the directory contains several groups. */
   readonly group?: string | undefined;
   /** The key file of the cluster. Without it, the servers of a cluster with a key do not respond. */
   readonly keyFile?: string | undefined;
@@ -229,7 +229,7 @@ async function stoppedRole(roles: RecoveredRoles, group: string) {
 
 /** The options of `forkGroups`. */
 export interface ForkOptions {
-  /** The copied data folder, whose node must not run. */
+  /** The copied data directory, whose node must not run. */
   readonly dataDir: string;
   /** The label of the new cluster. */
   readonly label: string;
@@ -246,7 +246,7 @@ export interface ForkedGroups {
 }
 
 /**
- * Makes the groups in a stopped node's data folder those of a new cluster, with the same data. Folders that are forked with
+ * Makes the groups in a stopped node's data directory those of a new cluster, with the same data. Directories that are forked with
  * the same label belong together if they start together. They forget the addresses of the cluster from which they were
  * copied, and can never connect to it.
  * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
@@ -307,7 +307,7 @@ export function refuseFolderOfProgram(folder: string): void {
   if (isFolderOfProgram(folder)) throw recoveryError('RECOVERY_FOLDER_OF_PROGRAM', { context: { folder } });
 }
 
-/** Returns the wanted group, or the only one in the folder. */
+/** Returns the wanted group, or the only one in the directory. */
 async function groupIn(dataDir: string, wanted: string | undefined): Promise<string> {
   refuseFolderOfProgram(dataDir);
   const groups = await groupsIn(dataDir);

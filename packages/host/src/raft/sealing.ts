@@ -16,7 +16,7 @@ interface RaftStreamsOptions {
   /** Undefined: the cluster has no key, so nothing is encrypted. */
   readonly keyring: Keyring | undefined;
   readonly handshakes?: ResolvedOptions['handshakes'];
-  /** The data folder of the node. Without one, it has no log, so it never needs unencrypted streams. */
+  /** The data directory of the node. Without one, it has no log, so it never needs unencrypted streams. */
   readonly folder: string | undefined;
   /** Default `auto`. */
   readonly plaintext?: RaftPlaintext | undefined;
@@ -50,7 +50,7 @@ export function raftStreams(options: RaftStreamsOptions): {
   };
 }
 
-/** Call this before the group's folder is written. A group that starts with a key never uses unencrypted streams. */
+/** Call this before the group's directory is written. A group that starts with a key never uses unencrypted streams. */
 export function beginSealed(
   group: string,
   { keyring, folder, logger }: Pick<RaftStreamsOptions, 'keyring' | 'logger'> & { readonly folder: string },
@@ -59,7 +59,7 @@ export function beginSealed(
   if (isNew && keyring !== undefined) markSealed(folder, group, logger);
 }
 
-/** A group that was created again has the name `NAME+LINEAGE` in messages, but the same folder. */
+/** A group that was created again has the name `NAME+LINEAGE` in messages, but the same directory. */
 function markOf(folder: string, group: string): string {
   return join(logFolder(folder, groupOfWire(group)), markName);
 }

@@ -6,8 +6,8 @@ import { groupsIn, logFolder } from './identity.ts';
 import { refuseFolderOfProgram, replicatedFacts, type RecoveredRoles } from './recovery.ts';
 
 /**
- * Moves raft groups of a stopped node into a new folder below `set-aside`, so that the node joins as a new server. The
- * new folder is a data folder itself: a node that is started on it has the old data.
+ * Moves raft groups of a stopped node into a new directory below `set-aside`, so that the node joins as a new server. The
+ * new directory is a data directory itself: a node that is started on it has the old data.
  * @param options.group default: all groups
  * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
  */

@@ -53,7 +53,7 @@ export async function survey({ groups, roles }: Witnesses): Promise<Survey> {
   return { own, others: told?.filter(({ name }) => !own.some((group) => group.name === name)).map(judged) };
 }
 
-/** What a node has in its data folder. Undefined: it is silent, or no role of this node can ask it. */
+/** What a node has in its data directory. Undefined: it is silent, or no role of this node can ask it. */
 export async function diskOf({ name, dataDir, roles }: Witnesses, node: string): Promise<DiskContents | undefined> {
   if (node === name) return diskContents(dataDir);
   const reporter = [...roles.values()].find((role) => role.diskOf !== undefined);
@@ -112,11 +112,11 @@ function unseenDisk(groups: readonly JudgedGroup[], node: string): StopObstacle 
   const isRunning = groups.some(({ reports }) =>
     reports.some((report) => report.node === node && report.ageMs <= reportAgeMaxMs),
   );
-  const todo = isRunning ? `ask ${node}` : 'start it, or look into its data folder and pass "--ignore set-aside"';
+  const todo = isRunning ? `ask ${node}` : 'start it, or look into its data directory and pass "--ignore set-aside"';
   return {
     of: 'set-aside',
     against: 'discard-disk',
-    reason: `${node} has not said whether its folder set-aside has the only copy of some data; ${todo}`,
+    reason: `${node} has not said whether its directory set-aside has the only copy of some data; ${todo}`,
     waitMs: null,
     isUnknown: true,
     advice: [{ action: isRunning ? 'ask' : 'start', node }],

@@ -137,7 +137,7 @@ function mayBeOfPage(headers: IncomingMessage['headers']): boolean {
 /** `/livez` and `/readyz`, or one of their checks, such as `/readyz/linearizable_read`. */
 function probe(parts: GatewayParts, pathname: string, query: URLSearchParams, response: ServerResponse): void {
   const [, kind, only] = pathname.split('/');
-  // A server that reads its log must not be restarted, so it is alive. One with a damaged log does not serve.
+  // A server that reads its log must not be restarted, so it is alive. One with a corrupt log does not serve.
   const all =
     kind === 'livez'
       ? { serializable_read: true }

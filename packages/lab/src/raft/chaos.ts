@@ -68,7 +68,7 @@ export function raftChaosRun(options: RaftChaosOptions): RaftRunReport {
 function chooseKinds({ seed, kinds: possible = raftChaosKinds }: RaftChaosOptions): readonly RaftChaosKind[] {
   const random = seededRandom(seed).fork('kinds');
   const kinds = sample(random, possible, 1 + below(random, Math.min(possible.length, 6)));
-  // A removed server may have the only good copy of entries that are damaged on the other disks.
+  // A removed server may have the only good copy of entries that are corrupt on the other disks.
   return kinds.includes('rot') && kinds.length > 1 ? kinds.filter((kind) => kind !== 'membership') : kinds;
 }
 

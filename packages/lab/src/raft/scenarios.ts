@@ -63,7 +63,7 @@ export function leaseRun(options: RaftRunOptions & { readonly durationMs: Millis
   return settled(run, 30_000);
 }
 
-/** No faults but slow processors: there must be exactly one election. */
+/** No faults but slow CPUs: there must be exactly one election. */
 export function steadyRaftRun(options: RaftRunOptions & { readonly durationMs: Millis }): RaftRunReport {
   const run = withLeader(options);
   const { world, random } = run;

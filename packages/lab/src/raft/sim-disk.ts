@@ -23,7 +23,7 @@ export type DiskOperation =
   | { readonly type: 'compact'; readonly through: number }
   | { readonly type: 'recovered' };
 
-/** The contents of a server's folder. */
+/** The contents of a server's directory. */
 export class DiskImage {
   hardState: HardState = { term: 0, vote: undefined };
   base: LogPosition = { index: 0, term: 0 };
@@ -119,7 +119,7 @@ export class SimDisk {
     }
   }
 
-  /** Damage that is not noticed, as in a log that mistakes damaged entries for an incomplete last write. */
+  /** Damage that is not noticed, as in a log that mistakes corrupt entries for an incomplete last write. */
   rotUnnoticed(count: number): void {
     this.image.cutFrom(this.image.last + 1 - count);
   }
@@ -152,7 +152,7 @@ export class SimDisk {
     const { hardState, ...rest } = write;
     const isHardStateThere = hardState !== undefined && chance(random, 0.5);
     this.image.do({ type: 'persist', write: { ...rest, entries, ...(isHardStateThere && { hardState }) } });
-    // An incomplete frame looks like a damaged one that was acknowledged. A missing frame does not.
+    // An incomplete frame looks like a corrupt one that was acknowledged. A missing frame does not.
     if (chance(random, 0.7)) this.image.damage = { ...this.image.damage, log: true };
   }
 }

@@ -198,7 +198,7 @@ export function leaveRun(options: SwimRunOptions & { readonly leaves: number }):
 }
 
 /**
- * Clocks jump by up to an hour and run up to 1 % too fast or slow, and processors are slow. All members must stay
+ * Clocks jump by up to an hour and run up to 1 % too fast or slow, and CPUs are slow. All members must stay
  * alive.
  */
 export function skewRun(options: SwimRunOptions & { readonly durationMs: number }): SwimRunReport {
@@ -212,7 +212,7 @@ export function skewRun(options: SwimRunOptions & { readonly durationMs: number 
   return settled(run);
 }
 
-/** One clock or one processor goes wrong. */
+/** One clock or one CPU goes wrong. */
 function skew({ world }: SwimRun, name: string): void {
   const { random } = world;
   if (chance(random, 0.4)) world.setCpuMs(name, below(random, 5));

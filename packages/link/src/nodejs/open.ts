@@ -35,7 +35,7 @@ export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks>
   const { onError } = given;
   checkHandshake(oldHandshake);
   const keyring = keyringOf(keys);
-  // Streams only save processor time, so a runtime that cannot encrypt them sends datagrams.
+  // Streams only save CPU time, so a runtime that cannot encrypt them sends datagrams.
   const usesStreams = wantsStreams && (keyring === undefined || runtimeWithoutTls() === undefined);
   const { transport, streams } = await openNetwork({ connect: true, ...given });
   if (!usesStreams) await streams.close();

@@ -1,4 +1,4 @@
-// Real nodes in this process. The files of the first one are damaged, one in each case.
+// Real nodes in this process. The files of the first one are corrupt, one in each case.
 import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join, relative } from 'node:path';
@@ -12,7 +12,7 @@ import { ask, dfsOptions, storedData, type StoredData, type StoringRole } from '
 export type Outcome = 'whole' | 'refused' | 'unreadable' | { readonly wrong: string };
 
 export interface Harm {
-  /** Below the data folder. */
+  /** Below the data directory. */
   readonly file: string;
   readonly what: string;
   /** Undefined: the file is removed. */
@@ -21,7 +21,7 @@ export interface Harm {
 
 const itemCount = 12;
 const patienceMs = 60_000;
-/** Small segments, so that there are several, and a folder is quickly copied. */
+/** Small segments, so that there are several, and a directory is quickly copied. */
 const raftLog = { segmentBytes: 32_768, firstSegmentBytes: 32_768, entryBytesMax: 12_288, batchBytesMax: 4_096 };
 
 /** Asks until the answer is true, and returns the last problem otherwise. */
@@ -58,7 +58,7 @@ export class DamagedCluster {
     return cluster;
   }
 
-  /** The data folder of the first node. */
+  /** The data directory of the first node. */
   get folder(): string {
     return join(this.#root, 'now', 'n0');
   }
@@ -103,7 +103,7 @@ export class DamagedCluster {
     }
   }
 
-  /** Stops the nodes and keeps their folders. Returns each file of the first one with flipped bits, zeros up to its end, cut short, and removed. */
+  /** Stops the nodes and keeps their directories. Returns each file of the first one with flipped bits, zeros up to its end, cut short, and removed. */
   async harms(): Promise<readonly Harm[]> {
     // Outside the log of raft, damage in the last write looks like a power cut, so nobody asks for it.
     await this.write(1);
@@ -132,7 +132,7 @@ export class DamagedCluster {
     return entries.flatMap((one) => (one.isFile() ? relative(this.folder, join(one.parentPath, one.name)) : []));
   }
 
-  /** Starts all nodes from the kept folders, with this damage. */
+  /** Starts all nodes from the kept directories, with this damage. */
   async outcomeOf({ file, bytes }: Harm): Promise<Outcome> {
     await rm(join(this.#root, 'now'), { recursive: true });
     await cp(join(this.#root, 'whole'), join(this.#root, 'now'), { recursive: true });

@@ -1,4 +1,4 @@
-// For each role with a data folder: how it gets data, and how to see whether one node has all of it.
+// For each role with a data directory: how it gets data, and how to see whether one node has all of it.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Address } from '@grp/core';

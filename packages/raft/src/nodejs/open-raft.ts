@@ -108,13 +108,13 @@ export interface RaftServer<Command, Answer, Query, Result = Answer> extends Lis
   backup(file: string, options?: WaitOptions): Promise<RaftBackup>;
   /** Ends the alarm about replicas that differ, on all servers. @throws GrpError RAFT_NO_LEADER */
   clearAlarm(): Promise<void>;
-  /** Hands over the leadership, stops, and releases the port and the folder. Further calls do nothing. */
+  /** Hands over the leadership, stops, and releases the port and the directory. Further calls do nothing. */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
 /**
- * Starts one server of a group. With an empty folder, it asks the other servers for at most 3 s whether the group exists.
+ * Starts one server of a group. With an empty directory, it asks the other servers for at most 3 s whether the group exists.
  * It does not wait for a majority, but `propose` and `read` do.
  * @throws GrpError RAFT_SERVER_UNNAMED, RAFT_FOLDER_TAKEN, RAFT_FOLDER_INCOMPLETE, RAFT_DATA_LOST, DISK_LOCKED, NETWORK_PORT_IN_USE, ADDRESS_INVALID, CONFIG_INVALID,
  * ARGUMENT_INVALID

@@ -115,7 +115,7 @@ export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (se
 
     for (const { node } of server.manager.strangers().filter((one) => !toldStrangers.has(one.node))) {
       toldStrangers.add(node);
-      const refused = `${node} has another group than the folder ${dataDir}, so it is refused.`;
+      const refused = `${node} has another group than the directory ${dataDir}, so it is refused.`;
       const told = otherGroupError(server, dataDir)?.hint ?? refused;
       logger.log('warn', 'raft.other-group', { group, server: node, hint: told });
     }

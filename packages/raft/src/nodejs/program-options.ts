@@ -43,7 +43,7 @@ export interface RaftServerOptions<Command, Answer, Query, Result = Answer> exte
   readonly config?: Partial<RaftConfig>;
   /**
    * Called when this server has stopped for a reason that the others may not have: a failed disk, a lack of memory, a
-   * failed `restore` or `migrate`, code that is too old, a copy of its folder that runs already, or a bug. The server then closes itself. Default: the error ends the process.
+   * failed `restore` or `migrate`, code that is too old, a copy of its directory that runs already, or a bug. The server then closes itself. Default: the error ends the process.
    */
   readonly onFault?: (error: GrpError) => void;
 }
@@ -104,7 +104,7 @@ export function checkedOptions<Command, Answer, Query, Result>(
   checkValue(call, 'id', id, nameCheck);
   checkValue(call, 'dataDir', dataDir, is.string);
   if (isOlder && options.dataDir !== undefined) {
-    const reason = 'its older name folder is given, too';
+    const reason = 'its older name directory is given, too';
     warn(edgeError('OPTION_IGNORED', { context: { call, name: 'dataDir', reason } }));
   }
   checkMachine(call, 'stateMachine', stateMachine);

@@ -112,7 +112,7 @@ export class ServerFolder {
     const texts = await Promise.all(identityFiles.map((file) => this.#read(file)));
     const record = texts.map((text) => this.#format.decode(text ?? '')).find((found) => found !== undefined);
     if (record !== undefined || texts.every((text) => text === undefined)) return record;
-    throw this.#format.unusable(`${identityFiles.join(' and ')} in it are damaged`, 'identity');
+    throw this.#format.unusable(`${identityFiles.join(' and ')} in it are corrupt`, 'identity');
   }
 
   /** Undefined: the directory contains no server. @throws as `readRecord` */
@@ -169,7 +169,7 @@ export class ServerFolder {
    */
   async requireLog(): Promise<void> {
     if (await this.#hasLog()) return;
-    throw this.#format.unusable('the files of its folder log are missing', 'log');
+    throw this.#format.unusable('the files of its directory log are missing', 'log');
   }
 
   /** The last entry that the log or its snapshot has, or has had; 0: the log is empty. */
@@ -183,7 +183,7 @@ export class ServerFolder {
   /** For a directory that names no server: whether its log has data all the same. That is reported as corruption. */
   async findOrphanedLog(): Promise<boolean> {
     if ((await this.lastIndex()) === 0) return false;
-    const problem = `The folder ${this.path} has a log, but the files that name its server are missing.`;
+    const problem = `The directory ${this.path} has a log, but the files that name its server are missing.`;
     this.#report(problem, 'This server keeps the log, and writes these files anew. Check who has removed them.');
     return true;
   }

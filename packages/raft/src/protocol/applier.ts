@@ -96,7 +96,7 @@ export function wantSnapshot({ applier, snapshot }: RaftState, damaged: LogIndex
   else applier.damagedIndex = Math.max(applier.damagedIndex, damaged);
 }
 
-/** Removes damaged entries that the snapshot has. True: only a new snapshot can replace what is damaged. */
+/** Removes corrupt entries that the snapshot has. True: only a new snapshot can replace what is corrupt. */
 function mend(state: RaftState): boolean {
   const { applier, snapshot, applied, log } = state;
   const { damagedIndex, damagedSnapshot } = applier;
@@ -152,7 +152,7 @@ export function onSnapshotTaken(state: RaftState, snapshot: SnapshotInfo | undef
   const before = state.snapshot?.index ?? 0;
   if (snapshot === undefined || snapshot.index < before) return;
   state.snapshot = snapshot;
-  if (snapshot.index === before) return; // it replaces a damaged one
+  if (snapshot.index === before) return; // it replaces a corrupt one
   const meanBytes = applier.bytesTaken / (snapshot.index - before);
   compact(state, Math.min(notNeededThrough(state, snapshot.index, meanBytes), log.durable));
 }

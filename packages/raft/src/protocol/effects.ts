@@ -61,7 +61,7 @@ export type Input =
   | { readonly type: 'snapshot-read'; readonly ticket: Ticket; readonly bytes: Uint8Array | undefined }
   /** Answers `save-chunk`. False: the received part of this snapshot was dropped. */
   | { readonly type: 'chunk-saved'; readonly id: string; readonly isSaved: boolean }
-  /** Answers `install-snapshot`. False: the received chunks are damaged, so the snapshot is requested again. */
+  /** Answers `install-snapshot`. False: the received chunks are corrupt, so the snapshot is requested again. */
   | { readonly type: 'snapshot-installed'; readonly id: string; readonly isWhole: boolean }
   /** A connection to a peer is open. The host must report its end with `disconnected`. */
   | { readonly type: 'connected'; readonly peer: ServerId }
@@ -207,7 +207,7 @@ export interface RaftStorage {
   saveChunk(snapshot: SnapshotInfo, offset: number, bytes: Uint8Array, done: (isSaved: boolean) => void): void;
   /**
    * Checks the received chunks, syncs them and empties the log, as one step that a crash cannot split. Calls back with
-   * the content, or with undefined if the chunks are damaged.
+   * the content, or with undefined if the chunks are corrupt.
    */
   installSnapshot(snapshot: SnapshotInfo, done: Done<SnapshotPieces>): void;
 }

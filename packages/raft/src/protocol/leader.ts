@@ -394,7 +394,7 @@ export function onSnapshotRead(state: RaftState, ticket: Ticket, bytes: Uint8Arr
   transfer.reading = undefined;
   transfer.sentAt = now;
   if (bytes === undefined) {
-    // Either a newer snapshot has replaced it, or its file is damaged and the next one will.
+    // Either a newer snapshot has replaced it, or its file is corrupt and the next one will.
     if (state.snapshot?.id === transfer.snapshot.id) state.applier.isSnapshotWanted ||= !state.applier.isTakingSnapshot;
     else progress.probe(progress.match + 1);
     return;

@@ -50,7 +50,7 @@ export class RaftState {
   isAside = false;
   /** The disk has not answered for too long. */
   isStalled = false;
-  /** After entries could not be read, the next attempt waits, because the disk may be damaged. */
+  /** After entries could not be read, the next attempt waits, because the disk may be corrupt. */
   noReadBefore: Millis = -Infinity;
   stoppedFor: string | undefined;
   /** After a pause, a leader does not step down before this time, because it could not receive answers. */
@@ -85,7 +85,7 @@ export class RaftState {
     const { term, vote } = hardStateOf(restored);
     this.term = term;
     this.vote = vote;
-    // The hint may be after the end of a damaged log.
+    // The hint may be after the end of a corrupt log.
     this.commit = Math.max(snapshot?.index ?? 0, Math.min(restored?.commit ?? 0, log.last), log.base.index);
     this.snapshot = snapshot;
     this.applying = snapshot?.index ?? 0;
@@ -142,14 +142,14 @@ export interface Restored {
   /** The configurations in the log. */
   readonly configurations: readonly ConfigurationEntry[];
   readonly snapshot: SnapshotInfo | undefined;
-  /** Everything up to here was committed. The value may be too low. It may also be after the end of a damaged log. */
+  /** Everything up to here was committed. The value may be too low. It may also be after the end of a corrupt log. */
   readonly commit: LogIndex;
   readonly damage: Damage;
 }
 
 /** The damage that the storage reports at each start, until the effect `recovered` is on disk. */
 export interface Damage {
-  /** Entries at the end of the log may be missing: incomplete writes, or damaged acknowledged entries. */
+  /** Entries at the end of the log may be missing: incomplete writes, or corrupt acknowledged entries. */
   readonly log: boolean;
   /** The term and the vote may be older than those that this server has sent. */
   readonly hardState: boolean;
@@ -289,7 +289,7 @@ class ApplierState {
   damagedSnapshot: string | undefined;
 }
 
-/** What a server with a damaged log or hard state has learned: `recovery.ts`. */
+/** What a server with a corrupt log or hard state has learned: `recovery.ts`. */
 class RecoveryState {
   /** A nonce that distinguishes this start from earlier ones. The messages carry it under this name. */
   life = 0;

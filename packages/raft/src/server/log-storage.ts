@@ -82,7 +82,7 @@ export async function openRaftStorage(log: Log, ports: StoragePorts): Promise<Op
   return { storage, restored, snapshot: info && piecesOf(log, info.id) };
 }
 
-/** What this start has found, and what an earlier one has noted before it removed the damaged entries. */
+/** What this start has found, and what an earlier one has noted before it removed the corrupt entries. */
 function damageOf(log: Log, noted: Damage): Damage {
   const { damage, compacted, commitHint } = log.recovered;
   const isLogDamaged =
@@ -109,7 +109,7 @@ export class LogStorage implements RaftStorage {
   readonly #random: Random;
   readonly #clock: Clock | undefined;
   /**
-   * The part of the log that the machine knows. Other entries are damaged, and are removed before new ones are added.
+   * The part of the log that the machine knows. Other entries are corrupt, and are removed before new ones are added.
    */
   #shown: { readonly base: LogPosition; readonly last: LogIndex } | undefined;
   /** Whether the log begins after a lost snapshot. Only the start can tell, because a compaction moves the beginning, too. */
@@ -332,7 +332,7 @@ export class LogStorage implements RaftStorage {
     return bytesMax === 0 ? new Uint8Array(0) : this.#reader.reader.read(offset, bytesMax);
   }
 
-  /** Removes the entries that the machine does not know, because they are damaged or follow a gap. */
+  /** Removes the entries that the machine does not know, because they are corrupt or follow a gap. */
   #dropDamaged(): void {
     const shown = this.#shown;
     const { entries } = this.#log;
@@ -386,7 +386,7 @@ function inPieces(entries: readonly Entry[], payloads: PayloadCodec, bytesMax = 
   return pieces;
 }
 
-/** Reads the entries after `base`, up to `end` or the first damaged one. */
+/** Reads the entries after `base`, up to `end` or the first corrupt one. */
 async function scan(log: Log, base: LogPosition, end: LogIndex, payloads: PayloadCodec) {
   const runs: TermRun[] = [];
   const configurations: ConfigurationEntry[] = [];

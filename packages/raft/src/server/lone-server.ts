@@ -11,7 +11,7 @@ const readBytes = 1_048_576;
 /** The server whose log is opened. */
 interface LogUser {
   readonly id: ServerId;
-  /** The folder of its log, for the message. */
+  /** The directory of its log, for the message. */
   readonly folder: string;
   /** The first voters of its group, if it was one of them. */
   readonly firstVoters: readonly ServerId[] | undefined;
@@ -40,11 +40,11 @@ export async function refuseLoss(found: LogInspection, server: LogUser): Promise
     ? 'call recoverRaft of @grp/raft/node.'
     : `this command shows what is lost, and asks first: ${recoverCommand}`;
   const giveUp = loss.isSnapshotLost ? '' : ` Or go on without these entries; ${how}`;
-  const hint = `Nothing was changed. Move the folder away and restore a backup${isProgram ? ' with restoreRaft' : ''}.${giveUp}`;
+  const hint = `Nothing was changed. Move the directory away and restore a backup${isProgram ? ' with restoreRaft' : ''}.${giveUp}`;
   throw lossError('RAFT_DATA_LOST', { context: { files, entries: lossText(loss) }, hint });
 }
 
-/** Also looks behind damaged entries, because the group may have grown since. */
+/** Also looks behind corrupt entries, because the group may have grown since. */
 async function newestConfiguration({ entries, recovered }: LogInspection): Promise<Configuration | undefined> {
   const payloads = new PayloadCodec();
   let newest: Configuration | undefined;
@@ -70,7 +70,7 @@ function noneIfDamaged(cause: unknown): [] {
 const lossError = defineErrors({
   RAFT_DATA_LOST: {
     kind: 'failure',
-    message: 'The log is damaged in $files. It has lost $entries, and no other server votes in its group.',
+    message: 'The log is corrupt in $files. It has lost $entries, and no other server votes in its group.',
     hint: 'Nothing was changed. Restore a backup, or give up these entries with "grp raft recover" or recoverRaft.',
   },
 });

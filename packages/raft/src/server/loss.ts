@@ -1,4 +1,4 @@
-// Acknowledged entries that a damaged log has lost. Only another server or a person's word lets its server go on.
+// Acknowledged entries that a corrupt log has lost. Only another server or a person's word lets its server go on.
 import type { LogInspection } from '@grp/storage';
 import type { LogIndex } from '../protocol/types.ts';
 
@@ -12,7 +12,7 @@ export interface Loss {
   readonly isEndLost: boolean;
   /** Whether the snapshot is gone, without which no entry can be used. */
   readonly isSnapshotLost: boolean;
-  /** The damaged or missing files, below the folder of the server. */
+  /** The corrupt or missing files, below the directory of the server. */
   readonly files: readonly string[];
 }
 

@@ -84,7 +84,7 @@ export interface Survival {
   readonly configuration: Configuration | undefined;
   /** The last entry of the old group that it has. */
   readonly last: LogPosition;
-  /** Entries after the last one were damaged and are dropped. */
+  /** Entries after the last one were corrupt and are dropped. */
   readonly isCut: boolean;
   /** Set if this is more than a torn last write. */
   readonly loss?: Loss;
@@ -173,8 +173,8 @@ function only(id: ServerId, address: string | undefined): Configuration {
 export const offlineError = defineErrors({
   RAFT_LOG_TAKEN: {
     kind: 'conflict',
-    message: 'The folder already contains a log with $index entries.',
-    hint: 'Nothing was changed. Use an empty folder for the backup.',
+    message: 'The directory already contains a log with $index entries.',
+    hint: 'Nothing was changed. Use an empty directory for the backup.',
   },
   RAFT_LOG_EMPTY: {
     kind: 'not-found',
@@ -183,12 +183,12 @@ export const offlineError = defineErrors({
   },
   RAFT_SURVIVOR_INCOMPLETE: {
     kind: 'failure',
-    message: 'The log is damaged, and the entries before $index cannot be read.',
+    message: 'The log is corrupt, and the entries before $index cannot be read.',
     hint: 'Use another server of the group, or a backup.',
   },
   RAFT_SNAPSHOT_UNSAVED: {
     kind: 'failure',
     message: 'The snapshot could not be written to disk.',
-    hint: 'Check the disk for errors and free space, empty the folder, and try again.',
+    hint: 'Check the disk for errors and free space, empty the directory, and try again.',
   },
 });

@@ -156,7 +156,7 @@ export class Replica {
     this.#push({ type: 'snapshot' });
   }
 
-  /** Replaces the damaged entries up to this index by a snapshot; without an index, the damaged snapshot. */
+  /** Replaces the corrupt entries up to this index by a snapshot; without an index, the corrupt snapshot. */
   mend(index?: LogIndex): void {
     this.#push({ type: 'snapshot', damaged: index ?? 'snapshot' });
   }

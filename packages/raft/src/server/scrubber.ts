@@ -11,7 +11,7 @@ export const lookIntervalMs: Millis = 10_000;
 const stepBytes = 262_144;
 /** The pause after each step, which makes about 5 MB a second. */
 const stepMs: Millis = 50;
-/** A disk that has damaged data stays suspect for a day. */
+/** A disk that has corrupt data stays suspect for a day. */
 const suspectMs: Millis = 86_400_000;
 
 interface ScrubberParts {
@@ -24,7 +24,7 @@ interface ScrubberParts {
 
 /**
  * Reads the log and the snapshot of a running server again and again, and has damage mended: the state machine still
- * has the data, so a new snapshot replaces the damaged part.
+ * has the data, so a new snapshot replaces the corrupt part.
  */
 export class Scrubber {
   readonly #parts: ScrubberParts;
@@ -125,7 +125,7 @@ export class Scrubber {
       try {
         next += (await log.entries.readStored(next, last, stepBytes)).length;
       } catch (cause) {
-        // All entries go, because more of them may be damaged.
+        // All entries go, because more of them may be corrupt.
         if (isUnreadable(cause)) this.mend(cause, last);
         return;
       }

@@ -135,7 +135,7 @@ export class ValueSnapshots {
     yield bytes;
   }
 
-  /** Holds a snapshot back until no older release can get it, or open this server's folder. */
+  /** Holds a snapshot back until no older release can get it, or open this server's directory. */
   async #obtain(why: string): Promise<void> {
     const refusal = await this.#ports.levels?.().obtain(extendedLevel);
     if (refusal !== undefined) throw new Error(`the state ${why}, and ${refusal.problem}`);

@@ -571,7 +571,7 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
     const { commands } = platform.host(name);
     if (platform.host(name).isReady()) operator.violate('one group', `${name} is ready with a group of its own`);
     if (commands.length === 0 || commands.some((command) => command.startsWith('main')))
-      operator.violate('one group', `the folder of ${name} was changed`);
+      operator.violate('one group', `the directory of ${name} was changed`);
     await operator.restart(name, { disk: 'empty' });
   },
 };

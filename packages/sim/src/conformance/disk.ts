@@ -24,7 +24,7 @@ export interface OpenDisk extends Environment {
   readonly powerCut?: () => Promise<Disk> | Disk;
   /** A disk with room for at most 1 MiB, for `capacity`. */
   readonly small?: Disk;
-  /** The same folder as another process opens it, for `lock`. */
+  /** The same directory as another process opens it, for `lock`. */
   readonly rival?: Disk;
 }
 
@@ -126,7 +126,7 @@ const nameCases: Cases<OpenDisk> = {
     const { disk } = opened;
     for (const name of ['b', 'a/2', 'a/10', 'a/1', 'ab', 'Z']) await done(opened, disk.write(name, 0, pattern(1, 1)));
     checkEqual(await done(opened, disk.list('')), ['Z', 'a/1', 'a/10', 'a/2', 'ab', 'b'], 'all');
-    checkEqual(await done(opened, disk.list('a/')), ['a/1', 'a/10', 'a/2'], 'one folder');
+    checkEqual(await done(opened, disk.list('a/')), ['a/1', 'a/10', 'a/2'], 'one directory');
     checkEqual(await done(opened, disk.list('a')), ['a/1', 'a/10', 'a/2', 'ab'], 'any prefix');
     checkEqual(await done(opened, disk.list('nothing')), [], 'none');
   },
@@ -176,7 +176,7 @@ const optionalCases: CasesByFeature<DiskFeature, OpenDisk> = {
         'each byte is the old or the new one',
       );
     },
-    async 'keeps a rename once the folder is synced, and the old or the new name before'(opened) {
+    async 'keeps a rename once the directory is synced, and the old or the new name before'(opened) {
       const { disk } = opened;
       await done(opened, disk.write('a', 0, pattern(10, 1)));
       await done(opened, disk.sync('a'));

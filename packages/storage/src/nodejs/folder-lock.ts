@@ -17,13 +17,13 @@ export function isLockFile(file: string): boolean {
 }
 
 /**
- * Locks a folder for this process. Resolves with the function that releases it.
+ * Locks a directory for this process. Resolves with the function that releases it.
  *
  * The kernel has the lock, on the file `NAME.kernel`: see `lockByKernel`. The file `NAME` is a record of the process
  * that holds it. For earlier versions, this record is the lock. They respect the record of this version until it is
  * removed. This version respects their record while its process may be running. Without the kernel's lock, as on
  * Node.js 20, the record is the lock too. It then names a socket that shows whether its process has ended.
- * @param name the name of the record, for folders with another one
+ * @param name the name of the record, for directories with another one
  * @throws GrpError DISK_LOCKED, with `file`, `pid` and `host` in its context
  */
 export async function lockFolder(folder: string, name: string = ownName): Promise<() => Promise<void>> {
@@ -33,7 +33,7 @@ export async function lockFolder(folder: string, name: string = ownName): Promis
   const record = join(folder, name);
   const lock = await lockByKernel(`${record}.kernel`);
   if (lock.state === 'busy') {
-    const hint = 'Stop that process first, or use another folder.';
+    const hint = 'Stop that process first, or use another directory.';
     throw await lockedError({ folder, file: record }, await readHolder(record), hint);
   }
   const socket = lock.state === 'held' ? undefined : await openLivenessSocket(record);
@@ -50,7 +50,7 @@ export async function lockFolder(folder: string, name: string = ownName): Promis
 }
 
 const ownHint =
-  'That is this process, which opens the folder twice. Frameworks such as Next.js load a module more than once. Open it once and keep the promise in globalThis, or give openKv the option share: true.';
+  'That is this process, which opens the directory twice. Frameworks such as Next.js load a module more than once. Open it once and keep the promise in globalThis, or give openKv the option share: true.';
 
 async function lockedError(
   place: { readonly folder: string; readonly file: string },
@@ -66,7 +66,7 @@ async function lockedError(
 }
 
 /**
- * The process that holds a folder, from its record. `boot`, `pidNamespace` and `started` are empty on systems other
+ * The process that holds a directory, from its record. `boot`, `pidNamespace` and `started` are empty on systems other
  * than Linux.
  */
 interface Holder {
@@ -79,7 +79,7 @@ interface Holder {
   readonly id: string;
   /** The token of its `LivenessSocket`, if it has one. */
   readonly socket?: string;
-  /** Device and inode of the folder, which tell it from a copy that contains this record. */
+  /** Device and inode of the directory, which tell it from a copy that contains this record. */
   readonly inode?: string;
 }
 
@@ -90,9 +90,9 @@ interface Holder {
 const kernelMark = 'kernel:';
 
 /**
- * Writes into the file `record` that this process holds the folder. If several processes try at once, one succeeds.
+ * Writes into the file `record` that this process holds the directory. If several processes try at once, one succeeds.
  * @param hasKernelLock this process has the kernel's lock, so a record whose writer also had it is usually outdated
- * @returns a function that removes the record, or the process that holds the folder
+ * @returns a function that removes the record, or the process that holds the directory
  */
 async function claimRecord(
   record: string,
@@ -103,7 +103,7 @@ async function claimRecord(
   const mine = signed(hasKernelLock ? { ...self, id: `${kernelMark}${self.id}` } : { ...self, ...defined({ socket }) });
   const holder = await claim(record, { lock: record, mine, hasKernelLock });
   if (holder !== undefined) return { holder };
-  // Written after the record itself. Until then, an old copy says that no process holds the folder.
+  // Written after the record itself. Until then, an old copy says that no process holds the directory.
   await renameFile(await writeDraft(record, mine), twinOf(record));
   return {
     async release() {
@@ -115,21 +115,21 @@ async function claimRecord(
   };
 }
 
-/** Reads a record, or its copy if it is damaged. Empty: both are unreadable. */
+/** Reads a record, or its copy if it is corrupt. Empty: both are unreadable. */
 async function readHolder(record: string): Promise<Partial<Holder>> {
   return parseHolder((await readText(record)) ?? '') ?? parseHolder((await readText(twinOf(record))) ?? '') ?? {};
 }
 
-/** This process, while it tries to get a folder. */
+/** This process, while it tries to get a directory. */
 interface Claimant {
-  /** The record that is the lock of the folder. */
+  /** The record that is the lock of the directory. */
   readonly lock: string;
   /** The text of this process's record. */
   readonly mine: string;
   readonly hasKernelLock: boolean;
 }
 
-/** Returns the process that holds the folder; undefined: this one. */
+/** Returns the process that holds the directory; undefined: this one. */
 async function claim(record: string, claimant: Claimant): Promise<Partial<Holder> | undefined> {
   const { lock, mine } = claimant;
   const draft = await writeDraft(record, mine);
@@ -229,7 +229,7 @@ async function mayLive(holder: Partial<Holder>, { lock, hasKernelLock }: Claiman
 
 /**
  * Whether the writer of a record visibly runs, although the kernel has given its lock away. A process loses that lock
- * when it closes any descriptor of the file (fcntl(2)), as it does when it copies its own folder.
+ * when it closes any descriptor of the file (fcntl(2)), as it does when it copies its own directory.
  */
 async function hasLostKernelLock({ pid, boot, pidNamespace, started, inode }: Partial<Holder>, lock: string) {
   const self = await describeSelf();
@@ -280,7 +280,7 @@ const diskError = defineErrors({
   DISK_IO: {
     kind: 'failure',
     message: 'The disk failed ($operation of $file: $problem).',
-    hint: 'The disk may be damaged: check the system log.',
+    hint: 'The disk may be corrupt: check the system log.',
   },
   DISK_NOT_PERMITTED: {
     kind: 'usage',
@@ -290,7 +290,7 @@ const diskError = defineErrors({
   DISK_LOCKED: {
     kind: 'conflict',
     message: '$folder is in use by process $pid on $host.',
-    hint: 'Stop that process first, or use another folder. If you are sure that it is not running any more, delete $file.',
+    hint: 'Stop that process first, or use another directory. If you are sure that it is not running any more, delete $file.',
   },
 });
 

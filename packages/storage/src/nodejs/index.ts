@@ -1,7 +1,7 @@
 /**
  * The disk of Node.js, for `@grp/storage`.
  *
- * {@link nodeDisk} stores files in a folder, and {@link lockFolder} keeps other processes out of it.
+ * {@link nodeDisk} stores files in a directory, and {@link lockFolder} keeps other processes out of it.
  *
  * @module
  */

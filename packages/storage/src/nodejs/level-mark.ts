@@ -16,12 +16,12 @@ export interface LevelMark {
   remove(): void;
 }
 
-/** The mark of the log that `openLog` has created on `nodeDisk(folder)`. */
+/** The mark of the log that `openLog` has created on `nodeDisk(directory)`. */
 export function levelMark(folder: string): LevelMark {
   checkValue('levelMark', 'folder', folder, is.string);
   const file = join(folder, 'log', levelMarkName);
   const syncFolder = (): void => {
-    if (process.platform === 'win32') return; // it cannot open folders
+    if (process.platform === 'win32') return; // it cannot open directories
     const handle = openSync(dirname(file), 'r');
     try {
       fsyncSync(handle);

@@ -1,4 +1,4 @@
-// Shows the liveness of a process that cannot lock files: a socket in the folder, on which it listens. When the process
+// Shows the liveness of a process that cannot lock files: a socket in the directory, on which it listens. When the process
 // ends, however it ends, the kernel refuses connections to it. This also works between containers, which cannot see each
 // other's processes. Only Linux needs it.
 import { randomBytes } from 'node:crypto';
@@ -16,7 +16,7 @@ export interface LivenessSocket {
   close(): Promise<void>;
 }
 
-/** Listens on a new socket beside the record of a lock. Undefined: the system or the folder cannot have one. */
+/** Listens on a new socket beside the record of a lock. Undefined: the system or the directory cannot have one. */
 export async function openLivenessSocket(record: string): Promise<LivenessSocket | undefined> {
   if (process.platform !== 'linux') return undefined;
   const token = randomBytes(8).toString('hex');
@@ -88,7 +88,7 @@ function fileOf(record: string, token: string): string {
   return `${record}.socket-${token}`;
 }
 
-/** The path of a socket may have only 107 bytes, so `use` gets one that leads through the open folder. */
+/** The path of a socket may have only 107 bytes, so `use` gets one that leads through the open directory. */
 async function withShortPath(file: string, use: (path: string) => Promise<void>): Promise<void> {
   const folder = await open(dirname(file), 'r');
   try {

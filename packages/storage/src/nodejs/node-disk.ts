@@ -17,7 +17,7 @@ export interface NodeDiskOptions {
   readonly sync?: 'background' | 'inline';
 }
 
-/** A `Disk` in a real folder. `close` closes its files, but does not release the lock. */
+/** A `Disk` in a real directory. `close` closes its files, but does not release the lock. */
 export interface NodeDisk extends Disk {
   readonly folder: string;
   close(): void;
@@ -40,7 +40,7 @@ const fdatasync = promisify(fs.fdatasync);
 const readSome = promisify(fs.read);
 const writeSome = promisify(fs.write);
 
-/** Creates a `Disk` in a folder. The folder is created at the first write. Only the owner can read its files. */
+/** Creates a `Disk` in a directory. The directory is created at the first write. Only the owner can read its files. */
 export function nodeDisk(path: string, options?: NodeDiskOptions): NodeDisk {
   const disk = diskIn(path, checked(path, options));
   const writeDurably = disk.writeDurably?.bind(disk);
@@ -152,7 +152,7 @@ function refusalOfWrite(offset: number, bytes: Uint8Array): Promise<never> | und
 function check(file: string): void {
   checkValue('disk', 'the name of a file', file, is.string);
   const isInside = !file.startsWith('/') && !file.split('/').includes('..') && !file.includes('\0');
-  invariant(isInside && !isLockFile(file), 'a file lies below the folder');
+  invariant(isInside && !isLockFile(file), 'a file lies below the directory');
 }
 
 async function size(folder: string, file: string, caches: readonly OpenFiles[]): Promise<number> {
@@ -222,7 +222,7 @@ async function preallocate(opened: OpenFile, sizeBytes: number): Promise<void> {
   }
 }
 
-/** Undefined: the folder does not exist. */
+/** Undefined: the directory does not exist. */
 async function entriesOf(folder: string): Promise<fs.Dirent[] | undefined> {
   return fs.promises.readdir(folder, { withFileTypes: true }).catch(unlessMissing);
 }
@@ -238,7 +238,7 @@ async function list(root: string, prefix: string): Promise<readonly string[]> {
   const visit = async (below: string): Promise<void> => {
     for (const entry of (await entriesOf(join(root, below))) ?? []) {
       const name = below === '' ? entry.name : `${below}/${entry.name}`;
-      // Skips folders that cannot contain names with this prefix.
+      // Skips directories that cannot contain names with this prefix.
       if (entry.isDirectory()) {
         if (`${name}/`.startsWith(prefix) || prefix.startsWith(`${name}/`)) await visit(name);
       } else if (name.startsWith(prefix) && !isLockFile(name)) found.push(name);

@@ -12,7 +12,7 @@ const openMax = 64;
 /** An open file. */
 export interface OpenFile {
   readonly descriptor: number;
-  /** The inode that the root folder had when this file was opened. */
+  /** The inode that the root directory had when this file was opened. */
   readonly rootInode: bigint | undefined;
   users: number;
   isDropped: boolean;
@@ -129,11 +129,11 @@ async function inodeOf(path: string): Promise<bigint | undefined> {
   return (await fs.promises.stat(path, { bigint: true }).catch(unlessMissing))?.ino;
 }
 
-/** Creates a folder and its parents for their owner alone, and syncs their names. */
+/** Creates a directory and its parents for their owner alone, and syncs their names. */
 export async function makeFolder(
   folder: string,
   options?: {
-    /** For folders without data of a server: they get the usual permissions, and no sync (default false). */
+    /** For directories without data of a server: they get the usual permissions, and no sync (default false). */
     readonly isPlain?: boolean | undefined;
   },
 ): Promise<void> {
@@ -161,14 +161,14 @@ export async function makeFolder(
   await make(folder, false);
 }
 
-/** Syncs the names in a folder. */
+/** Syncs the names in a directory. */
 export async function syncFolder(folder: string): Promise<void> {
   checkValue('syncFolder', 'folder', folder, is.string);
   const handle = await fs.promises.open(folder, 'r');
   try {
     await handle.sync();
   } catch (cause) {
-    // Windows cannot sync folders. It need not, because it stores names in a journal.
+    // Windows cannot sync directories. It need not, because it stores names in a journal.
     if (!['EPERM', 'EISDIR', 'EINVAL'].includes(systemErrorCode(cause) ?? '')) throw cause;
   } finally {
     await handle.close();

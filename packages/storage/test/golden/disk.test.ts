@@ -1,6 +1,6 @@
-// A log's folder as format 1 has it on the disk, with a truncation, a compaction and a snapshot in it. A change that makes
-// the bytes others needs a new version and a golden folder of its own; this one stays, and must still open.
-// GRP_GOLDEN=write makes the folder of a new format.
+// A log's directory as format 1 has it on the disk, with a truncation, a compaction and a snapshot in it. A change that makes
+// the bytes others needs a new version and a golden directory of its own; this one stays, and must still open.
+// GRP_GOLDEN=write makes the directory of a new format.
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
@@ -65,7 +65,7 @@ async function write(): Promise<void> {
   writeFileSync(file, `${JSON.stringify(Object.fromEntries(content), undefined, 2)}\n`);
 }
 
-test('a folder of format 1 opens, with everything that was durable', async () => {
+test('a directory of format 1 opens, with everything that was durable', async () => {
   if (process.env['GRP_GOLDEN'] === 'write') await write();
   const golden = JSON.parse(readFileSync(file, 'utf8')) as Readonly<Record<string, string>>;
   const folder = emptyFolder();

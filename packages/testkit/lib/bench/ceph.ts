@@ -1,5 +1,5 @@
 // Debian's Ceph on loopback for as long as a measurement lasts: one monitor, three OSDs with BlueStore on files, one pool of
-// three replicas. Settings are the defaults, but for what one machine and one folder ask for: nothing makes it less durable.
+// three replicas. Settings are the defaults, but for what one machine and one directory ask for: nothing makes it less durable.
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { createWriteStream, mkdirSync, statfsSync, writeFileSync } from 'node:fs';

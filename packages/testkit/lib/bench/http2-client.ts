@@ -1,6 +1,6 @@
 // gRPC over one TCP connection with as little work per call as possible, so that what is measured is the server and not this
 // process: headers are one constant block, answers are counted and not decoded. The same client drives grp's streams and
-// etcd's unary calls. grpc-js needs 120 µs of processor time per unary call, which on two cores would halve any server.
+// etcd's unary calls. grpc-js needs 120 µs of CPU time per unary call, which on two cores would halve any server.
 import { connect, type Socket } from 'node:net';
 import { parseAddress } from '@grp/core';
 import { ByteWriter } from '@grp/core/wire';

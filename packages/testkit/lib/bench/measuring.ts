@@ -96,7 +96,7 @@ export function endingWithUs<Child extends ChildProcess>(child: Child): Child {
 
 const commandLine = fileURLToPath(new URL('../../../cli/bin/dev.ts', import.meta.url));
 
-/** Starts whole nodes of the command line with these arguments, as they really run. Each has a log in the folder. */
+/** Starts whole nodes of the command line with these arguments, as they really run. Each has a log in the directory. */
 export function startNodes(folder: string, nodes: readonly (readonly string[])[]) {
   const children = nodes.map((own, index) => {
     const args = [...process.execArgv, commandLine, 'node', 'start', ...own];
@@ -382,7 +382,7 @@ interface ReportOptions {
 }
 
 /**
- * Measures in a folder of its own, and prints the figures as tables or as one JSON document. The exit code is 8 when a
+ * Measures in a directory of its own, and prints the figures as tables or as one JSON document. The exit code is 8 when a
  * promise was not kept.
  */
 export async function report(

@@ -57,7 +57,7 @@ const nowhere = '127.0.0.1:9';
 /** The options of `openTracker`. Only `bind` is required. */
 export interface OpenTrackerOptions
   extends Pick<NetworkOptions, 'bind' | 'advertise' | 'allow' | 'clock'>, OpenOptions, TrackerOptions {
-  /** The folder for groups and the tracker's secret key. Without it, they are lost when the tracker stops. */
+  /** The directory for groups and the tracker's secret key. Without it, they are lost when the tracker stops. */
   readonly dataDir?: string | undefined;
   /** Without it, connections are not encrypted. */
   readonly tls?: TlsServerOptions | undefined;
@@ -65,7 +65,7 @@ export interface OpenTrackerOptions
 
 /** A running tracker with its own port. */
 export interface OpenedTracker extends Omit<Tracker, 'start' | 'stop'>, AsyncDisposable {
-  /** Stops the tracker and releases its port and folder, so that the process can end. Can be called again. */
+  /** Stops the tracker and releases its port and directory, so that the process can end. Can be called again. */
   close(): Promise<void>;
 }
 
@@ -140,7 +140,7 @@ export interface OpenTrackerClientOptions
   readonly address?: string | undefined;
   /** The member's secret key, 32 bytes. With the same key, it gets its nick and roles back. Default: a new key. */
   readonly seed?: Uint8Array | undefined;
-  /** A folder that keeps the secret key of each nick, in place of `seed`. */
+  /** A directory that keeps the secret key of each nick, in place of `seed`. */
   readonly dataDir?: string | undefined;
   /** Without it, the connection is not encrypted. */
   readonly tls?: TlsClientOptions | undefined;

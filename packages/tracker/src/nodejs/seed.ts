@@ -9,7 +9,7 @@ import { trackerError } from '../errors.ts';
 import { checkName } from '../names.ts';
 
 /**
- * Reads the secret key of a nick from a folder, or creates it there. Each nick has its own, because roles and bans belong
+ * Reads the secret key of a nick from a directory, or creates it there. Each nick has its own, because roles and bans belong
  * to keys.
  * @throws GrpError TRACKER_NICK_INVALID, TRACKER_SEED_FILE
  */
@@ -28,7 +28,7 @@ export async function storedSeed(dataDir: string, nick: string): Promise<Uint8Ar
     throw trackerError('TRACKER_SEED_FILE', { file, problem: systemErrorCode(cause) ?? causeText(cause) }, cause);
   }
   const seed = fromBase64(text.trim());
-  if (seed?.length !== 32) throw trackerError('TRACKER_SEED_FILE', { file, problem: 'the file is damaged' });
+  if (seed?.length !== 32) throw trackerError('TRACKER_SEED_FILE', { file, problem: 'the file is corrupt' });
   return seed;
 }
 

@@ -94,7 +94,7 @@ export class Journal {
     this.#writing ??= this.#write();
   }
 
-  /** Writes the file again from memory if it was removed, replaced or cut short; with `content`, also if a line is damaged. */
+  /** Writes the file again from memory if it was removed, replaced or cut short; with `content`, also if a line is corrupt. */
   check(what: 'size' | 'content'): void {
     if (this.#isClosed || this.bytes === 0) return;
     if (this.#wantedCheck !== 'content') this.#wantedCheck = what;
@@ -113,9 +113,9 @@ export class Journal {
   async #refuseShort(end: number): Promise<void> {
     const text = fromUtf8(await this.#options.disk.read(endFile, 0, 128)) ?? '';
     const [firstHash = '', offset = ''] = text.split(' ');
-    if (text !== this.#endText(firstHash, Number(offset))) return; // it is damaged itself
+    if (text !== this.#endText(firstHash, Number(offset))) return; // it is corrupt itself
     if (end < Number(offset) && (end <= 0 || firstHash === this.#firstHash)) {
-      const hint = `Restore the data folder from a copy. To go on without these records, delete ${endFile} in it.`;
+      const hint = `Restore the data directory from a copy. To go on without these records, delete ${endFile} in it.`;
       const { code, kind, message, context } = trackerError('TRACKER_JOURNAL_CORRUPT', { offset: Math.max(0, end) });
       throw new GrpError({ code, kind, message, context, hint });
     }
@@ -150,13 +150,13 @@ export class Journal {
       if (isWhole && what === 'content')
         isWhole = new Journal(this.#options).#replay(await disk.read(file, 0, this.bytes), new Map()) === this.bytes;
     } catch (cause) {
-      // With ESTALE, the whole folder is gone, and may belong to another process by now.
+      // With ESTALE, the whole directory is gone, and may belong to another process by now.
       if (!(cause instanceof GrpError) || cause.context['problem'] === 'ESTALE') throw cause;
       if (cause.code !== 'DISK_NOT_FOUND' && cause.code !== 'TRACKER_JOURNAL_CORRUPT') return;
       isWhole = false;
     }
     if (!isWhole) {
-      const hint = 'It was damaged, removed or replaced. The tracker writes it again. Check the disk for errors.';
+      const hint = 'It was corrupt, removed or replaced. The tracker writes it again. Check the disk for errors.';
       logger.log('error', 'tracker.damage', { file, hint });
       await this.#compact();
     }

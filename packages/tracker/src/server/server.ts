@@ -57,7 +57,7 @@ export interface TrackerPorts {
   readonly streams: Streams;
   readonly crypto: TrackerCrypto;
   /**
-   * The tracker's own folder. Without it, the tracker loses its data when it stops, and has a new key after each start.
+   * The tracker's own directory. Without it, the tracker loses its data when it stops, and has a new key after each start.
    */
   readonly disk?: Disk | undefined;
   readonly clock?: Clock | undefined;
@@ -304,11 +304,11 @@ class TrackerServer implements Tracker {
       this.#fail(trackerError('TRACKER_DISK', { problem: 'it has not answered for long' }));
   }
 
-  /** The tracker has everything in memory, so it can write a damaged file again as long as it runs. */
+  /** The tracker has everything in memory, so it can write a corrupt file again as long as it runs. */
   #watchFiles(restoreKeys: () => Promise<readonly string[]>, count = 1): void {
     const look = async (): Promise<void> => {
       this.#journal?.check(count % looksPerScrub === 0 ? 'content' : 'size');
-      const hint = 'It was damaged, removed or replaced. The tracker has written it again.';
+      const hint = 'It was corrupt, removed or replaced. The tracker has written it again.';
       // After an error, the next look tries again.
       for (const file of await restoreKeys().catch(() => []))
         this.#logger.log('error', 'tracker.damage', { file, hint });

@@ -7,7 +7,7 @@ const keyFile = 'tracker.key';
 const publicFile = 'tracker.pub';
 
 /**
- * Reads the tracker's secret key. In a new folder, it syncs the fresh one before that is used.
+ * Reads the tracker's secret key. In a new directory, it syncs the fresh one before that is used.
  * @throws GrpError TRACKER_KEY_DAMAGED
  */
 export async function storedSeed(

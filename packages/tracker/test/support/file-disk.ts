@@ -1,4 +1,4 @@
-// The Disk port over one real folder, as far as the tracker uses it.
+// The Disk port over one real directory, as far as the tracker uses it.
 import { mkdir, open, readdir, rename, rm, statfs, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Disk } from '@grp/core';

@@ -25,7 +25,7 @@ export function lastRelease(root: string): string {
   return commits.toSorted((one, other) => age(one) - age(other)).at(-1) as string;
 }
 
-/** Writes the files of a commit into a folder. */
+/** Writes the files of a commit into a directory. */
 export function exportCommit(root: string, commit: string, folder: string): void {
   mkdirSync(folder, { recursive: true });
   const archive = execFileSync('git', ['archive', commit], { cwd: root, maxBuffer: 2 ** 30 });
@@ -165,7 +165,7 @@ export async function checkTests(
   // Helpers of the tests start the built command by its path.
   for (const file of globSync('packages/*/{dist,oclif.manifest.json}', { cwd: root }))
     if (existsSync(dirname(join(release, file)))) symlinkSync(join(root, file), join(release, file));
-  // A test gives its programs the dependencies of the command through this folder.
+  // A test gives its programs the dependencies of the command through this directory.
   symlinkSync(join(release, 'node_modules'), join(release, 'packages/cli/node_modules'));
   const test = {
     include: tests,

@@ -62,7 +62,7 @@ export default class MutantRunner extends TestRunner {
   }
 }
 
-/** Processor time of this thread. */
+/** CPU time of this thread. */
 function processorMs(): number {
   const { user, system } = process.threadCpuUsage();
   return (user + system) / 1_000;

@@ -131,7 +131,7 @@ export class Cluster {
       });
   }
 
-  /** Starts a node with a release that must refuse its folder. */
+  /** Starts a node with a release that must refuse its directory. */
   async expectRefusedFolder(name: Name, release: Release): Promise<void> {
     await this.stop(name);
     const child = this.launch(name, release);

@@ -1,4 +1,4 @@
-// A node that imports this tells its parent process twice a second for how long it has done nothing else. It counts processor
+// A node that imports this tells its parent process twice a second for how long it has done nothing else. It counts CPU
 // time of the thread, so that other programs of the machine do not matter.
 const everyMs = 5;
 

@@ -272,7 +272,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       if (hash('sha256', reply.content, 'hex') === reply.manifest.sha256)
         // A server in this process answers with the memory in which it keeps the file.
         return this.#context.local === undefined ? reply.content : Buffer.from(reply.content);
-    // A file with content in the answer is found again, because this content is damaged or must be copied.
+    // A file with content in the answer is found again, because this content is corrupt or must be copied.
     const known = reply?.kind === 'found' && reply.holders.length > 0 ? reply : undefined;
     let memory = into;
     // The length is sure only with the first bytes. Until then, a newer version can replace the one that was found.

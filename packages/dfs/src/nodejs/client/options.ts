@@ -63,7 +63,7 @@ export interface PutFileOptions
   /** The length, if it is known. Small files then need fewer round trips. Not needed for bytes in memory. */
   readonly bytesHint?: number | undefined;
   /**
-   * Frees the memory of each piece of a stream after its use, which saves a third of the processor time. Nobody else may use
+   * Frees the memory of each piece of a stream after its use, which saves a third of the CPU time. Nobody else may use
    * the pieces (default false).
    */
   readonly freesPieces?: boolean | undefined;
@@ -91,7 +91,7 @@ export interface GetFileOptions extends WaitOptions {
   readonly range?: { readonly offset: number; readonly length?: number | undefined } | undefined;
   /**
    * Each MiB is compared with the CRC-32 from its writer. `whole` (default) also compares a whole file with its
-   * SHA-256, which needs about 0.6 ms of processor time for each MiB. `frames` does not. A range is never compared with
+   * SHA-256, which needs about 0.6 ms of CPU time for each MiB. `frames` does not. A range is never compared with
    * the SHA-256.
    */
   readonly verify?: 'whole' | 'frames' | undefined;

@@ -69,7 +69,7 @@ const serverChecks: OptionChecks<FileServerOptions> = {
 
 /** What a file server tells. */
 export interface FileServerEvent {
-  /** A reader has found a damaged blob. The program should send a `rot-report`. */
+  /** A reader has found a corrupt blob. The program should send a `rot-report`. */
   readonly type: 'damaged';
   readonly blob: string;
 }

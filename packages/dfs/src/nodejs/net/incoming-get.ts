@@ -26,7 +26,7 @@ export interface IncomingGetEvents {
   /** All requested content has arrived. */
   onEnd(): void;
   /**
-   * The transfer has failed. `isDamaged`: the server's copy is damaged. `error`: undefined if the server cannot be
+   * The transfer has failed. `isDamaged`: the server's copy is corrupt. `error`: undefined if the server cannot be
    * reached.
    */
   onFailed(problem: string, how: { readonly isDamaged: boolean; readonly error: GrpError | undefined }): void;

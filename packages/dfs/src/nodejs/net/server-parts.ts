@@ -26,6 +26,6 @@ export interface ServerParts {
   readonly incarnation: () => number;
   /** Answers a request for the metadata. */
   readonly answer: (request: Uint8Array) => Promise<MetaReply>;
-  /** Called for each damaged blob. */
+  /** Called for each corrupt blob. */
   readonly onDamaged: (blob: string) => void;
 }

@@ -52,12 +52,12 @@ import { Lane, StoreState, type Segment } from './segments.ts';
 
 /** Options of `openBlobStore`. */
 export interface OpenBlobStoreOptions extends OpenOptions {
-  /** The folder. It is created if it does not exist. */
+  /** The directory. It is created if it does not exist. */
   readonly dataDir?: string;
   /** @deprecated It is called `dataDir`. */
   readonly dir?: string;
   readonly config?: Partial<StoreConfig>;
-  /** Locks the folder (default true). False when the caller holds the lock of a folder above. */
+  /** Locks the directory (default true). False when the caller holds the lock of a directory above. */
   readonly exclusive?: boolean;
 }
 
@@ -97,7 +97,7 @@ export interface StoreStatus {
   readonly compactions: number;
   /** Blobs being written. */
   readonly writing: number;
-  /** How many damaged places the last start has found. */
+  /** How many corrupt places the last start has found. */
   readonly damagedAtStart: number;
   /** How many files of segments were removed or replaced since the start. */
   readonly lostFiles?: number;
@@ -208,14 +208,14 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     if (this.#state.failure !== undefined) this.#onFailed(this.#state.failure);
   }
 
-  /** Reads the folder. Called once, by `openBlobStore`. */
+  /** Reads the directory. Called once, by `openBlobStore`. */
   async recover(): Promise<void> {
     const state = this.#state;
     if ((await state.folder.list()).includes(wipeMarker)) await this.#removeAll();
     const { removals, damagedCount, unnamed } = await recover(state);
     this.#unnamed = unnamed;
     if (unnamed.length > 0) {
-      const hint = 'A file *.log may be damaged or missing. These files stay until every stored file has its copies.';
+      const hint = 'A file *.log may be corrupt or missing. These files stay until every stored file has its copies.';
       const files = unnamed.slice(0, 10).join(' ');
       state.logger.log('warn', 'dfs.content-unnamed', { folder: this.folder, count: unnamed.length, files, hint });
     }
@@ -384,7 +384,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
 
   /**
    * Looks for open files that somebody has removed or replaced, and copies their records into new ones. Afterwards, everything
-   * that can be read survives a restart. If the whole folder was removed or replaced, the store fails.
+   * that can be read survives a restart. If the whole directory was removed or replaced, the store fails.
    * @throws GrpError DFS_DISK_FULL, DFS_BUSY, DFS_STORE_FAILED, DFS_STORE_CLOSED
    */
   checkFiles(): Promise<void> {
@@ -617,7 +617,7 @@ class Compaction {
     const { segments, folder } = this.#state;
     const { number, salt } = segment.name;
     const moves: Promise<void>[] = [];
-    // If the file is missing, its blobs count as damaged.
+    // If the file is missing, its blobs count as corrupt.
     const file = await segments.retain(number).catch(unlessMissing);
     try {
       for await (const found of file === undefined ? [] : recordsOf(file, salt)) {
@@ -632,7 +632,7 @@ class Compaction {
     await Promise.all(moves);
     if (this.isStopped && segments.get(number) === undefined) return;
     if (segment.liveBytes > 0) {
-      // Damaged blobs stay in the old segment. A client that reads them gets an error.
+      // Corrupt blobs stay in the old segment. A client that reads them gets an error.
       segment.totalBytes = segment.liveBytes;
       segment.removalBytes = 0; // they were copied
       segments.giveUp(segment);
@@ -658,7 +658,7 @@ class Compaction {
     if (!isHere()) return;
     const { small, bulk } = state.openLanes();
     const lane = header.payloadBytes <= state.config.smallBlobBytesMax ? small : bulk;
-    // Copied with its checksums, even if it is damaged. The damage is found when a client reads it.
+    // Copied with its checksums, even if it is corrupt. The damage is found when a client reads it.
     const location = await lane.append(header, header.payloadBytes > 0 ? [await payload()] : []);
     state.segments.account(location.segment, { total: location.recordBytes });
     const located = state.index.get(header.blob);

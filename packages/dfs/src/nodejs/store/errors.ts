@@ -13,13 +13,13 @@ export const storeError = defineErrors({
   DFS_STORE_NEWER: {
     kind: 'usage',
     message: 'A newer release of grp wrote $file (format version $version).',
-    hint: 'Use the newer release, or an empty folder.',
+    hint: 'Use the newer release, or an empty directory.',
   },
   DFS_STORE_CLOSED: { kind: 'usage', message: 'The blob store of $folder is closed.' },
   DFS_BLOB_NOT_FOUND: { kind: 'not-found', message: 'There is no blob $blob here.' },
   DFS_BLOB_DAMAGED: {
     kind: 'failure',
-    message: 'Blob $blob is damaged here (frame $frame).',
+    message: 'Blob $blob is corrupt here (frame $frame).',
     hint: 'Read the copy of another server. This copy was reported and will be replaced.',
   },
   DFS_BLOB_ABORTED: { kind: 'failure', message: 'The blob $blob is incomplete and was deleted: $reason.' },

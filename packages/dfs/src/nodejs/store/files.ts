@@ -7,13 +7,13 @@ import { unlessMissing, type Millis } from '@grp/core';
 import { syncFolder } from '@grp/storage/node';
 import { codeOf } from './errors.ts';
 
-/** What a store needs of its system: `systemFolder` for a real folder. Tests run the same store on a simulated disk. */
+/** What a store needs of its system: `systemFolder` for a real directory. Tests run the same store on a simulated disk. */
 export interface StoreFolder {
   /** For messages. */
   readonly path: string;
-  /** Opens a file by its name in the folder. `direct` and `direct-synced`: a new one, also for `writeDirect`. */
+  /** Opens a file by its name in the directory. `direct` and `direct-synced`: a new one, also for `writeDirect`. */
   open(name: string, how: 'existing' | 'new' | 'direct' | 'direct-synced'): Promise<StoreFile>;
-  /** The names in the folder, or in a folder below it. */
+  /** The names in the directory, or in a directory below it. */
   list(below?: string): Promise<readonly string[]>;
   /** Removes a file. Those who use it can still read it. */
   remove(name: string): Promise<void>;
@@ -32,7 +32,7 @@ export interface StoreFile {
   readonly path: string;
   /**
    * Whether somebody has removed or replaced it. It can still be read and written then, but is gone after a restart.
-   * @throws ESTALE if that has happened to the whole folder, which may now belong to another process
+   * @throws ESTALE if that has happened to the whole directory, which may now belong to another process
    */
   isLost?(): Promise<boolean>;
   /** Adds a user. The file stays open until each user has called `release`. */
@@ -80,7 +80,7 @@ const slowReadMs = 1;
 const pauseMinMs = 5;
 const pauseMaxMs = 1_000;
 
-/** A folder of this system. */
+/** A directory of this system. */
 export function systemFolder(path: string): StoreFolder {
   const newPace = (): ReadPace => ({ pauseMs: pauseMinMs, waitsUntil: 0 });
   const paces: ReadPaces = { short: newPace(), long: newPace(), turnBytes: 0 };
@@ -94,7 +94,7 @@ export function systemFolder(path: string): StoreFolder {
     open(file, O_RDWR | O_CREAT | O_EXCL, 0o600).catch(async (cause: unknown) => {
       if (codeOf(cause) !== 'ENOENT') throw cause;
       await checkRoot();
-      await mkdir(dirname(file), { recursive: true, mode: 0o700 }); // somebody has removed the folder of large blobs
+      await mkdir(dirname(file), { recursive: true, mode: 0o700 }); // somebody has removed the directory of large blobs
       await syncFolder(path);
       return open(file, O_RDWR | O_CREAT | O_EXCL, 0o600);
     });

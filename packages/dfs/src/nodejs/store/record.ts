@@ -242,14 +242,14 @@ export function parseDoubt(name: string): readonly number[] | undefined {
   return name.startsWith(doubtPrefix) ? name.slice(doubtPrefix.length).split('-').map(Number) : undefined;
 }
 
-/** The folder of large blobs. Each file has the content of a blob, then the CRCs of its frames. */
+/** The directory of large blobs. Each file has the content of a blob, then the CRCs of its frames. */
 export const largeFolder = 'large';
 
 export function largeName(number: number): string {
   return `${largeFolder}/${String(number).padStart(12, '0')}.blob`;
 }
 
-/** The number in the name of a file in the folder of large blobs. */
+/** The number in the name of a file in the directory of large blobs. */
 export function largeNumber(name: string): number | undefined {
   const digits = /^(\d{12})\.blob$/.exec(name)?.[1];
   return digits === undefined ? undefined : Number(digits);

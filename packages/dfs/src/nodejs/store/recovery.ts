@@ -1,4 +1,4 @@
-// Reads the folder at the start.
+// Reads the directory at the start.
 import { crc32 } from 'node:zlib';
 import { frameBytes } from './config.ts';
 import { storeError } from './errors.ts';
@@ -31,9 +31,9 @@ import type { StoreState } from './segments.ts';
 export interface Recovery {
   /** Removal records that must be appended, because the existing ones do not name every segment with the blob. */
   readonly removals: readonly { readonly blob: string; readonly epoch: number; readonly segment: number }[];
-  /** How many damaged places with records after them the segments have. */
+  /** How many corrupt places with records after them the segments have. */
   readonly damagedCount: number;
-  /** Files of large blobs that look finished, although no record names them. A damaged segment may have lost it. */
+  /** Files of large blobs that look finished, although no record names them. A corrupt segment may have lost it. */
   readonly unnamed: readonly string[];
 }
 
@@ -249,7 +249,7 @@ async function fromSeal(file: StoreFile, size: number, headerIn: HeaderIn): Prom
 
 /**
  * Reads one record after the other. Content may not match its CRCs. If no valid record follows, the write was
- * interrupted, and the blob was never acknowledged, so it is ignored. Otherwise, the blob is damaged. It is kept, so
+ * interrupted, and the blob was never acknowledged, so it is ignored. Otherwise, the blob is corrupt. It is kept, so
  * that readers get an error.
  */
 async function fromRecords(file: StoreFile, size: number, headerIn: HeaderIn): Promise<ScannedSegment> {

@@ -30,7 +30,7 @@ export async function deepDigest(
 export interface ScrubOptions extends Pick<OpenOptions, 'onError'> {
   /** How many bytes are read per second (default 20 MiB). Clients should not notice it. */
   readonly bytesPerSecond?: number;
-  /** Called for each damaged blob. */
+  /** Called for each corrupt blob. */
   readonly onDamaged: (blob: string) => void;
   readonly signal?: AbortSignal;
 }

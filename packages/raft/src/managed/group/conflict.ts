@@ -17,10 +17,10 @@ export interface GroupAdvice {
   readonly node: string;
 }
 
-/** A server's folder does not fit the other servers of its cluster. */
+/** A server's directory does not fit the other servers of its cluster. */
 export interface GroupConflict {
   /**
-   * `copy`: the folder is a copy of one that runs. `other-label`: the same, but in a cluster with another label.
+   * `copy`: the directory is a copy of one that runs. `other-label`: the same, but in a cluster with another label.
    * `superseded`: an operator has replaced its group. `other-group`: it gives way to another group of the same name.
    */
   readonly cause: 'copy' | 'other-label' | 'superseded' | 'other-group';

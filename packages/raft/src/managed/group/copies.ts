@@ -1,8 +1,8 @@
-// What happens when a data folder was copied, so that two servers have the same id.
+// What happens when a data directory was copied, so that two servers have the same id.
 //
 // A server that starts at a new address cannot know whether it was moved or copied. So it first asks its old address and
 // the other servers, and takes no part in raft meanwhile. If an operator changes the servers, it asks at each start, because
-// its log need not have its address. If two servers with one id ever meet, one stops for good.
+// its log need not have its address. If two servers with one id ever meet, one stops permanently.
 import { foundingPatienceMs } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
@@ -37,7 +37,7 @@ const claims: readonly ((a: Twin, b: Twin) => boolean)[] = [
   (a, b) => `${a.peer} ${a.node}` < `${b.peer} ${b.node}`,
 ];
 
-/** Whether a server of `openRaft` is the whole group. A program may open a copy of its folder, for example to read it. */
+/** Whether a server of `openRaft` is the whole group. A program may open a copy of its directory, for example to read it. */
 function isAloneInProgram({ options, status }: GroupState): boolean {
   return options.voters === undefined && status !== undefined && allServers(status.configuration).length <= 1;
 }
@@ -49,7 +49,7 @@ export function originalOf(state: GroupState, own: () => PeerFacts): PeerFacts |
   return serversWithId(state, state.status.id).find(({ facts }) => beats(facts as Twin, own() as Twin))?.facts;
 }
 
-/** Whether this answer shows that the cluster from which this server's folder comes still runs under another label. */
+/** Whether this answer shows that the cluster from which this server's directory comes still runs under another label. */
 export function isOriginWithOtherLabel(state: GroupState, from: string, { id, view }: PeerFacts): boolean {
   const { status, options } = state;
   if (!isMoved(state) || !hasSameGroup(state, view) || view.label === options.label) return false;
@@ -57,7 +57,7 @@ export function isOriginWithOtherLabel(state: GroupState, from: string, { id, vi
 }
 
 /**
- * A server of this group that has another leader, although this server is the only voter. Then this server's folder was
+ * A server of this group that has another leader, although this server is the only voter. Then this server's directory was
  * copied before the group grew or changed its server.
  */
 export function successorOf(state: GroupState): PeerFacts | undefined {
@@ -86,7 +86,7 @@ function hasSeenNoTwin({ verdict, facts }: KnownPeer): boolean {
   return verdict?.hasYou === true && facts.view?.leader !== undefined;
 }
 
-/** Whether this server must still take no part in raft, because its folder may also run elsewhere. */
+/** Whether this server must still take no part in raft, because its directory may also run elsewhere. */
 export function isCheckingMove(state: GroupState): boolean {
   const { hasCheckedMove, status, peers, now, openedAt = now } = state;
   if (hasCheckedMove) return false;

@@ -29,7 +29,7 @@ export interface Replacement {
   readonly cause: 'superseded' | 'other-group';
   /** One of its nodes. */
   readonly node: string;
-  /** The lineage that has given way. A fork of the folder has another one, and serves again. */
+  /** The lineage that has given way. A fork of the directory has another one, and serves again. */
   readonly lineage?: string | undefined;
 }
 
@@ -40,7 +40,7 @@ export interface GroupMemory {
   readonly removals?: LeaderList | undefined;
   /** The names of the nodes whose servers stay learners until an operator promotes them. */
   readonly pinned?: LeaderList | undefined;
-  /** This server's folder comes from a preview, to which an operator may take it back. */
+  /** This server's directory comes from a preview, to which an operator may take it back. */
   readonly isFromPreview?: boolean | undefined;
   /** This server never serves again. */
   readonly gaveWay?: Replacement | undefined;
@@ -49,7 +49,7 @@ export interface GroupMemory {
 }
 
 /**
- * `starting`: it reads its folder. `looking`: its folder is empty, and it looks for the group. `new`: it waits to be
+ * `starting`: it reads its directory. `looking`: its directory is empty, and it looks for the group. `new`: it waits to be
  * added. `member`: it knows a configuration.
  */
 export type Phase = 'starting' | 'looking' | 'new' | 'member';

@@ -33,7 +33,7 @@ export function newGroupId(
 }
 
 /**
- * What a copied folder remembers after `grp raft fork`. Its voters agree on a new id, as founders do. Otherwise, a server
+ * What a copied directory remembers after `grp raft fork`. Its voters agree on a new id, as founders do. Otherwise, a server
  * of an earlier fork with the same label would mix its log with theirs.
  */
 export function forkedMemory(memory: GroupMemory, random: Random, wallMs: number): GroupMemory {
@@ -128,7 +128,7 @@ export function peerOf(state: GroupState, id: ServerId): KnownPeer | undefined {
   for (const peer of state.peers.values()) {
     if (!isKnown(peer) || peer.facts.id !== id || isOfOtherGroup(state, peer)) continue;
     const reachOrder = Number(peer.reach === 'answers') - Number(best?.reach === 'answers');
-    // A copy of its folder may run at another address.
+    // A copy of its directory may run at another address.
     const moveOrder = peer.reach === 'answers' ? Number(hasMoved(best)) - Number(hasMoved(peer)) : 0;
     if (best === undefined || (reachOrder || moveOrder || peer.heardAt - best.heardAt) > 0) best = peer;
   }
@@ -309,7 +309,7 @@ function isUndecided(state: GroupState, address: string): boolean {
 }
 
 /**
- * What a server with an empty folder becomes if a list names it as a first voter; undefined: it must wait. If the group
+ * What a server with an empty directory becomes if a list names it as a first voter; undefined: it must wait. If the group
  * exists, this server may have lost its disk, and must not vote again with the same id (Ongaro 2014, §11.7.2).
  */
 export function listedBeginning(state: GroupState): 'first-voter' | 'new-server' | undefined {
@@ -332,7 +332,7 @@ export function listedBeginning(state: GroupState): 'first-voter' | 'new-server'
 }
 
 /**
- * Whether a single voter still waits for the answers of its contacts. It needs nobody to serve, but its folder may be
+ * Whether a single voter still waits for the answers of its contacts. It needs nobody to serve, but its directory may be
  * left from a trial, while the other nodes have the real group.
  */
 export function isChecking(state: GroupState): boolean {

@@ -108,7 +108,7 @@ function asksToJoin(state: GroupState, status: RaftStatus, { facts, isInvited }:
   if (view.isLeaving) return false;
   const chosen = view.groupId?.state === 'final' ? view.groupId.value : undefined;
   if (wantsIn) return isInvited && chosen === (own?.state === 'final' ? own.value : undefined);
-  // This leader's folder may be a copy from before the group grew. It must not take the servers of the real group.
+  // This leader's directory may be a copy from before the group grew. It must not take the servers of the real group.
   const isAhead = status.configuration.voters.length === 1 && view.lastIndex > status.lastIndex;
   if (isAhead || (view.leader ?? status.id) !== status.id) return false;
   return (

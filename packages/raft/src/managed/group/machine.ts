@@ -43,7 +43,7 @@ import { voterAddressesOfRivalGroups, nextReplaced, replacementIn } from './take
 
 /** An input of `ManagerMachine`. */
 export type GroupInput =
-  /** The folder is empty. `listedCount`: a list of so many first voters names this server. */
+  /** The directory is empty. `listedCount`: a list of so many first voters names this server. */
   | { readonly type: 'look'; readonly listedCount: number | undefined }
   /** This server has an identity, and opens its log. `hasChecked`: see `isChecking`. */
   | {
@@ -51,7 +51,7 @@ export type GroupInput =
       readonly identity: ServerIdentity;
       readonly memory: GroupMemory;
       readonly hasChecked: boolean;
-      /** The folder has run before, perhaps at another address (default false). */
+      /** The directory has run before, perhaps at another address (default false). */
       readonly mayBeCopy?: boolean;
     }
   | { readonly type: 'observed'; readonly status: RaftStatus | undefined; readonly surroundings?: Surroundings }

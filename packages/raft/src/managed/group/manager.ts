@@ -76,7 +76,7 @@ export interface ManagerPorts {
 
 /**
  * Where a server's identity comes from. `founded`: it is a first voter of a group that begins now. `stored`: it was in
- * the folder, or the server cannot know whether the group exists. `new`: it waits to be added.
+ * the directory, or the server cannot know whether the group exists. `new`: it waits to be added.
  */
 export type Origin = 'founded' | 'stored' | 'new';
 
@@ -154,7 +154,7 @@ export class GroupManager {
     return this.#state.gaveWay !== undefined;
   }
 
-  /** Whether this server must not serve yet, because other nodes may have another group, or its own folder. */
+  /** Whether this server must not serve yet, because other nodes may have another group, or its own directory. */
   get isChecking(): boolean {
     return isChecking(this.#state) || isCheckingMove(this.#state);
   }
@@ -223,12 +223,12 @@ export class GroupManager {
     return runningServers(this.#state);
   }
 
-  /** Asks the other nodes while the folder is empty, and tells them so. */
+  /** Asks the other nodes while the directory is empty, and tells them so. */
   look(): void {
     this.#push({ type: 'look', listedCount: undefined });
   }
 
-  /** For an empty folder: whether a server that a list of `count` first voters names may be one of them. */
+  /** For an empty directory: whether a server that a list of `count` first voters names may be one of them. */
   async mayBeFirstVoter(count: number): Promise<boolean> {
     this.#push({ type: 'look', listedCount: count });
     this.notice();

@@ -27,7 +27,7 @@ export interface GroupOptions {
 export interface RunningServer {
   /** The name of its node. */
   readonly name: string;
-  /** Its id in the group. After its folder was emptied, it has another one. */
+  /** Its id in the group. After its directory was emptied, it has another one. */
   readonly id: ServerId;
   readonly address: string;
 }
@@ -46,7 +46,7 @@ export interface Surroundings {
   readonly isAside?: boolean | undefined;
 }
 
-/** Who this server is, according to its folder. */
+/** Who this server is, according to its directory. */
 export interface ServerIdentity {
   readonly id: ServerId;
   readonly lineage?: string | undefined;
@@ -107,9 +107,9 @@ export interface GroupState {
   /** Add this to `now` for the time of day. */
   readonly wallOffsetMs: number;
   now: Millis;
-  /** Undefined: the folder is not read yet, or is empty. */
+  /** Undefined: the directory is not read yet, or is empty. */
   identity: ServerIdentity | undefined;
-  /** While the folder is empty: whether a list names this server as a first voter, and how many the list has. */
+  /** While the directory is empty: whether a list names this server as a first voter, and how many the list has. */
   looking: { readonly listedCount: number | undefined } | undefined;
   /** Undefined: the log is not open. */
   status: RaftStatus | undefined;
@@ -139,9 +139,9 @@ export interface GroupState {
   hasChecked: boolean;
   /** When the log was first seen open. */
   openedAt: Millis | undefined;
-  /** False until it is known that this server's folder does not also run at its old address: see `copies.ts`. */
+  /** False until it is known that this server's directory does not also run at its old address: see `copies.ts`. */
   hasCheckedMove: boolean;
-  /** Set if this server's folder is a copy of one that runs. It lasts until the process ends. */
+  /** Set if this server's directory is a copy of one that runs. It lasts until the process ends. */
   original: { readonly node: string; readonly hasOtherLabel: boolean } | undefined;
   isRemoved: boolean;
   /** Set as soon as this server knows that its group was replaced. `memory` has it when it is on disk. */

@@ -1,4 +1,4 @@
-// How a restored or recovered group replaces another one for good.
+// How a restored or recovered group replaces another one permanently.
 //
 // Once it may have acknowledged writes, the other group must not serve again, even if its majority returns. So the winner
 // decides, stores that before it serves, and says it in its facts. The losers store it too, and tell each other.

@@ -40,7 +40,7 @@ export interface GroupLevelPorts {
 type Join = RaftNetwork['join'];
 
 const answerTimeoutMs: Millis = 1_000;
-/** How often a folder is looked at whose mark is missing, or waits for a snapshot. */
+/** How often a directory is looked at whose mark is missing, or waits for a snapshot. */
 const lookMs: Millis = 200;
 /** A snapshot that has not ended by now may have failed, so another one is requested. */
 const snapshotMs: Millis = 60_000;
@@ -50,20 +50,20 @@ const obtainMs: Millis = 5_000;
 /**
  * The format level of one group on this server.
  *
- * A server takes a level over from the first of: its leader's decision, a peer's question, its log, its folder. From
- * then on, it sends raft's messages only to peers that read this level and have marked their folders. So no entry of a
- * level reaches an older release, or a folder that an older release would open.
+ * A server takes a level over from the first of: its leader's decision, a peer's question, its log, its directory. From
+ * then on, it sends raft's messages only to peers that read this level and have marked their directories. So no entry of a
+ * level reaches an older release, or a directory that an older release would open.
  */
 export class GroupLevel {
   readonly #ports: GroupLevelPorts;
   // applied ≤ level
   #level = 1;
   #applied = 1;
-  /** The mark in the folder; 1: there is none. */
+  /** The mark in the directory; 1: there is none. */
   #marked = 1;
   /** The level of the state, and from which index on snapshots have it. */
   #state = { level: 1, since: 0 };
-  /** The level of the snapshot in the folder, as far as it is known. */
+  /** The level of the snapshot in the directory, as far as it is known. */
   #snapshotLevel = 1;
   #snapshotAt: Millis = -Infinity;
   /** Undefined: the log is not open. */
@@ -90,7 +90,7 @@ export class GroupLevel {
   /**
    * Raises the level by a log entry, if all servers read it. Calls at the same time share one attempt.
    * @returns undefined: the log has the level
-   * @throws GrpError as `Raft.propose`; Error if the folder cannot be marked
+   * @throws GrpError as `Raft.propose`; Error if the directory cannot be marked
    */
   async raise(level: number): Promise<LevelRefusal | undefined> {
     while (this.#applied < level) {
@@ -104,7 +104,7 @@ export class GroupLevel {
 
   /**
    * Like `raise`, but on any server: a follower asks its leader.
-   * @returns undefined: the log has the level, and the folder has its mark
+   * @returns undefined: the log has the level, and the directory has its mark
    */
   async obtain(level: number): Promise<LevelRefusal | undefined> {
     const { clock, group } = this.#ports;
@@ -133,7 +133,7 @@ export class GroupLevel {
     return this.follow(level);
   }
 
-  /** Takes over the level of a peer. False: this server must not get its entries yet, because the folder has no mark. */
+  /** Takes over the level of a peer. False: this server must not get its entries yet, because the directory has no mark. */
   follow(level: number): boolean {
     if (level === 1 || level > newestLevel) return true;
     return this.#gate !== undefined && this.#reach(level);
@@ -256,7 +256,7 @@ export class GroupLevel {
     if (this.#gate !== undefined) this.#reach(level);
   }
 
-  /** False: the folder could not be marked. */
+  /** False: the directory could not be marked. */
   #reach(level: number): boolean {
     const { group, logger } = this.#ports;
     if (level > this.#level) {
@@ -267,7 +267,7 @@ export class GroupLevel {
   }
 
   #cannotWrite(who: string): string {
-    return `${who} cannot write to its data folder: ${this.#markProblem ?? 'its log says why'}`;
+    return `${who} cannot write to its data directory: ${this.#markProblem ?? 'its log says why'}`;
   }
 
   /** Writes or removes the mark, and looks again as long as this may change. False: the disk has refused. */

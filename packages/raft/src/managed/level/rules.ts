@@ -1,5 +1,5 @@
 // The format level of a raft group says which features its log may contain. These rules decide when it rises, who is kept
-// out of the group, and what the folder must contain. `docs/formats.md` lists the levels.
+// out of the group, and what the directory must contain. `docs/formats.md` lists the levels.
 
 /** What a server says about levels when it answers a question. */
 export interface LevelFacts {
@@ -13,7 +13,7 @@ export interface LevelFacts {
 
 /** What a question between servers says about levels. */
 export interface LevelQuestion {
-  /** The sender's format level. The receiver marks its folder with it before it answers. */
+  /** The sender's format level. The receiver marks its directory with it before it answers. */
   readonly level?: number;
   /** The sender needs this level, and asks its leader to raise it. */
   readonly wantedLevel?: number;
@@ -29,7 +29,7 @@ export function hasValidLevels(fields: Record<string, unknown>): boolean {
   );
 }
 
-/** The last preview reads this level, but does not say so, and refuses a folder with a mark. */
+/** The last preview reads this level, but does not say so, and refuses a directory with a mark. */
 const unmarkedLevel = 2;
 
 /** The newest level that a server reads, from its answer. */
@@ -97,9 +97,9 @@ export function passage(
 }
 
 /**
- * The mark that a server's folder needs; 1: none. A snapshot of level 2 replaces the mark, because exactly the releases
+ * The mark that a server's directory needs; 1: none. A snapshot of level 2 replaces the mark, because exactly the releases
  * that cannot read this level refuse it.
- * @param snapshotLevel the level of the snapshot in the folder; 1 without one
+ * @param snapshotLevel the level of the snapshot in the directory; 1 without one
  */
 export function markFor(level: number, snapshotLevel: number): number {
   return level === unmarkedLevel && snapshotLevel >= level ? 1 : level;

@@ -18,7 +18,7 @@ export interface Backup {
   readonly entries: readonly Entry[];
 }
 
-/** @param path a file of `grp raft backup`, or the folder of a stopped server, which is not changed */
+/** @param path a file of `grp raft backup`, or the directory of a stopped server, which is not changed */
 export async function readBackup(path: string): Promise<Backup> {
   if ((await stat(path)).isDirectory()) return readFolder(path);
   const decoder = new BackupDecoder(path);
@@ -43,7 +43,7 @@ async function readFolder(path: string): Promise<Backup> {
         random: systemRandom(),
       });
       if (restored === undefined)
-        throw new Error(`${path} has no log. For a role, give the folder raft/NAME of the node.`);
+        throw new Error(`${path} has no log. For a role, give the directory raft/NAME of the node.`);
       const [pieces, entries]: [Uint8Array[], Entry[]] = [[], []];
       for await (const piece of snapshot ?? []) pieces.push(piece);
       const index = restored.snapshot?.index ?? 0;
