@@ -11,14 +11,14 @@ const askPauseMs = 50;
 export const fullDiskHint =
   'The disk of the node is full, and even a removal needs some room. Delete something else on it, or enlarge it; then try again.';
 
-/** The source of metadata: the file store, or this node's own copy. */
+/** The source of metadata: the file store, or this node's own replica. */
 export interface DfsSource {
   readonly client: DfsClient;
   readonly group: HostedGroup;
 }
 
 /**
- * Sends a request to the metadata until there is an answer of this kind, or a final error.
+ * Sends a request to the metadata until there is a response of this kind, or a final error.
  * @throws GrpError DFS_NOT_FOUND, DFS_REQUEST_INVALID, DFS_META_UNREACHABLE, DFS_META_NO_QUORUM
  */
 export async function asked<Kind extends MetaReply['kind']>(
@@ -69,7 +69,7 @@ export function hasLeader(group: HostedGroup): boolean {
 }
 
 /**
- * Reads this node's copy of the metadata when it has all changes. Like `asked`, it waits for a new leader.
+ * Reads this node's replica of the metadata when it has all changes. Like `asked`, it waits for a new leader.
  * @throws GrpError RAFT_NO_LEADER, DFS_META_UNREACHABLE, and as `raft.read`
  */
 export async function readCurrent<Value>(group: HostedGroup, clock: Clock, query: () => Value): Promise<Value> {

@@ -20,7 +20,7 @@ export const dfs = defineRole<DfsRoleOptions, DfsClient>({
     store: async () => (await import('@grp/dfs/node')).storeConfig,
     s3Server: async () => (await import('@grp/s3')).s3Config,
   },
-  // The metadata service checks the number of copies, and `check` the address.
+  // The metadata service checks the replication factor, and `check` the address.
   options: { replicas: is.anything, s3: is.string },
   // Each client of the file store has two connections to each server.
   port: { offset: 6, protectedBy: 'key', streams: { maxStreams: 2_048, maxStreamsPerPeer: 1_024 } },

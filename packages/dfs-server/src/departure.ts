@@ -9,10 +9,10 @@ import type { Registration } from './registration.ts';
 
 type Client = Pick<DfsClient, 'request'>;
 
-const silentLeader = 'the leader of the file store does not answer';
-const olderLeader = 'the leader of the file store has an older release, which cannot say where copies are missing';
+const silentLeader = 'the leader of the file store does not respond';
+const olderLeader = 'the leader of the file store has an older release, which cannot say where replicas are missing';
 
-/** `older`: the leader does not know the question. Undefined: no leader has answered. */
+/** `older`: the leader does not know the question. Undefined: no leader has responded. */
 async function ask(client: Client, node: string, intent: Intent): Promise<Departure | 'older' | undefined> {
   const reply = await client.request({ kind: 'repair-status', node, intent });
   return reply?.kind === 'repair-status-reply' ? (reply.departure ?? 'older') : undefined;
@@ -30,9 +30,9 @@ export async function obstaclesTo(
   const { versions, lastCopies, bytes, names, waitMs } = departure;
   if (versions === 0) return [];
   const parts = [
-    ...(lastCopies > 0 ? [`${plural(lastCopies, 'file version')} would have no copy`] : []),
+    ...(lastCopies > 0 ? [`${plural(lastCopies, 'file version')} would have no replica`] : []),
     ...(versions > lastCopies
-      ? [`${plural(versions - lastCopies, 'file version')} would have fewer than a majority of copies`]
+      ? [`${plural(versions - lastCopies, 'file version')} would have fewer than a majority of replicas`]
       : []),
   ];
   const examples = names.map((one) => sanitizeText(one)).join(', ');
@@ -45,7 +45,7 @@ export async function obstaclesTo(
   return [{ reason: `${reason}; ${wayOut}` }];
 }
 
-/** See `RunningRole`. The record of a file server stays also after the group has removed its node. */
+/** See `RunningRole`. The record of a file server stays also after the Raft group has removed its node. */
 export async function forget(client: Client, { state }: DfsMeta, node: string): Promise<Forgetting> {
   if (!state.servers.has(node)) return { isRemoved: false };
   const reply = await client.request({ kind: 'forget-server', node });
@@ -54,12 +54,15 @@ export async function forget(client: Client, { state }: DfsMeta, node: string): 
   return { isRemoved: false, obstacle: `the list of file servers still has ${node}: ${why}` };
 }
 
-/** File servers that are down and have left the metadata's group. Each client gets their records every few seconds. */
+/**
+ * File servers that are down and have left the metadata's Raft group. Each client gets their records every few seconds.
+ */
 const replacedMax = 100;
 
 /**
- * Forgets the replaced file servers that are too many, the oldest first. One that returns joins again with its copies.
- * @param members the nodes of the servers of the metadata's group. Their records show that they must not begin with an empty log
+ * Forgets the replaced file servers that are too many, the oldest first. One that returns joins again with its
+ * replicas.
+ * @param members the nodes of the servers of the metadata's Raft group. Their records show that they must not begin with an empty log
  */
 export async function forgetReplaced(client: Client, meta: DfsMeta, members: readonly string[]): Promise<void> {
   const nodes = new Set(members);
@@ -97,7 +100,7 @@ export async function retire(
     return {
       filesLeft,
       bytesLeft,
-      obstacle: `the files need ${plural(serversMissing, 'more running server')} for a majority of their copies`,
+      obstacle: `the files need ${plural(serversMissing, 'more running server')} for a majority of their replicas`,
     };
   return {
     filesLeft,

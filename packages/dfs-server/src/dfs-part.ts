@@ -68,7 +68,7 @@ export interface DfsContext extends Omit<RoleContext, 'network'> {
   readonly config: DfsServerConfig;
 }
 
-/** The name of the metadata's raft group. Several groups share one port. */
+/** The name of the metadata's Raft group. Several Raft groups share one port. */
 const metaGroup = 'dfs-meta';
 
 /** Enough for one second with 4,000 puts. Followers that are further behind get entries from the disk. */
@@ -77,12 +77,13 @@ const rememberedTimeoutMs = 1_000;
 const noAnswer: MetaReply = {
   kind: 'failed',
   code: 'DFS_META_UNREACHABLE',
-  message: 'no node answered',
+  message: 'no node responded',
   outcomeUnknown: true,
 };
 
 /**
- * The parts of the file store on one node: its copy of the metadata with its service, its stored content, and a client.
+ * The parts of the file store on one node: its replica of the metadata with its service, its stored content, and a
+ * client.
  */
 export class DfsPart {
   readonly meta = new DfsMeta();
@@ -270,7 +271,7 @@ export class DfsPart {
     this.#context.noteReady();
   }
 
-  /** Sends a request to exactly this server. Undefined: its answer is not understood. @throws GrpError */
+  /** Sends a request to exactly this server. Undefined: its response is not understood. @throws GrpError */
   async askAt(address: string, request: MetaRequest): Promise<MetaReply | undefined> {
     return decodeReply(await this.#transfers.at(address).meta(encodeRequest(request)));
   }
@@ -282,7 +283,7 @@ export class DfsPart {
     return Promise.resolve(result === undefined ? { kind: 'done' } : { kind: 'copies-checked', ...result });
   }
 
-  /** Asks a server for the SHA-256 of its copy. @param isRead the server computes it again. @throws GrpError */
+  /** Asks a server for the SHA-256 of its replica. @param isRead the server computes it again. @throws GrpError */
   async digest(address: string, blob: string, isRead = true): Promise<string> {
     return (await this.#transfers.at(address).digest(blob, isRead)).sha256;
   }
@@ -318,7 +319,7 @@ export class DfsPart {
   }
 
   /**
-   * Reads files with this node's own copy of the metadata: without a majority, but the last changes may be missing.
+   * Reads files with this node's own replica of the metadata: without a majority, but the last changes may be missing.
    * @throws GrpError RAFT_REPLICAS_DIFFER
    */
   get local(): DfsSource {
@@ -444,7 +445,7 @@ export class DfsPart {
   /**
    * The id and role of a metadata server with an empty directory. At the first start of the cluster, it can be one of the
    * first voters, with the node's name as id. Otherwise, it is a learner with a new id, which the leader adds. Undefined:
-   * no first voters were given, so the running nodes create the group themselves.
+   * no first voters were given, so the running nodes create the Raft group themselves.
    */
   async #begin({ name, address }: Parameters<Beginning>[0]): ReturnType<Beginning> {
     const { options, own, clock } = this.#context;
@@ -512,8 +513,8 @@ function addressOf(name: string, { cluster }: ResolvedOptions, peers: DfsPeers):
 }
 
 /**
- * This is used to rescue files without a majority, when no more servers return. A copy that no server sends within this
- * time is lost.
+ * This is used to rescue files without a majority, when no more servers return. A replica that no server sends within
+ * this time is lost.
  */
 const getTimeoutMs = 3_000;
 

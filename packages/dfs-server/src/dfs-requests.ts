@@ -10,16 +10,16 @@ import { goneVersions } from './gone.ts';
 import type { CheckResult } from './scrubber.ts';
 import { setReplicas, type Ask } from './set-replicas.ts';
 
-/** Answer to a file that was stored. */
+/** Response after a file was stored. */
 export type PutDocument = ReturnType<typeof putDocument>;
-/** Answer of `GET /v1/dfs/ls`. */
+/** Response to `GET /v1/dfs/ls`. */
 export type ListDocument = Awaited<ReturnType<DfsRequests['list']>>;
-/** Answer of `GET /v1/dfs/stat`. */
+/** Response to `GET /v1/dfs/stat`. */
 export type StatDocument = Awaited<ReturnType<DfsRequests['stat']>>;
-/** Answer of `GET /v1/dfs/repair`. */
+/** Response to `GET /v1/dfs/repair`. */
 export type RepairDocument = Awaited<ReturnType<DfsRequests['repair']>>;
 
-/** Which file servers have begun to read their copies. */
+/** Which file servers have begun to read their replicas. */
 export interface CheckReach {
   readonly checking: readonly string[];
   readonly notAsked: readonly { readonly node: string; readonly problem: NotAsked }[];
@@ -27,10 +27,10 @@ export interface CheckReach {
   readonly checked?: readonly ({ readonly node: string } & CheckResult)[];
 }
 
-/** `silent`: it has not answered. `older`: its release, or that of the asked node, cannot pass a check on. */
+/** `silent`: it has not responded. `older`: its release, or that of the asked node, cannot pass a check on. */
 type NotAsked = 'down' | 'silent' | 'older';
 
-/** The state of one copy: `live`, `down`, or after a check `missing` or `altered`. */
+/** The state of one replica: `live`, `down`, or after a check `missing` or `altered`. */
 export interface ReplicaState {
   readonly node: string;
   readonly state: 'live' | 'down' | 'missing' | 'altered';
@@ -38,7 +38,7 @@ export interface ReplicaState {
 }
 
 interface Asking {
-  /** Use this node's own copy of the metadata. This needs no majority, but the last changes may be missing. */
+  /** Use this node's own replica of the metadata. This needs no majority, but the last changes may be missing. */
   readonly local?: boolean;
   readonly signal: AbortSignal;
 }
@@ -65,7 +65,7 @@ const versionsMax = 1_000;
 const blobsMax = 100_000;
 
 /**
- * The requests of the HTTP API to the file store. Every node answers for the whole store, except for `store`, which is
+ * The requests of the HTTP API to the file store. Every node responds for the whole store, except for `store`, which is
  * about this node.
  */
 export class DfsRequests {
@@ -94,7 +94,7 @@ export class DfsRequests {
   async versions({ name, limit = versionsMax, ...asking }: Asking & Page & Named) {
     assertStoredName(name);
     const { versions } = await this.#ask({ kind: 'versions', name, limit }, 'versions-listed', asking);
-    // The order counts from the oldest version with content. This node's own copy has the versions before the listed ones.
+    // The order counts from the oldest version with content. This node's own replica has the versions before the listed ones.
     let order = versions.filter(({ blob }) => blob !== undefined).length;
     if (versions.length === limit)
       for (const { blob } of this.#part.meta.state.files.history(name, versions.at(-1)?.version))
@@ -142,7 +142,7 @@ export class DfsRequests {
     });
   }
 
-  /** The content on this node's disk. The names, and the replicas of the whole store, come from its copy of the metadata. */
+  /** The content on this node's disk. The names, and the replicas of the whole store, come from its replica of the metadata. */
   store({ limit = blobsMax, after = '' }: Page) {
     const { store, meta, registration, peers } = this.#part;
     const { bytes, freeBytes, blobs } = store.status();
@@ -181,8 +181,8 @@ export class DfsRequests {
   }
 
   /**
-   * Begins the check of this node's copies; with `everywhere`, also of all other file servers that it knows. If the id `check`
-   * is repeated, nothing begins again, and the answer has the results so far.
+   * Begins the check of this node's replicas; with `everywhere`, also of all other file servers that it knows. If the id `check`
+   * is repeated, nothing begins again, and the response has the results so far.
    */
   async checkAll(body: { readonly everywhere?: boolean; readonly check?: string | undefined } | null | undefined) {
     const { meta, peers, scrubber } = this.#part;
@@ -245,7 +245,7 @@ export class DfsRequests {
 
   /**
    * @param address undefined: in the log, the server is down
-   * @param version the version whose copy the server checks; undefined: none
+   * @param version the version whose replica the server checks; undefined: none
    */
   async #replica(node: string, address: string | undefined, version: Manifest | undefined): Promise<ReplicaState> {
     // Swim detects failed servers earlier than the log.

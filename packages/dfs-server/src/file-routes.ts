@@ -36,7 +36,7 @@ import { bucketNameOf, detailsIn, wholeFactsOf } from './version-facts.ts';
 
 /** The mean over `transferStallMs`. Even the slowest mobile networks are ten times as fast. */
 const uploadBytesPerSecondMin = 500;
-/** Time for the answer to reach a client that is still sending. */
+/** Time for the response to reach a client that is still sending. */
 const lastWordMs = 1_000;
 
 /**
@@ -58,7 +58,7 @@ export class Transfers {
   }
 
   /**
-   * Counts a transfer until its answer was sent. Disconnects the client if there is no progress, or if its upload is
+   * Counts a transfer until its response was sent. Disconnects the client if there is no progress, or if its upload is
    * too slow.
    * @throws GrpError DFS_BUSY
    */
@@ -217,7 +217,7 @@ async function putFile(ask: Ask<'put'>): Promise<object> {
   const length = headerOf(request, 'content-length');
   const bytesHint = length === undefined ? undefined : Number(length);
   const sha256 = headerOf(request, 'grp-sha256');
-  // It can be cancelled without closing the connection, so that the client still gets its answer.
+  // It can be cancelled without closing the connection, so that the client still gets its response.
   const body = request.raw.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
   let wrong: string | undefined;
   const pieces = sha256 === undefined ? body : checked(body, sha256.toLowerCase(), (problem) => (wrong = problem));
@@ -276,7 +276,7 @@ async function removeFile(ask: Ask<'delete'>): Promise<object> {
       context: { problem: 'only an operator can erase the versions of a file' },
     });
   const options = defined({ signal: patience.signal, requestId, ...(erase ? { erase: 0 } : marker) });
-  // If the file does not exist, the log answers this, unless the file was created meanwhile.
+  // If the file does not exist, the log reports this, unless the file was created meanwhile.
   const { client } = ask.takesObjects ? part.objects : part;
   const run = (when: LogCondition) => client.remove(name, { ...options, ...(when.ifAbsent ? { ifVersion: 0 } : when) });
   const { version } = await changed(ask, { f: 'remove', value: null, isRepeatable: true, run });
@@ -344,7 +344,7 @@ async function getFile(ask: Ask<'get'>): Promise<unknown> {
     const range = rangeWanted(conditionalOf(request, clock), manifest, reply);
     const verify = isChecked && manifest.parts === undefined ? 'frames' : 'whole';
     const { stream, found } = source.client.get(name, { known, range, verify, signal });
-    // Before the answer starts, `found` reports errors. Afterwards, only the connection can be closed.
+    // Before the response starts, `found` reports errors. Afterwards, only the connection can be closed.
     stream.on('error', (cause) => {
       if (!signal.aborted) logger.log('warn', 'dfs.get-failed', { bytes: manifest.bytes, problem: problemIn(cause) });
     });
@@ -371,7 +371,7 @@ async function refuseGone(
   { manifest, holders }: FoundReply,
 ): Promise<void> {
   const { blob, version, bytes, parts } = manifest;
-  // If no copy counts, a lookup names all running servers.
+  // If no replica counts, a lookup names all running servers.
   const hasNoCopy = manifest.holders.length === 0 && holders.length > 0 && bytes > 0 && parts === undefined;
   if (!hasNoCopy || blob === undefined || request.query.local === true || !(await isGone(part, blob, clock))) return;
   const problem = 'its content is gone: all file servers run, and none has it';
@@ -398,7 +398,7 @@ function problemIn(cause: Error): string {
   return cause instanceof GrpError ? `${cause.code}: ${cause.message}` : cause.message;
 }
 
-/** @param inlineMax the answer may contain the content of a file up to this size */
+/** @param inlineMax the response may contain the content of a file up to this size */
 async function lookUp(ask: Ask<'get'>, inlineMax?: number): Promise<FoundReply> {
   const { clock, request, name, patience } = ask;
   const { version } = request.query;
@@ -433,7 +433,7 @@ function hasParts(name: string): GrpError {
   return dfsError('DFS_REQUEST_INVALID', { context: { name, problem }, hint: 'Use the command grp of this release.' });
 }
 
-/** The store, or this node's own copy of its metadata. */
+/** The store, or this node's own replica of its metadata. */
 function sourceOf({ part, request, takesObjects }: Ask<'get'>): DfsSource {
   if (request.query.local === true) return part.local;
   return takesObjects ? part.objects : part;
@@ -457,7 +457,7 @@ function isLate(cause: unknown, { ranOut }: Patience): boolean {
   return cause instanceof GrpError && cause.code === 'DFS_ABORTED' && ranOut();
 }
 
-/** If the metadata has no leader, or no room on its disk, returns this as the reason for the missing answer. */
+/** If the metadata has no leader, or no room on its disk, returns this as the reason for the missing response. */
 function noQuorumOr({ group }: DfsPart, cause: unknown): unknown {
   if (!(cause instanceof GrpError) || cause.code !== 'DFS_META_UNREACHABLE') return cause;
   if (!hasLeader(group)) return noQuorum(group, cause);
@@ -571,7 +571,7 @@ export async function changeIf<Result>(change: ConditionalChange<Result>): Promi
   let conflict: GrpError | undefined;
   for (let tries = 1; ; tries++) {
     const current = await lookUp();
-    // Without conditions, the answer would be that the file does not exist, so they are ignored (RFC 9110 §13.2.1).
+    // Without conditions, the response would be that the file does not exist, so they are ignored (RFC 9110 §13.2.1).
     const isNothing = request.method === 'DELETE' && current === undefined;
     const holds = isNothing || evaluate(request, validatorsOf(current)) === 'holds';
     if (!holds && (!isNamed || conflict !== undefined)) throw preconditionFailed(current);

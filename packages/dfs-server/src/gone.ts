@@ -1,4 +1,4 @@
-// A version without a counted copy may be on a server that is down, or that has not reported it yet. Only the servers can say
+// A version without a counted replica may be on a server that is down, or that has not reported it yet. Only the servers can say
 // that it is gone.
 import { GrpError, sleep, type Clock } from '@grp/core';
 import type { DfsPart } from './dfs-part.ts';
@@ -19,7 +19,7 @@ const goneListedMax = 20;
 const answerMs = 1_000;
 const lackingCodes: readonly string[] = ['DFS_BLOB_NOT_FOUND', 'DFS_BLOB_DAMAGED'];
 
-/** Whether every file server says that it has no good copy. Silence counts as no. */
+/** Whether every file server says that it has no good replica. Silence counts as no. */
 export async function isGone(store: Store, blob: string, clock: Clock): Promise<boolean> {
   const { meta, peers } = store;
   const { servers } = meta.state;
@@ -41,7 +41,7 @@ export async function isGone(store: Store, blob: string, clock: Clock): Promise<
   return lacking.every(Boolean);
 }
 
-/** Those of the first 20 versions without a counted copy that are gone. */
+/** Those of the first 20 versions without a counted replica that are gone. */
 export async function goneVersions(store: Store, clock: Clock): Promise<readonly GoneVersion[]> {
   const found = await Promise.all(
     withoutCopy(store).map(async ({ blob, name, version }) =>

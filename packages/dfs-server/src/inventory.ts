@@ -12,7 +12,7 @@ import { takesObjects } from './file-routes.ts';
 import { bucketNameOf, factsOf, wholeFactsOf } from './version-facts.ts';
 
 /**
- * `GET /v1/dfs/inventory`: all versions of all files at one moment after the request. The answer is one document and
+ * `GET /v1/dfs/inventory`: all versions of all files at one moment after the request. The response is one document and
  * then one line for each file, so it is never in memory as a whole.
  */
 export function inventoryRoute(app: FastifyInstance, { group, meta, access }: DfsPart, clock: Clock): void {

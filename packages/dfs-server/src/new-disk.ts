@@ -7,14 +7,17 @@ import { writeAtomically } from '@grp/host/internal';
 
 const lookMs: Millis = 100;
 /**
- * Versions without any copy are waited for until their number has not changed for this time. Their servers may still be
- * reporting them. After that, a new disk cannot help them.
+ * Versions without any replica are waited for until their number has not changed for this time. Their servers may still
+ * be reporting them. After that, a new disk cannot help them.
  */
 const lostPatienceMs: Millis = 30_000;
 
-/** Call it before an empty store joins. The file stays until the disk has its copies, also after a restart. */
+/** Call it before an empty store joins. The file stays until the disk has its replicas, also after a restart. */
 export function markNewDisk(file: string): Promise<void> {
-  return writeAtomically(file, 'This node is not ready until the copies of files that belong on its disk are there.\n');
+  return writeAtomically(
+    file,
+    'This node is not ready until the replicas of files that belong on its disk are there.\n',
+  );
 }
 
 interface NewDiskPorts {
@@ -27,7 +30,7 @@ interface NewDiskPorts {
 }
 
 /**
- * Keeps a node with a new disk from being ready while files miss a copy that it could store. Operators and platforms
+ * Keeps a node with a new disk from being ready while files miss a replica that it could store. Operators and platforms
  * replace the next disk when this one is ready.
  */
 export class NewDisk {
@@ -52,9 +55,9 @@ export class NewDisk {
 
   notReady(): Unready | undefined {
     if (!this.#isNew) return undefined;
-    if (this.#missing === undefined) return { code: 'starting', reason: 'it looks for files that miss a copy' };
+    if (this.#missing === undefined) return { code: 'starting', reason: 'it looks for files that miss a replica' };
     const count = this.#missing.versions + this.#missing.lost;
-    const reason = `its disk is new, and a copy of ${plural(count, 'file version')} is still missing; do not replace another disk yet`;
+    const reason = `its disk is new, and a replica of ${plural(count, 'file version')} is still missing; do not replace another disk yet`;
     return { code: 'behind', reason };
   }
 

@@ -12,9 +12,9 @@ const pageVersions = 1_000;
 interface StoreOptions extends DfsSource {
   /** It must accept the names of all objects. */
   readonly client: DfsClient;
-  /** This node's copy of the metadata. */
+  /** This node's replica of the metadata. */
   readonly meta: DfsMeta;
-  /** Whether that copy differs from the majority's. Then the leader is asked instead. */
+  /** Whether that replica differs from the majority's. Then the leader is asked instead. */
   readonly differs?: () => boolean;
   readonly clock: Clock;
 }
@@ -22,7 +22,7 @@ interface StoreOptions extends DfsSource {
 /** The file store as the S3 server needs it. */
 export function objectStore(options: StoreOptions): ObjectStore {
   const { client, clock, differs = () => false } = options;
-  /** The answers from which versions were made, so that a read needs no lookup of its own. */
+  /** The responses from which versions were made, so that a read needs no lookup of its own. */
   const answers = new WeakMap<StoredVersion, FoundReply>();
   const ask = async (request: MetaRequest & { readonly kind: 'lookup' | 'stat' }) => {
     const reply = await orUndefined(asked(options, { request, kind: 'found', clock }));
@@ -89,7 +89,7 @@ async function read(
     const { offset, length } = range ?? { offset: 0, length: content.length };
     return content.subarray(offset, offset + length);
   }
-  // With a range, the client checks neither the SHA-256 of the whole file nor the copy of a second server.
+  // With a range, the client checks neither the SHA-256 of the whole file nor the replica of a second server.
   const { stream, found } = client.get(name, { version, known, range: range ?? { offset: 0 }, signal });
   stream.on('error', () => {}); // `found` or the reader of the stream reports it
   await found;

@@ -11,7 +11,7 @@ import type { DfsRoleOptions } from './options.ts';
 /** The options of a server of the file store: those of `createHost`, those of the role `dfs`, and these. */
 export interface OpenDfsOptions
   extends Omit<HostOptions, 'roles' | 'dataDir' | 'config'>, Omit<DfsRoleOptions, 'config' | 'limits'> {
-  /** The directory for this server's copies and metadata. Only one process can use it. */
+  /** The directory for this server's replicas and metadata. Only one process can use it. */
   readonly dataDir: string;
   /** Settings of `hostConfig` and `dfsServerConfig`. */
   readonly config?: (HostOptions['config'] & DfsRoleOptions['config']) | undefined;

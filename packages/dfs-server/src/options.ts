@@ -6,11 +6,11 @@ import type { DfsServerConfig } from './config.ts';
 
 /** The options of the role dfs. */
 export interface DfsRoleOptions {
-  /** Copies of the files and objects that are put through this node without a number (default 3). A single node needs 1. */
+  /** Replication factor of the files and objects that are put through this node without a number (default 3). A single node needs 1. */
   readonly replicas?: number | undefined;
   /**
-   * Names of the first voters of the metadata, the same on all nodes. Their number stays. Default: the group is founded
-   * as for other roles, and its votes follow the hosts.
+   * Names of the first voters of the metadata, the same on all nodes. Their number stays. Default: the Raft group is
+   * founded as for other roles, and its votes follow the hosts.
    */
   readonly voters?: readonly string[] | undefined;
   /**
@@ -58,7 +58,7 @@ export const dfsHelp = {
       typedAs: 'dfs-voters',
     },
     reads: {
-      ...choice('the leader answers reads alone while its lease holds, or asks a majority each time (default: lease)', [
+      ...choice('the leader serves reads alone while its lease holds, or asks a majority each time (default: lease)', [
         'lease',
         'majority',
       ]),

@@ -5,7 +5,7 @@ import { addressOfRole, livingMembers } from '@grp/host/internal';
 import type { RunningServer } from '@grp/raft/protocol';
 import type { Swim } from '@grp/swim';
 
-/** The tag with the node's server id in the metadata's group. */
+/** The tag with the node's server id in the metadata's Raft group. */
 const idTag = 'dfs';
 
 /** The other nodes with the role dfs, as swim knows them. */

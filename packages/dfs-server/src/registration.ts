@@ -13,7 +13,7 @@ interface RegistrationOptions {
   readonly address: string;
   readonly zone: string;
   readonly store: BlobStore;
-  /** The digest of a blob in this node's copy of the metadata. */
+  /** The digest of a blob in this node's replica of the metadata. */
   readonly sha256Of: (blob: string) => string | undefined;
   /** Sends a request to the leader of the metadata. Never rejects. */
   readonly ask: (request: MetaRequest) => Promise<MetaReply>;
@@ -43,20 +43,20 @@ const dayMs = 86_400_000;
  * know it, and 5 s until a client renews its view.
  */
 const drainMs = 8_000;
-/** A new master hears of a server that retires with its next heartbeat. Until then, its answers do not name it. */
+/** A new master hears of a server that retires with its next heartbeat. Until then, its responses do not name it. */
 const retiringKnownMs = 3 * heartbeatMs;
 
 /**
  * Registers a file server in the metadata. When it joins, the log gives it an incarnation, which it uses in
  * acknowledgements. It sends heartbeats. If the log declares it failed, it joins again. Then it reports the content that
- * it has, so that these copies count again. It deletes only what the master tells it to: the server itself cannot know
- * whether the others still have their copies, for example after a power failure.
+ * it has, so that these replicas count again. It deletes only what the master tells it to: the server itself cannot
+ * know whether the others still have their replicas, for example after a power failure.
  */
 export class Registration {
   readonly #options: RegistrationOptions;
   readonly #stop = sharedAbortController();
   readonly #rotten = new Set<string>();
-  /** All corrupt copies since the start. The same one can be found several times until it is replaced. */
+  /** All corrupt replicas since the start. The same one can be found several times until it is replaced. */
   readonly #damaged = new Set<string>();
   #lostFiles = 0;
   #damagedAt: Millis = -Infinity;
@@ -91,7 +91,7 @@ export class Registration {
     this.#incarnation = 0;
   }
 
-  /** Has the copies of this server moved to others, or ends that. A restart ends it, too. */
+  /** Has the replicas of this server moved to others, or ends that. A restart ends it, too. */
   setRetiring(isRetiring: boolean): void {
     if (isRetiring === (this.#retirement !== undefined)) return;
     const { clock, logger } = this.#options;
@@ -106,7 +106,7 @@ export class Registration {
     return [...this.#retiringAt.keys()];
   }
 
-  /** Reports a corrupt copy on this server to the metadata, which then creates a new copy. */
+  /** Reports a corrupt replica on this server to the metadata, which then creates a new replica. */
   damaged(blob: string): void {
     if (this.#rotten.has(blob) || this.#rotten.size >= rotReportsMax) return;
     this.#rotten.add(blob);
@@ -121,7 +121,7 @@ export class Registration {
     this.#damagedAt = this.#options.clock.now();
   }
 
-  /** Damage of the last day, because the disk may be about to fail. */
+  /** Corruption found in the last day, because the disk may be about to fail. */
   warning(): Impaired | undefined {
     if (this.#options.clock.now() - this.#damagedAt > dayMs) return undefined;
     const { size } = this.#damaged;
@@ -129,13 +129,13 @@ export class Registration {
       const reason = `somebody has removed or replaced ${plural(this.#lostFiles, 'file')} in its directory; it writes the content again`;
       return { code: 'damage', reason };
     }
-    const found = `${plural(size, 'copy', 'copies')} ${size === 1 ? 'was' : 'were'}`;
+    const found = `${plural(size, 'replica')} ${size === 1 ? 'was' : 'were'}`;
     return { code: 'damage', reason: `${found} corrupt on its disk; other servers replace them` };
   }
 
   /**
-   * Reports all stored content now. Content that is not needed is deleted, and missing copies are created again. Resolves
-   * when the log knows all copies, or when the server has to join again.
+   * Reports all stored content now. Content that is not needed is deleted, and missing replicas are created again. Resolves
+   * when the log knows all replicas, or when the server has to join again.
    */
   async report(): Promise<void> {
     const { store, logger } = this.#options;
@@ -169,7 +169,7 @@ export class Registration {
     }
   }
 
-  /** Repeated until the master has answered: copies that it does not know do not count. False: the incarnation is over. */
+  /** Repeated until the master has responded: replicas that it does not know do not count. False: the incarnation is over. */
   async #reportPage(page: Omit<Extract<MetaRequest, { kind: 'hold-report' }>, 'kind' | 'node'>): Promise<boolean> {
     const { node, ask, clock } = this.#options;
     const { signal } = this.#stop;

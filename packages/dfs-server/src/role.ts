@@ -24,7 +24,7 @@ import { dfsCapacities, limitedMeta } from './state.ts';
 const folder = 'dfs';
 
 /**
- * Connects the parts of the file store: the metadata with its raft group, the content with the data directory and the
+ * Connects the parts of the file store: the metadata with its Raft group, the content with the data directory and the
  * port, and failure detection with swim.
  */
 export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promise<RunningRole<DfsClient>> {
@@ -84,7 +84,7 @@ export function offlineMetadata(): OfflineState {
   const meta = new DfsMeta();
   return {
     stateMachine: new LimitedState(limitedMeta(meta)),
-    // Otherwise, the remaining server would count copies on lost servers and delete its own.
+    // Otherwise, the remaining server would count replicas on lost servers and delete its own.
     lastCommands: () => declareAllDown(meta),
     // The metadata lists replicas by node name, and the directory may have had several names. So the disk decides.
     async lackedFiles(dataDir) {
@@ -97,12 +97,15 @@ export function offlineMetadata(): OfflineState {
 }
 
 /**
- * The metrics of the file store: this node's stored content, its copy of the metadata, and on the master the repair.
+ * The metrics of the file store: this node's stored content, its replica of the metadata, and on the master the repair.
  */
 function dfsMetrics(part: DfsPart, registry: Registry): void {
   const { store, server, scrubber, service } = part;
   registry.add(() => part.meta.state, {
-    grp_dfs_files: ['Files, by the copy of the metadata here.', ({ files, removed }) => files.size - removed.size],
+    grp_dfs_files: [
+      'Files, according to the metadata replica on this node.',
+      ({ files, removed }) => files.size - removed.size,
+    ],
     grp_dfs_versions: ['Versions of all files, deletion markers included.', ({ versionCount }) => versionCount],
     grp_dfs_bytes: ['Bytes of all versions, each counted once.', ({ bytes }) => bytes],
     grp_dfs_under_replicated_files: ['Versions with fewer replicas than wanted.', ({ blobs }) => blobs.deficientCount],
@@ -140,7 +143,7 @@ function dfsMetrics(part: DfsPart, registry: Registry): void {
   });
   if (part.s3 !== undefined)
     registry.add(() => part.s3?.status(), {
-      grp_s3_running: ['Requests of S3 clients that are being answered.', ({ running }) => running],
+      grp_s3_running: ['Requests of S3 clients that are being handled.', ({ running }) => running],
       grp_s3_requests_total: ['Requests of S3 clients.', ({ requests }) => requests],
     });
   // Only the master counts these. The other servers report 0, so that every node has the same series.

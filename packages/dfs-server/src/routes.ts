@@ -3,7 +3,7 @@ import { bytesText, get, optional, post, text, toggle, whole, type Field, type T
 import type { CheckReach, DfsRequests, RepairDocument } from './dfs-requests.ts';
 import { goneHint } from './gone.ts';
 
-/** The file store checks the name, and answers with its own error code. */
+/** The file store checks the name, and responds with its own error code. */
 function anyText(help: string, shown = 'NAME'): Field<string> {
   return { schema: { type: 'string' }, help, shown, isOptional: false };
 }
@@ -11,7 +11,7 @@ function anyText(help: string, shown = 'NAME'): Field<string> {
 const name = anyText('name in the store');
 
 const local = toggle(
-  "use this node's own list of files: works without a majority, but the latest changes may be missing",
+  "use this node's own metadata replica: works without a majority, but the latest changes may be missing",
 );
 
 /** The query parameters of `/v1/dfs/files/NAME`, by method. The body is the content of the file. */
@@ -20,7 +20,7 @@ export const fileQuery = {
   put: {
     'if-version': whole('only if this is the newest version; 0: if there is none', 0, Number.MAX_SAFE_INTEGER),
     'if-absent': toggle('only if there is no such file'),
-    replicas: whole('replication factor: number of copies (default: 3)', 1, 16),
+    replicas: whole('replication factor: number of replicas (default: 3)', 1, 16),
     keep: whole('number of versions to keep of this file (default: 5)', 1, 100_000),
     'request-id': { ...anyText(''), schema: { type: 'string', pattern: '^[!-~]{1,64}$' } as const },
   },
@@ -84,16 +84,16 @@ Removing a file also creates a version. To save several: grp dfs get-versions NA
       ]),
   }),
   stat: get('/v1/dfs/stat', {
-    summary: "Show a file's version, checksum and copies",
+    summary: "Show a file's version, checksum and replicas",
     right: 'read',
     description:
-      'A copy is live or down. With --verify, the nodes read their copies, which can then also be missing or altered.',
+      'A replica is live or down. With --verify, the nodes read their replicas, which can then also be missing or altered.',
     examples: {
       'A file': 'grp dfs stat reports/2026/report.pdf',
       'And read all replicas': 'grp dfs stat config.json --verify --json',
     },
     args: { name },
-    flags: { verify: toggle('have the nodes read their copies') },
+    flags: { verify: toggle('have the nodes read their replicas') },
     answer: (dfs: DfsRequests, input, { signal }) => dfs.stat({ ...input, signal }),
     text: (stat, { table }) => {
       const { version, bytes, sha256, at, replicas, replicasWanted, underReplicated } = stat;
@@ -143,7 +143,7 @@ Removing a file also creates a version. To save several: grp dfs get-versions NA
     answer: (dfs: DfsRequests, input, { signal }) => dfs.repair({ ...input, signal }),
   }),
   checkAll: post('/v1/dfs/repair', {
-    summary: 'Let this node check all its copies now',
+    summary: 'Let this node check all its replicas now',
     flags: {
       everywhere: toggle('also ask all other file servers'),
       check: optional(text('an id of your choice; repeat the request with it to get the results', 64, 'ID')),
@@ -174,7 +174,7 @@ export function ordinal(number: number): string {
 
 const notAskedTexts = {
   down: 'it is down',
-  silent: 'it does not answer',
+  silent: 'it does not respond',
   older: 'a node has an older release. Run "grp dfs repair" on that host',
 };
 
@@ -182,7 +182,7 @@ function resultLine({ node, copies, damaged, lostFiles, problem }: NonNullable<C
   if (problem !== undefined)
     return `NOT checked: ${sanitizeText(node)}, because of this error: ${sanitizeText(problem)}`;
   const lost = lostFiles === 0 ? '' : `; ${plural(lostFiles, 'removed or replaced file')} written again`;
-  return `Checked ${sanitizeText(node)}: ${plural(copies, 'copy', 'copies')}, ${damaged} corrupt${lost}.`;
+  return `Checked ${sanitizeText(node)}: ${plural(copies, 'replica')}, ${damaged} corrupt${lost}.`;
 }
 
 function reachLines({ checking, notAsked = [], checked = [] }: Partial<CheckReach>): readonly string[] {
@@ -192,7 +192,7 @@ function reachLines({ checking, notAsked = [], checked = [] }: Partial<CheckReac
     ...checked.map(resultLine),
     ...(running.length === 0
       ? []
-      : [`Now reading their copies: ${running.map((node) => sanitizeText(node)).join(', ')}.`]),
+      : [`Now reading their replicas: ${running.map((node) => sanitizeText(node)).join(', ')}.`]),
     ...notAsked.map(({ node, problem }) => `NOT checked: ${sanitizeText(node)}, because ${notAskedTexts[problem]}.`),
     ...(notAsked.some(({ problem }) => problem === 'down')
       ? ['If such a node is retired or lost, "grp node forget NAME" takes it off this list.']
@@ -208,12 +208,12 @@ function stateLines({ idle, lost, gone = [] }: RepairDocument): readonly string[
   return [
     'All file servers run, and none has the content of these versions:',
     ...gone.map(({ name, version }) => `GONE ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}`),
-    ...(lost > gone.length ? [`No copy is known of ${plural(lost - gone.length, 'more version')}.`] : []),
+    ...(lost > gone.length ? [`No replica is known of ${plural(lost - gone.length, 'more version')}.`] : []),
     goneHint,
   ];
 }
 
-/** How many copies of files are still missing, and which servers were asked to check theirs. */
+/** How many replicas of files are still missing, and which servers were asked to check theirs. */
 export function repairText(status: RepairDocument & Partial<CheckReach>, { table }: Terminal): string {
   const { underReplicated, lost, copying, copiesDone, copyBytesDone, deletionsPending, rotReported } = status;
   return [

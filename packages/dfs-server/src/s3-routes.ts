@@ -161,7 +161,7 @@ export const s3Api = {
   buckets: get('/v1/dfs/buckets', {
     summary: 'List the buckets of S3 clients',
     right: 'read',
-    description: `Shows who owns each bucket, who else may use it, whether it keeps all versions, and how much it contains. Each copy takes as much space.
+    description: `Shows who owns each bucket, who else may use it, whether it keeps all versions, and how much it contains. Each replica takes as much space.
 UNFINISHED are uploads that were not completed. They are deleted after 7 days.`,
     examples: { 'All of them': 'grp dfs buckets', 'For a script': 'grp dfs buckets --json' },
     answer: async (access: Access) => {
@@ -215,10 +215,10 @@ People and programs are those that have keys. "*" is everybody, also without a k
   }),
 };
 
-/** The server for S3 clients, and its answers since the start of the node. */
+/** The server for S3 clients, and its responses since the start of the node. */
 export interface S3Summary {
   readonly url: string;
   readonly requests: number;
-  /** Those that the server could not answer, with a status of 500 or more. */
+  /** Those that the server could not handle, with a status of 500 or more. */
   readonly failed: number;
 }

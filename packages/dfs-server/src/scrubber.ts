@@ -5,7 +5,7 @@ import type { Registration } from './registration.ts';
 interface ScrubberOptions {
   readonly store: BlobStore;
   readonly registration: Registration;
-  /** Whether it is known that no stored file lacks a copy which this server could have. */
+  /** Whether it is known that no stored file lacks a replica which this server could have. */
   readonly isComplete?: () => boolean;
   readonly intervalMs: number;
   readonly bytesPerSecond: number;
@@ -13,10 +13,10 @@ interface ScrubberOptions {
   readonly logger: Logger;
 }
 
-/** What one file server has found when it read all its copies. */
+/** What one file server has found when it read all its replicas. */
 export interface CheckResult {
   readonly copies: number;
-  /** Copies that are altered, or whose file is missing. */
+  /** Replicas that are altered, or whose file is missing. */
   readonly damaged: number;
   /** Files that were removed or replaced while they were open, since the last check. The server has written them again. */
   readonly lostFiles: number;

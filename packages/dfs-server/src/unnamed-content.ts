@@ -7,7 +7,7 @@ import type { Impaired } from '@grp/host';
 import { writeAtomically } from '@grp/host/internal';
 
 const sampleMax = 100;
-const heading = 'The list of files has lost the names of this content, and maybe more. Delete this file to give it up.';
+const heading = 'The metadata has lost the names of this content, and maybe more. Delete this file to give it up.';
 
 interface UnnamedPorts {
   /** The mark: a heading, then the ids of some blobs without a name. */
@@ -59,7 +59,7 @@ export class UnnamedContent {
       'to get the files back, stop the node and put back a copy of its directory raft/dfs-meta, or run "grp dfs restore" with a backup',
       `the old content stays until you delete ${this.#ports.file}`,
     ];
-    const reason = `it has content of files that the list of files does not know, because that list was lost and has begun again; ${ways.join('; ')}`;
+    const reason = `it has content of files that the metadata does not know, because the metadata was lost and has begun again; ${ways.join('; ')}`;
     return { code: 'damage', reason };
   }
 

@@ -79,6 +79,6 @@ test('a check of all servers names those that it could not ask', async () => {
   });
   const state = { ...begun.json<object>(), idle: true, servers: [], copyBytesDone: 0 };
   expect(repairText(state as never, { table: () => '' } as never)).toMatch(
-    /^Now reading their copies: n1, n2\.\nNOT checked: n3, .*\nNOT checked: n4, .*\nNOT checked: n5, because it is down/,
+    /^Now reading their replicas: n1, n2\.\nNOT checked: n3, .*\nNOT checked: n4, .*\nNOT checked: n5, because it is down/,
   );
 });

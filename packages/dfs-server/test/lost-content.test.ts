@@ -68,6 +68,6 @@ test.each([
 test('the state of the repair names what is gone, and the ways on', () => {
   const state = { idle: false, lost: 2, gone: [{ name: 'a', version: 4 }], servers: [], copyBytesDone: 0 };
   expect(repairText(state as never, { table: () => '' } as never)).toMatch(
-    /^All file servers run.*\nGONE a, version 4\nNo copy is known of 1 more version\.\n.*backup.*rm --erase/,
+    /^All file servers run.*\nGONE a, version 4\nNo replica is known of 1 more version\.\n.*backup.*rm --erase/,
   );
 });

@@ -30,7 +30,7 @@ export interface Cluster {
   /** Stops the node n3, and starts it again with an empty directory. */
   readonly empty: () => Promise<void>;
   readonly stop: () => Promise<unknown>;
-  /** Resolves when all servers are up, every file has its copies, and nothing waits to be deleted. */
+  /** Resolves when all servers are up, every file has its replicas, and nothing waits to be deleted. */
   readonly idle: () => Promise<void>;
 }
 
@@ -99,7 +99,7 @@ export async function withBench(measure: (bench: Bench) => Promise<void>): Promi
         const status = await client.repairStatus().catch(() => undefined);
         if (status?.idle === true && status.servers.filter(({ up }) => up).length === nodes.length) return;
       }
-      throw new Error('The nodes have not started, or copies are still missing.');
+      throw new Error('The nodes have not started, or replicas are still missing.');
     };
     await idle();
     const url = `http://127.0.0.1:${(bases[0] ?? 0) + httpAboveBase}`;

@@ -1,4 +1,4 @@
-// Puts and gets of a store with three copies on disk, over loopback, beside Debian's Ceph on the same disk if it is installed.
+// Puts and gets of a store with three replicas on disk, over loopback, beside Debian's Ceph on the same disk if it is installed.
 // Gets of larger files also stand beside the limit of Node.js, which is measured with `--alone`, too.
 // npm run bench -- dfs [--turns 5] [--alone] [--only small,middle,large] [--large-mib 512] [--reads lease|majority] [--json]
 import { parseArgs } from 'node:util';
@@ -144,7 +144,7 @@ async function openBucket({ url, s3Ports }: Cluster, bucket: string, atOnce: num
     const connection = ofNode.pop() as Connection;
     const { status } = await connection.send(method, `/${path}`);
     ofNode.push(connection);
-    if (status !== 200) throw new Error(`S3 has answered ${method} /${path} with the status ${status}.`);
+    if (status !== 200) throw new Error(`S3 has responded to ${method} /${path} with the status ${status}.`);
   };
   await send('PUT', bucket, 0);
   return {
@@ -164,7 +164,7 @@ async function largeFigures(
   const count = Math.ceil(bytes / stripes.bytes);
   const keyed = await bench.startCluster({ hasKey: true });
   const once = { atOnce: 1, count: 1 };
-  // The last copy and the deletion of the version before must not fall into the turn of another side.
+  // The last replica and the deletion of the version before must not fall into the turn of another side.
   const put = ({ client, idle }: Cluster): Promise<number> =>
     rateOf(once, () => client.put('large', contentOf(bytes), { keep: 1 })).finally(idle);
   const get = ({ client }: Cluster): Promise<number> => rateOf(once, () => drain(client, 'large'));

@@ -1,6 +1,6 @@
-// How fast a file server with an emptied disk gets its copies back, beside a plain copy of the same files with `tar` and `sync`:
+// How fast a file server with an emptied disk gets its replicas back, beside a plain copy of the same files with `tar` and `sync`:
 // npm run bench -- refill [--turns 5] [--large 16] [--small 20000] [--json]
-// The time runs from the moment at which the server has joined until every file has three copies.
+// The time runs from the moment at which the server has joined until every file has three replicas.
 import { execFile } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';

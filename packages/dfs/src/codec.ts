@@ -87,7 +87,7 @@ function wrongIn(request: MetaRequest): string | undefined {
     case 'keep-blobs':
       return 'only a file server keeps blobs';
     case 'check-copies':
-      return 'only a file server checks its copies';
+      return 'only a file server checks its replicas';
     case 'rot-report':
       return wrongBlob(request.blob);
     case 'join':

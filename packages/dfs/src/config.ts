@@ -11,7 +11,7 @@ export const metaConfig = defineConfig({
   filesMax: setting(1_000_000, 'count', [1, 100_000_000]),
   /** Replaces filesMax in a store that S3 clients have used. An object needs about 0.32 KiB. */
   objectsMax: setting(5_000_000, 'count', [1, 100_000_000]),
-  /** Total size of all versions of all files, not counting copies. Default: no limit. */
+  /** Total size of all versions of all files, not counting replicas. Default: no limit. */
   quotaBytes: setting(Number.MAX_SAFE_INTEGER, 'bytes', [0, Number.MAX_SAFE_INTEGER]),
   /** Results kept in case a client repeats a request: those of 16 seconds with 4,000 puts per second. */
   requestsMax: setting(65_536, 'count', [16, 10_000_000]),
@@ -37,9 +37,9 @@ export const serviceConfig = defineConfig({
    * the servers first.
    */
   inlineBytesMax: setting(16_777_216, 'bytes', [0, 1_073_741_824]),
-  /** If the log does not answer within this time, the result is reported as unknown. */
+  /** If the log does not respond within this time, the result is reported as unknown. */
   requestTimeoutMs: setting(5_000, 'ms', [10, 600_000]),
-  /** Copies of each file, unless the put says otherwise. */
+  /** Replication factor of each file, unless the put says otherwise. */
   replicasDefault: setting(3, 'count', [1, 16]),
   /** A server with less free space gets no new files. */
   reserveBytes: setting(67_108_864, 'bytes', [0, Number.MAX_SAFE_INTEGER]),
@@ -51,9 +51,9 @@ export type ServiceConfig = ConfigOf<typeof serviceConfig.table>;
 /** Settings of the master, the node that leads the metadata's log. */
 export const masterConfig = defineConfig(
   {
-    /** How long a server may be silent before its copies are replaced; longer than a garbage collection. */
+    /** How long a server may be silent before its replicas are replaced; longer than a garbage collection. */
     graceMs: setting(3_000, 'ms', [0, 86_400_000]),
-    /** How long a new version may lack a copy before the repair starts: the client may still be sending it. */
+    /** How long a new version may lack a replica before the repair starts: the client may still be sending it. */
     settleMs: setting(1_000, 'ms', [0, 3_600_000]),
     /** Time for an empty copy. Larger copies have more time: see copyBytesPerSecondMin. */
     copyTimeoutMs: setting(5_000, 'ms', [10, 3_600_000]),
@@ -105,11 +105,11 @@ export const clientConfig = defineConfig({
   retryMs: setting(50, 'ms', [1, 60_000]),
   /** Longest pause. */
   retryMaxMs: setting(1_000, 'ms', [1, 60_000]),
-  /** Content kept in memory for a slow server. A server that is further behind gets no copy. */
+  /** Content kept in memory for a slow server. A server that is further behind gets no replica. */
   lagBytesMax: setting(16_777_216, 'bytes', [65_536, 1_073_741_824]),
   /** Content read from the source before the servers have received it. */
   windowBytes: setting(8_388_608, 'bytes', [65_536, 1_073_741_824]),
-  /** After the put is confirmed, the last copy may make no progress for this time. Then the repair makes it. */
+  /** After the put is confirmed, the last replica may make no progress for this time. Then the repair makes it. */
   lateMs: setting(5_000, 'ms', [0, 3_600_000]),
 });
 

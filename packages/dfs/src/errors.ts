@@ -30,12 +30,12 @@ const errorOf = defineErrors({
   DFS_META_UNREACHABLE: {
     kind: 'unreachable',
     message: 'The file store has not completed the request within $timeoutMs ms: $problem.',
-    hint: 'A majority of the nodes that store the list must be running. A put may have succeeded: repeat it with the same request id.',
+    hint: 'A majority of the nodes that store the metadata must be running. A put may have succeeded: repeat it with the same request id.',
   },
   DFS_META_NO_QUORUM: {
     kind: 'no-quorum',
-    message: 'The list of files has no leader at the moment.',
-    hint: 'A majority of the nodes that store the list must be running and connected.',
+    message: 'The file store has no leader at the moment.',
+    hint: 'A majority of the nodes that store the metadata must be running and connected.',
   },
   DFS_UNREADABLE: {
     kind: 'unreachable',
@@ -45,7 +45,7 @@ const errorOf = defineErrors({
   DFS_CORRUPT: {
     kind: 'violated',
     message: 'The received content of $file is corrupt: $problem.',
-    hint: 'Nothing was saved. Try again: the corrupt copy was reported and will be replaced.',
+    hint: 'Nothing was saved. Try again: the corrupt replica was reported and will be replaced.',
   },
   DFS_SOURCE_CHANGED: {
     kind: 'failure',
@@ -86,8 +86,8 @@ const errorOf = defineErrors({
   },
   DFS_SNAPSHOT_INVALID: {
     kind: 'failure',
-    message: 'The snapshot of the list of files is invalid: $problem.',
-    hint: 'Start this node with an empty metadata directory. It then fetches the list from another node.',
+    message: "The snapshot of the file store's metadata is invalid: $problem.",
+    hint: 'Start this node with an empty metadata directory. It then fetches the metadata from another node.',
   },
 });
 

@@ -58,7 +58,7 @@ export const requestShape = union({
       ifAbsent: optional(bool(8)),
     }),
   ],
-  /** Makes a blob the newest version of a file. The answer comes when the log has it. */
+  /** Makes a blob the newest version of a file. The response comes when the log has it. */
   'commit-put': [
     2,
     message({
@@ -66,7 +66,7 @@ export const requestShape = union({
       /** 1–64 bytes. A repeated request with the same id gets the same version. */
       requestId: text(2),
       blob: hex(3),
-      /** The epoch of the placement, from the answer to `open-put` or the client's view. */
+      /** The epoch of the placement, from the response to `open-put` or the client's view. */
       epoch: uint(4),
       bytes: uint(5),
       sha256: hex(6),
@@ -77,7 +77,7 @@ export const requestShape = union({
       ifVersion: optional(uint(10)),
       ifAbsent: optional(bool(11)),
       /**
-       * The content of a small file, instead of acknowledgements. If the answer is `stale-epoch`, send it to the file
+       * The content of a small file, instead of acknowledgements. If the response is `stale-epoch`, send it to the file
        * servers first.
        */
       content: optional(blob(12)),
@@ -96,11 +96,11 @@ export const requestShape = union({
       at: optional(uint(18)),
     }),
   ],
-  /** A put will never commit this blob. It gets a tombstone, and its copies are deleted. */
+  /** A put will never commit this blob. It gets a tombstone, and its replicas are deleted. */
   'abandon-put': [3, message({ blob: hex(1), holders: texts(2) })],
   /** Replicas that became durable after the commit. */
   'add-holders': [4, message({ items: list(1, message({ blob: hex(1), ack: nested(2, ackShape) })) })],
-  /** If the file has at most `inlineMax` bytes, the answer may contain them. */
+  /** If the file has at most `inlineMax` bytes, the response may contain them. */
   lookup: [
     5,
     message({
@@ -132,12 +132,12 @@ export const requestShape = union({
   ],
   stat: [9, message({ name: text(1) })],
   servers: [10, nothing],
-  /** With `node`, the answer also says what its leaving means for the files. `intent`: `stop`, `discard-disk` or `retire`. */
+  /** With `node`, the response also says what its leaving means for the files. `intent`: `stop`, `discard-disk` or `retire`. */
   'repair-status': [11, message({ node: optional(text(1)), intent: optional(text(2)) })],
   /**
-   * The blobs of a server, after a join and every few minutes. The answer names blobs that it may delete. The report
+   * The blobs of a server, after a join and every few minutes. The response names blobs that it may delete. The report
    * contains all blobs with `after` < id ≤ `through`. If a blob is missing that the server should have according to the
-   * log, this copy is lost.
+   * log, this replica is lost.
    */
   'hold-report': [
     12,
@@ -145,7 +145,7 @@ export const requestShape = union({
       node: text(1),
       incarnation: uint(2),
       /**
-       * The epoch from the last answer to a heartbeat or join before the server made the report. The report says
+       * The epoch from the last response to a heartbeat or join before the server made the report. The report says
        * nothing about later changes.
        */
       asOf: uint(3),
@@ -157,10 +157,10 @@ export const requestShape = union({
       blobs: list(6, heldBlob),
     }),
   ],
-  /** A server's copy of a blob is missing or corrupt. The master has the server check it. */
+  /** A server's replica of a blob is missing or corrupt. The master has the server check it. */
   'rot-report': [13, message({ node: text(1), incarnation: uint(2), blob: hex(3) })],
   /**
-   * A server has started. It puts the incarnation from the answer into each acknowledgement. `life` is a random id of
+   * A server has started. It puts the incarnation from the response into each acknowledgement. `life` is a random id of
    * the process. If the same process asks again, it gets the same incarnation.
    */
   join: [14, message({ node: text(1), life: text(2), address: text(3), zone: text(4), freeBytes: uint(5) })],
@@ -173,11 +173,11 @@ export const requestShape = union({
       freeBytes: uint(3),
       /** It stores the content that log entries contain. */
       storesInline: optional(bool(4)),
-      /** Its copy of the metadata keeps attributes and parts. */
+      /** Its replica of the metadata keeps attributes and parts. */
       keepsDetails: optional(bool(5)),
-      /** Its copies are to move to other servers. */
+      /** Its replicas are to move to other servers. */
       isRetiring: optional(bool(6)),
-      /** It retires, has reported its copies, and expects no more puts. Its further acknowledgements do not count. */
+      /** It retires, has reported its replicas, and expects no more puts. Its further acknowledgements do not count. */
       isClosed: optional(bool(7)),
     }),
   ],
@@ -206,11 +206,11 @@ export const requestShape = union({
    */
   'keep-blobs': [30, message({ reader: hex(1), blobs: hexes(2) })],
   /**
-   * The file server that gets it begins to read all its copies, and reports the corrupt ones.
+   * The file server that gets it begins to read all its replicas, and reports the corrupt ones.
    * With the same `check` again, it only says whether it has finished.
    */
   'check-copies': [31, message({ check: optional(text(1)) })],
-  /** Removes a server that is lost permanently from the list of servers. If it still runs, it joins again. */
+  /** Removes a server that is permanently lost from the list of servers. If it still runs, it joins again. */
   'forget-server': [18, message({ node: text(1) })],
   /** Sets the replication factor of the versions with these blobs, at most 1,000. The master then makes or deletes replicas. */
   'set-replicas': [19, message({ replicas: uint(1), blobs: hexes(2) })],
@@ -322,7 +322,7 @@ export const replyShape = union({
   listed: [10, message({ files: list(1, summaryShape), more: bool(2) })],
   /** Newest first, deletion markers included. */
   'versions-listed': [11, message({ versions: list(1, manifestShape) })],
-  /** `leader`: the node that answers reads fastest, because it does not have to ask others. */
+  /** `leader`: the node that responds reads fastest, because it does not have to ask others. */
   'servers-listed': [12, message({ view: nested(1, viewShape), leader: optional(text(2)) })],
   'repair-status-reply': [
     13,
@@ -331,18 +331,18 @@ export const replyShape = union({
   /** The request has succeeded. */
   done: [14, nothing],
   /**
-   * The answer to a hold report: blobs that the server does not need. It deletes those that it stored in `epoch` or
+   * The response to a hold report: blobs that the server does not need. It deletes those that it stored in `epoch` or
    * before.
    */
   unwanted: [15, message({ epoch: uint(1), blobs: hexes(2) })],
   joined: [16, message({ incarnation: uint(1) })],
   /** The server was declared lost. It must join again, and then report its blobs or delete them. */
   expelled: [17, nothing],
-  /** The answer to a heartbeat. `epoch`: the last log index that the leader has applied. `retiring`: servers that are to get no new copies. */
+  /** The response to a heartbeat. `epoch`: the last log index that the leader has applied. `retiring`: servers that are to get no new replicas. */
   alive: [18, message({ epoch: uint(1), retiring: optional(nested(2, message({ ids: texts(1) }))) })],
   browsed: [19, message({ versions: list(1, manifestShape), prefixes: texts(2), more: bool(3) })],
   /**
-   * The result of `check-copies`; until there is one, the answer is `done`. `lostFiles`: removed files that the server has written
+   * The result of `check-copies`; until there is one, the response is `done`. `lostFiles`: removed files that the server has written
    * again. `problem`: why it could not read everything.
    */
   'copies-checked': [
@@ -359,7 +359,7 @@ export function failed(code: string, message: string, outcomeUnknown = false): M
   return { kind: 'failed', code, message, outcomeUnknown };
 }
 
-/** The answer to a lookup: a version, and its content or the servers that have it. */
+/** The response to a lookup: a version, and its content or the servers that have it. */
 export type FoundReply = Extract<MetaReply, { kind: 'found' }>;
 
 /** Room for everything but the content: a name of usual length, ids, acknowledgements. */

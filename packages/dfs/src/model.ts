@@ -101,21 +101,21 @@ export interface RepairStatus {
   readonly servers: readonly FileServer[];
 }
 
-/** The versions that would have too few copies without one server. */
+/** The versions that would have too few replicas without one server. */
 export interface Departure {
   /** Their number. */
   readonly versions: number;
-  /** Those of them that have no copy on another running server. */
+  /** Those of them that have no replica on another running server. */
   readonly lastCopies: number;
   /** Their size; an estimate if they are many. */
   readonly bytes: number;
   /** The names of some of them. */
   readonly names: readonly string[];
-  /** About how long it takes to make the missing copies. Undefined: the repair cannot make them all. */
+  /** About how long it takes to make the missing replicas. Undefined: the repair cannot make them all. */
   readonly waitMs?: number | undefined;
   /** For a server that retires: how many more servers the store needs, so that every file keeps a majority. */
   readonly serversMissing: number;
-  /** The server retires, and the log counts no further copies on it. With no versions left, it can go. */
+  /** The server retires, and the log counts no further replicas on it. With no versions left, it can go. */
   readonly isClosed: boolean;
 }
 

@@ -9,12 +9,12 @@ export interface ReplicatedLog {
    */
   propose(command: Uint8Array, options: { readonly signal?: AbortSignal }): Promise<Uint8Array>;
   /**
-   * Resolves when this server's copy has everything that was committed before the call (ReadIndex).
+   * Resolves when this server's replica has everything that was committed before the call (ReadIndex).
    * @throws GrpError as `propose`
    */
   readBarrier(options: { readonly signal?: AbortSignal }): Promise<void>;
   /**
-   * Whether this server's copy has everything that is committed now. A leader with a lease knows this without asking
+   * Whether this server's replica has everything that is committed now. A leader with a lease knows this without asking
    * others. Then a read needs no barrier. Without this method, every read needs one.
    */
   isCurrent?(): boolean;
@@ -37,7 +37,7 @@ export interface ReplicatedLog {
   leader(): string | undefined;
   /** True while this server leads. */
   readonly leading: boolean;
-  /** False while this server recovers and answers no requests. */
+  /** False while this server recovers and responds to no requests. */
   readonly serving: boolean;
 }
 

@@ -20,10 +20,10 @@ test('an entry is told in a sentence for each command, with what it came to', ()
   ]);
   const short = blobId(1).slice(0, 8);
   expect(told({ kind: 'add-holders', items: [{ blob: blobId(1), ack: { ...ack('n3', 3), epoch: 4 } }] })).toEqual([
-    `copy of ${short} on n3`,
+    `replica of ${short} on n3`,
   ]);
   const drop = { blob: blobId(1), node: 'n1', incarnation: 1, onlyExcess: false, asOf: 0 } as const;
-  expect(told({ kind: 'drop-holder', ...drop })).toEqual([`no copy of ${short} on n1`]);
+  expect(told({ kind: 'drop-holder', ...drop })).toEqual([`no replica of ${short} on n1`]);
   expect(told({ kind: 'deleted', node: 'n1', incarnation: 1, items: [] })).toEqual(['n1 deleted 0']);
   expect(told({ kind: 'tombstone', blob: blobId(9), holders: [] })).toEqual([`${blobId(9).slice(0, 8)} given up`]);
   expect(told({ kind: 'down', node: 'n1', incarnation: 1 })).toEqual(['n1 down']);

@@ -11,7 +11,7 @@ export interface CallHandlers {
   onMessage(message: Buffer): void;
   /** The client sends no more messages. */
   onEnd?(): void;
-  /** The call has ended, because it was answered, refused or cancelled by the client. Always the last event. */
+  /** The call has ended, because it was completed, refused or cancelled by the client. Always the last event. */
   onClose?(): void;
   /** Continue, after a `send` that returned false. */
   onDrain?(): void;
@@ -216,7 +216,7 @@ export class GrpcCall implements StreamHandlers {
 
 /** A flag, and the length in 32 bits. */
 const messageHeadBytes = 5;
-/** An answer of this size is one part with its head: thousands of them may wait, and each part is an object. */
+/** A response of this size is one part with its head: thousands of them may wait, and each part is an object. */
 const smallAnswerBytes = 512;
 /** The time is read after so many messages. */
 const messagesPerLook = 16;
@@ -332,8 +332,8 @@ function refusal(code: number, details: string): StatusError {
 export type LateResponse = (mustFit: (bytes: number) => void) => readonly Uint8Array[];
 
 /**
- * Answers one request with one response, which may be in parts. `gone` returns a signal that aborts when the response
- * is no longer needed.
+ * Responds to one request with one response, which may be in parts. `gone` returns a signal that aborts when the
+ * response is no longer needed.
  */
 export type UnaryAnswer = (request: Buffer, gone: () => AbortSignal) => Promise<readonly Uint8Array[]>;
 

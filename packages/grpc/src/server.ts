@@ -46,7 +46,7 @@ export interface GrpcServerOptions {
   /** The most memory for requests and responses of all clients that wait (default 256 MiB). */
   readonly waitingBytesMax?: number;
   readonly methods: GrpcMethods;
-  /** Answers requests of HTTP/1.1 on the same port. Without it, such clients are refused. */
+  /** Responds to requests of HTTP/1.1 on the same port. Without it, such clients are refused. */
   readonly http1?: RequestListener | undefined;
   /**
    * The status for the error of a failed call. Not used for a `StatusError`, which has its own.
@@ -387,7 +387,7 @@ class GrpcConnection {
     this.#http2.shutDown();
   }
 
-  /** Sends a ping to a silent client, and ends the connection if it does not answer. */
+  /** Sends a ping to a silent client, and ends the connection if it does not respond. */
   look(): void {
     const silentMs = this.#options.clock.now() - this.#heardAt;
     if (silentMs >= silenceMs) this.#socket.destroy();
@@ -448,7 +448,7 @@ class GrpcConnection {
     else this.#schedule();
   }
 
-  /** Writes after all promises that this callback has settled, so that their answers are sent together. */
+  /** Writes after all promises that this callback has settled, so that their responses are sent together. */
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -466,7 +466,7 @@ class GrpcConnection {
     if (socket.writableLength === 0) output.reuse(); // the system has its own copy
     if (isOver) socket.end();
     else if (socket.writableLength > unreadBytesMax) {
-      // A client that does not read the answers cannot send further requests.
+      // A client that does not read the responses cannot send further requests.
       socket.pause();
       this.#http2.setBlocked(true);
     }

@@ -1,5 +1,5 @@
 // Other S3 servers on loopback for as long as a measurement lasts. Each has three processes that store content, keeps it
-// after the loss of one of them, and is set to sync before it answers. None of them reports anything to its makers.
+// after the loss of one of them, and is set to sync before it responds. None of them reports anything to its makers.
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, openSync, writeFileSync } from 'node:fs';
@@ -79,7 +79,7 @@ async function startGateway(folder: string, signal: AbortSignal): Promise<Server
 }
 
 /**
- * Three nodes keep two parts of each object and their parity: half of the bytes of three copies. In a container, MinIO refuses
+ * Three nodes keep two parts of each object and their parity: half of the bytes of three replicas. In a container, MinIO refuses
  * 127.0.0.1. There, run the benchmark in a network namespace with another address, and put it into BENCH_MINIO_HOST.
  */
 async function startMinio(folder: string, signal: AbortSignal): Promise<Server> {
@@ -98,7 +98,7 @@ async function startMinio(folder: string, signal: AbortSignal): Promise<Server> 
   return { version: (await run('--version')).split('\n')[0] ?? '', host, ports, key, pids };
 }
 
-/** Three copies. By default, Garage syncs nothing, and tries to compress content, which costs time with random bytes. */
+/** Three replicas. By default, Garage syncs nothing, and tries to compress content, which costs time with random bytes. */
 async function startGarage(folder: string, signal: AbortSignal): Promise<Server> {
   const ports = threeFrom(17_910);
   const { start, run, pids } = programIn(folder, 'garage', signal, { RUST_LOG: 'garage=warn' });
@@ -133,7 +133,7 @@ async function startGarage(folder: string, signal: AbortSignal): Promise<Server>
 }
 
 /**
- * Three copies of the content. It does less than the others: one process keeps the only copy of the names, and version 4.18
+ * Three replicas of the content. It does less than the others: one process keeps the only replica of the names, and version 4.18
  * does not sync puts of S3 clients, although it is set to.
  */
 async function startSeaweed(folder: string, signal: AbortSignal): Promise<Server> {

@@ -50,7 +50,7 @@ function cpuMsOf(pids: readonly number[]): number {
   return 10 * ticks.reduce((sum, one) => sum + one, 0);
 }
 
-/** Waits until the servers have finished what they do after their answers, so that it does not slow down the next one. */
+/** Waits until the servers have finished what they do after their responses, so that it does not slow down the next one. */
 async function untilIdle(servers: readonly Server[]): Promise<void> {
   await promisify(execFile)('sync');
   const pids = servers.flatMap((server) => server.pids);

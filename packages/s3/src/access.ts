@@ -36,7 +36,7 @@ export interface CorsRule {
   readonly origins: readonly string[];
   readonly methods: readonly string[];
   readonly headers?: readonly string[] | undefined;
-  /** Headers of the answer that the page may read. */
+  /** Headers of the response that the page may read. */
   readonly exposed?: readonly string[] | undefined;
   readonly seconds?: number | undefined;
 }
@@ -54,7 +54,7 @@ export interface Bucket {
   readonly cors?: readonly CorsRule[] | undefined;
   /** The region that the client has named. It has no effect. */
   readonly location?: string | undefined;
-  /** Limit for the bytes of all versions and unfinished uploads, without copies. Undefined: none. */
+  /** Limit for the bytes of all versions and unfinished uploads, without replicas. Undefined: none. */
   readonly quota?: number | undefined;
   /** The bucket comes from a backup. The ids of versions that are stored afterwards end with this text. */
   readonly restored?: string | undefined;
@@ -334,7 +334,7 @@ export class Access {
   }
 
   /**
-   * Reads a record in this node's copy of the store, which has almost all changes. The last change that was made here must be
+   * Reads a record in this node's replica of the store, which has almost all changes. The last change that was made here must be
    * in it; otherwise, and for what is not there, the store is asked.
    */
   async #find(name: string): Promise<StoredVersion | undefined> {

@@ -66,7 +66,7 @@ export async function copyObject(s3: S3, call: Call): Promise<Answer> {
     throw new S3Error('InvalidRequest', 'To copy an object to itself, replace its metadata.');
   const { keepsAll, isVersioned } = keeping(bucket);
   const given = infoOfCopy(call, source, isReplaced);
-  // The number of a version is known only at the end. An answer that begins earlier names an id that the version then gets.
+  // The number of a version is known only at the end. A response that begins earlier names an id that the version then gets.
   let id: string | undefined;
   let isFixed = false;
   const info = (): ObjectInfo => {
@@ -95,7 +95,9 @@ export interface CopyAnswer extends Answer {
   readonly body: string;
 }
 
-/** The answer of a copy. If the copy takes long, the answer begins before its end, so that the client keeps waiting. */
+/**
+ * The response to a copy. If the copy takes long, the response begins before its end, so that the client keeps waiting.
+ */
 export async function answerInTime(
   { clock, silenceMsMax }: S3,
   copy: Promise<CopyAnswer>,

@@ -49,12 +49,12 @@ const statuses = {
 
 export type S3Code = keyof typeof statuses;
 
-/** An answer of S3 that says what is wrong. */
+/** A response of S3 that says what is wrong. */
 export class S3Error extends Error {
   override readonly name = 'S3Error';
   readonly code: S3Code;
   readonly status: number;
-  /** Further headers of the answer. */
+  /** Further headers of the response. */
   readonly headers: Readonly<Record<string, string>>;
 
   constructor(code: S3Code, message: string, headers: Readonly<Record<string, string>> = {}) {
@@ -73,7 +73,7 @@ const codesOfKinds: Readonly<Partial<Record<ErrorKind, S3Code>>> = {
   unreachable: 'ServiceUnavailable',
 };
 
-/** The answer for any error. Clients repeat their request after `ServiceUnavailable` and `SlowDown`. */
+/** The response for any error. Clients repeat their request after `ServiceUnavailable` and `SlowDown`. */
 export function s3ErrorOf(cause: unknown): S3Error {
   if (cause instanceof S3Error) return cause;
   if (!(cause instanceof GrpError)) return new S3Error('InternalError', 'The server has a bug; its log says more.');

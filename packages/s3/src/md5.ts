@@ -22,7 +22,7 @@ export function md5Here(): Md5 {
   };
 }
 
-/** It answers each message in turn. It has no file of its own, so that bundlers need not know of it. */
+/** It responds to each message in turn. It has no file of its own, so that bundlers need not know of it. */
 const program = `
 const { parentPort } = process.getBuiltinModule('node:worker_threads');
 const { createHash } = process.getBuiltinModule('node:crypto');
@@ -40,7 +40,7 @@ parentPort.on('message', ({ id, block }) => {
 
 interface Running {
   readonly worker: Worker;
-  /** Of the messages without an answer, in order. */
+  /** Of the messages without a response, in order. */
   readonly waiting: Resolvers<Buffer>[];
 }
 

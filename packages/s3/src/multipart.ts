@@ -226,7 +226,7 @@ function checkWhole(call: Call, checksum: ObjectChecksum | undefined): void {
     throw new S3Error('BadDigest', `The checksum of this upload does not have the type ${type}.`);
 }
 
-/** Makes an object of the parts. A client that missed the answer gets it again. */
+/** Makes an object of the parts. A client that missed the response gets it again. */
 export async function completeUpload(s3: S3, call: Call): Promise<Answer> {
   const bucket = await bucketFor(s3, call, 'write');
   const document = await documentOf(call, 'CompleteMultipartUpload', partsShape, false);

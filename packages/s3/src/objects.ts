@@ -260,7 +260,7 @@ async function partFor(s3: S3, version: StoredVersion, text: string): Promise<Pa
   return { offset, length: part.bytes, checksum: part.checksum && { ...part.checksum, type }, count: parts.length };
 }
 
-/** Headers of the answer that a link can replace, with parameters such as `response-expires`. */
+/** Headers of the response that a link can replace, with parameters such as `response-expires`. */
 export const replacedHeaders = [
   'content-type',
   'content-language',
@@ -270,7 +270,7 @@ export const replacedHeaders = [
   'content-encoding',
 ];
 
-/** Answers GET and HEAD. Between the look-up and the first byte, a newer version may have replaced the object. */
+/** Responds to GET and HEAD. Between the look-up and the first byte, a newer version may have replaced the object. */
 export async function getObject(s3: S3, call: Call): Promise<Answer> {
   for (let tries = 1; ; tries++) {
     try {

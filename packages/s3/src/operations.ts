@@ -375,7 +375,7 @@ function takesParameter(operation: Operation, name: string, value: string): bool
   return isRead(operation) && (!isRequest || (run === objects.getObject && value !== ''));
 }
 
-/** Headers of HTTP that would limit a change. A read that does not obey them only answers with more than is needed. */
+/** Headers of HTTP that would limit a change. A read that does not obey them only responds with more than is needed. */
 const limiting = /^(?:if-(?:match|none-match|modified-since|unmodified-since|range)|(?:content-)?range)$/;
 
 function takesHeader(operation: Operation, sent: string): boolean {

@@ -137,7 +137,7 @@ export async function* versionsWith(store: ObjectStore, prefix: string, mayLag =
   }
 }
 
-/** The newest versions of all files with a prefix. One answer of the store may not have them all. */
+/** The newest versions of all files with a prefix. One response of the store may not have them all. */
 export async function filesWith(store: ObjectStore, prefix: string): Promise<readonly StoredVersion[]> {
   const all: StoredVersion[] = [];
   for (let after: string | undefined; ;) {

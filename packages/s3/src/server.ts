@@ -112,7 +112,7 @@ const isPort = is.such('a port from 0 to 65535', (value) => /^\d{1,5}$/.test(Str
 export interface S3Event {
   /** A request has ended. */
   readonly type: 'request';
-  /** The header `x-amz-request-id` of its answer. */
+  /** The header `x-amz-request-id` of its response. */
   readonly id: string;
   readonly method: string;
   /** Without the parameters, which can contain a signature. */
@@ -135,11 +135,11 @@ function targetOf(
 }
 
 const keyBytesMax = 1_024;
-/** Content that is read after an error, so that the client reads the answer instead of failing to send. */
+/** Content that is read after an error, so that the client reads the response instead of failing to send. */
 const drainMs = 1_000;
 const keyLookMs = 1_000;
 const expiryMs = 3_600_000;
-/** Clients wait 30 s or more for the next byte of an answer. */
+/** Clients wait 30 s or more for the next byte of a response. */
 const silenceMsMax = 10_000;
 /** A timer of Node.js with a longer time ends at once. */
 const timerMsMax = 2_147_483_647;
@@ -156,7 +156,7 @@ export interface S3Status {
   readonly requests: readonly (readonly [kind: { readonly method: string; readonly status: string }, count: number])[];
 }
 
-/** Answers requests of S3 clients with the files of a store. */
+/** Responds to requests of S3 clients with the files of a store. */
 export class S3Server implements Closable, Listenable<S3Event> {
   readonly access: Access;
   /** Calls the listener for each event with this name, until the returned function is called. */
@@ -225,7 +225,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
       return this.#port.port;
     }
     await once(this.#server.listen({ host, port }), 'listening');
-    // For example, the process has no descriptor for a new connection. The server goes on.
+    // For example, the process has no descriptor for a new connection. The server continues.
     this.#server.on('error', (cause) => this.#report(callbackError('Accepting a connection', cause)));
     this.#begin();
     return (this.#server.address() as { readonly port: number }).port;
@@ -283,7 +283,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
       await pause(keyLookMs, undefined, { signal, ref: false }).catch(() => {});
       for (const [response, id] of before) {
         if (signal.aborted || !this.#signed.has(response)) continue;
-        // If the store cannot answer now, the next look asks again.
+        // If the store cannot respond now, the next look asks again.
         if ((await this.access.key(id).catch(() => null)) === undefined) response.destroy();
       }
     }
@@ -430,7 +430,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     response.end(text.slice(xmlDeclaration.length));
   }
 
-  /** The answer for an error. Logs those of the server, unless the client has caused them by leaving. */
+  /** The response for an error. Logs those of the server, unless the client has caused them by leaving. */
   #refusal(request: IncomingMessage, cause: unknown, id: string, gone: AbortSignal): Refusal {
     const { code, message, status, headers } = s3ErrorOf(cause);
     if (status === 403) this.#listener?.refused(request.socket.remoteAddress, 'denied', code);
@@ -444,7 +444,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     return { status, headers, body: xmlDocument('Error', fields, true) };
   }
 
-  /** After the first byte of an answer, an error can only end the connection. */
+  /** After the first byte of a response, an error can only end the connection. */
   async #refuse(request: IncomingMessage, response: ServerResponse, { status, headers, body }: Refusal): Promise<void> {
     if (response.headersSent) return void response.destroy();
     if (request.complete || request.method === 'HEAD')
@@ -452,7 +452,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     const length = String(Buffer.byteLength(body));
     const all = { ...headers, 'content-type': 'application/xml', 'content-length': length, connection: 'close' };
     response.writeHead(status, all).write(body);
-    // With the end of the answer, the connection closes. If more content arrived then, some clients would not read the answer.
+    // With the end of the response, the connection closes. If more content arrived then, some clients would not read the response.
     await Promise.race([finished(request.resume()).catch(() => {}), pause(drainMs, undefined, { ref: false })]);
     response.end();
   }

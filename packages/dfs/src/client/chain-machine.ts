@@ -33,10 +33,10 @@ interface Stream {
   readonly number: number;
   takenBytes: number;
   takenAt: Millis;
-  /** Undefined: the server has not answered yet. */
+  /** Undefined: the server has not responded yet. */
   windowBytes: number | undefined;
   allowedBytes: number;
-  /** Since when it has had content or the end of it to answer, without answering. */
+  /** Since when it has had content or the end of it to respond to, without responding. */
   owesSince: Millis | undefined;
 }
 
@@ -71,8 +71,8 @@ const startFrames = 12;
  * Decides which way the content of a large put takes. In a chain, the client sends it once, and each server passes it on
  * to the next one (Ghemawat, Gobioff, Leung 2003 §3.2). Every server still acknowledges to the client, which keeps each
  * frame until then. So a chain changes only the speed: if a server fails, stalls or is slow, the client sends the
- * missing frames itself, and later links the servers that keep up. The first frame goes to each server, and its answers
- * show their versions, their order and the time that a frame takes.
+ * missing frames itself, and later links the servers that keep up. The first frame goes to each server, and its
+ * responses show their versions, their order and the time that a frame takes.
  */
 export class ChainMachine implements Machine<ChainInput, ChainEffect> {
   readonly #options: ChainOptions;
@@ -80,7 +80,7 @@ export class ChainMachine implements Machine<ChainInput, ChainEffect> {
   #route: Direct | Chain;
   #source = { bytes: 0, isEnded: false };
   #pauseFrames = pauseFramesMin;
-  /** The longest recent time that a server has needed for its next answer. */
+  /** The longest recent time that a server has needed for its next response. */
   #frameMs: Millis = 0;
   #effects: ChainEffect[] = [];
 

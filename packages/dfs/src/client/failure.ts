@@ -29,10 +29,10 @@ export function finalFailure(reply: MetaReply, version?: number): Failure | unde
   }
 }
 
-/** The error of a request that was repeated in vain. @param last the last reply; undefined: no node has answered */
+/** The error of a request that was repeated in vain. @param last the last reply; undefined: no node has responded */
 export function unansweredError(last: MetaReply | undefined, timeoutMs: number): GrpError {
   const failure = last?.kind === 'failed' ? last : undefined;
   // A store that is busy, or waits for one server before it raises its format level, does have a majority.
   const hint = failure?.code === 'DFS_BUSY' ? 'The file store runs. Remove this cause, and try again.' : undefined;
-  return dfsError('DFS_META_UNREACHABLE', { context: { timeoutMs, problem: failure?.message ?? 'no answer' }, hint });
+  return dfsError('DFS_META_UNREACHABLE', { context: { timeoutMs, problem: failure?.message ?? 'no response' }, hint });
 }

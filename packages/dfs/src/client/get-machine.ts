@@ -9,14 +9,14 @@ type Phase = 'idle' | 'finding' | 'taking' | 'reading' | 'digesting' | 'checking
 
 // The stall time halves when data has arrived without a stall for this many stall times.
 const steadyFactor = 10;
-/** After so many rounds in which no holder had a good copy, all servers are asked. One round may overlap a move of the copies. */
+/** After so many rounds in which no holder had a good replica, all servers are asked. One round may overlap a move of the replicas. */
 const emptyRoundsMax = 2;
-const goneProblem = 'its content is gone: all file servers run, and none has a good copy';
+const goneProblem = 'its content is gone: all file servers run, and none has a good replica';
 
 /**
  * One get: a linearizable lookup, then the bytes from the nearest server. If this server fails or stalls, the next one
- * continues at the same offset. Meanwhile a second server checks its copy. After the first byte, the version never
- * changes. A small file comes with the answer to the lookup.
+ * continues at the same offset. Meanwhile a second server checks its replica. After the first byte, the version never
+ * changes. A small file comes with the response to the lookup.
  */
 export class GetMachine implements Machine<GetInput, GetEffect> {
   readonly #options: GetOptions;
@@ -24,12 +24,12 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #phase: Phase = 'idle';
   #manifest: Manifest | undefined;
   #holders: readonly FileServer[] = [];
-  /** Servers with a copy that were not asked yet, the next one first. */
+  /** Servers with a replica that were not asked yet, the next one first. */
   #untried: FileServer[] = [];
   #read: { readonly number: number; readonly from: FileServer; readonly startedAt: number } | undefined;
   #check: { readonly number: number; readonly at: FileServer } | undefined;
   readonly #sources = new Set<ServerId>();
-  /** Servers that have no copy, or a bad one. */
+  /** Servers that have no replica, or a bad one. */
   readonly #lacking = new Set<ServerId>();
   /** Those of them that have said so since the last lookup. */
   readonly #lackingNow = new Set<ServerId>();
@@ -43,14 +43,14 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   /** When the last stall happened, or when the stall time was last shortened. */
   #steadySince: Millis = 0;
   #isPaused = false;
-  /** The answer to the lookup may contain the file. */
+  /** The response to the lookup may contain the file. */
   #takesContent: boolean;
   #number = 0;
   #awaited = 0;
   #askAgainAt: Millis | undefined;
   #movedAt: Millis = 0;
   #progressAt: Millis = 0;
-  #lastProblem = 'no server answered';
+  #lastProblem = 'no server responded';
   #now: Millis = 0;
   #effects: GetEffect[] = [];
 
@@ -86,7 +86,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       case 'reply':
         return input.call === this.#awaited ? this.#onReply(input.reply) : undefined;
       case 'unanswered':
-        return input.call === this.#awaited ? this.#findAgain('no node answered') : undefined;
+        return input.call === this.#awaited ? this.#findAgain('no node responded') : undefined;
       case 'data':
         return this.#onData(input.read, input.bytes);
       case 'read-failed':
@@ -167,7 +167,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     if (failure !== undefined && this.#given > 0)
       return this.#fail(this.#unreadable('it was collected while it was read'));
     if (failure !== undefined) return this.#fail(failure);
-    this.#findAgain(reply.kind === 'failed' ? reply.message : `the answer was ${reply.kind}`);
+    this.#findAgain(reply.kind === 'failed' ? reply.message : `the response was ${reply.kind}`);
   }
 
   #onFound({ manifest, holders, content }: FoundReply): void {
@@ -209,7 +209,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     return undefined;
   }
 
-  /** A server may have a copy that it has not reported yet. If one is down, the get waits for it. */
+  /** A server may have a replica that it has not reported yet. If one is down, the get waits for it. */
   #askAll(servers: readonly FileServer[]): void {
     if (servers.length === 0 || servers.some(({ up }) => !up)) return this.#findAgain(this.#lastProblem);
     this.#everybody = servers;
@@ -217,7 +217,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     return this.#next();
   }
 
-  /** Whether all servers have said that they have no good copy, and none has become a holder since. */
+  /** Whether all servers have said that they have no good replica, and none has become a holder since. */
   #isGone({ holders, bytes }: Manifest): boolean {
     // The log may have a small file, but the lookup did not ask for it.
     if (bytes <= inlineBytesMax && !this.#takesContent) return false;
@@ -229,7 +229,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #onTaken(isGood: boolean): void {
     if (this.#phase !== 'taking') return;
     if (isGood) return this.#finish();
-    // The bytes changed on their way, or at the server that answered. The file servers still have them.
+    // The bytes changed on their way, or at the server that responded. The file servers still have them.
     this.#takesContent = false;
     this.#manifest = undefined;
     this.#find();
@@ -241,7 +241,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     return holders.toSorted((a, b) => rank(a) - rank(b));
   }
 
-  /** Checks the second server's copy, because the first one's is read. */
+  /** Checks the second server's replica, because the first one's is read. */
   #startCheck(): void {
     const at = this.#untried[1];
     const blob = this.#manifest?.blob;
@@ -270,7 +270,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       this.#steadySince = this.#now;
     }
     this.#backoff.reset();
-    // Each copy may be corrupt in another frame.
+    // Each replica may be corrupt in another frame.
     this.#lackingNow.clear();
     this.#sources.add(this.#read.from.id);
     if (this.#given >= this.#length) this.#finishReading();
@@ -291,7 +291,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     if (!this.#isPaused) this.#next();
   }
 
-  /** Reports a bad copy, so that the master replaces it. Nobody waits for the answer. */
+  /** Reports a bad replica, so that the master replaces it. Nobody waits for the response. */
   #report({ id: node, incarnation }: FileServer): void {
     const blob = this.#manifest?.blob;
     if (blob === undefined) return;
@@ -309,7 +309,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #onWhole(sha256: string): void {
     if (this.#phase !== 'digesting') return;
     if (sha256 === this.#manifest?.sha256) return this.#finish();
-    // Each frame has the right checksum, but the file does not. If all frames came from one server, its copy is bad.
+    // Each frame has the right checksum, but the file does not. If all frames came from one server, its replica is bad.
     const only = this.#sources.size === 1 ? this.#holders.find(({ id }) => this.#sources.has(id)) : undefined;
     if (only !== undefined) this.#report(only);
     this.#fail({ code: 'DFS_CORRUPT', context: { problem: 'their digest is another' } });
@@ -356,7 +356,7 @@ export interface GetOptions {
   readonly name: string;
   /** Default: the newest. */
   readonly version?: number | undefined;
-  /** The answer to an earlier lookup of this version. The get then starts without a lookup of its own. */
+  /** The response to an earlier lookup of this version. The get then starts without a lookup of its own. */
   readonly known?: FoundReply | undefined;
   /** This version and its servers, which keep the content for the caller. They are asked if the lookup finds nothing. */
   readonly kept?: FoundReply | undefined;
@@ -368,9 +368,9 @@ export interface GetOptions {
   readonly isWhole: boolean;
   /** Servers in the order in which they are asked, the nearest first. */
   readonly prefer: readonly ServerId[];
-  /** The caller supports the effect `take`, so the answer to the lookup may contain a small file. */
+  /** The caller supports the effect `take`, so the response to the lookup may contain a small file. */
   readonly takesContent?: boolean | undefined;
-  /** The caller handles answers with `parts` itself. */
+  /** The caller handles responses with `parts` itself. */
   readonly readsParts?: boolean | undefined;
   readonly config: ClientConfig;
 }
@@ -388,9 +388,9 @@ export type GetInput =
   | { readonly type: 'read-failed'; readonly read: number; readonly problem: ReadProblem }
   /** The consumer is busy. This time does not count as a stall of the server. */
   | { readonly type: 'paused'; readonly paused: boolean }
-  /** Whether the content in the answer had the right SHA-256. If so, the consumer has received it. */
+  /** Whether the content in the response had the right SHA-256. If so, the consumer has received it. */
   | { readonly type: 'taken'; readonly isGood: boolean }
-  /** The answer to `digest-whole`: the SHA-256 of everything that the consumer has received. */
+  /** The response to `digest-whole`: the SHA-256 of everything that the consumer has received. */
   | { readonly type: 'whole'; readonly sha256: string }
   | { readonly type: 'checked'; readonly check: number; readonly sha256: string }
   | { readonly type: 'check-failed'; readonly check: number; readonly problem: ReadProblem }
@@ -406,7 +406,7 @@ export type GetEffect =
   | { readonly type: 'found'; readonly manifest: Manifest; readonly offset: number; readonly length: number }
   /**
    * The whole content of a small file. If its SHA-256 is right, give the consumer the part that `found` has announced.
-   * Answer with `taken`.
+   * Respond with `taken`.
    */
   | { readonly type: 'take'; readonly content: Uint8Array; readonly sha256: string }
   | {
@@ -419,9 +419,9 @@ export type GetEffect =
     }
   /** The consumer must not receive anything more of this read. `hasStalled`: the server made no progress for too long. */
   | { readonly type: 'cancel'; readonly read: number; readonly hasStalled: boolean }
-  /** Ask a second holder for the digest of its copy, computed from its bytes as they are now. */
+  /** Ask a second holder for the digest of its replica, computed from its bytes as they are now. */
   | { readonly type: 'check'; readonly check: number; readonly at: FileServer; readonly blob: BlobId }
-  /** The consumer has received everything. Answer with its SHA-256. */
+  /** The consumer has received everything. Respond with its SHA-256. */
   | { readonly type: 'digest-whole' }
   | { readonly type: 'done' }
   | { readonly type: 'failed'; readonly failure: Failure }

@@ -47,7 +47,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #trailUntil: Millis = 0;
   #restarts = 0;
   #hasAsked = false;
-  #lastProblem = 'no server answered';
+  #lastProblem = 'no server responded';
   #now: Millis = 0;
   #effects: PutEffect[] = [];
 
@@ -83,7 +83,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
         return input.call === this.#awaited ? this.#onReply(input.reply) : undefined;
       case 'unanswered':
         if (input.call !== this.#awaited) return;
-        return this.#phase === 'settling' ? this.#onSettled(undefined) : this.#askAgain('no node answered');
+        return this.#phase === 'settling' ? this.#onSettled(undefined) : this.#askAgain('no node responded');
       case 'moved':
         if (!this.#streams.moved(input.stream, input.bytes, this.#now)) return;
         this.#progressAt = this.#now;
@@ -228,7 +228,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     if (reply.kind === 'committed') return this.#onCommitted(reply);
     if (reply.kind === 'stale-epoch') return this.#onStale(reply);
     if (reply.kind === 'tombstoned') return this.#onTombstoned();
-    this.#askAgain(reply.kind === 'failed' ? reply.message : `the answer was ${reply.kind}`);
+    this.#askAgain(reply.kind === 'failed' ? reply.message : `the response was ${reply.kind}`);
   }
 
   /** Opens streams to further servers, to replace those that failed or stalled. */
@@ -267,7 +267,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     invariant(this.#phase === 'inline' || this.#source.ended, 'a put is committed after its source has ended');
     invariant(
       this.#phase === 'inline' || acks.length >= this.#quorum,
-      'a put is committed with a majority of its copies',
+      'a put is committed with a majority of its replicas',
     );
     this.#committed = acks.map(({ node }) => node);
     const put = { name, requestId, replicas, keep, ifVersion, ifAbsent, bytes, sha256, content, author };
@@ -295,7 +295,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   }
 
   #onStale({ view, valid }: Extract<MetaReply, { kind: 'stale-epoch' }>): void {
-    // The answer says nothing about servers that stored the blob after the commit was sent.
+    // The response says nothing about servers that stored the blob after the commit was sent.
     this.#streams.discard(this.#committed.filter((id) => !valid.includes(id)));
     this.#phase = 'streaming';
     if (!this.#options.replayable && this.#streams.hopeful < this.#quorum) return this.#giveUp();
@@ -397,7 +397,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#closeStreams();
     if (this.#blob !== '') {
       const holders = [...this.#streams.servers()].slice(0, 16);
-      // If a commit succeeded and only its answer was lost, this request has no effect.
+      // If a commit succeeded and only its response was lost, this request has no effect.
       const request = { kind: 'abandon-put', blob: this.#blob, holders } as const;
       this.#effects.push({ type: 'request', call: ++this.#call, request });
     }
@@ -415,7 +415,7 @@ interface Source {
   readonly ended: boolean;
 }
 
-/** A stalled server is replaced after this many stall times, because a sync of a busy disk can take several. */
+/** A stalled server is replaced after this many stall times, because an fsync on a busy disk can take several. */
 const replaceStalls = 5;
 
 /** The streams of one put: how much each server has stored, which ones are slow, and how far the source may be read. */
@@ -562,7 +562,7 @@ class PutStreams {
 
   /**
    * Adds the time in which the quorum had nothing to do because of this server, and subtracts the time in which it worked. So
-   * a server that is at least half as fast keeps its copy. Otherwise, the repair would send it the whole file again.
+   * a server that is at least half as fast keeps its replica. Otherwise, the repair would send it the whole file again.
    */
   #account(stream: PutStream, isBlocking: boolean, now: Millis): void {
     stream.blockedMs = Math.max(0, stream.blockedMs + (stream.isBlocking ? 1 : -1) * (now - stream.countedAt));
@@ -611,7 +611,7 @@ export type StreamProblem = 'unreachable' | 'refused' | 'full' | 'not-replayable
 export type PutInput =
   | { readonly type: 'start' }
   | { readonly type: 'reply'; readonly call: number; readonly reply: MetaReply }
-  /** No node answered the request in time. */
+  /** No node responded to the request in time. */
   | { readonly type: 'unanswered'; readonly call: number }
   /** How many bytes the server has received since the start. */
   | { readonly type: 'moved'; readonly stream: number; readonly bytes: number }
@@ -648,7 +648,7 @@ export type PutEffect =
       readonly serversChangedAt: number;
     }
   | { readonly type: 'failed'; readonly failure: Failure }
-  /** A server has stored its copy after the commit. Report it to the log, together with other late copies. */
+  /** A server has stored its replica after the commit. Report it to the log, together with other late replicas. */
   | { readonly type: 'late'; readonly blob: BlobId; readonly ack: Ack }
   /** The last effect. */
   | { readonly type: 'closed' };

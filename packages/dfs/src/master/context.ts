@@ -11,7 +11,7 @@ import type { MetaState } from '../meta/state.ts';
 /** Why a copy failed. The next attempt depends on it. */
 export type CopyProblem = 'source-bad' | 'source-unreachable' | 'target-unreachable' | 'target-full';
 
-/** The result after a server has read its copy again. `unknown`: it has not answered. */
+/** The result after a server has read its replica again. `unknown`: it has not responded. */
 export type CopyFinding = 'intact' | 'bad' | 'unknown';
 
 /** The inputs of the machine of the master. */
@@ -25,7 +25,7 @@ export type MasterInput =
     }
   /** The file servers that run according to the failure detector. */
   | { readonly type: 'up'; readonly servers: readonly ServerId[] }
-  /** This node's copy of the metadata has changed. */
+  /** This node's replica of the metadata has changed. */
   | { readonly type: 'applied' }
   | { readonly type: 'request'; readonly ticket: number; readonly request: MasterRequest }
   | { readonly type: 'result'; readonly ticket: number; readonly result: Result | undefined }
@@ -56,7 +56,7 @@ export interface DeletionOrder {
   readonly items: readonly Deletion[];
 }
 
-/** `at` reads its copy of the blob again and compares it with the digest. */
+/** `at` reads its replica of the blob again and compares it with the digest. */
 export interface VerifyOrder {
   readonly verification: number;
   readonly blob: BlobId;
@@ -85,13 +85,13 @@ const restMs = 10;
 export class MasterContext {
   readonly config: MasterConfig;
   readonly reserveBytes: number;
-  /** Has a server read its copy again, because somebody reported it as bad. */
+  /** Has a server read its replica again, because somebody reported it as bad. */
   readonly verify: (copy: { readonly blob: BlobId; readonly node: ServerId; readonly incarnation: number }) => void;
   /** Free space of the servers, as last reported. */
   readonly free = new Map<ServerId, number>();
-  /** Servers whose copies are to move away, as they have said to this master. Their free space counts as 0. */
+  /** Servers whose replicas are to move away, as they have said to this master. Their free space counts as 0. */
   readonly retiring = new Set<ServerId>();
-  /** Servers that have joined and are reporting their copies, and until when their next page is expected. */
+  /** Servers that have joined and are reporting their replicas, and until when their next page is expected. */
   readonly reporting = new Map<ServerId, Millis>();
   /** The servers that run according to the failure detector. */
   up: ReadonlySet<ServerId> | undefined;
@@ -193,7 +193,7 @@ export class MasterContext {
   }
 
   /**
-   * The server is up and has sent a heartbeat to this master, so the copies that the log counts are there. After a power
+   * The server is up and has sent a heartbeat to this master, so the replicas that the log counts are there. After a power
    * failure, the log still counts those of servers that have not started again.
    */
   isHeard(id: ServerId): boolean {

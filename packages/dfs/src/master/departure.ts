@@ -4,7 +4,7 @@ import { writeQuorumOf } from '../meta/records.ts';
 import type { MetaState } from '../meta/state.ts';
 import type { Departure, ServerId } from '../model.ts';
 
-/** `stop`: the server returns with its disk. `retire`: its copies are being moved, and then its disk is given up. */
+/** `stop`: the server returns with its disk. `retire`: its replicas are being moved, and then its disk is given up. */
 export const intents = ['stop', 'discard-disk', 'retire'] as const;
 
 /** What is planned for a server. */
@@ -13,7 +13,7 @@ export type Intent = (typeof intents)[number];
 /** A running file server, as the master knows it. */
 export interface RunningServer {
   readonly id: ServerId;
-  /** It has sent a heartbeat to this master, so the copies that the log counts are there. */
+  /** It has sent a heartbeat to this master, so the replicas that the log counts are there. */
   readonly isHeard: boolean;
   readonly isRetiring: boolean;
   readonly hasRoom: boolean;
@@ -33,7 +33,7 @@ export interface DepartureQuestion {
 const sampleBlobs = 256;
 const namesMax = 3;
 
-/** The versions that have too few copies without a server. */
+/** The versions that have too few replicas without a server. */
 export function departureOf(state: MetaState, question: DepartureQuestion): Omit<Departure, 'isClosed'> {
   const { node, intent, running, speed } = question;
   const others = running.filter(({ id, isRetiring }) => id !== node && (intent === 'stop' || !isRetiring));
@@ -44,9 +44,9 @@ export function departureOf(state: MetaState, question: DepartureQuestion): Omit
   for (const group of state.blobs.groups().toSorted((a, b) => a.holders.length - b.holders.length)) {
     const { holders, replicas, count } = group;
     const isHolder = holders.includes(node);
-    // A disk can have copies that the log does not count, for example while its server is down.
+    // A disk can have replicas that the log does not count, for example while its server is down.
     if (!isHolder && intent !== 'discard-disk') continue;
-    // The master may soon delete a surplus copy, and then keeps that of a server that does not retire.
+    // The master may soon delete a surplus replica, and then keeps that of a server that does not retire.
     const othersMax = isHolder && intent !== 'retire' ? replicas - 1 : replicas;
     const kept = Math.min(othersMax, others.filter(({ id, isHeard }) => isHeard && holders.includes(id)).length);
     const needed = copiesNeeded(intent, replicas, others.length);
@@ -68,7 +68,7 @@ export function departureOf(state: MetaState, question: DepartureQuestion): Omit
 }
 
 /**
- * The copies that a version needs on other servers: a majority of its replicas, as for a put. With two replicas, one is
+ * The replicas that a version needs on other servers: a majority, as for a put. With two replicas, one is
  * enough, or no server could ever stop. A server that retires waits for all that the others can store.
  */
 function copiesNeeded(intent: Intent, replicas: number, otherCount: number): number {
@@ -89,16 +89,16 @@ function bytesOf({ blobs }: MetaState, group: BlobGroup, names: Set<string>): nu
 
 /** The versions that wait for a server with a new disk. */
 export interface MissingCopies {
-  /** They have too few copies, and this server could store one. */
+  /** They have too few replicas, and this server could store one. */
   readonly versions: number;
-  /** No running server has reported a copy. */
+  /** No running server has reported a replica. */
   readonly lost: number;
 }
 
 /**
- * The versions that miss a copy on a server that has joined with an empty disk. The log does not say which disk a copy
- * was on, so every version from before the join counts that misses a copy and has none on this server.
- * Undefined: this copy of the metadata does not have the join yet, and may still count the copies of the old disk.
+ * The versions that miss a replica on a server that has joined with an empty disk. The log does not say which disk a
+ * replica was on, so every version from before the join counts that misses a replica and has none on this server.
+ * Undefined: this replica of the metadata does not have the join yet, and may still count the replicas of the old disk.
  */
 export function missingCopies(state: MetaState, node: ServerId, incarnation: number): MissingCopies | undefined {
   if (!state.isCurrent(node, incarnation)) return undefined;
@@ -112,7 +112,7 @@ export function missingCopies(state: MetaState, node: ServerId, incarnation: num
   return { versions, lost };
 }
 
-/** Newer versions do not count, because some always miss a copy while clients write. */
+/** Newer versions do not count, because some always miss a replica while clients write. */
 function hasOlder({ blobs }: MetaState, group: BlobGroup, position: number): boolean {
   for (const { version } of blobs.blobsOf(group)) if (version <= position) return true;
   return false;

@@ -31,7 +31,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   readonly #keepingDetails = new Set<ServerId>();
   /** The incarnations of servers that retire and expect no more puts. */
   readonly #closed = new Map<ServerId, number>();
-  /** Requests whose answer waits for the log. */
+  /** Requests whose response waits for the log. */
   readonly #flushing = new Set<number>();
   readonly #replicasDefault: number;
   readonly #absentSince = new Map<ServerId, Millis>();
@@ -78,7 +78,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     return this.#isLeading ? this.#context.deadline : undefined;
   }
 
-  /** What is missing and in progress, according to this node's copy of the metadata. */
+  /** What is missing and in progress, according to this node's replica of the metadata. */
   status(): RepairStatus {
     const { state } = this.#context;
     const { servers } = viewOf(state, this.free);
@@ -185,7 +185,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     const first = judge();
     if (intent === 'stop' || first.versions > 0 || (intent === 'retire' && !first.isClosed)) return give(first);
     // A disk is about to go. An empty command shows that this node still leads, and that earlier puts and deletions of
-    // copies are applied.
+    // replicas are applied.
     this.#flushing.add(ticket);
     context.propose(`flush ${ticket}`, { kind: 'add-holders', items: [] }, (result) => {
       this.#flushing.delete(ticket);
@@ -269,10 +269,10 @@ type FoundCopies = CommandOf<'add-holders'>['items'][number][];
 class Reports {
   /** Blobs without a version, and when they were first reported. Their puts are in progress or abandoned. */
   readonly #orphans = new Map<BlobId, Millis>();
-  /** Reports with copies that the log does not know yet, and how many commands have no result. */
+  /** Reports with replicas that the log does not know yet, and how many commands have no result. */
   readonly #waiting = new Map<number, number>();
 
-  /** Answers when the log counts the reported copies. Otherwise, the server reports them again. */
+  /** Responds when the log counts the reported replicas. Otherwise, the server reports them again. */
   onHoldReport(context: MasterContext, ticket: number, report: RequestOf<'hold-report'>): void {
     const { state } = context;
     const { node, incarnation, asOf, blobs } = report;
@@ -311,7 +311,7 @@ class Reports {
   }
 
   /**
-   * True for a blob that no version has or will have: the server may delete it at once. Adds copies that should count to
+   * True for a blob that no version has or will have: the server may delete it at once. Adds replicas that should count to
    * `found`.
    */
   #isUnwanted(
@@ -339,7 +339,7 @@ class Reports {
     const isYoung = epoch > (server.dropped.get(blob) ?? -1);
     const isWanted = isGood && isYoung && record.holders.length < record.replicas;
     if (isWanted) found.push({ blob, ack: { node, incarnation, epoch } });
-    // A good copy is kept until enough others are known to be there, although it does not count.
+    // A good replica is kept until enough others are known to be there, although it does not count.
     else if (!isGood || isSurplus(context, record, node)) dropCopy(context, { blob, node, incarnation });
     return false;
   }
@@ -374,7 +374,7 @@ class Reports {
 const excessPerPass = 100;
 const movesExamined = 1_000;
 
-/** Has servers delete copies that are no longer needed, and confirms the deletions to the log. */
+/** Has servers delete replicas that are no longer needed, and confirms the deletions to the log. */
 class Deletions {
   readonly #orders = new Map<number, DeletionOrder & { readonly deadline: Millis }>();
   readonly #retryAt = new Map<ServerId, Millis>();
@@ -428,8 +428,8 @@ class Deletions {
 }
 
 /**
- * If a blob has surplus copies, the server with the most bytes deletes its copy. Servers that retire come first, then
- * those in a zone with two copies.
+ * If a blob has surplus replicas, the server with the most bytes deletes its replica. Servers that retire come first,
+ * then those in a zone with two replicas.
  */
 function dropExcess(context: MasterContext): void {
   const { blobs } = context.state;
@@ -502,7 +502,9 @@ function isMovable(
   return to.zone === from.zone || !others.includes(to.zone);
 }
 
-/** Copies that are checked at the same time, in the whole store. A client that reports another one must retry later. */
+/**
+ * Replicas that are checked at the same time, in the whole store. A client that reports another one must retry later.
+ */
 const activeMax = 64;
 
 interface Verification {
@@ -512,8 +514,8 @@ interface Verification {
 }
 
 /**
- * If somebody reports a copy as bad, its server reads the copy again, and only this result counts. So neither a lie nor
- * a client with a faulty network card can remove a good copy.
+ * If somebody reports a replica as bad, its server reads the replica again, and only this result counts. So neither a
+ * lie nor a client with a faulty network card can remove a good replica.
  */
 class Verifications {
   readonly #active = new Map<string, Verification>();
@@ -549,7 +551,7 @@ class Verifications {
     for (const [key, { order, deadline, isBad }] of this.#active) {
       const { blob, at } = order;
       const { id: node, incarnation } = at;
-      // Repeated until the log answers. Otherwise, a bad copy would still count if the log was busy.
+      // Repeated until the log responds. Otherwise, a bad replica would still count if the log was busy.
       if (isBad)
         dropCopy(context, { blob, node, incarnation }, (result) => {
           if (result !== undefined) this.#active.delete(key);
@@ -560,5 +562,5 @@ class Verifications {
   }
 }
 
-const logBusy = failed('DFS_META_NO_QUORUM', 'the log did not answer', true);
-const busy = failed('DFS_BUSY', 'the copy cannot be read again at the moment');
+const logBusy = failed('DFS_META_NO_QUORUM', 'the log did not respond', true);
+const busy = failed('DFS_BUSY', 'the replica cannot be read again at the moment');

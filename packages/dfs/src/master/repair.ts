@@ -9,7 +9,7 @@ import type { MasterContext, CopyOrder, CopyProblem } from './context.ts';
 interface ActiveCopy {
   readonly order: CopyOrder;
   readonly deadline: Millis;
-  /** Set if the copy balances the servers: the holder that can delete its copy afterwards. */
+  /** Set if the copy balances the servers: the holder that can delete its replica afterwards. */
   readonly relieves: ServerId | undefined;
   /** What it counts in the limits of copies, in small copies. */
   readonly weight: number;
@@ -106,8 +106,8 @@ export class Repair {
   }
 
   /**
-   * Copies a blob from a full server to another one, so that the full server can delete its copy. False: not possible
-   * now.
+   * Copies a blob from a full server to another one, so that the full server can delete its replica. False: not
+   * possible now.
    */
   move(context: MasterContext, record: BlobRecord, from: FileServer, to: FileServer): boolean {
     const source = this.#sourceOf(context, record);
@@ -128,7 +128,7 @@ export class Repair {
   }
 
   /**
-   * Reports finished copies to the log, and repeats this until the log answers. So a busy log does not cause another
+   * Reports finished copies to the log, and repeats this until the log responds. So a busy log does not cause another
    * copy.
    */
   #tellAll(context: MasterContext): void {
@@ -159,7 +159,7 @@ export class Repair {
     this.#end(copy);
     const { blob, from, to } = active.order;
     const { now, config } = context;
-    // The target says that the source's copy is bad. The source checks its copy before it is given up.
+    // The target says that the source's replica is bad. The source checks its replica before it is given up.
     if (problem === 'source-bad') context.verify({ blob, node: from.id, incarnation: from.incarnation });
     const avoided = problem === 'source-unreachable' || problem === 'source-bad' ? from.id : to.id;
     this.#avoidedUntil.set(avoided, now + config.retryMs);
@@ -256,8 +256,8 @@ export class Repair {
   }
 
   /**
-   * Blobs that miss copies and that another server could store, those with the fewest holders first. A server that is
-   * reporting its copies probably has them.
+   * Blobs that miss replicas and that another server could store, those with the fewest holders first. A server that is
+   * reporting its replicas probably has them.
    */
   *#deficient(context: MasterContext): Generator<BlobCopies> {
     const { blobs } = context.state;
@@ -355,7 +355,7 @@ export class Repair {
     const { blob, bytes, sha256 } = record;
     const { config, now, state } = context;
     invariant(record.holders.includes(from.id), 'a copy is made from a holder');
-    invariant(!record.holders.includes(to.id), 'a server gets at most one copy of a blob');
+    invariant(!record.holders.includes(to.id), 'a server gets at most one replica of a blob');
     invariant(!this.#isFull(context), 'at most copiesMax copies are in progress');
     const order = { copy: context.number(), blob, bytes, sha256, from, to, epoch: state.position };
     const patienceMs = config.copyTimeoutMs + (bytes * 1_000) / config.copyBytesPerSecondMin;
@@ -429,12 +429,12 @@ function isShort(context: MasterContext, { holders, replicas }: Holders): boolea
   return context.staying(holders).length < replicas;
 }
 
-/** Whether enough other servers are known to keep the blob, so that this one can delete its copy. */
+/** Whether enough other servers are known to keep the blob, so that this one can delete its replica. */
 export function isSurplus(context: MasterContext, { holders, replicas }: Holders, node: ServerId): boolean {
   return context.staying(holders).filter((id) => id !== node && context.isHeard(id)).length >= replicas;
 }
 
-/** Drops a bad, missing or surplus copy: it no longer counts, and the server deletes it. */
+/** Drops a bad, missing or surplus replica: it no longer counts, and the server deletes it. */
 export function dropCopy(
   context: MasterContext,
   copy: { readonly blob: BlobId; readonly node: ServerId; readonly incarnation: number; readonly asOf?: number },

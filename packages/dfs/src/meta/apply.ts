@@ -42,7 +42,7 @@ function applyPut(state: MetaState, command: CommandOf<'put'>): Result {
   const { requestId, blob, name, acks } = command;
   const remembered = state.requests.get(requestId);
   if (remembered !== undefined) {
-    // A repeated put has sent its content again, with another id. These copies belong to no version.
+    // A repeated put has sent its content again, with another id. These replicas belong to no version.
     if (!state.blobs.has(blob)) state.bury(blob, nodesOf(acks));
     return remembered;
   }
@@ -190,7 +190,7 @@ function applyDropHolder(state: MetaState, command: CommandOf<'drop-holder'>): R
   if (asOf > 0 && record.changedAt > asOf) return done;
   const isHolder = record.holders.includes(node);
   if (isHolder && onlyExcess && record.holders.length <= record.replicas) return done;
-  // A report may be wrong, so the last copy is never deleted.
+  // A report may be wrong, so the last replica is never deleted.
   if (isHolder && record.holders.length === 1) return done;
   state.removeHolder(record, node);
   state.orderDeletion(blob, node);
@@ -206,7 +206,7 @@ function applyDeleted(state: MetaState, { node, incarnation, items }: CommandOf<
 
 function applyJoin(state: MetaState, command: CommandOf<'join'>): Result {
   const old = state.servers.get(command.node);
-  // The same process asks again, because it has missed the answer.
+  // The same process asks again, because it has missed the response.
   if (old !== undefined && old.life === command.life && old.up) return { kind: 'joined', incarnation: old.incarnation };
   return { kind: 'joined', incarnation: state.beginLife(command) };
 }

@@ -67,7 +67,7 @@ function copyOfHolding(holding: Holding | undefined): Holding {
 }
 
 /**
- * Blobs with the same holders and the same wanted number of copies. There are few groups, so a lost server changes the
+ * Blobs with the same holders and the same replication factor. There are few groups, so a lost server changes the
  * holders of a million blobs at once.
  */
 export interface BlobGroup {
@@ -212,7 +212,9 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     this.#enterGroup(slot, { holders, replicas, changedAt });
   }
 
-  /** The copies of this server no longer count. The time depends on the number of groups, not on that of the blobs. */
+  /**
+   * The replicas of this server no longer count. The time depends on the number of groups, not on that of the blobs.
+   */
   removeServer(server: ServerId, changedAt: number): void {
     for (const [number, group] of this.#groups.entries()) {
       if (group.count === 0 || !group.holders.includes(server)) continue;

@@ -22,7 +22,7 @@ import { encodeAround, ackShape, partsShape } from '../messages.ts';
 
 export const deletionShape = message({
   blob: hex(1),
-  /** The position of the command that orders the deletion. Copies from later orders are kept. */
+  /** The position of the command that orders the deletion. Replicas from later orders are kept. */
   epoch: uint(2),
 });
 
@@ -70,14 +70,14 @@ const commandShape = union({
   /** An abandoned blob, which will never have a version. The holders may have some of its content. */
   tombstone: [3, message({ blob: hex(1), holders: texts(2) })],
   'add-holders': [4, message({ items: list(1, message({ blob: hex(1), ack: nested(2, ackShape) })) })],
-  /** A server's copy stops counting, and the server deletes it. The last copy of a blob is never dropped. */
+  /** A server's replica stops counting, and the server deletes it. The last replica of a blob is never dropped. */
   'drop-holder': [
     5,
     message({
       blob: hex(1),
       node: text(2),
       incarnation: uint(3),
-      /** True: only drop it if there are too many copies. False: the copy is bad, so always drop it. */
+      /** True: only drop it if there are too many replicas. False: the replica is bad, so always drop it. */
       onlyExcess: bool(4),
       /**
        * For blobs that were missing in a report: only if the holders have not changed since this position. 0: always.
@@ -87,9 +87,9 @@ const commandShape = union({
   ],
   /** A server has deleted these blobs. */
   deleted: [6, message({ node: text(1), incarnation: uint(2), items: list(3, deletionShape) })],
-  /** A server joins. Its earlier copies no longer count. */
+  /** A server joins. Its earlier replicas no longer count. */
   join: [7, message({ node: text(1), life: text(2), address: text(3), zone: text(4) })],
-  /** A server is declared lost. Its copies no longer count. */
+  /** A server is declared lost. Its replicas no longer count. */
   down: [8, message({ node: text(1), incarnation: uint(2) })],
   /** Deletes a file with all its versions, if its newest one is this deletion marker; otherwise versions beyond the limit. */
   purge: [9, message({ name: text(1), version: uint(2) })],
@@ -158,7 +158,7 @@ const namesMax = 8;
  * Describes an entry of the metadata log, with one sentence for each command. Invalid bytes give an empty list. Never
  * throws.
  * @param answer what `DfsMeta.apply` returned for the entry
- * @returns such as `put report.txt: version 3 on n1, n2, n4`, `copy of 5f3a91c0 on n5` or `n2 joined`
+ * @returns such as `put report.txt: version 3 on n1, n2, n4`, `replica of 5f3a91c0 on n5` or `n2 joined`
  */
 export function describeEntry(entry: Uint8Array, answer: Uint8Array): readonly string[] {
   const results = decodeResults(answer) ?? [];
@@ -175,10 +175,10 @@ function sentence(command: Command, result: Result | undefined): string {
     case 'add-holders':
       return command.items
         .slice(0, namesMax)
-        .map(({ blob, ack }) => `copy of ${short(blob)} on ${ack.node}`)
+        .map(({ blob, ack }) => `replica of ${short(blob)} on ${ack.node}`)
         .join(', ');
     case 'drop-holder':
-      return `no copy of ${short(command.blob)} on ${command.node}`;
+      return `no replica of ${short(command.blob)} on ${command.node}`;
     case 'deleted':
       return `${command.node} deleted ${command.items.length}`;
     case 'join':

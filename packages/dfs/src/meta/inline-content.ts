@@ -14,7 +14,7 @@ interface Waiting {
 }
 
 /**
- * Content from log entries. It is kept here, and in snapshots, until every holder has it on disk, because some copies
+ * Content from log entries. It is kept here, and in snapshots, until every holder has it on disk, because some replicas
  * exist only in the log before that.
  */
 export class InlineContent {
@@ -51,12 +51,12 @@ export class InlineContent {
     this.#waiting.get(blob)?.storedBy.add(node);
   }
 
-  /** The copy of this server no longer counts. */
+  /** The replica of this server no longer counts. */
   lost(blob: BlobId, node: ServerId): void {
     this.#waiting.get(blob)?.storedBy.delete(node);
   }
 
-  /** No copy of this server counts any more. */
+  /** No replica of this server counts any more. */
   lostAll(node: ServerId): void {
     for (const { storedBy } of this.#waiting.values()) storedBy.delete(node);
   }

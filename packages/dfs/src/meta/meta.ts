@@ -49,9 +49,9 @@ export class DfsMeta {
   }
 
   /**
-   * Whether the log should take a snapshot, although it has few entries. A server that joins reports all its copies in
-   * few bytes, and each later start would spend more time on these entries than on the snapshot. While many copies are
-   * missing, the reports have not ended, and a snapshot would only slow them down.
+   * Whether the log should take a snapshot, although it has few entries. A server that joins reports all its replicas
+   * in few bytes, and each later start would spend more time on these entries than on the snapshot. While many replicas
+   * are missing, the reports have not ended, and a snapshot would only slow them down.
    */
   get isSnapshotDue(): boolean {
     const { size, deficientCount } = this.#state.blobs;
@@ -149,7 +149,7 @@ function assertCounts({ files, blobs, removed, inline, versionCount, deletionCou
   invariant(blobs.size <= versionCount, 'every blob belongs to a version');
   invariant(removed.size <= files.size, 'only files that exist wait to be purged');
   invariant(inline.size <= blobs.size, 'content from the log is kept only for blobs that exist');
-  invariant(blobs.deficientCount + blobs.excessCount <= blobs.size, 'no blob has both too few and too many copies');
+  invariant(blobs.deficientCount + blobs.excessCount <= blobs.size, 'no blob has both too few and too many replicas');
   invariant(deletionCount >= 0, 'only deletions that were ordered are confirmed');
 }
 
@@ -157,7 +157,7 @@ function assertCounts({ files, blobs, removed, inline, versionCount, deletionCou
 const commandsMax = 1_000;
 
 /**
- * Log entries that declare every file server lost. When a server returns, it reports its blobs. Until then, no copy
+ * Log entries that declare every file server lost. When a server returns, it reports its blobs. Until then, no replica
  * counts, so the last one is never deleted.
  */
 export function declareAllDown({ state }: DfsMeta): readonly Uint8Array[] {

@@ -17,7 +17,7 @@ export function viewOf(state: MetaState, free: FreeBytes = none): ServerView {
 
 const tooOld = failed('DFS_REQUEST_INVALID', 'the file has several parts, which this client cannot read; upgrade it');
 
-/** The answer to a lookup: the newest version, or the one that is asked for. */
+/** The response to a lookup: the newest version, or the one that is asked for. */
 export function lookup(
   state: MetaState,
   { name, version, inlineMax = 0, readsParts }: Omit<RequestOf<'lookup'>, 'kind'>,
@@ -31,7 +31,8 @@ export function lookup(
   // A reader that has the content asks no file server.
   if (content !== undefined) return { kind: 'found', manifest, holders: [], content };
   const holders = holdersOf(state, found);
-  // After a restart of all servers, copies count only when they are reported, which takes a while for millions of them.
+  // After a restart of all servers, replicas count only when they are reported, which takes a while for millions of
+  // them.
   return {
     kind: 'found',
     manifest,
@@ -47,8 +48,8 @@ export interface InlineBlob {
 }
 
 /**
- * The content that this server has to store, because the log already counts its copy, or counts no copy at all, as
- * after a restart of all servers.
+ * The content that this server has to store, because the log already counts its replica, or counts no replica at all,
+ * as after a restart of all servers.
  */
 export function inlineFor({ inline, blobs }: MetaState, node: ServerId, limit = Infinity): readonly InlineBlob[] {
   const due: InlineBlob[] = [];
@@ -93,10 +94,10 @@ function* visibleNames(state: MetaState, prefix: string, from = prefix): Generat
   }
 }
 
-/** Attributes in one answer, in characters. A message has at most 4 MiB. */
+/** Attributes in one response, in characters. A message has at most 4 MiB. */
 const browsedMax = 500_000;
 
-/** The versions of files as a client of S3 lists them. The time depends on the length of the answer, not on that of the bucket. */
+/** The versions of files as a client of S3 lists them. The time depends on the length of the response, not on that of the bucket. */
 export function browse(state: MetaState, request: Omit<RequestOf<'browse'>, 'kind'>): MetaReply {
   const { prefix, after, afterVersion, delimiter = '', limit, history = false } = request;
   const [versions, prefixes]: [Manifest[], string[]] = [[], []];
@@ -149,8 +150,8 @@ export function serverOf({ id, incarnation, address, zone, up }: ServerRecord, f
 }
 
 /**
- * Answers a read from this node's copy of the metadata, for a store without a majority. The copy may lack the last
- * changes. The holders of a file are not certain then, so the answer names every server that can be reached.
+ * Serves a read from this node's replica of the metadata, for a store without a majority. The replica may lack the last
+ * changes. The holders of a file are not certain then, so the response names every server that can be reached.
  */
 export function answerLocally(state: MetaState, request: MetaRequest, reached: readonly FileServer[]): MetaReply {
   switch (request.kind) {
@@ -170,6 +171,6 @@ export function answerLocally(state: MetaState, request: MetaRequest, reached: r
     case 'rot-report':
       return { kind: 'done' }; // the log has no majority
     default:
-      return failed('DFS_META_NO_QUORUM', 'this copy is only read');
+      return failed('DFS_META_NO_QUORUM', 'this replica is read-only');
   }
 }

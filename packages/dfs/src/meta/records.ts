@@ -47,7 +47,7 @@ export interface ServerRecord {
   /** The blobs that it must delete, with the positions of the orders. */
   readonly deletions: Map<BlobId, number>;
   /**
-   * Blobs that other servers have and that this one had to delete, with the position of the last order. Copies that
+   * Blobs that other servers have and that this one had to delete, with the position of the last order. Replicas that
    * were ordered before it do not count, because a late deletion could still remove them.
    */
   readonly dropped: Map<BlobId, number>;
@@ -57,9 +57,9 @@ export interface ServerRecord {
 export interface MetaRules {
   /** Acknowledgements with an old incarnation do not count (default true). */
   readonly fencesLives: boolean;
-  /** When a server joins or is declared lost, its copies no longer count (default true). */
+  /** When a server joins or is declared lost, its replicas no longer count (default true). */
   readonly clearsLives: boolean;
-  /** A copy that was ordered before the server was last told to delete the blob does not count (default true). */
+  /** A replica that was ordered before the server was last told to delete the blob does not count (default true). */
   readonly fencesDrops: boolean;
   /** Content of log entries is kept until the servers have stored it (default true). */
   readonly keepsInline: boolean;
@@ -74,7 +74,7 @@ export const safeRules: MetaRules = { fencesLives: true, clearsLives: true, fenc
  */
 export const keepsAll = 100_000;
 
-/** How many copies on disk a put needs: a majority of its replicas. */
+/** How many replicas on disk a put needs: a majority. */
 export function writeQuorumOf(replicas: number): number {
   return Math.floor(replicas / 2) + 1;
 }

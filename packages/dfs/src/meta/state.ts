@@ -195,11 +195,11 @@ export class MetaState {
     this.#replaceHolders(record, [...record.holders, node]);
   }
 
-  /** The server's copy no longer counts. */
+  /** The server's replica no longer counts. */
   removeHolder(record: BlobCopies, node: ServerId): void {
     if (!record.holders.includes(node)) return;
     this.inline.lost(record.blob, node);
-    invariant(record.holders.length > 1, 'the last copy of a blob is never dropped');
+    invariant(record.holders.length > 1, 'the last replica of a blob is never dropped');
     this.#count(node, -record.bytes);
     this.#replaceHolders(
       record,
@@ -207,11 +207,11 @@ export class MetaState {
     );
   }
 
-  /** Orders the server to delete its copy. */
+  /** Orders the server to delete its replica. */
   orderDeletion(blob: BlobId, node: ServerId): void {
     const server = this.servers.get(node);
     if (server === undefined || !server.up) return;
-    invariant(this.blobs.copiesOf(blob)?.holders.includes(node) !== true, 'a copy that counts is never deleted');
+    invariant(this.blobs.copiesOf(blob)?.holders.includes(node) !== true, 'a replica that counts is never deleted');
     if (!server.deletions.has(blob)) this.deletionCount++;
     server.deletions.set(blob, this.position);
     if (this.blobs.has(blob)) server.dropped.set(blob, this.position);
@@ -223,7 +223,7 @@ export class MetaState {
     this.deletionCount--;
   }
 
-  /** The blob has no version and will never have one. Its copies are deleted, and a late commit is refused. */
+  /** The blob has no version and will never have one. Its replicas are deleted, and a late commit is refused. */
   bury(blob: BlobId, alsoAt: readonly ServerId[]): void {
     const record = this.blobs.copiesOf(blob);
     const nodes = new Set([...(record?.holders ?? []), ...alsoAt]);
@@ -257,7 +257,7 @@ export class MetaState {
     return incarnation;
   }
 
-  /** Ends the incarnation of a server. Its copies no longer count. */
+  /** Ends the incarnation of a server. Its replicas no longer count. */
   endLife(server: ServerRecord): void {
     invariant(server.up, 'an incarnation ends once');
     server.up = false;
@@ -279,7 +279,7 @@ export class MetaState {
     if (this.servers.delete(node)) this.serversChangedAt = this.position;
   }
 
-  /** Counts the bytes of a copy that a server has stored, or with a negative number, lost. */
+  /** Counts the bytes of a replica that a server has stored, or with a negative number, lost. */
   #count(node: ServerId, bytes: number): void {
     const server = this.servers.get(node);
     if (server !== undefined) server.heldBytes += bytes;

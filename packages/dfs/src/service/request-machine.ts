@@ -27,7 +27,7 @@ export interface RequestMachineOptions {
   readonly isClosed?: (server: ServerId, incarnation: number) => boolean;
 }
 
-/** What one of many copies in a command counts, compared with content. */
+/** What one of many replicas in a command counts, compared with content. */
 const itemBytes = 128;
 /** Of names and attributes. With three bytes for each, an entry stays far below the 1 MiB that raft takes. */
 const entryCharactersMax = 65_536;
@@ -45,9 +45,9 @@ interface Reader {
 }
 
 /**
- * Answers requests from the copy of the metadata on this node. Commands that arrive while others are on their way share
- * the next log entry; reads that arrive while a read barrier is on its way share the next one (ReadIndex, Ongaro 2014
- * §6.4). Both cost one round trip for however many requests.
+ * Responds to requests from the replica of the metadata on this node. Commands that arrive while others are on their
+ * way share the next log entry; reads that arrive while a read barrier is on its way share the next one (ReadIndex,
+ * Ongaro 2014 §6.4). Both cost one round trip for however many requests.
  */
 export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   readonly #options: RequestMachineOptions;
@@ -57,7 +57,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   #waiting: Waiter[] = [];
   #reading: Reader[] = [];
   #number = 0;
-  /** Requests that have no answer yet. */
+  /** Requests that have no response yet. */
   waitingCount = 0;
   #leadership: Omit<Extract<RequestInput, { type: 'leadership' | 'standing' }>, 'type'> = {
     leading: false,
@@ -77,7 +77,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
       this.#onTimeout(key);
     this.#sendEntries(now);
     this.#sendBarrier(now);
-    invariant(this.waitingCount >= this.#reading.length, 'a request is answered once');
+    invariant(this.waitingCount >= this.#reading.length, 'a request gets one response');
     invariant(this.#barriers.size <= 1, 'a barrier starts after the one before has ended');
     return this.#effects;
   }
@@ -184,7 +184,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     return { kind: 'stale-epoch', view: this.#view(), valid: [] };
   }
 
-  /** Without a command, the request is answered by a linearizable read. */
+  /** Without a command, the request is served by a linearizable read. */
   #queue(ticket: number, request: MetaRequest, command: Command | undefined): void {
     if (this.waitingCount >= this.#options.config.requestsWaitingMax)
       return this.#give(ticket, failureReply('busy', this.#leadership.leader));
@@ -215,7 +215,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
       if ('attributes' in command) characters += command.attributes?.length ?? 0;
       if (count > 0 && characters > entryCharactersMax) break;
       if (command.kind === 'put') bytes += command.content?.length ?? 0;
-      // A node does nothing else while it applies an entry, so a report of very many copies needs several.
+      // A node does nothing else while it applies an entry, so a report of very many replicas needs several.
       else if ('items' in command) bytes += command.items.length * itemBytes;
       else if ('blobs' in command) bytes += command.blobs.length * itemBytes;
     }
@@ -288,9 +288,9 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     return this.#refusal(put) ?? this.#place(put);
   }
 
-  /** Undefined: the condition of the put holds in this copy of the metadata. */
+  /** Undefined: the condition of the put holds in this replica of the metadata. */
   #refusal(request: RequestOf<'open-put' | 'commit-put'>): MetaReply | undefined {
-    // A put that succeeded and is repeated because its answer was lost is recognized by the log.
+    // A put that succeeded and is repeated because its response was lost is recognized by the log.
     if (this.#state.requests.has(request.requestId)) return undefined;
     return conflictOf(this.#state, request.name, request);
   }
@@ -372,5 +372,5 @@ function replyOf(request: MetaRequest, result: Result, view: () => ServerView): 
 export function failureReply(failure: LogFailure, leader: string | undefined): MetaReply {
   if (failure === 'not-leader') return leader === undefined ? { kind: 'not-leader' } : { kind: 'not-leader', leader };
   if (failure === 'busy') return failed('DFS_BUSY', 'too many requests wait for the log');
-  return failed('DFS_META_NO_QUORUM', 'the log did not answer', true);
+  return failed('DFS_META_NO_QUORUM', 'the log did not respond', true);
 }

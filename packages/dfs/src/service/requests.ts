@@ -4,7 +4,7 @@ import type { MetaReply, MetaRequest } from '../messages.ts';
 /** Why a proposal or a read barrier has failed. */
 export type LogFailure = 'not-leader' | 'no-quorum' | 'unknown' | 'busy';
 
-/** Requests that only the master answers, because they need data that is not in the log. */
+/** Requests that only the master responds to, because they need data that is not in the log. */
 export type MasterRequest = Extract<
   MetaRequest,
   { readonly kind: 'heartbeat' | 'hold-report' | 'rot-report' | 'repair-status' }
@@ -17,14 +17,14 @@ export type RequestInput =
       readonly ticket: number;
       readonly request: MetaRequest;
       readonly wallMs: number;
-      /** When the request arrived, this copy had everything that was committed, so a read needs no barrier. */
+      /** When the request arrived, this replica had everything that was committed, so a read needs no barrier. */
       readonly isCurrent?: boolean;
     }
   /** A command of the master on this node. */
   | { readonly type: 'command'; readonly ticket: number; readonly command: Command }
   | { readonly type: 'proposed'; readonly entry: number; readonly answer: Uint8Array }
   | { readonly type: 'not-proposed'; readonly entry: number; readonly failure: LogFailure }
-  /** The read barrier has ended: this copy has everything that was committed before it started. */
+  /** The read barrier has ended: this replica has everything that was committed before it started. */
   | { readonly type: 'barrier'; readonly barrier: number; readonly failure: LogFailure | undefined }
   | {
       /** `standing` is the deprecated name. */

@@ -51,7 +51,7 @@ import type { LogFailure, RequestEffect, RequestInput } from './requests.ts';
 export interface FileServerOrders {
   /** Resolves with the acknowledgement of the target, or with the reason of the failure. Never rejects. */
   copy(order: CopyOrder): Promise<Ack | CopyProblem>;
-  /** Has the server read its copy again. Never rejects. */
+  /** Has the server read its replica again. Never rejects. */
   verify(order: VerifyOrder): Promise<CopyFinding>;
   /** Resolves with true when the server has deleted everything in the order. Never rejects. */
   remove(order: DeletionOrder): Promise<boolean>;
@@ -72,13 +72,13 @@ export interface MetaServiceOptions extends OpenOptions {
   readonly config?: Partial<ServiceConfig>;
   /** Settings of repair and rebalancing: `masterConfig`. */
   readonly master?: Partial<MasterConfig>;
-  /** The servers that retire, from the answers to heartbeats. Then also a follower places no copies on them. */
+  /** The servers that retire, from the responses to heartbeats. Then also a follower places no replicas on them. */
   readonly retiring?: () => readonly ServerId[];
   /** Calls back at the end of this turn (`setImmediate`): requests that arrive in one turn then share a log entry. */
   readonly defer?: (callback: () => void) => void;
 }
 
-/** The metadata service of one node. It answers requests, and acts as the master while this node leads the log. */
+/** The metadata service of one node. It responds to requests, and acts as the master while this node leads the log. */
 export interface MetaService extends Closable {
   /** Never rejects. Errors are replies, too. */
   answer(request: MetaRequest): Promise<MetaReply>;
@@ -107,7 +107,7 @@ const serviceChecks: OptionChecks<MetaServiceOptions> = {
   defer: is.function,
 };
 
-/** The functions of the program. If one fails, the error is reported, and the cautious answer counts. */
+/** The functions of the program. If one fails, the error is reported, and the cautious result counts. */
 function guardedPorts({ log, membership, orders, retiring }: MetaServiceOptions, report: Report) {
   const giving = <const Result>(what: string, gives: Check, otherwise: Result) => ({ what, gives, otherwise, report });
   const ids = is.listOf(is.string);
@@ -228,11 +228,13 @@ function machinePorts(log: ReplicatedLog, parts: PortParts): MetaPorts {
   };
 }
 
-/** What the machines of a metadata service ask for. Answers come by callbacks, so that simulations need no promises. */
+/**
+ * What the machines of a metadata service ask for. Responses come by callbacks, so that simulations need no promises.
+ */
 export interface MetaPorts {
   /** The log keeps out servers that cannot read its entries, so the machines need not look for them (default false). */
   readonly hasLevels?: boolean;
-  /** Answers with the result of `DfsMeta.apply`. */
+  /** Responds with the result of `DfsMeta.apply`. */
   propose(entry: Uint8Array, done: (answer: Uint8Array | LogFailure) => void): void;
   barrier(done: (failure: LogFailure | undefined) => void): void;
   copy(order: CopyOrder, done: (outcome: Ack | CopyProblem) => void): void;
@@ -287,7 +289,7 @@ export class MetaMachines {
 
   /**
    * Calls `done` once, with a reply also for errors.
-   * @param isCurrent whether this copy of the metadata has everything that is committed now
+   * @param isCurrent whether this replica of the metadata has everything that is committed now
    */
   answer(request: MetaRequest, isCurrent: boolean, done: (reply: MetaReply) => void): void {
     const ticket = ++this.#ticket;

@@ -101,6 +101,6 @@ test.each<[string, (client: DfsClient) => Promise<unknown>]>([
   call(client).catch(() => {});
   await world.run(11_000);
   expect(warnings).toEqual([expect.stringContaining(`${what} has made no progress`)]);
-  for (const text of [`${up} does not lead`, `${down} did not answer`]) expect(warnings[0]).toContain(text);
+  for (const text of [`${up} does not lead`, `${down} did not respond`]) expect(warnings[0]).toContain(text);
   await client.close();
 });

@@ -481,7 +481,7 @@ class FloodGuard {
       throw new Http2Error('enhanceYourCalm', 'too many frames without content');
   }
 
-  /** Data was sent to the client. Some clients answer each data frame with a ping, to measure the network. */
+  /** Data was sent to the client. Some clients respond to each data frame with a ping, to measure the network. */
   noteData(): void {
     if (this.#emptyFrames > 0) this.#emptyFrames--;
   }

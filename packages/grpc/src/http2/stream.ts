@@ -10,7 +10,7 @@ export interface StreamHandlers {
   onData(bytes: Buffer): number;
   /** The client sends no more. */
   onEnd(): void;
-  /** The answer is no longer needed. Always the last event. */
+  /** The response is no longer needed. Always the last event. */
   onCancel(): void;
   /** After a `write` that returned false: all data was sent. */
   onDrain(): void;

@@ -270,9 +270,9 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     if (final !== undefined) throw failureOf(final, name);
     if (into === undefined && reply?.kind === 'found' && reply.content !== undefined)
       if (hash('sha256', reply.content, 'hex') === reply.manifest.sha256)
-        // A server in this process answers with the memory in which it keeps the file.
+        // A server in this process responds with the memory in which it keeps the file.
         return this.#context.local === undefined ? reply.content : Buffer.from(reply.content);
-    // A file with content in the answer is found again, because this content is corrupt or must be copied.
+    // A file with content in the response is found again, because this content is corrupt or must be copied.
     const known = reply?.kind === 'found' && reply.holders.length > 0 ? reply : undefined;
     let memory = into;
     // The length is sure only with the first bytes. Until then, a newer version can replace the one that was found.
@@ -325,7 +325,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     return { version };
   }
 
-  /** How many copies the store still has to make or delete. */
+  /** How many replicas the store still has to make or delete. */
   async repairStatus(options?: WaitOptions | AbortSignal): Promise<RepairStatus> {
     const wait = waitOf('repairStatus', options);
     return (await this.#expect('repair-status-reply', { kind: 'repair-status' }, wait)).status;
@@ -337,7 +337,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   }
 
   /**
-   * Sends any other request of the protocol, such as a join or a report. Undefined: no node has answered before `signal`
+   * Sends any other request of the protocol, such as a join or a report. Undefined: no node has responded before `signal`
    * aborted, or within the setting `requestMs`.
    */
   async request(request: MetaRequest, options?: WaitOptions | AbortSignal): Promise<MetaReply | undefined> {
@@ -414,7 +414,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     return run;
   }
 
-  /** A put without a number of replicas waits for the view, which has the number. @throws GrpError DFS_META_UNREACHABLE */
+  /** A put without a replication factor waits for the view, which has one. @throws GrpError DFS_META_UNREACHABLE */
   async #viewFor(name: string, replicas: number | undefined, signal: AbortSignal) {
     const { clock, config } = this.#context;
     const deadline = clock.now() + config.putTimeoutMs;
@@ -422,7 +422,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       const view = await this.#views.current();
       if (view !== undefined || replicas !== undefined || signal.aborted) return view;
       if (clock.now() >= deadline) {
-        const context = { timeoutMs: config.putTimeoutMs, problem: 'no answer' };
+        const context = { timeoutMs: config.putTimeoutMs, problem: 'no response' };
         throw failureOf({ code: 'DFS_META_UNREACHABLE', context }, name);
       }
       await sleep(clock, config.retryMs, signal);
@@ -454,7 +454,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     return this.#context.waits.during(answer, `A request (${request.kind})`, 'the leader of the file store');
   }
 
-  /** Reports copies that were stored after the commit, several at a time. */
+  /** Reports replicas that were stored after the commit, several at a time. */
   #tellLate(blob: BlobId, ack: Ack): void {
     this.#late.push({ blob, ack });
     if (this.#late.length >= lateMax) this.#flushLate();
@@ -490,7 +490,7 @@ function guardedHere({ local, incarnation }: DfsClientOptions, report: Report) {
   };
 }
 
-/** A server in this process answers with its own list of holders, which the program must not be able to change. */
+/** A server in this process responds with its own list of holders, which the program must not be able to change. */
 function detached<Version extends Pick<Manifest, 'holders'>>(version: Version): Version {
   return { ...version, holders: [...version.holders] };
 }

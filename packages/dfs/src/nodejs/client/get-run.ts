@@ -45,8 +45,8 @@ export interface GetRunOptions {
 }
 
 /**
- * Up to this size, the second server reads its whole copy for the check. For larger files it only compares the stored
- * digest.
+ * Up to this size, the second server reads its whole replica for the check. For larger files it only compares the
+ * stored digest.
  */
 const deepCheckBytesMax = 1_048_576;
 
@@ -136,7 +136,7 @@ export class GetRun {
   #isOver = false;
   /** Ends the reading of parts, and lets the servers free what they keep for this get. Most gets need neither. */
   #over: AbortController | undefined;
-  /** The last answer to a lookup. */
+  /** The last response to a lookup. */
   #lookedUp: FoundReply | undefined;
   #onRoom: () => void = () => {};
 

@@ -10,7 +10,7 @@ const patienceMs = 500;
 
 /**
  * Asks the holders of these versions to keep their content readable until `over` is aborted, also if the versions are deleted.
- * Resolves when they have answered. Servers of older releases refuse, and a get then fails as soon as its content is gone.
+ * Resolves when they have responded. Servers of older releases refuse, and a get then fails as soon as its content is gone.
  */
 export async function keepBlobs(
   { peers, clock, random }: ClientContext,

@@ -49,7 +49,7 @@ export interface ClientContext {
 const localAddress = '';
 /** Metadata comes from memory, and elections are short, so a client does not wait long for one node. */
 const timings = { hedgeMs: 100, backoffMinMs: failoverDefaults.backoffMinMs, backoffMaxMs: 250 };
-const noAnswer = new Error('no node answered');
+const noAnswer = new Error('no node responded');
 
 /**
  * Sends requests to the metadata service, like all clients of grp with failover. Requests can be repeated safely,
@@ -59,7 +59,7 @@ export class MetaClient {
   readonly #context: ClientContext;
   readonly #servers: FailoverServers;
   readonly #closed = sharedAbortController();
-  /** The leader, according to another node. Forgotten when it does not answer. */
+  /** The leader, according to another node. Forgotten when it does not respond. */
   #leader: string | undefined;
 
   constructor(context: ClientContext) {
@@ -71,8 +71,8 @@ export class MetaClient {
   }
 
   /**
-   * Returns any reply except `not-leader`. Undefined: no node has answered in time, `signal` was aborted, or the client
-   * is closed.
+   * Returns any reply except `not-leader`. Undefined: no node has responded in time, `signal` was aborted, or the
+   * client is closed.
    */
   async ask(request: MetaRequest, signal?: AbortSignal): Promise<MetaReply | undefined> {
     const { clock, random, transfer } = this.#context;
@@ -92,7 +92,7 @@ export class MetaClient {
     }
   }
 
-  /** Repeats the request until the answer has the expected kind or is final. @throws GrpError */
+  /** Repeats the request until the response has the expected kind or is final. @throws GrpError */
   async expect<Kind extends MetaReply['kind']>(
     kind: Kind,
     request: MetaRequest,
@@ -141,14 +141,14 @@ export class MetaClient {
     } catch {
       // it cannot be reached
     }
-    // The leader was asked first. If another node answers earlier, or the leader refuses, it is not the one to ask.
+    // The leader was asked first. If another node responds earlier, or the leader refuses, it is not the one to ask.
     const isRefused = reply === undefined || reply.kind === 'not-leader';
     if (this.#leader === leader && isRefused === (address === leader)) this.#leader = undefined;
     if (reply !== undefined && reply.kind !== 'not-leader') {
       waits.noteAnswer();
       return reply;
     }
-    const problem = `${address || 'this node'} ${reply === undefined ? 'did not answer' : 'does not lead'}`;
+    const problem = `${address || 'this node'} ${reply === undefined ? 'did not respond' : 'does not lead'}`;
     waits.noteSetback(address, problem);
     if (reply === undefined) return { type: 'setback', outcome: 'unreached', problem };
     return { type: 'setback', outcome: 'refused', problem, leader: reply.leader };

@@ -14,7 +14,7 @@ import type { ClientContext, MetaClient } from './meta-client.ts';
 const runningMax = 8;
 /** After a server has failed or has sent no file, reads take the usual way for this time. */
 const pauseMs = 1_000;
-/** The other holders take turns with the check of their copy, each for this time. */
+/** The other holders take turns with the check of their replica, each for this time. */
 const checkTurnMs = 10_000;
 
 /** A read that asks for the lookup and the file at once. */
@@ -28,13 +28,13 @@ interface NamedRead {
 
 /** What has arrived. Without `content`, the caller reads the file the usual way. */
 interface Outcome {
-  /** The answer to the lookup. */
+  /** The response to the lookup. */
   readonly reply?: MetaReply | undefined;
   /** The whole file, with the right checksums. */
   readonly content?: Uint8Array | undefined;
 }
 
-/** The answer of a server that sends the file. */
+/** The response of a server that sends the file. */
 interface Coming {
   readonly reply: FoundReply;
   readonly blob: BlobId;
@@ -43,7 +43,7 @@ interface Coming {
 }
 
 /**
- * Reads files of one frame with one request: the server does the lookup, and sends its own copy. This is only a shortcut. It
+ * Reads files of one frame with one request: the server does the lookup, and sends its own replica. This is only a shortcut. It
  * has one attempt, remembers nothing about files, and leaves every problem to `GetMachine`.
  */
 export class NamedReads {
@@ -125,7 +125,7 @@ export class NamedReads {
     });
   }
 
-  /** Undefined: the copy is bad. */
+  /** Undefined: the replica is bad. */
   #checked(coming: Coming, frame: WireFrame, isWhole: boolean): Uint8Array | undefined {
     const { reply, blob, from, memory } = coming;
     const { head, rest = [] } = split(frame, dataHeadBytes) ?? {};
@@ -164,7 +164,7 @@ export class NamedReads {
   }
 }
 
-/** Smaller files are part of the answer to every lookup. */
+/** Smaller files are part of the response to every lookup. */
 function fits(bytes: number): boolean {
   return bytes > inlineBytesMax && bytes <= frameBytes;
 }
@@ -173,7 +173,7 @@ function isFinal(reply: MetaReply | undefined): boolean {
   return reply?.kind === 'found' || reply?.kind === 'not-found';
 }
 
-/** Undefined: the answer is senseless, or the file does not fit into the caller's memory. */
+/** Undefined: the response is invalid, or the file does not fit into the caller's memory. */
 function comingOf(
   reply: MetaReply | undefined,
   node: string | undefined,

@@ -37,7 +37,7 @@ export interface DfsClientOptions extends OpenOptions {
    * false).
    */
   readonly anyNames?: boolean;
-  /** Number of copies of files that are put without one (default: that of the nodes, `--dfs-replicas`, or 3). */
+  /** Replication factor of files that are put without one (default: that of the nodes, `--dfs-replicas`, or 3). */
   readonly replicas?: number | undefined;
   readonly config?: Partial<ClientConfig>;
   /** Settings of the connections: `transferConfig`. */
@@ -54,7 +54,7 @@ export interface PutFileOptions
     WaitOptions,
     Conditions,
     Pick<PutOptions, 'author' | 'attributes' | 'parts' | 'partsOf' | 'partsAt' | 'sha256' | 'at'> {
-  /** Number of copies (default: that of the client). */
+  /** Replication factor (default: that of the client). */
   readonly replicas?: number | undefined;
   /** How many versions to keep from now on, including this one. */
   readonly keep?: number | undefined;
@@ -85,7 +85,7 @@ export interface PutFileResult {
 export interface GetFileOptions extends WaitOptions {
   /** Default: the newest. */
   readonly version?: number | undefined;
-  /** The answer of `stat`. The get then reads exactly this version, and needs no lookup of its own. */
+  /** The result of `stat`. The get then reads exactly this version, and needs no lookup of its own. */
   readonly known?: FoundReply | undefined;
   /** Reads `length` bytes from `offset` on, by default to the end. */
   readonly range?: { readonly offset: number; readonly length?: number | undefined } | undefined;
@@ -216,7 +216,7 @@ const readingChecks = { ...waitChecks, version: is.whole(), verify: is.oneOf('wh
 
 export const getChecks: OptionChecks<GetFileOptions> = {
   ...readingChecks,
-  known: is.such('the answer of stat', (value) => {
+  known: is.such('the result of stat', (value) => {
     const { manifest, holders } = value as Partial<FoundReply>;
     return Array.isArray(holders) && Array.isArray(manifest?.holders) && Number.isSafeInteger(manifest.bytes);
   }),
@@ -245,7 +245,7 @@ function meant(name: string, value: unknown): unknown {
 
 /**
  * The options of a call, after their check. A signal alone stands for `{ signal }`.
- * @throws GrpError DFS_REQUEST_INVALID, as a server would answer
+ * @throws GrpError DFS_REQUEST_INVALID, as a server would respond
  */
 export function optionsOf<Options extends WaitOptions>(
   call: string,

@@ -4,7 +4,7 @@ import type { OutgoingPut } from '../net/outgoing-put.ts';
 import { frameBytes } from '../store/config.ts';
 import type { ClientContext } from './meta-client.ts';
 
-/** A shorter file gains less from a chain than it loses by waiting for the answers to its first frame. */
+/** A shorter file gains less from a chain than it loses by waiting for the responses to its first frame. */
 export const chainBytesMin = 4 * frameBytes + 1;
 
 /** Runs the machine of a chain over the streams of one put to other processes. */

@@ -76,7 +76,7 @@ export function sourceOf(from: unknown, { name, frees, signal, crcs }: SourceOpt
     if (problem !== undefined) throw changed(problem, from.errored ?? undefined);
     const onLeft = (readBytes: number): void => {
       if (readBytes > 0) begun.add(from);
-      // As in `stream.pipeline`: a signal destroys streams, but the request of a server still needs its answer.
+      // As in `stream.pipeline`: a signal destroys streams, but the request of a server still needs its response.
       if (signal?.aborted === true && !isServerRequest(from)) from.destroy();
     };
     return streamSource(from, { frees, wasRead: false, onLeft });
@@ -117,7 +117,7 @@ function iterableSource(from: AsyncIterable<unknown>, frees: boolean): PutSource
   return streamSource(stream, { frees, wasRead, onLeft });
 }
 
-/** Of `node:http` or `node:http2`. The answer that a client gets has no method. */
+/** Of `node:http` or `node:http2`. The response that a client gets has no method. */
 function isServerRequest(stream: Readable): boolean {
   return 'httpVersion' in stream && typeof (stream as { readonly method?: unknown }).method === 'string';
 }

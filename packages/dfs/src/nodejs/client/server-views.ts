@@ -47,7 +47,7 @@ export class ServerViews {
     this.#stallMs = stallMs;
   }
 
-  /** Undefined: no server answered, so the put has to ask for a placement. */
+  /** Undefined: no server responded, so the put has to ask for a placement. */
   async current(): Promise<ServerView | undefined> {
     this.keepCurrent();
     if (this.#isOld) {

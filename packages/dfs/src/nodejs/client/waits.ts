@@ -9,7 +9,7 @@ const namedMax = 8;
 
 export class Waits {
   readonly #stalls: Stalls;
-  /** Why nodes have not answered the requests since the last answer, by address. */
+  /** Why nodes have not responded to the requests since the last response, by address. */
   readonly #setbacks = new Map<string, string>();
   /** The file servers that have failed or stood still since content has last moved. */
   readonly #servers = new Set<ServerId>();

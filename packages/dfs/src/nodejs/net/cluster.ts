@@ -5,7 +5,7 @@ import type { Streams } from '@grp/core';
 /** What a node says about its cluster when a connection begins. */
 export interface ClusterName {
   readonly label: string;
-  /** That of the metadata's group. Empty: it has none. Undefined: this node has no metadata yet. */
+  /** That of the metadata's Raft group. Empty: it has none. Undefined: this node has no metadata yet. */
   readonly lineage: string | undefined;
   /** The cluster is a fork, whose nodes all name it. So a node that names no cluster is one of the original. */
   readonly isFork: boolean;

@@ -15,9 +15,9 @@ export const transferConfig = defineConfig(
     stallMs: setting(30_000, 'ms', [10, 3_600_000]),
     /** Blobs that stay readable for running gets, also if they are deleted. Each needs about 0.1 KB. */
     keptBlobsMax: setting(500_000, 'count', [0, 100_000_000]),
-    /** Time to connect and to receive the hello. Up to `stallMs`, if the server answers on other connections. */
+    /** Time to connect and to receive the hello. Up to `stallMs`, if the server responds on other connections. */
     dialMs: setting(2_000, 'ms', [10, 60_000]),
-    /** Time for the answer to a request without content: twice the timeout of the log. */
+    /** Time for the response to a request without content: twice the timeout of the log. */
     requestMs: setting(10_000, 'ms', [10, 3_600_000]),
     /** How long an unused connection stays open. */
     idleMs: setting(30_000, 'ms', [10, 3_600_000]),

@@ -10,7 +10,7 @@ import type { ServerParts } from './server-parts.ts';
 
 /** Why a copy from another server failed. */
 export const copyError = defineErrors({
-  DFS_COPY_SOURCE_BAD: { kind: 'violated', message: 'The copy at the source is corrupt: $problem.' },
+  DFS_COPY_SOURCE_BAD: { kind: 'violated', message: 'The replica at the source is corrupt: $problem.' },
   DFS_COPY_SOURCE_UNREACHABLE: { kind: 'unreachable', message: 'The source cannot be read: $problem.' },
 });
 

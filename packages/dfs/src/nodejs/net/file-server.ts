@@ -47,7 +47,7 @@ export interface FileServerOptions extends OpenOptions {
   readonly streams: Streams;
   /** The incarnation from the server's last join. 0 before the first join. Acknowledgements do not count then. */
   readonly incarnation: () => number;
-  /** Answers requests for the metadata. Never rejects. */
+  /** Responds to requests for the metadata. Never rejects. */
   readonly answer: (request: MetaRequest) => Promise<MetaReply>;
   /** A listener for the event `damaged`, which gets only the blob. */
   readonly onDamaged?: (blob: string) => void;
@@ -88,7 +88,7 @@ export interface FileServerStatus {
 export interface FileServer extends Closable, Listenable<FileServerEvent> {
   /** Its address, `host:port`. */
   readonly address: string;
-  /** Answers a metadata request as for a client, with the content of a small file. Never rejects. */
+  /** Responds to a metadata request as for a client, with the content of a small file. Never rejects. */
   answer(request: MetaRequest): Promise<MetaReply>;
   status(): FileServerStatus;
   /** Ends all transfers. The store stays open. Idempotent. */
@@ -219,8 +219,8 @@ const unanswered = failed('DFS_META_UNREACHABLE', 'the metadata service of this 
 const altered = failed('DFS_CORRUPT', 'the content does not fit its SHA-256');
 
 /**
- * Answers metadata requests. Also refuses small files that were changed on their way, and adds the content of a small
- * file to the answer of a lookup if this server has a copy.
+ * Handles metadata requests. Also refuses small files that were changed on their way, and adds the content of a small
+ * file to the response to a lookup if this server has a replica.
  */
 async function answerHere(
   { store, onDamaged, readers }: Pick<TransferParts, 'store' | 'onDamaged'> & { readonly readers: Readers },

@@ -11,7 +11,7 @@ import type { ClusterName } from './cluster.ts';
 const textBytesMax = 1_024;
 /** The most blobs in one removal, and in one page of a list. */
 export const itemsMax = 10_000;
-/** A file has at most 16 copies. */
+/** A file has at most 16 replicas. */
 const relaysMax = 15;
 
 interface Field<Value> {
@@ -161,7 +161,7 @@ export const bodies = {
   client: body(u32),
   /** The description of a blob at a server. */
   content: body(record({ bytes: u53, sha256, epoch: u53 })),
-  /** `deep`: read the whole blob and compare its checksums. Otherwise, answer with the stored digest. */
+  /** `deep`: read the whole blob and compare its checksums. Otherwise, respond with the stored digest. */
   digest: body(record({ blob: blobId, deep: flag })),
   /**
    * Fetch a blob from another server and store it. `incarnation`: the expected one of the server that gets this order.

@@ -18,7 +18,7 @@ export interface ReceivedFrame {
 }
 
 export interface IncomingGetEvents {
-  /** The description of the copy, before its content. */
+  /** The description of the replica, before its content. */
   onContent(content: Content): void;
   /** The memory in which the next content may arrive, which saves a copy. It is valid only after `onFrame`. */
   readonly memoryOf?: (bytes: number) => Uint8Array | undefined;
@@ -26,7 +26,7 @@ export interface IncomingGetEvents {
   /** All requested content has arrived. */
   onEnd(): void;
   /**
-   * The transfer has failed. `isDamaged`: the server's copy is corrupt. `error`: undefined if the server cannot be
+   * The transfer has failed. `isDamaged`: the server's replica is corrupt. `error`: undefined if the server cannot be
    * reached.
    */
   onFailed(problem: string, how: { readonly isDamaged: boolean; readonly error: GrpError | undefined }): void;
@@ -112,7 +112,7 @@ export class IncomingGet {
     if (this.#isOver) return;
     const { session } = this.#connection;
     this.#freedBytes += bytes;
-    // Each credit wakes the server, so several frames share one. With three quarters of its window, the server can go on.
+    // Each credit wakes the server, so several frames share one. With three quarters of its window, the server can continue.
     const windowBytes = Math.min(this.#order.windowBytes, session.peer?.windowBytes ?? 0);
     const isAllHere = this.#content !== undefined && this.#at >= this.#end(this.#content);
     if (isAllHere || (windowBytes >= 4 * frameBytes && this.#freedBytes < windowBytes / 4)) return;
@@ -176,7 +176,7 @@ export class IncomingGet {
 
   /** The peer violates the protocol, so the connection is closed. */
   #senseless(): void {
-    this.#fail('a senseless answer', { isDamaged: false, error: undefined });
+    this.#fail('an invalid response', { isDamaged: false, error: undefined });
     this.#connection.session.cut('senseless');
   }
 

@@ -63,7 +63,7 @@ export function sendFrame({ count }: ServerParts, session: Session, request: num
 const placeMs = 100;
 
 /**
- * Answers lookups together with the file, if it has one frame. All clients ask the leader, whose link would then carry all
+ * Responds to lookups together with the file, if it has one frame. All clients ask the leader, whose link would then carry all
  * files. So only one client at a time gets them, and the others read from any holder.
  */
 export class NamedGets {
@@ -99,7 +99,7 @@ export class NamedGets {
     } catch (cause) {
       if (!(cause instanceof GrpError)) throw cause;
       if (cause.code === 'DFS_BLOB_DAMAGED') parts.onDamaged(blob);
-      return undefined; // the client asks the holders, and reports those without a good copy
+      return undefined; // the client asks the holders, and reports those without a good replica
     } finally {
       reader?.close();
     }

@@ -98,7 +98,7 @@ export class OutgoingPut {
     this.#connection.session.send(kinds.put, this.#request, [bodies.put.encode(order)]);
   }
 
-  /** The window of a server that has answered. 0: its release cannot be in a chain. */
+  /** The window of a server that has responded. 0: its release cannot be in a chain. */
   get chainWindowBytes(): number {
     const { version = 0, windowBytes = 0 } = this.#connection.session.peer ?? {};
     return version < relayVersion ? 0 : Math.min(this.#windowBytes, windowBytes);
@@ -192,12 +192,12 @@ export class OutgoingPut {
       this.#events.onTaken(this.#takenBytes);
     } else if (frame.kind === kinds.stored) {
       const ack = bodies.ack.decode(joined(frame));
-      if (ack === undefined) return this.#fail('a senseless answer', undefined);
+      if (ack === undefined) return this.#fail('an invalid response', undefined);
       this.#over();
       this.#events.onStored(ack);
     } else {
       const error = errorOf(frame);
-      this.#fail(error?.message ?? 'a senseless answer', error);
+      this.#fail(error?.message ?? 'an invalid response', error);
     }
   }
 

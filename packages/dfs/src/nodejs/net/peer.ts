@@ -70,7 +70,7 @@ export class Connection {
     return this.#problem !== undefined;
   }
 
-  /** How many requests wait for their answers. */
+  /** How many requests wait for their responses. */
   get busyCount(): number {
     return this.#heard.size;
   }
@@ -201,7 +201,10 @@ export class Peer {
     return this.#ask(kinds.metaRequest, request, { expected: kinds.metaReply, decode: (bytes) => bytes });
   }
 
-  /** The digest that the server has stored for its copy. With `deep`, the server reads the copy. @throws GrpError */
+  /**
+   * The digest that the server has stored for its replica. With `deep`, the server reads the replica.
+   * @throws GrpError
+   */
   async digest(blob: string, deep: boolean): Promise<Content> {
     // Reading a large blob takes a while. Without a limit, a stopped server would block the caller forever.
     const milliseconds = deep ? deepDigestMs : undefined;
@@ -284,13 +287,13 @@ export class Peer {
         over();
         reject(this.#unreachable(problem));
       };
-      const cancel = this.#after(milliseconds, () => fail('no answer'));
+      const cancel = this.#after(milliseconds, () => fail('no response'));
       const request = connection.begin({
         onFrame: (frame) => {
           over();
           const answer = frame.kind === expected ? decode(joined(frame)) : undefined;
           if (answer !== undefined) resolve(answer);
-          else reject(errorOf(frame) ?? this.#unreachable('a senseless answer'));
+          else reject(errorOf(frame) ?? this.#unreachable('an invalid response'));
         },
         onGone: fail,
       });
@@ -357,7 +360,7 @@ export class Peer {
   }
 }
 
-/** The error in an answer. Undefined: the answer is no error. */
+/** The error in a response. Undefined: the response is no error. */
 export function errorOf(frame: WireFrame): GrpError | undefined {
   const error = frame.kind === kinds.error ? bodies.error.decode(joined(frame)) : undefined;
   return error && new GrpError({ ...error, kind: kindOf(error.code) });

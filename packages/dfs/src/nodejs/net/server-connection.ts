@@ -148,7 +148,7 @@ export class ServerConnection implements TransferLine {
     const { store, onDamaged } = this.parts;
     let reader: BlobReader | undefined;
     try {
-      // A removed file can still be read while it is open, but is no copy.
+      // A removed file can still be read while it is open, but is no replica.
       if (order.deep) await store.checkFiles();
       reader = await store.open(order.blob);
       const { bytes, epoch } = reader;

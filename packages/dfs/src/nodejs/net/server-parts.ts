@@ -16,7 +16,7 @@ export interface ServerParts {
   readonly buffers: FrameBuffers;
   /** For fetching blobs from other servers. */
   readonly peers: Peers;
-  /** Copies that are being fetched, by blob and source. Each resolves with the epoch of its order. */
+  /** Replicas that are being fetched, by blob and source. Each resolves with the epoch of its order. */
   readonly fetching: Map<string, Promise<number>>;
   /** Puts with content in memory. */
   readonly retaining: Set<{ spill(): void }>;
@@ -24,7 +24,7 @@ export interface ServerParts {
   readonly count: (name: string, by?: number) => void;
   /** The present incarnation of the server. 0: it has not joined. */
   readonly incarnation: () => number;
-  /** Answers a request for the metadata. */
+  /** Responds to a request for the metadata. */
   readonly answer: (request: Uint8Array) => Promise<MetaReply>;
   /** Called for each corrupt blob. */
   readonly onDamaged: (blob: string) => void;

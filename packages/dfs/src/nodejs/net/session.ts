@@ -30,7 +30,7 @@ const queuedBytesMax = 12_582_912;
  */
 const queuedBytesHigh = 2_097_152;
 
-/** Answers to it are ignored: no request has this number. */
+/** Responses to it are ignored: no request has this number. */
 const noRequest = 0;
 
 export interface SessionOptions {
@@ -114,7 +114,7 @@ export class Session {
     this.#schedule();
   }
 
-  /** Too many bytes are queued. Content then waits for `writable`, but short answers do not. */
+  /** Too many bytes are queued. Content then waits for `writable`, but short responses do not. */
   get isBlocked(): boolean {
     return this.#isFull || this.#isHeld || this.#queuedBytes >= queuedBytesHigh;
   }
@@ -315,16 +315,16 @@ export function awaitHello(
 const tickMs = 500;
 /** A connection is closed after this many ticks without a byte from the server: 3 s. */
 const silentTicksMax = 6;
-/** Content that was sent delays the server's next answer. This is the content of one tick at 100 kB/s. */
+/** Content that was sent delays the server's next response. This is the content of one tick at 100 kB/s. */
 const bytesPerTick = 50_000;
 /** A server disconnects idle peers after 30 s, so the client waits no longer either. */
 const patienceTicksMax = 60;
 
 /**
- * Closes a connection to a file server that no longer answers. After an outage, the kernel waits as long as the outage
+ * Closes a connection to a file server that no longer responds. After an outage, the kernel waits as long as the outage
  * lasted before it sends again, so a new connection is faster. To test a silent server, the client asks for an empty
- * list, which every version answers. It counts ticks instead of time, so that a pause of this process does not count as
- * silence.
+ * list, which every version supports. It counts ticks instead of time, so that a pause of this process does not count
+ * as silence.
  */
 export function keepAlive(session: Watched, after: After): () => void {
   let silentTicks = 0;

@@ -215,7 +215,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     const { removals, damagedCount, unnamed } = await recover(state);
     this.#unnamed = unnamed;
     if (unnamed.length > 0) {
-      const hint = 'A file *.log may be corrupt or missing. These files stay until every stored file has its copies.';
+      const hint = 'A file *.log may be corrupt or missing. These files stay until every stored file has its replicas.';
       const files = unnamed.slice(0, 10).join(' ');
       state.logger.log('warn', 'dfs.content-unnamed', { folder: this.folder, count: unnamed.length, files, hint });
     }
@@ -530,7 +530,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     this.#state.lanes = lanes;
   }
 
-  /** Asks for the free space of the disk, if the last answer is old. */
+  /** Asks for the free space of the disk, if the last result is old. */
   #refresh(): Promise<void> {
     if (this.#state.folder.now() - this.#free.at > freeBytesAgeMsMax) this.#measuring ??= this.#measure();
     return this.#measuring ?? Promise.resolve();
@@ -658,7 +658,7 @@ class Compaction {
     if (!isHere()) return;
     const { small, bulk } = state.openLanes();
     const lane = header.payloadBytes <= state.config.smallBlobBytesMax ? small : bulk;
-    // Copied with its checksums, even if it is corrupt. The damage is found when a client reads it.
+    // Copied with its checksums, even if it is corrupt. The corruption is found when a client reads it.
     const location = await lane.append(header, header.payloadBytes > 0 ? [await payload()] : []);
     state.segments.account(location.segment, { total: location.recordBytes });
     const located = state.index.get(header.blob);

@@ -130,7 +130,7 @@ export class BlobWriter {
     const { kind } = given;
     const payloadBytes = kind === recordKinds.blob ? this.bytes : 0;
     const sequence = ++this.#state.sequence;
-    // A late put of an earlier order must not lower the epoch; otherwise a late removal could delete a good copy.
+    // A late put of an earlier order must not lower the epoch; otherwise a late removal could delete a good replica.
     const epoch = Math.max(this.epoch, this.#state.index.get(this.blob)?.epoch ?? 0);
     return { of: 0, ...given, sequence, epoch, blob: this.blob, bytes: this.bytes, payloadBytes };
   }

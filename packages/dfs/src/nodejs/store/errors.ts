@@ -20,7 +20,7 @@ export const storeError = defineErrors({
   DFS_BLOB_DAMAGED: {
     kind: 'failure',
     message: 'Blob $blob is corrupt here (frame $frame).',
-    hint: 'Read the copy of another server. This copy was reported and will be replaced.',
+    hint: 'Read the replica on another server. This replica was reported and will be replaced.',
   },
   DFS_BLOB_ABORTED: { kind: 'failure', message: 'The blob $blob is incomplete and was deleted: $reason.' },
 });

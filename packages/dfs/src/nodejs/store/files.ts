@@ -13,7 +13,7 @@ export interface StoreFolder {
   readonly path: string;
   /** Opens a file by its name in the directory. `direct` and `direct-synced`: a new one, also for `writeDirect`. */
   open(name: string, how: 'existing' | 'new' | 'direct' | 'direct-synced'): Promise<StoreFile>;
-  /** The names in the directory, or in a directory below it. */
+  /** The names in the directory, or in a subdirectory. */
   list(below?: string): Promise<readonly string[]>;
   /** Removes a file. Those who use it can still read it. */
   remove(name: string): Promise<void>;

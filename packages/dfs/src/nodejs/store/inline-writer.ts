@@ -21,7 +21,7 @@ import { frameCrc } from './frame-buffers.ts';
 export interface InlineWriterOptions extends OpenOptions {
   /** This file server's id. */
   readonly node: ServerId;
-  /** This node's copy of the metadata. */
+  /** This node's replica of the metadata. */
   readonly meta: DfsMeta;
   readonly store: BlobStore;
   /** See `FileServerOptions.incarnation`. */

@@ -71,7 +71,7 @@ export function align(bytes: number, multiple: number): number {
 
 /**
  * Encodes header and table. `salt` is a secret number of the segment. Without it, a client could store content that
- * looks like a record, and after a damage it could be read as one.
+ * looks like a record, and after corruption it could be read as one.
  */
 export function encodeHeader(header: RecordHeader, layout: RecordLayout, salt: number): Buffer {
   const { table } = header;
@@ -215,7 +215,7 @@ export function decodeTrailer(bytes: Buffer): number | undefined {
   return Number(bytes.readBigUInt64LE(8));
 }
 
-/** The name of a segment's file. The salt is in it, where damage to the file's content cannot change it. */
+/** The name of a segment's file. The salt is in it, where corruption of the file's content cannot change it. */
 export interface SegmentName {
   readonly number: number;
   readonly salt: number;

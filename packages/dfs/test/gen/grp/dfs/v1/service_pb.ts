@@ -738,7 +738,7 @@ export type Lookup = Message<"grp.dfs.v1.Lookup"> & {
   version?: bigint | undefined;
 
   /**
-   * The answer may contain a file of at most this size.
+   * The response may contain a file of at most this size.
    *
    * @generated from field: optional uint64 inline_max = 3;
    */
@@ -838,7 +838,7 @@ export const KeepBlobsSchema: GenMessage<KeepBlobs> = /*@__PURE__*/
   messageDesc(file_grp_dfs_v1_service, 15);
 
 /**
- * The file server that gets it begins to read all its copies, and reports the damaged ones.
+ * The file server that gets it begins to read all its replicas, and reports the corrupt ones.
  *
  * @generated from message grp.dfs.v1.CheckCopies
  */
@@ -859,7 +859,7 @@ export const CheckCopiesSchema: GenMessage<CheckCopies> = /*@__PURE__*/
   messageDesc(file_grp_dfs_v1_service, 16);
 
 /**
- * The result of CheckCopies. Until there is one, the answer is Done.
+ * The result of CheckCopies. Until there is one, the response is Done.
  *
  * @generated from message grp.dfs.v1.CopiesChecked
  */
@@ -897,7 +897,7 @@ export const CopiesCheckedSchema: GenMessage<CopiesChecked> = /*@__PURE__*/
   messageDesc(file_grp_dfs_v1_service, 17);
 
 /**
- * Removes a server that is lost for good from the list of servers. Needs format level 4.
+ * Removes a server that is permanently lost from the list of servers. Needs format level 4.
  *
  * @generated from message grp.dfs.v1.ForgetServer
  */
@@ -1291,14 +1291,14 @@ export type Heartbeat = Message<"grp.dfs.v1.Heartbeat"> & {
   keepsDetails?: boolean | undefined;
 
   /**
-   * Its copies are to move to other servers.
+   * Its replicas are to move to other servers.
    *
    * @generated from field: optional bool is_retiring = 6;
    */
   isRetiring?: boolean | undefined;
 
   /**
-   * It retires, has reported its copies, and expects no more puts.
+   * It retires, has reported its replicas, and expects no more puts.
    *
    * @generated from field: optional bool is_closed = 7;
    */
@@ -1631,7 +1631,7 @@ export type ServersListed = Message<"grp.dfs.v1.ServersListed"> & {
   view?: ServerView | undefined;
 
   /**
-   * The node that answers reads fastest, because it need not ask others.
+   * The node that responds reads fastest, because it need not ask others.
    *
    * @generated from field: optional string leader = 2;
    */
@@ -1718,7 +1718,7 @@ export const RepairStatusSchema: GenMessage<RepairStatus> = /*@__PURE__*/
   messageDesc(file_grp_dfs_v1_service, 45);
 
 /**
- * The versions that would have too few copies without one server.
+ * The versions that would have too few replicas without one server.
  *
  * @generated from message grp.dfs.v1.Departure
  */
@@ -1729,7 +1729,7 @@ export type Departure = Message<"grp.dfs.v1.Departure"> & {
   versions: bigint;
 
   /**
-   * Those without a copy on another running server.
+   * Those without a replica on another running server.
    *
    * @generated from field: uint64 last_copies = 2;
    */
@@ -1746,7 +1746,7 @@ export type Departure = Message<"grp.dfs.v1.Departure"> & {
   names: string[];
 
   /**
-   * Absent: the repair cannot make all missing copies.
+   * Absent: the repair cannot make all missing replicas.
    *
    * @generated from field: optional uint64 wait_ms = 5;
    */
@@ -1884,7 +1884,7 @@ export type Alive = Message<"grp.dfs.v1.Alive"> & {
   epoch: bigint;
 
   /**
-   * Servers that are to get no new copies.
+   * Servers that are to get no new replicas.
    *
    * @generated from field: optional grp.dfs.v1.ServerIds retiring = 2;
    */
