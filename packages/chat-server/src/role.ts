@@ -20,7 +20,7 @@ const cacheBytesMax = 131_072;
 /** The web page of the same node uses `local`. */
 type RunningChat = RunningRole<undefined> & { readonly local: LocalChat };
 
-/** Connects the chat's state machine with its raft group and the gRPC port. */
+/** Connects the chat's state machine with its Raft group and the gRPC port. */
 export async function openChatRole(context: RoleContext, own: ChatRoleOptions): Promise<RunningChat> {
   const machine = new ChatMachine();
   const leveled = { level: () => machine.view.version, raise: (level: number) => machine.raiseLevel(level) };
@@ -60,7 +60,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
   group.on(({ type }) => {
     if (type !== 'applied') server.noteServing();
   });
-  // The port is opened first. Until the log is read, the server answers that it is not ready.
+  // The port is opened first. Until the log is read, the server responds that it is not ready.
   const { port } = await server.start();
   return {
     ...lifecycleOf(group),
@@ -133,7 +133,7 @@ async function stop(group: HostedGroup, server: ChatServer, how: RoleStop): Prom
   await group.stop(how);
 }
 
-/** The metrics of this server's copy of the chat. */
+/** The metrics of this server's replica of the chat. */
 function chatMetrics(machine: ChatMachine, registry: Registry): void {
   let applied = 0;
   machine.onMessage(() => applied++);

@@ -22,7 +22,7 @@ export interface ChatRouteOptions {
   readonly createAccount: ChatServer['createAccount'];
   /** Resolves with whether the account's S3 keys have ended, too. */
   readonly closeAccount: (name: string, signal: AbortSignal) => Promise<boolean>;
-  /** Whether this server's copy can be read. */
+  /** Whether this server's replica can be read. */
   readonly serving: () => boolean;
 }
 
@@ -173,7 +173,7 @@ async function history(
   if (from === undefined) {
     const newest = await reads.history({ room, fromSequence: 0, limit: 1, local }, caller);
     next = Math.max(1, (newest.messages.at(-1)?.message.sequence ?? 0) - limit + 1);
-    isLocal = true; // after the first page, this server's own copy is recent enough
+    isLocal = true; // after the first page, this server's own replica is recent enough
   }
   const messages: LabelledMessage[] = [];
   let more = true;

@@ -1,6 +1,6 @@
 // Messages per second through the chat's gRPC stream beside Debian's etcd, in one run on one disk, every write synced:
-// `npm run bench -- chat [--full] [--json] [--sizes 3,5] [--clients 1,64,1000] [--seconds 1] [--turns 5] [--dir FOLDER] [--alone]`.
-// The servers are whole nodes of the command line; each client has a stream of its own and waits for each answer. A minute or two; a table or one JSON document; exit code 8 when a promise was not kept.
+// `npm run bench -- chat [--full] [--json] [--sizes 3,5] [--clients 1,64,1000] [--seconds 1] [--turns 5] [--dir DIR] [--alone]`.
+// The servers are whole nodes of the command line; each client has a stream of its own and waits for each response. A minute or two; a table or one JSON document; exit code 8 when a guarantee was violated.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';

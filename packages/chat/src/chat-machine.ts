@@ -17,7 +17,7 @@ export interface AppliedMessage {
 }
 
 /**
- * The chat as the state machine of a replicated log. The same commands at the same indices give the same answers and
+ * The chat as the state machine of a replicated log. The same commands at the same indices give the same responses and
  * the same snapshot on every server. If a listener throws an error or rejects, this becomes a process warning.
  */
 export class ChatMachine {

@@ -29,9 +29,9 @@ export const clientConfig = defineConfig(
   {
     /** A request fails after this time. It is longer than an election. */
     timeoutMs: setting(30_000, 'ms', [1, 3_600_000]),
-    /** Time for one server to answer. A login takes a few hundred ms. */
+    /** Time for one server to respond. A login takes a few hundred ms. */
     attemptMs: setting(2_000, 'ms', [10, 600_000]),
-    /** If a server does not answer within this time, the client also asks the next one. */
+    /** If a server does not respond within this time, the client also asks the next one. */
     hedgeMs: setting(failoverDefaults.hedgeMs, 'ms', [10, 60_000]),
     /** First pause before a request is repeated. */
     backoffMinMs: setting(failoverDefaults.backoffMinMs, 'ms', [1, 60_000]),

@@ -41,7 +41,7 @@ const texts = {
   CHAT_ROOM_DENIED: {
     kind: 'denied',
     message: 'You are not in this room.',
-    hint: 'Join it first. If it is for invited people, ask its owner to invite you.',
+    hint: 'Join it first. If it is a private room, ask its owner to invite you.',
   },
   CHAT_ROOM_UNKNOWN: {
     kind: 'not-found',

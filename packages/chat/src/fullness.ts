@@ -32,7 +32,7 @@ export function sizedChat(view: () => ChatView): SizedState {
   };
 }
 
-/** The limit for which the state has answered `full`, as a clause. */
+/** The limit for which the state has responded with `full`, as a clause. */
 export function limitReached(view: ChatView, command: Uint8Array): string {
   const { change } = decodeCommand(command) ?? {};
   const { stateBytesMax, accountsMax, roomsMax } = view.limits;

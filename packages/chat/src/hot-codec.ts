@@ -1,5 +1,5 @@
 // A faster codec for the most frequent messages, thousands of which arrive per second. The bytes are the same as those
-// of the general codec (`log-messages.ts`). Texts stay bytes from the request to the answer. Messages with another
+// of the general codec (`log-messages.ts`). Texts stay bytes from the request to the response. Messages with another
 // shape use the general codec. Memory comes from the pool of Node.js, because an allocation takes longer than writing a
 // message.
 import {

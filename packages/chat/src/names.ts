@@ -68,7 +68,7 @@ export function matchesPattern(pattern: string, name: string): boolean {
 
 /**
  * Replaces the password hash of a deleted account, whose name stays reserved. It is a valid hash that no password has.
- * So servers of commit ea23c49, which do not know its meaning, refuse every login.
+ * So servers before 0.1.0 that do not know its meaning refuse every login.
  */
 export const deletedHash = `$argon2id$v=19$m=19456,t=2,p=1$ZGVsZXRlZCBhY2NvdW50IQ$${'A'.repeat(43)}`;
 
@@ -82,8 +82,8 @@ export function formerName(name: string): string {
 }
 
 /**
- * Names of accounts that servers of commit ea23c49 have deleted. These servers removed the account, so others could
- * register its name. The names are derived from the log and the messages. No outcome of a log entry depends on them.
+ * Names of accounts that servers before 0.1.0 have removed from the state, so that others could
+ * register them. The names are derived from the log and the messages. No outcome of a log entry depends on them.
  */
 export class FormerNames {
   /** Folded. */

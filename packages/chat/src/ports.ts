@@ -4,13 +4,13 @@ import type { MethodName } from './messages.ts';
 /** The replicated log that a server needs, such as one of raft. */
 export interface ReplicatedLog {
   /**
-   * Resolves with the answer of `apply` when the command is committed and applied on this server.
+   * Resolves with the response of `apply` when the command is committed and applied on this server.
    * @throws GrpError of kind `conflict` (another server leads), `no-quorum`, `unreachable` (the outcome is not known),
    * or `failure` with `retryAfterMs` in its context (overloaded), or RAFT_FULL with a `problem` in its context
    */
   propose(command: Uint8Array, options: { readonly signal?: AbortSignal }): Promise<Uint8Array>;
   /**
-   * Resolves when this server's copy contains everything that was committed before the call (ReadIndex).
+   * Resolves when this server's replica contains everything that was committed before the call (ReadIndex).
    * @throws GrpError as `propose`
    */
   readBarrier(options: { readonly signal?: AbortSignal }): Promise<void>;
@@ -35,7 +35,7 @@ export interface ReplicatedLog {
         raise(level: number): Promise<{ readonly problem: string } | undefined>;
       }
     | undefined;
-  /** False while this server recovers. Then it answers no requests. */
+  /** False while this server recovers. Then it serves no requests. */
   readonly serving: boolean;
 }
 

@@ -25,7 +25,7 @@ export const overheadBytes = 200;
 /** From version 4 on, a deleted message or room counts with about its true size. */
 const remainderBytes = 64;
 
-/** The version of commands and snapshots with rooms for invited people. */
+/** The version of commands and snapshots with private rooms. */
 export const invitedVersion = 2;
 /** The newest version: it can delete rooms, forget messages and set its time back. The chat has no version 3. */
 export const newestVersion = 4;
@@ -34,7 +34,7 @@ const newestCases: ReadonlySet<Change['case']> = new Set(['deleteRoom', 'purgeRo
 
 /**
  * The replicated state: accounts, sessions, rooms and their messages. It depends only on the log and the limits, not on
- * clocks or random numbers. A command with the id of an earlier one changes nothing and gets the same answer.
+ * clocks or random numbers. A command with the id of an earlier one changes nothing and gets the same response.
  */
 export class ChatState implements ChatView {
   limits: StateConfig;
@@ -357,7 +357,7 @@ export class ChatState implements ChatView {
   }
 
   /**
-   * Removes an account with its sessions and memberships; its messages stay. Only servers of commit ea23c49 propose
+   * Removes an account with its sessions and memberships; its messages stay. Only servers before 0.1.0 propose
    * this. Others keep the account with `deletedHash`, so that its name stays reserved.
    */
   #deleteAccount(index: number, account: Account): Outcome {
@@ -561,7 +561,7 @@ export class ChatState implements ChatView {
     return this.#rooms.get(resolved.name) ?? { error: 'message-unknown' };
   }
 
-  /** Answers a repeated `send`. Ids are not secret, so only the sender of the message gets its sequence. */
+  /** Responds to a repeated `send`. Ids are not secret, so only the sender of the message gets its sequence. */
   #sentBefore(page: MessagePage, id: string, change: Change): Outcome {
     const message = page.find(id);
     if (change.case !== 'send' || message === undefined) return failed('malformed');

@@ -21,7 +21,7 @@ export interface ChatView {
   deletedRooms(): Iterable<DeletedRoom>;
   /** The index of the account that has been in a room longest. A conversation has no owner. */
   ownerOf(room: Room): number | undefined;
-  /** Whether nobody can enter a room any more: it is for invited people, and has no member and no invitation. */
+  /** Whether nobody can enter a room any more: it is private, and has no member and no invitation. */
   isAbandoned(room: Room, nowMs: number): boolean;
   /** How long messages stay. */
   readonly retention: Pick<Retention, 'ages' | 'nowMs' | 'floors' | 'due'>;

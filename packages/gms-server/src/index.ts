@@ -1,5 +1,5 @@
 /**
- * A member of a group of `@grp/gms` as a role for `@grp/host`.
+ * A member of a multicast group of `@grp/gms` as a role for `@grp/host`.
  *
  * Put {@link gms} into the list of roles.
  *

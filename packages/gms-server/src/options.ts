@@ -8,7 +8,7 @@ export const gmsOffset = 1;
 
 /** The options of the role gms. All members of a group must have the same `delivery` and `quorum`. */
 export interface GmsRoleOptions {
-  /** Name of the group (default `default`). Nodes with different names form separate groups. */
+  /** Name of the multicast group (default `default`). Nodes with different names form separate groups. */
   readonly group?: string | undefined;
   /** When a message is delivered (default `agreed`). */
   readonly delivery?: DeliveryLevel | undefined;
@@ -30,9 +30,9 @@ export interface GmsRoleOptions {
 /** The role gms in the help of the command line. */
 export const gmsHelp = {
   name: 'gms',
-  summary: 'A group whose members deliver messages in the same order',
+  summary: 'A multicast group whose members deliver messages in the same order',
   flags: {
-    group: text('name of the group (default: default)', 256),
+    group: text('name of the multicast group (default: default)', 256),
     delivery: choice(
       'deliver messages in order (agreed), or only when all members have them (safe) (default: agreed)',
       ['agreed', 'safe'],

@@ -133,7 +133,7 @@ function followGroup(context: GmsContext, { group, worker, peers, counts, tail }
   ];
 }
 
-/** Nodes of commit ea23c49 stored only the members of swim. */
+/** Nodes before 0.1.0 may have stored only the members of swim. */
 async function rememberedPeers(context: GmsContext): Promise<RememberedPeers> {
   const addressesIn = async (file: string): Promise<readonly Address[]> =>
     (await loadPeers(context, file)).map(({ address }) => address).slice(0, rememberedMax);
@@ -179,7 +179,7 @@ function createMember(context: GmsContext, worker: Worker) {
   return {
     group,
     hasHeardOthers: (): boolean => carried.stats().peers.some(({ messagesDelivered }) => messagesDelivered > 0),
-    /** The first few addresses that do not answer the greeting of a link. */
+    /** The first few addresses that do not respond to the greeting of a link. */
     silentPeers: (): readonly Address[] =>
       carried
         .stats()
@@ -264,7 +264,10 @@ function gmsMetrics(group: GroupHandle, counts: GmsCounts, registry: Registry): 
   registry.add(() => group, {
     grp_gms_view: ['Id of the view in force here; 0 before the first.', ({ view }) => view?.id ?? 0],
     grp_gms_members: ['Members of the view in force here.', ({ view }) => view?.members.length ?? 0],
-    grp_gms_leader: ['1 where this node leads the group.', (own) => Number(own.view?.members[0]?.id === own.self.id)],
+    grp_gms_leader: [
+      '1 where this node leads the multicast group.',
+      (own) => Number(own.view?.members[0]?.id === own.self.id),
+    ],
     grp_gms_status: [
       '1 for the status this member has, 0 for the others.',
       (own) => statuses.map((status) => [{ status }, own.status === status ? 1 : 0]),
@@ -278,7 +281,7 @@ function gmsMetrics(group: GroupHandle, counts: GmsCounts, registry: Registry): 
   registry.add(() => counts, {
     grp_gms_views_total: ['Views installed here since the start.', ({ views }) => views],
     grp_gms_yields_total: [
-      'Times that the group of this node gave way to another one of the same name.',
+      'Times that the multicast group of this node was fenced by another one of the same name.',
       ({ yields }) => yields,
     ],
     grp_gms_deliveries_total: ['Messages delivered here since the start.', ({ deliveries }) => deliveries],

@@ -14,7 +14,7 @@ import {
   type NodeEventBody,
 } from '@grp/host/api';
 
-/** Answer of `GET /v1/gms/view`. */
+/** Response of `GET /v1/gms/view`. */
 export type ViewDocument = ReturnType<typeof viewDocument>;
 
 /** `/v1/gms/view`: the current view, its leader, and the messages that this member has delivered. */
@@ -32,7 +32,7 @@ function viewDocument({ group, name, delivery }: GroupFacts) {
   });
 }
 
-/** `/v1/gms/workers`: the colour that this node has in the demonstration of a group. */
+/** `/v1/gms/workers`: the colour that this node has in the demonstration of a multicast group. */
 function workerDocument({ group, worker }: GroupFacts) {
   const { view, self, status, delivered, foundingId: founding } = group;
   return asDocument('gms.workers', {
@@ -137,17 +137,17 @@ function partFailure(cause: unknown, context: Readonly<Record<'sent' | 'count' |
 /** `/v1/gms/…`, except `tail`, which is a stream. */
 export const gmsApi = {
   view: get('/v1/gms/view', {
-    summary: 'Show the members of the group',
+    summary: 'Show the members of the multicast group',
     right: 'metrics',
     answer: ({ facts }: GmsRouteOptions) => viewDocument(facts),
   }),
   workers: get('/v1/gms/workers', {
-    summary: 'Show the colour that this node has in the demonstration of a group',
+    summary: 'Show the colour that this node has in the demonstration of a multicast group',
     right: 'metrics',
     answer: ({ facts }: GmsRouteOptions) => workerDocument(facts),
   }),
   mcast: post('/v1/gms/mcast', {
-    summary: 'Send a message to the group',
+    summary: 'Send a message to the multicast group',
     flags: { ...payload(2_097_152), count: whole('', 1, 1_000_000), timeoutMs: whole('', 1, 3_600_000) },
     waitMs: 10_000,
     // Enough for the longest payload (1 MiB) as base64 or with all characters escaped.
@@ -164,7 +164,7 @@ export const gmsApi = {
     flags: { afterSends: whole('', 0, 1_000_000) },
     status: 202,
     answer: ({ facts, crash }: GmsRouteOptions, { afterSends = 0 }, { onAnswered }) => {
-      onAnswered(() => crash(afterSends)); // after the answer, because a crashed process cannot send it
+      onAnswered(() => crash(afterSends)); // after the response, because a crashed process cannot send it
       return asDocument('gms.kill', { self: facts.group.self.id, afterSends });
     },
   }),

@@ -38,7 +38,7 @@ test('a late message is a timeout, and may still be delivered', async () => {
   await group.join();
   expect(await mcast(group, { timeoutMs: 5 })).toEqual({
     code: 'GMS_TIMEOUT',
-    message: 'No answer within 5 ms.',
+    message: 'No response within 5 ms.',
     hint: 'The message may still be delivered.',
   });
 });

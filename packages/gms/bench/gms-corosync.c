@@ -109,7 +109,7 @@ int main(int count, char **arguments) {
   model.cpg_confchg_fn = (cpg_confchg_fn_t)on_members;
   for (double end = now_ms() + 10000; cpg_model_initialize(&handle, CPG_MODEL_V1, (cpg_model_data_t *)&model, NULL) != CS_OK;
        usleep(50000))
-    if (now_ms() > end) return fail("corosync does not answer");
+    if (now_ms() > end) return fail("corosync does not respond");
   if (cpg_local_get(handle, &self_id) != CS_OK || cpg_fd_get(handle, &fd) != CS_OK) return fail("no node id");
   for (double end = now_ms() + 10000; cpg_join(handle, &group) != CS_OK; usleep(50000))
     if (now_ms() > end) return fail("no group");

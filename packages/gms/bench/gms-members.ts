@@ -32,7 +32,7 @@ export interface MemberPlan {
   readonly seeds: readonly string[];
 }
 
-/** What a member answers, by the type of the question. */
+/** The response of a member, by the type of the question. */
 export interface Answers {
   readonly ready: { readonly seed: string };
   readonly figures: MemberFigures & {
@@ -49,7 +49,7 @@ export interface Answers {
     readonly faults: number;
   };
   readonly gap: {
-    /** The longest time without a delivery since it was asked to watch, the one that goes on included. */
+    /** The longest time without a delivery since it was asked to watch, including the ongoing one. */
     readonly gapMs: number;
     readonly members: number;
     readonly deliveries: number;

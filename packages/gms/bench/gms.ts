@@ -1,5 +1,5 @@
 // Throughput, latency and failover of groups on loopback, also beside corosync and NATS JetStream: `npm run bench -- gms
-// [--quick] [--json] [--against corosync,nats] [--sizes 3,4,8] [--turns 5] [--runs KILLS] [--dir FOLDER]`. Tables, or one JSON
+// [--quick] [--json] [--against corosync,nats] [--sizes 3,4,8] [--turns 5] [--runs KILLS] [--dir DIR]`. Tables, or one JSON
 // document; exit code 8 when a promise was not kept.
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -102,7 +102,7 @@ function note(
   if (safe.length > 0) row('safe', '', { grp: safe, NATS });
 }
 
-/** What is promised with four members. */
+/** The target with four members. */
 function judge(failover: { readonly p99Ms: number; readonly faults: readonly string[] }): readonly Promised[] {
   const rate = (bytes: number, level: 'agreed' | 'safe'): number | undefined =>
     throughput.find((cell) => cell.members === 4 && cell.payloadBytes === bytes && cell.delivery === level)

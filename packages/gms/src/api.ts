@@ -144,7 +144,7 @@ export interface JoinOptions extends MulticastOptions {
   /** How many nodes may join this group. Only used if `expect` is above 1. Default: the seeds and this node. */
   readonly nodes?: number | undefined;
   /**
-   * With `expect`: this member leaves it to the others to create the group, even if no seed answers. In all other
+   * With `expect`: this member leaves it to the others to create the group, even if no seed responds. In all other
    * respects, it follows the rules of `expect`.
    */
   readonly joinOnly?: boolean | undefined;
@@ -163,7 +163,7 @@ export interface Group<Message = Uint8Array> {
   readonly view: View | undefined;
   readonly delivered: DeliveredMark;
   /**
-   * Joins the group through the first seed (`host:port`) that answers. Without seeds, creates the group. Resolves when
+   * Joins the group through the first seed (`host:port`) that responds. Without seeds, creates the group. Resolves when
    * this member is in its first view and has restored the state. A listener that is added right then misses no message.
    * @throws GrpError GMS_JOIN_TIMEOUT, GMS_STATE_REFUSED, GMS_CLOSED
    */
@@ -293,7 +293,7 @@ export interface GroupHandle<Message = Uint8Array> extends Group<Message> {
    * outside a group.
    */
   readonly foundingId: string | undefined;
-  /** Whether this member is in a group, or a member of one has answered its request to join. */
+  /** Whether this member is in a group, or a member of one has responded to its request to join. */
   readonly isGroupFound: boolean;
   /** Why this member accepts no messages now, or has stayed behind for 5 s, in words. Undefined if it works. */
   readonly trouble: string | undefined;
@@ -310,7 +310,7 @@ export interface OpenedGroup<Message = Uint8Array> extends GroupHandle<Message>,
   /** All events from now on. Without `onDropped`, it throws GMS_READER_BEHIND if the reader has lost one. */
   events(options?: IterateOptions): AsyncIterableIterator<GroupEvent<Message>>;
   /**
-   * Lets all members capture their `state` after the same message, and compares it. Messages go on meanwhile. The default
+   * Lets all members capture their `state` after the same message, and compares it. Messages continue meanwhile. The default
    * of `timeoutMs` is 60 s.
    * @throws GrpError GMS_NOT_VERIFIED, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_CLOSED
    */

@@ -27,7 +27,7 @@ interface Round {
   readonly view: View;
   readonly answers: Map<NodeId, DigestAnswer>;
   readonly cancel: Cancel;
-  /** Members that have not answered are no longer waited for. */
+  /** Members that have not responded are no longer waited for. */
   isLate: boolean;
 }
 
@@ -129,7 +129,7 @@ export class Comparisons {
     const all = [...answers.values()];
     if (all.some(({ status }) => status === 'pending') || (all.length < members.length && !isLate)) return;
     const sequence = all[0]?.sequence;
-    if (sequence === undefined) return this.#fail(notVerified('the leader does not answer, or has an older release'));
+    if (sequence === undefined) return this.#fail(notVerified('the leader does not respond, or has an older release'));
     const textOf = (answer: DigestAnswer | undefined): string | null =>
       answer?.status === 'done' ? (answer.digest >>> 0).toString(16).padStart(8, '0') : null;
     const digests = members.map(({ id }) => [id, textOf(answers.get(id))] as const);

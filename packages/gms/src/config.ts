@@ -30,11 +30,11 @@ export const gmsConfig = defineConfig(
      * views.
      */
     gatherBusyMs: setting(200, 'ms', [0, 10_000]),
-    /** How often the proposer of a view asks members that have not answered. */
+    /** How often the proposer of a view asks members that have not responded. */
     flushRetryMs: setting(250, 'ms', [10, 10_000]),
     /** If a view change makes no progress for this time, another member takes over. */
     flushTimeoutMs: setting(1_500, 'ms', [50, 60_000]),
-    /** A member that answers probes but takes no part in a view change is excluded after this time. */
+    /** A member that responds to probes but takes no part in a view change is excluded after this time. */
     silentExcludeMs: setting(10_000, 'ms', [200, 600_000]),
     /** If a slow member delays all others for this time, the failure detector checks it. */
     slowHintMs: setting(500, 'ms', [10, 60_000]),

@@ -11,17 +11,17 @@ export const gmsError = defineErrors({
   },
   GMS_NOT_JOINED: {
     kind: 'unreachable',
-    message: 'This member is not in the group ($status).',
+    message: 'This member is not in the multicast group ($status).',
     hint: 'Nothing was sent. Wait until it has joined. If that takes long, check that it can reach the leader of the group.',
   },
   GMS_NO_QUORUM: {
     kind: 'no-quorum',
-    message: 'This member cannot reach a majority of its group.',
-    hint: 'Nothing was sent. The group continues when a majority answers again.',
+    message: 'This member cannot reach a majority of its multicast group.',
+    hint: 'Nothing was sent. The group continues when a majority responds again.',
   },
   GMS_TOO_FEW: {
     kind: 'no-quorum',
-    message: 'The group has $members of the $needed members that it needs to accept messages.',
+    message: 'The multicast group has $members of the $needed members that it needs to accept messages.',
     hint: 'Nothing was sent. Start the other nodes, or create the group again with a smaller number.',
   },
   GMS_BUSY: {
@@ -31,7 +31,7 @@ export const gmsError = defineErrors({
   },
   GMS_TIMEOUT: {
     kind: 'unreachable',
-    message: 'No answer within $timeoutMs ms.',
+    message: 'No response within $timeoutMs ms.',
     hint: 'The message may still be delivered.',
   },
   GMS_OUTCOME_UNKNOWN: {
@@ -41,7 +41,7 @@ export const gmsError = defineErrors({
   },
   GMS_JOIN_TIMEOUT: {
     kind: 'unreachable',
-    message: 'No member of the group at $seeds $step within $timeoutMs ms.',
+    message: 'No member of the multicast group at $seeds $step within $timeoutMs ms.',
     hint: joinHint,
   },
   GMS_SEEDS_INVALID: {
@@ -51,12 +51,12 @@ export const gmsError = defineErrors({
   },
   GMS_JOIN_REFUSED: {
     kind: 'conflict',
-    message: 'The group refused this member: $reason.',
+    message: 'The multicast group refused this member: $reason.',
     hint: 'All members need the same group name and the same delivery level.',
   },
   GMS_STATE_REFUSED: {
     kind: 'failure',
-    message: 'The state of the group could not be restored: $reason',
+    message: 'The state of the multicast group could not be restored: $reason',
     hint: 'The group continues without this member. Its version may not understand the state of the others.',
   },
   GMS_STATE_TOO_NEW: {

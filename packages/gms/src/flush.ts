@@ -35,7 +35,7 @@ export function proposeIfDue(group: GroupState): void {
     const proposer = table.view.members[flush.promised?.rank ?? -1];
     // If the proposer crashes, the next member continues the flush. Otherwise the group would stay blocked.
     if (proposer === undefined || !isOut(group, proposer.id)) return;
-    // Members that suspect each other must not answer each proposal with another one at once.
+    // Members that suspect each other must not respond to each proposal with another one at once.
     if (mayRepeat(group, 'take over')) propose(group, `${proposer.name} is gone`);
     else deadlines.set('retry', Math.min(deadlines.get('retry') ?? Infinity, now + takeOverMs));
     return;
@@ -90,7 +90,7 @@ export function onPropose(
   if (flush.promised !== undefined && compareBallots(ballot, flush.promised) < 0)
     return send(group, from, { kind: 'reject', promised: flush.promised });
   const proposer = group.table?.view.members[rank];
-  if (proposer !== undefined) unmarkFailed(group, proposer.id); // it has answered, so it is no longer too silent
+  if (proposer !== undefined) unmarkFailed(group, proposer.id); // it has responded, so it is no longer too silent
   follow(group, ballot);
   sendMissing(group, from, received, Infinity);
   const { log, isSettled } = group;
@@ -113,7 +113,7 @@ export function onReject(group: GroupState, { promised }: Message<'reject'>): vo
   flush.promised = promised;
   const rival = table.view.members[promised.rank];
   const yields = promised.rank < table.selfRank && rival !== undefined && !isOut(group, rival.id);
-  // A proposer that does not give way waits a random time, so that two of them do not keep interrupting each other.
+  // A proposer that does not yield waits a random time, so that two of them do not keep interrupting each other.
   if (yields) armTimeout(group);
   else deadlines.set('retry', now + 5 + below(options.random, 50));
 }
@@ -163,7 +163,7 @@ function helpMember(group: GroupState, to: Address, received: number): void {
   send(group, to, { kind: 'install', proposal: table.proposal });
 }
 
-/** Called after all inputs of a step: continues the flush if enough answers are there. */
+/** Called after all inputs of a step: continues the flush if enough responses are there. */
 export function continueFlush(group: GroupState): void {
   const { table, log, flush } = group;
   if (table === undefined) return;
@@ -247,7 +247,7 @@ function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: 
     const answer = own.promises.get(rank);
     if (isRetry && answer !== undefined && answer.received > log.received)
       send(group, address, { kind: 'need', received: log.received });
-    // Suspected members are asked, too. After a partition without a majority, their answers end the wait.
+    // Suspected members are asked, too. After a partition without a majority, their responses end the wait.
     if (answer === undefined) {
       const body = { kind: 'propose', ballot, received: log.received, current: table.proposal } as const;
       send(group, address, body, isRetry);
@@ -262,7 +262,7 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
   if (missing(group, table, own).length > 0) return;
   let goingOn = continuingRanks(group, table, own);
   if (!isQuorum(goingOn.length, table.size, options.quorum)) {
-    // There is no majority without the members that were slow or silent, and they have answered now.
+    // There is no majority without the members that were slow or silent, and they have responded now.
     for (const rank of own.promises.keys()) unmarkFailed(group, (table.view.members[rank] as { id: NodeId }).id);
     goingOn = continuingRanks(group, table, own);
     if (!isQuorum(goingOn.length, table.size, options.quorum)) return;
@@ -344,7 +344,7 @@ function noteFlushMinority(group: GroupState, table: ViewTable): void {
   const isMinority = group.blockedAt !== undefined && !isQuorum(live, table.size, group.options.quorum);
   if (isMinority === flush.isMinority) return;
   flush.isMinority = isMinority;
-  flush.silentSince = group.now; // after an outage, the others get the full time to answer
+  flush.silentSince = group.now; // after an outage, the others get the full time to respond
   logEvent(group, 'gms.minority', { view: table.view.id, live, size: table.size, blocked: String(isMinority) });
   if (isMinority && group.isSettled) emit(group, { type: 'blocked', reason: 'minority' });
 }

@@ -22,13 +22,13 @@ const contactsMax = 1_024;
 const sendsMax = 32;
 const peersMax = 1_024;
 
-// Looks for the group. Asks the known addresses in turn until one answers; repeated requests do no harm. A member that may
+// Looks for the group. Asks the known addresses in turn until one responds; repeated requests do no harm. A member that may
 // found the group asks several addresses at a time, and remembers other nodes that look for it.
 
 /** What it waits for, in words. */
 export function whyJoining(group: GroupState): string {
   const decision = group.search.decision;
-  if (isJoinOnly(group) && group.search.groupHeardAt === -Infinity) return 'no member of the group has answered yet';
+  if (isJoinOnly(group) && group.search.groupHeardAt === -Infinity) return 'no member of the group has responded yet';
   if (decision === undefined) return 'it asks the members of the group to add it';
   if (decision.action === 'wait') return `there is no group yet: ${decision.reason}`;
   return decision.action === 'follow' ? `it waits for ${decision.name} to create the group` : 'it creates the group';
@@ -116,7 +116,7 @@ export function onGroupFound(group: GroupState, from: Address): void {
   if (mayRepeat(group, `join ${from}`)) askToJoin(group, from);
 }
 
-/** Handles the answer of a seed. Returns a reason if further requests are useless. */
+/** Handles the response of a seed. Returns a reason if further requests are useless. */
 export function onRefusal(group: GroupState, from: Address, reason: JoinRefusal): JoinRefusal | undefined {
   if (reason !== 'not-a-member') return reason;
   const { deadlines, now, founding, search } = group;
@@ -209,7 +209,7 @@ export function rememberMembers(group: GroupState, table: ViewTable): void {
   if (founding !== undefined && deadlines.get('meet') === undefined) deadlines.set('meet', now);
 }
 
-// Drops messages to a peer that never answers. They repeat each other and would fill its queue.
+// Drops messages to a peer that never responds. They repeat each other and would fill its queue.
 
 /** Call it before each message. */
 export function noteSending(group: GroupState, to: Address): void {

@@ -467,7 +467,7 @@ class GroupNode implements OpenedGroup<unknown> {
         const { view, to } = effect;
         const hint = 'another group of this name continues, with its own state';
         this.#logger.log('warn', 'gms.yielded', { view, to, hint });
-        this.#whyOut = 'its group gave way to another one of the same name';
+        this.#whyOut = 'its multicast group was fenced by another one of the same name';
         return this.#listeners.emit({ type: 'yielded', view, to });
       }
       case 'covered': {

@@ -26,7 +26,7 @@ export const heartbeatConfig = defineConfig(
     intervalMs: setting(250, 'ms', [5, 60_000]),
     /** A member that is silent for this time counts as crashed. Longer than a garbage collection and a lost message. */
     suspectMs: setting(2_000, 'ms', [20, 600_000]),
-    /** After a hint, the member is asked at once and must answer within this time. */
+    /** After a hint, the member is asked at once and must respond within this time. */
     hintMs: setting(500, 'ms', [10, 600_000]),
   },
   [
@@ -228,7 +228,7 @@ class HeartbeatMachine implements Machine<Input, Effect> {
     if (isAsking) this.#effects.push({ type: 'send', to: from, isAsking: false });
     const watched = this.#byAddress.get(from);
     if (watched === undefined) return;
-    // A member with another id answers from this address, so the watched one has ended.
+    // A member with another id responds from this address, so the watched one has ended.
     if (id !== undefined && id !== watched.member.id) return this.#suspect(watched);
     if (watched.isDoubtful && id === undefined) return;
     watched.isDoubtful = false;

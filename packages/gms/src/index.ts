@@ -1,5 +1,6 @@
 /**
- * Groups whose members deliver the same messages in the same order. In Node.js, open a member with `@grp/gms/node`.
+ * Multicast groups whose members deliver the same messages in the same order. In Node.js, open a member with
+ * `@grp/gms/node`.
  *
  * {@link Group} is a member, {@link View} lists the members, and {@link Delivery} is a delivered message.
  * {@link valueState} gives your state to new members. {@link createGroup} runs a member on your own network and clock.

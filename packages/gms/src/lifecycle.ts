@@ -101,7 +101,7 @@ function ownTable(group: GroupState, epoch: number): ViewTable {
   return new ViewTable({ epoch, members, cut: log.received }, lineage, self);
 }
 
-// Members of commit ea23c49 ignore `survivor`. They ask this member, which forwards them.
+// Members before 0.1.0 may ignore `survivor`. They ask this member, which forwards them.
 function sendOff(group: GroupState, table: ViewTable, leader: NodeId, survivor: Address): void {
   const { lineage } = table.stamp;
   const message = {
@@ -352,7 +352,7 @@ function beginDeparture(group: GroupState, table: ViewTable, proposal: Proposal,
   if (waiting.size === 0) endDeparture(group);
 }
 
-/** Answers a member that counts this node to a view that it is not in. Otherwise that group would wait for this node. */
+/** Responds to a member that counts this node to a view that it is not in. Otherwise that group would wait for this node. */
 export function declineMembership(group: GroupState, from: Address, message: GroupMessage): void {
   const { self } = group;
   if (message.kind !== 'propose' && message.kind !== 'sync' && message.kind !== 'install') return;

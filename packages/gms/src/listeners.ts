@@ -45,7 +45,7 @@ interface ListenerPorts {
 interface Stop {
   readonly position: number;
   readonly onReached: () => void;
-  /** Lets the waiting readers go on. */
+  /** Lets the waiting readers continue. */
   readonly releases: (() => void)[];
 }
 

@@ -257,7 +257,7 @@ function take(group: GroupState, input: Input | Wake): void {
   }
 }
 
-/** Everything that does not wait for one message: orders, delivers, and goes on with what is under way. */
+/** Everything that does not wait for one message: orders, delivers, and continues ongoing work. */
 function endStep(group: GroupState): void {
   const { table, isSettled } = group;
   orderAndDeliver(group);

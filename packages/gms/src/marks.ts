@@ -2,7 +2,7 @@ import type { NodeId } from '@grp/core';
 import type { DigestAnswer, Mark } from './messages.ts';
 import { emit, send, type GroupState } from './state.ts';
 
-// A comparison of the states. The leader sends a mark between two ordered frames, and each member answers with the digest
+// A comparison of the states. The leader sends a mark between two ordered frames, and each member responds with the digest
 // of its state at that place. A mark is not in the log, so members of 0.1.0 deliver nothing for it. It ends with its view.
 
 export function askToVerify(group: GroupState, round: number): void {

@@ -17,13 +17,13 @@ const offerMs = 1_500;
  * other.
  */
 const commitmentMs = 2 * offerMs;
-/** A group without a majority waits this long for its members before it gives way. */
+/** A group without a majority waits this long for its members before it is fenced. */
 const minorityPatienceMs = 5_000;
 /** Within this time, a new group hears of an older one that it can reach. */
 const youthMs = 10_000;
 
 // Finds other groups of the same name, for example after a partition, so that only one of them continues. Members tell
-// nodes outside their view about the group. The leader of the weaker group (`compareGroups`) offers to give way. The
+// nodes outside their view about the group. The leader of the weaker group (`compareGroups`) offers to be fenced. The
 // weaker group ends when the leader of the stronger one has accepted the offer.
 
 export function onMeetDeadline(group: GroupState): void {
@@ -171,7 +171,7 @@ export interface GroupStrength {
 const stateRank: Readonly<Record<PresenceState, number>> = { open: 2, waiting: 1, minority: 0 };
 
 /**
- * Above zero: the first group continues, and the second gives way. Acknowledged messages win over none. Next, a group
+ * Above zero: the first group continues, and the second is fenced. Acknowledged messages win over none. Next, a group
  * that accepts messages wins over one that does not. After that, the number of members, the age, and the lower id decide.
  */
 export function compareGroups(first: GroupStrength, second: GroupStrength): number {

@@ -14,7 +14,9 @@ const applicantsMax = 4_096;
 const patience = 8;
 /** An applicant that has been silent for this many join retries is not added until it asks again. */
 const freshness = 1.2;
-/** Members of 0.1.0 without `expect` do not name the view in their answer. After this time, a direct request counts. */
+/**
+ * Members of 0.1.0 without `expect` do not name the view in their response. After this time, a direct request counts.
+ */
 const unreachedMs = 10_000;
 
 // Who should be in the next view: collects joins, leaves and suspicions.
@@ -117,7 +119,7 @@ export function silentApplicants(group: GroupState, since: Millis): readonly Gro
     .map(({ member }) => member);
 }
 
-/** Further view changes for this node would block the group in vain, until it has answered this member. */
+/** Further view changes for this node would block the group in vain, until it has responded to this member. */
 export function noteUnreached(group: GroupState, id: NodeId): void {
   const { unreached, applicants } = group.membership;
   applicants.delete(id);
@@ -205,7 +207,7 @@ function isReached(group: GroupState, table: ViewTable, message: JoinMessage): b
   return namesView(table, message) || (message.isCandidate !== true && group.now - failedAt >= unreachedMs);
 }
 
-// A node outside the view answers `propose` with a request that names the view. No flush begins.
+// A node outside the view responds to `propose` with a request that names the view. No flush begins.
 function askDirectly(group: GroupState, table: ViewTable, to: Address): void {
   const ballot = { round: 1, rank: table.selfRank };
   noteSending(group, to);
@@ -246,7 +248,7 @@ function refuse(
 }
 
 /**
- * A candidate may have founded a group of its own since it sent the request. Therefore only its answer to the current
+ * A candidate may have founded a group of its own since it sent the request. Therefore only its response to the current
  * `propose` counts.
  */
 function isConfirmation(table: ViewTable, message: JoinMessage): boolean {

@@ -150,7 +150,7 @@ export type Mark = ValueOf<typeof mark>;
 const digestAnswer = message({
   round: uint(1),
   sequence: count(2),
-  /** `pending`: another answer follows. Only `done` has a digest. */
+  /** `pending`: another response follows. Only `done` has a digest. */
   status: choice(3, ['pending', 'done', 'unable']),
   digest: fixed32(4),
 });
@@ -177,7 +177,7 @@ export const controlBody = union({
     }),
   ],
   'join-refused': [11, message({ reason: choice(1, ['not-a-member', 'other-group', 'other-delivery', 'full']) })],
-  /** `isGone`: the node is no longer a member and answers nothing. */
+  /** `isGone`: the node is no longer a member and does not respond. */
   leave: [12, message({ id: id(1), isGone: bool(2) })],
   propose: [13, message({ ballot: nested(1, ballot), received: count(2), current: nested(3, proposal) })],
   promise: [14, promise],
@@ -225,8 +225,8 @@ export const controlBody = union({
        */
       state: choice(7, ['open', 'waiting', 'minority']),
       /**
-       * `offer`: the sender's group gives way to the receiver's. `accept`: the offer is accepted, and the receiver's
-       * group ends.
+       * `offer`: the sender's group is to be fenced by the receiver's. `accept`: the offer is accepted, and the
+       * receiver's group ends.
        */
       purpose: choice(8, ['tell', 'offer', 'accept']),
       /** Whether the group has ever ordered a message. Members of 0.1.0 do not say it. */

@@ -71,7 +71,7 @@ export class GroupState {
   departure: DepartureState | undefined;
   /** How many messages were sent to each peer outside the view since the last one from it. */
   readonly unanswered = new Map<Address, number>();
-  /** When a repeated answer was last given, by its subject. */
+  /** When a repeated response was last given, by its subject. */
   readonly answeredAt = new Map<string, Millis>();
   /** How many messages were dropped, by reason. */
   readonly drops: Record<string, number> = {};
@@ -192,7 +192,7 @@ class MembershipState {
   readonly failed = new Set<NodeId>();
   /** Members of this view whose node has restarted. */
   readonly replaced = new Set<NodeId>();
-  /** Applicants that this member has failed to reach, and when. They cause no view change until they answer it. */
+  /** Applicants that this member has failed to reach, and when. They cause no view change until they respond to it. */
   readonly unreached = new Map<NodeId, Millis>();
   lastJoinAt: Millis = -Infinity;
 }
@@ -217,7 +217,7 @@ class FlushState {
   pending: { readonly proposal: Proposal; readonly from: Address } | undefined;
   /** This member is cut off from the majority, so it sends no messages. */
   isMinority = false;
-  /** Members that have not answered since then may be excluded after `silentExcludeMs`. */
+  /** Members that have not responded since then may be excluded after `silentExcludeMs`. */
   silentSince: Millis = 0;
 }
 
@@ -247,7 +247,7 @@ class SearchState {
   notMembers = 0;
   /** Other nodes that look for the group and may create it. */
   readonly candidates = new Map<Address, Candidate>();
-  /** Addresses that have answered that they are not members. */
+  /** Addresses that have responded that they are not members. */
   readonly answered = new Set<Address>();
   since: Millis = 0;
   groupHeardAt: Millis = -Infinity;
@@ -281,7 +281,7 @@ class MeetingState {
   /** Addresses of present and former members, the latest last. */
   readonly met = new Set<Address>();
   turn = 0;
-  /** This group has offered to give way to the group of this lineage. */
+  /** This group has offered to be fenced by the group of this lineage. */
   offer: { readonly lineage: number; readonly at: Millis } | undefined;
   /** This group has accepted an offer, so it does not end before. */
   committedUntil: Millis = -Infinity;
@@ -408,7 +408,7 @@ export type Effect =
   | { readonly type: 'restore-abort'; readonly transfer: number }
   /** Calculates the digest of the application's state as it is now. */
   | { readonly type: 'digest'; readonly mark: Mark }
-  /** A member has answered the input `verify`. */
+  /** A member has responded to the input `verify`. */
   | { readonly type: 'verify-answer'; readonly member: NodeId; readonly answer: DigestAnswer }
   /** The next delivery is the first message after this state. */
   | { readonly type: 'state'; readonly sequence: number; readonly view: number; readonly hash: HashState }
@@ -436,7 +436,7 @@ export function drop(group: GroupState, why: string): void {
 const rateLimitMs = 50;
 const limitedMax = 1_024;
 
-/** True at most once in 50 ms for each subject, so that answers do not multiply. */
+/** True at most once in 50 ms for each subject, so that responses do not multiply. */
 export function mayRepeat({ answeredAt, now }: GroupState, subject: string): boolean {
   const last = answeredAt.get(subject);
   if (last !== undefined && now - last < rateLimitMs) return false;

@@ -81,7 +81,7 @@ function lostMajority(group: GroupState): string {
 function lostMembers(group: GroupState): string {
   const members = group.table?.view.members ?? [];
   const lost = members.filter(({ id }) => isOut(group, id)).map(({ name }) => name);
-  return `${lost.length} of ${members.length} members do not answer (${listed(lost)})`;
+  return `${lost.length} of ${members.length} members do not respond (${listed(lost)})`;
 }
 
 /** How a group without a majority can continue. */

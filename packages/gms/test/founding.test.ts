@@ -37,7 +37,7 @@ describe('founding a group', () => {
     world.crash('c');
     start(world, 'a', world.names);
     await world.run(4_000);
-    expect(world.node('a').trouble).toBe('there is no group yet: 2 known nodes have not answered yet');
+    expect(world.node('a').trouble).toBe('there is no group yet: 2 known nodes have not responded yet');
     await world.runUntil(() => world.node('a').status === 'joined', { withinMs: 2_000 });
   });
 
@@ -47,7 +47,7 @@ describe('founding a group', () => {
     start(world, 'a', ['b'], { joinOnly: true });
     await world.run(60_000);
     expect(world.node('a')).toMatchObject({ status: 'joining', isGroupFound: false });
-    expect(world.node('a').trouble).toBe('no member of the group has answered yet');
+    expect(world.node('a').trouble).toBe('no member of the group has responded yet');
     world.restart('b');
     start(world, 'b', []);
     await world.runUntil(() => isOneGroup(world), { withinMs: 10_000 });
@@ -228,7 +228,7 @@ describe('two groups of one name', () => {
     for (const name of ['a', 'b']) world.crash(name);
     await world.runUntil(() => world.node('c').status === 'blocked', { withinMs: 5_000 });
     expect(world.node('c').trouble).toBe(
-      '2 of 3 members do not answer (a, b), and the group needs a majority: ' +
+      '2 of 3 members do not respond (a, b), and the group needs a majority: ' +
         'repair the network, or start them again with the same names, on any host',
     );
   });

@@ -178,7 +178,7 @@ describe('without expect, after a crash of the majority', () => {
   test.each(['a', 'b'])('a pair continues with the state of %s', async (survivor) => {
     const { world, node, lists, warnings } = await restartAllBut(survivor, ['a', 'b']);
     expect(lists).toEqual({ a: ['milk'], b: ['milk'] });
-    expect(warnings).toEqual([expect.stringMatching(/waits for a majority: 1 of 2 members do not answer \([ab]\)/)]);
+    expect(warnings).toEqual([expect.stringMatching(/waits for a majority: 1 of 2 members do not respond \([ab]\)/)]);
     expect(await outcome(world, node(survivor).multicast('tea'))).toMatchObject({ sequence: 2 });
   });
 
@@ -190,7 +190,7 @@ describe('without expect, after a crash of the majority', () => {
     world.restart('a');
     await outcome(world, join('a'));
     await world.run(20_000);
-    const hint = expect.stringMatching(`do not answer \\(a\\).* seed ${addressOf(world, 'b')}.* option expect`);
+    const hint = expect.stringMatching(`do not respond \\(a\\).* seed ${addressOf(world, 'b')}.* option expect`);
     await expect(node('b').multicast('tea')).rejects.toMatchObject({ code: 'GMS_NO_QUORUM', hint });
   });
 
@@ -200,7 +200,7 @@ describe('without expect, after a crash of the majority', () => {
     expect(joined).toMatchObject({ code: 'GMS_JOIN_TIMEOUT', hint });
     await expect(node('a').multicast('tea')).rejects.toMatchObject({ code: 'GMS_NO_QUORUM', hint });
     const join = expect.stringContaining(`waits for a member at ${addressOf(world, 'a')}`);
-    expect(warnings).toEqual([expect.stringContaining('do not answer (b, c)'), join, join]);
+    expect(warnings).toEqual([expect.stringContaining('do not respond (b, c)'), join, join]);
   });
 });
 

@@ -60,7 +60,7 @@ test('a join that fails says where it looked', async () => {
   const nobody = await freeAddress();
   await expect(ann.join([nobody], { timeoutMs: 200 })).rejects.toMatchObject({
     code: 'GMS_JOIN_TIMEOUT',
-    message: `No member of the group at ${nobody} accepted this member within 200 ms.`,
+    message: `No member of the multicast group at ${nobody} accepted this member within 200 ms.`,
   });
   await expect(ann.join(['no where'])).rejects.toMatchObject({
     code: 'GMS_SEEDS_INVALID',

@@ -59,7 +59,7 @@ const texts = {
   JOB_WAIT_TIMEOUT: {
     kind: 'unreachable',
     message: '$call has waited for $timeoutMs ms.',
-    hint: 'The jobs go on. Check that a majority of the servers of the store runs, or allow more time.',
+    hint: 'The jobs continue. Check that a majority of the servers of the store runs, or allow more time.',
   },
   JOB_STUCK: {
     kind: 'failure',

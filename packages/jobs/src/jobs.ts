@@ -213,7 +213,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   async #close(): Promise<void> {
     while (this.#machine.isWorking) await this.#nextStep();
     for (const cancel of this.#cancelWaits.splice(0)) cancel();
-    // Without a majority, the store does not answer. This program must end all the same.
+    // Without a majority, the store does not respond. This program must end all the same.
     const isDone = new AbortController();
     const late = sleep(this.#clock, closeMs, isDone.signal);
     await Promise.race([this.#allWritten(), late]);
@@ -290,7 +290,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     }
   }
 
-  /** Reads the state of a job until the store answers. */
+  /** Reads the state of a job until the store responds. */
   async #read(name: string, type: 'view' | 'written'): Promise<void> {
     const { signal } = this.#closed;
     await this.#keep(async () => {
@@ -384,7 +384,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     }
   }
 
-  /** The store has refused a request or does not answer. This is reported once. */
+  /** The store has refused a request or does not respond. This is reported once. */
   async #pause(error: unknown): Promise<void> {
     const { signal } = this.#closed;
     if (!this.#endWith(error) && !signal.aborted && !this.#isAway) this.#reporter.error(error, undefined);
@@ -404,7 +404,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   async #holdLease(): Promise<boolean> {
     const { signal } = this.#closed;
     const lease = await this.#store.lease(this.#options.ttlMs / 1_000, { signal });
-    if (signal.aborted) void lease.revoke(); // the answer came too late for `close`
+    if (signal.aborted) void lease.revoke(); // the response came too late for `close`
     const session = lease.id.toString(16);
     // The last lease may have ended because the store was restored or replaced.
     if (this.#lease !== undefined) this.#following.abort();

@@ -47,7 +47,7 @@ export type JobsInput =
   /** The lease with which this host holds its runs. Undefined: it is lost. */
   | { readonly type: 'session'; readonly session: string | undefined }
   | { readonly type: 'view'; readonly view: JobView }
-  /** The answer to a write: the state after it, whether or not it took effect. */
+  /** The response to a write: the state after it, whether or not it took effect. */
   | { readonly type: 'written'; readonly view: JobView }
   | { readonly type: 'ended'; readonly name: string; readonly end: AttemptEnd }
   /** The function does not return, although its signal has aborted. */
@@ -171,7 +171,7 @@ interface ClusterTime {
 }
 
 /**
- * The jobs of one host. It compares the stored state with what this host runs, so a lost answer or a restart needs no
+ * The jobs of one host. It compares the stored state with what this host runs, so a lost response or a restart needs no
  * special case: whatever the store says this host holds is run here, and nothing else.
  */
 export class JobsMachine {

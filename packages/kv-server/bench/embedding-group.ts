@@ -84,7 +84,7 @@ export async function startGroup(folder: string, shared: Pick<ProgramPlan, 'open
     follower,
     /** Where the leader of a store serves etcd's API. */
     endpoint: `127.0.0.1:${(ports[2] as number) + etcdPortOffset}`,
-    /** Resolves when the new server's store answers. */
+    /** Resolves when the new server's store responds. */
     async add(name: string): Promise<Program> {
       const [port] = await freePorts(1, portCount);
       return start(name, { addresses: { ...addresses, [name]: `127.0.0.1:${port}` }, isNew: true });

@@ -2,7 +2,7 @@ import { defineRole } from '@grp/host';
 import type { Kv } from '@grp/kv';
 import { kvHelp, type KvRoleOptions } from './options.ts';
 
-/** The role kv: one of the servers of a replicated store. Its service is a `Kv`, which answers after `ready()`. */
+/** The role kv: one of the servers of a replicated store. Its service is a `Kv`, which responds after `ready()`. */
 export const kv = defineRole<KvRoleOptions, Kv>({
   ...kvHelp,
   settings: {

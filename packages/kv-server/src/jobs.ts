@@ -5,7 +5,7 @@ import { goneSignal } from '@grp/host/internal';
 import { changeJob, listJobs, listRuns, type JobStatus, type JobStore } from '@grp/jobs';
 import type { Kv } from '@grp/kv';
 
-/** Reads this server's copy of the store, so a page or a scrape costs the others nothing. */
+/** Reads this server's replica of the store, so a page or a scrape costs the others nothing. */
 function copyOf(kv: Kv): Pick<JobStore, 'txn'> {
   return {
     async txn({ do: steps = [] }) {
@@ -33,7 +33,7 @@ export function jobRoutes(app: Router, kv: Kv, clock: Clock): void {
   );
 }
 
-/** For an alarm when a job fails, or has not succeeded for too long. */
+/** For an alert when a job fails, or has not succeeded for too long. */
 export function jobMetrics(registry: Registry, kv: Kv): void {
   const each = (read: (job: JobStatus) => number | undefined) => (jobs: readonly JobStatus[]) =>
     jobs.flatMap((job): readonly Sample[] => {

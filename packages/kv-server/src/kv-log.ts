@@ -95,7 +95,7 @@ export class KvLog implements ReplicatedLog {
 /** Without swim, a server is asked at least this often. */
 const answerMs = 10_000;
 
-/** All servers of the store. Swim notices who is gone; without it, the last answer tells. */
+/** All servers of the store. Swim notices who is gone; without it, the last response tells. */
 function membersOf({
   group,
   membership,

@@ -26,13 +26,13 @@ function connect({ servers, group, label, keys, oldHandshake }: LeaseTarget): Pi
   const keyring = keys && new Keyring({ aead: nodeAead(), random, keys });
   const streams = keyring === undefined ? plain : sealStreams({ streams: plain, keyring, oldHandshake });
   const client = new RaftClient({ streams, clock, random }, { servers, group, label, logger: silentLogger });
-  // A server without a copy, which passes all commands on.
+  // A server without a replica, which passes all commands on.
   const service = new KvService({
     machine: new KvMachine(),
     clock,
     log: {
       propose: (command, options) => client.propose(command, { ...options, session: 'none' }),
-      readBarrier: () => Promise.reject(new TypeError('this server has no copy to read')),
+      readBarrier: () => Promise.reject(new TypeError('this server has no replica to read')),
       leading: false,
       serving: false,
     },

@@ -21,7 +21,7 @@ const isThread = is.either(
 );
 
 /**
- * Starts one of the servers of a replicated store in this process. Resolves when the store answers. If this takes more
+ * Starts one of the servers of a replicated store in this process. Resolves when the store responds. If this takes more
  * than 5 seconds, a warning of the process says which servers are missing, or a given logger does.
  * @throws GrpError as `createHost`; KV_UNAVAILABLE if the other servers did not start in time
  * @example

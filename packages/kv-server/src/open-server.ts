@@ -16,7 +16,7 @@ export interface ServerOptions
   readonly config?: (HostOptions['config'] & KvRoleOptions['config']) | undefined;
   /** Further roles, such as `httpApi()` for the command line and `connectKv`, or `swim()` with options (default: none). */
   readonly roles?: readonly Role[] | undefined;
-  /** The directory for this server's copy. Only one process can use it, unless they `share` it. */
+  /** The directory for this server's replica. Only one process can use it, unless they `share` it. */
   readonly dataDir: string;
   /**
    * Processes with the same `dataDir` share one server: one runs it, the others use it, and one of them takes it over when
@@ -139,7 +139,7 @@ async function buildServer(options: HostOptions, timeoutMs: number, clock: Clock
   const service = host.service(kv)?.backend as KvService;
   const sayWhy = (): void => {
     const { notReady } = host.status();
-    const { reason } = notReady.find(({ role }) => role === 'kv') ?? { reason: 'no majority of the servers answers' };
+    const { reason } = notReady.find(({ role }) => role === 'kv') ?? { reason: 'no majority of the servers responds' };
     const text = `The store at ${options.bind ?? defaultBind} is not open yet, because ${reason}.`;
     warnOf(options, { code: 'KV_WAITING', text, event: 'kv.waiting', reason });
   };

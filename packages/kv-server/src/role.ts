@@ -11,7 +11,7 @@ import type { KvRoleOptions } from './options.ts';
 import { kvRoutes } from './routes.ts';
 import { checkedStore, storeCapacities } from './state.ts';
 
-/** The metrics of this server's copy of the store. */
+/** The metrics of this server's replica of the store. */
 function kvMetrics(service: KvService, machine: KvMachine, registry: Registry): void {
   registry.add(() => machine.state, {
     grp_kv_keys: ['Keys that exist.', ({ store }) => store.keyCount],
@@ -28,7 +28,7 @@ function leaseTarget(
   { keyring, handshakes: { oldHandshake } }: RoleContext['options'],
 ): LeaseTarget | undefined {
   const servers = group.servers();
-  // A fork has no address of a server whose copy has not started.
+  // A fork has no address of a server whose replica has not started.
   const others = servers.filter(({ node, peer }) => node !== group.nodeName && peer !== '');
   const voterCount = servers.filter(({ voter }) => voter).length;
   if (voterCount > 0 && others.filter(({ voter }) => voter).length <= voterCount / 2) return undefined;
@@ -64,7 +64,7 @@ class LimitedLog extends KvLog {
   }
 }
 
-/** Connects the store's state machine with its raft group, and the store with the HTTP API. */
+/** Connects the store's state machine with its Raft group, and the store with the HTTP API. */
 export async function openKvRole(
   context: RoleContext,
   { limits: given, config = {}, clockRevisions }: KvRoleOptions,

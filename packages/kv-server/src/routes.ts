@@ -35,7 +35,7 @@ const diskLookMs = 1_000;
 const bodyLimit = 2_000_000;
 const readRequests: readonly string[] = ['range', 'lease-time-to-live', 'leases'];
 
-/** Its signal follows `given`, and also aborts when a full disk has stopped the group. */
+/** Its signal follows `given`, and also aborts when a full disk has stopped the Raft group. */
 function watchDisk(group: HostedGroup, clock: Clock, given: AbortSignal) {
   const ending = new AbortController();
   const follow = (): void => ending.abort(given.reason);
@@ -75,7 +75,7 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
             hint: fullHint,
           });
         if (!isUnavailable || (cause instanceof GrpError && !group.isRemoved)) throw cause;
-        const problem = group.notReady()?.reason ?? 'no majority of the servers answered in time';
+        const problem = group.notReady()?.reason ?? 'no majority of the servers responded in time';
         throw kvError('KV_UNAVAILABLE', {
           context: { problem },
           cause,

@@ -1,4 +1,4 @@
-// The thread's side of `openKv({ thread })`: it opens the server as a program would, and answers the calls of the program.
+// The thread's side of `openKv({ thread })`: it opens the server as a program would, and responds to the calls of the program.
 import { workerData } from 'node:worker_threads';
 import type { Logger } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';

@@ -1,5 +1,6 @@
 // Several processes of one host use one server of the store. The lock of the data directory decides which one runs it. That
-// process answers the others on a port of loopback, which it names in a file of the directory, together with a secret.
+// process responds to the others on a port of loopback, which it names in a file of the directory, together with a
+// secret.
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
@@ -36,7 +37,7 @@ import type { SharedTarget } from './lease-shared.ts';
 /** A server in this process that holds the data directory. */
 export interface OwnServer {
   readonly service: KvService;
-  /** Resolves when the store answers. */
+  /** Resolves when the store responds. */
   start(): Promise<void>;
   stop(how: { readonly leave: boolean }): Promise<void>;
   readonly closed: Promise<Error | undefined>;
@@ -127,7 +128,7 @@ class Share {
     get: async (_, path, options) => this.#through((to, server) => to.get(server, path, options)),
   };
 
-  /** Starts the server, or connects to the process that runs it. An error: the directory is locked, but nobody answers yet. */
+  /** Starts the server, or connects to the process that runs it. An error: the directory is locked, but nobody responds yet. */
   async find(): Promise<{ readonly service: KvService } | { readonly ended: Promise<void> } | GrpError> {
     const { build, settings, warn } = this.#options;
     const own = await build().catch((cause: unknown) => {
@@ -209,7 +210,7 @@ class Share {
       server.close();
       await own.stop({ leave }).finally(() => server.closeAllConnections());
     };
-    // A server that waits for its group must not hold up `close`.
+    // A server that waits for its Raft group must not hold up `close`.
     const giveUp = (): void => void (this.#stopOwn === undefined && own.stop({ leave: false }).catch(() => {}));
     const cancel = this.#afterClose(failedMs, giveUp);
     try {
@@ -228,7 +229,7 @@ class Share {
     void own.closed.then((cause) => cause && this.failed.resolve(cause));
     this.#stopOwn = async () => {
       if (others.size > 0) await sleep(clock, togetherMs);
-      // If another process goes on with this directory, the host keeps its place and its vote.
+      // If another process continues with this directory, the host keeps its place and its vote.
       await stop(others.size === 0);
     };
     return { service: own.service };
@@ -268,7 +269,9 @@ interface Answering {
   readonly others: Set<ServerResponse>;
 }
 
-/** Answers the requests of `connectKv`. The node's own HTTP API may need certificates that a program does not have. */
+/**
+ * Responds to the requests of `connectKv`. The node's own HTTP API may need certificates that a program does not have.
+ */
 async function answer(
   { service, clock, secret, others }: Answering,
   request: IncomingMessage,

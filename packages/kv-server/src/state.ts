@@ -5,7 +5,7 @@ import { fullest, memoryCapacity, type HostedGroup } from '@grp/host/raft';
 import type { KvMachine } from '@grp/kv';
 import type { CheckedState } from '@grp/raft/protocol';
 
-/** Replicas compare the revision, leases and keys. History and remembered answers may come from another release. */
+/** Replicas compare the revision, leases and keys. History and remembered responses may come from another release. */
 export function checkedStore(machine: KvMachine): Required<Pick<CheckedState, 'isStrict' | 'digests'>> {
   return {
     isStrict: true,

@@ -30,7 +30,7 @@ export interface ThreadData {
   isServed?: boolean;
 }
 
-/** A message to the server. `id` names a call or a watch, whose `next` is answered with its next changes. */
+/** A message to the server. `id` names a call or a watch, whose `next` returns its next changes. */
 export type Call =
   | {
       readonly type: 'call';

@@ -82,7 +82,7 @@ test('without onError, one line says why no job can start, and one why a job was
   lease?.lose();
   await clock.advance(100);
   const [first, second, ...more] = warnings.mock.calls.map(([text]) => String(text));
-  expect(first).toBe('No job can start here now. The store cannot answer, because there is no leader.');
+  expect(first).toBe('No job can start here now. The store cannot respond, because there is no leader.');
   expect(second).toMatch(
     /^This host may no longer run the job report, because it was frozen [^\n]+ begins the run again\.$/,
   );

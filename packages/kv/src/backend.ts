@@ -16,7 +16,7 @@ export interface ReadOptions {
 
 /** The options of a command. */
 export interface ExecuteOptions extends ReadOptions {
-  /** 16 random bytes. A second request with the same id changes nothing and gets the same answer. */
+  /** 16 random bytes. A second request with the same id changes nothing and gets the same response. */
   readonly requestId?: Uint8Array<ArrayBuffer> | undefined;
 }
 
@@ -32,7 +32,7 @@ export interface AtRevision<Value> {
   readonly value: Value;
 }
 
-/** The answer to a command of this kind. */
+/** The response to a command of this kind. */
 export type Carried<Request extends CommandRequest> = AtRevision<
   Extract<Answer['answer'], { readonly case: Request['case'] }>['value']
 >;
@@ -79,7 +79,7 @@ export interface LeaseRoute {
 /** The backend of `Kv`: a server in this process, or a client of other servers. */
 export interface KvBackend {
   execute<Request extends CommandRequest>(request: Request, options?: ExecuteOptions): Promise<Carried<Request>>;
-  /** Carries out several commands once, for clients that send them together. Commands and answers are encoded. */
+  /** Carries out several commands once, for clients that send them together. Commands and responses are encoded. */
   batch?(commands: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
   range(request: RangeRequest, options?: ReadOptions): Promise<AtRevision<RangeResponse>>;
   watch(range: WatchedRange, options?: WatchOptions): AsyncIterable<WatchedEvents>;
@@ -89,7 +89,7 @@ export interface KvBackend {
   members?(options?: ReadOptions): Promise<readonly KvMember[]>;
   /** Undefined: no other thread can reach the servers. */
   leaseRoute?(): Promise<LeaseRoute | undefined>;
-  /** The newest revision, if the backend has a copy of the store. */
+  /** The newest revision, if the backend has a replica of the store. */
   readonly revision?: number;
   /** Aborts when the backend is closed. Leases are then no longer renewed. */
   readonly closed?: AbortSignal;
@@ -99,7 +99,7 @@ export interface KvBackend {
 /** The replicated log that a server needs, such as one of raft. */
 export interface ReplicatedLog {
   /**
-   * Resolves with the answer of `apply` when the command is committed. Works on every server.
+   * Resolves with the response of `apply` when the command is committed. Works on every server.
    * @throws GrpError of kind `conflict`, `no-quorum`, `unreachable` (the outcome is not known) or `failure`
    * (overloaded)
    * @param options.timeoutMs the caller waits no longer than this
@@ -109,7 +109,7 @@ export interface ReplicatedLog {
     options: { readonly signal?: AbortSignal; readonly timeoutMs?: number },
   ): Promise<Uint8Array>;
   /**
-   * Resolves when this server's copy contains everything that was committed before the call (ReadIndex).
+   * Resolves when this server's replica contains everything that was committed before the call (ReadIndex).
    * @throws GrpError as `propose`
    */
   readBarrier(options: { readonly signal?: AbortSignal }): Promise<void>;
@@ -117,11 +117,11 @@ export interface ReplicatedLog {
   readonly leading: boolean;
   /** The term of the present leader. Undefined: there is none. Without it, a new leader is noticed by `leading`. */
   leaderTerm?(): number | undefined;
-  /** False while this server recovers. Then it answers no requests. */
+  /** False while this server recovers. Then it serves no requests. */
   readonly serving: boolean;
   /** Why this server cannot serve now, as a clause for error texts. Undefined: it can, or the reason is not known. */
   notReady?(): string | undefined;
-  /** Whether this server's copy differs from that of the majority. Then it answers no reads, and its watches end. */
+  /** Whether this server's replica differs from that of the majority. Then it serves no reads, and its watches end. */
   differs?(): boolean;
   /** Makes sure that all servers read this format level. Only on the leader. Resolves with the reason if they do not. */
   raiseLevel?(level: number): Promise<string | undefined>;

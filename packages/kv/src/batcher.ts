@@ -6,7 +6,7 @@ import type { RequestOp, TxnRequest } from './messages.ts';
 
 export interface BatcherOptions {
   readonly clock: Clock;
-  /** Proposes a command to the log, and resolves with its answer. */
+  /** Proposes a command to the log, and resolves with its response. */
   readonly propose: (command: Uint8Array) => Promise<Uint8Array>;
   readonly newRequestId: () => Uint8Array;
   /** Most bytes of one log entry. */
@@ -15,7 +15,7 @@ export interface BatcherOptions {
   readonly waitingBytesMax: number;
 }
 
-/** Most commands of an entry whose answers may be long. */
+/** Most commands of an entry whose responses may be long. */
 const longAnswersMax = 16;
 
 interface Waiting {
@@ -33,8 +33,8 @@ const entryEveryMs: Millis = 5;
 /** Each time so many more entries are unanswered, that time grows by `entryEveryMs`. So few entries pile up in an outage. */
 const entriesPerStep = 32;
 /**
- * Clients that got their answers together often send their next commands together. So the next entry waits for them, at
- * most for this share of the last entry's duration, and for `entryEveryMs`.
+ * Clients that got their responses together often send their next commands together. So the next entry waits for them,
+ * at most for this share of the last entry's duration, and for `entryEveryMs`.
  */
 const gatherShare = 0.25;
 /** Most additional bytes of a command in a batch. */
@@ -54,7 +54,7 @@ export class Batcher {
   #leftAt: Millis = -Infinity;
   #gatherUntil: Millis = -Infinity;
   /**
-   * The number of commands that the next entry waits for: those that were waiting when the last entry was answered,
+   * The number of commands that the next entry waits for: those that were waiting when the last entry got its response,
    * plus the number in that entry.
    */
   #expected = 0;
@@ -119,7 +119,7 @@ export class Batcher {
 
   #answered(batch: readonly Waiting[], answer: Uint8Array): void {
     const answers = codec.answersOfBatch(answer);
-    invariant(answers?.length === batch.length, 'each command of a batch has an answer');
+    invariant(answers?.length === batch.length, 'each command of a batch has a response');
     for (const [index, { resolve }] of batch.entries()) resolve(answers[index] as Uint8Array);
     this.#ended(batch.length);
   }
@@ -151,7 +151,7 @@ export class Batcher {
   }
 }
 
-/** Whether the answer to a command may contain values. */
+/** Whether the response to a command may contain values. */
 export function hasLongAnswer(request: codec.CommandRequest): boolean {
   if (request.case === 'txn') return operationsOf(request.value).some(({ request: one }) => asksForValues(one));
   return (request.case === 'put' || request.case === 'deleteRange') && request.value.prevKv;
@@ -172,7 +172,7 @@ export function isReadOnly(txn: TxnRequest): boolean {
   return operations.length > 0 && operations.every(({ request }) => request.case === 'requestRange');
 }
 
-/** The answer to a command. @throws GrpError if the command was refused */
+/** The response to a command. @throws GrpError if the command was refused */
 export function carriedOf<Request extends codec.CommandRequest>(bytes: Uint8Array): Carried<Request> {
   const ofPut = codec.readPutAnswer(bytes);
   if (ofPut !== undefined) return { revision: ofPut, value: {} } as Carried<Request>;

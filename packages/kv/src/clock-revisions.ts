@@ -18,8 +18,9 @@ const clockRevisionMin = 1e15;
 const lostRevisionsMax = 1e9;
 
 /**
- * Gives the store of a backup, or of the last server of a group, a revision that is greater than all that were lost.
- * Its history can still be read, but not watched, so that watchers learn that they have missed changes. Only for a state
+ * Gives the store of a backup, or of the last server of a Raft group, a revision that is greater than all that were
+ * lost. Its history can still be read, but not watched, so that watchers learn that they have missed changes. Only for
+ * a state
  * that is then written as the first snapshot of a new group.
  */
 export function skipLostRevisions(store: Store, wallMs: Millis): void {
@@ -56,7 +57,7 @@ export class ClockStart {
     this.#store = store;
   }
 
-  /** Why commands must wait. A store that has counted from 1 so far goes on, so that servers can get the option in turn. */
+  /** Why commands must wait. A store that has counted from 1 so far continues, so that servers can get the option in turn. */
   get obstacle(): string | undefined {
     return this.#store().revision === 1 ? this.#problem : undefined;
   }

@@ -7,13 +7,13 @@ import { Answer, Command } from './log-messages.ts';
 import type { AnswerBody } from './state.ts';
 import { bytesTag, isBytesTag, isVarintTag, varintTag } from './tags.ts';
 
-/** The kinds of commands and their answers. */
+/** The kinds of commands and their responses. */
 export type CommandRequest = Command['request'];
 
 const noRequestId = new Uint8Array(0);
 
 /**
- * For a command or an answer that is soon copied into its batch. Small Buffers share their memory, whereas memory of its own
+ * For a command or a response that is soon copied into its batch. Small Buffers share their memory, whereas memory of its own
  * would cost more than all other work for a put.
  */
 function partWriter(size: number): ByteWriter {
@@ -92,7 +92,7 @@ export function wantsPrevious(kind: EncodedKind, request: Uint8Array): boolean {
   return false;
 }
 
-/** Returns the answer to such a command without decoding it. @throws GrpError if the command was refused */
+/** Returns the response to such a command without decoding it. @throws GrpError if the command was refused */
 export function encodedAnswerOf(kind: EncodedKind, bytes: Uint8Array): { revision: number; body: Uint8Array } {
   const reader = new ByteReader(bytes);
   let tag = reader.varint();
@@ -100,7 +100,7 @@ export function encodedAnswerOf(kind: EncodedKind, bytes: Uint8Array): { revisio
   if (tag === answerTags.revision) tag = reader.varint();
   if (tag === answerTags[kind]) return { revision, body: reader.bytes() };
   const { answer } = decodeAnswer(bytes);
-  invariant(answer.case === 'refusal', `an answer to ${kind} or a refusal`);
+  invariant(answer.case === 'refusal', `a response to ${kind} or a refusal`);
   throw errorOfRefusal(answer.value);
 }
 
@@ -116,7 +116,7 @@ export function encodeAnswer(revision: number, answer: AnswerBody): Uint8Array {
 /** Decodes the output of `encodeAnswer`. */
 export function decodeAnswer(bytes: Uint8Array): Answer {
   const answer = decodeShape(Answer, bytes);
-  invariant(answer !== undefined, 'an answer of this cluster is valid');
+  invariant(answer !== undefined, 'a response of this cluster is valid');
   return answer;
 }
 
@@ -234,7 +234,7 @@ export function encodePutAnswer(revision: number): Uint8Array {
   return partWriter(12).u8(answerTags.revision).varint(revision).u8(answerTags.put).u8(emptyBody).finish();
 }
 
-/** The revision in such an answer. Undefined: it is the answer to another command. */
+/** The revision in such a response. Undefined: it is the response to another command. */
 export function readPutAnswer(answer: Uint8Array): number | undefined {
   const reader = new ByteReader(answer);
   if (reader.varint() !== answerTags.revision) return undefined;
@@ -245,7 +245,7 @@ export function readPutAnswer(answer: Uint8Array): number | undefined {
 /** A `ResponseOp` with an empty response: a tag and the length 0. */
 const emptyResponseBytes = 2;
 
-/** The `Answer` to a transaction of plain puts: it has succeeded, and each response is empty. */
+/** The `Answer` to a transaction of plain puts: it has succeeded, and the response of each put is empty. */
 export function encodePutsAnswer(revision: number, count: number): Uint8Array {
   const writer = new ByteWriter(24 + 4 * count).u8(answerTags.revision).varint(revision).u8(answerTags.txn);
   return writer
@@ -257,14 +257,14 @@ export function encodePutsAnswer(revision: number, count: number): Uint8Array {
     .finish();
 }
 
-// Encodes a batch and its answer (see `log.proto`) from parts that are already encoded.
+// Encodes a batch and its response (see `log.proto`) from parts that are already encoded.
 const batchTag = bytesTag(10);
 const partTag = bytesTag(1);
 const requestIdBytes = 16;
 
 /** A `Command` with these commands as its `Batch`. The request id has 16 bytes, or none. */
 export function encodeBatch(commands: readonly Uint8Array[], requestId: Uint8Array): Uint8Array {
-  return writeParts(commands, requestId); // a command and an answer have their parts in the same field
+  return writeParts(commands, requestId); // a command and a response have their parts in the same field
 }
 
 /** Undefined: this is another kind of command. */
@@ -291,7 +291,7 @@ function hasRequestId(command: Uint8Array): boolean {
   return command[0] === commandTags.requestId && command[1] === requestIdBytes;
 }
 
-/** An `Answer` with these answers as its `BatchAnswer`. Each of them has a revision. */
+/** An `Answer` with these responses as its `BatchAnswer`. Each of them has a revision. */
 export function encodeBatchAnswer(answers: readonly Uint8Array[]): Uint8Array {
   return writeParts(answers);
 }

@@ -13,7 +13,7 @@ export const kvConfig = defineConfig({
   txnOpsMax: setting(128, 'count', [1, 10_000]),
   /** Transactions can contain other transactions. Deeper nesting is usually a mistake. */
   txnDepthMax: setting(2, 'count', [1, 8]),
-  /** Each answer is in memory as a whole. A frame between servers has at most 32 MiB. */
+  /** Each response is in memory as a whole. A frame between servers has at most 32 MiB. */
   answerBytesMax: setting(16_777_216, 'bytes', [1_024, 33_000_000]),
   /** All keys are in memory. Beyond this, only deletions are accepted. Earlier values need additional memory. */
   stateBytesMax: setting(1_073_741_824, 'bytes', [1_024, 1_099_511_627_776]),
@@ -25,9 +25,9 @@ export const kvConfig = defineConfig({
   leasesMax: setting(100_000, 'count', [1, 10_000_000]),
   /** One year. Keys that are kept for longer need no lease. */
   leaseTtlMax: setting(31_536_000, 's', [1, 9_000_000_000]),
-  /** Answers that are kept in case a client repeats its request after a failover. Clients do so for a few seconds. */
+  /** Responses that are kept in case a client repeats its request after a failover. Clients do so for a few seconds. */
   requestsMax: setting(20_000, 'count', [16, 10_000_000]),
-  /** Memory for these answers. The oldest are dropped first. */
+  /** Memory for these responses. The oldest are dropped first. */
   requestBytesMax: setting(33_554_432, 'bytes', [1_024, 1_099_511_627_776]),
 });
 

@@ -18,7 +18,7 @@ const texts = {
   },
   KV_ANSWER_TOO_LARGE: {
     kind: 'usage',
-    message: 'The answer would have more than $max bytes.',
+    message: 'The response would have more than $max bytes.',
     hint: 'Ask for fewer keys at a time: with a limit, or a smaller range.',
   },
   KV_TXN_TOO_LONG: {
@@ -60,7 +60,7 @@ const texts = {
   KV_REVISION_FUTURE: {
     kind: 'usage',
     message: 'Revision $revision does not exist yet; the newest is $newest.',
-    hint: 'Use a revision from an answer of the store.',
+    hint: 'Use a revision from a response of the store.',
   },
   KV_FULL: {
     kind: 'failure',
@@ -99,7 +99,7 @@ const texts = {
   },
   KV_UNAVAILABLE: {
     kind: 'no-quorum',
-    message: 'The store cannot answer, because $problem.',
+    message: 'The store cannot respond, because $problem.',
     hint: 'Reads and writes need a majority of the servers. An unanswered write may still take effect.',
   },
   KV_SNAPSHOT_INVALID: {
@@ -164,7 +164,7 @@ export function skippedError(revision: number, first: number, next: number): Grp
   const { code, kind, hint } = kvError('KV_COMPACTED');
   const what =
     revision < first ? `A watch cannot begin at revision ${revision}` : `Revision ${revision} was deleted or skipped`;
-  const message = `${what}: the store was restored or recovered at revision ${first - 1}, and went on at ${next}.`;
+  const message = `${what}: the store was restored or recovered at revision ${first - 1}, and continued at ${next}.`;
   return new GrpError({ code, kind, hint, message, context: { revision, oldest: next } });
 }
 

@@ -21,7 +21,7 @@ export interface AppliedCommand {
 
 /**
  * The key-value store as the state machine of a replicated log. The same commands in the same order give the same
- * answers and the same snapshot on every server.
+ * responses and the same snapshot on every server.
  */
 export class KvMachine {
   readonly #config: KvConfig;
@@ -94,7 +94,7 @@ export class KvMachine {
     this.#restored.emit();
   }
 
-  /** Calls the listener after each applied command, before it is answered. */
+  /** Calls the listener after each applied command, before its response is sent. */
   onApplied(listener: (applied: AppliedCommand) => void): Cancel {
     return this.#applied.on(listener);
   }
@@ -267,7 +267,7 @@ function invalid(problem: string) {
   return kvError('KV_SNAPSHOT_INVALID', { context: { problem } });
 }
 
-/** The answers to the last requests, so that a request that is sent again after a failover changes nothing. */
+/** The responses to the last requests, so that a request that is sent again after a failover changes nothing. */
 class AnsweredRequests {
   readonly #config: Pick<KvConfig, 'requestsMax' | 'requestBytesMax'>;
   readonly #answers = new Map<string, Uint8Array>();
@@ -294,7 +294,7 @@ class AnsweredRequests {
     this.trim();
   }
 
-  /** Drops the oldest answers above the limits. */
+  /** Drops the oldest responses above the limits. */
   trim(): void {
     const { requestsMax, requestBytesMax } = this.#config;
     while (this.#answers.size > requestsMax || (this.#bytes > requestBytesMax && this.#answers.size > 1)) {

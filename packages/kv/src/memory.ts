@@ -37,7 +37,7 @@ export function sizedStore(state: () => KvState, hasAnswered: (requestId: Uint8A
     admit(command, allowance) {
       const { store } = state();
       const batch = codec.commandsOfBatch(command);
-      // A repeated batch gets its first answer, in which some commands may be empty ones.
+      // A repeated batch gets its first response, in which some commands may be empty ones.
       if (batch !== undefined && isRepeated(command))
         return withEmpty(command, batch, () => fullAnswer(store, allowance));
       const fits = (batch ?? [command]).map((one) => {
@@ -72,7 +72,7 @@ export function sizedStore(state: () => KvState, hasAnswered: (requestId: Uint8A
   };
 }
 
-/** A batch in which empty commands stand for refused ones, so that each answer keeps its place. */
+/** A batch in which empty commands stand for refused ones, so that each response keeps its place. */
 function withEmpty(rest: Uint8Array, asked: readonly Uint8Array[], full: () => Uint8Array): Shortfall {
   const wasEmptied = (answer: Uint8Array, at: number): boolean => {
     const { answer: body } = codec.decodeAnswer(answer);

@@ -1,4 +1,4 @@
-// Requests and answers of the store. `proto/grp/kv/v1/kv.proto` is the schema, and explains each field.
+// Requests and responses of the store. `proto/grp/kv/v1/kv.proto` is the schema, and explains each field.
 import {
   blob,
   blobs,

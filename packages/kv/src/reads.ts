@@ -4,7 +4,7 @@ import type { KeyValue, RangeResponse, RangeRequest } from './messages.ts';
 import { sizeOf, type Store, type StoredVersion, type Version } from './store.ts';
 
 /**
- * Answers a range request with the current state of the store.
+ * Responds to a range request with the current state of the store.
  * @throws GrpError KV_COMPACTED, KV_REVISION_FUTURE, KV_ANSWER_TOO_LARGE
  */
 export function readRange(store: Store, request: RangeRequest, bytesMax: number): RangeResponse {

@@ -116,12 +116,12 @@ export class KvService implements KvBackend {
     });
   }
 
-  /** The newest revision of this server's copy. */
+  /** The newest revision of this server's replica. */
   get revision(): number {
     return this.#machine.state.store.revision;
   }
 
-  /** This server's copy; do not change it. After a snapshot, it is another object. */
+  /** This server's replica; do not change it. After a snapshot, it is another object. */
   get store(): Store {
     return this.#machine.state.store;
   }
@@ -155,14 +155,14 @@ export class KvService implements KvBackend {
     return carriedOf(bytes);
   }
 
-  /** Carries out the commands of a client once. They are encoded with `encodeBatch`, and so are the answers. */
+  /** Carries out the commands of a client once. They are encoded with `encodeBatch`, and so are the responses. */
   async batch(commands: Uint8Array, { signal, timeoutMs }: ReadOptions = {}): Promise<Uint8Array> {
     if (!codec.isBatchOfClient(commands))
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'its commands cannot be read' } });
     return this.#propose(commands, signal, timeoutMs);
   }
 
-  /** Answers a transaction without writes from this server's copy. Only linearizable reads need a majority. */
+  /** Responds to a transaction without writes from this server's replica. Only linearizable reads need a majority. */
   async #read(txn: TxnRequest, options: ReadOptions): Promise<AtRevision<TxnResponse>> {
     const isLocal = operationsOf(txn).every(
       ({ request }) => request.case === 'requestRange' && request.value.serializable,
@@ -185,14 +185,14 @@ export class KvService implements KvBackend {
     return codec.encodedAnswerOf('txn', await this.#batcher.add(codec.encodedCommand('txn', encoded), isLong));
   }
 
-  /** Like `execute`, for encoded requests. Neither the request nor the answer is decoded here. */
+  /** Like `execute`, for encoded requests. Neither the request nor the response is decoded here. */
   async executeEncoded(kind: EncodedKind, request: Uint8Array): Promise<{ revision: number; body: Uint8Array }> {
     const command = codec.encodedCommand(kind, request);
     return codec.encodedAnswerOf(kind, await this.#batcher.add(command, codec.wantsPrevious(kind, request)));
   }
 
   /**
-   * Reads a range. The read is linearizable, unless `serializable` requests this server's copy.
+   * Reads a range. The read is linearizable, unless `serializable` requests this server's replica.
    * @throws GrpError as `execute`
    */
   async range(request: RangeRequest, options: ReadOptions = {}): Promise<AtRevision<RangeResponse>> {
@@ -200,12 +200,12 @@ export class KvService implements KvBackend {
     return this.read(request);
   }
 
-  /** Resolves when `read` may answer this request. @throws GrpError as `execute` */
+  /** Resolves when `read` may respond to this request. @throws GrpError as `execute` */
   mayRead({ serializable }: Pick<RangeRequest, 'serializable'>, options?: ReadOptions): Promise<void> {
     return serializable ? this.#mustServe() : this.barrier(options);
   }
 
-  /** Reads a range of this server's copy. @throws GrpError KV_* if the request is invalid */
+  /** Reads a range of this server's replica. @throws GrpError KV_* if the request is invalid */
   read(request: RangeRequest): AtRevision<RangeResponse> {
     const { store, config } = this.#machine.state;
     if (request.key.length === 0 || request.key.length > config.keyBytesMax)
@@ -214,9 +214,9 @@ export class KvService implements KvBackend {
     return { revision: store.revision, value: readRange(store, request, config.answerBytesMax) };
   }
 
-  /** Resolves when this server's copy has everything that was acknowledged before the call. */
+  /** Resolves when this server's replica has everything that was acknowledged before the call. */
   barrier({ signal, timeoutMs }: ReadOptions = {}): Promise<void> {
-    // At once, and with the code at which a client goes on to another server.
+    // At once, and with the code at which a client switches to another server.
     if (this.#log.differs?.() === true) return Promise.reject(this.#unavailable());
     const begin = () =>
       this.#patiently(() => this.#log.readBarrier(signal === undefined ? {} : { signal }), signal, timeoutMs);
@@ -229,7 +229,7 @@ export class KvService implements KvBackend {
     return this.#nextBarrier;
   }
 
-  /** Resolves when this server's copy has a revision from an answer. The leader has it at once. */
+  /** Resolves when this server's replica has a revision from a response. The leader has it at once. */
   async reach(revision: number, options: ReadOptions = {}): Promise<void> {
     if (this.revision < revision) await this.barrier(options);
   }

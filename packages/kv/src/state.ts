@@ -31,7 +31,7 @@ import { bytesOfRange, keyValueOf, readRange, compareBytes } from './reads.ts';
 import { type PlainPut, type RestoredVersion, sizeOf, Store, type Version } from './store.ts';
 
 type Request = Command['request'];
-/** The answer to a command. */
+/** The response to a command. */
 export type AnswerBody = Answer['answer'];
 
 /** Why every release refuses a command without a kind. */

@@ -153,7 +153,7 @@ export class Store {
     this.revision = revision;
   }
 
-  /** Not for commands of the log, because 0.1.0 answers them. @throws GrpError KV_COMPACTED if the revision was lost */
+  /** Not for commands of the log, because 0.1.0 serves them. @throws GrpError KV_COMPACTED if the revision was lost */
   checkNotLost(revision: number): void {
     for (const { first, last } of this.#lost)
       if (revision >= first && revision <= last && last >= this.compactedRevision)

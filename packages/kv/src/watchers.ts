@@ -73,7 +73,7 @@ export class Watchers {
   size = 0;
   /** Idle watchers have seen everything up to this revision. */
   seenRevision: number;
-  /** Throws if this server's copy must not be read. */
+  /** Throws if this server's replica must not be read. */
   readonly checkCopy: () => void;
 
   constructor(machine: KvMachine, max: number, checkCopy: () => void) {

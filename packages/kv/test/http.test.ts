@@ -265,7 +265,7 @@ test('servers can be given as URLs, as nodes print them, and an error names the 
   await using kv = connectKv({ servers: ['http://10.0.0.1:7953', 'https://[::1]'], transport, timeoutMs: 5_000 });
   await expect(kv.get('a')).rejects.toMatchObject({
     code: 'KV_UNAVAILABLE',
-    message: expect.stringMatching(/^The store cannot answer, because this node does not run the role kv \(\S+\)\.$/),
+    message: expect.stringMatching(/^The store cannot respond, because this node does not run the role kv \(\S+\)\.$/),
     hint: 'Start it with --role kv.',
   });
   expect(asked.toSorted()).toEqual(['10.0.0.1:7953', '[::1]:443']);

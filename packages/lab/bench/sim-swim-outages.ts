@@ -1,4 +1,4 @@
-// Detection times and false alarms of a simulated swim cluster, with and without the rules for outages.
+// Detection times and false positives of a simulated swim cluster, with and without the rules for outages.
 // Arguments: runs for each number of members and failures; seeds for each disturbance and size.
 import {
   countFalseAlarms,

@@ -28,12 +28,12 @@ export const groupGuesses: Readonly<Record<string, GroupGuess>> = {
   },
   'gms3-request': {
     question: 'What becomes of the change that n3 has asked for?',
-    options: ['it is delivered later', 'it is lost, and the group goes on', 'it is lost, and the group stands still'],
+    options: ['it is delivered later', 'it is lost, and the group continues', 'it is lost, and the group stands still'],
     answer: fateOfRequests,
   },
   'gms3-loss': {
     question: 'What have the other members delivered in the end, compared with the leader?',
-    options: ['the same messages', 'one has skipped a message and gone on', 'one has stopped before a message'],
+    options: ['the same messages', 'one has skipped a message and continued', 'one has stopped before a message'],
     answer(report) {
       const [first = [], ...others] = deliveriesOf(report);
       if (others.some((list) => list.some((message, index) => message !== first[index]))) return 1;

@@ -208,7 +208,7 @@ export const labScenarios: readonly LabScenario[] = [
     question:
       'n2 delivers a message and dies, and no survivor has the message. The survivors agree with each other. Is anything wrong?',
     explanation:
-      'The delivery level "agreed" allows this, because it makes promises only about members that survive. But n2 may have acted on the message, for example opened a door. The level "safe" (uniform agreement) includes crashed members: a member delivers a message only when all members of the view are known to have it. This takes a second round of messages, which gms1 to gms4 do not have.',
+      'The delivery level "agreed" allows this, because it gives guarantees only about members that survive. But n2 may have acted on the message, for example opened a door. The level "safe" (uniform agreement) includes crashed members: a member delivers a message only when all members of the view are known to have it. This takes a second round of messages, which gms1 to gms4 do not have.',
     plan: {
       founders: 4,
       settleMs,

@@ -27,14 +27,14 @@ export const chapters: readonly Chapter[] = [
   {
     title: 'A group whose leader fails',
     about:
-      'A leader puts the messages of a group in one order. Each lesson shows what that leaves open, and the next one mends it.',
+      'A leader puts the messages of a group in one order. Each lesson shows what that leaves open, and the next one fixes it.',
     topics: [
       topic('gms1-calm', 'One order for all', 'Why somebody must decide the order of messages.', 5),
       topic('gms1-crash', 'The leader stops', 'What the others need to choose a new leader.', 5),
       topic('gms2-crash', 'Half a message', 'A leader can stop after it has told only some members.', 5),
       topic('gms3-request', 'A request on its way', 'Who repeats a request that only the old leader knew.', 5),
       topic('gms3-loss', 'One message in a hundred', 'Lost messages must be noticed and sent again.', 5),
-      topic('gms4-takeover', 'Taking over', 'What a new leader must send again before it goes on.', 8),
+      topic('gms4-takeover', 'Taking over', 'What a new leader must send again before it continues.', 8),
       topic('gms4-join', 'A new member, half announced', 'Changes of the membership are messages, too.', 8),
       topic('gms4-second-crash', 'The new leader stops, too', 'Why one election after the other is not enough.', 8),
       topic('gms4-suspicion', 'Nobody has stopped', 'A wrong suspicion can give a group two leaders.', 8),
@@ -47,10 +47,10 @@ export const chapters: readonly Chapter[] = [
     topics: [
       topic('order', 'An answer before its question', 'The difference between FIFO, causal and total order.', 8),
       topic('suspicion', 'Slow or dead?', 'A fast failure detector is more often wrong.', 8),
-      topic('quorum', 'How many copies to ask', 'Why reads and writes must overlap, and why that can fail.', 8),
+      topic('quorum', 'How many replicas to ask', 'Why reads and writes must overlap, and why that can fail.', 8),
       topic('priority', 'Who leads next?', 'Elections by chance, and by priority.', 5),
-      topic('disk', 'Slow disks', 'What is lost if servers answer before their disks have it.', 8),
-      topic('partition', 'A cable is pulled out', 'Which side goes on: members, group and log.', 8),
+      topic('disk', 'Slow disks', 'What is lost if servers respond before their disks have it.', 8),
+      topic('partition', 'A cable is pulled out', 'Which side continues: members, group and log.', 8),
     ],
   },
 ];

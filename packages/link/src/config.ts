@@ -19,7 +19,7 @@ export const linkConfig = defineConfig(
     reorderBytesMax: setting(4_194_304, 'bytes per peer', [4_096, 1_073_741_824]),
     /** Room for sixteen of the longest messages. The first part of a message reserves room for all of it. */
     reassemblyBytesMax: setting(268_435_456, 'bytes of all peers', [4_096, 17_179_869_184]),
-    /** An answer usually follows within this time and carries the ack. A sender can ask for an earlier one. */
+    /** A response usually follows within this time and carries the ack. A sender can ask for an earlier one. */
     ackDelayMs: setting(5, 'ms', [0, 200]),
     /** About as many as arrive in one turn of the event loop. A sender with a small window asks for more acks. */
     ackEvery: setting(32, 'datagrams', [1, 1_024]),

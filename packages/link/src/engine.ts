@@ -34,7 +34,7 @@ export interface EngineOptions extends Pick<Node, 'datagramBytes' | 'transmit'> 
   readonly random: Random;
 }
 
-/** A greeting that was answered and waits for the greeter's proof that it got the answer. */
+/** A greeting that got a response and waits for the greeter's proof that it got the response. */
 interface Pending {
   readonly session: Session;
   readonly windowPackets: number;
@@ -74,14 +74,15 @@ export interface LinkStats {
 /**
  * The protocol of all links of one node, without I/O. Its methods take received datagrams and messages to send,
  * `transmit` sends datagrams, and `events` collects the events for the user. It sends only in `flush` and `wake`,
- * except for answers to unknown senders, which are never longer than the packet that they answer.
+ * except for responses to unknown senders, which are never longer than the packet that they respond to.
  *
- * Two nodes agree on a session like this: a node that has something to send sends a hello with a new id. The peer answers
+ * Two nodes agree on a session like this: a node that has something to send sends a hello with a new id. The peer responds
  * with its own id, and keeps its old session until a packet arrives that proves that the sender knows both ids. So a
  * forged or replayed hello ends no session, and an unknown sender never gets more bytes than it sent.
  *
  * A packet belongs to the session whose ids it has, whichever address it comes from. A hello may name the sender's
- * advertised address. The answer then goes there, so only a node that receives at this address gets a session under it.
+ * advertised address. The response then goes there, so only a node that receives at this address gets a session under
+ * it.
  */
 export class Engine {
   readonly events = new EventQueue();
@@ -115,7 +116,7 @@ export class Engine {
     return this.#node.dirty.length > 0;
   }
 
-  /** Whether all peers that answer have acknowledged everything. */
+  /** Whether all peers that respond have acknowledged everything. */
   get isFlushed(): boolean {
     for (const peer of this.peers.values()) if (peer.send.heldBytes > 0 && peer.troubleCount < 2) return false;
     return true;

@@ -1,6 +1,6 @@
 import type { Address } from '@grp/core';
 
-/** Why a peer may have failed: its port was refused, or it does not answer. */
+/** Why a peer may have failed: its port was refused, or it does not respond. */
 export type Trouble = 'refused' | 'silent';
 
 /** The events of a link for its user. */

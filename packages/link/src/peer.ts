@@ -71,7 +71,7 @@ const plainAck = ack.subarray(0, ackBytes);
 
 /**
  * One peer, and what a session with it does. `idle`: no session and nothing to send. `greeting`: sends hellos until the
- * peer answers. `open`: there is a session. `isProven`: the peer has used the session, so both sides have it.
+ * peer responds. `open`: there is a session. `isProven`: the peer has used the session, so both sides have it.
  */
 export class Peer {
   /** The name by which the user knows it. */
@@ -144,7 +144,7 @@ export class Peer {
     this.#node.timers.set(this, at);
   }
 
-  /** Starts or stops the check for silence, which runs while an answer of the peer is expected. */
+  /** Starts or stops the check for silence, which runs while a response of the peer is expected. */
   watch(now: Millis): void {
     const owes = this.state === 'greeting' || this.send.heldBytes > 0;
     if (!owes) {

@@ -8,7 +8,7 @@ const overheadBytes = 28;
 // Part of every seal, so that messages that another protocol has sealed with the same key are rejected here.
 const purpose = new TextEncoder().encode('grp datagram 1');
 
-/** A datagram of this length, at least 64 bytes, that all links answer with a short one. It tests a path. */
+/** A datagram of this length, at least 64 bytes, that all links respond to with a short one. It tests a path. */
 export function probeDatagram(bytes: number, keyring: Keyring | undefined): Uint8Array {
   // Data of a session that does not exist.
   const packet = new Uint8Array(keyring === undefined ? bytes : bytes - overheadBytes);

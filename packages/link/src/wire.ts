@@ -51,7 +51,7 @@ export const totalBytes = 4;
 export const ackBytes = 16;
 /** How many packets after the cumulative ack a selective one can cover. */
 export const sackBitsMax = 512;
-/** Hello and welcome have the same size, so that an answer is never longer than its request. */
+/** Hello and welcome have the same size, so that a response is never longer than its request. */
 export const helloBytes = 24;
 /** Shorter than any packet that may cause one. */
 export const resetBytes = 12;
@@ -105,7 +105,7 @@ export function sessionKey({ to, from }: { readonly to: Id; readonly from: Id })
 export interface Greeting {
   readonly type: 'hello' | 'welcome';
   readonly source: Id;
-  /** The id from the hello that is answered. Zero in a hello. */
+  /** The id from the hello to which this responds. Zero in a hello. */
   readonly destination: Id;
   /** How many packets the sender of the greeting has room for. */
   readonly windowPackets: number;

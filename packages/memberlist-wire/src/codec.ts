@@ -36,7 +36,7 @@ function readMemberAddress(reader: msgpack.Reader, name: string, address: WireAd
   return readAddress(reader, address).split(':').join(':') as Address;
 }
 
-/** Who sent a ping. Without these fields, the answer goes to where the datagram came from. */
+/** Who sent a ping. Without these fields, the response goes to where the datagram came from. */
 interface WireSource {
   readonly sourceIp: Uint8Array | undefined;
   readonly sourceName: string | undefined;

@@ -2,7 +2,7 @@ import { defineErrors } from '@grp/core';
 
 /**
  * Why bytes from a peer were refused; stable, for counters.
- * - `empty` nothing there · `truncated` ends too early · `trailing` goes on after its end · `too-long` beyond a limit
+ * - `empty` nothing there · `truncated` ends too early · `trailing` continues after its end · `too-long` beyond a limit
  * - `unknown-type` no such message · `nested` wrappings in an order nobody writes · `type` a value of another kind
  * - `out-of-range` a number its field cannot hold · `text` not UTF-8 · `address` not 4 or 16 bytes · `versions` not 6
  * - `state` no such member state · `crc` · `compress` not LZW · `label` another cluster · `plaintext` unsealed though a

@@ -11,14 +11,14 @@ export interface Endpoint {
 
 /** One part of a datagram. Sequences and incarnations are 0 … 2³²−1. */
 export type Message =
-  /** `source` undefined: answer the sender of the datagram. */
+  /** `source` undefined: respond to the sender of the datagram. */
   | { readonly type: 'ping'; readonly sequence: number; readonly node: string; readonly source: Endpoint | undefined }
   | {
       readonly type: 'indirect-ping';
       readonly sequence: number;
       readonly target: Address;
       readonly node: string;
-      /** The requester also wants an answer after a failure. */
+      /** The requester also wants a response after a failure. */
       readonly nack: boolean;
       readonly source: Endpoint | undefined;
     }
@@ -60,13 +60,13 @@ export type StreamMessage =
   | Extract<Message, { readonly type: 'ping' | 'ack' | 'user' }>
   | {
       readonly type: 'push-pull';
-      /** The exchange is a join. The answer has the same value. */
+      /** The exchange is a join. The response has the same value. */
       readonly join: boolean;
       readonly nodes: readonly NodeState[];
       /** The state of the protocol above. Serf puts its own `push-pull` message here. */
       readonly userState: Uint8Array;
       /**
-       * Only between grp members: the hashes of the live members that the sender knows, 4 bytes each. The answer contains
+       * Only between grp members: the hashes of the live members that the sender knows, 4 bytes each. The response contains
        * only other members.
        */
       readonly known?: Uint8Array | undefined;

@@ -8,7 +8,7 @@ import type { Endpoint } from './messages.ts';
 import * as msgpack from './msgpack.ts';
 import type { Codec, Writer } from './msgpack.ts';
 
-/** A member in the answer to `_serf_conflict`. */
+/** A member in the response to `_serf_conflict`. */
 export interface SerfMember {
   readonly name: string;
   readonly address: Address;
@@ -56,7 +56,7 @@ export type SerfMessage =
       readonly time: number;
       /** 0 … 2³²−1. Identifies the query, together with `time`. */
       readonly id: number;
-      /** The node that asks, and the address for answers. */
+      /** The node that asks, and the address for responses. */
       readonly source: Endpoint;
       /** See `decodeFilter`. All filters must match. They share memory with the body. */
       readonly filters: readonly Uint8Array[];
@@ -74,11 +74,11 @@ export type SerfMessage =
       readonly time: number;
       readonly id: number;
       readonly from: string;
-      /** 1: an acknowledgement, not an answer. */
+      /** 1: an acknowledgement, not a response. */
       readonly flags: number;
       readonly payload: Uint8Array;
     }
-  /** `member` undefined: the answering node does not know the name. */
+  /** `member` undefined: the responding node does not know the name. */
   | { readonly type: 'conflict'; readonly member: SerfMember | undefined }
   | { readonly type: 'key-request'; readonly key: Uint8Array }
   | {
@@ -340,7 +340,7 @@ const member = msgpack.converted<SerfMember, WireMember>(
   },
 );
 
-/** Nil or an empty map: the answering node does not know the name. */
+/** Nil or an empty map: the responding node does not know the name. */
 const conflict: Codec<Body<'conflict'>> = {
   empty: { member: undefined },
   write: (writer, value) => (value.member === undefined ? writer.nil() : member.write(writer, value.member)),

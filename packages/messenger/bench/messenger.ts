@@ -93,7 +93,7 @@ async function openIrc(port: number, nick: string): Promise<Talker> {
       };
     await sleep(50); // the server has just been started
   }
-  throw new Error('ngircd does not answer');
+  throw new Error('ngircd does not respond');
 }
 
 // Sockets of their own for those who are sent much, and the compiler, come first.

@@ -37,7 +37,7 @@ export interface Departure {
 }
 
 /**
- * `blocked`: the tracker is lost, and the members that answer are no majority. In total order, no messages are
+ * `blocked`: the tracker is lost, and the members that respond are no majority. In total order, no messages are
  * delivered then.
  */
 export type GroupStatus = 'joining' | 'active' | 'flushing' | 'blocked';

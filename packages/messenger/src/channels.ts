@@ -101,7 +101,7 @@ export class Channels {
   }
 
   /**
-   * Starts the authentication with an address. `isAnew` drops messages that wait for an address without an answer, so that they
+   * Starts the authentication with an address. `isAnew` drops messages that wait for an address without a response, so that they
    * do not accumulate.
    */
   greet(kind: ChannelKind, address: Address, { group, isAnew }: { group: string; isAnew: boolean }): void {

@@ -17,7 +17,7 @@ export const messengerConfig = defineConfig(
     relayAfterMs: setting(1_500, 'ms', [0, 600_000]),
     /** Time between pings to each member. Longer in groups of more than 17. */
     pingMs: setting(1_000, 'ms', [10, 60_000]),
-    /** A path without an answer for this time is dropped. Without the tracker, the member is also suspected. */
+    /** A path without a response for this time is dropped. Without the tracker, the member is also suspected. */
     silentMs: setting(3_000, 'ms', [50, 600_000]),
     /** Enough for 2,000 short messages. */
     receiveBytesPerSecond: setting(131_072, 'bytes per second from one member', [256, 1_073_741_824]),

@@ -76,9 +76,9 @@ const helloVersion = 1;
 export interface Hello {
   readonly ticket: string;
   readonly nonce: Uint8Array;
-  /** The receiver must answer with a hello. */
+  /** The receiver must respond with a hello. */
   readonly isAsking: boolean;
-  /** If this hello is an answer: the address from which the other hello came. */
+  /** If this hello is a response: the address from which the other hello came. */
   readonly seen?: string | undefined;
 }
 
@@ -99,7 +99,7 @@ export function decodeHello(body: Uint8Array): Hello | undefined {
   const nonce = reader.raw(nonceBytes).slice();
   const ticket = reader.text16();
   if (version < helloVersion || reader.isBroken) return undefined;
-  // A hello that is no answer ends here. Newer versions may add fields at the end.
+  // A hello that is no response ends here. Newer versions may add fields at the end.
   const seen = reader.text16();
   return { ticket, nonce, isAsking, seen: seen === '' ? undefined : seen };
 }
@@ -127,7 +127,7 @@ export interface Ping {
 }
 
 export interface Pong extends Ping {
-  /** By the clock of the member that answers, in ms. */
+  /** By the clock of the member that responds, in ms. */
   readonly answeredAt: number;
 }
 
@@ -180,7 +180,7 @@ export interface HistoryOptions {
   readonly group: string;
   readonly order: GroupOrder;
   readonly self: NodeId;
-  /** The most messages that were requested. An answer with more is invalid. */
+  /** The most messages that were requested. A response with more is invalid. */
   readonly countMax: number;
   readonly textBytesMax: number;
 }
@@ -202,7 +202,7 @@ export function decodeHistory(
     const at = countIn(reader);
     const wallMs = safeWallMs(reader.f64());
     const text = safeText(reader.text16(), textBytesMax);
-    // The tracker would not accept such a name, so the answer is forged.
+    // The tracker would not accept such a name, so the response is forged.
     if (reader.isBroken || typeof name === 'string' || fromId.length > 64) return undefined;
     const isOwn = fromId === self;
     const position = { sequence, order, view: at, wallMs, isOwn, isReplay: true };

@@ -330,12 +330,12 @@ function onInstalled(group: GroupState, { view, isFresh, unknownCount }: Install
   if (isFresh && others.length > 0 && shared.config.historyMax > 0) askForHistory(group, number, others);
 }
 
-// A new member asks the oldest one for the messages before its first view. The oldest member answers after it has installed
+// A new member asks the oldest one for the messages before its first view. The oldest member responds after it has installed
 // this view, so no message is missing. New messages wait until the history is there.
 
 const retryMs = 50;
 const waitingAsksMax = 64;
-/** How many members are asked, one after the other, until one answers. */
+/** How many members are asked, one after the other, until one responds. */
 const donorsMax = 3;
 
 function askForHistory(group: GroupState, view: number, others: readonly NodeId[]): void {
@@ -350,7 +350,7 @@ function askDonor(group: GroupState): void {
   const { shared, asking } = group;
   const { clock, config } = shared;
   if (asking === undefined) return;
-  if (asking.isAsked) asking.donors.shift(); // it did not answer
+  if (asking.isAsked) asking.donors.shift(); // it did not respond
   const [donor] = asking.donors;
   if (donor === undefined || clock.now() >= asking.until) return endAsking(group, []);
   const ask = encodeHistoryAsk({ view: asking.view, count: config.historyMax });

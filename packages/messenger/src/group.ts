@@ -394,7 +394,7 @@ export function onOrdering({ links }: GroupState, { id, intake, flood }: Peer, b
 }
 
 /**
- * Whether a frame has new messages of its sender. Only those wait. Other frames answer somebody else's message, which would have
+ * Whether a frame has new messages of its sender. Only those wait. Other frames respond to somebody else's message, which would have
  * to wait for them, or have messages of all members from the sequencer, which has limited each of them.
  */
 function isOwnMessage(bytes: Uint8Array): boolean {
@@ -459,7 +459,7 @@ const samplesMax = 16;
 /** Measures the round trip and the difference to the other member's clock. */
 export function onPong({ shared }: GroupState, peer: Peer, body: Uint8Array): void {
   const pong = decodePong(body);
-  // Accepts only answers to the last ping. Otherwise, a member could forge its clock.
+  // Accepts only responses to the last ping. Otherwise, a member could forge its clock.
   if (pong === undefined || pong.askedAt !== peer.askedAt) return;
   const now = shared.clock.now();
   const rttMs = now - pong.askedAt;
@@ -500,7 +500,7 @@ export function look(group: GroupState): void {
   group.cancelLook = clock.wakeAt(group.lookAt, () => look(group));
 }
 
-/** Whether this member was late, so that it may not have read all answers. It must not take the others for silent. */
+/** Whether this member was late, so that it may not have read all responses. It must not take the others for silent. */
 function isBusy({ busyAt, shared }: GroupState, now: Millis): boolean {
   return now < busyAt + shared.config.pingMs;
 }

@@ -1,8 +1,8 @@
 /**
  * Peer-to-peer group messages in FIFO or total order. Members find each other through `@grp/tracker`.
  *
- * {@link openMessenger} returns an {@link OpenedMessenger}, with which you join groups and send. {@link ChatMessage} is
- * a received message.
+ * {@link openMessenger} returns an {@link OpenedMessenger}, with which you join channels (groups) and send. {@link
+ * ChatMessage} is a received message.
  *
  * @module
  */

@@ -272,7 +272,7 @@ class MessengerNode implements Messenger<unknown> {
     try {
       await this.tracker.request('leave', { group, ...(reason !== undefined && { reason }) }, wait);
     } finally {
-      // The client is out of the group once it has taken the command, even without an answer.
+      // The client is out of the group once it has taken the command, even without a response.
       if (this.tracker.group(group) === undefined) this.#end(state);
     }
   }
@@ -354,7 +354,7 @@ class MessengerNode implements Messenger<unknown> {
     switch (event.type) {
       case 'view': {
         const joined = this.tracker.group(event.group);
-        // Before the answer to a join, the order of the group is not known. `join` sets the view later.
+        // Before the response to a join, the order of the group is not known. `join` sets the view later.
         if (joined !== undefined) groups.setView(this.#open(joined), event);
         return;
       }

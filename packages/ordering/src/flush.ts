@@ -20,7 +20,7 @@ import { install } from './views.ts';
 // The change to the next view. Its first member leads three steps. It collects the states of all members. It sends the cut, and
 // members fetch missing messages from each other. When all members have everything, it tells them to install the view. So a
 // member that installs a view knows that all others can, and a later flush learns this from any survivor. A member that does
-// not answer blocks this view. A later view without that member starts again.
+// not respond blocks this view. A later view without that member starts again.
 
 /** How many bytes of missing rounds are requested at a time. */
 const refillBytes = 262_144;
@@ -45,7 +45,7 @@ function othersOf({ members }: OrderingView): readonly Address[] {
   return members.slice(1).map(({ address }) => address);
 }
 
-/** The members that have not answered yet. */
+/** The members that have not responded yet. */
 export function waitingFor(state: MemberState): readonly NodeId[] {
   const { target } = state.flush;
   return target === undefined ? [] : unanswered(state, target).map(({ id }) => id);
@@ -61,7 +61,7 @@ function awaited(state: MemberState, target: OrderingView): readonly Address[] {
   return unanswered(state, target).flatMap(({ id, address }) => (id === state.self.id ? [] : [address]));
 }
 
-/** The `flush` timer: repeats messages that have no answer. */
+/** The `flush` timer: repeats messages that have no response. */
 export function retryFlush(state: MemberState): void {
   const { target, stored, prepare } = state.flush;
   if (target === undefined) return;
@@ -73,7 +73,7 @@ export function retryFlush(state: MemberState): void {
   else if (prepare !== undefined) fetchMissing(state, target, prepare);
 }
 
-/** The leader asks the members that have not answered, or only one whose link may have lost the question. */
+/** The leader asks the members that have not responded, or only one whose link may have lost the question. */
 export function askAgain(state: MemberState, only?: Address): void {
   const { target, cut, states, ready } = state.flush;
   if (target === undefined || !leads(state, target)) return;
@@ -137,7 +137,7 @@ function tellState(state: MemberState, target: OrderingView): void {
   });
 }
 
-/** The leader counts the answers. After the last state it sends the cut, and after the last `ready` all install the view. */
+/** The leader counts the responses. After the last state it sends the cut, and after the last `ready` all install the view. */
 function onAnswer(state: MemberState, target: OrderingView, rank: number, answer: Answer): void {
   const { able, states, ready, cut } = state.flush;
   const { members, number: view } = target;

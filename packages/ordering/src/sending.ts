@@ -171,7 +171,7 @@ export function onMarks(state: MemberState, epoch: Epoch, receiver: Receiver, ma
 }
 
 /**
- * The peer misses rounds up to this one. Answered at most once per `gapMs`, because an answer costs far more than a
+ * The peer misses rounds up to this one. Handled at most once per `gapMs`, because a response costs far more than a
  * request.
  */
 export function onAsk(state: MemberState, epoch: Epoch, receiver: Receiver): void {
@@ -208,7 +208,7 @@ export function tellStable(state: MemberState, { receivers, stable, view }: Epoc
   transmit(state, to, { type: 'stable', view: view.number, stable });
 }
 
-// The time to answer starts now for members that had everything until now.
+// The time to respond starts now for members that had everything until now.
 function awaitProgress(state: MemberState, { own, receivers }: Epoch): void {
   for (const receiver of receivers) {
     const { have, decided } = receiver.marks;

@@ -25,7 +25,7 @@ export function tellTerms(state: MemberState, view: OrderingView, to: readonly A
   if (to.length > 0) transmit(state, to, termsOf(state, view));
 }
 
-/** Reports the first difference in a view, and answers, so that the sender learns of it, too. */
+/** Reports the first difference in a view, and responds, so that the sender learns of it, too. */
 export function onTerms(state: MemberState, from: Address, theirs: Terms): void {
   const view = state.flush.target ?? state.epoch?.view;
   if (view?.number !== theirs.view) return; // the sender repeats them while it waits

@@ -106,7 +106,7 @@ export interface Operation<Value = unknown> {
   readonly value: Value | null;
   /** Virtual ms when it began. */
   readonly call: Millis;
-  /** Virtual ms of the answer; null when there was none. */
+  /** Virtual ms of the response; null when there was none. */
   readonly return: Millis | null;
   readonly out: Value | null;
   /** `ok`: carried out. `fail`: certainly not carried out. `info`: unknown; it may even be carried out later. */

@@ -44,7 +44,7 @@ export class NetworkHost implements TracedHost {
   readonly name: string;
   readonly index: number;
   readonly ip: string;
-  /** Whether the host has power. Without it, it neither receives nor answers anything. */
+  /** Whether the host has power. Without it, it neither receives nor sends anything. */
   up = true;
   /** Hosts in different groups cannot reach each other. */
   group = 0;

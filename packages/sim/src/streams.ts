@@ -172,7 +172,7 @@ class StreamSocket implements ByteStream, Job {
   other: StreamSocket | undefined;
   #handlers: StreamHandlers = {};
   state: 'connecting' | 'open' | 'closed' = 'connecting';
-  /** Closed abnormally: segments that still arrive are answered with a reset. */
+  /** Closed abnormally: segments that still arrive get a reset in response. */
   #broken = false;
 
   // Sending. unacked ≤ windowBytes − credit: bytes that were received but not yet read keep their part of the window.
@@ -462,7 +462,7 @@ class StreamSocket implements ByteStream, Job {
         if (this.state !== 'open') return;
         const other = this.other as StreamSocket;
         const canProbe = this.flow.reachable && other.flow.reachable;
-        // No bytes are in flight because the peer's window is full. As in TCP, the peer is asked, and an answer counts
+        // No bytes are in flight because the peer's window is full. As in TCP, the peer is asked, and a response counts
         // as progress.
         if (this.#unackedBytes === 0 && canProbe) {
           if (other.#broken) return this.onReset();

@@ -58,7 +58,7 @@ export interface RestartOptions {
   /** Default `same`. */
   readonly disk?: 'same' | 'empty';
   /**
-   * `new`: the machine has got another IP address. The old one never answers again, so peers learn nothing from it.
+   * `new`: the machine has got another IP address. The old one never responds again, so peers learn nothing from it.
    * Cuts and network settings for single nodes end. Default `same`.
    */
   readonly address?: 'same' | 'new';

@@ -86,7 +86,7 @@ function notReady(swim: Swim, joiner: Joiner, seeds: readonly string[]): Unready
   if (joiner.ready) return undefined;
   return seeds.length === 0
     ? { code: 'starting', reason: 'the membership has not started' }
-    : { code: 'no-seed', reason: `no seed has answered yet (${seeds.join(', ')})` };
+    : { code: 'no-seed', reason: `no seed has responded yet (${seeds.join(', ')})` };
 }
 
 function createMember(context: RoleContext, { tags: ownTags, config, create = createSwim }: SwimRoleOptions): Swim {

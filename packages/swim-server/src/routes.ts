@@ -31,7 +31,8 @@ export const swimApi = {
     summary: 'Show how overloaded a node is, from 0 (not at all) to 8',
     right: 'metrics',
     answer: ({ swim }: SwimRequests) => asDocument('swim.health', swim.health()),
-    description: 'The score rises when the node misses answers or must refute suspicions. Its probes then wait longer.',
+    description:
+      'The score rises when the node misses responses or must refute suspicions. Its probes then wait longer.',
     examples: { 'The first local node': 'grp swim health', 'For a script': 'grp swim health --node n2 --json' },
     text: ({ score, broadcastsQueued, unreachedAt }) =>
       [
@@ -82,10 +83,10 @@ export const swimApi = {
     summary: 'Let a running node join a cluster',
     logs: ['seeds'],
     description:
-      'One seed that answers is enough. If the node already belongs to a cluster, both clusters become one. Exit code 5: no seed answered.',
+      'One seed that responds is enough. If the node already belongs to a cluster, both clusters become one. Exit code 5: no seed responded.',
     examples: {
       'Join through one seed': 'grp swim join 10.0.0.1:7946',
-      'Through the first of several that answers': 'grp swim join 10.0.0.1:7946 10.0.0.2:7946 --timeout 10s',
+      'Through the first of several that responds': 'grp swim join 10.0.0.1:7946 10.0.0.2:7946 --timeout 10s',
     },
     args: { seeds: { ...texts('address or DNS name of a member: host:port', 'H:P', 64, 1), typedAs: 'seed' } },
     flags: { timeoutMs },
@@ -94,7 +95,7 @@ export const swimApi = {
     text: ({ contacted, failed }) =>
       [
         `Joined through ${contacted.map((address) => sanitizeText(address)).join(', ')}.`,
-        ...failed.map(({ seed, message }) => `${sanitizeText(seed)} did not answer: ${sanitizeText(message)}`),
+        ...failed.map(({ seed, message }) => `${sanitizeText(seed)} did not respond: ${sanitizeText(message)}`),
       ].join('\n'),
   }),
   tags: get('/v1/swim/tags', {
@@ -131,7 +132,7 @@ export const swimApi = {
   }),
   query: post('/v1/swim/query', {
     summary: 'Ask the members a question',
-    description: 'Programs answer through the API of @grp/swim. Collects answers until --timeout (5s).',
+    description: 'Programs respond through the API of @grp/swim. Collects responses until --timeout (5s).',
     examples: {
       Everybody: 'grp swim query load',
       'Two members, by name': 'grp swim query ping --member n1,n2 --timeout 2s',
@@ -153,7 +154,7 @@ export const swimApi = {
           ({ from, ...content }) =>
             `${sanitizeText(from)}: ${sanitizeText('payload' in content ? content.payload : content.payloadBase64)}`,
         ),
-        `${acknowledgements.length} members saw it, ${responses.length} answered.`,
+        `${acknowledgements.length} members saw it, ${responses.length} responded.`,
       ].join('\n'),
   }),
 };

@@ -3,11 +3,11 @@ import { httpError, isoTime, payloadFields, type NodeEventBody } from '@grp/host
 import { isSeed, keyFingerprint, parseKey } from '@grp/host/internal';
 import type { KeyReport, Member, QueryOptions, Swim, SwimEvent, Tags } from '@grp/swim';
 
-/** Answer of `GET /v1/swim/members`. */
+/** Response of `GET /v1/swim/members`. */
 export type MembersDocument = ReturnType<SwimRequests['members']>;
-/** Answer of `GET /v1/swim/bandwidth`. */
+/** Response of `GET /v1/swim/bandwidth`. */
 export type BandwidthDocument = ReturnType<SwimRequests['bandwidth']>;
-/** Answer of `/v1/swim/keys`. */
+/** Response of `/v1/swim/keys`. */
 export type KeysDocument = Awaited<ReturnType<SwimRequests['keys']>>;
 
 export interface SwimRequestOptions {

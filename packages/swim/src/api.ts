@@ -56,7 +56,7 @@ export type SwimEvent =
       readonly name: string;
       readonly payload: Uint8Array;
       readonly from: string;
-      /** Answers once, ≤ 1,024 bytes; ignored after the query's deadline. */
+      /** Responds once, ≤ 1,024 bytes; ignored after the query's deadline. */
       respond(payload: Uint8Array): void;
     }
   /** Another running member has this node's name and started earlier, so this node has stopped. */
@@ -72,16 +72,16 @@ export interface QueryOptions {
   readonly names?: readonly string[];
   /** Only members whose tags match these regular expressions are asked. */
   readonly tags?: Readonly<Record<string, string>>;
-  /** How long to wait for answers. Default: 16 × ⌈log10(n + 1)⌉ gossip intervals, as in Serf. */
+  /** How long to wait for responses. Default: 16 × ⌈log10(n + 1)⌉ gossip intervals, as in Serf. */
   readonly timeoutMs?: number;
   /** Ask every member that receives the query for an acknowledgement. */
   readonly acknowledge?: boolean;
-  /** Each answer is also sent through this many other members (0 … 5). */
+  /** Each response is also sent through this many other members (0 … 5). */
   readonly relayCount?: number;
   readonly signal?: AbortSignal;
 }
 
-/** The members that have received a query, and their answers. */
+/** The members that have received a query, and their responses. */
 export interface QueryResult {
   readonly acknowledgements: readonly string[];
   readonly responses: readonly { readonly from: string; readonly payload: Uint8Array }[];
@@ -90,13 +90,13 @@ export interface QueryResult {
 /** The options of `join`. */
 export interface JoinOptions extends WaitOptions {
   /**
-   * Tries again until a seed answers; `timeoutMs` then has no default. A member that is one of its own seeds continues
+   * Tries again until a seed responds; `timeoutMs` then has no default. A member that is one of its own seeds continues
    * alone after some seconds. Afterwards, the member keeps contacting seeds that are missing from its list.
    */
   readonly keepTrying?: boolean | undefined;
 }
 
-/** The seeds that answered, and those that did not. */
+/** The seeds that responded, and those that did not. */
 export interface JoinResult {
   /** Seeds with which the list was exchanged. */
   readonly contacted: readonly Address[];
@@ -105,7 +105,7 @@ export interface JoinResult {
 
 /** The result of a change of keys on all members. */
 export interface KeyReport {
-  /** Members that answered, this node included. */
+  /** Members that responded, this node included. */
   readonly answered: number;
   readonly members: number;
   /** For `list`: the number of members that have each key (in base64). */
@@ -128,8 +128,8 @@ export interface SwimHealth {
   readonly score: number;
   readonly broadcastsQueued: number;
   /**
-   * The advertised address of this member, if others answer it but cannot reach it there, so that it is down in their
-   * lists. Otherwise undefined, also if no other member answers.
+   * The advertised address of this member, if others respond to it but cannot reach it there, so that it is down in
+   * their lists. Otherwise undefined, also if no other member responds.
    */
   readonly unreachedAt?: Address | undefined;
   /** The number of dropped messages, by reason. */
@@ -144,7 +144,7 @@ export interface Swim {
   /** Starts the member. It is alone until it calls `join`, or until another member joins through it. */
   start(): void;
   /**
-   * Exchanges lists with the seeds, `host:port` each. Resolves when all have answered or failed, and at least one answered.
+   * Exchanges lists with the seeds, `host:port` each. Resolves when all have responded or failed, and at least one responded.
    * @throws GrpError SWIM_JOIN_FAILED (names each seed and why), SWIM_NAME_TAKEN (conflict), SWIM_STOPPED
    */
   join(seeds: readonly string[], options?: { timeoutMs?: number; signal?: AbortSignal }): Promise<JoinResult>;
@@ -159,7 +159,7 @@ export interface Swim {
    * @throws GrpError SWIM_EVENT_TOO_LONG (512 bytes)
    */
   sendEvent(name: string, payload: Uint8Array, options?: { readonly coalesce?: boolean }): void;
-  /** Asks members and collects the answers until the deadline. */
+  /** Asks members and collects the responses until the deadline. */
   query(name: string, options?: QueryOptions): Promise<QueryResult>;
   readonly keys: {
     list(): Promise<KeyReport>;

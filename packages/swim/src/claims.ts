@@ -148,12 +148,12 @@ export function isKnownAlive(swim: SwimState, name: string, incarnation: number)
   return record?.incarnation === incarnation && isLive(record.status) && record !== self;
 }
 
-/** A probe of this node got no answer. `refused`: the host answered that nothing listens at that address. */
+/** A probe of this node got no response. `refused`: the host responded that nothing listens at that address. */
 export function accuse(swim: SwimState, record: MemberRecord, evidence: 'silent' | 'refused'): void {
   const { self, now } = swim;
   const claimant = swim.claims.claimants.get(record);
   if (claimant !== undefined && now <= claimant.until && claimant.facts.incarnation > record.incarnation) {
-    // The member has restarted, and its old process does not answer. So there is no reason to wait.
+    // The member has restarted, and its old process does not respond. So there is no reason to wait.
     replaceFacts(swim, record, claimant.facts, true);
     return;
   }
@@ -165,7 +165,7 @@ export function accuse(swim: SwimState, record: MemberRecord, evidence: 'silent'
   scheduleSuspicion(swim, record, suspicion);
 }
 
-/** The member answered a probe, so another node cannot take its name. */
+/** The member responded to a probe, so another node cannot take its name. */
 export function dismissClaimant(swim: SwimState, record: MemberRecord): void {
   swim.claims.claimants.delete(record);
 }

@@ -28,7 +28,7 @@ export const swimConfig = defineConfig(
     relayCount: setting(3, 'members', [0, 16]),
     /** Also probe over TCP, so that no member is excluded only because datagrams are lost or blocked. */
     streamProbe: flag(true),
-    /** After a refused TCP connection, a probe waits this long, plus two round trips, for other answers. */
+    /** After a refused TCP connection, a probe waits this long, plus two round trips, for other responses. */
     refusedGraceMs: setting(20, 'ms', [1, 30_000]),
     /** Hints and suspicions cause at most one extra probe of a member in this time. */
     hintIntervalMs: setting(250, 'ms', [1, 60_000]),

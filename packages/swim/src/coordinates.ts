@@ -69,7 +69,7 @@ export class CoordinateClient {
     this.#peers.delete(peer);
   }
 
-  /** The median of the peer's last three round trips, so that a single slow answer has no effect. */
+  /** The median of the peer's last three round trips, so that a single slow response has no effect. */
   #filter(peer: string, coordinate: Coordinate, seconds: number): number {
     const samples = [...(this.#peers.get(peer)?.samples ?? []), seconds].slice(-latencySamples);
     this.#peers.delete(peer); // so that the peer not heard of for longest is the first

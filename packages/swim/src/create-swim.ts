@@ -387,7 +387,7 @@ export class SwimNode implements OpenedSwim {
     if (effect.type === 'stream-only') {
       const { name, address } = effect.member;
       const hint =
-        'This member answers only over TCP, so events and queries do not reach it. Allow UDP to its port, both ways.';
+        'This member responds only over TCP, so events and queries do not reach it. Allow UDP to its port, both ways.';
       return this.#ports.logger.log('warn', 'swim.udp-silent', { name, address, hint });
     }
     if (effect.type === 'reached')
@@ -472,9 +472,9 @@ function checkSize(code: Parameters<typeof swimError>[0], bytes: number, max: nu
 }
 
 const ownHint =
-  'The other members answer this node but do not reach it at the address that it advertises, so it is down in their lists. Advertise an address of this host that they reach, and allow UDP and TCP to its port.';
+  'The other members respond to this node but do not reach it at the address that it advertises, so it is down in their lists. Advertise an address of this host that they reach, and allow UDP and TCP to its port.';
 const joinerHint =
-  'This member joined from another host than it advertises, and never answered there. Start it with an advertised address that the other hosts reach.';
+  'This member joined from another host than it advertises, and never responded there. Start it with an advertised address that the other hosts reach.';
 
 /** The room for messages in a datagram. With a long label, it exceeds what every path carries, so that each message fits. */
 function gossipBytes(

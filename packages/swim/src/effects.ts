@@ -13,7 +13,7 @@ export type Input =
   /** Another member has opened a stream with a request. An effect `answer` or `hang-up` with this ticket follows. */
   | { readonly type: 'request'; readonly ticket: number; readonly from: Address; readonly message: StreamMessage }
   | { readonly type: 'join'; readonly ticket: number; readonly addresses: readonly Address[] }
-  /** The time for this join is over. Seeds without an answer fail with this reason. */
+  /** The time for this join is over. Seeds without a response fail with this reason. */
   | { readonly type: 'end-join'; readonly ticket: number; readonly reason: string }
   | { readonly type: 'leave' }
   | { readonly type: 'set-meta'; readonly meta: Uint8Array }
@@ -36,7 +36,7 @@ export type MemberEventKind = 'join' | 'alive' | 'suspect' | 'down' | 'leave' | 
 export type Effect =
   /** The parts fit into one datagram. */
   | { readonly type: 'send'; readonly to: Address; readonly parts: readonly Uint8Array[]; readonly crc: boolean }
-  /** Opens a stream, writes the message, waits for one answer and closes it. */
+  /** Opens a stream, writes the message, waits for one response and closes it. */
   | {
       readonly type: 'exchange';
       readonly ticket: number;
@@ -66,7 +66,7 @@ export type Effect =
       readonly member: { readonly name: string; readonly address: Address };
       readonly from: string | undefined;
     }
-  /** A member answers probes only over TCP, so gossip does not reach it. */
+  /** A member responds to probes only over TCP, so gossip does not reach it. */
   | { readonly type: 'stream-only'; readonly member: { readonly name: string; readonly address: Address } }
   /** The others can reach this node again. */
   | { readonly type: 'reached' }
@@ -83,7 +83,9 @@ export type SerfOutput =
       /** The sender allows that of several events of this name only the last is handled. Lost in a push-pull, as in Serf. */
       readonly coalesce: boolean;
     }
-  /** A query that this node should answer: `respond(queryKey, payload)` does. Internal `_serf_…` queries never show. */
+  /**
+   * A query that this node should respond to: `respond(queryKey, payload)` does. Internal `_serf_…` queries never show.
+   */
   | {
       readonly type: 'query';
       readonly queryKey: string;
@@ -91,7 +93,7 @@ export type SerfOutput =
       readonly payload: Uint8Array;
       readonly from: string;
     }
-  /** The query asked with `ticket` is over: its deadline has come, or everyone who could answer has. */
+  /** The query asked with `ticket` is over: its deadline has come, or everyone who could respond has. */
   | { readonly type: 'query-result'; readonly ticket: number; readonly result: QueryResult }
   /** The same for the key request made with `ticket`. */
   | { readonly type: 'key-report'; readonly ticket: number; readonly report: KeyReport }

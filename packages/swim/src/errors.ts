@@ -13,7 +13,7 @@ export const swimError = defineErrors({
   },
   SWIM_JOIN_FAILED: {
     kind: 'unreachable',
-    message: 'None of the seeds answered: $seeds.',
+    message: 'None of the seeds responded: $seeds.',
     hint: 'Check that they are running, that UDP and TCP packets reach them, and that all nodes have the same key and label.',
   },
   SWIM_STOPPED: { kind: 'failure', message: 'This member has stopped.', hint: 'Create a new one.' },
@@ -28,11 +28,11 @@ export const swimError = defineErrors({
   SWIM_RESPONSE_TOO_LONG: {
     kind: 'usage',
     message: 'The encoded response to the query $name has $bytes bytes; the limit is $max.',
-    hint: 'It was not sent. Answer with fewer bytes.',
+    hint: 'It was not sent. Respond with fewer bytes.',
   },
   SWIM_TIMEOUT: {
     kind: 'unreachable',
-    message: 'Not all members answered within $timeoutMs ms.',
+    message: 'Not all members responded within $timeoutMs ms.',
     hint: 'Some of them may have made the change. List the keys to see which.',
   },
   SWIM_BUG: {

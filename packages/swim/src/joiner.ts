@@ -21,7 +21,7 @@ import { checkJoined } from './requests.ts';
 /** What a `Joiner` needs. */
 export interface JoinerOptions {
   readonly swim: Pick<Swim, 'join' | 'members'>;
-  /** The user's seeds. The node is ready when one of them, or one of `remembered`, has answered. */
+  /** The user's seeds. The node is ready when one of them, or one of `remembered`, has responded. */
   readonly seeds: readonly string[];
   /** Addresses from before the restart. Without seeds, the node tries them in the background and is ready anyway. */
   readonly remembered: readonly string[];
@@ -51,7 +51,7 @@ const looksMax = 8;
 
 /**
  * Joins the cluster, and tries again with growing pauses until this succeeds. A node that is one of its own seeds may
- * be the first one of the cluster. So it is ready alone if no other seed answers within `foundingPatienceMs`.
+ * be the first one of the cluster. So it is ready alone if no other seed responds within `foundingPatienceMs`.
  * Afterwards, it regularly contacts seeds that are not in the member list. Swim itself only contacts members that are
  * down, so it would not find seeds that left and returned, or that were never reachable.
  */
@@ -64,7 +64,7 @@ export class Joiner {
   #startedAt = 0;
   #joined = false;
   #isFirst = false;
-  /** Seeds that have answered such a check. Their members may be in the list with another address. */
+  /** Seeds that have responded to such a check. Their members may be in the list with another address. */
   readonly #reached = new Set<Address>();
 
   constructor(options: JoinerOptions) {
@@ -72,7 +72,7 @@ export class Joiner {
   }
 
   /**
-   * Whether a seed has answered. A node without seeds is ready after its start, and the first node of a cluster after
+   * Whether a seed has responded. A node without seeds is ready after its start, and the first node of a cluster after
    * some time.
    */
   get ready(): boolean {
@@ -119,7 +119,7 @@ export class Joiner {
     }
   }
 
-  /** No other seed answers, and this node is one of the seeds, so it is the first one. */
+  /** No other seed responds, and this node is one of the seeds, so it is the first one. */
   async #noteFirst(): Promise<void> {
     const { clock, seeds, swim, resolve, expect = 1, logger, logPrefix, onJoined } = this.#options;
     if (this.#isFirst || expect > 1 || clock.now() - this.#startedAt < foundingPatienceMs) return;
@@ -127,7 +127,7 @@ export class Joiner {
     const self = swim.members()[0]?.address;
     if (this.#abort.signal.aborted || self === undefined || resolved?.addresses.includes(self) !== true) return;
     this.#isFirst = true;
-    logger.log('info', `${logPrefix}.first`, { hint: 'no other seed answers; it is asked again' });
+    logger.log('info', `${logPrefix}.first`, { hint: 'no other seed responds; it is asked again' });
     onJoined();
   }
 

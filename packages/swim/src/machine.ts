@@ -99,7 +99,7 @@ export class SwimMachine implements Machine<Input, Effect> {
     return this.#swim.health.score;
   }
 
-  /** The others answer this node but list it as down, because they cannot reach it at its address. */
+  /** The others respond to this node but list it as down, because they cannot reach it at its address. */
   get isUnreached(): boolean {
     return this.#swim.reachability.isUnreached;
   }
@@ -167,7 +167,7 @@ function onDatagram(swim: SwimState, { messages, from, bytes }: Extract<Input, {
     if (message.type === 'ping') {
       if (message.node === swim.self.name) noteReached(swim);
       onPing(swim, message, from, room);
-      room = 0; // an unproven sender gets one answer for each datagram, even if it contains many pings
+      room = 0; // an unproven sender gets one response for each datagram, even if it contains many pings
       continue;
     }
     if (isNews(message) && isKnownNews(swim, message)) continue; // already known
@@ -258,7 +258,7 @@ function onDeadline(swim: SwimState, key: DeadlineKey): void {
   }
 }
 
-/** This process was paused. Missing answers from this time say nothing about the other members. */
+/** This process was paused. Missing responses from this time say nothing about the other members. */
 function onStall(swim: SwimState, lostMs: Millis): void {
   const { health, deadlines, now, config } = swim;
   health.worsen();

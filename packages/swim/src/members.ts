@@ -25,7 +25,7 @@ export interface MemberRecord {
   tags: Tags;
   startedAt: number | undefined;
   changedAt: Millis;
-  /** When its last datagram or answer arrived here. Kept up to date only up to `sweepMembersMax` members. */
+  /** When its last datagram or response arrived here. Kept up to date only up to `sweepMembersMax` members. */
   heardAt: Millis;
   /** It was declared down in a wide outage. This node may be cut off itself, so it tells nobody. */
   isUnconfirmed: boolean;
@@ -98,7 +98,7 @@ export class MemberList {
   readonly #self: string;
   readonly #records = new Map<string, MemberRecord>();
   readonly #byAddress = new Map<Address, MemberRecord>();
-  /** Addresses from which members answer without announcing them. */
+  /** Addresses from which members respond without announcing them. */
   readonly #otherAddresses = new Map<Address, MemberRecord>();
   /** Live other members in no order, to choose one at random in O(1). */
   readonly #live: MemberRecord[] = [];
@@ -156,13 +156,13 @@ export class MemberList {
     return this.#heard[message % heardMax] === message;
   }
 
-  /** The member that is at this address, or that has answered a probe from there. */
+  /** The member that is at this address, or that has responded to a probe from there. */
   at(address: Address): MemberRecord | undefined {
     return this.#byAddress.get(address) ?? this.#otherAddresses.get(address);
   }
 
   /**
-   * The member has answered from an address that it does not advertise, because its host has several interfaces or is
+   * The member has responded from an address that it does not advertise, because its host has several interfaces or is
    * behind a gateway. From now on, messages from there count as its own.
    */
   learnAddress(record: MemberRecord, address: Address): void {

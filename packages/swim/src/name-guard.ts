@@ -7,11 +7,11 @@ import { emit, nextTicket, type Rival, type SwimState } from './state.ts';
 
 // Ensures that only one running node has this name. Of two, the one that has been running for longer stays. Ages are
 // compared instead of start times, because a host may restart with a wrong clock. The node asks the rival over TCP. If
-// there is no answer, it announces itself until the others accept it.
+// there is no response, it announces itself until the others accept it.
 
 const askTimeoutMs = 1_000;
 const retryMs = 1_000;
-/** Ages that differ by less count as equal, because the answer takes some time to arrive. */
+/** Ages that differ by less count as equal, because the response takes some time to arrive. */
 const sameAgeMs = 1_000;
 const ageMark = 0x61; // 'a'
 
@@ -87,7 +87,7 @@ function ageOf({ now, startedAt }: SwimState): Millis {
   return now - startedAt;
 }
 
-/** The payload of the answer to a ping over TCP: how long this node has been running. */
+/** The payload of the response to a ping over TCP: how long this node has been running. */
 export function agePayload(swim: SwimState): Uint8Array {
   const payload = new Uint8Array(9);
   payload[0] = ageMark;
@@ -95,7 +95,7 @@ export function agePayload(swim: SwimState): Uint8Array {
   return payload;
 }
 
-/** Undefined for the answer of a Serf agent or an earlier version, which does not contain the age. */
+/** Undefined for the response of a Serf agent or an earlier version, which does not contain the age. */
 export function readAge(payload: Uint8Array): Millis | undefined {
   if (payload[0] !== ageMark || payload.length !== 9) return undefined;
   const ageMs = new DataView(payload.buffer, payload.byteOffset, payload.length).getFloat64(1);

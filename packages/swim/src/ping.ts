@@ -81,7 +81,7 @@ export function newSequence(swim: SwimState): number {
   }
 }
 
-/** Encodes a ping. It names its source only if the target needs this. `isRepeated`: the first ping got no answer. */
+/** Encodes a ping. It names its source only if the target needs this. `isRepeated`: the first ping got no response. */
 export function encodePing(
   { self }: SwimState,
   sequence: number,
@@ -89,8 +89,8 @@ export function encodePing(
   isRepeated = false,
 ): Uint8Array {
   // Grp members identify the sender by the datagram's source address. Serf agents need the source in the message. A
-  // member that does not know the address answers with at most as many bytes as it received, so a short ping could get
-  // no answer.
+  // member that does not know the address responds with at most as many bytes as it received, so a short ping could get
+  // no response.
   const isFull = target.startedAt === undefined || isRepeated || target.needsName;
   const source = isFull ? { address: self.address, name: self.name } : undefined;
   return encodeMessage({ type: 'ping', sequence, node: target.name, source });

@@ -20,9 +20,9 @@ import { memberHash, observed } from './rules.ts';
 import { emit, canSweep, drop, type Probe, type SwimState } from './state.ts';
 
 // Probes one member per interval, in turn: first directly, then through relays and over TCP at the same time. A probe
-// ends as soon as all of them have answered, not at the end of the interval. SWIM §4.1 and §4.3, Lifeguard §IV-A.
+// ends as soon as all of them have responded, not at the end of the interval. SWIM §4.1 and §4.3, Lifeguard §IV-A.
 
-/** Why there was no answer over TCP. `reset`: the connection was accepted and then closed. */
+/** Why there was no response over TCP. `reset`: the connection was accepted and then closed. */
 type StreamFailure = 'refused' | 'reset' | 'silent';
 /** A kernel closes the port of a killed process late. Another attempt shows whether it has ended. */
 const redialsMax = 2;
@@ -146,13 +146,13 @@ function ackPayload(swim: SwimState, member: MemberRecord, sequence: number): Ui
   return encodeAckPayload({ digest: swim.list.digest, coordinate });
 }
 
-/** Whether this random number belongs to a ping without an answer. Only receivers of the ping know it. */
+/** Whether this random number belongs to a ping without a response. Only receivers of the ping know it. */
 export function awaitsAck(swim: SwimState, sequence: number): boolean {
   return swim.probing.bySequence.has(sequence) || swim.probing.relayed.has(sequence);
 }
 
 /**
- * An ack counts from any address, because a host with several addresses may answer from another one. Only an ack from
+ * An ack counts from any address, because a host with several addresses may respond from another one. Only an ack from
  * another member that was not asked is dropped.
  */
 export function onAck(swim: SwimState, { sequence, payload }: Extract<Message, { type: 'ack' }>, from: Address): void {
@@ -247,7 +247,7 @@ function askRelays(swim: SwimState, { target, sequence, relays }: Probe): void {
   for (const address of relays) sendDatagram(swim, address, [request], { piggyback: true });
 }
 
-/** Repeats requests without an answer until the end of the interval, because datagrams can be lost. */
+/** Repeats requests without a response until the end of the interval, because datagrams can be lost. */
 export function askAgain(swim: SwimState, sequence: number): void {
   const { now, config, deadlines } = swim;
   const probe = runningProbe(swim, sequence);
@@ -284,7 +284,7 @@ function failIfHopeless(swim: SwimState, probe: Probe): void {
   const { config, health, deadlines, now } = swim;
   const key = probe.deadline;
   if (probe.stream === 'refused') {
-    // The host has refused the connection. Answers that are still in flight get one more round trip.
+    // The host has refused the connection. Responses that are still in flight get one more round trip.
     const enoughAt = Math.min(probe.endsAt, probe.widenedAt + graceMs(swim, probe));
     if (now >= enoughAt || (probe.relays.size === 0 && now >= probe.directUntil)) fail(swim, probe);
     else deadlines.set(key, enoughAt);
@@ -294,14 +294,14 @@ function failIfHopeless(swim: SwimState, probe: Probe): void {
     if (now >= probe.directUntil) fail(swim, probe);
     else deadlines.set(key, probe.directUntil);
   } else if (probe.relaysAsked > 0) {
-    // No relay got an answer either. So the TCP connection gets only the longest timeout, not the whole interval.
+    // No relay got a response either. So the TCP connection gets only the longest timeout, not the whole interval.
     const enoughAt = probe.widenedAt + config.probeTimeoutMaxMs * health.factor;
     deadlines.set(key, Math.min(probe.endsAt, enoughAt));
   }
 }
 
 /**
- * Two round trips, because the way through a relay is twice as long, and some time to process the answer. A busy
+ * Two round trips, because the way through a relay is twice as long, and some time to process the response. A busy
  * process needs no additional time, because its kernel does not refuse connections. A member that has just joined may
  * not have measured any round trip yet. Then the refusal shows how long the way is.
  */
@@ -319,7 +319,7 @@ function fail(swim: SwimState, probe: Probe): void {
   if (cause !== undefined && Math.max(target.heardAt, cause.target.heardAt) >= cause.startedAt) return;
   const evidence = probe.stream === 'refused' ? 'refused' : 'silent';
   sweep(swim, probe);
-  // If the relays do not answer either, this node's own network may be the problem (Lifeguard §IV-A). A refused
+  // If the relays do not respond either, this node's own network may be the problem (Lifeguard §IV-A). A refused
   // connection says nothing about it.
   if (evidence === 'silent' && relays.size > 0) swim.health.worsen(relays.size);
   else if (probe.relaysAsked === 0 && evidence === 'silent') swim.health.worsen();
@@ -342,7 +342,7 @@ function succeed(swim: SwimState, probe: Probe, payload: Uint8Array, roundTripMs
 /** Uses the payload of an ack: the member's coordinate, the digest of its list, or its age. */
 function onAnswer(swim: SwimState, target: MemberRecord, payload: Uint8Array, roundTripMs: Millis | undefined): void {
   dismissClaimant(swim, target);
-  // A member that was down answers again, so both exchange their lists. It may also know why nobody probes this node.
+  // A member that was down responds again, so both exchange their lists. It may also know why nobody probes this node.
   const exchanges = noteAnswer(swim, target) || target.status === 'down';
   if (exchanges) exchangeLists(swim, target.address);
   if (target.startedAt === undefined) {
@@ -356,7 +356,7 @@ function onAnswer(swim: SwimState, target: MemberRecord, payload: Uint8Array, ro
   const doesNotKnowUs = payload.length === 0 && roundTripMs !== undefined;
   if (roundTripMs !== undefined) target.doesNotKnowUs = doesNotKnowUs;
   const hasRestarted = (readAge(payload) ?? Infinity) < swim.now - target.changedAt;
-  // The answer before a named ping has already shown whether it has restarted.
+  // The response before a named ping has already shown whether it has restarted.
   if (((doesNotKnowUs && !target.needsName) || hasRestarted) && !exchanges) onDifference(swim, target);
   target.needsName = roundTripMs === undefined || (doesNotKnowUs && !target.needsName);
   const said = decodeAckPayload(payload);

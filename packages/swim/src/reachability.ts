@@ -3,10 +3,10 @@ import type { MemberRecord } from './members.ts';
 import { emit, type SwimState } from './state.ts';
 
 // Detects that others cannot reach a member at its advertised address: this node, or members that joined through it. In
-// a partition, others do not answer this node either, so this does not count as a wrong address.
+// a partition, others do not respond to this node either, so this does not count as a wrong address.
 
 /**
- * After this many answers without a probe from another member, this node asks for a list and checks its own status in
+ * After this many responses without a probe from another member, this node asks for a list and checks its own status in
  * it. Normally, each member is probed about once per interval.
  */
 const answersUntilDoubt = 8;
@@ -19,7 +19,7 @@ export function noteReached(swim: SwimState): void {
   emit(swim, { type: 'reached' });
 }
 
-/** This member has answered a probe. True: ask it for its list. */
+/** This member has responded to a probe. True: ask it for its list. */
 export function noteAnswer(swim: SwimState, target: MemberRecord): boolean {
   swim.reachability.joinedFrom.delete(target.name);
   swim.reachability.answers++;
@@ -27,8 +27,8 @@ export function noteAnswer(swim: SwimState, target: MemberRecord): boolean {
 }
 
 /**
- * Another member answers this node but lists it as suspect or down. True: this is right, because others cannot reach
- * this node. Refuting would add it to all lists for some seconds, again and again.
+ * Another member responds to this node but lists it as suspect or down. True: this is right, because others cannot
+ * reach this node. Refuting would add it to all lists for some seconds, again and again.
  */
 export function isRightlyAccused(swim: SwimState): boolean {
   if (swim.reachability.answers < answersUntilDoubt) return swim.reachability.isUnreached;

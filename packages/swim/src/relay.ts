@@ -25,7 +25,7 @@ export function onIndirectPing(
   const sequence = newSequence(swim);
   swim.probing.relayed.set(sequence, { requester: from, sequence: request.sequence, target: target.address });
   sendDatagram(swim, target.address, [encodePing(swim, sequence, target)], { piggyback: false });
-  // A nack is sent only if the requester asked for one and the target does not answer in time.
+  // A nack is sent only if the requester asked for one and the target does not respond in time.
   deadlines.set(`${request.nack ? 'relay' : 'relay-end'}:${sequence}`, now + probeTimeoutMs(swim, target));
 }
 
@@ -49,7 +49,7 @@ export function onRelayedAck(swim: SwimState, sequence: number, from: Address): 
   return true;
 }
 
-/** The target has not answered in time, so the requester gets a nack. */
+/** The target has not responded in time, so the requester gets a nack. */
 export function expireRelay(swim: SwimState, sequence: number): void {
   const relayed = swim.probing.relayed.get(sequence);
   invariant(relayed !== undefined, 'the deadline of a relayed probe ends with it');

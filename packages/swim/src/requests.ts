@@ -92,11 +92,11 @@ export class Requests {
   }
 
   /**
-   * The machine knows which seeds have answered. It reports nothing while names are looked up, or while it is unclear
+   * The machine knows which seeds have responded. It reports nothing while names are looked up, or while it is unclear
    * whether another member has this node's name.
    */
   #endJoin(ticket: number, seeds: readonly string[], timeoutMs: number): void {
-    const reason = `no answer within ${timeoutMs} ms`;
+    const reason = `no response within ${timeoutMs} ms`;
     this.#push({ type: 'end-join', ticket, reason });
     this.fail(ticket, joinFailed(seeds.map((seed) => `${seed} (${reason})`)));
   }

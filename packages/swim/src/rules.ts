@@ -73,7 +73,7 @@ export function memberHash(name: string, incarnation: number): number {
 /** The smoothed round trip and the timeout that follows from it, as in RFC 6298 §2. */
 export class RoundTrip {
   smoothedMs: number;
-  /** The shortest measured round trip, in which both sides answered without delay. */
+  /** The shortest measured round trip, in which both sides responded without delay. */
   leastMs: number;
   #varianceMs: number;
 

@@ -132,7 +132,7 @@ class ClaimState {
   readonly leaveIntents = new Map<string, { readonly prune: boolean }>();
   /** Members that have left and are no longer shown. */
   readonly pruned = new Set<MemberRecord>();
-  /** A second node with the name of a live member. It replaces the known one when that one no longer answers. */
+  /** A second node with the name of a live member. It replaces the known one when that one no longer responds. */
   readonly claimants = new Map<MemberRecord, { readonly facts: MemberFacts; readonly until: Millis }>();
 }
 
@@ -166,11 +166,11 @@ export interface Probe {
   relaysAsked: number;
   isWide: boolean;
   widenedAt: Millis;
-  /** An answer to the first ping is on time until then. */
+  /** A response to the first ping is on time until then. */
   readonly directUntil: Millis;
-  /** The next ack may be late or may answer a repeated ping, so it gives no round trip. */
+  /** The next ack may be late or may respond to a repeated ping, so it gives no round trip. */
   isLate: boolean;
-  /** In a sweep, the probe without an answer that has started it. */
+  /** In a sweep, the probe without a response that has started it. */
   cause: Probe | undefined;
   stream: 'unused' | 'open' | 'silent' | 'refused';
   dialledAt: Millis;
@@ -206,7 +206,7 @@ export interface Exchange {
   readonly compares?: boolean;
 }
 
-/** One `join` of the application: the seeds without an answer, and the results of the others. */
+/** One `join` of the application: the seeds without a response, and the results of the others. */
 export interface Join {
   readonly ticket: number;
   /** By the ticket of the exchange. */
@@ -228,11 +228,11 @@ export interface Rival {
 
 /** Whether members can be reached at their advertised addresses: `reachability.ts`. */
 class ReachabilityState {
-  /** Probes of this node that others have answered since one of them last probed it. */
+  /** Probes of this node that others have responded to since one of them last probed it. */
   answers = 0;
-  /** Whether the others answer this node but list it as down, because they cannot reach it. */
+  /** Whether the others respond to this node but list it as down, because they cannot reach it. */
   isUnreached = false;
-  /** Members that joined through this node from another host than they advertise, and have not answered yet. */
+  /** Members that joined through this node from another host than they advertise, and have not responded yet. */
   readonly joinedFrom = new Map<string, string>();
 }
 

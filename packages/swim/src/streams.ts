@@ -19,7 +19,7 @@ export class StreamEdge {
   readonly #config: SwimConfig;
   /** Passes an input to the machine. After the machine has stopped, it does nothing, because streams end later. */
   readonly #push: (input: Input) => void;
-  /** Incoming streams that wait for the machine's answer. */
+  /** Incoming streams that wait for the machine's response. */
   readonly #waiting = new Map<number, ByteStream>();
   readonly #open = new Set<ByteStream>();
   #incoming = 0;

@@ -18,7 +18,7 @@ export function startJoin(swim: SwimState, ticket: number, addresses: readonly A
     if (address !== swim.self.address) join.open.set(exchangeLists(swim, address, true), address);
 }
 
-/** The application no longer waits, so seeds without an answer count as failed. */
+/** The application no longer waits, so seeds without a response count as failed. */
 export function endJoin(swim: SwimState, ticket: number, reason: string): void {
   for (const join of swim.sync.joins) {
     if (join.ticket !== ticket) continue;
@@ -38,7 +38,7 @@ export function settleJoins(swim: SwimState): void {
   }
 }
 
-/** The end of an exchange, which may be one of lists. True: a seed of a join has answered. */
+/** The end of an exchange, which may be one of lists. True: a seed of a join has responded. */
 export function onExchangeReply(swim: SwimState, ticket: number, outcome: StreamMessage | string): boolean {
   const exchange = swim.sync.exchanges.get(ticket);
   if (exchange === undefined) return false;
@@ -56,7 +56,7 @@ export function onExchangeReply(swim: SwimState, ticket: number, outcome: Stream
 function mergeReply(swim: SwimState, exchange: Exchange, outcome: StreamMessage | string): string | undefined {
   if (typeof outcome === 'string') return outcome;
   if (outcome.type === 'error') return outcome.message;
-  if (outcome.type !== 'push-pull') return `answered with ${outcome.type}`;
+  if (outcome.type !== 'push-pull') return `responded with ${outcome.type}`;
   const { self } = swim;
   const { incarnation } = self;
   const problem = mergeList(swim, outcome, exchange);
@@ -75,7 +75,7 @@ function contradict(swim: SwimState, { to, join }: Exchange): void {
   exchangeLists(swim, to, join);
 }
 
-/** Answers an exchange. The member's list is merged first, so that the answer includes its news. */
+/** Responds to an exchange. The member's list is merged first, so that the response includes its news. */
 export function onPushPull(swim: SwimState, ticket: number, from: Address, message: PushPull): void {
   const problem = mergeList(swim, message);
   if (problem !== undefined) {

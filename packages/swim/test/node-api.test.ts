@@ -184,7 +184,7 @@ describe('start and stop', () => {
 });
 
 describe('join', () => {
-  test('tells which seeds answered and why the others did not', async () => {
+  test('tells which seeds responded and why the others did not', async () => {
     const all = new Cluster({ count: 3 });
     const joined = watch(all.node('n1').join([all.address('n2'), '10.0.0.3:1', 'not an address', '10.0.0.1:7946']));
     await all.world.run(5_000);
@@ -210,7 +210,7 @@ describe('join', () => {
     expect(joined.error).toMatchObject({
       code: 'SWIM_JOIN_FAILED',
       kind: 'unreachable',
-      message: 'None of the seeds answered: no where (is not host:port), 10.0.0.2:1 (refused).',
+      message: 'None of the seeds responded: no where (is not host:port), 10.0.0.2:1 (refused).',
       hint: expect.stringContaining('UDP and TCP'),
     });
   });
@@ -240,12 +240,12 @@ describe('join', () => {
     const joined = watch(all.node('n1').join([n2, n3], { timeoutMs: 1_000 }));
     await all.world.run(1_001);
     expect(failed.error).toMatchObject({
-      message: `None of the seeds answered: 10.0.0.2:1 (refused), ${n3} (no answer within 1000 ms).`,
+      message: `None of the seeds responded: 10.0.0.2:1 (refused), ${n3} (no response within 1000 ms).`,
     });
     expect(joined).toMatchObject({
       value: {
         contacted: [n2],
-        failed: [{ seed: n3, code: 'SWIM_SEED', message: 'no answer within 1000 ms' }],
+        failed: [{ seed: n3, code: 'SWIM_SEED', message: 'no response within 1000 ms' }],
       },
     });
   });

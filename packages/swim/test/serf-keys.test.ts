@@ -150,6 +150,6 @@ describe('other internal queries', () => {
     const { time, id } = asked;
     const body = encodeSerf({ type: 'query-response', time, id, from: 'n1', flags: 0, payload: bytes('hello') });
     receiveSerf(node.swim, body, node.address);
-    expect(outputsOf(node, 'key-report')[0]?.report.errors).toEqual({ n1: 'the answer cannot be read' });
+    expect(outputsOf(node, 'key-report')[0]?.report.errors).toEqual({ n1: 'the response cannot be read' });
   });
 });

@@ -14,10 +14,10 @@ export interface TrackerRoleOptions {
   readonly config?: Partial<TrackerConfig> | undefined;
 }
 
-/** The role tracker: keeps the groups of messengers and their members. Its service is a `Tracker`. */
+/** The role tracker: keeps the channels of messengers and their members. Its service is a `Tracker`. */
 export const tracker = defineRole<TrackerRoleOptions, Tracker>({
   name: 'tracker',
-  summary: 'Keeps the groups of messengers',
+  summary: 'Keeps the channels of messengers',
   settings: { config: async () => (await import('@grp/tracker')).trackerConfig },
   options: {},
   // The network's limits are at least those of the tracker, so the tracker's own limits apply.

@@ -16,7 +16,7 @@ const folder = 'tracker';
 export function openTrackerRole(context: RoleContext, config: Partial<TrackerConfig> = {}): RunningRole<Tracker> {
   const { dataDir, logger, noteReady } = context;
   const disk = dataDir && nodeDisk(join(dataDir.folder, folder));
-  if (disk === undefined) logger.log('warn', 'tracker.forgetful', { hint: 'give a --data-dir to keep groups' });
+  if (disk === undefined) logger.log('warn', 'tracker.forgetful', { hint: 'give a --data-dir to keep channels' });
   context.recorder?.logMarks.set('tracker.view', 'view');
   const streams = streamsOf(context, context.network());
   const { clock, random } = context;
@@ -31,7 +31,7 @@ export function openTrackerRole(context: RoleContext, config: Partial<TrackerCon
   return {
     service: tracker,
     async start() {
-      why = 'it reads the groups of its last run';
+      why = 'it reads the channels of its last run';
       await tracker.start();
       isReady = true;
       why = undefined;
@@ -86,11 +86,11 @@ function trackerMetrics(tracker: Tracker, isReady: () => boolean, registry: Regi
   registry.add(() => (isReady() ? tracker.metrics() : undefined), {
     grp_tracker_connections: ['Connections that are open.', ({ health }) => health.connections],
     grp_tracker_sessions: ['Registered clients, heard lately or lost.', (own) => byLabel('state', own.health.sessions)],
-    grp_tracker_groups: ['Groups, those without members included.', ({ health }) => health.groups],
+    grp_tracker_groups: ['Channels (groups), those without members included.', ({ health }) => health.groups],
     grp_tracker_journal_bytes: ['Size of the journal on the disk.', ({ journalBytes }) => journalBytes],
     grp_tracker_events_total: ['What happened since the start.', ({ health }) => byLabel('event', health.counts)],
     grp_tracker_refused_total: ['Refused commands, by error code.', ({ health }) => byLabel('code', health.refused)],
-    grp_tracker_group_members: ['Members of a group.', each(({ members }) => members)],
+    grp_tracker_group_members: ['Members of a channel (group).', each(({ members }) => members)],
     grp_tracker_group_view: ['Number of the view in force.', each(({ view }) => view)],
     grp_tracker_group_sent_total: ['Messages sent, as members report.', each(({ sent }) => sent)],
     grp_tracker_group_received_total: ['Messages received, as members report.', each(({ received }) => received)],

@@ -14,17 +14,17 @@ import {
 import type { GroupInfo, ResultOf } from '@grp/tracker';
 import type { PolicyDocument, TrackerRequests } from './tracker-requests.ts';
 
-// The tracker checks the names and values, and answers with an error if one is wrong.
-const group = text('name of the group', 256);
+// The tracker checks the names and values, and responds with an error if one is wrong.
+const group = text('name of the channel (group)', 256);
 const nick = text('who', 256);
 const reason = text('reason that the members see', 256, 'TEXT');
 
 /** `/v1/tracker/…` */
 export const trackerApi = {
   groups: get('/v1/tracker/groups', {
-    summary: 'List the groups of a tracker',
+    summary: 'List the channels (groups) of a tracker',
     right: 'read',
-    description: 'Also lists secret groups.',
+    description: 'Also lists secret channels.',
     examples: {
       'Of the tracker with this HTTP API': 'grp tracker groups --node 127.0.0.1:7953',
       'For a program': 'grp tracker groups --json',
@@ -32,7 +32,7 @@ export const trackerApi = {
     answer: ({ tracker }: TrackerRequests) => asDocument('tracker.groups', { groups: tracker.groups() }),
     text: ({ groups }, { table }) =>
       groups.length === 0
-        ? 'There are no groups yet; the first who joins one makes it.'
+        ? 'There are no channels yet; the first who joins one makes it.'
         : table(groups, [
             { title: 'GROUP', text: (one) => one.group },
             { title: 'ORDER', text: orderWord },
@@ -42,11 +42,11 @@ export const trackerApi = {
           ]),
   }),
   members: get('/v1/tracker/members', {
-    summary: 'List the members of a group',
+    summary: 'List the members of a channel',
     right: 'read',
     description: 'The one that joined first comes first.',
     examples: {
-      'The members of the group tea': 'grp tracker members tea',
+      'The members of the channel tea': 'grp tracker members tea',
       'For a program': 'grp tracker members tea --json',
     },
     args: { group },
@@ -63,10 +63,10 @@ export const trackerApi = {
     },
   }),
   metrics: get('/v1/tracker/metrics', {
-    summary: 'Show the traffic and latency of each group',
+    summary: 'Show the traffic and latency of each channel',
     right: 'metrics',
-    description: 'Members report their measurements when they leave a group.',
-    examples: { 'All groups': 'grp tracker metrics', 'For a program': 'grp tracker metrics --json' },
+    description: 'Members report their measurements when they leave a channel.',
+    examples: { 'All channels': 'grp tracker metrics', 'For a program': 'grp tracker metrics --json' },
     answer: ({ tracker }: TrackerRequests) => asDocument('tracker.metrics', tracker.metrics()),
     text: ({ health, edge, journalBytes, groups }, { table }) => {
       const { sessions, connections, uptimeMs, counts } = health;
@@ -91,12 +91,12 @@ export const trackerApi = {
     },
   }),
   policy: get('/v1/tracker/policy', {
-    summary: 'Show or change the rules of a group',
+    summary: 'Show or change the rules of a channel',
     args: { group },
     answer: (tracker: TrackerRequests, input) => tracker.execute<PolicyDocument>('policy', input),
   }),
   changePolicy: post('/v1/tracker/policy', {
-    summary: 'Change who may join a group and who may speak in it (changes only the given rules)',
+    summary: 'Change who may join a channel and who may speak in it (changes only the given rules)',
     logs: ['group'],
     args: { group },
     flags: {
@@ -111,11 +111,11 @@ export const trackerApi = {
     answer: (tracker: TrackerRequests, input) => tracker.execute<PolicyDocument>('policy', input),
   }),
   kick: post('/v1/tracker/kick', {
-    summary: 'Remove a member from a group',
+    summary: 'Remove a member from a channel',
     logs: ['group', 'nick'],
     description: 'The other members are told. The member can join again; to prevent this, use "tracker ban".',
     examples: {
-      'Remove eve from the group tea': 'grp tracker kick tea eve --reason "too loud"',
+      'Remove eve from the channel tea': 'grp tracker kick tea eve --reason "too loud"',
       'Without a reason': 'grp tracker kick tea eve',
     },
     args: { group, nick },
@@ -124,12 +124,12 @@ export const trackerApi = {
     text: (answer) => `${answer.nick} is out.`,
   }),
   ban: post('/v1/tracker/ban', {
-    summary: 'Ban somebody from a group',
+    summary: 'Ban somebody from a channel',
     logs: ['group', 'nick'],
     description:
       'Bans nick, key and address, so it also keeps out other people at that address, except moderators. The other members are told. "tracker unban" lifts the ban.',
     examples: {
-      'Ban eve from the group tea': 'grp tracker ban tea eve --reason "too loud"',
+      'Ban eve from the channel tea': 'grp tracker ban tea eve --reason "too loud"',
       'Without a reason': 'grp tracker ban tea eve',
     },
     args: { group, nick },
@@ -147,7 +147,7 @@ export const trackerApi = {
     logs: ['group', 'nick'],
     description: 'Also for the key and the address that were banned with this nick. "tracker policy" lists the bans.',
     examples: {
-      'Let eve into the group tea again': 'grp tracker unban tea eve',
+      'Let eve into the channel tea again': 'grp tracker unban tea eve',
       'Of another tracker': 'grp tracker unban tea eve --node 10.0.0.1:7953',
     },
     args: { group, nick },
@@ -155,12 +155,12 @@ export const trackerApi = {
     text: (answer) => `${answer.nick} is no longer banned.`,
   }),
   invite: post('/v1/tracker/invite', {
-    summary: 'Invite somebody to a group',
+    summary: 'Invite somebody to a channel',
     logs: ['group', 'nick'],
     description:
-      'For groups with the policy invite. The invitation is valid until "tracker uninvite" or a ban ends it.',
+      'For channels with the policy invite. The invitation is valid until "tracker uninvite" or a ban ends it.',
     examples: {
-      'Invite eve to the group tea': 'grp tracker invite tea eve',
+      'Invite eve to the channel tea': 'grp tracker invite tea eve',
       'Of another tracker': 'grp tracker invite tea eve --node 10.0.0.1:7953',
     },
     args: { group, nick },
@@ -172,7 +172,7 @@ export const trackerApi = {
     logs: ['group', 'nick'],
     description: 'A member that has already joined stays. To remove it, use "tracker kick".',
     examples: {
-      'Eve may no longer join the group tea': 'grp tracker uninvite tea eve',
+      'Eve may no longer join the channel tea': 'grp tracker uninvite tea eve',
       'Of another tracker': 'grp tracker uninvite tea eve --node 10.0.0.1:7953',
     },
     args: { group, nick },
@@ -180,11 +180,11 @@ export const trackerApi = {
     text: (answer) => `${answer.nick} is no longer invited.`,
   }),
   role: post('/v1/tracker/role', {
-    summary: 'Give a member of a group a role',
+    summary: 'Give a member of a channel a role',
     logs: ['group', 'nick', 'role'],
-    description: 'For example, for a group whose owner has lost the key. The member must be in the group.',
+    description: 'For example, for a channel whose owner has lost the key. The member must be in the channel.',
     examples: {
-      'Ann owns the group tea': 'grp tracker role tea ann owner',
+      'Ann owns the channel tea': 'grp tracker role tea ann owner',
       'Eve loses her role': 'grp tracker role tea eve member',
     },
     args: { group, nick, role: choice('owner, moderator, voice or member', ['owner', 'moderator', 'voice', 'member']) },
@@ -192,11 +192,11 @@ export const trackerApi = {
     text: (answer) => `${answer.nick} has the new role.`,
   }),
   drop: post('/v1/tracker/drop', {
-    summary: 'Delete a group of a tracker',
+    summary: 'Delete a channel of a tracker',
     logs: ['group'],
     description: 'Removes its members, and forgets its policy, roles and bans. Whoever joins next creates it again.',
     examples: {
-      'Delete the group tea': 'grp tracker drop tea',
+      'Delete the channel tea': 'grp tracker drop tea',
       'Of another tracker': 'grp tracker drop tea --node 10.0.0.1:7953',
     },
     args: { group },

@@ -20,7 +20,7 @@ export class TrackerRequests {
   }
 
   /**
-   * The answer also contains the values of the command, so that it is complete. The schemas accept only fields of the
+   * The response also contains the values of the command, so that it is complete. The schemas accept only fields of the
    * command, and the tracker checks them again.
    */
   async execute<Answer extends object = object>(name: CommandName, input: object) {

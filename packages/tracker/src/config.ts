@@ -44,7 +44,7 @@ export const trackerConfig = defineConfig(
     /** A client can join all its groups twice. */
     joinsBurst: setting(64, 'join and leave', [1, 10_000]),
     /** Topic, policy, roles and kicks, which people change by hand. */
-    changesPerSecond: setting(2, 'changes of groups per second per session', [1, 10_000]),
+    changesPerSecond: setting(2, 'changes of channels per second per session', [1, 10_000]),
     /** Enough for a script that sets up a few groups. */
     changesBurst: setting(30, 'changes', [1, 10_000]),
     /** A page of a list has up to 8 KiB. */
@@ -60,20 +60,20 @@ export const trackerConfig = defineConfig(
     /** Limits memory and journal. */
     groupsMax: setting(1_024, 'groups', [1, 100_000]),
     /** One host cannot create all groups at once. */
-    groupsPerHostPerHour: setting(60, 'new groups per hour per host', [1, 100_000]),
+    groupsPerHostPerHour: setting(60, 'new channels (groups) per hour per host', [1, 100_000]),
     /** Groups that one client can be in. */
     groupsPerSessionMax: setting(32, 'groups', [1, 1_000]),
     /** All members receive every change, so the cost of joins grows with the square of their number. */
-    groupMembersMax: setting(1_000, 'members per group', [1, 10_000]),
+    groupMembersMax: setting(1_000, 'members per channel (group)', [1, 10_000]),
     /** A group without members is deleted after a week. Only time in which the tracker runs counts. */
     groupKeepMs: setting(604_800_000, 'ms', [1_000, 31_536_000_000]),
     /** Limits the memory for each group. */
-    listedMax: setting(256, 'bans, invitations and roles per group, each', [1, 4_096]),
+    listedMax: setting(256, 'bans, invitations and roles per channel, each', [1, 4_096]),
     /** About 300 bytes each. */
     nicksMax: setting(10_000, 'reserved nicks', [1, 1_000_000]),
     /** A reserved nick is free again after 30 days without use. Only time in which the tracker runs counts. */
     nickKeepMs: setting(2_592_000_000, 'ms', [60_000, 31_536_000_000]),
-    /** If the disk does not answer, the tracker stops at this limit. */
+    /** If the disk does not respond, the tracker stops at this limit. */
     recordsWaitingMax: setting(16_384, 'records that wait for the disk', [64, 1_048_576]),
   },
   [
@@ -91,7 +91,7 @@ export const trackerClientConfig = defineConfig({
   requestTimeoutMs: setting(5_000, 'ms', [10, 600_000]),
   /** Time for one attempt to connect. */
   dialTimeoutMs: setting(3_000, 'ms', [10, 60_000]),
-  /** After this many heartbeats without an answer, the client connects again. */
+  /** After this many heartbeats without a response, the client connects again. */
   missedBeatsMax: setting(2, 'heartbeats', [1, 100]),
   /** First pause before the client connects again. */
   backoffMinMs: setting(100, 'ms', [1, 60_000]),

@@ -13,7 +13,7 @@ const table = {
   },
   TRACKER_ANSWER_INVALID: {
     kind: 'failure',
-    message: "The client does not understand the tracker's answer to $command.",
+    message: "The client does not understand the tracker's response to $command.",
     hint: 'Tracker and client may have different versions.',
   },
   TRACKER_BANNED: { kind: 'denied', message: 'You are banned from $group.', hint: 'Ask one of its moderators.' },
@@ -21,7 +21,7 @@ const table = {
   TRACKER_CLIENT_BUSY: {
     kind: 'failure',
     message: 'Too many requests are waiting in this client.',
-    hint: 'Wait for some answers.',
+    hint: 'Wait for some responses.',
   },
   TRACKER_CLIENT_STOPPED: { kind: 'failure', message: 'The tracker client has been stopped.' },
   TRACKER_COMMAND_INVALID: {
@@ -47,18 +47,18 @@ const table = {
   TRACKER_GROUP_FULL: { kind: 'conflict', message: '$group is full.', hint: 'Its owner can raise the limit.' },
   TRACKER_GROUP_INVALID: {
     kind: 'usage',
-    message: 'This group name is not valid ($problem).',
+    message: 'This channel name is not valid ($problem).',
     hint: 'One to 32 letters and digits of one script, and . _ - after the first.',
   },
   TRACKER_GROUP_KEY: { kind: 'denied', message: 'Wrong key for $group.', hint: 'Ask a member for it.' },
   TRACKER_GROUP_TAKEN: {
     kind: 'conflict',
-    message: 'There is already a group $group, or one with a similar name.',
+    message: 'There is already a channel $group, or one with a similar name.',
     hint: 'Join it.',
   },
   TRACKER_GROUP_UNKNOWN: {
     kind: 'not-found',
-    message: 'There is no group $group.',
+    message: 'There is no channel $group.',
     hint: 'Create it, or check the name.',
   },
   TRACKER_HELLO_TIMEOUT: {
@@ -66,7 +66,7 @@ const table = {
     message: 'The connection sent no hello in time.',
     hint: 'Send `hello` or `resume` right after the greeting.',
   },
-  TRACKER_INVITE_ONLY: { kind: 'denied', message: '$group is for invited members.', hint: 'Ask to be invited.' },
+  TRACKER_INVITE_ONLY: { kind: 'denied', message: '$group is invite-only.', hint: 'Ask to be invited.' },
   TRACKER_JOURNAL_CORRUPT: {
     kind: 'failure',
     message:
@@ -167,12 +167,12 @@ const table = {
   TRACKER_SESSION_UNKNOWN: {
     kind: 'not-found',
     message: 'This session has ended.',
-    hint: 'Send `hello` again and join the groups again.',
+    hint: 'Send `hello` again and join the channels again.',
   },
   TRACKER_STOPPED: { kind: 'failure', message: 'The tracker has been stopped.' },
   TRACKER_TIMEOUT: {
     kind: 'unreachable',
-    message: 'The tracker at $address did not answer $command within $timeoutMs ms.',
+    message: 'The tracker at $address did not respond to $command within $timeoutMs ms.',
     hint: 'It may have carried out the command.',
   },
   TRACKER_VERSION: {
@@ -203,13 +203,13 @@ export function unreachedError(address: string, timeoutMs: number, ending: strin
   return new GrpError({
     code: 'TRACKER_LOST',
     kind: 'unreachable',
-    message: `No tracker has answered at ${address} within ${timeoutMs} ms${why}.`,
+    message: `No tracker has responded at ${address} within ${timeoutMs} ms${why}.`,
     hint: 'Check the address, and that both sides use TLS or neither. "grp node start --role tracker" runs a tracker, by default on port 7949.',
     context: { address, timeoutMs },
   });
 }
 
-/** An error in an answer of the tracker. */
+/** An error in a response of the tracker. */
 export interface WireError {
   readonly code: string;
   readonly message: string;
@@ -223,7 +223,7 @@ export function toWire(error: GrpError): WireError {
   return { ...error.toJSON(), kind: error.kind, ...(typeof retryAfterMs === 'number' && { retryAfterMs }) };
 }
 
-/** Creates an error from an answer of the tracker. Its texts are safe to print. Unknown kinds become `failure`. */
+/** Creates an error from a response of the tracker. Its texts are safe to print. Unknown kinds become `failure`. */
 export function fromWire({ code, message, hint, kind, retryAfterMs }: WireError): GrpError {
   const isKind = (text: string | undefined): text is ErrorKind => text !== undefined && Object.hasOwn(exitCodes, text);
   return new GrpError({

@@ -1,7 +1,7 @@
 /**
  * The server through which peers find each other, and its client. In Node.js, open both with `@grp/tracker/node`.
  *
- * {@link Tracker} is the server, and {@link TrackerClient} joins its groups. {@link createTracker} and
+ * {@link Tracker} is the server, and {@link TrackerClient} joins its channels (groups). {@link createTracker} and
  * {@link createTrackerClient} run them on your own streams and clock.
  *
  * @module

@@ -16,10 +16,10 @@ export interface TrackerCrypto {
   digest(bytes: Uint8Array): Uint8Array;
 }
 
-/** The fields of an answer. */
+/** The fields of a response. */
 export type Body = Readonly<Record<string, unknown>>;
 
-/** Who waits for an answer. A machine only remembers it, and its host calls it. */
+/** Who waits for a response. A machine only remembers it, and its host calls it. */
 export interface Caller {
   readonly resolve: (answer: Body) => void;
   readonly reject: (cause: Error) => void;

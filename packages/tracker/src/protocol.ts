@@ -40,12 +40,12 @@ export type AgreementInput =
   | { readonly type: 'view'; readonly view: SuccessionView }
   /** Whether the tracker can be reached. Agreements start only if it cannot. */
   | { readonly type: 'tracker'; readonly isThere: boolean }
-  /** All members that do not answer. Replaces the previous list. */
+  /** All members that do not respond. Replaces the previous list. */
   | { readonly type: 'suspects'; readonly members: readonly NodeId[] }
   /** `from` is the sender that the transport has verified. */
   | { readonly type: 'message'; readonly from: NodeId; readonly message: AgreementMessage };
 
-/** `idle`: there is nothing to decide. `blocked`: only a minority answers, so the view cannot change. */
+/** `idle`: there is nothing to decide. `blocked`: only a minority responds, so the view cannot change. */
 export type AgreementStatus = 'idle' | 'agreeing' | 'blocked';
 
 /** An effect of the machine. The host performs effects in order. */
@@ -154,7 +154,7 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     this.#consider();
   }
 
-  /** Starts an agreement if there is something to decide and a majority answers. */
+  /** Starts an agreement if there is something to decide and a majority responds. */
   #consider(): void {
     const { members } = this.#view;
     const gone = members.filter(({ id }) => this.#suspects.has(id)).length;
@@ -193,7 +193,7 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     this.#broadcast({ type: 'prepare', base: this.#view.number, round });
   }
 
-  /** Asks the members again that have not answered in this round. */
+  /** Asks the members again that have not responded in this round. */
   #resend(): void {
     const lead = this.#lead;
     if (lead === undefined) return;
@@ -244,7 +244,7 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
       if (other !== undefined && other.round > (last?.round ?? -1)) last = other;
     // A value that may already be decided must be proposed again, even if this member now suspects others.
     const removed = last?.removed ?? this.#view.members.flatMap(({ id }) => (this.#suspects.has(id) ? [id] : []));
-    if (removed.length === 0) return; // all members answer again
+    if (removed.length === 0) return; // all members respond again
     lead.proposal = this.#statement(round, removed);
     this.#broadcast({ type: 'accept', base: this.#view.number, round, removed });
   }

@@ -64,7 +64,7 @@ test('a first connection that fails says so, and does not promise another attemp
   await tracker.close();
   await expect(connect({ tracker: tracker.address, nick: 'ann', timeoutMs: 200 })).rejects.toMatchObject({
     code: 'TRACKER_LOST',
-    message: `No tracker has answered at ${tracker.address} within 200 ms (connection: refused).`,
+    message: `No tracker has responded at ${tracker.address} within 200 ms (connection: refused).`,
     hint: expect.stringContaining('--role tracker'),
   });
 });

@@ -197,7 +197,7 @@ function faultTransport(inner: Transport | RefusingTransport, state: FaultState,
         return listener(from, payload);
       });
     },
-    // Not called for blocked peers, because there are no answers in a partition.
+    // Not called for blocked peers, because there are no responses in a partition.
     onRefused(listener) {
       checkValue('transport.onRefused', 'the listener', listener, is.function);
       return 'onRefused' in inner ? inner.onRefused((peer) => !blocked.has(peer) && listener(peer)) : () => {};

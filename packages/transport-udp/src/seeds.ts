@@ -6,7 +6,7 @@ import { clockCheck } from './edge.ts';
 import { canonicalHost, type Family } from './endpoints.ts';
 import { systemCode } from './errors.ts';
 
-/** One answer to an SRV question (RFC 2782). */
+/** One record of the response to an SRV query (RFC 2782). */
 export interface SrvRecord {
   readonly name: string;
   readonly port: number;
@@ -44,7 +44,7 @@ export interface SeedFailure {
 
 /** The addresses of seeds, and the seeds without an address. */
 export interface SeedsResult {
-  /** Without repetition, in the order of the seeds; SRV answers by priority, then weight. */
+  /** Without repetition, in the order of the seeds; SRV records by priority, then weight. */
   readonly addresses: readonly Address[];
   readonly failures: readonly SeedFailure[];
 }
@@ -148,7 +148,7 @@ const seedError = defineErrors({
   },
   SEED_TIMEOUT: {
     kind: 'usage',
-    message: 'The name service did not answer for $seed in time.',
+    message: 'The name service did not respond for $seed in time.',
     hint: 'Give an IP address, or try again later.',
   },
   SEED_NO_ADDRESS: {

@@ -200,12 +200,12 @@ class Connection {
     return client;
   }
 
-  /** The server has sent an answer. */
+  /** The server has sent a response. */
   heard(): void {
     this.#silentSince = undefined;
   }
 
-  /** This client has lost its connection. Its requests may still be answered. */
+  /** This client has lost its connection. Its requests may still get responses. */
   drop(client: Client): void {
     client.close();
     if (this.#client === client) this.#client = undefined;

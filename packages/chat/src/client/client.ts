@@ -84,7 +84,7 @@ interface JoinOptions extends CallOptions {
 export interface HistoryOptions extends CallOptions {
   readonly from?: number;
   readonly limit?: number;
-  /** Reads the server's own copy, which may be outdated. */
+  /** Reads the server's own replica, which may be outdated. */
   readonly local?: boolean;
   readonly markRead?: boolean;
 }
@@ -148,7 +148,7 @@ const markTimeoutMs = 2_000;
 /** Calls for which a server hashes a password. On a busy server, this takes a few hundred ms. */
 const hashing: readonly string[] = ['register', 'login', 'changePassword', 'deleteAccount'];
 const hashingFactor = 4;
-/** Most messages in one answer. */
+/** Most messages in one response. */
 const pageMax = 1_000;
 
 /**
@@ -252,7 +252,9 @@ export class ChatClient {
     await this.#call('joinRoom', { requestId: this.#id(), room, invitation }, options);
   }
 
-  /** Creates a room that only invited people can read. This account owns it. @throws GrpError CHAT_NAME_TAKEN */
+  /**
+   * Creates a private room, which only invited people can read. This account owns it. @throws GrpError CHAT_NAME_TAKEN
+   */
   async createRoom(room: string, given?: CallOptions): Promise<void> {
     const options = checked('createRoom', { room }, given);
     await this.#call('createRoom', { requestId: this.#id(), room }, options);
@@ -329,7 +331,7 @@ export class ChatClient {
     return (await this.#call('whoAmI', {}, options)).name;
   }
 
-  /** Leaves a room. A room for invited people is deleted when it has no member and no invitation any more. */
+  /** Leaves a room. A private room is deleted when it has no member and no invitation any more. */
   async leave(room: string, given?: CallOptions): Promise<void> {
     const options = checked('leave', { room }, given);
     await this.#call('leaveRoom', { requestId: this.#id(), room }, options);
@@ -429,7 +431,7 @@ export class ChatClient {
     await this.markRead(room, sequence, { timeoutMs: markTimeoutMs }).catch(() => {});
   }
 
-  /** Reads all pages of rooms. Servers of commit ea23c49 answer the first request with all rooms. */
+  /** Reads all pages of rooms. Servers before 0.1.0 may respond to the first request with all rooms. */
   async #roomPages(method: 'listRooms' | 'unread', options?: CallOptions): Promise<readonly ChatRoom[]> {
     const rooms: ChatRoom[] = [];
     let from = 0;
@@ -614,7 +616,7 @@ class Directory {
     this.servers = new FailoverServers(options);
   }
 
-  /** A server has answered. It is asked for the list if the last one is old. */
+  /** A server has responded. It is asked for the list if the last one is old. */
   reached(server: string): void {
     if (this.#options.clock.now() - this.#refreshedAt < busyRefreshMs) return;
     void this.#ask(server);

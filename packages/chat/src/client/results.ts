@@ -21,7 +21,7 @@ export interface ChatRoom {
   readonly members: number;
   readonly joined: boolean;
   readonly unread: number;
-  /** Whether only invited people can read it. */
+  /** Whether it is a private room, which only invited people can read. */
   readonly invitedOnly?: boolean;
   /** How many of its messages are deleted or forgotten. If this has grown, read the messages that you show again. */
   readonly deletedMessages?: number;

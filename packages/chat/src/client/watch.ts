@@ -27,7 +27,7 @@ interface WatchOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A stream on which the server has started to answer. */
+/** A stream on which the server has started to respond. */
 interface Followed {
   readonly stream: ConverseStream;
   readonly responses: AsyncIterable<ConverseResponse>;
@@ -88,7 +88,7 @@ async function* messagesOf(options: WatchOptions): AsyncGenerator<ChatMessage, v
   }
 }
 
-/** Tries servers until one answers. */
+/** Tries servers until one responds. */
 async function follow(options: WatchOptions, last: number): Promise<Followed> {
   const { channels, token, room, timings } = options;
   const request = { case: 'follow', value: { room, afterSequence: BigInt(last) } } as const;

@@ -79,8 +79,8 @@ export class Conversation {
   }
 
   /**
-   * The client sends no more requests. It still gets its answers and the messages of followed rooms. If it follows no
-   * room, `done` is called after the last answer.
+   * The client sends no more requests. It still gets its responses and the messages of followed rooms. If it follows no
+   * room, `done` is called after the last response.
    */
   finish(done: () => void): void {
     this.#onQuiet = done;
@@ -100,7 +100,7 @@ export class Conversation {
       );
   }
 
-  /** A request was answered. */
+  /** A request has got its response. */
   #closed(): void {
     this.#open--;
     this.#noteQuiet();
@@ -159,7 +159,7 @@ export class Conversation {
 
   async #follow({ room: wanted, afterSequence }: Follow): Promise<void> {
     const { operations, log, caller, followsMax } = this.#options;
-    await log.readBarrier(caller); // afterwards, the copy contains all earlier messages, so none is missed
+    await log.readBarrier(caller); // afterwards, the replica contains all earlier messages, so none is missed
     const account = operations.account(caller);
     const name = operations.canonicalRoom(account, wanted);
     if (this.#followed.size >= followsMax && !this.#followed.has(name)) {
@@ -189,7 +189,7 @@ export class Conversation {
     this.#write({ case: 'failure', value });
   }
 
-  /** Answers a request with an error. The stream continues. */
+  /** Responds to a request with an error. The stream continues. */
   #refuse(requestId: Uint8Array, cause: unknown): void {
     if (!(cause instanceof GrpError)) return this.#options.fail(cause);
     const retry = ['no-quorum', 'unreachable'].includes(cause.kind) || cause.code === 'RAFT_NOT_LEADER';
@@ -244,7 +244,7 @@ export class Conversation {
   #writeFrom(room: Room | undefined, followed: Followed): boolean {
     const messages = room?.messages;
     followed.last = Math.max(followed.last, messages?.forgotten ?? 0);
-    // If this server's copy is older than that of the client's last server, it has no new messages yet.
+    // If this server's replica is older than that of the client's last server, it has no new messages yet.
     const end = Math.min(messages?.length ?? 0, followed.last + pageMax);
     const isPage = end === followed.last + pageMax;
     for (let sequence = followed.last + 1; sequence <= end; sequence++) {

@@ -15,7 +15,7 @@ export function labelOf(view: ChatView, account: Account, room: Room): string | 
   return `@${view.accountAt(other)?.name ?? formerName(authorBeside(room, account) ?? `account-${other}`)}`;
 }
 
-/** Whether a server of commit ea23c49 has removed the other account, so that the conversation has no name any more. */
+/** Whether a server before 0.1.0 has removed the other account, so that the conversation has no name any more. */
 export function isFormer(view: ChatView, account: Account, room: Room): boolean {
   const other = otherSide(room, account);
   return other !== undefined && view.accountAt(other) === undefined;

@@ -32,7 +32,7 @@ import type { Upkeep } from './upkeep.ts';
 
 export interface OperationsOptions {
   readonly log: ReplicatedLog;
-  /** Returns this server's current copy of the state. */
+  /** Returns this server's current replica of the state. */
   readonly view: () => ChatView;
   readonly hasher: PasswordHasher;
   /** Unix ms. */
@@ -75,7 +75,7 @@ export interface HistoryOptions {
   /** 0: the last ones. */
   readonly fromSequence: number;
   readonly limit: number;
-  /** Reads this server's own copy, which may be outdated. */
+  /** Reads this server's own replica, which may be outdated. */
   readonly local: boolean;
 }
 
@@ -301,7 +301,7 @@ export class ChatOperations {
 
   /**
    * Deletes an account. It stays in the state without a password and sessions, so that its name stays reserved. The log
-   * entries are ones that servers of commit ea23c49 apply in the same way.
+   * entries are ones that all servers before 0.1.0 apply in the same way.
    */
   async deleteAccount(requestId: Uint8Array, password: string, caller: Caller): Promise<void> {
     await this.#options.log.readBarrier(caller);
@@ -483,7 +483,7 @@ export class ChatOperations {
     return (await this.#current(caller)).account.name;
   }
 
-  /** Returns the caller's account from this server's own copy. @throws GrpError CHAT_NOT_LOGGED_IN */
+  /** Returns the caller's account from this server's own replica. @throws GrpError CHAT_NOT_LOGGED_IN */
   account(caller: Caller): Account {
     return this.#session(caller).account;
   }
@@ -517,7 +517,7 @@ export class ChatOperations {
     if (upkeep.has(invitedVersion)) return;
     // A request without a session must not end the chance to downgrade.
     if (log.levels !== undefined) await this.#current(caller);
-    await this.#raise(invitedVersion, 'Rooms for invited people cannot be used');
+    await this.#raise(invitedVersion, 'Private rooms cannot be used');
   }
 
   /** @throws GrpError CHAT_UPGRADE_NEEDED */
@@ -671,8 +671,8 @@ export function normalised(password: string): string {
 }
 
 /**
- * Whether the password matches the hash, in any form, because commit ea23c49 hashed passwords without normalising them.
- * All forms are tried, even if the account does not exist.
+ * Whether the password matches the hash, in any form, because servers before 0.1.0 may hash passwords without
+ * normalising them. All forms are tried, even if the account does not exist.
  */
 export async function isRightPassword(
   hasher: PasswordHasher,

@@ -103,7 +103,7 @@ function parse(text: string): { readonly salt: Buffer; readonly hash: Buffer } {
         .split('$')
         .map((part) => Buffer.from(part, 'base64'))
     : [];
-  // The hash uses another scheme, which this server cannot check. So it must not answer that the password is wrong.
+  // The hash uses another scheme, which this server cannot check. So it must not respond that the password is wrong.
   if (salt === undefined || hash?.length !== hashBytes) throw chatError('CHAT_HASH_UNKNOWN');
   return { salt, hash };
 }

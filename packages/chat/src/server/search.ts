@@ -12,11 +12,11 @@ interface Found extends Pick<SearchedRoom, 'label'> {
   readonly record: MessageRecord;
 }
 
-/** Most messages in one answer. */
+/** Most messages in one response. */
 export const searchLimit = 100;
 /** Messages that are read in one search. It then takes less than a second. */
 const readMax = 300_000;
-/** Other requests are answered between two slices of this many messages. */
+/** Other requests are served between two slices of this many messages. */
 const sliceMessages = 2_000;
 
 /** Finds the newest messages that contain all words of a text. `more`: there may be further ones. */

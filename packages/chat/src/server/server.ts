@@ -171,7 +171,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
   const noteServing = (): void => {
     const { serving } = log;
     health.set(serving);
-    // Their clients go on at another server. This copy may differ from those of the others.
+    // Their clients continue at another server. This replica may differ from those of the others.
     if (!serving) for (const stream of streams) stream.fail(chatError('CHAT_RECOVERING'));
   };
   return {
@@ -219,7 +219,7 @@ function loginLimits(config: ServerConfig, clock: Clock): LoginLimits {
   return new LoginLimits({ failuresMax, failuresTotalMax, windowMs, now: () => clock.now() });
 }
 
-/** What answers requests, and writes their changes to this log. */
+/** The service that responds to requests, and writes their changes to this log. */
 function answersOn(
   log: ReplicatedLog,
   upkeep: Upkeep,
@@ -241,7 +241,7 @@ function statusOf(cause: unknown, method: string, log: ReplicatedLog, logger: Lo
   return grpcError(cause, leaderOf(log));
 }
 
-/** It is asked while an error is answered, so its own error has no caller. */
+/** It is asked while an error response is built, so its own error has no caller. */
 function leaderOf(log: ReplicatedLog): string | undefined {
   try {
     return callNow('log.leader', () => log.leader());
@@ -287,7 +287,7 @@ function operatorCalls(
   };
 }
 
-/** Answers a request that has one response. @param peer the client's address, for limits */
+/** Responds to a request that has one response. @param peer the client's address, for limits */
 type UnaryAnswer = (method: MethodName, request: Uint8Array, caller: Caller, peer: string) => Promise<Uint8Array>;
 
 function unaryAnswers(log: ReplicatedLog, unary: UnaryHandlers): UnaryAnswer {
@@ -296,7 +296,7 @@ function unaryAnswers(log: ReplicatedLog, unary: UnaryHandlers): UnaryAnswer {
     listServers: async () => ({ servers: log.servers?.() ?? [] }),
   };
   return async (method, bytes, caller, peer) => {
-    // A server that recovers only answers `listServers`.
+    // A server that recovers only responds to `listServers`.
     if (!log.serving && method !== 'listServers') throw chatError('CHAT_RECOVERING');
     const [, request, response] = methods[method] as readonly [string, Shape<object>, Shape<object>];
     const handler = handlers[method] as (call: object) => Promise<object | undefined>;

@@ -49,5 +49,5 @@ export function grpcError(cause: unknown, leader: string | undefined): GrpcStatu
   if (code === status.UNAVAILABLE && leader !== undefined) more[trailers.leader] = leader;
   const retryAfterMs = known?.context['retryAfterMs'];
   if (retryAfterMs !== undefined) more[trailers.retryAfterMs] = String(retryAfterMs);
-  return { code, details: known?.message ?? 'The server failed to answer; its log says why.', trailers: more };
+  return { code, details: known?.message ?? 'The server failed to respond; its log says why.', trailers: more };
 }

@@ -23,7 +23,7 @@ const sessionsLookMs = 3_600_000;
 /** After older servers have prevented a repair, they are asked again after this time. */
 const askAgainMs = 10_000;
 
-/** The changes that a server makes by itself: it mends the time of the log, forgets messages, and frees names. */
+/** The changes that a server makes by itself: it corrects the time of the log, forgets messages, and frees names. */
 export class Upkeep {
   readonly #options: UpkeepOptions;
   #cancel: Cancel | undefined;

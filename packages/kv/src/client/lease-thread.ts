@@ -54,7 +54,7 @@ interface RouteModule {
 const heartbeatShare = 0.1;
 /** The process renews after a third, so the thread acts only if that renewal is late. */
 const lateShare = 0.4;
-/** A blocked leader accepts connections but never answers, so one attempt must not take all the time. */
+/** A blocked leader accepts connections but never responds, so one attempt must not take all the time. */
 const attemptShare = 0.2;
 
 const start = `import('node:worker_threads').then(async ({ workerData }) =>
@@ -158,7 +158,7 @@ export class LeaseThread {
   }
 }
 
-/** False: the lease has ended, or no majority of the servers has answered in time. */
+/** False: the lease has ended, or no majority of the servers has responded in time. */
 async function renew(
   route: RouteModule['route'],
   target: unknown,

@@ -169,13 +169,13 @@ interface KeysBefore {
   readonly keys: readonly KeyValue[];
   /** The lease of the key of revision `token`. Undefined: somebody has deleted that key. */
   readonly ownLease: bigint | undefined;
-  /** The range of all keys of this name, from the revision after this answer. */
+  /** The range of all keys of this name, from the revision after this response. */
   readonly range: WatchedRange & { readonly fromRevision: number };
 }
 
 /**
  * Up to `permits` keys that were created last before the one of revision `token`.
- * @param options `local`: asks for the server's own copy, which is enough once it has that key: older ones can only disappear
+ * @param options `local`: asks for the server's own replica, which is enough once it has that key: older ones can only disappear
  */
 export async function keysBefore(
   backend: KvBackend,

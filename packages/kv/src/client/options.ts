@@ -7,7 +7,7 @@ import { kvError } from '../errors.ts';
 
 /** The options of a read. */
 export interface KvReadOptions extends ReadOptions {
-  /** True: the server answers from its own copy. This needs no majority, but the copy may be outdated. */
+  /** True: the server responds from its own replica. This needs no majority, but the replica may be outdated. */
   readonly local?: boolean | undefined;
   /** Reads the state at this revision. */
   readonly revision?: number | undefined;
@@ -159,9 +159,9 @@ export async function timed<Result>(
   }
 }
 
-/** The error of a call whose requests have not been answered in time. */
+/** The error of a call whose requests got no response in time. */
 export function lateError(timeoutMs: Millis | undefined): Error {
-  return kvError('KV_UNAVAILABLE', { context: { problem: `no majority has answered within ${timeoutMs} ms` } });
+  return kvError('KV_UNAVAILABLE', { context: { problem: `no majority has responded within ${timeoutMs} ms` } });
 }
 
 function invalid(problem: string): Error {

@@ -51,7 +51,7 @@ export class EtcdBackend implements KvBackend {
   readonly #endpoints: Endpoints;
   readonly #clock: Clock;
   readonly #random: Random;
-  /** The greatest revision in any answer. */
+  /** The greatest revision in any response. */
   #newest = 0;
 
   constructor(options: EtcdClientOptions) {
@@ -93,7 +93,7 @@ export class EtcdBackend implements KvBackend {
     return (await this.#ask(call, etcd.LeaseLeasesResponse, options)).value.leases.map(({ ID }) => ID);
   }
 
-  /** Only a server that answers at one of the given endpoints counts as alive. */
+  /** Only a server that responds at one of the given endpoints counts as alive. */
   async members(options?: ReadOptions): Promise<readonly KvMember[]> {
     const { value } = await this.#ask(memberListCall, etcd.MemberListResponse, options);
     const signal = AbortSignal.timeout(statusMs);
@@ -147,7 +147,7 @@ export class EtcdBackend implements KvBackend {
     this.#endpoints.close();
   }
 
-  /** The id of the server at an endpoint, and that of its leader if the user may know it. Undefined: it does not answer. */
+  /** The id of the server at an endpoint, and that of its leader if the user may know it. Undefined: it does not respond. */
   async #stateOf(server: string, signal: AbortSignal): Promise<{ id: bigint; leader?: bigint } | undefined> {
     try {
       const told = await this.#endpoints.askOne(server, { ...memberListCall, method: 'Maintenance/Status' }, signal);
@@ -191,7 +191,7 @@ export class EtcdBackend implements KvBackend {
 
 /**
  * Where etcd does not tell a quiet watch how far it has come, the history after its last event may be compacted when it
- * connects again. It goes on if an earlier connection has outlasted all those revisions without an event.
+ * connects again. It continues if an earlier connection has outlasted all those revisions without an event.
  */
 function skipsQuietPart(position: Position | undefined, presumed: number, { code, context }: GrpError): boolean {
   const { revision, oldest } = context;

@@ -60,7 +60,7 @@ export interface EtcdCall {
   readonly request: Uint8Array;
   /** Whether it may take effect twice. etcd has no request ids, so a write is sent again only if no server has got it. */
   readonly isRepeatable: boolean;
-  /** False: a server without a leader answers, too. */
+  /** False: a server without a leader responds, too. */
   readonly needsLeader?: boolean;
 }
 
@@ -83,7 +83,7 @@ const timeoutMsDefault: Millis = 10_000;
 /** A read or a write takes some milliseconds, a change of leaders about a second. */
 const hedgeMs: Millis = 1_000;
 const connectMs: Millis = 2_000;
-/** A server with watches is asked this often whether it works. If it does not answer for as long, its connection is replaced. */
+/** A server with watches is asked this often whether it works. If it does not respond for as long, its connection is replaced. */
 const probeMs: Millis = 2_500;
 const channelOptions = {
   'grpc.max_receive_message_length': -1,
@@ -270,7 +270,7 @@ export class Endpoints {
   /** Waits for a connection, so that a failure is known to come before the request was sent. @throws Error why there is none */
   async #connect({ client, address }: Endpoint): Promise<void> {
     if (client.getChannel().getConnectivityState(true) === connectivityState.READY) return;
-    // Unlike `waitForReady`, a request fails at once, and with the reason. Any answer of a server will do.
+    // Unlike `waitForReady`, a request fails at once, and with the reason. Any response of a server will do.
     const { code, details } = await ping(client, connectMs);
     if (code !== status.UNAVAILABLE && code !== status.DEADLINE_EXCEEDED) return;
     const target = client.getChannel().getTarget();
@@ -312,7 +312,7 @@ export class Endpoints {
   }
 }
 
-/** Writes that were sent stay open, because a frozen server may still answer them. */
+/** Writes that were sent stay open, because a frozen server may still respond to them. */
 function disconnect({ client, repeatable }: Endpoint): void {
   for (const call of repeatable) call.cancel();
   client.close();
@@ -324,7 +324,7 @@ function revisionCall(key: Uint8Array): EtcdCall {
   return { method: 'KV/Range', request, isRepeatable: true };
 }
 
-/** Earlier versions may answer a request for progress before they have sent all events up to it. */
+/** Earlier versions may respond to a request for progress before they have sent all events up to it. */
 function hasExactProgress(version: string): boolean {
   const [major = 0, minor = 0, patch = 0] = version.split('.').map((part) => Number.parseInt(part, 10));
   return major > 3 || minor > 5 || patch >= (minor === 5 ? 13 : minor === 4 ? 31 : Infinity);

@@ -7,7 +7,7 @@ import type { Stream } from './responses.ts';
 
 /**
  * A follower passes a renewal to its leader, and waits 7 s for a frozen one even when there is a new leader. So a stream
- * that brings no answer for this time is given up. For slow servers, the time doubles.
+ * that brings no response for this time is given up. For slow servers, the time doubles.
  */
 const silentMs: Millis = 1_000;
 const silentMsMax: Millis = 8_000;
@@ -15,14 +15,14 @@ const silentMsMax: Millis = 8_000;
 const rememberMs: Millis = 10_000;
 
 /**
- * The renewals of leases at one server. They share a stream, which stays open until the last one is answered: etcd's
- * proxy drops the answer if the client ends its side before.
+ * The renewals of leases at one server. They share a stream, which stays open until the last one has its response:
+ * etcd's proxy drops the response if the client ends its side before.
  */
 export class Renewals {
   readonly #clock: Clock;
   readonly #open: (metadata: Metadata) => Stream;
   #stream: Stream | undefined;
-  /** By lease, the oldest first. One whose caller has left keeps its place, so that no later one gets its answer. */
+  /** By lease, the oldest first. One whose caller has left keeps its place, so that no later one gets its response. */
   readonly #sent = new Map<bigint | undefined, Resolvers<Buffer>[]>();
   readonly #awaited = new Set<Resolvers<Buffer>>();
   #cancelTimer: Cancel = () => {};
@@ -75,7 +75,7 @@ export class Renewals {
     this.#cancelTimer();
     this.#cancelTimer = this.#clock.wakeAt(now + ms, () => {
       this.#silence = { at: this.#clock.now(), ms };
-      this.#end(stream, new Error(`no renewal was answered within ${ms} ms`));
+      this.#end(stream, new Error(`no renewal got a response within ${ms} ms`));
     });
   }
 

@@ -1,4 +1,4 @@
-// What the answers and the errors of etcd mean. etcd tells its errors apart only by their texts.
+// What the responses and the errors of etcd mean. etcd tells its errors apart only by their texts.
 import { GrpError, type Setback } from '@grp/core';
 import { decodeShape, message, nested, type Shape } from '@grp/core/wire';
 import { status, type ClientDuplexStream, type ServiceError } from '@grpc/grpc-js';
@@ -40,7 +40,7 @@ export function headerOf(response: Uint8Array) {
 /** @throws GrpError KV_UNAVAILABLE */
 export function decodeResponse<Value>(shape: Shape<Value>, response: Uint8Array): Value {
   const value = decodeShape(shape, response);
-  if (value === undefined) throw kvError('KV_UNAVAILABLE', { context: { problem: 'the answer is not one of etcd' } });
+  if (value === undefined) throw kvError('KV_UNAVAILABLE', { context: { problem: 'the response is not one of etcd' } });
   return value;
 }
 
@@ -64,7 +64,7 @@ export function isDenial(cause: unknown): boolean {
 /** @throws GrpError what no other server would do better */
 export function setbackOf(server: string, cause: unknown, isSent: boolean): Setback {
   const { code, message: text = '', details = text } = (cause ?? {}) as Partial<ServiceError>;
-  const reason = code === status.CANCELLED ? 'the server does not answer' : details.replace('etcdserver: ', '');
+  const reason = code === status.CANCELLED ? 'the server does not respond' : details.replace('etcdserver: ', '');
   const problem = `${reason} (${server})`;
   if (notBegun.test(details))
     return { type: 'setback', outcome: 'unreached', problem, noQuorum: /no leader/.test(details) };

@@ -21,7 +21,7 @@ interface WatchServer {
   readonly clock: Clock;
   /** The revision of a linearizable read of this key. Undefined: the read has failed. */
   revision(key: Uint8Array, signal: AbortSignal): Promise<number | undefined>;
-  /** Whether the answer to a request for progress can be trusted. */
+  /** Whether the response to a request for progress can be trusted. */
   answersProgress(signal: AbortSignal): Promise<boolean>;
 }
 
@@ -50,7 +50,7 @@ const creationLooksMax = 4;
 const queuedBytesMax = 8_388_608;
 /** The memory of a response besides its bytes. */
 const responseBytes = 500;
-/** The id in the answer to a request for progress. */
+/** The id in the response to a request for progress. */
 const allWatches = -1n;
 
 /** All watches at one server share a stream, because servers and proxies limit the streams of a connection. */
@@ -60,7 +60,7 @@ export class Watches {
   readonly #over = new AbortController();
   readonly #open = new Set<Watch>();
   readonly #byId = new Map<bigint, Watch>();
-  /** Only the first has been sent, because etcd's proxy does not answer them in order. */
+  /** Only the first has been sent, because etcd's proxy does not respond to them in order. */
   readonly #uncreated: Watch[] = [];
 
   constructor(stream: Stream, server: WatchServer) {
@@ -166,7 +166,7 @@ export class Watches {
   #take(response: Buffer): void {
     const { watchId, created, canceled, compactRevision, cancelReason } = decodeResponse(WatchResponse, response);
     if (watchId === allWatches && !created && !canceled) {
-      // The answer may be to a request from before the last one, and then says nothing of newer watches.
+      // The response may be to a request from before the last one, and then says nothing of newer watches.
       for (const watch of this.#byId.values()) if (watch.looks >= 2) this.#tell(watch, headerOf(response).revision);
       return;
     }

@@ -29,12 +29,12 @@ export interface CallParts {
   readonly scheme: 'http' | 'https';
 }
 
-/** Answers one request. `gone` returns a signal that aborts when the client no longer waits. */
+/** Responds to one request. `gone` returns a signal that aborts when the client no longer waits. */
 export type UnaryCall = (request: Uint8Array, gone: () => AbortSignal) => Promise<Response | LateAnswer>;
 /** Makes the response when the server has time for it. `mustFit` throws an error if there is no memory for so many bytes. */
 export type LateAnswer = (mustFit: (bytes: number) => void) => Response;
 
-/** Answers one request with a stream of responses. */
+/** Responds to one request with a stream of responses. */
 export type StreamedCall = (request: Uint8Array, gone: AbortSignal) => AsyncIterable<Response>;
 
 /** @throws StatusError if the bytes are invalid */
@@ -176,7 +176,7 @@ export function leaseCalls({ service }: CallParts): Readonly<Record<string, Unar
   };
 }
 
-/** Answers one message of the stream that renews leases. A time to live of 0 means that there is no such lease. */
+/** Responds to one message of the stream that renews leases. A time to live of 0 means that there is no such lease. */
 export async function renewLease({ service }: CallParts, bytes: Uint8Array): Promise<Response> {
   const request = decode(kv.LeaseKeepAliveRequest, bytes);
   const { revision, value } = await service.execute({ case: 'leaseKeepAlive', value: request });

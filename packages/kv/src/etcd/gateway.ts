@@ -27,7 +27,7 @@ export interface GatewayParts {
   ) => { take(request: Uint8Array): void; resume(): void; close(): void };
   readonly errorOf: (cause: unknown, path: string) => GrpcStatus;
   readonly hasLeader: () => boolean;
-  /** Whether the server can answer from its own copy. */
+  /** Whether the server can respond from its own replica. */
   readonly isServing: () => boolean;
   readonly requestBytesMax: number;
 }

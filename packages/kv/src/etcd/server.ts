@@ -257,7 +257,7 @@ export class EtcdServer {
       (...parts) => call.send(...parts),
       (cause) => call.fail(cause),
     );
-    // It goes on when the client has sent its last request.
+    // It continues when the client has sent its last request.
     return {
       onMessage: (request) => stream.take(request),
       onDrain: () => stream.resume(),

@@ -43,11 +43,11 @@ const noId = -1n;
 const reportMs: Millis = 600_000;
 /** Clients take 4 MiB unless they say otherwise. */
 const responseBytesMax = 1_500_000;
-/** What the client has asked for and this server has not answered. */
+/** What the client has asked for and this server has not responded to. */
 const requestsMax = 10_000;
 /** Requests that are handled in one go, before other clients have their turn. */
 const turnRequests = 200;
-/** A watch without a start waits so long for what was acknowledged before it; then this server's copy counts. */
+/** A watch without a start waits so long for what was acknowledged before it; then this server's replica counts. */
 const barrierMs: Millis = 1_000;
 
 /** All watches of one stream. What a slow client has not read stays in the store's history, not in a queue. */
@@ -91,7 +91,7 @@ export class WatchStream {
     this.#watches.clear();
   }
 
-  /** One after another: clients match the answers with their requests by the order. */
+  /** One after another: clients match the responses with their requests by the order. */
   async #takeAll(): Promise<void> {
     while (this.#requests.length > 0 && !this.#isClosed) {
       const requests = this.#requests.splice(0, turnRequests).map((bytes) => decode(WatchRequest, bytes).requestUnion);

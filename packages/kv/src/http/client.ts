@@ -60,7 +60,7 @@ interface KvHttpOptions {
   readonly leaseRoute?: ((servers: () => readonly string[]) => Promise<LeaseRoute>) | undefined;
 }
 
-/** Part of the answer to `/v1/kv/status`. Earlier versions do not send all of it. */
+/** Part of the response to `/v1/kv/status`. Earlier versions do not send all of it. */
 interface StatusDocument {
   readonly servers?: readonly ({
     readonly id: string;
@@ -111,7 +111,7 @@ export class KvHttpClient implements KvBackend {
   readonly #batcher: Batcher;
   readonly #options: KvHttpOptions;
   #learntAt = -Infinity;
-  /** The greatest revision in any answer. */
+  /** The greatest revision in any response. */
   #newest = 0;
   /** Until then, each command is sent alone. */
   #aloneUntil = -Infinity;
@@ -239,14 +239,14 @@ export class KvHttpClient implements KvBackend {
     return answer;
   }
 
-  /** A server's copy may only be behind, so a majority must say it. @throws GrpError KV_COMPACTED */
+  /** A server's replica may only be behind, so a majority must say it. @throws GrpError KV_COMPACTED */
   async #checkHas(seen: number, signal: AbortSignal): Promise<void> {
     const request = create(RangeRequest, { key: new Uint8Array(1), countOnly: true });
     const { revision } = await this.range(request, { signal, timeoutMs: Infinity });
     if (revision < seen) throw wentBackError(seen, revision);
   }
 
-  /** The answer of the first server that has one: a request may reach several, and takes effect once. */
+  /** The response of the first server that has one: a request may reach several, and takes effect once. */
   #ask(
     name: string,
     body: object,
@@ -270,7 +270,7 @@ export class KvHttpClient implements KvBackend {
     return this.#call(signal, Infinity, (server) => open(server, signal));
   }
 
-  /** Gives up an attempt that gets no answer, so that even a client with one server tries a new connection. */
+  /** Gives up an attempt that gets no response, so that even a client with one server tries a new connection. */
   #impatient<Answer>(ask: (server: string, signal: AbortSignal) => Promise<Answer>): typeof ask {
     const limits = new Map<string, Millis>();
     return async (server, signal) => {
@@ -283,7 +283,7 @@ export class KvHttpClient implements KvBackend {
       try {
         return await ask(server, anySignal([signal, late.signal]));
       } catch (cause) {
-        throw late.signal.aborted ? new Error(`no answer within ${limitMs} ms`) : cause;
+        throw late.signal.aborted ? new Error(`no response within ${limitMs} ms`) : cause;
       } finally {
         cancel();
       }

@@ -5,7 +5,7 @@ import type { CommandRequest } from '../codec.ts';
 import { kvError } from '../errors.ts';
 import * as kv from '../messages.ts';
 
-// Requests and answers as JSON: that of Protocol Buffers, with bytes in base64 and 64-bit numbers as texts.
+// Requests and responses as JSON: that of Protocol Buffers, with bytes in base64 and 64-bit numbers as texts.
 
 type Case = Exclude<CommandRequest['case'], undefined | 'leaseExpiry'>;
 
@@ -33,7 +33,7 @@ export const leaderlessMs = 3_000;
 export const kvRequestNames: readonly string[] = [...Object.values(commands).map(([name]) => name), ...others];
 
 /**
- * Carries out a request that came as JSON, and gives the answer as JSON.
+ * Carries out a request that came as JSON, and gives the response as JSON.
  * @throws GrpError KV_REQUEST_INVALID, and as the store refuses it
  */
 export async function answerKvRequest(
@@ -69,7 +69,7 @@ export function commandDocument(request: CommandRequest, requestId: Uint8Array):
   return [name, { ...jsonOf(shape, request.value as object), requestId: Buffer.from(requestId).toString('base64') }];
 }
 
-/** The answer to a command, from its JSON. */
+/** The response to a command, from its JSON. */
 export function carriedOf<Request extends CommandRequest>(request: Request, document: object): Carried<Request> {
   const [, , response] = commands[request.case as Case];
   const { schema: _, revision, ...rest } = document as JsonObject;
@@ -144,7 +144,7 @@ function eventsDocument({ revision, events }: WatchedEvents): object {
 
 /** A line of `watchLines` with changes, or with none. */
 export interface WatchLine extends WatchedEvents {
-  /** In the first line: the revision of the server's copy. Earlier versions do not send it. */
+  /** In the first line: the revision of the server's replica. Earlier versions do not send it. */
   readonly newest: number | undefined;
 }
 

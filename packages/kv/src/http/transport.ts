@@ -11,7 +11,7 @@ export interface TransportOptions {
 }
 
 /**
- * Sends requests to the HTTP API of nodes, for programs that have their own way to do so. The answer is given line by line, as it
+ * Sends requests to the HTTP API of nodes, for programs that have their own way to do so. The response is given line by line, as it
  * comes. What a node refuses is thrown as a GrpError with its code; any other error means that there was no connection.
  */
 export interface KvTransport {
@@ -27,7 +27,7 @@ export interface HttpTransportOptions {
   readonly tokenFile?: string | undefined;
   /** True for https, or the certificates for it. */
   readonly tls?: boolean | Pick<SecureContextOptions, 'ca' | 'cert' | 'key'> | undefined;
-  /** Makes the error of an answer that refuses a request from its status and its JSON. */
+  /** Makes the error of a response that refuses a request from its status and its JSON. */
   readonly errorOf?: (status: number, body: unknown, url: string) => Error;
 }
 
@@ -103,7 +103,7 @@ function refusalOf(status: number, body: unknown): GrpError {
   const { error } = (body ?? {}) as { readonly error?: Partial<Record<string, string>> };
   const kinds = Object.keys(httpStatuses) as ErrorKind[];
   const kind = kinds.find((one) => httpStatuses[one] === status) ?? (status === 401 ? 'denied' : 'failure');
-  const { code = 'KV_UNAVAILABLE', message = `The server answered with status ${status}.`, hint } = error ?? {};
+  const { code = 'KV_UNAVAILABLE', message = `The server responded with status ${status}.`, hint } = error ?? {};
   return new GrpError({ code, kind, message, hint });
 }
 

@@ -96,7 +96,7 @@ export class BlobDisk {
 
   #keep({ blob, content, epoch }: PendingWrite): void {
     const stored = this.blobs.get(blob);
-    // An existing copy gets the higher epoch, so that an older deletion does not remove it.
+    // An existing replica gets the higher epoch, so that an older deletion does not remove it.
     if (stored !== undefined && !stored.isBad) stored.epoch = Math.max(stored.epoch, epoch);
     else this.blobs.set(blob, { content, epoch: Math.max(epoch, stored?.epoch ?? 0), isBad: false });
   }

@@ -40,12 +40,12 @@ export interface Talk {
   readonly delete: { readonly asked: DeletionOrder; readonly told: boolean };
 }
 
-/** Answers questions of each kind, some of them with several messages. */
+/** Responds to questions of each kind, some of them with several messages. */
 export type Answers = {
   readonly [Kind in keyof Talk]?: (asked: Talk[Kind]['asked'], tell: (told: Talk[Kind]['told']) => void) => void;
 };
 
-/** A question, or without a kind an answer, which has the number of its question. */
+/** A question, or without a kind a response, which has the number of its question. */
 export interface DfsMessage {
   readonly number: number;
   readonly kind?: keyof Talk;
@@ -55,7 +55,7 @@ export interface DfsMessage {
 export interface Call {
   /** Sends the question again. */
   readonly repeat: () => void;
-  /** Ignores further answers. */
+  /** Ignores further responses. */
   readonly end: () => void;
 }
 
@@ -72,11 +72,11 @@ export interface StoreSettings {
   /** Rules that a deliberately broken store follows. */
   readonly rules: Partial<MetaRules>;
   /**
-   * Whether file servers report what they store, and readers report missing copies (default true). These reports repair
-   * much of the damage that a broken rule causes.
+   * Whether file servers report what they store, and readers report missing replicas (default true). These reports
+   * repair much of the harm that a broken rule causes.
    */
   readonly reports: boolean;
-  /** Whether a leader answers reads alone while its lease holds (default), or asks a majority each time. */
+  /** Whether a leader serves reads alone while its lease holds (default), or asks a majority each time. */
   readonly reads: 'lease' | 'majority';
 }
 
@@ -96,17 +96,17 @@ export interface Store {
   readonly up: () => readonly string[];
   readonly count: (what: string) => void;
   readonly observe: (observation: DfsObservation) => void;
-  /** Called for each entry that a copy of the metadata applies. */
+  /** Called for each entry that a replica of the metadata applies. */
   readonly onApplied: (name: string, index: number, entry: Uint8Array, answer: Uint8Array) => void;
   readonly onStored: (name: string) => void;
   readonly onFatal: (name: string, cause: unknown) => void;
 }
 
-/** Answers of the log that get lost on their way to the service. */
+/** Responses of the log that get lost on their way to the service. */
 export interface LogTrouble {
   /** Share of the proposals and barriers that return an error, although the entry may be committed. */
   readonly errors: number;
-  /** Share that is never answered. */
+  /** Share that never gets a response. */
   readonly silence: number;
 }
 
@@ -129,7 +129,7 @@ export class Calls {
     this.#store = store;
     this.#transport = store.transport(host);
     this.self = this.#transport.self;
-    // Numbers differ after each start, so that a new process ignores answers to the previous one.
+    // Numbers differ after each start, so that a new process ignores responses to the previous one.
     this.#number = host.incarnation * 1_000_000;
     this.#transport.onReceive((from, { number, kind, value }) => {
       if (kind === undefined) this.#waiting.get(number)?.(value as never);
@@ -137,7 +137,7 @@ export class Calls {
     });
   }
 
-  /** Asks another process. It may answer never, once or several times. */
+  /** Asks another process. It may respond never, once or several times. */
   ask<Kind extends keyof Talk>(
     to: string,
     kind: Kind,
@@ -163,7 +163,7 @@ export class Calls {
     const { clock, random } = this.#host;
     const { servers, address } = this.#store;
     if (count > attemptsMax) return done(undefined);
-    // A follower answers reads, too.
+    // A follower serves reads, too.
     if (this.#target === undefined || chance(random, 0.2)) this.#target = pick(random, servers);
     const again = (target: string | undefined, ms: number): void => {
       this.#target = target;

@@ -124,7 +124,7 @@ function revive(run: DfsRun): void {
 }
 
 /**
- * Restarts a node with an empty disk. All its copies are lost, so the next wipe must wait until the log knows of this
+ * Restarts a node with an empty disk. All its replicas are lost, so the next wipe must wait until the log knows of this
  * one and every file is on two disks again.
  */
 function wipe(run: DfsRun, name: string): void {
@@ -140,8 +140,8 @@ function wipe(run: DfsRun, name: string): void {
 }
 
 /**
- * Wipes a server that has just acknowledged a copy, while the other copies are still being written. The server is back
- * at once, so the write is committed after it has joined again.
+ * Wipes a server that has just acknowledged a replica, while the other replicas are still being written. The server is
+ * back at once, so the write is committed after it has joined again.
  */
 function loseAcknowledged(run: DfsRun, name: string): void {
   const others = run.servers.filter((other) => other !== name);
@@ -160,7 +160,7 @@ function loseAcknowledged(run: DfsRun, name: string): void {
   };
 }
 
-/** If the log still counts a lost copy, the other copy of that blob is lost next. */
+/** If the log still counts a lost replica, the other replica of that blob is lost next. */
 function strikeTwice(run: DfsRun, name: string): void {
   for (const { blob, holders } of run.truth.state.blobs.values()) {
     const other = holders.find((holder) => holder !== name);
@@ -181,7 +181,7 @@ function canLose(run: DfsRun, name: string): boolean {
   return true;
 }
 
-/** Damages a copy if the log counts other good ones. */
+/** Corrupts a replica if the log counts other good ones. */
 function rot(run: DfsRun): void {
   const name = pick(run.random, run.servers) as string;
   if (run.wounded !== undefined && !canLose(run, run.wounded.name)) return;
@@ -227,7 +227,7 @@ function settle(run: DfsRun, withinMs: number): number {
   return tookMs;
 }
 
-/** Whether every blob has exactly the right number of good copies, and the disks have no other blobs. */
+/** Whether every blob has exactly the right number of good replicas, and the disks have no other blobs. */
 function isWhole(run: DfsRun): boolean {
   const { state } = run.truth;
   if (state.blobs.deficientCount + state.blobs.excessCount > 0 || state.deletionCount > 0) return false;

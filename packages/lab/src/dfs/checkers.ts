@@ -13,7 +13,7 @@ export type DfsObservation =
       readonly digest: string;
       readonly by: 'get' | 'put';
     }
-  /** The good copies of an acknowledged version that the log still has. */
+  /** The good replicas of an acknowledged version that the log still has. */
   | { readonly type: 'left'; readonly name: string; readonly version: number; readonly goodCopies: number };
 
 /** All clients read the same bytes in one version. */
@@ -46,13 +46,13 @@ export function versionsOnlyGrow(): Checker<DfsObservation> {
   });
 }
 
-/** An acknowledged version has a good copy as long as the log has the version. */
+/** An acknowledged version has a good replica as long as the log has the version. */
 export function acknowledgedIsKept(): Checker<DfsObservation> {
   const findings = new Findings('acknowledged is kept');
   const lost = new Set<number>();
   return findings.checker((event) => {
     if (event.type !== 'left' || event.goodCopies > 0 || lost.has(event.version)) return;
     lost.add(event.version);
-    findings.add(`no server has a good copy of version ${event.version} of ${event.name} any more.`);
+    findings.add(`no server has a good replica of version ${event.version} of ${event.name} any more.`);
   });
 }

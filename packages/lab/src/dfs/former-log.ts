@@ -14,9 +14,9 @@ export interface FormerLog {
   elect(name: string | undefined): void;
   propose(name: string, entry: Uint8Array, done: (answer: Uint8Array | LogFailure) => void): void;
   barrier(name: string, done: (failure: LogFailure | undefined) => void): void;
-  /** Whether this server may answer reads without asking the others. */
+  /** Whether this server may serve reads without asking the others. */
   isCurrent(name: string): boolean;
-  /** Gives a copy of the metadata all entries so far, and returns the last index. */
+  /** Gives a replica of the metadata all entries so far, and returns the last index. */
   restore(meta: DfsMeta): number;
   /** Has no effect, because raft tells each server who leads. */
   greet(name: string, isNew?: boolean): void;

@@ -63,7 +63,7 @@ export class DfsNode {
     return this.#machines.status();
   }
 
-  /** Answers a request of an operator on this node. */
+  /** Responds to a request of an operator on this node. */
   answer(request: MetaRequest, done: (reply: MetaReply) => void): void {
     this.#machines.answer(request, false, done);
   }
@@ -119,7 +119,7 @@ export class DfsNode {
     };
   }
 
-  /** Answers of the log can get lost. */
+  /** Responses of the log can get lost. */
   #fromLog(ended: Ended | ReadEnded, done: (failure: LogFailure | undefined) => void): void {
     const { trouble, count } = this.#store;
     const { random } = this.#host;
@@ -177,7 +177,7 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
   /** The last epoch that the master has sent. */
   let masterEpoch = 0;
   let joins = 0;
-  /** The incarnation in which the master has answered a report. */
+  /** The incarnation in which the master has responded to a report. */
   let reportedIn = 0;
 
   function join(): void {
@@ -245,8 +245,8 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
 }
 
 /**
- * The file server of one process. It stores, sends, copies and deletes blobs, and reports its inventory. Returns how it
- * answers others.
+ * The file server of one process. It stores, sends, replicates and deletes blobs, and reports its inventory. Returns
+ * how it responds to others.
  */
 function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Answers {
   const disk = store.disk(host.name);

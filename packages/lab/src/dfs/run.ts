@@ -56,13 +56,13 @@ const logConfig = raftConfig.resolve({
 export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent> {
   readonly world: World<DfsApp>;
   readonly servers: readonly string[];
-  /** The metadata after every entry that a server has applied. All copies must end with it. */
+  /** The metadata after every entry that a server has applied. All replicas must end with it. */
   readonly truth: DfsMeta;
   logTrouble = noTrouble;
   readonly #random: Random;
   /** Servers that nodes wrongly believe to be down. */
   readonly suspected = new Set<string>();
-  /** The server that was wiped last, until all its files have enough copies again. */
+  /** The server that was wiped last, until all its files have enough replicas again. */
   wounded: { readonly name: string; readonly life: string | undefined } | undefined;
   /** Called when a server has acknowledged a blob. This is the worst moment to lose its disk. */
   onStored: (name: string) => void = () => {};
@@ -71,7 +71,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   readonly #options: DfsRunOptions;
   readonly #disks = new Map<string, BlobDisk>();
   readonly #raft: RaftGroup;
-  /** The answers to the log's entries, by index. */
+  /** The responses to the log's entries, by index. */
   readonly #answers = new Map<number, Uint8Array>();
   readonly #history: OperationHistory;
   protected readonly checkers = [
@@ -216,19 +216,19 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     super.observe(event);
   }
 
-  /** Good, durable copies of a blob at servers that the log counts. */
+  /** Good, durable replicas of a blob at servers that the log counts. */
   goodHolders(blob: string): number {
     const holders = this.truth.state.blobs.get(blob)?.holders ?? [];
     return holders.filter((name) => this.disk(name).hasGood(blob)).length;
   }
 
-  /** Good copies of a blob that the log knows of, without those on one server. */
+  /** Good replicas of a blob that the log knows of, without those on one server. */
   claimedHolders(blob: string, without: string): number {
     const holders = this.truth.state.blobs.get(blob)?.holders ?? [];
     return holders.filter((name) => name !== without && this.disk(name).blobs.get(blob)?.isBad !== true).length;
   }
 
-  /** Looks for versions without a good copy, on a disk or in the log. */
+  /** Looks for versions without a good replica, on a disk or in the log. */
   inspect(): void {
     for (const { blob, name, version } of this.truth.state.blobs.values()) {
       const goodCopies = this.servers.filter((server) => this.disk(server).hasGood(blob)).length;
@@ -257,13 +257,14 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     return this.world.names.includes(name) && this.world.state(name) === 'running';
   }
 
-  /** The first server that applies an entry decides its answer. */
+  /** The first server that applies an entry decides its response. */
   #onApplied(name: string, index: number, entry: Uint8Array, answer: Uint8Array): void {
     const known = this.#answers.get(index) ?? this.truth.apply(entry, index);
     if (!this.#answers.has(index)) this.count('entries');
     this.#answers.set(index, known);
     this.#lastIndex = Math.max(this.#lastIndex, index);
-    if (!equalBytes(answer, known)) this.violate('state machine safety', `${name} answered entry ${index} otherwise.`);
+    if (!equalBytes(answer, known))
+      this.violate('state machine safety', `${name} responded to entry ${index} differently.`);
   }
 
   #onFatal(name: string, cause: unknown): void {

@@ -56,7 +56,7 @@ export interface Plan {
   readonly delayMs: readonly [min: Millis, max: Millis];
   /** The delivery level that the checkers demand of every level, and that `full` uses (default `agreed`). */
   readonly delivery?: GroupDelivery;
-  /** Only for the study of quorums: confirmations that a write waits for, and answers that a read waits for. */
+  /** Only for the study of quorums: confirmations that a write waits for, and responses that a read waits for. */
   readonly quorum?: { readonly w: number; readonly r: number };
 }
 

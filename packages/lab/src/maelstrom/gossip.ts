@@ -98,8 +98,8 @@ function startGossip<Value>(
 }
 
 /**
- * `broadcast`: every node receives all values. `g-set`: a set that only grows. The two differ in the name of the answer's
- * field. Maelstrom refuses answers with unknown fields.
+ * `broadcast`: every node receives all values. `g-set`: a set that only grows. The two differ in the name of the response's
+ * field. Maelstrom refuses responses with unknown fields.
  */
 export function setWorkload(context: WorkloadContext, answer: 'messages' | 'value'): Workload {
   const gossip = startGossip<Json>(

@@ -56,7 +56,7 @@ export function canonicalText(value: unknown): string {
   return `{${fields.map((name) => `${JSON.stringify(name)}:${canonicalText(value[name])}`).join(',')}}`;
 }
 
-/** Answers a request, now or later. Only the first answer counts. */
+/** Responds to a request, now or later. Only the first response counts. */
 export interface Reply {
   /** `fields` are added to `type`, which is that of the request with `_ok` at the end. */
   ok(fields?: object): void;
@@ -83,9 +83,9 @@ export interface WorkloadContext {
 
 /** One of Maelstrom's exercises, on one node. */
 export interface Workload {
-  /** Answers a request, by its type. */
+  /** Responds to a request, by its type. */
   readonly requests: Readonly<Record<string, (body: MaelstromBody, reply: Reply) => void>>;
-  /** Takes a message of another node that needs no answer. */
+  /** Takes a message of another node that needs no response. */
   receive?(from: string, body: MaelstromBody): void;
   stop?(): void;
 }

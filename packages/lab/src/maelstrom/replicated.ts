@@ -43,7 +43,7 @@ interface Waiting {
 
 /**
  * `lin-kv` and `txn-list-append` with grp's raft over Maelstrom's network. The disk is in memory, because Maelstrom
- * never restarts a node. Any node answers reads after it has asked the leader (read-index), and forwards changes to the
+ * never restarts a node. Any node serves reads after it has asked the leader (read-index), and forwards changes to the
  * leader.
  */
 export function replicatedWorkload(context: WorkloadContext): Workload {
@@ -177,7 +177,7 @@ class ReplicatedStore {
     if (clock.now() - waiting.since < patienceMs && !this.#isStopped)
       clock.wakeAt(clock.now() + retryMs, () => this.#try(waiting));
     else
-      this.#end(waiting, { error: maelstromErrors.temporarilyUnavailable, text: 'no majority of the nodes answers' });
+      this.#end(waiting, { error: maelstromErrors.temporarilyUnavailable, text: 'no majority of the nodes responds' });
   }
 
   #end(waiting: Waiting, answer: StoreAnswer | undefined): void {
@@ -187,7 +187,7 @@ class ReplicatedStore {
     waiting.cancelForward();
     this.#requests--;
     const { reply } = waiting;
-    if (answer === undefined) reply.error(maelstromErrors.timeout, 'no answer in time: done, or not, or done later');
+    if (answer === undefined) reply.error(maelstromErrors.timeout, 'no response in time: done, or not, or done later');
     else if ('ok' in answer) reply.ok(answer.ok);
     else reply.error(answer.error, answer.text);
   }
@@ -232,7 +232,7 @@ type StoreCommand =
   | { readonly type: 'cas'; readonly key: Json; readonly from: Json; readonly to: Json }
   | { readonly type: 'txn'; readonly txn: readonly TransactionStep[] };
 
-/** The answer to the client. */
+/** The response to the client. */
 type StoreAnswer =
   | { readonly ok: Readonly<Record<string, Json | readonly TransactionStep[]>> }
   | { readonly error: number; readonly text: string };

@@ -160,7 +160,7 @@ export function joinRun(options: OrderingScenarioOptions): RunReport {
 
 /**
  * The path between two members breaks, in one direction or both, while all others reach both. The authority removes one
- * of the two, and the rest must go on although the path stays broken. Every second seed has a sequencer.
+ * of the two, and the rest must continue although the path stays broken. Every second seed has a sequencer.
  */
 export function brokenPathRun(options: OrderingScenarioOptions): RunReport {
   const run = new OrderingRun({ ...options, ...(Number(options.seed) % 2 === 0 && { sequencer: 'all' }) });
@@ -189,7 +189,7 @@ export function brokenPathRun(options: OrderingScenarioOptions): RunReport {
   else
     run.violate(
       'progress',
-      `The members do not go on without ${removed}, which ${removed === one ? other : one} cannot reach.`,
+      `The members do not continue without ${removed}, which ${removed === one ? other : one} cannot reach.`,
     );
   return run.finish();
 }

@@ -68,7 +68,7 @@ export function raftChaosRun(options: RaftChaosOptions): RaftRunReport {
 function chooseKinds({ seed, kinds: possible = raftChaosKinds }: RaftChaosOptions): readonly RaftChaosKind[] {
   const random = seededRandom(seed).fork('kinds');
   const kinds = sample(random, possible, 1 + below(random, Math.min(possible.length, 6)));
-  // A removed server may have the only good copy of entries that are corrupt on the other disks.
+  // A removed server may have the only good replica of entries that are corrupt on the other disks.
   return kinds.includes('rot') && kinds.length > 1 ? kinds.filter((kind) => kind !== 'membership') : kinds;
 }
 
@@ -139,7 +139,7 @@ function changeMembership(run: RaftRun): void {
   replica.change(distinct, ({ type }) => run.count(type === 'done' ? 'changed' : 'not-changed'));
 }
 
-/** Damages only a minority of the disks at a time, so that a good copy of every acknowledged entry remains. */
+/** Corrupts only a minority of the disks at a time, so that a good replica of every acknowledged entry remains. */
 function rot(run: RaftRun): void {
   const { world, random, rotten } = run;
   const minority = Math.floor((world.names.length - 1) / 2);

@@ -128,7 +128,7 @@ export class SimulatedClient {
     const { action, key } = current;
     if (action.f === 'read') return this.#read(current, key, attempt);
     return this.#propose(this.#payload(action.command, current.sequence), (ended) => {
-      // With a session, the answer to any attempt counts. Without one, each attempt is another command.
+      // With a session, the response to any attempt counts. Without one, each attempt is another command.
       if (this.#current === current && (attempt === this.#attempt || this.#session !== undefined))
         this.#onWritten(current, ended, attempt);
     });
@@ -150,7 +150,7 @@ export class SimulatedClient {
     return server.replica.read(
       reads,
       (answer) => {
-        // Simulates a slow state machine. The server may be paused, lose the leadership or crash before it answers.
+        // Simulates a slow state machine. The server may be paused, lose the leadership or crash before it responds.
         const value = server.state.get(key) ?? null;
         const { clock } = server;
         clock.wakeAt(clock.now() + (chance(random, 0.2) ? below(random, 20) : 0), () => answer(value));
@@ -214,7 +214,7 @@ export class SimulatedClient {
       current.operation.fail();
       observe({ type: 'denied', at: world.now, command: nameOf(current.action.command) });
     }
-    // This answer belongs to a dropped request, whose sequence is not used again.
+    // This response belongs to a dropped request, whose sequence is not used again.
     this.#end();
   }
 

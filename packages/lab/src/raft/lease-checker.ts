@@ -2,7 +2,7 @@ import type { Millis } from '@grp/core';
 import { Findings, type Checker } from '@grp/sim';
 import type { RaftEvent } from '@grp/sim/checkers';
 
-/** A server would answer reads alone at this moment, because it believes in its lease. */
+/** A server would serve reads alone at this moment, because it believes in its lease. */
 export interface LeaseEvent {
   readonly at: Millis;
   readonly node: string;
@@ -12,7 +12,7 @@ export interface LeaseEvent {
 }
 
 /**
- * Ongaro 2014, §6.4.1: while a server believes in its lease, no server leads in a later term, and its copy has every
+ * Ongaro 2014, §6.4.1: while a server believes in its lease, no server leads in a later term, and its replica has every
  * entry that any server has applied. This holds only if the clocks differ by less than the configured bound.
  */
 export function leaseExcludesOthers(): Checker<RaftEvent | LeaseEvent> {
@@ -29,7 +29,7 @@ export function leaseExcludesOthers(): Checker<RaftEvent | LeaseEvent> {
       term < newest.term
         ? `although ${newest.node} leads in term ${newest.term}`
         : appliedIndex < applied
-          ? `although its copy ends at entry ${appliedIndex}, and entry ${applied} was applied elsewhere`
+          ? `although its replica ends at entry ${appliedIndex}, and entry ${applied} was applied elsewhere`
           : undefined;
     if (problem === undefined || found.has(`${node} ${term}`)) return;
     found.add(`${node} ${term}`);

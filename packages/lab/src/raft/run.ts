@@ -136,7 +136,7 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
     if (this.world.state(name) === 'crashed') this.world.restart(name);
   }
 
-  /** Damages acknowledged entries on the disk of a crashed server. */
+  /** Corrupts acknowledged entries on the disk of a crashed server. */
   rot(name: string): void {
     this.#group.disk(name).rot(this.random);
     this.rotten.add(name);

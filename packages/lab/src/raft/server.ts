@@ -188,7 +188,7 @@ export class RaftServer<State extends StateMachine = MapStateMachine> {
     return this.#role === 'leader';
   }
 
-  /** Reports that this server would answer reads alone now, if that is so. */
+  /** Reports that this server would serve reads alone now, if that is so. */
   tellLease(): void {
     if (!this.#machine.isLeased(this.clock.now())) return;
     const { term, appliedIndex } = this.#machine.status();

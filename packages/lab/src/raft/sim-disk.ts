@@ -103,7 +103,7 @@ export class SimDisk {
     if (torn?.type === 'persist' && chance(random, 0.6)) this.#tear(torn.write, random);
   }
 
-  /** Damages acknowledged entries at the end while the server is down. Sometimes, everything is unreadable. */
+  /** Corrupts acknowledged entries at the end while the server is down. Sometimes, everything is unreadable. */
   rot(random: Random): void {
     const { image } = this;
     image.damage = { ...image.damage, log: true };
@@ -119,7 +119,7 @@ export class SimDisk {
     }
   }
 
-  /** Damage that is not noticed, as in a log that mistakes corrupt entries for an incomplete last write. */
+  /** Corruption that is not noticed, as in a log that mistakes corrupt entries for an incomplete last write. */
   rotUnnoticed(count: number): void {
     this.image.cutFrom(this.image.last + 1 - count);
   }

@@ -17,7 +17,7 @@ export const partitionStudy: LabStudy = {
   question:
     'Five nodes are connected by a cable. It is pulled out between {n1, n2} and {n3, n4, n5}, and put back after 20 s. Which side continues: in a membership list (swim), in a group with views (gms), in a replicated log (raft)? What do n1 and n2 have afterwards?',
   explanation:
-    'With swim, both sides continue. Each list drops the members on the other side, and the lists may differ for a while. Members keep asking for those that they dropped, so both sides find each other within seconds of the repair. gms and raft promise the same order of messages to all, so only the side with a majority continues. n1 and n2 of the group are blocked, report this, and later receive the state of the others. n1 and n2 of the log elect no leader, accept no writes, and later copy what they missed. The message that n1 sent just after the cut is delivered to all after the repair; a little later it would have been refused. No confirmed write is lost, because n1 and n2 confirm none.',
+    'With swim, both sides continue. Each list drops the members on the other side, and the lists may differ for a while. Members keep asking for those that they dropped, so both sides find each other within seconds of the repair. gms and raft guarantee the same order of messages to all, so only the side with a majority continues. n1 and n2 of the group are blocked, report this, and later receive the state of the others. n1 and n2 of the log elect no leader, accept no writes, and later copy what they missed. The message that n1 sent just after the cut is delivered to all after the repair; a little later it would have been refused. No confirmed write is lost, because n1 and n2 confirm none.',
   guess: {
     question: 'Which side continues while the network is split?',
     options: ['both', 'the greater one', 'neither'],
@@ -33,7 +33,7 @@ export const partitionStudy: LabStudy = {
   seed: 1,
   variant: 'swim',
   variants: {
-    swim: 'a membership: both sides go on',
+    swim: 'a membership: both sides continue',
     gms: 'a group: the majority continues',
     raft: 'a log: the majority continues',
   },

@@ -11,9 +11,9 @@ const port = 7_960;
 interface Rules {
   /** Acknowledgements that a write waits for. */
   readonly w: number;
-  /** Answers that a read waits for. */
+  /** Responses that a read waits for. */
   readonly r: number;
-  /** Before a reader returns a value, it writes it to W copies. */
+  /** Before a reader returns a value, it writes it to W replicas. */
   readonly writesBack: boolean;
 }
 
@@ -33,9 +33,9 @@ type Question = { readonly type: 'get' } | { readonly type: 'put'; readonly held
 type Answer = { readonly type: 'put-ack' } | { readonly type: 'get-ack'; readonly held: Versioned };
 type Message = (Question | Answer) & { readonly id: number };
 
-/** Three copies; the variant says how many must answer. */
+/** Three replicas; the variant says how many must respond. */
 const copiesPlan: Plan = { ...storyPlan, founders: 3 };
-/** The delays to the copies in the middle and to the farthest one. */
+/** The delays to the replicas in the middle and to the farthest one. */
 const farMs: Readonly<Record<string, readonly [middle: number, far: number]>> = {
   writer: [300, 1_200],
   ann: [12, 60],
@@ -43,13 +43,13 @@ const farMs: Readonly<Record<string, readonly [middle: number, far: number]>> = 
 };
 const nearMs = { minMs: 2, maxMs: 3 };
 
-/** How many copies must confirm, so that no reader gets an old value? */
+/** How many replicas must confirm, so that no reader gets an old value? */
 export const quorumStudy: LabStudy = {
   name: 'quorum',
   question:
-    'A value has three copies. A writer sends each new version to all copies and waits for W confirmations. A reader asks all copies, waits for R answers and takes the newest version. The writer is near r1 and far from r3, ann is near r1, and ben is near r3. For which W and R does ben read an old value? Is W + R > 3 enough?',
+    'A value has three replicas. A writer sends each new version to all replicas and waits for W confirmations. A reader asks all replicas, waits for R responses and takes the newest version. The writer is near r1 and far from r3, ann is near r1, and ben is near r3. For which W and R does ben read an old value? Is W + R > 3 enough?',
   explanation:
-    'With W = 1 and R = 1, only r1 has confirmed the write, and ben then reads the old value from r3. W = 2 and R = 1 is no better, because the one answer may come from the copy that has not confirmed. With W + R > 3, every read sees the last confirmed write. But W = 2 and R = 2 still has a problem while a write is under way: ann reads the new value, and after her ben reads the old one from r2 and r3. No order of the operations explains this. So a reader must first make sure that a majority has the value that it returns (Attiya, Bar-Noy and Dolev 1995). The file store of grp does it differently: a log gives each version its number, and readers ask the log for the latest version.',
+    'With W = 1 and R = 1, only r1 has confirmed the write, and ben then reads the old value from r3. W = 2 and R = 1 is no better, because the one response may come from the replica that has not confirmed. With W + R > 3, every read sees the last confirmed write. But W = 2 and R = 2 still has a problem while a write is under way: ann reads the new value, and after her ben reads the old one from r2 and r3. No order of the operations explains this. So a reader must first make sure that a majority has the value that it returns (Attiya, Bar-Noy and Dolev 1995). The file store of grp does it differently: a log gives each version its number, and readers ask the log for the latest version.',
   guess: {
     question: 'What does ben read, 150 ms and 650 ms after the write began?',
     options: ['old, and still old', 'old, then new', 'new, and still new'],
@@ -74,7 +74,7 @@ export const quorumStudy: LabStudy = {
   run,
 };
 
-/** Copies of one value, its writer and its readers. */
+/** Replicas of one value, its writer and its readers. */
 class Copies {
   readonly world: World<Host>;
   readonly tap = new TraceTap(() => this.world.now);
@@ -104,7 +104,7 @@ class Copies {
     for (const from of names) for (const to of names) network.set({ delay: this.delay(from, to) }, { from, to });
   }
 
-  /** One-way delays: the writer and ann are near the first copy, and ben is near the last one. */
+  /** One-way delays: the writer and ann are near the first replica, and ben is near the last one. */
   delay(from: string, to: string): { readonly minMs: number; readonly maxMs: number } {
     const copy = this.#replicas.indexOf(to);
     const last = this.#replicas.length - 1;

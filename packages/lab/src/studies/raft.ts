@@ -122,7 +122,7 @@ const diskPlan: Plan = {
 export const diskStudy: LabStudy = {
   name: 'disk',
   question:
-    'A log has three servers. First the disk of n3 becomes slow, and later the disk of n2, too. Then all servers lose their power, and n2 and n3 come back. Which writes take longer? What changes if a server answers before the entry is on its disk?',
+    'A log has three servers. First the disk of n3 becomes slow, and later the disk of n2, too. Then all servers lose their power, and n2 and n3 come back. Which writes take longer? What changes if a server responds before the entry is on its disk?',
   explanation:
     'One slow disk of three costs nothing: a write is confirmed when it is on the disks of a majority, and the leader with one follower is a majority. With two slow disks, every write waits for one of them. A server that does not wait for its disk is fast again, but then confirmed writes may be on one disk only, or on none. After the power cut, the two servers that come back do not have these writes, and they are a majority. Under "disk", no confirmed write is lost, because every majority contains a server that has it on disk.',
   guess: {
@@ -141,7 +141,7 @@ export const diskStudy: LabStudy = {
   },
   seed: 1,
   variant: 'disk',
-  variants: { disk: 'answers when it is on disk', memory: 'answers when it is in memory' },
+  variants: { disk: 'responds when it is on disk', memory: 'responds when it is in memory' },
   expect: { disk: [], memory: ['leader completeness', 'state machine safety'] },
   hidden: ['ack', 'heartbeat', 'read-index-request', 'read-index-response'],
   isKey: ({ label }) => label.startsWith('leader'),
@@ -190,7 +190,8 @@ export const playground: LabStudy = {
   variants: {
     paper: 'Raft as in the paper',
     grp: 'with pre-votes and priorities, as grp runs it',
-    'old-terms': 'wrong on purpose: a leader also commits entries of earlier terms by counting their copies (figure 8)',
+    'old-terms':
+      'wrong on purpose: a leader also commits entries of earlier terms by counting their replicas (figure 8)',
   },
   expect: { paper: [], grp: [], 'old-terms': [] },
   hidden: ['ack', 'heartbeat'],

@@ -17,7 +17,7 @@ const noSuspicion: Partial<SwimConfig> = {
 export const suspicionStudy: LabStudy = {
   name: 'suspicion',
   question:
-    'n3 stands still for 1.5 s, for example because of garbage collection, and then continues. Later n5 loses its power. A failure detector that believes the first missing answer is faster. What is the disadvantage?',
+    'n3 stands still for 1.5 s, for example because of garbage collection, and then continues. Later n5 loses its power. A failure detector that believes the first missing response is faster. What is the disadvantage?',
   explanation:
     'Without suspicion, all others declare n3 down although it runs. Programs that use the list have then replaced n3 for nothing, and n3 must join again. With suspicion, the others first only suspect n3. It hears this as soon as it continues, and objects with a greater incarnation number. The disadvantage shows in the real crash: n5 stays in the lists about a second longer.',
   guess: {

@@ -41,7 +41,7 @@ export interface RecordedMark extends Recorded {
   /** How many events before this one are missing in the file. */
   readonly missing?: number;
 }
-/** A request of a client and its answer; `call` and `return` are times like `at`. */
+/** A request of a client and its response; `call` and `return` are times like `at`. */
 export type RecordedOperation = { readonly type: 'operation'; readonly at: number; readonly operation: Operation };
 
 export type RecordedEvent = RecordedDeparture | RecordedArrival | RecordedMark | RecordedOperation;

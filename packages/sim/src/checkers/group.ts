@@ -19,11 +19,11 @@ import {
   type ViewDeliveries,
 } from './group-history.ts';
 
-/** The promises of a group that the checkers test. */
+/** The guarantees of a group that the checkers test. */
 export interface GroupCheckersOptions {
-  /** The level that the protocol promises (default `agreed`); `safe` adds uniform agreement. */
+  /** The level that the protocol guarantees (default `agreed`); `safe` adds uniform agreement. */
   readonly delivery?: GroupDelivery;
-  /** Which orders it promises (default: all three). */
+  /** Which orders it guarantees (default: all three). */
   readonly orders?: readonly ('fifo' | 'causal' | 'total')[];
   /** `none`: any member may continue alone, as with a perfect failure detector (default `majority`). */
   readonly quorum?: 'majority' | 'none';

@@ -1,10 +1,10 @@
 import { groupBy } from '@grp/core/compat';
 import type { Violation, Operation } from '../history.ts';
 
-/** The correct answers of one object to a sequence of operations. */
+/** The correct responses of one object to a sequence of operations. */
 export interface SequentialModel<Value, State> {
   readonly initial: State;
-  /** The state after the operation, or undefined when its answer cannot be right in this state. */
+  /** The state after the operation, or undefined when its response cannot be right in this state. */
   step(state: State, operation: Operation<Value>): State | undefined;
   /** Equal for equal states. */
   keyOf(state: State): string;
@@ -33,7 +33,7 @@ const checker = 'linearizability';
 
 /**
  * Linearizability (Herlihy, Wing 1990): there is an order of the operations, each at one instant between its call and its
- * return, in which every answer is right. The search is Wing and Gong's (1993) with Lowe's memory of what was tried
+ * return, in which every response is right. The search is Wing and Gong's (1993) with Lowe's memory of what was tried
  * (2017), for each key by itself, which is enough because linearizability is local.
  */
 export function checkLinearizability<Value, State>(
@@ -57,7 +57,7 @@ export function checkLinearizability<Value, State>(
     const stuck = search.stuckAt;
     const at = stuck?.return ?? undefined;
     const what = stuck === undefined ? '' : ` At the latest ${describe(stuck)} fits into none.`;
-    const message = `the ${all.length} operations on ${key} have no order in which every answer is right.${what}`;
+    const message = `the ${all.length} operations on ${key} have no order in which every response is right.${what}`;
     violations.push({ checker, message, ...(at !== undefined && at !== null && { at }) });
   }
   return { violations, undecided, statesVisited };

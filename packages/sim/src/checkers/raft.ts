@@ -210,7 +210,7 @@ export type CommandEvent =
     }
   /** Its client received a success. */
   | { readonly type: 'acknowledged'; readonly at: Millis; readonly command: string }
-  /** Its client received the answer that it was not carried out and never will be. */
+  /** Its client received the response that it was not carried out and never will be. */
   | { readonly type: 'denied'; readonly at: Millis; readonly command: string };
 
 /**

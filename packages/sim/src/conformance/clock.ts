@@ -92,7 +92,7 @@ const cases: Cases<OpenClock> = {
       if (count < 10) clock.wakeAt(clock.now() + 1, again);
     };
     clock.wakeAt(clock.now(), again);
-    await until(opened, () => count === 10, 'a chain of wake-ups goes on');
+    await until(opened, () => count === 10, 'a chain of wake-ups continues');
     await pass(opened, victimMs + 20);
     checkEqual(cancelled, 0, 'a callback cancels another');
   },

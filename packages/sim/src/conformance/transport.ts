@@ -61,12 +61,12 @@ const deliveryCases: Cases<OpenTransports> = {
     checkEqual(from, opened.a.self, 'the listener learns who sent it');
     checkBytes(arrived, payload, 'the payload is unaltered');
   },
-  async 'delivers both ways, and a listener may answer at once'(opened) {
+  async 'delivers both ways, and a listener may respond at once'(opened) {
     const answers = listen(opened.a);
     opened.b.onReceive((from, payload) => opened.b.send(from, payload));
     const { from, payload } = await deliver(opened, pattern(20, 2), answers);
-    checkEqual(from, opened.b.self, 'the answer comes from the other side');
-    checkBytes(payload, pattern(20, 2), 'the answer is unaltered');
+    checkEqual(from, opened.b.self, 'the response comes from the other side');
+    checkBytes(payload, pattern(20, 2), 'the response is unaltered');
   },
   async 'never calls the listener during send'(opened) {
     const received = listen(opened.b);

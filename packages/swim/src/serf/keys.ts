@@ -12,7 +12,7 @@ export const keyQueries = { list: 'list-keys', install: 'install-key', use: 'use
 
 type KeyAnswer = Omit<Extract<SerfMessage, { type: 'key-response' }>, 'type'>;
 
-/** Carries out a key request of another member. Always answers, also after a failure. */
+/** Carries out a key request of another member. Always responds, also after a failure. */
 function changeKeyring(keyring: Keyring, action: Exclude<KeyAction, 'list'>, request: Uint8Array): Uint8Array {
   const decoded = decodeSerf(request);
   if (isMalformed(decoded) || decoded.type !== 'key-request') return failed('the key request cannot be read');
@@ -26,7 +26,7 @@ function changeKeyring(keyring: Keyring, action: Exclude<KeyAction, 'list'>, req
   return encodeAnswer({ result: true, message: '', keys: [] });
 }
 
-/** This member's keys, the primary first: as many as fit into one answer. */
+/** This member's keys, the primary first: as many as fit into one response. */
 function listKeys(keyring: Keyring, self: string): Uint8Array {
   const all = keyring.keys().map((key) => btoa(String.fromCharCode(...key)));
   const primaryKey = all[0] ?? '';
@@ -35,21 +35,21 @@ function listKeys(keyring: Keyring, self: string): Uint8Array {
     const answer = encodeAnswer({ result: true, message, keys: all.slice(0, count), primaryKey });
     if (responseBytes(self, answer) <= responseBytesMax) return answer;
   }
-  return failed('no key fits into an answer');
+  return failed('no key fits into a response');
 }
 
 function failed(message: string): Uint8Array {
   return encodeAnswer({ result: false, message, keys: [] });
 }
 
-/** What the members answered to a key request, added up. */
+/** What the members responded to a key request, added up. */
 export function reportKeys(responses: QueryResult['responses'], members: number): KeyReport {
   const keys = new Map<string, number>();
   const errors = new Map<string, string>();
   for (const { from, payload } of responses) {
     const answer = decodeSerf(payload);
     if (isMalformed(answer) || answer.type !== 'key-response') {
-      errors.set(from, 'the answer cannot be read');
+      errors.set(from, 'the response cannot be read');
       continue;
     }
     if (!answer.result) errors.set(from, answer.message);
@@ -63,12 +63,12 @@ function encodeAnswer(answer: KeyAnswer): Uint8Array {
 }
 
 /**
- * The answer to a query that agents ask of each other and no application sees (`_serf_…`). Undefined: there is none.
+ * The response to a query that agents ask of each other and no application sees (`_serf_…`). Undefined: there is none.
  * @param name without its prefix
  */
 export function answerInternal(swim: SwimState, name: string, payload: Uint8Array): Uint8Array | undefined {
   const { keyring } = swim;
-  if (name === 'ping') return undefined; // its acknowledgement is the answer
+  if (name === 'ping') return undefined; // its acknowledgement is the response
   if (name === 'conflict') return whoIs(swim, new TextDecoder().decode(payload));
   const action = (Object.keys(keyQueries) as KeyAction[]).find((one) => keyQueries[one] === name);
   if (action === undefined) {

@@ -30,17 +30,17 @@ export const eventsPerTimeMax = 256;
 export const eventMemoryBytesMax = 1_048_576;
 /** Different queries at one Lamport time. */
 export const queriesPerTimeMax = 256;
-/** Queries of others that may still be answered; the oldest gives way. */
+/** Queries of others that may still get a response; the oldest is evicted. */
 export const answerableMax = 1_024;
 /** Own queries that are open at once. */
 export const askedMax = 256;
-/** Members through which an answer to an own query is sent besides. */
+/** Members through which a response to an own query is sent besides. */
 export const relayCountMax = 5;
 /** Filters in one query that are looked at; more never match. */
 export const filtersMax = 16;
 /** Steps that matching one query's patterns may take: about 10 ms at most. `^(web|db)-[0-9]+$` on `web-17` takes 105. */
 export const filterStepsMax = 200_000;
-/** Intents about members that are not known here yet; the oldest gives way. */
+/** Intents about members that are not known here yet; the oldest is evicted. */
 export const recentIntentsMax = 1_024;
 /** An intent about an unknown member is remembered this long. Serf's RecentIntentTimeout. */
 export const recentIntentMs = 300_000;

@@ -21,8 +21,8 @@ import {
 import { broadcast, output, refuse, sendTo } from './send.ts';
 import type { Answerable, Asked, Purpose, QueryMessage } from './state.ts';
 
-// The queries of this node are open until their deadline, or until all members that could answer have done so. Queries
-// of others are taken once, passed on, and answered if their filters select this node.
+// The queries of this node are open until their deadline, or until all members that could respond have done so. Queries
+// of others are taken once, passed on, and get a response if their filters select this node.
 
 type ResponseMessage = Extract<SerfMessage, { type: 'query-response' }>;
 const queryFlags = { acknowledge: 1, noBroadcast: 2 } as const;
@@ -85,13 +85,13 @@ export function receiveQuery(swim: SwimState, message: QueryMessage, body: Uint8
     else refuse(swim, 'too-long-to-pass-on');
   }
   if (!isMeant(swim, message)) return;
-  // Answers go to members, or back where the query came from: a forged source must not aim the cluster at a third party.
+  // Responses go to members, or back where the query came from: a forged source must not aim the cluster at a third party.
   const { address } = message.source;
   if (address === from || swim.list.at(address) !== undefined) takeQuery(swim, message);
   else refuse(swim, 'query-source');
 }
 
-/** Answers once; ignored after the deadline. What is too long is refused and counted. */
+/** Responds once; ignored after the deadline. What is too long is refused and counted. */
 export function respond(swim: SwimState, queryKey: string, payload: Uint8Array): void {
   const query = swim.queries.answerable.get(queryKey);
   if (query === undefined) return;

@@ -67,7 +67,7 @@ export interface Asked {
   readonly memberCount: number;
   readonly acknowledgements: Set<string>;
   readonly responses: Map<string, Uint8Array>;
-  /** Live members that are meant and have not answered, or not acknowledged: when nobody is left, it is over early. */
+  /** Live members that are meant and have not responded, or not acknowledged: when nobody is left, it is over early. */
   readonly awaited: Set<string>;
   readonly unacknowledged: Set<string>;
   /** False when it cannot be known here who is meant. */
@@ -76,7 +76,7 @@ export interface Asked {
   responseBytes: number;
 }
 
-/** A query that this node has seen and may still answer. */
+/** A query that this node has seen and may still respond to. */
 export interface Answerable extends Pick<QueryMessage, 'time' | 'id' | 'source' | 'relayCount'> {
   readonly deadline: Millis;
 }

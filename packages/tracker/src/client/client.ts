@@ -192,7 +192,7 @@ class Client implements TrackerClient {
   readonly #machine: ClientMachine;
   readonly #driver: Driver<ClientInput>;
   readonly #events: Events<TrackerEvent>;
-  /** All requests that wait for an answer, and `start`. */
+  /** All requests that wait for a response, and `start`. */
   readonly #callers = new Set<Caller>();
   /** `leaving`: there are no new requests. */
   #phase: 'open' | 'leaving' | 'halted' = 'open';
@@ -363,7 +363,7 @@ class Client implements TrackerClient {
     return this.#clock.wakeAt(this.#clock.now() + ms, call);
   }
 
-  /** Passes a question to the machine, and waits for the answer to its caller. */
+  /** Passes a question to the machine, and waits for the response to its caller. */
   async #ask(question: (caller: Caller) => ClientInput, signal?: AbortSignal): Promise<Body> {
     const { promise, resolve, reject } = withResolvers<Body>();
     const caller = { resolve, reject };

@@ -117,7 +117,7 @@ export interface ClientGroup extends JoinedGroup {
     | undefined;
   /** Views from agreements without the tracker, which it may not know yet. */
   successions: readonly Succession[];
-  /** False until the answer to the join. */
+  /** False until the response to the join. */
   isJoined: boolean;
 }
 

@@ -43,7 +43,7 @@ export type ClientInput =
   | { readonly type: 'request'; readonly caller: Caller; readonly command: Command; readonly timeoutMs: number }
   | { readonly type: 'cancel'; readonly caller: Caller }
   | { readonly type: 'adopt'; readonly succession: Succession }
-  /** The client stops. The caller gets an answer when the tracker knows. */
+  /** The client stops. The caller gets a response when the tracker knows. */
   | { readonly type: 'bye'; readonly caller: Caller; readonly reason: string };
 
 /** An effect of the client's machine. The host performs effects in order. */
@@ -89,7 +89,7 @@ export interface TrackerClientOptions extends Pick<OpenOptions, 'onError'> {
   readonly config?: Partial<TrackerClientConfig> | undefined;
 }
 
-/** A request without an answer. */
+/** A request without a response. */
 interface PendingRequest {
   readonly id: number;
   /** Undefined for requests of the client itself. */
@@ -114,7 +114,7 @@ export class ClientMachine implements Machine<ClientInput, ClientEffect> {
   /** A number is the id of a request. */
   readonly deadlines = new Deadlines<'dial' | 'beat' | 'greet' | number>();
   /**
-   * `greeting` and `registering`: the client waits for the greeting, and for the answer to hello or resume. `waiting`: it
+   * `greeting` and `registering`: the client waits for the greeting, and for the response to hello or resume. `waiting`: it
    * connects again later.
    */
   link: 'idle' | 'greeting' | 'registering' | 'ready' | 'waiting' | 'stopped' = 'idle';
@@ -148,7 +148,7 @@ export class ClientMachine implements Machine<ClientInput, ClientEffect> {
   beatMs: Millis = 2_000;
   beatAt: Millis = 0;
   missedBeats = 0;
-  /** Smoothed; undefined before the first answer. */
+  /** Smoothed; undefined before the first response. */
   rttMs: Millis | undefined;
   /** The tracker's wall clock minus this node's monotonic clock; undefined before the first session. */
   wallOffsetMs: Millis | undefined;
@@ -188,7 +188,7 @@ function take(state: ClientMachine, input: ClientInput | Wake): void {
   } else if (input.type === 'request') {
     const { command, caller, timeoutMs } = input;
     if (command.do === 'join') groups.expectGroup(state.groups, command);
-    // The client is out of the group regardless of the answer.
+    // The client is out of the group regardless of the response.
     else if (command.do === 'leave') state.groups.delete(foldName(command.group));
     request(state, command, caller, timeoutMs);
   } else if (input.type === 'cancel') {
@@ -511,7 +511,7 @@ function stop(state: ClientMachine): void {
 
 function beat(state: ClientMachine): void {
   if (state.link !== 'ready') return;
-  if (state.missedBeats >= state.config.missedBeatsMax) return hangUp(state, 'no answer to heartbeats');
+  if (state.missedBeats >= state.config.missedBeatsMax) return hangUp(state, 'no response to heartbeats');
   state.missedBeats++;
   state.beatAt = state.now;
   state.deadlines.set('beat', state.now + state.beatMs);

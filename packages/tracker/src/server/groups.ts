@@ -307,7 +307,7 @@ function makeGroup(
   if (!isAdmin && connection !== undefined) {
     const bucket = tracker.bucketOf(`groups/${connection.host}`, burst);
     const retryAfterMs = bucket.take(tracker.now, { perSecond: burst / 3_600, burst });
-    if (retryAfterMs > 0) throw trackerError('TRACKER_RATE', { what: 'new groups', retryAfterMs });
+    if (retryAfterMs > 0) throw trackerError('TRACKER_RATE', { what: 'new channels', retryAfterMs });
   }
   const ownerToken = tracker.newSecret();
   const group = newGroup({
@@ -336,7 +336,7 @@ function makeGroup(
 
 /**
  * Whether nobody has joined the group since its owner created it. Creating it again is then allowed, because the client
- * may not have received the first answer.
+ * may not have received the first response.
  */
 function isUnused({ number, firstNumber, joining, roles }: Group, session: Session | undefined): boolean {
   return number === firstNumber && joining.size === 0 && session !== undefined && roles.get(session.key) === 'owner';

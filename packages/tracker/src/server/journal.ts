@@ -30,7 +30,8 @@ export interface JournalOptions {
  * Stores values by key in a file of JSON lines. All values that are put during one sync share the next line and sync.
  * Values that are put in one event-loop turn are never in different lines, so a change is read completely or not at
  * all. After a crash, the last line can be incomplete; it was never confirmed. An invalid line before a valid one means
- * damage. Each line contains a hash of the previous one, so that old lines cannot be mistaken for the following ones.
+ * corruption. Each line contains a hash of the previous one, so that old lines cannot be mistaken for the following
+ * ones.
  */
 export class Journal {
   readonly #options: JournalOptions;
@@ -42,7 +43,7 @@ export class Journal {
   #sequence = 0;
   /** The hash of the first line. It tells this file from one that an older release has compacted since. */
   #firstHash = '';
-  /** Where the last line begins. Damage in it looks like a power failure, so `endFile` does not count it. */
+  /** Where the last line begins. Corruption in it looks like a power failure, so `endFile` does not count it. */
   #lastStart = 0;
   /** The text of `endFile`. */
   #noted = '';
@@ -115,7 +116,7 @@ export class Journal {
     const [firstHash = '', offset = ''] = text.split(' ');
     if (text !== this.#endText(firstHash, Number(offset))) return; // it is corrupt itself
     if (end < Number(offset) && (end <= 0 || firstHash === this.#firstHash)) {
-      const hint = `Restore the data directory from a copy. To go on without these records, delete ${endFile} in it.`;
+      const hint = `Restore the data directory from a copy. To continue without these records, delete ${endFile} in it.`;
       const { code, kind, message, context } = trackerError('TRACKER_JOURNAL_CORRUPT', { offset: Math.max(0, end) });
       throw new GrpError({ code, kind, message, context, hint });
     }

@@ -154,7 +154,7 @@ function evict(tracker: TrackerState, connection: Connection, why: EvictReason):
 }
 
 interface Trait<Name extends CommandName> {
-  /** The rate limit of the command. If one with the limit `join` or `change` is repeated, it gets its first answer again. */
+  /** The rate limit of the command. If one with the limit `join` or `change` is repeated, it gets its first response again. */
   readonly limit: 'hello' | 'join' | 'change' | 'read' | 'none';
   readonly handle: (tracker: TrackerState, actor: Actor, command: CommandBody<Name>) => Reply;
 }
@@ -201,7 +201,7 @@ const traits: { readonly [Name in CommandName]: Trait<Name> } = {
   motd: { limit: 'change', handle: setMotd },
 };
 
-/** Answers that are kept for repeated commands. */
+/** Responses that are kept for repeated commands. */
 const answersMax = 16;
 
 function onCommand(tracker: TrackerState, connection: Connection, id: number, command: Command): void {
@@ -209,7 +209,7 @@ function onCommand(tracker: TrackerState, connection: Connection, id: number, co
   const { limit } = traits[command.do];
   const once = limit === 'join' || limit === 'change' ? session : undefined;
   if (once !== undefined) {
-    // If the session was lost meanwhile, the join no longer holds, so its old answer is not sent again.
+    // If the session was lost meanwhile, the join no longer holds, so its old response is not sent again.
     const isUndone = command.do === 'join' && !groups.isInside(tracker, once, command.group);
     const given = isUndone ? undefined : once.answers.get(id);
     if (given !== undefined) tracker.send(connection, given);

@@ -139,7 +139,7 @@ export function createTracker(ports: TrackerPorts, options: TrackerOptions = {})
   );
 }
 
-/** Commands of this process that wait for their answer. */
+/** Commands of this process that wait for their response. */
 const localMax = 256;
 
 class TrackerServer implements Tracker {
@@ -301,7 +301,7 @@ class TrackerServer implements Tracker {
     if (this.#journal === undefined) return this.#push({ type: 'durable', record });
     this.#journal.put(record, key, value);
     if (this.#journal.waitingCount > this.#config.recordsWaitingMax)
-      this.#fail(trackerError('TRACKER_DISK', { problem: 'it has not answered for long' }));
+      this.#fail(trackerError('TRACKER_DISK', { problem: 'it has not responded for a long time' }));
   }
 
   /** The tracker has everything in memory, so it can write a corrupt file again as long as it runs. */

@@ -261,9 +261,9 @@ export class Session {
   /** The groups that it is in or will return to. */
   readonly groups = new Map<string, Group>();
   readonly notices: NoticeLog;
-  /** Answers to commands that change something, so that a repeated command is carried out only once. */
+  /** Responses to commands that change something, so that a repeated command is carried out only once. */
   readonly answers = new Map<number, string>();
-  /** Commands without an answer that change something. */
+  /** Commands without a response that change something. */
   readonly pending = new Set<number>();
   readonly reports = new Map<string, GroupReport>();
   /** By the wall clock, as their expiry. */
@@ -455,7 +455,7 @@ class NoticeLog {
 }
 
 /**
- * The result of a handler: the fields of the answer, or `later` if it calls `answer` of the actor. It throws an error
+ * The result of a handler: the fields of the response, or `later` if it calls `answer` of the actor. It throws an error
  * to refuse.
  */
 export type Reply = Body | 'later';
@@ -475,7 +475,7 @@ export interface MemberActor extends Actor {
   readonly session: Session;
 }
 
-/** @param re the id of the command that is answered */
+/** @param re the id of the command that gets the response */
 export function lineOf(re: number | undefined, body: Body): string {
   return JSON.stringify({ v: protocolVersion, ...(re !== undefined && { re }), ...body });
 }

@@ -29,7 +29,7 @@ import {
 /** Bytes for the content of one notice. */
 const noticeBytesMax = lineBytesMax - 1_024;
 
-/** Adds a session that may join. The command is answered after the next view. */
+/** Adds a session that may join. The command gets its response after the next view. */
 export function join(tracker: TrackerState, actor: MemberActor, group: Group, command: CommandBody<'join'>): Reply {
   const { session } = actor;
   const { groupsPerSessionMax, groupMembersMax } = tracker.config;
@@ -42,7 +42,7 @@ export function join(tracker: TrackerState, actor: MemberActor, group: Group, co
     return joined(group);
   }
   if (!session.groups.has(group.folded) && session.groups.size >= groupsPerSessionMax)
-    throw trackerError('TRACKER_LIMIT', { max: groupsPerSessionMax, what: 'groups at a time' });
+    throw trackerError('TRACKER_LIMIT', { max: groupsPerSessionMax, what: 'channels at a time' });
   if (group.members.size + group.joining.size >= Math.min(groupMembersMax, group.policy.limit))
     throw trackerError('TRACKER_GROUP_FULL', { group: group.name });
   checkEntry(tracker, group, session, command.key);

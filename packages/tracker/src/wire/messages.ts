@@ -84,7 +84,9 @@ const reportShape = { group: nameField, ...totalsShape };
 /** The measurements of one member in one group since it joined. `latency` is `LatencyHistogram.toJSON()`. */
 export type GroupReport = ValueOf<typeof reportShape>;
 
-/** All commands with their fields. The machine checks nicks and group names, so that the answer contains the reason. */
+/**
+ * All commands with their fields. The machine checks nicks and group names, so that the response contains the reason.
+ */
 export const commandShapes = {
   hello: {
     nick: nameField,
@@ -237,7 +239,7 @@ const anything: Field<unknown> = { read: (value) => value };
 
 const welcomeShape = { session: idField, nick: nameField, observed: addressField, wallMs: whole(), proof: base64(64) };
 
-/** The fields of the tracker's answers, by command. Other fields are ignored. */
+/** The fields of the tracker's responses, by command. Other fields are ignored. */
 const resultShapes = {
   bye: {},
   leave: {},
@@ -269,10 +271,10 @@ const resultShapes = {
   metrics: { health: optional(anything), groups: listOf(anything, 1_000), next: optional(nameField) },
 } as const;
 
-/** The answer to a command. */
+/** The response to a command. */
 export type ResultOf<Name extends CommandName> = ValueOf<(typeof resultShapes)[Name]>;
 
-/** Reads the answer to a command; undefined if it is invalid. */
+/** Reads the response to a command; undefined if it is invalid. */
 export function readResult<Name extends CommandName>(name: Name, body: Body): ResultOf<Name> | undefined {
   const result = readShape(resultShapes[name] as Shape, body);
   return isWrong(result) ? undefined : (result as ResultOf<Name>);
@@ -300,7 +302,7 @@ export function decodeCommand(bytes: Uint8Array): DecodedCommand {
   return { id, command: { do: name, ...body } as Command };
 }
 
-/** A decoded line of a tracker: an answer, a notice, or a line to drop and count. */
+/** A decoded line of a tracker: a response, a notice, or a line to drop and count. */
 export type DecodedReply =
   | { readonly type: 'answer'; readonly re: number; readonly body: Readonly<Record<string, unknown>> }
   | { readonly type: 'error'; readonly re: number | undefined; readonly error: WireError }

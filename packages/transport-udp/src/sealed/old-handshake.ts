@@ -37,7 +37,7 @@ const helloBytes = oldMark.length + saltBytes + proofBytes;
  */
 const knowsTls = Buffer.from('TLS3');
 
-/** Starts the session of an outgoing connection, after the peer has closed one with TLS without an answer. */
+/** Starts the session of an outgoing connection, after the peer has closed one with TLS without a response. */
 export function dialOld(connection: ByteStream, events: SessionEvents, key: Uint8Array): Session {
   const salt = Buffer.concat([knowsTls, randomBytes(saltBytes - knowsTls.length)]);
   connection.write(helloOf(key, 'dialer', salt));
@@ -103,7 +103,7 @@ function oldSession(
   };
 }
 
-/** Creates the hello of one side. `asked` is the salt of the other side, if it is an answer. */
+/** Creates the hello of one side. `asked` is the salt of the other side, if it is a response. */
 export function helloOf(key: Uint8Array, side: Side, salt: Uint8Array, asked: Uint8Array = noBytes): Buffer {
   return Buffer.concat([oldMark, salt, proofOf(key, side, asked, salt)]);
 }
@@ -112,7 +112,7 @@ function saltOf(hello: Uint8Array): Uint8Array {
   return hello.subarray(oldMark.length, oldMark.length + saltBytes);
 }
 
-/** The acceptor's proof contains the dialer's salt, so that an old answer is invalid. */
+/** The acceptor's proof contains the dialer's salt, so that an old response is invalid. */
 function proofOf(key: Uint8Array, side: Side, asked: Uint8Array, salt: Uint8Array): Buffer {
   return createHmac('sha256', key).update(`grp stream 1 ${side}`).update(asked).update(salt).digest();
 }

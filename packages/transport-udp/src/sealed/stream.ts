@@ -63,7 +63,7 @@ export class SealedStream implements ByteStream {
   /** The first bytes of an incoming stream, until they show which handshake it uses. */
   #mark = noBytes;
   #session: Session | undefined;
-  /** The peer has not answered TLS so far. If it closes the connection now, it may only know the old handshake. */
+  /** The peer has not responded to TLS so far. If it closes the connection now, it may only know the old handshake. */
   #mayBeOld = false;
   #cancelTimeout: Cancel = nothing;
   #uncount: Cancel = nothing;

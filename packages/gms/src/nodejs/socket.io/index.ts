@@ -120,7 +120,7 @@ class GmsAdapter extends ClusterAdapterWithHeartbeat {
     this.onMessage(message, '');
   }
 
-  /** Stops waiting for answers of servers whose members have left the group. */
+  /** Stops waiting for responses of servers whose members have left the group. */
   retain(members: ReadonlySet<NodeId>): void {
     for (const [uid, member] of this.#servers) {
       if (members.has(member)) continue;
@@ -132,7 +132,7 @@ class GmsAdapter extends ClusterAdapterWithHeartbeat {
   override close(): void {
     if (this.#isClosed) return;
     super.close();
-    // A later answer would tell the others that this server is back.
+    // A later response would tell the others that this server is back.
     this.#isClosed = true;
     this.#ports.onClose(this);
   }

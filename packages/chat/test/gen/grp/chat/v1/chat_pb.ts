@@ -1,4 +1,4 @@
-// The chat service: accounts, rooms, direct messages. Every change is in the log of a majority before it is answered.
+// The chat service: accounts, rooms, direct messages. Every change is in the log of a majority before the response.
 //
 // A room is named `general`; a direct conversation is named by its other side, `@bob`. `request_id` is 16 bytes that the
 // client draws once per request and repeats when it tries again: a request takes effect once.
@@ -330,7 +330,7 @@ export const ListUsersResponseSchema: GenMessage<ListUsersResponse> = /*@__PURE_
  */
 export type ListRoomsRequest = Message$1<"grp.chat.v1.ListRoomsRequest"> & {
   /**
-   * 0: all rooms in one answer. Then `from` is the `next` of the page before.
+   * 0: all rooms in one response. Then `from` is the `next` of the page before.
    *
    * @generated from field: uint32 limit = 1;
    */
@@ -656,7 +656,7 @@ export type HistoryRequest = Message$1<"grp.chat.v1.HistoryRequest"> & {
   limit: number;
 
   /**
-   * Read this server's own copy, which may lag behind, instead of asking the leader.
+   * Read this server's own replica, which may lag behind, instead of asking the leader.
    *
    * @generated from field: bool local = 4;
    */
@@ -1502,7 +1502,7 @@ export const Chat: GenService<{
     output: typeof WhoAmIResponseSchema;
   },
   /**
-   * Creates a room that only invited people can enter and read.
+   * Creates a private room, which only invited people can enter and read.
    *
    * @generated from rpc grp.chat.v1.Chat.CreateRoom
    */

@@ -2,8 +2,8 @@
 // @generated from file grp/kv/v1/kv.proto (package grp.kv.v1, syntax proto3)
 /* eslint-disable */
 
-// Requests and answers of the key-value store. Messages and fields have the names and the numbers that etcd's v3 API gives
-// them, so that the same bytes can serve both. Enumerations are plain numbers, which are the same on the wire. In the log no answer has a header: the server that answers adds it.
+// Requests and responses of the key-value store. Messages and fields have the names and the numbers that etcd's v3 API gives
+// them, so that the same bytes can serve both. Enumerations are plain numbers, which are the same on the wire. In the log no response has a header: the server that responds adds it.
 
 import type { GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
@@ -171,7 +171,7 @@ export type RangeRequest = Message<"grp.kv.v1.RangeRequest"> & {
   sortTarget: number;
 
   /**
-   * Read the copy of the server that is asked, which may be behind.
+   * Read the replica of the server that is asked, which may be behind.
    *
    * @generated from field: bool serializable = 7;
    */

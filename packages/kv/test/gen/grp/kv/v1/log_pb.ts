@@ -21,7 +21,7 @@ export const file_grp_kv_v1_log: GenFile = /*@__PURE__*/
  */
 export type Command = Message<"grp.kv.v1.Command"> & {
   /**
-   * 16 random bytes. A command with the id of one that was applied before changes nothing and gives the same answer.
+   * 16 random bytes. A command with the id of one that was applied before changes nothing and gives the same response.
    *
    * @generated from field: bytes request_id = 1;
    */
