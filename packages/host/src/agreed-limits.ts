@@ -19,7 +19,7 @@ interface AgreedOptions extends LimitedParts {
   readonly group: string;
   /** The limits that this server was started with. Without any, it follows the log. */
   readonly given: object | undefined;
-  /** Release 0.1.0 took the limits of this role from each server's options, so its entries need them. */
+  /** Release 0.1.0 takes the limits of this role from each server's options, so its entries need them. */
   readonly wasGivenBefore?: boolean;
 }
 

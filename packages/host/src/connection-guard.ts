@@ -7,7 +7,7 @@ import type { Capacity } from './capacity.ts';
 const accepted = 'net.server.socket';
 /** Descriptors that accepted connections leave to files and outgoing connections: half of all, but at most this many. */
 const reserveMax = 1_024;
-/** One port gets at most this share, so that the others still answer. */
+/** One port gets at most this share, so that the others still respond. */
 const portShare = 0.75;
 /** The log tells of closed connections once in this time for each port. */
 const logMs = 60_000;

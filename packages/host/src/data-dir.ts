@@ -317,7 +317,7 @@ export class DataDisk {
     const { clock, config, dataDir } = this.#parts;
     const silentMs = this.#checkingSince === undefined ? 0 : clock.now() - this.#checkingSince;
     if (silentMs >= config.diskCheckMs)
-      return { state: 'failing', problem: `${dataDir.folder} has not answered for ${Math.round(silentMs / 1_000)} s` };
+      return { state: 'failing', problem: `${dataDir.folder} has not responded for ${Math.round(silentMs / 1_000)} s` };
     if (isFull(this.#failure))
       return { state: 'full', problem: `${dataDir.folder} cannot store more data: ${problemOf(this.#failure)}` };
     if (this.#failure !== undefined)

@@ -20,7 +20,7 @@ export interface DiskContents {
 /** More directories below `set-aside` are not looked into, and count as one with other data. */
 export const asideFoldersMax = 16;
 
-/** Reads what a data directory has. Data that cannot be read is no copy of anything. */
+/** Reads what a data directory has. Data that cannot be read does not count as a replica. */
 export async function diskContents(dataDir: string | undefined): Promise<DiskContents> {
   if (dataDir === undefined) return { groups: [], setAside: [] };
   const { groupFolder, groupsIn } = await import('./raft/identity.ts');
@@ -33,7 +33,7 @@ export async function diskContents(dataDir: string | undefined): Promise<DiskCon
     const [entries, groups] = await Promise.all([readdir(folder), groupsIn(folder)]);
     const others = entries.filter((name) => name !== 'raft');
     if (groups.length + others.length === 0) return [];
-    // Stored files lie beside the log, and nothing here says whether they have other copies.
+    // Stored files lie beside the log, and nothing here says whether they have other replicas.
     let isCopy = others.length === 0;
     for (const group of groups) {
       const [old, own] = await Promise.all([historyOf(folder, group), historyOf(dataDir, group)]);

@@ -20,7 +20,7 @@ export const nodeError = defineErrors({
   },
   NODE_LIMITS_DIFFER: {
     kind: 'failure',
-    message: 'This server has applied entries of the group $group with other limits than the leader: $difference.',
+    message: 'This server has applied entries of the Raft group $group with other limits than the leader: $difference.',
     hint: 'Start it again: it then applies them with the limits of the leader. If it had other limits for a long time, replace it by a server with an empty directory.',
   },
   NODE_LIMITS_INVALID: {
@@ -118,7 +118,7 @@ export const nodeError = defineErrors({
   RAFT_GROUP_UNKNOWN: {
     kind: 'not-found',
     message: 'This node does not belong to the raft group $group.',
-    hint: 'Its groups: $groups.',
+    hint: 'Its Raft groups: $groups.',
   },
   NODE_UNKNOWN: {
     kind: 'not-found',
@@ -137,12 +137,12 @@ export const nodeError = defineErrors({
   },
   RAFT_STARTING: {
     kind: 'no-quorum',
-    message: 'The server of the group $group is not ready, because $reason.',
+    message: 'The server of the Raft group $group is not ready, because $reason.',
     hint: 'Try again later.',
   },
   RAFT_SERVER_UNKNOWN: {
     kind: 'not-found',
-    message: 'There is no server $id in the group $group.',
+    message: 'There is no server $id in the Raft group $group.',
     hint: 'Its servers: $servers.',
   },
   RAFT_LEADER_OLDER: {
@@ -163,7 +163,7 @@ export const nodeError = defineErrors({
   RAFT_LOG_NONE: {
     kind: 'not-found',
     message: '$folder contains no raft log$group.',
-    hint: 'Use the data directory of a node with the role raft, kv, chat or dfs. Groups in this directory: $groups.',
+    hint: 'Use the data directory of a node with the role raft, kv, chat or dfs. Raft groups in this directory: $groups.',
   },
   // Like the error of raft, with a hint for the HTTP API.
   RAFT_NOT_LEADER: {
@@ -288,7 +288,7 @@ export const httpError = defineErrors({
   },
   NODE_INTERNAL: {
     kind: 'failure',
-    message: 'The node failed to answer.',
+    message: 'The node failed to respond.',
     hint: 'Its log says why: node.http-failed.',
   },
 });

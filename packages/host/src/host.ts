@@ -39,18 +39,18 @@ export interface Host extends Listenable<HostEvent>, Closable {
   status(): HostStatus;
   /**
    * Starts the roles. Resolves after the first attempt to join. If it failed, the node tries again in the background:
-   * see `ready`. Further calls wait for the same start. If the wait is ended, the node goes on.
+   * see `ready`. Further calls wait for the same start. If the wait is ended, the node continues.
    * @throws GrpError NODE_NOT_READY after `timeoutMs`; SWIM_NAME_TAKEN, NODE_STOPPED, or another error that has ended the node
    */
   start(options?: WaitOptions): Promise<void>;
   /**
-   * Resolves when the roles have started and a seed has answered. Without seeds, the start is enough.
+   * Resolves when the roles have started and a seed has responded. Without seeds, the start is enough.
    * @throws GrpError as `start`
    */
   ready(options?: WaitOptions): Promise<void>;
   /**
-   * Resolves when another node has answered, at the latest with `ready`. Then this node belongs to its cluster, even if
-   * its roles still wait for further nodes. Without seeds, resolves after the start.
+   * Resolves when another node has responded, at the latest with `ready`. Then this node belongs to its cluster, even
+   * if its roles still wait for further nodes. Without seeds, resolves after the start.
    * @throws GrpError as `start`
    */
   joined(options?: WaitOptions): Promise<void>;

@@ -10,7 +10,7 @@ export interface Lifetime {
   start(): Promise<void>;
   /** Whether all roles have started. Then `ready()` resolves. */
   started(): boolean;
-  /** Whether another node has answered, or this one looks for no others. Then `joined()` resolves. */
+  /** Whether another node has responded, or this one looks for no others. Then `joined()` resolves. */
   joined(): boolean;
   /** Leaves the cluster within `timeoutMs`, or until `signal` aborts. */
   leave(options: { leave: boolean; timeoutMs: number; signal: AbortSignal }): Promise<void>;

@@ -140,7 +140,7 @@ export class OpenHost {
       tls: () => this.#clients.tls(),
       openClients: () => this.#clients.warning(),
       isAwaited: (role) => this.#isAwaited(role),
-      // If the membership has others, a seed has answered, and the cause is another one.
+      // If the membership has others, a seed has responded, and the cause is another one.
       silentSeeds: () => ((this.#membership?.members().length ?? 0) > 1 ? undefined : this.#seeds.silent()),
       closedPorts: () => this.#portWatch.closed(),
       retirement: () => this.#departure?.warning(),

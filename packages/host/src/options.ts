@@ -42,10 +42,10 @@ export interface CommonOptions extends OpenOptions {
   readonly advertise?: string | undefined;
   /**
    * Seeds: `host:port`, a DNS name (all its addresses), or `srv:_swim._udp.example` for SRV records. The node tries
-   * them until one answers.
+   * them until one responds.
    */
   readonly join?: readonly string[] | undefined;
-  /** The nodes create a new group only when this many of them are running (default 1). */
+  /** The nodes create a new Raft group only when this many of them are running (default 1). */
   readonly expect?: number | undefined;
   /**
    * The address of the HTTP API, if a role serves it (default `127.0.0.1` and base port + 7; a free port when the base
@@ -76,9 +76,9 @@ export interface CommonOptions extends OpenOptions {
   readonly tlsCert?: string | undefined;
   /** The file with the private key of `tlsCert`, in PEM. */
   readonly tlsKey?: string | undefined;
-  /** Clients must present a certificate that this authority has signed. */
+  /** Clients must present a certificate that this CA has signed. */
   readonly tlsClientCa?: string | undefined;
-  /** The authority that signed the certificates of the other nodes, whose HTTP API this node uses. */
+  /** The CA that signed the certificates of the other nodes, whose HTTP API this node uses. */
   readonly tlsTrust?: string | undefined;
   /** The default of `tlsClientCa` and `tlsTrust`. */
   readonly tlsCa?: string | undefined;
@@ -105,7 +105,7 @@ export interface CommonOptions extends OpenOptions {
   /** CIDR ranges from which all ports for clients accept connections (default: all). Loopback is always accepted. */
   readonly allowClients?: readonly string[] | undefined;
   /**
-   * The file that names the first servers of the replicated groups, `cluster_config.json`; `name` says which one this
+   * The file that names the first servers of the Raft groups, `cluster_config.json`; `name` says which one this
    * is, and its entry contains its addresses. Without this file, a node without seeds creates a group alone, and a node
    * with seeds joins one.
    */
@@ -119,7 +119,9 @@ export interface CommonOptions extends OpenOptions {
   readonly raftPlaintext?: RaftPlaintext | undefined;
   /** Of the servers that are up to date, the one with the highest priority leads (default 0). */
   readonly priority?: number | undefined;
-  /** This node's raft servers keep a copy of the data but never vote, for example at another site (default false). */
+  /**
+   * This node's raft servers keep a replica of the data but never vote, for example at another site (default false).
+   */
   readonly neverVote?: boolean | undefined;
   /** Writes what the node sends, receives, delivers and decides to this file, for `grp lab replay` and `export`. */
   readonly record?: string | undefined;
@@ -161,7 +163,7 @@ export interface ResolvedOptions<Role extends ListedRole = ListedRole> {
   readonly tokens: readonly Token[];
   readonly token: string | undefined;
   readonly tls: TlsFiles | undefined;
-  /** The authority that signed the certificates of the other nodes; undefined: those that Node.js trusts. */
+  /** The CA that signed the certificates of the other nodes; undefined: those that Node.js trusts. */
   readonly trust: Buffer | undefined;
   readonly config: ConfigOf<typeof hostConfig.table>;
   readonly logger: Logger;
@@ -206,7 +208,7 @@ export interface HostContext {
   readonly publish: (event: NodeEventBody) => void;
   /** Stops the node because of this error. */
   readonly fail: (cause: unknown) => void;
-  /** Passes an error that no call waits for to the log and to `onError`. The node goes on. */
+  /** Passes an error that no call waits for to the log and to `onError`. The node continues. */
   readonly report: Report;
   /** `ready` may have changed. */
   readonly noteReady: () => void;
@@ -218,6 +220,6 @@ export interface RaftContext extends HostContext {
   readonly network: Network;
   /** Whether the data disk is full or fails. */
   readonly isDiskFull?: () => boolean;
-  /** Removes a dead node from a group of this node, for a node that lacks the group. */
+  /** Removes a dead node from a Raft group of this node, for a node that lacks the group. */
   readonly forget?: (group: string, node: string) => Promise<object>;
 }

@@ -92,7 +92,7 @@ export const notReadyCodes = [
   /** This server must first be added to its group. */
   'not-added',
   'removed',
-  /** The group of this server goes on without it. */
+  /** The group of this server continues without it. */
   'superseded',
   'no-leader',
   /** The log has lost entries, and fetches them. */
@@ -129,7 +129,7 @@ export const warningCodes = [
   'disk-low',
   /** Writes to the data disk take long. */
   'disk-slow',
-  /** Stored content was corrupt. */
+  /** Stored content is corrupt. */
   'damage',
   /** The certificate ends soon, or has ended. */
   'certificate',

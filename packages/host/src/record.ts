@@ -106,7 +106,7 @@ export class Recorder {
     this.#event({ type: 'mark', role, mark, label: cut(label) });
   }
 
-  /** Records a request of a client and its result: an answer, not carried out, or unknown. */
+  /** Records a request of a client and its result: a response, not carried out, or unknown. */
   async operation<Result>(request: RecordedRequest, run: () => Promise<Result>, out: (result: Result) => unknown) {
     const call = this.#now();
     const { process, f, key, value } = request;

@@ -79,7 +79,7 @@ const asGiven = (result: unknown): unknown => result;
 
 /**
  * How each function of a role is guarded. `called`: the call that waits for it gets its error. `added`: the same, but
- * the host does not wait for a promise. `told`: nobody waits for it. `ending`: the node goes on stopping.
+ * the host does not wait for a promise. `told`: nobody waits for it. `ending`: the node continues to stop.
  */
 const guards: Readonly<Record<Hook, 'called' | 'added' | 'told' | 'ending' | Finding>> = {
   listen: 'called',

@@ -92,11 +92,11 @@ export interface RunningRole<Service = unknown> {
   status?(): object;
 
   // Its part in joining and leaving the cluster.
-  /** Whether another node has answered. Absent: the role does not ask the seeds. */
+  /** Whether another node has responded. Absent: the role does not ask the seeds. */
   joined?(): boolean;
   /** The node has found its cluster in another way than through a seed. */
   noteJoined?(): void;
-  /** It may not create its group, and has found none. Then the node has not joined, even if a seed has answered. */
+  /** It may not create its group, and has found none. Then the node has not joined, even if a seed has responded. */
   lacksGroup?(): boolean;
   /** Other nodes that it knows without the membership, at their ports of this role. */
   peers?(): readonly Peer[];
@@ -104,7 +104,7 @@ export interface RunningRole<Service = unknown> {
   obstacles?(name: string, intent: 'stop' | 'discard-disk'): Promise<readonly Obstacle[]>;
   /** The facts of all nodes about their raft groups. The console has this, so that a node can judge roles that it lacks. */
   groupReports?(): Promise<readonly GroupReports[]>;
-  /** What another node says about its data directory; undefined: it does not answer. The console has this. */
+  /** What another node says about its data directory; undefined: it does not respond. The console has this. */
   diskOf?(name: string): Promise<DiskContents | undefined>;
   /** Begins or continues to move the data of this node away, or ends that. It is called each second. */
   retire?(name: string, how: { readonly isCancelled: boolean }): Promise<RetireProgress>;

@@ -1,4 +1,4 @@
-// Names the seeds and ports that do not answer, and why. All roles share this, whichever protocol they join with.
+// Names the seeds and ports that do not respond, and why. All roles share this, whichever protocol they join with.
 import { formatAddress, parseAddress, sleep, type Address, type StreamEnd, type Streams } from '@grp/core';
 import { addressOfRole, defaultPort, type Membership } from './membership.ts';
 import type { Networks } from './networks.ts';

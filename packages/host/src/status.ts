@@ -178,7 +178,7 @@ export class ProcessWatch {
 
 function damageWarning(damage: string | undefined): Impaired | undefined {
   if (damage === undefined) return undefined;
-  return { code: 'damage', reason: `it has found damage in its log, and goes on: ${damage}` };
+  return { code: 'damage', reason: `it has found corruption in its log, and continues: ${damage}` };
 }
 
 function cpuMicros(): number {
@@ -273,7 +273,7 @@ export class Readiness {
     const waiting = found.find(({ code }) => code !== 'starting');
     const seeds = silentSeeds?.()?.join(', ') ?? '';
     if (waiting !== undefined && seeds !== '') {
-      const before = waiting.code === 'no-seed' ? 'no seed has answered yet' : `${waiting.reason}; its seeds`;
+      const before = waiting.code === 'no-seed' ? 'no seed has responded yet' : `${waiting.reason}; its seeds`;
       found[found.indexOf(waiting)] = { ...waiting, reason: `${before}: ${seeds}` };
     }
     const ports = closedPorts?.().join(', ') ?? '';

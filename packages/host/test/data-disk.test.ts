@@ -69,7 +69,7 @@ test('a disk that does not answer is failing, and is not asked again meanwhile',
   await clock.advance(9_999);
   expect(watched.problem()).toBeUndefined();
   await clock.advance(20_001);
-  expect(watched.problem()).toBe('/data has not answered for 30 s; check this disk');
+  expect(watched.problem()).toBe('/data has not responded for 30 s; check this disk');
   expect(asked).toBe(1);
 });
 

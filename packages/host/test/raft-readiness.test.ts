@@ -23,9 +23,11 @@ test('a voter or a learner is ready when it has a leader and has caught up', () 
 
 test('a server that is no member is not ready, and says what to do', () => {
   expect(reason({ id: 'e' })).toBe(
-    'it waits to be added to the group chat; if its leader has an older release, run this on another server: grp raft add e --address h:7950 --group chat',
+    'it waits to be added to the Raft group chat; if its leader has an older release, run this on another server: grp raft add e --address h:7950 --group chat',
   );
-  expect(reason({}, true)).toMatch(/removed from the group chat; .*: grp raft add a --address h:7950 --group chat$/);
+  expect(reason({}, true)).toMatch(
+    /removed from the Raft group chat; .*: grp raft add a --address h:7950 --group chat$/,
+  );
 });
 
 test('that nobody leads is news once; the next news says how often it was repeated', () => {
@@ -43,7 +45,7 @@ test.each<[cause: GroupConflict['cause'], action: GroupAdvice['action'], end: st
   ['copy', 'set-aside', "grp node set-aside --data-dir '/my data' --group dfs-meta"],
   ['superseded', 'set-aside', "grp node set-aside --data-dir '/my data' --group dfs-meta --keep-files"],
   ['other-label', 'fork', "grp raft fork --data-dir '/my data' --label staging"],
-  ['other-group', 'wait', 'wait: this group goes on if that of b stays without a leader'],
+  ['other-group', 'wait', 'wait: this group continues if that of b stays without a leader'],
 ])('the reason for the conflict %s has the advice %s as data and as a sentence', (cause, action, end) => {
   const advice = { action, node: 'a' };
   const place = { group: 'dfs-meta', dataDir: '/my data', label: 'staging', hasFiles: true };

@@ -6,7 +6,7 @@ import type { FastifyInstance } from 'fastify';
 /** Requests of operators and monitoring are left out, because they say nothing about the speed of a service. */
 const ofRole = /^\/v1\/(?!(?:node|cluster|events|swim|tracker)(?:\/|$))([a-z][a-z0-9-]*)(?:\/|$)/;
 
-/** Counts how long the HTTP API takes to answer the requests for each role. Call it before the routes are added. */
+/** Counts how long the HTTP API takes to respond to the requests for each role. Call it before the routes are added. */
 export function timeRequests(app: FastifyInstance, registry: Registry): void {
   const byRole = new Map<string, Histogram>();
   app.addHook('onResponse', async ({ routeOptions, raw }, reply) => {
@@ -20,7 +20,7 @@ export function timeRequests(app: FastifyInstance, registry: Registry): void {
   });
   registry.addHistogram(
     'grp_node_request_duration_seconds',
-    'Time in which the HTTP API has answered a request, without streams of events.',
+    'Latency of requests to the HTTP API, without event streams.',
     () => Array.from(byRole, ([role, histogram]) => [{ role }, histogram]),
   );
 }

@@ -127,7 +127,7 @@ export function isCrossSite(header: string | string[] | undefined): boolean {
 
 /**
  * Whether a user has followed a link to the console. This is allowed, because the page with the link cannot read the
- * answer.
+ * response.
  */
 export function isLink({ method, headers, routeOptions }: FastifyRequest): boolean {
   const isTop = headers['sec-fetch-mode'] === 'navigate' && headers['sec-fetch-dest'] === 'document';
@@ -136,7 +136,7 @@ export function isLink({ method, headers, routeOptions }: FastifyRequest): boole
 
 /**
  * Whether the console of another node checks that this one is running. This is allowed, because a browser does not pass
- * the answer to pages of other origins.
+ * the response to pages of other origins.
  */
 export function isLivenessProbe({ method, routeOptions }: FastifyRequest): boolean {
   return method === 'GET' && routeOptions.url === '/livez';

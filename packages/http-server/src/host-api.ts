@@ -62,7 +62,7 @@ export const hostApi = {
     answer: async (node: NodeHandle, input) => (await node.departure()).retire(input),
   }),
   forget: post('/v1/node/forget', {
-    summary: 'Remove a dead node from every list and group',
+    summary: 'Remove a dead node from every list and Raft group',
     logs: ['name'],
     args: { name: text('name of the node', 256) },
     waitMs: 30_000,
@@ -126,7 +126,7 @@ export interface RouteFacts {
 /** The functions of a node that the routes use. */
 export interface NodeHandle {
   status(): HostStatus;
-  /** Starts to stop the node. The answer is sent before the HTTP server closes. */
+  /** Starts to stop the node. The response is sent before the HTTP server closes. */
   stop(options: { readonly leave: boolean; readonly timeoutMs?: number }): void;
   departure(): Promise<Departure>;
   readonly faults: FaultSet;

@@ -8,7 +8,7 @@ export function nodeRoutes(app: FastifyInstance, node: Omit<NodeHandle, 'routes'
   const routes = listRoutes(app);
   app.get('/v1', { config: { right: 'metrics' } }, async () => asDocument('node.routes', { routes }));
   serve(app, hostApi, { ...node, routes: () => routes });
-  // Orchestrators use the probes, which answer only yes or no.
+  // Orchestrators use the probes, which say only yes or no.
   app.get('/livez', { config: { isOpen: true } }, async () => asDocument('node.livez', { status: 'live' }));
   readyRoute(app, node);
   app.get('/metrics', { config: { right: 'metrics' } }, async (_request, reply) =>

@@ -37,7 +37,7 @@ function httpStatusOf(error: GrpError): number {
   return finerStatuses[error.code] ?? httpStatuses[error.kind];
 }
 
-/** Answers every error with `{"error":{code,message,hint}}` and its status. */
+/** Responds to every error with `{"error":{code,message,hint}}` and its status. */
 function handleFailures(app: FastifyInstance, { logger, config, report }: ServerOptions): void {
   app.setErrorHandler((cause: FastifyError | GrpError, request, reply) => {
     // The route of a role may throw anything.
@@ -210,7 +210,7 @@ export function createServer(options: ServerOptions) {
   let closing: Promise<void> | undefined;
   return {
     app,
-    /** Finishes the current answers within `graceMs`, then closes all connections. Further calls do nothing. */
+    /** Finishes the current responses within `graceMs`, then closes all connections. Further calls do nothing. */
     close(graceMs: number): Promise<void> {
       closing ??= (async () => {
         const idle = new Promise<void>((resolve) => (onIdle = resolve));

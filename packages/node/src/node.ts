@@ -23,11 +23,11 @@ import type { NodeStatus } from './status.ts';
 export interface Node extends Omit<Host, 'status' | 'service'> {
   /** The membership; undefined without the role swim. */
   readonly swim: Swim | undefined;
-  /** The group; undefined without the role gms. */
+  /** The multicast group; undefined without the role gms. */
   readonly gms: Group | undefined;
-  /** The key-value store; undefined without the role kv. It answers after `ready()`, and ends with the node. */
+  /** The key-value store; undefined without the role kv. It responds after `ready()`, and ends with the node. */
   readonly kv: Kv | undefined;
-  /** The URL of the HTTP API. It answers even before `start()`. */
+  /** The URL of the HTTP API. It responds even before `start()`. */
   readonly http: string;
   status(): NodeStatus;
 }
@@ -65,7 +65,7 @@ export interface OpenKvOptions
 
 /**
  * Starts one of the servers of a replicated store in this process, with the HTTP API and the console. Resolves when the
- * store answers. `openKv` of `@grp/kv-server` does the same without these two, and is much smaller to install.
+ * store responds. `openKv` of `@grp/kv-server` does the same without these two, and is much smaller to install.
  * @throws GrpError as `createNode`; KV_UNAVAILABLE if the other servers did not start in time
  * @example
  * const seeds = ['10.0.0.1:7946', '10.0.0.2:7946', '10.0.0.3:7946'];

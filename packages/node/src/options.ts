@@ -52,12 +52,14 @@ export interface NodeOptions extends Omit<HostOptions, 'roles' | 'config'> {
   readonly webBehindProxy?: boolean | undefined;
   /** Tags of this member of swim. */
   readonly tags?: Tags | undefined;
-  /** Name of the group of the role gms (default `default`). Nodes with different names form separate groups. */
+  /**
+   * Name of the multicast group of the role gms (default `default`). Nodes with different names form separate groups.
+   */
   readonly group?: string | undefined;
   /** When the role gms delivers a message (default `agreed`). All members of a group must have the same value. */
   readonly delivery?: DeliveryLevel | undefined;
   /**
-   * Whether the group of the role gms needs a `majority` of its last view to continue (default). With `none`, it continues
+   * Whether the multicast group needs a `majority` of its last view to continue (default). With `none`, it continues
    * down to one member, but also on each side of a partition. All members of a group must have the same value.
    */
   readonly quorum?: QuorumRule | undefined;
@@ -73,7 +75,7 @@ export interface NodeOptions extends Omit<HostOptions, 'roles' | 'config'> {
    * clocks of about the same speed, or by asking a `majority` of the servers each time (default `lease`).
    */
   readonly dfsReads?: 'lease' | 'majority' | undefined;
-  /** Copies of the files and objects that clients put through this node without a number (default 3). */
+  /** Replication factor of files and objects that clients put through this node without one (default 3). */
   readonly dfsReplicas?: number | undefined;
   /**
    * Whether the store of the role kv takes its first revision from the clock. Its fencing tokens are then greater than

@@ -31,7 +31,7 @@ export async function readRaftLog(dataDir: string, wanted?: string): Promise<Log
 }
 
 /**
- * Creates a new group with one server from a backup. Servers of the old group cannot join it.
+ * Creates a new Raft group with one server from a backup. Servers of the old group cannot join it.
  * @throws GrpError RESTORE_FOLDER_TAKEN, NODE_DATA_DIR_LOCKED, and as `readBackup`
  */
 export async function restoreGroup(options: RestoreOptions): Promise<RestoredGroup> {
@@ -45,7 +45,7 @@ export async function restoreGroup(options: RestoreOptions): Promise<RestoredGro
 }
 
 /**
- * Turns one stopped server into a new group, without the majority. Committed entries that it lacks are lost.
+ * Turns one stopped server into a new Raft group, without the majority. Committed entries that it lacks are lost.
  * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED, RECOVERY_ROLE_UNKNOWN, NODE_DATA_DIR_LOCKED,
  * RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE
  */
@@ -57,8 +57,8 @@ export async function goOnFromSurvivor(options: GoOnOptions): Promise<ContinuedG
 }
 
 /**
- * Makes the groups in a stopped node's copied data directory those of a new cluster, with the same data. It forgets the
- * addresses of the cluster from which it was copied, and can never connect to it.
+ * Makes the Raft groups in a stopped node's copied data directory those of a new cluster, with the same data. It
+ * forgets the addresses of the cluster from which it was copied, and can never connect to it.
  * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
  */
 export function forkGroups(options: ForkOptions): Promise<ForkedGroups> {

@@ -49,7 +49,7 @@ test('a file server that has lost the list of files warns, and keeps the content
   await rename(list, `${cluster.folder}.list`);
   for (let starts = 0; starts < 2; starts++) {
     await cluster.start();
-    expect(warnings()).toMatchObject([{ reason: expect.stringMatching(/list was lost.*backup.*dfs-names-lost$/) }]);
+    expect(warnings()).toMatchObject([{ reason: expect.stringMatching(/metadata was lost.*backup.*dfs-names-lost$/) }]);
     await cluster.stop();
   }
   await rm(list, { recursive: true });

@@ -86,8 +86,10 @@ test('another key or none reads nothing, and the key opens no other route', asyn
     expect(await (await asker(node, secrets)).ask(self)).toMatchObject({ reach: 'unseen' });
   const { ask, channel, peer } = await asker(node, { keyring: keyringOf() });
   for (const path of ['/v1/swim/keys', `${self}/../../swim/keys`, '/v1/node/stop'])
-    expect(await ask(path)).toEqual({ reach: 'failed', reason: 'it answered 404', status: 404 });
-  expect(await channel.ask({ ...peer, name: 'cleo' }, self, 30_000)).toMatchObject({ reason: 'it answered 421' });
+    expect(await ask(path)).toEqual({ reach: 'failed', reason: 'it responded with status 404', status: 404 });
+  expect(await channel.ask({ ...peer, name: 'cleo' }, self, 30_000)).toMatchObject({
+    reason: 'it responded with status 421',
+  });
 });
 
 test('without a key, a token protects the status, and without both only the log is refused', async () => {

@@ -75,7 +75,7 @@ describe('three servers with files and jobs', () => {
       start({ ...options, name: 'c', dataDir: join(dir, 'c'), join: [seedOf(a)] }, clock),
     ]);
     nodes = [a, b, c];
-    const line = 'All 3 nodes work. Any one of them may fail.';
+    const line = 'All 3 nodes work. The cluster tolerates 1 failure.';
     await vi.waitFor(async () => {
       if ((await firstLine(a)) !== line) throw new Error(await firstLine(a));
     }, patience);
@@ -156,7 +156,7 @@ describe('three servers with files and jobs', () => {
     expect(await flip(join(dir, 'c', 'dfs'), body.subarray(1_000, 1_032))).toBe(true);
     await expect
       .poll(() => firstLine(nodes[0]))
-      .toMatch(new RegExp(`^c has corrupt files ${time}: 1 copy was corrupt .*:\n {2}sudo dmesg`));
+      .toMatch(new RegExp(`^c has corrupt files ${time}: 1 replica was corrupt .*:\n {2}sudo dmesg`));
   });
 
   test('a log without a leader, and a lost majority', async () => {
@@ -224,6 +224,6 @@ test.runIf(isLong)('a server whose directory has another group', async () => {
   await expect.poll(() => alone.status().ready).toBe(true);
   await alone.stop();
   await start({ roles, name: 'd', dataDir: join(dir, 'd'), join: [seedOf(a)] });
-  const advice = `has another group raft than a; .*\\n {2}grp node set-aside --data-dir ${dir}/d --group raft$`;
+  const advice = `has another Raft group raft than a; .*\\n {2}grp node set-aside --data-dir ${dir}/d --group raft$`;
   await expect.poll(() => firstLine(a)).toMatch(new RegExp(`^d is not ready \\(raft\\) ${time}: \\S+ ${advice}`));
 });

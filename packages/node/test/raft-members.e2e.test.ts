@@ -52,7 +52,7 @@ test('nodes that were started without `expect` say what is missing, and found th
   const start = (name: string, rest: object) =>
     startNode({ roles: ['raft'], name, dataDir: join(folder, name), ...rest });
   const wrong = await Promise.all(names.map((name) => start(name, { join: ['127.0.0.1:1'] })));
-  const missing = /it knows no group raft; .* all nodes need --expect and their number/;
+  const missing = /it knows no Raft group raft; .* all nodes need --expect and their number/;
   for (const node of wrong) expect(node.status().notReady).toMatchObject([{ code: 'unfounded', reason: missing }]);
   await Promise.all(wrong.map((node) => node.stop()));
 
@@ -93,12 +93,12 @@ test('any server changes who takes part; one that is removed is told so, and is 
   const added = await post(follower, '/v1/raft/add', silent);
   expect(added).toMatchObject({
     status: 200,
-    body: { learners: ['d'], warning: expect.stringMatching(/Nobody answers/) },
+    body: { learners: ['d'], warning: expect.stringMatching(/Nobody responds/) },
   });
   expect((await post(follower, '/v1/raft/promote', { id: 'd' })).body).toMatchObject({
     error: {
       code: 'RAFT_CHANGE_REFUSED',
-      message: expect.stringContaining('the new voter does not answer, or has not caught up'),
+      message: expect.stringContaining('the new voter does not respond, or has not caught up'),
       hint: expect.stringContaining('Check that it runs'),
     },
   });
@@ -120,7 +120,8 @@ test('any server changes who takes part; one that is removed is told so, and is 
   expect((await post(follower, '/v1/raft/remove', { id: other.name })).status).toBe(200);
   expect((await post(follower, '/v1/raft/promote', { id: follower.name })).status).toBe(200);
   const advice = String((await raftStatusOf(other))['notReady']);
-  const [, id, address] = /was removed from the group raft; .*: grp raft add (\S+) --address (\S+)/.exec(advice) ?? [];
+  const [, id, address] =
+    /was removed from the Raft group raft; .*: grp raft add (\S+) --address (\S+)/.exec(advice) ?? [];
   expect((await post(follower, '/v1/raft/add', { id, address })).status).toBe(200);
   await untilReady([other]);
 });
@@ -163,6 +164,6 @@ test('a leader that removes itself says so, and another one leads', async () => 
   const rest = nodes.filter((node) => node !== leader) as [Node, Node];
   expect((await post(rest[0], '/v1/raft/remove', { id: leader.name })).status).toBe(200);
   await expect.poll(async () => (await raftStatusOf(leader))['removed']).toBe(true);
-  expect((await raftStatusOf(leader))['notReady']).toMatch(/was removed from the group raft/);
+  expect((await raftStatusOf(leader))['notReady']).toMatch(/was removed from the Raft group raft/);
   await untilReady(rest);
 });

@@ -1,7 +1,7 @@
-// Raft beside etcd and NATS JetStream, in turns on one disk, with an fsync before each answer and each server in its own
-// process: `npm run bench -- raft [--full] [--json] [--sizes 3,5] [--clients 1,64,1000] [--over native,grpc,etcd,nats]
-// [--seconds 1] [--turns 5] [--kills 10] [--dir FOLDER] [--alone]`. A few minutes; with --full, half an hour. Tables, or one
-// JSON document; exit code 8 when a promise was not kept.
+// Raft beside etcd and NATS JetStream, in turns on one disk, with an fsync before each response and each server in its
+// own process: `npm run bench -- raft [--full] [--json] [--sizes 3,5] [--clients 1,64,1000] [--over
+// native,grpc,etcd,nats] [--seconds 1] [--turns 5] [--kills 10] [--dir DIR] [--alone]`. A few minutes; with --full,
+// half an hour. Tables, or one JSON document; exit code 8 when a guarantee was violated.
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { systemClock } from '@grp/core';
@@ -126,7 +126,7 @@ async function measureGaps(folder: string): Promise<Turns<number>> {
     let count = 0;
     const timer = setInterval(() => {
       const command = encodeMapCommand({ type: 'put', key: 'key', value: String(count++) });
-      client.propose(command).then(note, () => {}); // unanswered when the client is closed
+      client.propose(command).then(note, () => {}); // pending when the client is closed
     }, 2);
     return () => {
       clearInterval(timer);

@@ -15,7 +15,7 @@ export interface WaitOptions {
 export const answerTimeoutMs: Millis = 5_000;
 /** Longest command. Longer ones would delay heartbeats. */
 export const commandBytesMax = 1_000_000;
-/** Longest query or answer between a client and a server: a frame without its head. */
+/** Longest query or response between a client and a server: a frame without its head. */
 export const messageBytesMax = frameBytesMax - 32;
 
 /** @throws GrpError RAFT_COMMAND_TOO_LONG */

@@ -25,7 +25,7 @@ const settings = defineConfig(
     quorumTimeoutMs: setting(400, 'ms', [5, 600_000]),
     /** Leases end earlier by this share, because clocks do not run at exactly the same speed. */
     clockDriftMax: fractional(0.1, 'share', [0, 0.9]),
-    /** A leader whose disk does not answer for this time hands over the leadership. */
+    /** A leader whose disk does not respond for this time hands over the leadership. */
     storageStallMs: setting(500, 'ms', [5, 600_000]),
     /** A handover that takes longer is cancelled. */
     transferTimeoutMs: setting(300, 'ms', [5, 600_000]),
@@ -35,7 +35,7 @@ const settings = defineConfig(
     recoveryIntervalMs: setting(100, 'ms', [5, 600_000]),
     /** Entries in one message. A longer entry is sent alone. */
     appendBytesMax: setting(262_144, 'bytes', [1, 16_777_216]),
-    /** Messages to one follower that it has not answered yet. */
+    /** Messages to one follower that it has not responded to yet. */
     inflightMax: setting(256, 'messages', [1, 65_536]),
     /** The same limit in bytes. It is enough for a fast network with a round trip of 60 ms. */
     inflightBytesMax: setting(8_388_608, 'bytes', [1, 1_073_741_824]),
@@ -57,7 +57,7 @@ const settings = defineConfig(
     trailingEntries: setting(10_000, 'entries', [0, 1_000_000_000]),
     /** The same limit in bytes, calculated with the average size of the entries since the last snapshot. */
     trailingBytes: setting(33_554_432, 'bytes', [0, 1_099_511_627_776]),
-    /** Size of one piece of a snapshot. The next one is sent after the answer. */
+    /** Size of one piece of a snapshot. The next one is sent after the response. */
     chunkBytes: setting(524_288, 'bytes', [1, 16_777_216]),
     /** A learner may become a voter if it lacks at most this many entries (§6). */
     caughtUpEntries: setting(1_000, 'entries', [0, 1_000_000_000]),

@@ -70,12 +70,12 @@ export const raftError = defineErrors({
   },
   RAFT_ANSWER_LOST: {
     kind: 'failure',
-    message: 'The command was applied, but its answer cannot be delivered: $reason.',
+    message: 'The command was applied, but its response cannot be delivered: $reason.',
     hint: 'Do not repeat the command. Let apply return a short value that the codec can encode.',
   },
   RAFT_ANSWER_CHANGED: {
     kind: 'usage',
-    message: 'An answer of the state machine arrives only as far as JSON can hold it: $reason',
+    message: 'A response of the state machine arrives only as far as JSON can hold it: $reason',
     hint: 'Return plain JSON or nothing, or give a codec. This is reported once.',
   },
   RAFT_MACHINE_INCOMPLETE: {
@@ -100,7 +100,7 @@ export const raftError = defineErrors({
   },
   RAFT_REPLICAS_DIFFER: {
     kind: 'failure',
-    message: 'The replicas of the group $group differ: $problem.',
+    message: 'The replicas of the Raft group $group differ: $problem.',
     hint: 'Find out which replica is right, and correct the state machine. Then refill the other servers, or run: grp raft verify --clear-alarm',
   },
   RAFT_MACHINE_FAULTY: {
@@ -110,7 +110,7 @@ export const raftError = defineErrors({
   },
   RAFT_NOT_VERIFIED: {
     kind: 'failure',
-    message: 'The replicas of the group $group were not compared: $problem.',
+    message: 'The replicas of the Raft group $group were not compared: $problem.',
     hint: 'Try again when the group has a leader, and with a longer timeout if the state is large.',
   },
   RAFT_SNAPSHOT_FAILED: {
@@ -120,7 +120,7 @@ export const raftError = defineErrors({
   },
   RAFT_CLIENT_CLOSED: {
     kind: 'usage',
-    message: 'The client of the group $group is closed.',
+    message: 'The client of the Raft group $group is closed.',
     hint: 'Nothing was sent. Create another client.',
   },
   RAFT_KEYS_UNSUPPORTED: {
@@ -130,22 +130,22 @@ export const raftError = defineErrors({
   },
   RAFT_CLIENTS_REFUSED: {
     kind: 'denied',
-    message: 'The server at $address does not accept clients of the group $group.',
+    message: 'The server at $address does not accept clients of the Raft group $group.',
     hint: 'Nothing was changed. Open the servers with `clients: true`.',
   },
   RAFT_QUERIES_REFUSED: {
     kind: 'usage',
-    message: 'The state machine of the group $group cannot answer queries.',
+    message: 'The state machine of the Raft group $group does not support queries.',
     hint: 'Add a function `query` to the state machine.',
   },
   RAFT_QUERY_FAILED: {
     kind: 'failure',
-    message: 'The state machine of the server at $address could not answer the query: $reason.',
+    message: 'The state machine of the server at $address could not respond to the query: $reason.',
     hint: 'Correct the query or the state machine. The property cause has the error.',
   },
   RAFT_SERVERS_MISSING: {
     kind: 'usage',
-    message: 'There is no server address for the group $group.',
+    message: 'There is no server address for the Raft group $group.',
     hint: 'Give the address of one running server, as host:port.',
   },
   RAFT_SERVER_UNNAMED: {
@@ -160,12 +160,12 @@ export const raftError = defineErrors({
   },
   RAFT_OTHER_GROUP: {
     kind: 'conflict',
-    message: 'The directory $folder has another group $group than the server $other.',
+    message: 'The directory $folder has another Raft group $group than the server $other.',
     hint: 'To join that group, stop this server, move its directory away, and start it as a new server. Nothing was deleted.',
   },
   RAFT_FOLDER_COPIED: {
     kind: 'conflict',
-    message: 'The server $id of the group $group runs twice, so the one with the directory $folder has stopped.',
+    message: 'The server $id of the Raft group $group runs twice, so the one with the directory $folder has stopped.',
     hint: 'To add a server, start it with an empty directory and a new id. To move one, stop it first. Nothing was deleted.',
   },
   RAFT_STOPPED: {
@@ -175,7 +175,7 @@ export const raftError = defineErrors({
   },
   RAFT_PEER_SILENT: {
     kind: 'unreachable',
-    message: 'The node at $address did not answer: $problem.',
+    message: 'The node at $address did not respond: $problem.',
     hint: 'Check that it is running, and that this host can reach its raft port.',
   },
   RAFT_ANSWER_INVALID: {
@@ -185,12 +185,12 @@ export const raftError = defineErrors({
   },
   RAFT_STARTING: {
     kind: 'no-quorum',
-    message: 'The server of the group $group is not ready, because $reason.',
+    message: 'The server of the Raft group $group is not ready, because $reason.',
     hint: 'Try again later.',
   },
   RAFT_SERVER_UNKNOWN: {
     kind: 'not-found',
-    message: 'There is no server $id in the group $group.',
+    message: 'There is no server $id in the Raft group $group.',
     hint: 'Its servers: $servers.',
   },
   RAFT_LEADER_OLDER: {
@@ -230,33 +230,33 @@ export const raftError = defineErrors({
   },
   RAFT_BACKUP_UNFIT: {
     kind: 'usage',
-    message: '$file is no backup of the group $group: $problem.',
+    message: '$file is no backup of the Raft group $group: $problem.',
     hint: 'Nothing was changed. Use a file that server.backup has written for this group.',
   },
   RAFT_GROUP_RUNS: {
     kind: 'conflict',
-    message: 'The group $group still works: its leader $leader responds at $address.',
+    message: 'The Raft group $group still works: its leader $leader responds at $address.',
     hint: 'Nothing was changed. A new group would stop that one permanently. If this server only lacks data, start it with an empty directory. For a separate group, restore a backup with other addresses.',
   },
   RAFT_NOT_STARTED: { kind: 'usage', message: '$id has not been started.', hint: 'Try again when it has started.' },
 });
 
-/** The error for a command that was applied, and whose answer does not reach the caller. */
+/** The error for a command that was applied, and whose response does not reach the caller. */
 export function answerLost(cause: unknown): GrpError {
   return raftError('RAFT_ANSWER_LOST', { context: { reason: causeText(cause) }, cause });
 }
 
-/** The error for a read without an answer. Released programs know it by this code. */
+/** The error for a read without a response. Released programs know it by this code. */
 export function readUnanswered(): GrpError {
   return new GrpError({
     code: 'RAFT_OUTCOME_UNKNOWN',
     kind: 'unreachable',
-    message: 'The read has got no answer.',
+    message: 'The read got no response.',
     hint: 'Nothing was changed. Read again when this server or client runs and reaches a majority.',
   });
 }
 
-/** Whether a server has stopped for a reason that only other code mends. Such an error says what to do. */
+/** Whether a server has stopped for a reason that only other code fixes. Such an error says what to do. */
 export function needsOtherCode(cause: unknown): cause is GrpError {
   return cause instanceof GrpError && (cause.code === 'RAFT_VERSION_NEWER' || cause.code === 'RAFT_MIGRATION_FAILED');
 }
@@ -272,7 +272,7 @@ const changeRefusals = {
   'change-pending': ['an earlier change is not committed yet', 'Try again in a moment.'],
   'no-change': ['the group has these servers already', 'There is nothing to do.'],
   'not-caught-up': [
-    'the new voter does not answer, or has not caught up with the log',
+    'the new voter does not respond, or has not caught up with the log',
     'Check that it runs at the address that the group has for it, and try again when it is ready.',
   ],
   'unknown-server': ['the group has no such server', 'The status of the group lists its servers.'],
@@ -289,7 +289,7 @@ export function changeRefused(reason: keyof typeof changeRefusals): GrpError {
 
 const sessionProblems: ReadonlyMap<string, string> = new Map([
   ['session-expired', 'the session has ended'],
-  ['acknowledged', 'the client has already acknowledged its answer'],
+  ['acknowledged', 'the client has already acknowledged its response'],
   ['window-exceeded', 'too many earlier commands of the session are not acknowledged'],
 ]);
 

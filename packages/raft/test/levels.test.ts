@@ -26,11 +26,11 @@ describe('the rules', () => {
     expect(refusalToRise('chat', 2, [])).toBeUndefined();
     expect(refusalToRise('chat', 3, [reads])).toBeUndefined();
     expect(refusalToRise('chat', 2, [reads, silent])).toEqual({
-      problem: expect.stringMatching(/d does not answer.*"grp raft remove d --group chat"/),
+      problem: expect.stringMatching(/d does not respond.*"grp raft remove d --group chat"/),
       isFinal: false,
     });
     expect(refusalToRise('chat', 2, [old, silent])).toEqual({
-      problem: expect.stringMatching(/c has an older release.*d does not answer/),
+      problem: expect.stringMatching(/c has an older release.*d does not respond/),
       isFinal: true,
     });
   });
@@ -115,7 +115,7 @@ describe('a leader', () => {
 
   test.each([
     ['b3ef1ef1', /c has an older release/],
-    [undefined, /c does not answer/],
+    [undefined, /c does not respond/],
   ] as const)('changes nothing while a learner has the release %s', async (release, words) => {
     const { level, after } = serverWith({ b: 'today', c: release });
     expect((await level.raise(2))?.problem).toMatch(words);

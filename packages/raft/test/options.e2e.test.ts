@@ -140,7 +140,7 @@ test('a Map waits for all servers, and then survives a snapshot of a follower', 
   await expect.poll(() => b.read('size', { isStale: true }), patient).toBe(1);
   await c.close();
   b.raft.snapshot();
-  await expect.poll(() => errors[0]?.message, patient).toMatch(/has a Map.*c does not answer.*raft\.change/);
+  await expect.poll(() => errors[0]?.message, patient).toMatch(/has a Map.*c does not respond.*raft\.change/);
   expect([b.raft.status().snapshotIndex, levelMark(join(folder, 'b')).read()]).toEqual([0, 1]);
   await open('c');
   b.raft.snapshot();

@@ -130,7 +130,7 @@ function counter(changed: object) {
 
 test.each([
   ['an async apply', { apply: async () => 1 }, /apply must be .* but it is an async function/],
-  ['an apply that returns a promise', { apply: () => Promise.resolve(1) }, /answer cannot be delivered/],
+  ['an apply that returns a promise', { apply: () => Promise.resolve(1) }, /response cannot be delivered/],
   ['a query that always fails', { query: async () => 1 }, /query fails for every query/],
   ['a deadline that has passed', { apply: () => Date.now() < Date.UTC(2024, 4) }, /uses a clock/],
   ['a timestamp in the snapshot', { snapshot: () => ({ total: 0, at: Date.now() }) }, /contains a timestamp/],

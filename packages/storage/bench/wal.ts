@@ -19,7 +19,7 @@ const folder = fs.mkdtempSync(join(values.dir, 'grp-bench-wal-'));
 const payload = new Uint8Array(256).fill(7);
 const fileBytes = 33_554_432;
 
-/** One write and one sync of as many bytes, without any format, in a file that has its size. */
+/** One write and one fsync of as many bytes, without any format, in a file that has its size. */
 async function openBare() {
   const file = await fs.promises.open(join(folder, 'bare'), 'w+');
   await file.write(new Uint8Array(fileBytes));

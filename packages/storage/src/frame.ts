@@ -18,7 +18,7 @@ export const frameTypes = {
   repair: 8,
   /** The segment ends here; another one follows. */
   seal: 9,
-  /** The damage found before is resolved. */
+  /** The corruption found before is resolved. */
   settle: 10,
 } as const;
 
@@ -120,7 +120,7 @@ export function readFrame(view: DataView, bytes: Uint8Array, at: number, seed: n
   return isPayloadWhole(bytes, at, header) ? { ...header, payload } : undefined;
 }
 
-/** Whether the payload after a header is undamaged. `bytes` must contain all of it. */
+/** Whether the payload after a header is intact. `bytes` must contain all of it. */
 export function isPayloadWhole(bytes: Uint8Array, at: number, header: FrameHeader): boolean {
   const body = at + frameHeaderBytes;
   return crc32(bytes, body, body + header.paddedBytes) === header.payloadCrc;

@@ -35,7 +35,9 @@ export interface LogEntries {
   /** `lastIndex + 1` if there are no entries. */
   readonly firstIndex: number;
   readonly lastIndex: number;
-  /** The term of an entry, or of the last compacted one. Undefined: not in the log, or unknown because of damage. */
+  /**
+   * The term of an entry, or of the last compacted one. Undefined: not in the log, or unknown because of corruption.
+   */
   term(index: number): number | undefined;
   /** Like `read`, but returns at once; undefined if the first entry is not in memory. It can return fewer entries. */
   peek(from: number, to: number, bytesMax: number): readonly Entry[] | undefined;
@@ -45,7 +47,7 @@ export interface LogEntries {
    * @throws GrpError STORAGE_DAMAGED if the first one is corrupt
    */
   read(from: number, to: number, bytesMax: number): Promise<readonly Entry[]>;
-  /** Like `read`, but never from memory, so it finds damage on the disk. Use it only for synced entries. */
+  /** Like `read`, but never from memory, so it finds corruption on the disk. Use it only for synced entries. */
   readStored?(from: number, to: number, bytesMax: number): Promise<readonly Entry[]>;
 }
 
@@ -57,7 +59,7 @@ export interface LogEntries {
 export interface Log extends Listenable<LogEvent>, Closable {
   /** The state of the log when it was opened. */
   readonly recovered: Recovered;
-  /** Where the damage of `recovered` is. */
+  /** Where the corruption of `recovered` is. */
   readonly damageSites?: DamageSites;
   readonly entries: LogEntries;
   readonly snapshots: Snapshots;
@@ -86,8 +88,8 @@ export interface Log extends Listenable<LogEvent>, Closable {
   /** Replaces corrupt entries by those of other servers. @throws as `append` */
   repair(entries: readonly Entry[]): Ticket;
   /**
-   * Declares the damage resolved, so that it is not reported again. Call this when no entry is corrupt or uncertain any
-   * more.
+   * Declares the corruption resolved, so that it is not reported again. Call this when no entry is corrupt or uncertain
+   * any more.
    */
   settle(): Ticket;
   /**

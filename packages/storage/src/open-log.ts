@@ -29,7 +29,7 @@ export interface OpenLogOptions extends OpenOptions {
   readonly config?: Partial<LogConfig>;
   /** Locks the disk, so that no other process opens it (default true). Use false if the caller has the lock. */
   readonly exclusive?: boolean;
-  /** Called if the log has damage, before anything on the disk changes. If it throws, `openLog` throws that error. */
+  /** Called if the log is corrupt, before anything on the disk changes. If it throws, `openLog` throws that error. */
   readonly onDamage?: (found: LogInspection) => void | Promise<void>;
 }
 

@@ -43,8 +43,8 @@ export interface RecoveredLog {
 }
 
 /**
- * An empty file that stays until the damage is settled. Once the log has continued in a new segment, nothing else tells
- * a lost end from a torn write.
+ * An empty file that stays until the corruption is settled. Once the log has continued in a new segment, nothing else
+ * tells a lost end from a torn write.
  */
 export function lostEndFile(folder: string): string {
   return `${folder}/lost-end`;
@@ -81,7 +81,7 @@ interface Candidate extends SegmentFile {
 }
 
 /**
- * Reads the log and finds its damage. Changes nothing on disk.
+ * Reads the log and finds its corruption. Changes nothing on disk.
  * @throws GrpError STORAGE_NEWER, and errors of the disk
  */
 export async function recover(options: RecoverOptions): Promise<RecoveredLog> {
@@ -274,7 +274,7 @@ function judge(image: LogImage, { found, snapshot, isUncertain }: Evidence): voi
   image.completeFront();
   if (isUncertain) noteUncertainEnd(image);
   if ((record?.hardState?.sequence ?? 0) > (image.hardState?.sequence ?? 0)) image.hardState = record?.hardState;
-  // An undamaged state file has every acknowledged hard state.
+  // An intact state file has every acknowledged hard state.
   if (isWhole && image.unsettled !== undefined) image.unsettled = { ...image.unsettled, isHardStateSuspect: false };
   if (info !== undefined && needsSnapshot(image, info)) image.startAfter(info);
   const missing = Math.max(lost ?? 0, image.compacted.index);

@@ -71,7 +71,7 @@ export interface HardStateCopy {
   readonly bytes: Uint8Array;
 }
 
-/** Unresolved damage that later starts must know. */
+/** Unresolved corruption that later starts must know. */
 export interface Unsettled {
   /** 0: the end was complete. */
   readonly uncertainFrom: number;

@@ -29,7 +29,7 @@ export interface StateFound {
 }
 
 /**
- * A file with two slots that are written in turn, so that an incomplete write damages only one. Its space is reserved,
+ * A file with two slots that are written in turn, so that an incomplete write corrupts only one. Its space is reserved,
  * so that hard state can be stored when the disk is full.
  */
 export class StateFile {
@@ -59,7 +59,7 @@ export class StateFile {
   async lostFile(): Promise<string | undefined> {
     const generation = this.#generation;
     const isGone = this.#isLost || (await isLost(this.#disk, this.#file, 2 * slotBytes));
-    // An answer from before the last write may be outdated.
+    // A response from before the last write may be outdated.
     this.#isLost ||= isGone && generation === this.#generation;
     return this.#isLost ? this.#file : undefined;
   }

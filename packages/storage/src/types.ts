@@ -20,7 +20,7 @@ export interface IndexRange {
 }
 
 /**
- * The damage of a log. A server with a corrupt log must not vote, acknowledge or lead. First it must use `repair`,
+ * The corruption in a log. A server with a corrupt log must not vote, acknowledge or lead. First it must use `repair`,
  * `truncate` or `reset` with the help of other servers, and then `settle`.
  */
 export interface Damage {
@@ -45,7 +45,7 @@ export interface Damage {
   readonly snapshotLost: number | undefined;
 }
 
-/** Where the damage of a log is. */
+/** Where a log is corrupt. */
 export interface DamageSites {
   /** The corrupt or missing files, below the disk's root. */
   readonly files: readonly string[];
@@ -75,7 +75,7 @@ export interface Recovered {
   /** The last stored commit index, which may be outdated; 0: unknown. Never above `lastIndex`. */
   readonly commitHint: number;
   readonly snapshot: SnapshotInfo | undefined;
-  /** Undefined: there is no damage. */
+  /** Undefined: there is no corruption. */
   readonly damage: Damage | undefined;
 }
 

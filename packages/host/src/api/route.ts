@@ -13,12 +13,12 @@ type Path = `/v1/${string}/${string}`;
 
 /**
  * One request of the HTTP API, and the command that sends it: `/v1/raft/promote` is `grp raft promote`. Both follow
- * from this entry. `Role` is the part of the node that answers.
+ * from this entry. `Role` is the part of the node that responds.
  */
 export interface Route<Role, Args extends Fields, Flags extends Fields, Answer> {
   readonly method: 'GET' | 'POST';
   readonly path: Path;
-  /** Other paths with the same answer, for programs of earlier versions. */
+  /** Other paths with the same response, for programs of earlier versions. */
   readonly aliases?: readonly Path[];
   /** One line for the help and for `GET /v1`. */
   readonly summary: string;
@@ -31,13 +31,13 @@ export interface Route<Role, Args extends Fields, Flags extends Fields, Answer> 
   readonly flags?: Flags;
   /** The default of `--timeout` (5,000). If the request has `timeoutMs`, the node gets this value. */
   readonly waitMs?: number;
-  /** Only the leader of the raft group can answer, so the command looks for it. Default: every node can answer. */
+  /** Only the leader of the raft group can respond, so the command looks for it. Default: every node can respond. */
   readonly asks?: 'leader';
   /** The least right of a token that may send it (default `all`). */
   readonly right?: TokenRight;
   /** Logs each request that succeeds, with the name of its token and these values. They must not be secrets. */
   readonly logs?: readonly string[];
-  /** The status of the answer (default 200). 202: the work has started but is not finished. */
+  /** The status of the response (default 200). 202: the work has started but is not finished. */
   readonly status?: number;
   readonly bodyBytesMax?: number;
   /**
@@ -45,10 +45,10 @@ export interface Route<Role, Args extends Fields, Flags extends Fields, Answer> 
    * Default: they are refused, but a GET without values ignores its query.
    */
   readonly ignoresUnknown?: boolean;
-  /** Runs in the node, and returns the answer. @throws GrpError */
+  /** Runs in the node, and returns the response. @throws GrpError */
   readonly answer: (role: Role, input: Input<Args, Flags>, request: RequestFacts) => Answer | Promise<Answer>;
   /**
-   * Runs in the command line, and returns the answer as text. Without it, the command has its own class or does not
+   * Runs in the command line, and returns the response as text. Without it, the command has its own class or does not
    * exist.
    */
   readonly text?: (answer: Answer, terminal: Terminal) => string;
@@ -56,13 +56,13 @@ export interface Route<Role, Args extends Fields, Flags extends Fields, Answer> 
 
 /** Further data about a request. */
 interface RequestFacts {
-  /** Aborts when the client disconnects before it has its answer. */
+  /** Aborts when the client disconnects before it has its response. */
   readonly signal: AbortSignal;
-  /** Calls a function after the answer was sent. */
+  /** Calls a function after the response was sent. */
   readonly onAnswered: (run: () => void) => void;
 }
 
-/** Functions of the command line to print an answer. Without a colour terminal, they return plain text. */
+/** Functions of the command line to print a response. Without a colour terminal, they return plain text. */
 export interface Terminal {
   /** A table with titles. All cells are safe to print. */
   readonly table: <Row>(rows: readonly Row[], columns: readonly Column<Row>[]) => string;

@@ -22,7 +22,7 @@ interface TlsOptions {
 export interface TlsFiles {
   readonly cert: Buffer;
   readonly key: Buffer;
-  /** Clients must present a certificate that this authority has signed. */
+  /** Clients must present a certificate that this CA has signed. */
   readonly ca: Buffer | undefined;
 }
 
@@ -51,7 +51,7 @@ export async function readTls(options: TlsOptions): Promise<TlsFiles | undefined
   return files;
 }
 
-/** Reads the authority that signed the certificates of the other nodes. @throws GrpError as `readTls` */
+/** Reads the CA that signed the certificates of the other nodes. @throws GrpError as `readTls` */
 export async function readTrust({ tlsCa, tlsTrust = tlsCa }: TlsOptions): Promise<Buffer | undefined> {
   return tlsTrust === undefined ? undefined : readCertificates(tlsTrust);
 }

@@ -210,7 +210,7 @@ interface EventStreamOptions {
   readonly isGzipped?: boolean;
 }
 
-/** Answers with a stream of events. @throws GrpError NODE_EVENTS_FULL */
+/** Responds with a stream of events. @throws GrpError NODE_EVENTS_FULL */
 export function streamEvents(reply: HttpReply, options: EventStreamOptions): void {
   const { subscribe, max, format = serverSentEvents, isGzipped = false } = options;
   const { raw } = reply;

@@ -18,7 +18,7 @@ export interface HttpRequest<Types extends RequestTypes = RequestTypes> {
   readonly raw: IncomingMessage;
 }
 
-/** The answer to a request. A handler can also return a document, which is sent as JSON. */
+/** The response to a request. A handler can also return a document, which is sent as JSON. */
 export interface HttpReply {
   readonly raw: ServerResponse;
   code(status: number): HttpReply;
@@ -36,7 +36,7 @@ interface RouteOptions {
   readonly schema?: { readonly body?: object; readonly querystring?: object };
   /** Largest body, in bytes (default: the setting `bodyBytesMax`). */
   readonly bodyLimit?: number;
-  /** Whether a GET route also answers HEAD (default true). */
+  /** Whether a GET route also responds to HEAD (default true). */
   readonly exposeHeadRoute?: boolean;
   /** As in a `Route`. */
   readonly config?: { readonly summary?: string; readonly right?: TokenRight; readonly logs?: readonly string[] };

@@ -48,11 +48,11 @@ export function invalid(problem: string): Error {
 /** The header with the time in ms that a client waits without progress. */
 const patienceHeader = 'grp-timeout-ms';
 const patienceMsMax = 2_147_483_647;
-/** The share of this time after which the node answers. The rest is for the way back. */
+/** The share of this time after which the node responds. The rest is for the way back. */
 const share = 0.9;
 const looks = 10;
 
-/** How long a client waits for its answer. */
+/** How long a client waits for its response. */
 export interface Patience {
   /** Aborts when the client has disconnected, and shortly before its time is over. */
   readonly signal: AbortSignal;
@@ -60,12 +60,12 @@ export interface Patience {
   readonly ranOut: () => boolean;
   /** The client's time in ms; infinite if it has sent none. */
   readonly ms: number;
-  /** The answer has started, so the time no longer counts. */
+  /** The response has started, so the time no longer counts. */
   readonly end: () => void;
 }
 
 /**
- * Reads how long the client of a request waits. With this header, the node can answer with a reason, such as a missing
+ * Reads how long the client of a request waits. With this header, the node can respond with a reason, such as a missing
  * majority, before the client gives up. Bytes in both directions count as progress.
  * @throws GrpError NODE_REQUEST_INVALID
  */
@@ -104,7 +104,7 @@ function whenStill(clock: Clock, ms: number, moved: () => number, onStill: () =>
   return () => cancel();
 }
 
-/** Aborts when the client disconnects before it has its answer. */
+/** Aborts when the client disconnects before it has its response. */
 export function goneSignal(reply: HttpReply): AbortSignal {
   const gone = new AbortController();
   reply.raw.once('close', () => {
@@ -124,7 +124,7 @@ const isRoute = is.such('a result of get or post', (value) => is.objectWith('ans
 const isApi = is.either(is.recordOf(isRoute), is.listOf(isRoute));
 
 /**
- * Serves the routes that one role answers.
+ * Serves the routes of one role.
  * @param clock if given, the signal of a request also aborts shortly before the client stops waiting
  */
 export function serve<Role>(router: Router, api: Api<Role>, role: Role, clock?: Clock): void {

@@ -20,7 +20,7 @@ const refusals: Readonly<Record<string, string>> = {
   HPE_HEADER_OVERFLOW: '431 Request Header Fields Too Large',
 };
 
-/** Answers bytes that are not HTTP or arrive too slowly with a JSON error, and closes the connection. */
+/** Responds to bytes that are not HTTP or arrive too slowly with a JSON error, and closes the connection. */
 export function refuseUnreadable(cause: Error, socket: Socket): void {
   if (!socket.writable) return;
   const body = JSON.stringify({ error: httpError('NODE_REQUEST_INVALID', { context: { problem: cause.message } }) });
@@ -29,7 +29,7 @@ export function refuseUnreadable(cause: Error, socket: Socket): void {
   socket.end(`${head}\r\ncontent-length: ${Buffer.byteLength(body)}\r\n\r\n${body}`);
 }
 
-/** Answers a body that arrives too slowly with status 408. */
+/** Responds to a body that arrives too slowly with status 408. */
 export function refuseSlow(socket: Socket): void {
   refuseUnreadable(Object.assign(new Error('it came too slowly'), { code: 'ERR_HTTP_REQUEST_TIMEOUT' }), socket);
 }

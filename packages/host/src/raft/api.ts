@@ -61,7 +61,7 @@ export const raftApi = {
     logs: ['group', 'id'],
     summary: 'Take the vote of a server, and keep it as a learner',
     description:
-      'The server keeps a copy of the data, and gets no vote until "raft promote". If the group has another learner, the leader may give it the vote.',
+      'The server keeps a replica of the data, and gets no vote until "raft promote". If the group has another learner, the leader may give it the vote.',
     examples: {
       'A node that is often switched off': 'grp raft demote n3',
       'Asked of a certain node': 'grp raft demote server3 --node 10.0.0.1:7953 --json',
@@ -107,15 +107,15 @@ export const raftApi = {
   verify: post('/v1/raft/verify', {
     summary: 'Compare the whole state of all servers of a raft group',
     description:
-      'Each server calculates a digest of its state after the same entry, while it goes on working. Exit code 0: all servers were compared, and are equal. 1: the replicas differ, or the comparison has failed. 7: not all servers were compared. Servers also do this by themselves every 10 minutes.',
+      'Each server calculates a digest of its state after the same entry, while it keeps working. Exit code 0: all servers were compared, and are equal. 1: the replicas differ, or the comparison has failed. 7: not all servers were compared. Servers also do this by themselves every 10 minutes.',
     examples: {
-      'The first group of the first local node': 'grp raft verify',
+      'The first Raft group of the first local node': 'grp raft verify',
       'The key-value store, for a script': 'grp raft verify --group kv --json',
     },
     flags: {
       group,
       timeoutMs,
-      'clear-alarm': toggle('first end the alarm about replicas that differ, on all servers'),
+      'clear-alarm': toggle('first clear the alert about replicas that differ, on all servers'),
     },
     logs: ['group', 'clear-alarm'],
     waitMs: 60_000,

@@ -49,7 +49,7 @@ export const recoveryError = defineErrors({
   BACKUP_OTHER_KIND: { kind: 'usage', message: '$file is a backup of $found, not of $wanted.', hint: 'Use: $command' },
   BACKUP_FACTS_INVALID: {
     kind: 'failure',
-    message: 'The backup $file does not name its group.',
+    message: 'The backup $file does not name its Raft group.',
     hint: 'Use the release of grp that wrote it, or another backup.',
   },
   BACKUP_FILE_ALTERED: {
@@ -59,22 +59,22 @@ export const recoveryError = defineErrors({
   },
   BACKUP_WITHOUT_FILES: {
     kind: 'usage',
-    message: 'A backup of the group $group contains only the names of files, not their content.',
+    message: 'A backup of the Raft group $group contains only the names of files, not their content.',
     hint: 'Use: grp dfs backup FILE',
   },
   RESTORE_FOLDER_TAKEN: {
     kind: 'conflict',
-    message: '$folder already contains a log of the group $group.',
+    message: '$folder already contains a log of the Raft group $group.',
     hint: 'Use an empty --data-dir, because the backup becomes a new group. Nothing was changed.',
   },
   RECOVERY_NO_SERVER: {
     kind: 'not-found',
-    message: '$folder contains no server of the group $group.',
-    hint: 'Groups in this directory: $groups. Set --data-dir to the data directory of a stopped server.',
+    message: '$folder contains no server of the Raft group $group.',
+    hint: 'Raft groups in this directory: $groups. Set --data-dir to the data directory of a stopped server.',
   },
   RECOVERY_ROLE_UNKNOWN: {
     kind: 'usage',
-    message: 'The group $group belongs to a role whose state machine this program does not have.',
+    message: 'The Raft group $group belongs to a role whose state machine this program does not have.',
     hint: 'Restore a backup of the group instead: grp raft restore FILE. Nothing was changed.',
   },
   RECOVERY_FOLDER_OF_PROGRAM: {
@@ -84,7 +84,7 @@ export const recoveryError = defineErrors({
   },
   RECOVERY_GROUP_NEEDED: {
     kind: 'usage',
-    message: '$folder contains several groups: $groups.',
+    message: '$folder contains several Raft groups: $groups.',
     hint: 'Choose one with --group.',
   },
 });

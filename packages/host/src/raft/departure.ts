@@ -109,7 +109,7 @@ export class Departure {
     const left = outcomes.flatMap(({ group, obstacle }) => (obstacle === undefined ? [] : { group, reason: obstacle }));
     // A role may know a node that all groups and members have dropped long ago.
     if (removed.length + left.length === 0) this.#requireKnown(name, seen);
-    // While a group still has the node, operators must go on seeing it.
+    // While a group still has the node, operators must still see it.
     if (left.length === 0) parts.membership?.forget?.(name);
     return asDocument('node.forget', { name, removed, left });
   }
@@ -120,7 +120,7 @@ export class Departure {
     const seen = await survey(parts);
     const own = seen.own.find((one) => one.name === group);
     if (own === undefined) return { isRemoved: false, obstacle: `${parts.name} does not have this group` };
-    if (isRunning(parts, seen, name)) return { isRemoved: false, obstacle: `${name} still answers ${parts.name}` };
+    if (isRunning(parts, seen, name)) return { isRemoved: false, obstacle: `${name} still responds to ${parts.name}` };
     return forgetHere(parts, own, name);
   }
 

@@ -51,7 +51,7 @@ export class Forwarding {
     const key = servers.toSorted().join(' ');
     const known = this.#known;
     if (known?.group === group.wireName && known.servers === key) return known.client;
-    // Unanswered commands of the old client end as unknown and are sent again.
+    // Pending commands of the old client end as unknown and are sent again.
     void known?.client.close();
     const client = new RaftClient(
       { streams, clock, random },

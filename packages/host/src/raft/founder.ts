@@ -89,7 +89,7 @@ export async function openFounder(
     hasLooked,
     /** Whether this node has promised to take part in a round and does not know the result yet. */
     isUnderWay: (): boolean => memory !== undefined,
-    waitsFor: (): string | undefined => founding && `the group is not founded yet: ${founding.waitsFor}`,
+    waitsFor: (): string | undefined => founding && `the Raft group is not founded yet: ${founding.waitsFor}`,
     /** Returns the identity of this node in the group: one of the first voters, or a new server that waits to be added. */
     async found(self: FoundingPeer): Promise<Identity> {
       const ask = (to: FoundingPeer, question: FoundingQuestion): Promise<FoundingAnswer | undefined> =>
@@ -109,7 +109,7 @@ export async function openFounder(
       const addresses = Object.fromEntries(members.map((member) => [member.name, member.address]));
       return { id: name, bootstrap: { voters, addresses } };
     },
-    /** Answers another node that looks for the group. Undefined: this node cannot answer. */
+    /** Responds to another node that looks for the group. Undefined: this node cannot respond. */
     async answer(question: FoundingQuestion, status: RaftStatus | undefined): Promise<FoundingAnswer | undefined> {
       if (status === undefined) return founding?.answer(question);
       // A new server that has chosen its group is evidence that the group exists.

@@ -43,7 +43,7 @@ export function differenceWarning({ check: { difference, isAside } }: ReplicaCon
 export function aloneReason(group: string): Unready {
   return {
     code: 'unfounded',
-    reason: `it knows no group ${group}; --join must name a node that has it, or, in a new cluster, all nodes need --expect and their number`,
+    reason: `it knows no Raft group ${group}; --join must name a node that has it, or, in a new cluster, all nodes need --expect and their number`,
   };
 }
 
@@ -51,7 +51,7 @@ export function aloneReason(group: string): Unready {
 export function barredReason(group: string): Unready {
   return {
     code: 'unfounded',
-    reason: `it knows no group ${group}, and a node with --never-vote creates none; start the voters without this flag, and give --join the address of one of them`,
+    reason: `it knows no Raft group ${group}, and a node with --never-vote creates none; start the voters without this flag, and give --join the address of one of them`,
   };
 }
 
@@ -87,37 +87,40 @@ export function conflictReason(
   }[advice.action];
   const isReplaced = isFinal && (cause === 'superseded' || cause === 'other-group');
   const wayBack = isReplaced
-    ? `this server stays stopped, also after a restart; if ${other} and its group are gone permanently, stop this node and go on from its data with "${recoverCommand(group, dataDir)}"; `
+    ? `this server stays stopped, also after a restart; if ${other} and its group are gone permanently, stop this node and continue from its data with "${recoverCommand(group, dataDir)}"; `
     : '';
   const todo = {
     'set-aside': `${wayBack}this directory ${mayHoldWrites}; to join that group, stop this node, run this command, which deletes nothing, and start the node with --join: ${command}`,
     fork: `to make a cluster of its own, stop each node with such a copy, run this command there, and start it again: ${command}`,
     wait:
       isSilent === true
-        ? `wait: ${other} does not answer, and its group may still take writes; if that group is gone permanently, restart this node`
-        : `wait: this group goes on if that of ${other} stays without a leader`,
+        ? `wait: ${other} does not respond, and its group may still take writes; if that group is gone permanently, restart this node`
+        : `wait: this group continues if that of ${other} stays without a leader`,
   }[advice.action];
   return { code, reason: `${finding}; ${todo}`, cause, advice, ...(command !== undefined && { command }) };
 }
 
-/** For a server that goes on although these nodes have another group. Undefined: there are none. */
+/** For a server that continues although these nodes have another group. Undefined: there are none. */
 export function strangerWarning(group: string, nodes: readonly string[]): Impaired | undefined {
   if (nodes.length === 0) return undefined;
   const todo = `correct --join, or stop the nodes of one side, which ${mayHoldWrites}, and run there: ${setAsideCommand(group, 'DIR')}`;
   const have = nodes.length === 1 ? 'has' : 'have';
-  return { code: 'other-group', reason: `${listText(nodes)} ${have} another group ${group} than this node; ${todo}` };
+  return {
+    code: 'other-group',
+    reason: `${listText(nodes)} ${have} another Raft group ${group} than this node; ${todo}`,
+  };
 }
 
 /** Returns a function to call regularly. It logs each server of another group once. */
 export function strangerWatch(group: string, dataDir: string, logger: Logger) {
   let told = new Set<string>();
-  /** `refusal`: why this server gives way. */
+  /** `refusal`: why this server is fenced. */
   return (strangers: readonly PeerFacts[], refusal: string | undefined): void => {
     const keyOf = ({ node, id }: PeerFacts): string => `${node} ${id} ${refusal}`;
     for (const stranger of strangers.filter((one) => !told.has(keyOf(one)))) {
       const hint =
         refusal ??
-        `Its data directory has another group ${group} than ${dataDir}, so it is refused. It ${mayHoldWrites}. To let it join, stop it, and run there: ${setAsideCommand(group, 'DIR')}`;
+        `Its data directory has another Raft group ${group} than ${dataDir}, so it is refused. It ${mayHoldWrites}. To let it join, stop it, and run there: ${setAsideCommand(group, 'DIR')}`;
       logger.log(refusal === undefined ? 'warn' : 'error', 'raft.other-group', { group, node: stranger.node, hint });
     }
     told = new Set(strangers.map(keyOf));

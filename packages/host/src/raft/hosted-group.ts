@@ -53,7 +53,7 @@ export interface OpenOptions extends ConsistentState {
   readonly cacheBytesMax?: number | undefined;
   /** The role whose port the clients of this group use (default: there are no clients). */
   readonly clientRole?: string | undefined;
-  /** What this server tells servers of the last preview, which know no format levels (default 1). */
+  /** What this server tells servers older than 0.1.0, which know no format levels (default 1). */
   readonly commandVersion?: number | undefined;
   /** Whether nodes can send commands over the port of raft (default false). */
   readonly servesClients?: boolean | undefined;
@@ -77,7 +77,7 @@ interface GroupParts extends RaftContext, OpenOptions {
 
 /** A new server that has found its group counts as started when it is ready, or after this time. */
 const addedMs: Millis = 3_000;
-/** Committed entries that are applied at once. Then the node does other things, such as answering the leader. */
+/** Committed entries that are applied at once. Then the node does other things, such as responding to the leader. */
 const applyBytesMax = 65_536;
 
 /** One raft group on this node. It adds discovery, and texts for operators, to the `ManagedServer` of `@grp/raft`. */
@@ -161,7 +161,7 @@ export class HostedGroup {
     return this.server.budget;
   }
 
-  /** How long the syncs of its log take. */
+  /** The fsync latency of its log. */
   get syncs(): Histogram {
     return this.server.syncs;
   }
@@ -215,7 +215,7 @@ export class HostedGroup {
   get hasStarted(): boolean {
     if (this.server.current === undefined) return this.#founder?.waitsFor() !== undefined;
     if (this.#refusal !== undefined) return this.#refusal.code !== 'starting';
-    // The leader of a server that has answered adds new servers by itself.
+    // The leader of a server that has responded adds new servers by itself.
     const isBeingAdded = this.notReady() !== undefined && this.manager.invitedMembers().length > 0;
     return this.serving && (!isBeingAdded || this.#parts.clock.now() - (this.#newSince ?? -Infinity) >= addedMs);
   }
@@ -228,7 +228,7 @@ export class HostedGroup {
   }
 
   /**
-   * Whether it works in its group although no seed of the membership may ever answer: the group was created again from
+   * Whether it works in its group although no seed of the membership may ever respond: the group was created again from
    * one server, or its leader runs without the membership.
    */
   get needsNoSeed(): boolean {
@@ -285,7 +285,7 @@ export class HostedGroup {
       if (this.#parts.options.given.neverVote === true && !this.manager.hasMetServer()) return barredReason(group);
       if (this.lacksGroup) return aloneReason(group);
       if (this.manager.finalId !== undefined)
-        return { code: 'not-added', reason: `it waits for the leader of the group ${group} to add it` };
+        return { code: 'not-added', reason: `it waits for the leader of the Raft group ${group} to add it` };
     }
     const id = server.identity?.id ?? '';
     return withCommand(found, { group, id, address: this.#address, dataDir: this.#parts.dataDir.folder });
@@ -308,12 +308,12 @@ export class HostedGroup {
     return this.server.hasDroppedWrites;
   }
 
-  /** The damage that the server has found on its disk within the last day. */
+  /** The corruption that the server has found on its disk within the last day. */
   get damage(): string | undefined {
     return this.server.damage;
   }
 
-  /** Names the running nodes with another group, while this server goes on. */
+  /** Names the running nodes with another group, while this server continues. */
   get strangerWarning(): Impaired | undefined {
     return this.#refusal === undefined ? strangerWarning(this.name, this.manager.runningStrangers()) : undefined;
   }
@@ -409,13 +409,13 @@ export class HostedGroup {
     return askNode(this.#network.requests, to, question, timeoutMs);
   }
 
-  /** Answers another node with the facts of this server, and what it knows about the other one. */
+  /** Responds to another node with the facts of this server, and what it knows about the other one. */
   factsFor(question: PeerQuestion): ServerFacts {
     this.firstLimits?.heard((question.from as ServerFacts | undefined)?.firstLimits);
     return this.server.factsFor(question) as ServerFacts;
   }
 
-  /** Answers nodes that look for this group. */
+  /** Responds to nodes that look for this group. */
   founding(question: FoundingQuestion) {
     return this.#founder?.answer(question, this.server.status());
   }
@@ -564,7 +564,7 @@ export class HostedGroup {
     this.#emit(event);
   }
 
-  /** The role learns in this way whether it may serve, and answer reads. */
+  /** The role learns in this way whether it may serve, and serve reads. */
   #repeatRole(): void {
     const status = this.server.status();
     if (status !== undefined) this.#emit({ type: 'role', role: status.role, term: status.term, leader: status.leader });

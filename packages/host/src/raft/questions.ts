@@ -33,7 +33,7 @@ export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   readonly client: string | null;
   /** The address of its HTTP API, if hosts that reach `peer` can reach it. */
   readonly http: string | null;
-  /** False: its node does not run the membership, so it answers at no seed address. */
+  /** False: its node does not run the membership, so it responds at no seed address. */
   readonly hasSwim?: boolean;
   /** The size of the group's state that its memory can hold, beside its other states. Release 0.1.0 does not tell. */
   readonly budgetBytes?: number;
@@ -43,14 +43,14 @@ export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   readonly firstLimits?: unknown;
 }
 
-/** The answers, by question. */
+/** The responses, by question. */
 export interface Answers extends GroupAnswers {
   readonly server: ServerFacts;
   readonly forget: Forgetting;
   readonly founding: FoundingAnswer;
 }
 
-/** Sends a question to the node at `to`. @throws GrpError RAFT_PEER_SILENT, also for an invalid answer */
+/** Sends a question to the node at `to`. @throws GrpError RAFT_PEER_SILENT, also for an invalid response */
 export async function askNode<Question extends NodeQuestion>(
   requests: PeerRequests,
   to: string,

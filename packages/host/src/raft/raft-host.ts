@@ -118,7 +118,7 @@ export class RaftHost {
     if (await settlesWithin(clock, leaving, { ms: timeoutMs, signal })) return;
     logger.log('warn', 'raft.votes-kept', {
       timeoutMs,
-      hint: 'The group may still need this node: keep its data directory.',
+      hint: 'The Raft group may still need this node: keep its data directory.',
     });
   }
 
@@ -133,7 +133,7 @@ export class RaftHost {
     addRaftMetrics(registry, () => this.groups.map(({ server }) => server), this.#network);
   }
 
-  /** Answers a question of another node. @throws Error if it is not a question; then there is no answer */
+  /** Responds to a question of another node. @throws Error if it is not a question; then there is no response */
   async #answer(bytes: Uint8Array): Promise<Uint8Array> {
     const question = decodeQuestion(bytes);
     if (question === undefined) throw new Error('that is no question of this version');

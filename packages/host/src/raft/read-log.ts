@@ -59,7 +59,7 @@ export async function readRaftLog(dataDir: string, wanted: string | undefined, r
     firstIndex: entries.firstIndex,
     lastIndex: entries.lastIndex,
     snapshotIndex: snapshots.latest?.index ?? 0,
-    /** The damage of the log; null: there is none. */
+    /** The corruption in the log; null: there is none. */
     damage: recovered.damage ?? null,
     async *entries(this: void, from: number, to: number): AsyncGenerator<LoggedEntry> {
       for (const [name, index] of Object.entries({ from, to })) checkValue('entries', name, index, indexCheck);

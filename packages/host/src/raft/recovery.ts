@@ -46,7 +46,7 @@ export async function checkBackup(file: string, onProgress: OnProgress = () => {
 }
 
 /**
- * Creates a new group with one server from a backup. Servers of the old group cannot join it. If the process ends
+ * Creates a new Raft group with one server from a backup. Servers of the old group cannot join it. If the process ends
  * early, the directory has no log.
  * @throws GrpError RESTORE_FOLDER_TAKEN, NODE_DATA_DIR_LOCKED, and as `readBackup`
  */
@@ -143,8 +143,8 @@ export interface ContinuedGroup extends SurvivorFacts {
 }
 
 /**
- * Turns one stopped server into a new group, without the majority. Committed entries that it lacks are lost. The group
- * gets a new lineage, so that servers of the old one can never connect to it.
+ * Turns one stopped server into a new Raft group, without the majority. Committed entries that it lacks are lost. The
+ * group gets a new lineage, so that servers of the old one can never connect to it.
  * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED, NODE_DATA_DIR_LOCKED, RAFT_LOG_EMPTY,
  * RAFT_SURVIVOR_INCOMPLETE
  */
@@ -246,9 +246,9 @@ export interface ForkedGroups {
 }
 
 /**
- * Makes the groups in a stopped node's data directory those of a new cluster, with the same data. Directories that are forked with
- * the same label belong together if they start together. They forget the addresses of the cluster from which they were
- * copied, and can never connect to it.
+ * Makes the Raft groups in a stopped node's data directory those of a new cluster, with the same data. Directories that
+ * are forked with the same label belong together if they start together. They forget the addresses of the cluster from
+ * which they were copied, and can never connect to it.
  * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
  */
 export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = []): Promise<ForkedGroups> {

@@ -27,15 +27,15 @@ import { isRoleReady, type RunningRole } from '../running-role.ts';
 import { differenceWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
-/** A state machine whose commands and answers are JSON values. Its state can also have a `Map`, `Set` or `bigint`. */
+/** A state machine whose commands and responses are JSON values. Its state can also have a `Map`, `Set` or `bigint`. */
 export interface ReplicatedMachine<State, Command, Answer> extends Omit<
   StateFunctions<State, Command, Answer>,
   'apply'
 > {
   /**
-   * Changes the state, and returns the answer. Every node calls it with the same commands in the same order, so it must
-   * not use the time, random numbers or anything else outside. To refuse a command, throw before you change the state.
-   * If the machine declares a `version`, that of the group is passed, too.
+   * Changes the state, and returns the response. Every node calls it with the same commands in the same order, so it
+   * must not use the time, random numbers or anything else outside. To refuse a command, throw before you change the
+   * state. If the machine declares a `version`, that of the group is passed, too.
    */
   apply(state: State, command: Command, version?: number): Answer;
   /** With it, the node shows the size of the state, and commands fail with RAFT_FULL before a node runs out of memory. */
@@ -47,9 +47,12 @@ export interface ReplicatedMachine<State, Command, Answer> extends Omit<
   };
 }
 
-/** A state of which every node with the role has a copy. */
+/** A state of which every node with the role has a replica. */
 export interface Replicated<State, Command, Answer> {
-  /** This node's copy, which may lack the newest commands; until `restore` has succeeded, all of them. Do not change it. */
+  /**
+   * This node's replica, which may lack the newest commands; until `restore` has succeeded, all of them. Do not change
+   * it.
+   */
   readonly local: State;
   /** The version of the group's state machine. */
   readonly versions: Versions;
@@ -67,7 +70,7 @@ export interface Replicated<State, Command, Answer> {
   read<Value>(read: (state: State) => Value, options?: WaitOptions): Promise<Value>;
 }
 
-/** An answer in the log's sessions and on the wire. Nodes of 0.1.0 write and read only `answer` and `problem`. */
+/** A response in the log's sessions and on the wire. Nodes of 0.1.0 write and read only `answer` and `problem`. */
 type Outcome<Answer> =
   | { readonly answer: Answer }
   | { readonly problem: string; readonly thrown?: Thrown; readonly isApplied?: true };

@@ -26,7 +26,7 @@ export function replicatedLog<Leader extends string>(
   options: {
     readonly clock: Clock;
     readonly leader: () => Leader | undefined;
-    /** `majority`: the leader's copy counts as current only after a majority has confirmed this. */
+    /** `majority`: the leader's replica counts as current only after a majority has confirmed this. */
     readonly reads?: 'lease' | 'majority' | undefined;
     /** For a service with features above format level 1. */
     readonly levels?: GroupLevel | undefined;
@@ -40,7 +40,7 @@ export function replicatedLog<Leader extends string>(
       ),
     readBarrier: ({ signal }: Asking): Promise<void> =>
       patiently(clock, signal, () => group.raft.read(() => undefined)),
-    /** Whether this server's copy contains everything that is committed now: true on a leader with a lease. */
+    /** Whether this server's replica contains everything that is committed now: true on a leader with a lease. */
     isCurrent: (): boolean => reads === 'lease' && group.isLeased,
     leader,
     levels,

@@ -1,4 +1,4 @@
-// The retirement of this node. It goes on by itself, because the command that has begun it may be interrupted.
+// The retirement of this node. It continues by itself, because the command that has begun it may be interrupted.
 import { plural, type Cancel, type Clock } from '@grp/core';
 import { callbackError, type Report } from '@grp/core/edge';
 import { judgeGroup } from '@grp/core/judgement';
@@ -78,7 +78,7 @@ export class Retirement {
     return step;
   }
 
-  /** Also a node that has retired goes on looking: if another one fails, its roles may be needed again. */
+  /** Also a node that has retired keeps looking: if another one fails, its roles may be needed again. */
   #plan(): void {
     this.#cancelTimer();
     if (!this.#isWanted || this.#isClosed) return;

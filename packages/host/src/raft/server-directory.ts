@@ -46,7 +46,7 @@ export interface ServerAddresses {
   /** Its address for clients of the group's service; null: unknown, or there is no such service. */
   readonly client: string | null;
   readonly http: string | null;
-  /** The time of its last answer in ISO 8601; null for this server itself, and if it has never answered. */
+  /** The time of its last response in ISO 8601; null for this server itself, and if it has never responded. */
   readonly answeredAt: string | null;
 }
 

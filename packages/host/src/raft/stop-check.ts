@@ -1,4 +1,4 @@
-// Collects the facts of all nodes for the judgement, and asks the roles, when a node is to stop or lose its disk.
+// Collects the facts of all nodes for the health check, and asks the roles, when a node is to stop or lose its disk.
 import { listText } from '@grp/core';
 import {
   currentNodeOf,
@@ -107,7 +107,7 @@ export function groupObstacles(
   ];
 }
 
-/** Data is set aside while a node is stopped, so not even its last answer would tell. */
+/** Data is set aside while a node is stopped, so not even its last response would tell. */
 function unseenDisk(groups: readonly JudgedGroup[], node: string): StopObstacle {
   const isRunning = groups.some(({ reports }) =>
     reports.some((report) => report.node === node && report.ageMs <= reportAgeMaxMs),
@@ -128,12 +128,12 @@ function askInstead(of: string, why: string, node: string): StopObstacle {
   return { of, against: 'stop', reason: `${why}; ask ${node}`, waitMs: null, isUnknown: true, advice };
 }
 
-/** Only a node with the role knows the copies of its files. */
+/** Only a node with the role knows the replicas of its files. */
 function unseenFiles({ name, reports, hasContentElsewhere, doubt }: JudgedGroup, node: string): StopObstacle[] {
   const isAbsent = reports.some((report) => report.node === node && report.state === 'absent');
   const server = reports.find(({ state }) => state === 'member');
   if (hasContentElsewhere !== true || isAbsent || doubt !== undefined || server === undefined) return [];
-  return [askInstead(name, 'this node does not know where the copies of the files are', server.node)];
+  return [askInstead(name, 'this node does not know where the replicas of the files are', server.node)];
 }
 
 /** Without facts of the other nodes, only the membership shows that a node has roles that this one lacks. */
@@ -146,13 +146,13 @@ export function unseenRoles(membership: Membership | undefined, node: string): S
   return [askInstead(lacking.join(','), `this node does not run ${listText(lacking)}`, node)];
 }
 
-/** Why the roles of this node need another node or its disk, for example for the copies of files. */
+/** Why the roles of this node need another node or its disk, for example for the replicas of files. */
 export async function roleObstacles(parts: Witnesses, seen: Survey, node: string): Promise<readonly StopObstacle[]> {
   const obstacles: StopObstacle[] = [];
   for (const [of, role] of parts.roles) {
     const hosted = parts.groupOf?.(of);
     const group = seen.own.find(({ name }) => name === hosted?.name);
-    // The role could not answer: its group forbids the stop already, or does not exist yet.
+    // The role could not respond: its group forbids the stop already, or does not exist yet.
     const isForbidden = group?.doubt !== undefined && group.obstacleTo(node)?.against === 'stop';
     if (isForbidden || hosted?.manager.awaitsOthers() === true) continue;
     for (const against of ['stop', 'discard-disk'] as const) {

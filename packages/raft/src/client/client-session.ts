@@ -17,7 +17,7 @@ interface ClientSessionPorts {
   readonly clock: Clock;
   /** Opens a session and returns its id. */
   readonly open: (patience: Patience) => Promise<LogIndex>;
-  /** Sends a command until it is answered. @throws GrpError RAFT_SESSION_REFUSED if the session has ended */
+  /** Sends a command until it has a response. @throws GrpError RAFT_SESSION_REFUSED if the session has ended */
   readonly send: (command: Command, patience: Patience) => Promise<Uint8Array>;
 }
 
@@ -92,7 +92,7 @@ class CommandNumbers {
     this.session = session;
   }
 
-  /** All commands below this number are answered. */
+  /** All commands below this number have a response. */
   get acknowledged(): number {
     const [oldest = this.#last + 1] = this.#open;
     return oldest;
@@ -103,7 +103,7 @@ class CommandNumbers {
     return this.#waiting.size > 0 ? undefined : this.#next();
   }
 
-  /** Waits until earlier commands are answered. @throws GrpError RAFT_OVERLOADED (nothing was done) */
+  /** Waits until earlier commands have a response. @throws GrpError RAFT_OVERLOADED (nothing was done) */
   drawLater({ deadline, signal }: Patience, clock: Clock): Promise<number> {
     const { promise, resolve, reject } = withResolvers<number>();
     const stop = (cause: unknown): void => {
@@ -122,7 +122,7 @@ class CommandNumbers {
     });
   }
 
-  /** The caller no longer waits for the answer. From now on, the servers refuse the command. */
+  /** The caller no longer waits for the response. From now on, the servers refuse the command. */
   end(sequence: number): void {
     this.#open.delete(sequence);
     for (const take of this.#waiting) {

@@ -83,9 +83,9 @@ export interface RaftClientOptions extends Pick<OpenOptions, 'logger' | 'onError
   readonly group?: string;
   /** Servers of a cluster with another `--label` refuse this client (default: any cluster is right). */
   readonly label?: string | undefined;
-  /** Longest time for an answer, including all attempts (default 5 s). */
+  /** Longest time for a response, including all attempts (default 5 s). */
   readonly timeoutMs?: Millis;
-  /** Encodes commands, queries and answers. It must be the same as on the servers (default: they are bytes). */
+  /** Encodes commands, queries and responses. It must be the same as on the servers (default: they are bytes). */
   readonly codec?: Codec;
 }
 
@@ -99,19 +99,19 @@ export interface RequestOptions {
   readonly session?: { readonly id: LogIndex; readonly sequence: number; readonly acknowledged: number } | 'none';
   /** Stops waiting and throws the signal's reason. If the command was sent, it may still be carried out. */
   readonly signal?: AbortSignal;
-  /** Longest time for the answer (default: that of the client). */
+  /** Longest time for the response (default: that of the client). */
   readonly timeoutMs?: Millis;
 }
 
 /** How a client reads. */
 export interface ClientReadOptions {
   /**
-   * True: the server answers from its own copy. This needs no majority, but the copy may lack the newest commands.
-   * Default: the answer contains everything that was acknowledged before the call (linearizable).
+   * True: the server responds from its own replica. This needs no majority, but the replica may lack the newest
+   * commands. Default: the response contains everything that was acknowledged before the call (linearizable).
    */
   readonly isStale?: boolean;
   readonly signal?: AbortSignal;
-  /** Longest time for the answer (default: that of the client). */
+  /** Longest time for the response (default: that of the client). */
   readonly timeoutMs?: Millis;
 }
 
@@ -145,7 +145,7 @@ const noSession = { id: 0, sequence: 0, acknowledged: 0 };
 
 /**
  * Sends commands and queries to a group over one stream, many at the same time. It finds the leader, connects to each
- * new one, and repeats unanswered requests. Each command is carried out once.
+ * new one, and repeats pending requests. Each command is carried out once.
  * @example
  * const client = new RaftClient<{ add: number }, number>(ports, {
  *   servers: ['127.0.0.1:7950'],
@@ -167,7 +167,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   readonly #session: ClientSession;
   /** The connection for new requests. */
   #current: ClientConnection | undefined;
-  /** Connections to former leaders, until all their requests are answered. */
+  /** Connections to former leaders, until all their requests have a response. */
   readonly #old = new Set<ClientConnection>();
   /** Requests that wait for the next attempt. */
   #waiting: Asked[] = [];
@@ -210,7 +210,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   /**
-   * Returns the state machine's answer when the command was applied.
+   * Returns the state machine's response when the command was applied.
    * @throws GrpError RAFT_NO_LEADER, RAFT_OVERLOADED, RAFT_CLIENTS_REFUSED, RAFT_COMMAND_TOO_LONG, VALUE_NOT_JSON,
    * RAFT_VERSION_UNAVAILABLE (nothing was done); RAFT_COMMAND_REFUSED (`apply` has thrown); RAFT_ANSWER_LOST (it was applied); RAFT_OUTCOME_UNKNOWN,
    * RAFT_SESSION_REFUSED
@@ -267,7 +267,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   /**
-   * Ends all connections at once. Unanswered commands fail with RAFT_OUTCOME_UNKNOWN. Later calls send nothing, and fail
+   * Ends all connections at once. Pending commands fail with RAFT_OUTCOME_UNKNOWN. Later calls send nothing, and fail
    * with RAFT_CLIENT_CLOSED; for `propose`, this is the `cause` of RAFT_OUTCOME_UNKNOWN. Close the `Streams` port yourself.
    */
   close(): Closing {
@@ -354,7 +354,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     return this.#current;
   }
 
-  /** New requests use another connection. Requests on this one may still be answered. */
+  /** New requests use another connection. Requests on this one may still get a response. */
   #leave(): void {
     const former = this.#current;
     this.#current = undefined;
@@ -423,7 +423,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#waiting.push(asked);
   }
 
-  // One timer for all requests, because most are answered long before their timeout.
+  // One timer for all requests, because most get a response long before their timeout.
   #sweepLater(): void {
     const { clock } = this.#ports;
     this.#cancelSweep ??= clock.wakeAt(clock.now() + tickMs, () => {
@@ -447,7 +447,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   readonly #stall = (): Stall => ({
-    what: `A request to the group ${this.#group}`,
+    what: `A request to the Raft group ${this.#group}`,
     waitsFor: `a leader among ${this.#servers.all.join(', ')}`,
     hint: 'Check that a majority of these servers runs, and that the network reaches them.',
   });
@@ -455,7 +455,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   /** The request has timed out. */
   #fail({ payload, isUncertain, fail }: Asked): void {
     if (payload.type === 'command' && isUncertain) return fail(raftError('RAFT_OUTCOME_UNKNOWN'));
-    const id = `The client of the group ${this.#group} asked ${this.#servers.all.join(', ')} and`;
+    const id = `The client of the Raft group ${this.#group} asked ${this.#servers.all.join(', ')} and`;
     return fail(raftError('RAFT_NO_LEADER', { context: { id } }));
   }
 }
@@ -502,12 +502,12 @@ function isQuery({ payload }: Asked): boolean {
 
 type DoneResponse = Extract<ClientResponse, { type: 'done' }>;
 
-/** A request of a client. It is kept until it is answered, also when it is sent again. */
+/** A request of a client. It is kept until it has a response, also when it is sent again. */
 interface Asked {
   readonly payload: ClientRequest['payload'];
   /** After this time, the caller no longer waits. */
   deadline: Millis;
-  /** A server may have carried it out, but the answer was lost. */
+  /** A server may have carried it out, but the response was lost. */
   isUncertain: boolean;
   /** For a query: the servers that were tried since one had no function for it. */
   tried?: Set<string>;
@@ -534,7 +534,7 @@ interface ConnectionListener {
 }
 
 /**
- * A client's stream to one server. It can have many unanswered requests. Those of one event-loop turn share a write.
+ * A client's stream to one server. It can have many pending requests. Those of one event-loop turn share a write.
  */
 class ClientConnection {
   readonly address: Address;
@@ -550,9 +550,9 @@ class ClientConnection {
   #sentThrough = 0;
   #isOpen = false;
   #isClosed = false;
-  /** The server answers keep-alives. If it stops doing so, it has failed. */
+  /** The server responds to keep-alives. If it stops doing so, it has failed. */
   #sendsKeepalives = false;
-  /** Ticks since the server was heard, or had nothing to answer. */
+  /** Ticks since the server was heard, or had no request to respond to. */
   #ticksSilent = 0;
   #ticksIdle = 0;
   /** Ticks since a request was carried out here, or none was open. */
@@ -581,7 +581,7 @@ class ClientConnection {
           if (received?.every((frame) => this.#take(frame)) !== true) stream.abort();
         },
         onDrain: () => this.#requests.drained(),
-        // A server that has ended its side sends no more answers. If a process is killed, the system ends its side.
+        // A server that has ended its side sends no more responses. If a process is killed, the system ends its side.
         onEnd: () => {
           stream.abort();
           this.#broken();
@@ -599,13 +599,13 @@ class ClientConnection {
     this.#requests.frame((writer) => writer.raw(frames.encodeClientHello(group, { wantsServers: true, label })));
   }
 
-  /** Requests that are not answered. */
+  /** Requests without a response. */
   get size(): number {
     return this.#asked.size;
   }
 
   /**
-   * The server does not answer. It may have failed, but servers of older versions, which send no keep-alives, may only
+   * The server does not respond. It may have failed, but servers of older versions, which send no keep-alives, may only
    * be slow.
    */
   get isSilent(): boolean {
@@ -636,7 +636,7 @@ class ClientConnection {
     else this.#write(ticket, asked);
   }
 
-  /** Removes requests and returns them. Later answers to them are ignored, so it is unknown how they end. */
+  /** Removes requests and returns them. Later responses to them are ignored, so it is unknown how they end. */
   drop(which: (asked: Asked) => boolean): readonly Asked[] {
     const dropped: Asked[] = [];
     for (const [ticket, asked] of this.#asked) {

@@ -233,6 +233,6 @@ async function silenceOf(server: ChangingServer, step: MembershipStep): Promise<
       : `The server at ${address} is ${facts.id}, not ${id}.`;
   } catch (cause) {
     if (wasConnected(cause)) return undefined; // its release does not respond to this
-    return `Nobody answers at ${address}: check the address, and that ${id} runs. Add it again with the right address.`;
+    return `Nobody responds at ${address}: check the address, and that ${id} runs. Add it again with the right address.`;
   }
 }

@@ -25,18 +25,18 @@ export interface ConsistentState {
   /** For features above format level 1. */
   readonly leveled?: LeveledState | undefined;
   readonly versioned?: VersionedState | undefined;
-  /** Default: the bytes of answers are compared, and a difference is a warning. */
+  /** Default: the bytes of responses are compared, and a difference is a warning. */
   readonly checked?: CheckedState | undefined;
 }
 
 interface ConsistencyPorts extends Omit<GroupLevelPorts, 'state'> {
-  /** Stores the alarm for `check.resume`. Never rejects. */
+  /** Stores the alert for `check.resume`. Never rejects. */
   readonly saveAlarm: (alarm: Alarm) => Promise<void>;
   readonly onError?: ((error: GrpError) => void) | undefined;
 }
 
 type Join = RaftNetwork['join'];
-/** The fields of a question or answer between servers that belong to the comparison of replicas. */
+/** The fields of a question or response between servers that belong to the comparison of replicas. */
 type WithCheck = { readonly check?: unknown };
 
 const answerTimeoutMs: Millis = 1_000;
@@ -124,7 +124,7 @@ export class ReplicaConsistency implements ReplicaGuard {
     };
   }
 
-  /** Acts on a peer's question, and returns its part of the answer. Undefined: as false of `GroupLevel.hear`. */
+  /** Acts on a peer's question, and returns its part of the response. Undefined: as false of `GroupLevel.hear`. */
   answer(question: LevelQuestion & WithCheck): (LevelFacts & WithCheck) | undefined {
     if (!this.level.hear(question)) return undefined;
     this.versions.hear(question);
@@ -138,7 +138,7 @@ export class ReplicaConsistency implements ReplicaGuard {
       const facts = await ask(id, { ask: 'server', group: group().wireName, ...question }, answerTimeoutMs);
       return facts?.id === id ? facts : undefined;
     } catch (cause) {
-      // The first preview closes the stream without a response; so does a starting server.
+      // The oldest release closes the stream without a response; so does a starting server.
       return wasConnected(cause) && question.check === undefined ? {} : undefined;
     }
   }

@@ -25,7 +25,7 @@ export type FoundingResult =
 /** The functions that a node needs to create a group with others. */
 export interface FoundingPorts {
   readonly clock: Clock;
-  /** Resolves with undefined if there is no valid answer. Never rejects. */
+  /** Resolves with undefined if there is no valid response. Never rejects. */
   readonly ask: (to: FoundingPeer, question: FoundingQuestion) => Promise<FoundingAnswer | undefined>;
   /** Resolves when the data is synced. */
   readonly save: (memory: FoundingMemory | undefined) => Promise<void>;
@@ -42,7 +42,7 @@ export class Founding {
   readonly #machine: FoundingMachine;
   readonly #driver: Driver<FoundingInput>;
   readonly #answers = new Map<number, (answer: FoundingAnswer) => void>();
-  /** The peer and the kind of each question without an answer. */
+  /** The peer and the kind of each question without a response. */
   readonly #asking = new Set<string>();
   #saves: Promise<void> = Promise.resolve();
   #cancel: Cancel = () => {};
@@ -90,7 +90,7 @@ export class Founding {
     this.result.then(end, end);
   }
 
-  /** Answers another node, also after the search has ended. */
+  /** Responds to another node, also after the search has ended. */
   answer(question: FoundingQuestion): Promise<FoundingAnswer> {
     return new Promise((resolve) => {
       const ticket = ++this.#ticket;
@@ -118,7 +118,7 @@ export class Founding {
   }
 }
 
-/** The answer of a server that belongs to a group, to nodes that look for one. */
+/** The response of a server that belongs to a group, to nodes that look for one. */
 export function answerAsMember(question: FoundingQuestion, memory: FoundingMemory | undefined): FoundingAnswer {
   if (question.kind === 'look') return { kind: 'member' };
   const id = question.kind === 'pledge' ? question.round.id : question.round;
@@ -156,7 +156,7 @@ export type FoundingQuestion =
   | { readonly kind: 'begin'; readonly from: string; readonly round: string }
   | { readonly kind: 'outcome'; readonly from: string; readonly round: string };
 
-/** What a server answers to a request of a founding. */
+/** The response of a server to a request of a founding. */
 export type FoundingAnswer =
   /** The node also looks for the group. */
   | { readonly kind: 'candidate' }
@@ -170,13 +170,13 @@ export type FoundingAnswer =
   /** This node takes no part in that round. From its founder: the round has failed. */
   | { readonly kind: 'void' };
 
-/** An input: an answer, a question, or a finished write. */
+/** An input: a response, a question, or a finished write. */
 export type FoundingInput =
   | { readonly type: 'start' }
   /** The other nodes that are running now. */
   | { readonly type: 'peers'; readonly peers: readonly FoundingPeer[] }
   | { readonly type: 'asked'; readonly ticket: number; readonly question: FoundingQuestion }
-  /** Undefined: no answer. */
+  /** Undefined: no response. */
   | {
       readonly type: 'answered';
       readonly from: string;
@@ -189,7 +189,7 @@ export type FoundingInput =
 export type FoundingEffect =
   | { readonly type: 'ask'; readonly to: FoundingPeer; readonly question: FoundingQuestion }
   | { readonly type: 'answer'; readonly ticket: number; readonly answer: FoundingAnswer }
-  /** Stores the data and answers with `saved` when it is synced. Undefined: delete the stored data. */
+  /** Stores the data and responds with `saved` when it is synced. Undefined: delete the stored data. */
   | { readonly type: 'save'; readonly number: number; readonly memory: FoundingMemory | undefined }
   | FoundingResult;
 
@@ -197,7 +197,7 @@ export type FoundingEffect =
 export interface FoundingRules {
   /** The group exists only when all its first voters have pledged. */
   readonly isComplete: (granted: number, members: number) => boolean;
-  /** A node answers only when its promise is on disk. */
+  /** A node responds only when its promise is on disk. */
   readonly pledgesWaitForDisk: boolean;
   /** A node that has pledged takes part in no other round. */
   readonly isFaithful: boolean;
@@ -220,9 +220,9 @@ export interface FoundingOptions {
 }
 
 const lookMs = 200;
-/** A node that has not answered for this time does not count. */
+/** A node that has not responded for this time does not count. */
 const forgetMs = 1_500;
-/** How long a running node that has never answered delays the founding. It may belong to the group. */
+/** How long a running node that has never responded delays the founding. It may belong to the group. */
 const silentPeerMs = 10_000;
 const roundTimeoutMs = 3_000;
 const pauseMsMax = 1_000;
@@ -243,7 +243,7 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
   readonly #rules: FoundingRules;
   readonly #deadlines = new Deadlines<'look' | 'round'>();
   readonly #seen = new Map<string, Seen>();
-  /** The peers that have not answered yet, with the time of the first question. Null: it has answered. */
+  /** The peers that have not responded yet, with the time of the first question. Null: it has responded. */
   readonly #silentSince = new Map<string, Millis | null>();
   readonly #granted = new Set<string>();
   readonly #saving = new Map<number, () => void>();
@@ -388,7 +388,7 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
   }
 
   /**
-   * A node takes part in another round or does not answer. The nodes that take part in this one learn that it has
+   * A node takes part in another round or does not respond. The nodes that take part in this one learn that it has
    * failed.
    */
   #giveUp(): void {

@@ -46,12 +46,12 @@ export function addRaftMetrics(registry: Registry, all: () => readonly MeasuredS
       each((_, { consistency }) => consistency.versions.current),
     ],
     grp_raft_replicas_differ: [
-      '1 if the servers of the group have different states or outcomes.',
+      '1 if the servers of the Raft group have different states or outcomes.',
       each((_, { consistency }) => Number(consistency.isStrict && consistency.check.difference !== undefined)),
     ],
     grp_raft_voters: ['Servers that vote.', each(({ configuration }) => configuration.voters.length)],
     grp_raft_failures_tolerated: [
-      'How many more voters may fail before writes stop; negative: they have stopped.',
+      'How many more voter failures the Raft group tolerates; negative: writes have stopped.',
       each((_, { manager }) => judgeGroup(manager.reports()).tolerance),
     ],
     grp_raft_role: [
@@ -65,7 +65,7 @@ export function addRaftMetrics(registry: Registry, all: () => readonly MeasuredS
   });
   registry.add(all, {
     grp_raft_ready: [
-      '1 if this server belongs to its group, has a leader and has caught up.',
+      '1 if this server belongs to its Raft group, has a leader and has caught up.',
       (servers) => servers.map((server): Sample => [{ group: server.group }, Number(server.notReady() === undefined)]),
     ],
   });

@@ -6,7 +6,7 @@ import type { GroupState } from './group/state.ts';
 
 /** What a server does and tells, as far as releases differ. */
 interface Abilities {
-  /** It tells its view of the group, asks to be added again, and as leader moves votes. The previews do not. */
+  /** It tells its view of the group, asks to be added again, and as leader moves votes. Since 0.1.0. */
   readonly tellsView: boolean;
   /** Its view says whom it follows, for how long it has had no leader, and whether it has data. Since 0.2.0. */
   readonly tellsQuorum: boolean;
@@ -25,7 +25,7 @@ export function abilitiesOf(view: GroupFacts | undefined): Abilities {
 }
 
 /**
- * Whether a server closes all questions, as those of the first preview and of `createRaft` do. So its id is not known.
+ * Whether a server closes all questions, as those of the oldest release and of `createRaft` do. So its id is not known.
  */
 export function hasMutePeer({ peers }: GroupState): boolean {
   return [...peers.values()].some(({ refusals }) => refusals > 0);
@@ -37,8 +37,8 @@ export function countsAsVoter({ isVoter, hasYou, view }: PeerAnswer, address: st
 }
 
 /**
- * Whether a log without the id of its group comes from a preview. It does, unless the other servers show that only the
- * id was lost.
+ * Whether a log without the id of its group comes from a release before 0.1.0. It does, unless the other servers show
+ * that only the id was lost.
  */
 export function isFromPreview(state: GroupState, isMember: boolean, fellows: readonly GroupFacts[]): boolean {
   const { memory, options } = state;
@@ -47,7 +47,7 @@ export function isFromPreview(state: GroupState, isMember: boolean, fellows: rea
   return memory.isFromPreview === true && (settled.length === 0 || settled.some((view) => view.isFromPreview));
 }
 
-/** Whether the group comes from a preview, and no leader has pinned the learners that it had there. */
+/** Whether the group comes from a release before 0.1.0, and no leader has pinned the learners that it had there. */
 export function hasLearnersOfPreview({ memory, options }: GroupState): boolean {
   return memory.pinned === undefined && memory.isFromPreview === true && options.wasAlwaysAutomatic !== true;
 }

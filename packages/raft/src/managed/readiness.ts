@@ -44,11 +44,11 @@ export function notReadyBy(
   const { voters } = configuration;
   if (isRecovering)
     return { code: 'recovering', reason: 'its log has lost entries, and it fetches them from the other servers' };
-  if (isRemoved) return { code: 'removed', reason: `it was removed from the group ${group}` };
+  if (isRemoved) return { code: 'removed', reason: `it was removed from the Raft group ${group}` };
   if (!allServers(configuration).includes(id))
-    return { code: 'not-added', reason: `it waits to be added to the group ${group}` };
+    return { code: 'not-added', reason: `it waits to be added to the Raft group ${group}` };
   if (leader === undefined && status.isLowOnSpace === true)
-    return { code: 'disk', reason: 'its disk is full, so it cannot lead; free some space, and it goes on by itself' };
+    return { code: 'disk', reason: 'its disk is full, so it cannot lead; free some space, and it continues by itself' };
   if (leader === undefined)
     return voters.length === 1
       ? { code: 'starting', reason: 'it is not the leader yet' }
@@ -62,10 +62,10 @@ export function notReadyBy(
 /** The reason for a server whose directory does not fit the other servers. */
 export function notReadyByConflict({ cause, other }: GroupConflict, group: string, dataDir: string): NotReady {
   const reason = {
-    copy: `${dataDir} is a copy of a server of the group ${group}, which goes on at ${other}`,
+    copy: `${dataDir} is a copy of a server of the Raft group ${group}, which continues at ${other}`,
     'other-label': `${dataDir} is a copy from the cluster of ${other}, which has another label`,
-    superseded: `the group ${group} goes on from another server without this one`,
-    'other-group': `${dataDir} has another group ${group} than ${other}`,
+    superseded: `the Raft group ${group} continues from another server without this one`,
+    'other-group': `${dataDir} has another Raft group ${group} than ${other}`,
   }[cause];
   return { code: cause === 'superseded' ? cause : 'other-group', reason };
 }

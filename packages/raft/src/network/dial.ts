@@ -42,7 +42,7 @@ export function dialer(
     };
     const cancel = clock.wakeAt(deadline, () => fail('timeout'));
     const connect = (addresses: readonly Address[]): void => {
-      // A name may have several addresses, and only some may answer. So each attempt uses the next one.
+      // A name may have several addresses, and only some may respond. So each attempt uses the next one.
       const address = addresses[turn++ % Math.max(1, addresses.length)];
       if (address === undefined) return fail('unreachable');
       if (isOver) return;

@@ -121,7 +121,7 @@ const clientWireVersion = 1;
 /** A query of the state machine. It changes nothing and is not in the log. */
 interface ClientQuery {
   readonly type: 'query';
-  /** The server answers from its own copy, which may be outdated. */
+  /** The server responds from its own replica, which may be outdated. */
   readonly isStale: boolean;
   readonly query: Uint8Array;
 }
@@ -146,7 +146,7 @@ const clientRefusals = [
   'refused',
   /** The group accepts no clients. */
   'no-clients',
-  /** The state machine answers no queries. */
+  /** The state machine does not support queries. */
   'no-queries',
   /** The state machine threw an error. */
   'query-failed',
@@ -276,7 +276,7 @@ export function decodeClientResponse(
   return response === undefined || reader.isBroken || reader.remaining > 0 ? undefined : { ticket, response };
 }
 
-/** The keep-alive of a server, as a whole frame: an answer without a request, which every client ignores. */
+/** The keep-alive of a server, as a whole frame: a response without a request, which every client ignores. */
 export const serverKeepalive = frameOf(Uint8Array.of(keepaliveTicket, responseTypes.indexOf('unknown')));
 
 /**

@@ -8,7 +8,7 @@ const queueBytesMax = 33_554_432;
 const redialMinMs = 30;
 /** Longest pause. Together with `dialTimeoutMs`, the next attempt starts at most 1.5 s after an outage. */
 const redialMaxMs = 500;
-/** The system repeats an unanswered connection request after 1 s and then after 2 s. A new attempt is faster. */
+/** The system repeats an unacknowledged connection request after 1 s and then after 2 s. A new attempt is faster. */
 const dialTimeoutMs = 1_000;
 /** A stream without a keep-alive for this many ticks is closed: 1.5 s. */
 const silentTicksMax = 3;
@@ -37,7 +37,7 @@ interface LinkOptions {
 interface Connection {
   readonly stream: ByteStream;
   readonly frames: FrameSender;
-  /** The peer has answered with a keep-alive. */
+  /** The peer has responded with a keep-alive. */
   hasAnswered: boolean;
   /** Since the last tick. */
   hasSent: boolean;
@@ -64,7 +64,7 @@ export class Link {
   #isPlain = false;
   #redialMs = redialMinMs;
   #cancelRedial: Cancel = () => {};
-  /** Whether the peer answers with keep-alives. Earlier versions do not. */
+  /** Whether the peer responds with keep-alives. Earlier versions do not. */
   #answers = false;
 
   constructor(options: LinkOptions) {
@@ -105,7 +105,7 @@ export class Link {
     connection.silentTicks = connection.isHeard || !this.#answers ? 0 : connection.silentTicks + 1;
     connection.isHeard = false;
     if (connection.silentTicks >= silentTicksMax) return this.#giveUp(connection);
-    // Other messages are answered, too, so a keep-alive is needed only if there were none.
+    // Other messages get a response, too, so a keep-alive is needed only if there were none.
     if (connection.hasAnswered && !connection.hasSent) this.send((writer) => writer.raw(keepalive));
     connection.hasSent = false;
   }
@@ -125,7 +125,7 @@ export class Link {
 
   #giveUp({ hasAnswered, stream }: Connection): void {
     const { group, peer, logger } = this.#options;
-    // The peer may have been replaced by a server of an earlier version, which does not answer.
+    // The peer may have been replaced by a server of an earlier version, which does not respond.
     if (!hasAnswered) this.#answers = false;
     else logger.log('info', 'raft.peer-silent', { group, peer, address: this.#address });
     stream.abort();
@@ -244,7 +244,7 @@ export class PeerAddresses {
     return before === undefined ? 'new' : 'moved';
   }
 
-  /** The server has answered at this address. */
+  /** The server has responded at this address. */
   worked(address: string): void {
     if (this.all[0] !== address) this.#prefer([address]);
   }

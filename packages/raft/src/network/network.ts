@@ -63,7 +63,7 @@ const portChecks: OptionChecks<NetworkPorts> = {
 
 /** A stream after its hello. */
 interface Joined {
-  /** The keep-alive that is sent from time to time while bytes arrive; none: other frames serve as answers. */
+  /** The keep-alive that is sent from time to time while bytes arrive; none: other frames serve as responses. */
   readonly keepalive?: Uint8Array;
   /** False: the frame is invalid, so the stream must be closed. */
   take(frame: Uint8Array): boolean;
@@ -451,7 +451,7 @@ class Group {
 
   /**
    * A server that waits to be added knows no other servers. So it connects to servers that have connected to it, to
-   * answer them.
+   * respond to them.
    */
   #meet({ from, address }: Accepted): void {
     if (from === this.self || tryParseAddress(address) === undefined) return;
@@ -535,15 +535,15 @@ class Group {
 /** Carries out a request of a client. It calls `answer` once, at once or later. */
 type ServeClient = (payload: ClientRequest['payload'], answer: (response: ClientResponse) => void) => void;
 
-/** Unanswered requests of one client. More are refused with `overloaded`. */
+/** Pending requests of one client. More are refused with `overloaded`. */
 const openMax = 65_536;
 
 /** The server's side of one client's stream. */
 function serveStream(stream: ByteStream, payloads: PayloadCodec, serve: ServeClient) {
   const answers = new frames.FrameSender((bytes) => {
     const hasRoom = stream.write(bytes);
-    // If a client does not read its answers, the server stops reading its requests. This limits the memory for waiting
-    // answers.
+    // If a client does not read its responses, the server stops reading its requests. This limits the memory for
+    // waiting responses.
     if (!hasRoom) stream.pause();
     return hasRoom;
   });

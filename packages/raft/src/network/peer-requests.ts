@@ -9,21 +9,21 @@ const magic = 0x67_72_70_71; // 'grpq': a question, where 'grpr' is a server of 
 const version = 1;
 /** Longest question. A list of 64 servers with long names needs much less. */
 export const requestBytesMax = 262_144;
-/** Questions that are answered at the same time. More are refused. */
+/** Questions that are handled at the same time. More are refused. */
 const openMax = 256;
 const answerTimeoutMs = 5_000;
 /** A stream without questions is closed after this time. The accepting side waits twice as long. */
 const idleMs = 10_000;
 
 /**
- * Answers a question of another node. If it throws an error, the stream ends, and the other node does not learn the
+ * Responds to a question of another node. If it throws an error, the stream ends, and the other node does not learn the
  * reason.
  */
 export type AnswerRequest = (question: Uint8Array) => Promise<Uint8Array> | Uint8Array;
 
 /** A stream on which another node asks questions. */
 export interface AcceptedRequest {
-  /** False: the frame is not a question, or the previous question is not answered yet. */
+  /** False: the frame is not a question, or the previous question has no response yet. */
   take(frame: Uint8Array): boolean;
   drained(): void;
   close(): void;
@@ -91,7 +91,7 @@ export class PeerRequests {
     try {
       if (known !== undefined) return await known(question, timeoutMs);
     } catch (cause) {
-      // After a power cut, the other host no longer knows the connection. The node may answer on a new one.
+      // After a power cut, the other host no longer knows the connection. The node may respond on a new one.
       if (!wasConnected(cause)) throw cause;
     }
     return this.#open(to, timeoutMs)(question, timeoutMs);
@@ -114,7 +114,7 @@ export class PeerRequests {
     };
     const take = (frame: Uint8Array): void => {
       if (waiting !== undefined) {
-        if (frame.length > requestBytesMax) return fail('its answer is not understood');
+        if (frame.length > requestBytesMax) return fail('its response is not understood');
         waiting.resolve(frame);
         waiting = undefined;
         after(idleMs, () => stream.abort());
@@ -130,14 +130,14 @@ export class PeerRequests {
         },
         onData(bytes) {
           const frames = reader.push(bytes);
-          if (frames === undefined) fail('its answer is not understood');
+          if (frames === undefined) fail('its response is not understood');
           else for (const frame of frames) take(frame);
         },
         onEnd: () => stream.abort(),
         onClose: (reason) => {
           if (this.#idle.get(to) === ask) this.#idle.delete(to);
           cancel();
-          fail(isConnected ? 'it does not answer such questions' : reason);
+          fail(isConnected ? 'it does not respond to such questions' : reason);
         },
       },
       { timeoutMs: dialMs },

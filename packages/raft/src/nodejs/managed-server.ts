@@ -94,7 +94,7 @@ export class ManagedServer {
   readonly consistency: ReplicaConsistency;
   /** Undefined: the size of the state is not known. */
   readonly budget: Budget | undefined;
-  /** How long the syncs of its log take. */
+  /** The fsync latency of its log. */
   readonly syncs = new Histogram();
   readonly clock: Clock;
   readonly ask: AskServer;
@@ -177,7 +177,7 @@ export class ManagedServer {
 
   /** Whether it has dropped an incomplete end of its log at its start, as the only voter. */
   get hasDroppedWrites(): boolean {
-    // Only that voter has the damage of its start in its status.
+    // Only that voter has the corruption of its start in its status.
     return this.#open?.log.recovered.damage?.uncertainFrom !== undefined && this.status()?.damage !== undefined;
   }
 
@@ -197,7 +197,7 @@ export class ManagedServer {
     if (status === undefined) return { code: 'starting', reason: 'it reads its log' };
     const { isAside, difference } = this.consistency.check;
     if (isAside && difference !== undefined)
-      return { code: 'differs', reason: `in the group ${this.group}, ${differenceText(difference)}` };
+      return { code: 'differs', reason: `in the Raft group ${this.group}, ${differenceText(difference)}` };
     const known = status.configuration.voters.map((id) => ({ id, node: this.manager.nodeOf(id) }));
     return (
       notReadyBy(this.group, status, this.manager.isRemoved, status.leader === undefined ? known : []) ??
@@ -243,7 +243,8 @@ export class ManagedServer {
     const mayBeFirst = (): Promise<boolean> => this.#untilAborted(signal, () => this.manager.mayBeFirstVoter(count));
     const isFirst = isAgreed || (count === 1 ? neverVotes !== true : await mayBeFirst());
     if (!isFirst) return this.#openLog(this.#newIdentity(), 'new', signal);
-    const hint = 'This is a new group without data. If you expected data, check the data directory and the addresses.';
+    const hint =
+      'This is a new Raft group without data. If you expected data, check the data directory and the addresses.';
     if (!this.#isStopped && !this.#hasOrphanedLog)
       this.#ports.logger.log('info', 'raft.begins-empty', { group, folder: dataDir, hint });
     return this.#openLog(wanted, 'founded', signal);

@@ -76,19 +76,22 @@ export interface RaftServer<Command, Answer, Query, Result = Answer> extends Lis
   /** Compares the whole state of all servers; the default of `timeoutMs` is 60 s. @throws GrpError RAFT_NOT_VERIFIED */
   verify(options?: WaitOptions): Promise<Verification>;
   /**
-   * Returns the state machine's answer. Works on every server, because followers forward to the leader. Each command is
-   * carried out once.
+   * Returns the state machine's response. Works on every server, because followers forward to the leader. Each command
+   * is carried out once.
    * @throws as `propose` of `RaftClient`; RAFT_OTHER_GROUP
    */
   propose(command: Command, options?: WaitOptions): Promise<Answer>;
   /**
    * Asks this server's `query`, or that of another server if this one has no usable state. The result contains everything that was acknowledged before the call. With
-   * `isStale`, this server answers from its own copy, which needs no majority but may lack the newest commands.
+   * `isStale`, this server responds from its own replica, which needs no majority but may lack the newest commands.
    * @throws GrpError RAFT_NO_LEADER, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED; with `isStale`, the error of `query`,
    * RAFT_REPLICAS_DIFFER or RAFT_STOPPED
    */
   read(query: Query, options?: ClientReadOptions): Promise<Result>;
-  /** Why this server is not ready, and what to do. Undefined: it belongs to its group, has a leader, and has caught up. */
+  /**
+   * Why this server is not ready, and what to do. Undefined: it belongs to its Raft group, has a leader, and has caught
+   * up.
+   */
   notReady(): NotReady | undefined;
   /** Resolves when this server is ready. Without `timeoutMs`, it waits as long as it runs. @throws GrpError RAFT_STARTING, RAFT_STOPPED */
   ready(options?: WaitOptions): Promise<void>;
@@ -106,7 +109,7 @@ export interface RaftServer<Command, Answer, Query, Result = Answer> extends Lis
    * @throws GrpError RAFT_STARTING, RAFT_NO_LEADER, RAFT_SNAPSHOT_SLOW, RAFT_FILE_FAILED
    */
   backup(file: string, options?: WaitOptions): Promise<RaftBackup>;
-  /** Ends the alarm about replicas that differ, on all servers. @throws GrpError RAFT_NO_LEADER */
+  /** Clears the alert about replicas that differ, on all servers. @throws GrpError RAFT_NO_LEADER */
   clearAlarm(): Promise<void>;
   /** Hands over the leadership, stops, and releases the port and the directory. Further calls do nothing. */
   close(): Promise<void>;

@@ -29,7 +29,7 @@ export interface RaftServerOptions<Command, Answer, Query, Result = Answer> exte
   readonly autopilot?: boolean | undefined;
   /** The size of the state. With it, commands fail with RAFT_FULL before a server runs out of memory. */
   readonly memory?: StateMemory<Command> | undefined;
-  /** Encodes commands, answers, queries and snapshots (default JSON). */
+  /** Encodes commands, responses, queries and snapshots (default JSON). */
   readonly codec?: Codec;
   /** `host:port` to listen on (default: this server's address in `servers`). */
   readonly bind?: string;

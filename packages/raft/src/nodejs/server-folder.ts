@@ -148,7 +148,7 @@ export class ServerFolder {
     });
   }
 
-  /** A corrupt file counts as none, because the other servers tell their alarms. */
+  /** A corrupt file counts as none, because the other servers tell their alerts. */
   async readAlarm(): Promise<Alarm | undefined> {
     const alarm = this.#format.decode((await this.#read(alarmFile)) ?? '');
     return isAlarm(alarm) ? alarm : undefined;

@@ -165,7 +165,7 @@ function compact(state: RaftState, through: LogIndex): void {
   emit(state, { type: 'compact', through });
 }
 
-/** Keeps entries for followers that are slightly behind, but not for those that do not answer. */
+/** Keeps entries for followers that are slightly behind, but not for those that do not respond. */
 function notNeededThrough({ config, now, log, leading }: RaftState, index: LogIndex, meanBytes: number): LogIndex {
   let through = index - Math.min(config.trailingEntries, Math.floor(config.trailingBytes / Math.max(1, meanBytes)));
   for (const { heardAt, match, transfer } of leading.followers.values()) {

@@ -52,20 +52,20 @@ export type Input =
       /** What it must replace: the entries up to this index, or the newest snapshot. */
       readonly damaged?: LogIndex | 'snapshot';
     }
-  /** Answers `read-log`; undefined: those entries are gone, or cannot be read now. */
+  /** Responds to `read-log`; undefined: those entries are gone, or cannot be read now. */
   | { readonly type: 'log-read'; readonly ticket: Ticket; readonly entries: readonly Entry[] | undefined }
   | { readonly type: 'applied'; readonly index: LogIndex }
-  /** Answers `take-snapshot`: the snapshot is on disk. Undefined: it failed. */
+  /** Responds to `take-snapshot`: the snapshot is on disk. Undefined: it failed. */
   | { readonly type: 'snapshot-taken'; readonly snapshot: SnapshotInfo | undefined }
-  /** Answers `read-snapshot`. Undefined: the snapshot no longer exists. */
+  /** Responds to `read-snapshot`. Undefined: the snapshot no longer exists. */
   | { readonly type: 'snapshot-read'; readonly ticket: Ticket; readonly bytes: Uint8Array | undefined }
-  /** Answers `save-chunk`. False: the received part of this snapshot was dropped. */
+  /** Responds to `save-chunk`. False: the received part of this snapshot was dropped. */
   | { readonly type: 'chunk-saved'; readonly id: string; readonly isSaved: boolean }
-  /** Answers `install-snapshot`. False: the received chunks are corrupt, so the snapshot is requested again. */
+  /** Responds to `install-snapshot`. False: the received chunks are corrupt, so the snapshot is requested again. */
   | { readonly type: 'snapshot-installed'; readonly id: string; readonly isWhole: boolean }
   /** A connection to a peer is open. The host must report its end with `disconnected`. */
   | { readonly type: 'connected'; readonly peer: ServerId }
-  /** The connection to a peer has ended, so unanswered messages are lost. */
+  /** The connection to a peer has ended, so in-flight messages are lost. */
   | { readonly type: 'disconnected'; readonly peer: ServerId };
 
 /** Why a request was refused. After the first two, try another server, or try again later. */
@@ -104,7 +104,7 @@ export type Done<Result> = (result: Result | undefined) => void;
 /** An effect of the machine. The host performs effects in order. */
 export type Effect =
   /**
-   * Truncates the log, appends entries and replaces the hard state, in this order and as one write. Answered by
+   * Truncates the log, appends entries and replaces the hard state, in this order and as one write. Completed by
    * `durable`.
    */
   | {
@@ -120,7 +120,7 @@ export type Effect =
       readonly commit: LogIndex;
     }
   | { readonly type: 'send'; readonly to: ServerId; readonly message: Message }
-  /** Applies entries to the state machine, in order, each once between two starts. Answered by `applied`. */
+  /** Applies entries to the state machine, in order, each once between two starts. Completed by `applied`. */
   | { readonly type: 'apply'; readonly entries: readonly Entry[] }
   /** Reads the entries from `from` to `to`, inclusive. At least one, and not more than `bytesMax`. */
   | ({ readonly type: 'read-log'; readonly ticket: Ticket } & LogRange)
@@ -149,7 +149,7 @@ export type Effect =
   | { readonly type: 'compact'; readonly through: LogIndex }
   | ({ readonly type: 'read-snapshot'; readonly ticket: Ticket } & SnapshotRange)
   /**
-   * Stores a chunk of a snapshot that is being received. Offset 0 starts again. Answered by `chunk-saved`; only one at
+   * Stores a chunk of a snapshot that is being received. Offset 0 starts again. Completed by `chunk-saved`; only one at
    * a time.
    */
   | {
@@ -160,7 +160,7 @@ export type Effect =
     }
   /** Checks the chunks, syncs them together with an empty log, and restores the state machine from them. */
   | { readonly type: 'install-snapshot'; readonly snapshot: SnapshotInfo }
-  /** The damage is repaired. Before this effect is on disk, the host must report the damage at each start. */
+  /** The corruption is repaired. Before this effect is on disk, the host must report the corruption at each start. */
   | { readonly type: 'recovered' }
   /** This server has stopped and sends no more messages. */
   | { readonly type: 'stopped'; readonly reason: string }
@@ -185,7 +185,7 @@ export interface RaftStorage {
   /** Entries up to this one are no longer needed. */
   compact(through: LogIndex): void;
   /**
-   * The damage is repaired. Before this call, each start must report the damage, even if entries were written
+   * The corruption is repaired. Before this call, each start must report the corruption, even if entries were written
    * meanwhile.
    */
   recovered(): void;

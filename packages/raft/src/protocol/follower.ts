@@ -64,7 +64,7 @@ function takeEntries(state: RaftState, { previous, entries, commit }: AppendRequ
     else verified = storeEntries(state, news);
   }
   following.verified = Math.max(following.verified, verified);
-  if (verified <= log.durable && entries.length > 0) following.mustAnswer = true; // the first answer was lost
+  if (verified <= log.durable && entries.length > 0) following.mustAnswer = true; // the first response was lost
   const through = Math.min(rules.followerCommit(commit, following.verified), log.lastIndex);
   if (through > state.commit) setCommit(state, through);
 }
@@ -96,7 +96,7 @@ export function onSnapshot(state: RaftState, from: ServerId, request: SnapshotRe
     if (offset !== 0) return tellOffset(state, from, snapshot.id, 0);
     following.staging = { snapshot, offset: 0 };
   }
-  if (following.staging.saving !== undefined) return; // answered when the current chunk is stored
+  if (following.staging.saving !== undefined) return; // the response follows when the current chunk is stored
   if (following.staging.offset !== offset) return tellOffset(state, from, snapshot.id, following.staging.offset);
   const saving = offset + bytes.length;
   if (saving > snapshot.sizeBytes || (bytes.length === 0 && saving < snapshot.sizeBytes))
@@ -106,14 +106,15 @@ export function onSnapshot(state: RaftState, from: ServerId, request: SnapshotRe
 }
 
 /**
- * Answers the leader, which only then sends the next chunk. So chunks never arrive faster than the disk stores them.
+ * Responds to the leader, which only then sends the next chunk. So chunks never arrive faster than the disk stores
+ * them.
  */
 export function onChunkSaved(state: RaftState, id: string, isSaved: boolean): void {
   const { following, rules } = state;
   const { snapshot, saving } = following.staging ?? {};
   if (snapshot?.id !== id || saving === undefined) return;
   if (!isSaved) {
-    following.staging = undefined; // the answer to the next chunk asks for the first one
+    following.staging = undefined; // the response to the next chunk asks for the first one
     return drop(state, 'snapshot-chunk-not-kept');
   }
   following.staging = { snapshot, offset: saving };
@@ -143,7 +144,7 @@ export function acknowledge(state: RaftState): void {
   const match = rules.appendsWaitForDisk ? Math.min(verified, log.durable) : verified;
   checkGoal(state, match);
   if (!following.mustAnswer && match <= following.acknowledged) return;
-  // An answer contains the term, so the term must be on disk first.
+  // A response contains the term, so the term must be on disk first.
   if (rules.appendsWaitForDisk && !disk.isHardStateDurable) return;
   const { mismatch, round } = following;
   following.mustAnswer = false;
@@ -188,11 +189,11 @@ function tellOffset(state: RaftState, to: ServerId, id: string, nextOffset: numb
 // - It has received everything that a leader's log contained when the leader heard of the loss. This includes each
 //   committed entry that this server has acknowledged: entries from this leader were in its log, and entries from
 //   earlier leaders, too (leader completeness), because the leader was elected without the vote of this server.
-// - All voters have answered, and none leads. Then the best log that any of them can read is the minimum. This server
+// - All voters have responded, and none leads. Then the best log that any of them can read is the minimum. This server
 //   votes for logs that are at least as up-to-date, and may lead if its own log is. If it has lost more than a torn
 //   write, that log must be another voter's, and reach every entry that is known to be committed.
 //
-// A quorum of undamaged servers can elect a leader without it.
+// A quorum of intact servers can elect a leader without it.
 
 export function startRecovery(state: RaftState): void {
   if (!state.recovery.isNeeded) return;
@@ -258,7 +259,7 @@ export function endRecovery(state: RaftState): void {
   emit(state, { type: 'recovered' });
 }
 
-/** The end of the best log that any voter can read; undefined until all have answered, or if one of them leads. */
+/** The end of the best log that any voter can read; undefined until all have responded, or if one of them leads. */
 function lowestLog({ recovery, configuration, id, log, rules }: RaftState): LogPosition | undefined {
   if (recovery.isTermUnknown) return undefined;
   let bar = log.last;

@@ -118,7 +118,7 @@ function isCaughtUp({ id: self, config, log, leading }: RaftState, id: ServerId)
   return progress.mode === 'replicate' && log.lastIndex - progress.match <= config.caughtUpEntries;
 }
 
-/** Voters that could lead at once, the best first: they are up to date and have answered recently. */
+/** Voters that could lead at once, the best first: they are up to date and have responded recently. */
 function successors({ configuration, log, now, config, leading }: RaftState): Progress[] {
   return allVoters(configuration)
     .flatMap((id) => leading.followers.get(id) ?? [])
@@ -136,7 +136,7 @@ export function handOver(state: RaftState): void {
   if (successor !== undefined) send(state, successor.id, { type: 'timeout-now', term: state.term });
 }
 
-/** Starts a new round. Answers to it prove that this server leads at this moment. */
+/** Starts a new round. Responses to it prove that this server leads at this moment. */
 export function beat(state: RaftState): void {
   const { now, deadlines, config, leading } = state;
   leading.rounds.push({ round: ++leading.round, at: now });
@@ -151,7 +151,7 @@ const quietAfterMs = 5_000;
 
 /**
  * Nobody uses the group, and three of the rarer heartbeats are still sent before a follower starts an election. While
- * they are answered within `heartbeatMs / 2`, the lease does not end between them.
+ * the responses come within `heartbeatMs / 2`, the lease does not end between them.
  */
 function isQuiet({ now, config, leading, election: { connected } }: RaftState): boolean {
   const { heartbeatMs, electionTimeoutMs, leaderPatienceMs } = config;
@@ -159,7 +159,7 @@ function isQuiet({ now, config, leading, election: { connected } }: RaftState): 
   return [...leading.followers.keys()].every((id) => connected.has(id));
 }
 
-/** A follower has answered this round as a follower of this server. */
+/** A follower has responded to this round as a follower of this server. */
 function confirmRound(state: RaftState, progress: Progress, round: number): void {
   progress.round = Math.max(progress.round, round);
   confirmRounds(state);
@@ -181,7 +181,7 @@ export function leaseUntil({ leading, config }: RaftState): Millis {
   return leading.confirmedAt + config.electionTimeoutMs * (1 - config.clockDriftMax);
 }
 
-/** This process was paused, and has not read the followers' answers yet. */
+/** This process was paused, and has not read the followers' responses yet. */
 export function postponeStepDown(state: RaftState, stillMs: Millis): void {
   const { now, config } = state;
   if (now < state.patientUntil + config.quorumTimeoutMs) return;
@@ -239,7 +239,7 @@ export function onFollowerLoss({ leading, log }: RaftState, id: ServerId, life: 
   if (progress?.recovery?.life !== life) progress?.lost(life, log.lastIndex);
 }
 
-/** The connection was closed, so unanswered messages are lost. */
+/** The connection was closed, so in-flight messages are lost. */
 export function onFollowerDisconnected({ leading }: RaftState, id: ServerId): void {
   const progress = leading.followers.get(id);
   if (progress?.transfer !== undefined) progress.transfer.sentAt = undefined;
@@ -252,7 +252,7 @@ function onMismatch(
   { previous, hint }: NonNullable<AppendResponse['mismatch']>,
 ): void {
   if (progress.mode === 'snapshot' || previous <= progress.match) return;
-  // In the mode `probe`, only the answer to the last message counts.
+  // In the mode `probe`, only the response to the last message counts.
   if (progress.mode === 'probe' && previous !== progress.next - 1) return;
   progress.probe(Math.max(progress.match, Math.min(log.lastPlace(hint).index, previous - 1)) + 1);
 }
@@ -374,7 +374,7 @@ function rankOf({ leading: { ranks, followers }, configuration }: RaftState, pro
   return rank;
 }
 
-/** Sends one chunk of a snapshot at a time (§7), and repeats it if there is no answer. */
+/** Sends one chunk of a snapshot at a time (§7), and repeats it if there is no response. */
 function continueSnapshot(state: RaftState, { transfer }: Progress): void {
   const { now, config } = state;
   if (transfer === undefined || transfer.reading !== undefined) return;
@@ -431,7 +431,7 @@ export function requestHandover(state: RaftState, ticket: Ticket, to?: ServerId)
   refuse(state, ticket, to === undefined || state.peers.includes(to) ? 'not-caught-up' : 'unknown-server');
 }
 
-/** The disk has failed or does not answer, so another server should lead at once. */
+/** The disk has failed or does not respond, so another server should lead at once. */
 export function escape(state: RaftState): void {
   if (state.role !== 'leader') return;
   const target = successors(state)[0];
@@ -441,7 +441,7 @@ export function escape(state: RaftState): void {
 
 export function onHandoverTimeout(state: RaftState): void {
   endHandover(state, false);
-  // This server cannot lead while its disk does not answer, or its state is in doubt.
+  // This server cannot lead while its disk does not respond, or its state is in doubt.
   if (state.isStalled || state.isAside) stepDown(state);
 }
 

@@ -43,7 +43,10 @@ export interface RaftStatus {
   readonly isRecovering: boolean;
   /** True while its disk is full. Then it does not lead. */
   readonly isLowOnSpace?: boolean;
-  /** The damage that it has found on its disk within the last day: while it was running, or as the only voter at its start. */
+  /**
+   * The corruption that it has found on its disk within the last day: while it was running, or as the only voter at its
+   * start.
+   */
   readonly damage?: string;
   readonly stoppedFor: string | undefined;
   /** Only on the leader: the progress of each follower. */
@@ -56,7 +59,7 @@ export interface FollowerStatus {
   readonly match: LogIndex;
   readonly next: LogIndex;
   readonly mode: 'probe' | 'replicate' | 'snapshot';
-  /** The time since its last answer. */
+  /** The time since its last response. */
   readonly silentMs?: Millis;
   /** Set while its disk has no room for more entries. */
   readonly isLowOnSpace?: boolean;
@@ -243,7 +246,7 @@ const messageHandlers: { readonly [Type in Message['type']]: MessageHandler<Extr
   'recovery-request'(state, from, { life }) {
     const isLeader = state.role === 'leader';
     if (isLeader) leader.onFollowerLoss(state, from, life);
-    // The answer need not wait for the disk, because it promises nothing.
+    // The response need not wait for the disk, because it guarantees nothing.
     send(state, from, { type: 'recovery-response', term: state.term, life, last: state.log.last, isLeader });
   },
   'recovery-response': follower.onRecoveryResponse,
@@ -296,7 +299,7 @@ function endStep(state: RaftState): void {
   reads.releaseReads(state);
   applier.evictEntries(state);
   checkInvariants(state);
-  // Messages come first, because the peers must write to their disks and answer. This server's own write follows,
+  // Messages come first, because the peers must write to their disks and respond. This server's own write follows,
   // before entries are applied.
   if (write !== undefined)
     state.effects.splice(state.effects.findLastIndex(({ type }) => type === 'send') + 1, 0, write);

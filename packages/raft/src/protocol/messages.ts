@@ -29,7 +29,7 @@ export interface AppendRequest {
   readonly previous: LogPosition;
   readonly entries: readonly Entry[];
   readonly commit: LogIndex;
-  /** The number of the heartbeat round. An answer proves that the sender still led when the round began. */
+  /** The number of the heartbeat round. A response proves that the sender still led when the round began. */
   readonly round: number;
   /** How many other voters start an election before the receiver. */
   readonly rank: number;
@@ -81,7 +81,7 @@ interface TimeoutNow {
   readonly term: Term;
 }
 
-/** A follower asks up to which index it must apply the log before it can answer a read (Ongaro 2014, §6.4). */
+/** A follower asks up to which index it must apply the log before it can serve a read (Ongaro 2014, §6.4). */
 export interface ReadIndexRequest {
   readonly type: 'read-index-request';
   readonly term: Term;

@@ -9,7 +9,7 @@ export interface SnapshotTransfer {
   offset: number;
   /** The chunk that is being read from disk. */
   reading: Ticket | undefined;
-  /** When the last chunk was sent, until it is answered. */
+  /** When the last chunk was sent, until it has a response. */
   sentAt: Millis | undefined;
 }
 
@@ -21,14 +21,14 @@ interface Inflight {
   readonly bytes: number;
 }
 
-/** The leader's data about one follower: next index and match index, as in the paper, and unanswered messages. */
+/** The leader's data about one follower: next index and match index, as in the paper, and in-flight messages. */
 export class Progress {
   readonly id: ServerId;
   /** The next entry to send. */
   next: LogIndex;
   /** Up to here, the follower's log on disk is known to equal the leader's. */
   match: LogIndex = 0;
-  /** The leader's round when `match` last rose. Answers to later rounds were sent after that acknowledgement. */
+  /** The leader's round when `match` last rose. Responses to later rounds were sent after that acknowledgement. */
   matchRound = 0;
   /**
    * `probe`: one message at a time, until a position is found at which the logs agree; `replicate`: as many messages as
@@ -81,7 +81,7 @@ export class Progress {
     return true;
   }
 
-  /** The logs agree, so entries can be sent without waiting for answers. */
+  /** The logs agree, so entries can be sent without waiting for responses. */
   replicate(): void {
     if (this.mode === 'replicate') return;
     this.mode = 'replicate';

@@ -37,7 +37,7 @@ export function onReadIndexResponse(state: RaftState, from: ServerId, { ticket, 
   unapplied.push({ ticket, index, mustConfirm: false });
 }
 
-/** The state machine was read under a lease: the answer counts if the lease still holds now. */
+/** The state machine was read under a lease: the response counts if the lease still holds now. */
 export function onReadDone(state: RaftState, ticket: Ticket): void {
   const { role, rules, now, reads } = state;
   if (!reads.unconfirmed.delete(ticket)) return;
@@ -86,7 +86,7 @@ export function releaseReads(state: RaftState): void {
   });
 }
 
-/** Ends forwarded reads whose leader has changed or does not answer. */
+/** Ends forwarded reads whose leader has changed or does not respond. */
 function giveUpForwarded(state: RaftState): void {
   const { forwarded } = state.reads;
   for (const [ticket, { leader, at }] of forwarded) {

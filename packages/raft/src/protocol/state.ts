@@ -48,12 +48,12 @@ export class RaftState {
   isLowOnSpace = false;
   /** Its state differs from that of the majority, so it must not lead. */
   isAside = false;
-  /** The disk has not answered for too long. */
+  /** The disk has not responded for too long. */
   isStalled = false;
   /** After entries could not be read, the next attempt waits, because the disk may be corrupt. */
   noReadBefore: Millis = -Infinity;
   stoppedFor: string | undefined;
-  /** After a pause, a leader does not step down before this time, because it could not receive answers. */
+  /** After a pause, a leader does not step down before this time, because it could not receive responses. */
   patientUntil: Millis = 0;
   /** Additional time for other servers while their connections are open. */
   readonly patience: Patience;
@@ -147,7 +147,7 @@ export interface Restored {
   readonly damage: Damage;
 }
 
-/** The damage that the storage reports at each start, until the effect `recovered` is on disk. */
+/** The corruption that the storage reports at each start, until the effect `recovered` is on disk. */
 export interface Damage {
   /** Entries at the end of the log may be missing: incomplete writes, or corrupt acknowledged entries. */
   readonly log: boolean;
@@ -241,7 +241,7 @@ interface HandoverTarget {
   isTold: boolean;
 }
 
-/** Reads that are not answered: `reads.ts`. */
+/** Pending reads: `reads.ts`. */
 class ReadsState {
   /** On the leader: reads that wait for a round. */
   unproven: UnprovenRead[] = [];
@@ -249,7 +249,7 @@ class ReadsState {
   readonly forwarded = new Map<Ticket, { readonly leader: ServerId; readonly at: Millis }>();
   /** Reads with a known index that the state machine has not reached yet. */
   unapplied: { readonly ticket: Ticket; readonly index: LogIndex; readonly mustConfirm: boolean }[] = [];
-  /** Reads under a lease that are being answered. The lease must still be valid afterwards. */
+  /** Reads under a lease that are being served. The lease must still be valid afterwards. */
   readonly unconfirmed = new Set<Ticket>();
 }
 
@@ -327,7 +327,7 @@ class Patience {
     this.#stepMs = stepMs;
   }
 
-  /** The silent peer or disk has answered after all. */
+  /** The silent peer or disk has responded after all. */
   falseAlarm(now: Millis): void {
     this.extraMs = Math.min(Math.max(this.extraMs * 2, this.#stepMs), extraMsMax);
     this.#changedAt = now;
@@ -423,5 +423,5 @@ function tellConfiguration(state: RaftState): void {
   emit(state, { type: 'configuration', ...state.configurations.newest });
 }
 
-/** What a server that stands aside reports, below every priority of a program. So leaders do not hand over to it. */
+/** What a server that is quarantined reports, below every priority of a program. So leaders do not hand over to it. */
 export const asidePriority = -(2 ** 51) - 1;

@@ -21,7 +21,7 @@ export interface Command {
   readonly session: LogIndex;
   /** The number of the command in its session, from 1. */
   readonly sequence: number;
-  /** The client has the answers to all commands below this number. */
+  /** The client has the responses to all commands below this number. */
   readonly acknowledged: number;
   readonly command: Uint8Array;
 }

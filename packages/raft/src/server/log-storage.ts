@@ -115,7 +115,10 @@ export class LogStorage implements RaftStorage {
   /** Whether the log begins after a lost snapshot. Only the start can tell, because a compaction moves the beginning, too. */
   readonly #hasGap: boolean;
   #hardState: HardState;
-  /** Stored with the hard state until the server has recovered, because the log forgets damage in entries that it removes. */
+  /**
+   * Stored with the hard state until the server has recovered, because the log forgets corruption in entries that it
+   * removes.
+   */
   #damage: Damage | undefined;
   /** Changes that the log has no space for, in order. */
   readonly #blocked: Change[] = [];
@@ -171,7 +174,7 @@ export class LogStorage implements RaftStorage {
     let pieces: readonly (readonly StoredEntry[])[] | undefined;
     let ticket = 0;
     for (const entry of entries) this.#loggedBytes += entryBytes(entry);
-    /** A refused change goes on with this piece. */
+    /** A refused change continues with this piece. */
     let next = 0;
     this.#change(() => {
       pieces ??= inPieces(entries, this.#payloads, log.entryBytesMax);

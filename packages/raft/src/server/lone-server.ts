@@ -39,7 +39,7 @@ export async function refuseLoss(found: LogInspection, server: LogUser): Promise
   const how = isProgram
     ? 'call recoverRaft of @grp/raft/node.'
     : `this command shows what is lost, and asks first: ${recoverCommand}`;
-  const giveUp = loss.isSnapshotLost ? '' : ` Or go on without these entries; ${how}`;
+  const giveUp = loss.isSnapshotLost ? '' : ` Or continue without these entries; ${how}`;
   const hint = `Nothing was changed. Move the directory away and restore a backup${isProgram ? ' with restoreRaft' : ''}.${giveUp}`;
   throw lossError('RAFT_DATA_LOST', { context: { files, entries: lossText(loss) }, hint });
 }

@@ -1,4 +1,4 @@
-// Acknowledged entries that a corrupt log has lost. Only another server or a person's word lets its server go on.
+// Acknowledged entries that a corrupt log has lost. Only another server or a person's word lets its server continue.
 import type { LogInspection } from '@grp/storage';
 import type { LogIndex } from '../protocol/types.ts';
 

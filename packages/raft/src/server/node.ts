@@ -145,18 +145,18 @@ export type RaftEvent =
   | { readonly type: 'heard'; readonly peer: ServerId; readonly address: string }
   /** Another server has connected for a group whose name is this group's name, `+` and a suffix. */
   | { readonly type: 'called'; readonly group: string }
-  /** The replicas differ. `isAside`: this server is quarantined, so it answers no reads and does not lead. */
+  /** The replicas differ. `isAside`: this server is quarantined, so it serves no reads and does not lead. */
   | { readonly type: 'differ'; readonly difference: ReplicaDifference; readonly isAside: boolean }
-  /** The alarm has ended: the states are equal again, the odd servers have left, or an operator has cleared it. */
+  /** The alert has ended: the states are equal again, the odd servers have left, or an operator has cleared it. */
   | { readonly type: 'agree' }
   /** The disk failed, or a bug was found: this server has stopped. */
   | { readonly type: 'fault'; readonly error: GrpError };
 
 /** The timeout and session of a proposal. */
 export interface ProposeOptions {
-  /** How long to wait for the answer (default 5 s). */
+  /** How long to wait for the response (default 5 s). */
   readonly timeoutMs?: Millis;
-  /** For exactly-once: the session's id, the command's number, and the first number without an answer. */
+  /** For exactly-once: the session's id, the command's number, and the first number without a response. */
   readonly session?: { readonly id: LogIndex; readonly sequence: number; readonly acknowledged: number };
   /** Stops waiting and throws the signal's reason. The command may still be carried out. */
   readonly signal?: AbortSignal;
@@ -179,7 +179,7 @@ export interface Raft extends Listenable<RaftEvent>, Closable {
   /** The same as `close`. */
   stop(): Promise<void>;
   /**
-   * Returns the state machine's answer when the command was applied on this server.
+   * Returns the state machine's response when the command was applied on this server.
    * @throws GrpError RAFT_NOT_LEADER, RAFT_NO_LEADER, RAFT_TRANSFERRING, RAFT_OVERLOADED, RAFT_LOW_ON_SPACE,
    * RAFT_OVERWRITTEN, RAFT_COMMAND_TOO_LONG, RAFT_FULL (in all of these nothing was done), RAFT_OUTCOME_UNKNOWN,
    * RAFT_SESSION_REFUSED, RAFT_ANSWER_LOST
@@ -668,7 +668,7 @@ function withoutOriginal(restored: Restored, forkedAt: LogIndex | undefined): Re
 }
 
 const fullDiskHint =
-  'Nothing was changed. Its disk is full, so it cannot lead. Free some space, and it goes on by itself.';
+  'Nothing was changed. Its disk is full, so it cannot lead. Free some space, and it continues by itself.';
 
 function outcomeUnknown(): GrpError {
   return raftError('RAFT_OUTCOME_UNKNOWN');

@@ -78,7 +78,7 @@ type Performers = { readonly [Type in Effect['type']]?: Performer<Extract<Effect
 
 /**
  * Runs one server: connects the protocol machine with storage, peers and state machine, and keeps the callers that wait
- * for answers.
+ * for responses.
  */
 export class Replica {
   readonly #options: ReplicaOptions;
@@ -146,7 +146,7 @@ export class Replica {
     this.#push({ type: 'space', isLow });
   }
 
-  /** A server that stands aside does not lead. It still stores and votes. */
+  /** A server that is quarantined does not lead. It still stores and votes. */
   standAside(isAside: boolean): void {
     this.#push({ type: 'aside', isAside });
   }

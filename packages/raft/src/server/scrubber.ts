@@ -9,9 +9,9 @@ export const scrubIntervalMs: Millis = 3_600_000;
 /** Writes into a removed file would be lost at the next start, so files are looked for much more often. */
 export const lookIntervalMs: Millis = 10_000;
 const stepBytes = 262_144;
-/** The pause after each step, which makes about 5 MB a second. */
+/** The pause after each step, which makes about 5 MB/s. */
 const stepMs: Millis = 50;
-/** A disk that has corrupt data stays suspect for a day. */
+/** A disk that has corrupted data stays suspect for a day. */
 const suspectMs: Millis = 86_400_000;
 
 interface ScrubberParts {
@@ -23,8 +23,8 @@ interface ScrubberParts {
 }
 
 /**
- * Reads the log and the snapshot of a running server again and again, and has damage mended: the state machine still
- * has the data, so a new snapshot replaces the corrupt part.
+ * Reads the log and the snapshot of a running server again and again, and has corruption repaired: the state machine
+ * still has the data, so a new snapshot replaces the corrupt part.
  */
 export class Scrubber {
   readonly #parts: ScrubberParts;
@@ -35,7 +35,7 @@ export class Scrubber {
     this.#parts = parts;
   }
 
-  /** The damage that was found within the last day. */
+  /** The corruption that was found within the last day. */
   get damage(): string | undefined {
     const found = this.#found;
     return found !== undefined && this.#parts.clock.now() < found.at + suspectMs ? found.problem : undefined;
@@ -79,14 +79,14 @@ export class Scrubber {
     this.#parts.replica.mend(index);
   }
 
-  /** Reports the damage with which the only voter has started. No other server can say what it has dropped. */
+  /** Reports the corruption with which the only voter has started. No other server can say what it has dropped. */
   reportStart(): void {
     const { recovered, damageSites } = this.#parts.log;
     if (recovered.damage === undefined) return;
     const { uncertainFrom } = recovered.damage;
     const files = damageSites?.files.join(', ') || 'log';
     if (uncertainFrom === undefined)
-      return this.#report(`Its start found damage in ${files}.`, 'No entry is lost. Check the disk for errors.');
+      return this.#report(`Its start found corruption in ${files}.`, 'No entry is lost. Check the disk for errors.');
     this.#report(
       `Its start found an incomplete end in ${files}, and dropped any entries from ${uncertainFrom} on.`,
       'After a power cut, this is a write that was never acknowledged. Otherwise, check the disk and your last writes.',

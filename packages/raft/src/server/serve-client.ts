@@ -89,11 +89,11 @@ function queried({ id, stateMachine, logger }: Serving, query: Uint8Array): Clie
   }
 }
 
-/** Why an answer cannot be sent. */
+/** Why a response cannot be sent. */
 function problemOf(answer: Uint8Array): string | undefined {
   if (answer === lostAnswer) return 'apply has returned no Uint8Array';
   return answer.length > messageBytesMax
-    ? `the answer has ${answer.length} bytes, more than ${messageBytesMax}`
+    ? `the response has ${answer.length} bytes, more than ${messageBytesMax}`
     : undefined;
 }
 

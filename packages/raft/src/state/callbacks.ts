@@ -13,7 +13,7 @@ export interface Thrown {
   readonly cause?: Thrown;
 }
 
-/** Sessions keep the answers of commands, so their errors are cut. */
+/** Sessions keep the responses of commands, so their errors are cut. */
 const messageMax = 4_096;
 const causesMax = 3;
 
@@ -91,7 +91,7 @@ export const reportsTo = Symbol('reportsTo');
 
 /** @throws GrpError ARGUMENT_INVALID */
 export function checkApply(call: string, name: string, apply: unknown): void {
-  const wanted = 'a function that answers at once (no async function and no generator)';
+  const wanted = 'a function that returns at once (no async function and no generator)';
   checkValue(
     call,
     name,
@@ -100,7 +100,7 @@ export function checkApply(call: string, name: string, apply: unknown): void {
   );
 }
 
-/** Stands for the answer of a command that was applied, if `apply` has returned no bytes. */
+/** Stands for the response of a command that was applied, if `apply` has returned no bytes. */
 export const lostAnswer: Uint8Array = new Uint8Array(0);
 const noAnswer = new Uint8Array(0);
 

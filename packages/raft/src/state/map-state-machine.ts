@@ -17,7 +17,7 @@ export type MapCommand =
   /** A read that is an entry of the log. */
   | { readonly type: 'get'; readonly key: string };
 
-/** The map's answer to a command. */
+/** The map's response to a command. */
 export interface MapAnswer {
   /** For compare-and-set: whether the key had the expected value. True for other commands. */
   readonly holds: boolean;
@@ -65,7 +65,7 @@ export function decodeMapCommand(bytes: Uint8Array): MapCommand | undefined {
   return reader.isBroken || reader.remaining > 0 ? undefined : command;
 }
 
-/** Decodes an answer of the map. @throws GrpError if the bytes are not one */
+/** Decodes a response of the map. @throws GrpError if the bytes are not one */
 export function decodeMapAnswer(bytes: Uint8Array): MapAnswer {
   checkValue('decodeMapAnswer', 'bytes', bytes, is.bytes);
   const reader = new ByteReader(bytes);
@@ -139,7 +139,7 @@ export class MapStateMachine implements StateMachine {
     return doneAnswer;
   }
 
-  /** Answers a `get`, as `apply` would. */
+  /** Responds to a `get`, as `apply` would. */
   query(bytes: Uint8Array): Uint8Array {
     const command = decodeMapCommand(bytes);
     if (command?.type !== 'get') return answer({ holds: false, value: undefined });

@@ -6,13 +6,15 @@ import type { VersionedStateMachine } from './state-machine.ts';
 export interface StateFunctions<State, Command, Answer> {
   /** The state of a new group, which has version 1: an object or an array. It is copied. */
   readonly initial: State;
-  /** The newest version that this code knows, from 1. With it, a node that differs from the majority answers no reads. */
+  /**
+   * The newest version that this code knows, from 1. With it, a node that differs from the majority serves no reads.
+   */
   readonly version?: number;
   /** The version that a command needs (default 1). The first such command raises the group's version. */
   versionOf?(command: Command): number | undefined;
   /** Changes the state from the version before to this one, or returns a new state. */
   migrate?(state: State, version: number): State | void;
-  /** Changes the state, and returns the answer. `version` is that of the group, if the machine declares one. */
+  /** Changes the state, and returns the response. `version` is that of the group, if the machine declares one. */
   apply(state: State, command: Command, version: number): Answer;
   /** For a large state: yields its parts. They are read while later commands are applied, and must not change. */
   snapshot?(state: State): Iterator<unknown> | AsyncIterable<unknown>;

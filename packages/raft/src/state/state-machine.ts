@@ -21,11 +21,11 @@ export interface PiecePlace {
  */
 export interface StateMachine {
   /**
-   * Applies one command and answers it. The same commands in the same order give the same answers everywhere. If it
-   * throws, the server stops, so put refusals into the answer.
+   * Applies one command and returns the response. The same commands in the same order give the same responses
+   * everywhere. If it throws, the server stops, so put refusals into the response.
    */
   apply(command: Uint8Array, index: LogIndex): Uint8Array;
-  /** Answers `RaftClient.read` without changing the state. Absent: clients can only send commands. */
+  /** Responds to `RaftClient.read` without changing the state. Absent: clients can only send commands. */
   query?(query: Uint8Array): Uint8Array;
   /**
    * Returns the whole state after the commands so far, for `restore`. A large state can be returned in pieces. The
@@ -35,7 +35,7 @@ export interface StateMachine {
   /**
    * Replaces the state by a snapshot. With `inPieces`, this is called for each piece; the pieces can have other sizes
    * than those of `snapshot`. Between the first and the last piece, no command is applied and no read is
-   * answered. Another first piece starts again. If it returns a promise, the server waits for it.
+   * served. Another first piece starts again. If it returns a promise, the server waits for it.
    */
   restore(piece: Uint8Array, position: PiecePlace): void;
   /** `restore` accepts pieces, so that a snapshot is never in memory as a whole (default false). */
@@ -72,7 +72,7 @@ export class SessionedStateMachine {
     return { type: 'done', index, answer };
   }
 
-  /** Whether the session of a command would answer or refuse it without the state machine. */
+  /** Whether the session of a command would respond to it or refuse it without the state machine. */
   isSettled(command: Command): boolean {
     return command.session !== 0 && this.#sessions.isSettled(command);
   }
@@ -170,14 +170,15 @@ function inTurnAsync(sooner: Iterable<Uint8Array>, later: AsyncIterable<Uint8Arr
 }
 
 /**
- * Limits of the session table. They are constants, because servers with different limits would give different answers.
+ * Limits of the session table. They are constants, because servers with different limits would give different
+ * responses.
  */
 export const sessionLimits = {
   /** Number of sessions. If there are more, the one that was not used for the most log entries is closed. */
   sessionsMax: 65_536,
-  /** Commands of one session without an answer or an acknowledgement of the answer. */
+  /** Commands of one session without a response or an acknowledgement of the response. */
   windowMax: 1_024,
-  /** Bytes of kept answers, of all sessions together. */
+  /** Bytes of kept responses, of all sessions together. */
   answerBytesMax: 67_108_864,
 } as const;
 
@@ -185,7 +186,7 @@ export const sessionLimits = {
 type SessionRefusal =
   /** The session does not exist or was closed, so it is unknown whether the command was applied earlier. */
   | 'session-expired'
-  /** The client has already acknowledged the answer. */
+  /** The client has already acknowledged the response. */
   | 'acknowledged'
   /** Too far ahead of the oldest command without an acknowledgement. */
   | 'window-exceeded';
@@ -197,7 +198,7 @@ export type Verdict =
   | { readonly type: 'refuse'; readonly reason: SessionRefusal };
 
 interface Session {
-  /** All commands below are answered and acknowledged. */
+  /** All commands below have an acknowledged response. */
   acknowledged: number;
   readonly answers: Map<number, Uint8Array>;
   /**
@@ -280,7 +281,7 @@ export class SessionTable {
     return this.#rules.judge(this.#sessions.get(command.session), command).type !== 'apply';
   }
 
-  /** Stores the answer of an applied command, for the case that the command arrives again. */
+  /** Stores the response of an applied command, for the case that the command arrives again. */
   applied({ session: id, sequence }: Command, answer: Uint8Array): void {
     // `judge` has found the session, and has copied it if a snapshot may still read it.
     const session = this.#sessions.get(id);
@@ -394,16 +395,16 @@ export class RecordReader {
 }
 
 /**
- * A state machine whose commands, answers and state are values. It must be deterministic. `apply` returns an `Answer`, and
- * `query` a `Result`.
+ * A state machine whose commands, responses and state are values. It must be deterministic. `apply` returns an
+ * `Answer`, and `query` a `Result`.
  */
 export interface TypedStateMachine<Command = unknown, Answer = unknown, Query = Command, Result = Answer> {
   /**
-   * Applies a command and returns the answer. If it throws an error, the proposal fails with RAFT_COMMAND_REFUSED, and
-   * the group continues. So check the command before you change the state.
+   * Applies a command and returns the response. If it throws an error, the proposal fails with RAFT_COMMAND_REFUSED,
+   * and the group continues. So check the command before you change the state.
    */
   apply(command: Command, index: LogIndex): Answer;
-  /** Answers `RaftClient.read` without changing the state. */
+  /** Responds to `RaftClient.read` without changing the state. */
   query?(query: Query): Result;
   /** Returns the whole state, as a value for `restore`. If it fails, the log stays, and `onError` gets the error. */
   snapshot(): unknown;
@@ -415,7 +416,7 @@ export interface TypedStateMachine<Command = unknown, Answer = unknown, Query = 
 export interface VersionedStateMachine<Command = unknown, Answer = unknown, Query = Command, Result = Answer> {
   /**
    * The newest version that this code knows, from 1. With it, the functions get the group's version as their last
-   * argument, and a server whose state differs from the majority's stops answering reads.
+   * argument, and a server whose state differs from the majority's stops serving reads.
    */
   readonly version?: number;
   /** The version that a command needs (default 1). The first such command raises the group's version. */
@@ -423,11 +424,11 @@ export interface VersionedStateMachine<Command = unknown, Answer = unknown, Quer
   /** Changes the state from the version before to this one. Each server calls it once, at the same place in the log. */
   migrate?(version: number): void;
   /**
-   * Applies a command and returns the answer. If it throws an error, the proposal fails with RAFT_COMMAND_REFUSED, and
-   * the group continues. So check the command before you change the state.
+   * Applies a command and returns the response. If it throws an error, the proposal fails with RAFT_COMMAND_REFUSED,
+   * and the group continues. So check the command before you change the state.
    */
   apply(command: Command, index: LogIndex, version: number): Answer;
-  /** Answers `RaftClient.read` without changing the state. */
+  /** Responds to `RaftClient.read` without changing the state. */
   query?(query: Query, version: number): Result;
   /**
    * Returns the whole state, as a value for `restore`. If it fails, the log stays, and `onError` gets the error. A

@@ -28,13 +28,13 @@ import type { PiecePlace, StateMachine, TypedStateMachine, VersionedStateMachine
 import { onePart, partsOf } from './state-parts.ts';
 import { checkKnown, ValueSnapshots, type Numbers } from './value-snapshots.ts';
 
-/** How the outcome of a command becomes its answer. */
+/** How the outcome of a command becomes its response. */
 export interface AnswerFormat {
   /** Throws if the value cannot be encoded. */
   done(value: unknown, encode: (value: unknown) => Uint8Array): Uint8Array;
   /** `apply` has thrown. If this throws, the server stops. */
   refused(thrown: unknown): Uint8Array;
-  /** The command was applied, but its answer cannot be sent. */
+  /** The command was applied, but its response cannot be sent. */
   lost(thrown: unknown): Uint8Array;
 }
 
@@ -47,7 +47,7 @@ interface ValueMachineOptions {
   readonly levels?: () => { obtain(level: number): Promise<LevelRefusal | undefined> };
 }
 
-/** The first byte of an answer. Clients of 0.1.0 take all but `done` for a refusal. */
+/** The first byte of a response. Clients of 0.1.0 take all but `done` for a refusal. */
 const marks = { done: 0, refused: 1, lost: 2 } as const;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -83,7 +83,7 @@ export interface ValueMachine<Result = unknown, Query = unknown> {
 }
 
 const versionCheck = is.whole({ min: 1, max: versionMax });
-/** The digests of outcomes without an answer. The text of an error may change from one deployment to the next. */
+/** The digests of outcomes without a response. The text of an error may change from one deployment to the next. */
 const outcomes = { none: 0, refused: 1, lost: 2, unknown: 3 } as const;
 
 /** As `typedStateMachine`, for a group with a `ReplicaConsistency`. */
@@ -166,7 +166,7 @@ function commandsOf<Command, Answer, Query>(
   machine: VersionedStateMachine<Command, Answer, Query, unknown>,
   { codec, answers, encode, neededBy, told, numbers }: CommandPorts<Command>,
 ) {
-  /** Undefined: the last command has the answer `lastAnswer`. */
+  /** Undefined: the last command has the response `lastAnswer`. */
   let lastOutcome: number | undefined = outcomes.none;
   let lastAnswer: unknown;
   const note = (outcome: number | undefined, answer?: unknown): void => {
@@ -204,7 +204,7 @@ function commandsOf<Command, Answer, Query>(
   return {
     apply,
     note,
-    /** Call it right after the command, because the answer may be a part of the state. */
+    /** Call it right after the command, because the response may be a part of the state. */
     outcome: (): number => {
       try {
         return lastOutcome ?? digestIn(codec, lastAnswer, false);
@@ -276,7 +276,7 @@ function declaredVersion({ version }: { readonly version?: unknown }, report: Re
   }
 }
 
-/** `apply: (key) => map.set(key, 1)` returns a `Map` that nobody wants, so such an answer must not fail the call. */
+/** `apply: (key) => map.set(key, 1)` returns a `Map` that nobody wants, so such a response must not fail the call. */
 function lenientJson(report: Report): (value: unknown) => Uint8Array {
   let hasTold = false;
   return (value) => {
@@ -327,7 +327,7 @@ export function bytesOf(value: unknown, codec: Codec | undefined): Uint8Array {
 }
 
 /**
- * Decodes the answer of a typed state machine; without a codec, returns the bytes.
+ * Decodes the response of a typed state machine; without a codec, returns the bytes.
  * @throws GrpError RAFT_COMMAND_REFUSED, RAFT_ANSWER_LOST, CALLBACK_FAILED
  */
 export function valueOf(bytes: Uint8Array, codec: Codec | undefined, request: 'command' | 'query'): unknown {

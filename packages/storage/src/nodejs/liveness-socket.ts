@@ -70,7 +70,7 @@ export async function hasEnded(record: string, token: unknown): Promise<boolean>
     });
     return false;
   } catch (cause) {
-    // A process that is paused accepts nothing, but the kernel then queues the connection or answers EAGAIN.
+    // A process that is paused accepts nothing, but the kernel then queues the connection or returns EAGAIN.
     return systemErrorCode(cause) === 'ECONNREFUSED';
   }
 }

@@ -89,7 +89,8 @@ function diskIn(path: string, { sync = 'background' }: NodeDiskOptions): NodeDis
       if (opened === undefined) return using('write', file, (found) => write(found, offset, bytes), true);
       return does('write', file, async () => writeInline(opened, offset, bytes));
     },
-    // The whole operation runs on another thread. If the disk does not answer, this thread continues and can report it.
+    // The whole operation runs on another thread. If the disk does not respond, this thread continues and can report
+    // it.
     ...(isOneRequest && {
       writeDurably: (file: string, offset: number, bytes: Uint8Array) =>
         does('write', file, () => durable.use(file, true, (opened) => write(opened, offset, bytes))),

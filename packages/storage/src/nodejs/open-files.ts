@@ -139,7 +139,7 @@ export async function makeFolder(
 ): Promise<void> {
   checkValue('makeFolder', 'folder', folder, is.string);
   const { isPlain = false } = checkOptions('makeFolder', options, { isPlain: is.boolean });
-  // The option `recursive` of Node.js never returns if an existing parent answers ENOENT, as /proc does.
+  // The option `recursive` of Node.js never returns if an existing parent returns ENOENT, as /proc does.
   const make = async (path: string, hasParent: boolean): Promise<void> => {
     try {
       await fs.promises.mkdir(path, isPlain ? 0o777 : 0o700);

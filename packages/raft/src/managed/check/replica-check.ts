@@ -33,11 +33,11 @@ interface CheckPorts {
   readonly group: () => string;
   /** @throws GrpError while the server does not run */
   readonly raft: () => Raft;
-  /** `unable`: the server has an older release. Undefined: no answer. Never rejects. */
+  /** `unable`: the server has an older release. Undefined: no response. Never rejects. */
   readonly ask: (id: ServerId, question: CheckQuestion) => Promise<CheckAnswer | 'unable' | undefined>;
   /** `difference` or `isAside` has changed. */
   readonly onChange: () => void;
-  /** Stores the alarm for `resume`. Never rejects. */
+  /** Stores the alert for `resume`. Never rejects. */
   readonly save: (alarm: Alarm) => Promise<void>;
   readonly clock: Clock;
 }
@@ -84,7 +84,7 @@ export class ReplicaCheck {
     return this.#difference;
   }
 
-  /** Whether this server is quarantined: it must neither answer reads nor lead. */
+  /** Whether this server is quarantined: it must neither serve reads nor lead. */
   get isAside(): boolean {
     return this.#isAside;
   }
@@ -116,7 +116,7 @@ export class ReplicaCheck {
   }
 
   /**
-   * Ends the alarm on all servers; one that is down learns it when it returns. A later difference raises a new alarm.
+   * Clears the alert on all servers; one that is down learns it when it returns. A later difference raises a new alert.
    * @throws GrpError RAFT_NO_LEADER
    */
   async clear(): Promise<void> {
@@ -221,7 +221,7 @@ export class ReplicaCheck {
     const known = this.#difference;
     if (known !== undefined && status.isCaughtUp && !isOpen(known, status.configuration))
       this.#clearThrough(known.index);
-    // An operator may have cleared the alarm while this server was away.
+    // An operator may have cleared the alert while this server was away.
     else if (known !== undefined && status.leader !== undefined && status.role !== 'leader')
       await this.#ask(status.leader, {});
     if (status.isCaughtUp) await this.#compareOutcomes(status);
@@ -286,7 +286,7 @@ export class ReplicaCheck {
     );
   }
 
-  /** Undefined: the server has stopped answering. */
+  /** Undefined: the server has stopped responding. */
   async #bisect(id: ServerId, { after, through }: Span): Promise<LogIndex | undefined> {
     while (through - after > 1) {
       const middle = Math.floor((after + through) / 2);
@@ -366,7 +366,10 @@ export class ReplicaCheck {
     return this.#ports.state.isStrict && odd.includes(self);
   }
 
-  /** If chance decides the outcomes, several servers can each find themselves odd. A majority must go on all the same. */
+  /**
+   * If chance decides the outcomes, several servers can each find themselves odd. A majority must continue all the
+   * same.
+   */
   async #decideAside({ id: self, configuration }: RaftStatus): Promise<void> {
     const known = this.#difference;
     if (known === undefined || !this.#isOdd(known, self) || !configuration.voters.includes(self)) return;

@@ -9,7 +9,7 @@ import type { Span } from './outcomes.ts';
 export interface CheckedState {
   /** A server that differs from the majority is quarantined. Otherwise, there is only a warning. */
   readonly isStrict: boolean;
-  /** The digest of the last command's outcome (default: that of the answer's bytes). */
+  /** The digest of the last command's outcome (default: that of the response's bytes). */
   readonly outcome?: () => number;
   /**
    * Numbers whose sum is the digest of the state. The first one is read at once, the others while later commands are
@@ -36,7 +36,7 @@ export interface ReplicaDifference {
   readonly odd: readonly ServerId[];
 }
 
-/** What a server stores about differences, so that a restart ends no alarm. */
+/** What a server stores about differences, so that a restart ends no alert. */
 export interface Alarm {
   readonly difference?: ReplicaDifference | undefined;
   readonly isAside: boolean;
@@ -50,13 +50,13 @@ export interface Verification {
   readonly index: LogIndex;
   /** True: all servers were compared, and are equal. False: they differ, or a digest is null, so that it is not known. */
   readonly isEqual: boolean;
-  /** The digest of each server; null: it does not answer, is behind, or has another release or version. */
+  /** The digest of each server; null: it does not respond, is behind, or has another release or version. */
   readonly digests: Readonly<Record<string, string | null>>;
   /** Absent: none is known. */
   readonly difference?: ReplicaDifference;
 }
 
-/** A release that changes a digest, or an answer or record of one of grp's stores, must change this number. */
+/** A release that changes a digest, or a response or record of one of grp's stores, must change this number. */
 export const checkScheme = 1;
 
 /** A question of one server to another. */
@@ -74,7 +74,7 @@ export interface CheckQuestion {
   readonly cleared?: LogIndex;
 }
 
-/** The answer. Servers of older releases, or with another scheme, give none. */
+/** The response. Servers of older releases, or with another scheme, give none. */
 export interface CheckAnswer {
   readonly isAside: boolean;
   /** Absent, with all that follows: it does not follow the same leader. */
@@ -132,7 +132,7 @@ const isSpan = (value: unknown): value is Record<string, unknown> =>
   isRecord(value) && isWhole(value['after']) && isWhole(value['through']);
 const isIds = (value: unknown): boolean => Array.isArray(value) && value.every((id) => typeof id === 'string');
 
-/** Whether a value from the network is a question that this release answers. */
+/** Whether a value from the network is a question that this release supports. */
 export function isCheckQuestion(value: unknown): value is CheckQuestion {
   if (!isRecord(value) || value['scheme'] !== checkScheme) return false;
   const { outcomes, state, cleared } = value;
@@ -143,7 +143,7 @@ export function isCheckQuestion(value: unknown): value is CheckQuestion {
   );
 }
 
-/** Whether a value from the network is an answer. */
+/** Whether a value from the network is a response. */
 export function isCheckAnswer(value: unknown): value is CheckAnswer {
   if (!isRecord(value)) return false;
   const { applied, cleared, difference, outcomes, state } = value;
@@ -155,7 +155,7 @@ export function isCheckAnswer(value: unknown): value is CheckAnswer {
   );
 }
 
-/** Whether a value from the disk is an alarm. */
+/** Whether a value from the disk is an alert. */
 export function isAlarm(value: unknown): value is Alarm {
   if (!isRecord(value)) return false;
   const { difference, isAside, cleared } = value;

@@ -21,17 +21,17 @@ export interface GroupAdvice {
 export interface GroupConflict {
   /**
    * `copy`: the directory is a copy of one that runs. `other-label`: the same, but in a cluster with another label.
-   * `superseded`: an operator has replaced its group. `other-group`: it gives way to another group of the same name.
+   * `superseded`: an operator has replaced its group. `other-group`: it is fenced by another group of the same name.
    */
   readonly cause: 'copy' | 'other-label' | 'superseded' | 'other-group';
-  /** A node of the side that goes on. */
+  /** A node of the side that continues. */
   readonly other: string;
   /**
    * The server must stop. A copy stays so until its process ends, a server of a replaced group also after a restart.
    * Otherwise, it serves again if the cause ends.
    */
   readonly isFinal: boolean;
-  /** `other` does not answer, so it is not known whether its group still works. A restart forgets that group. */
+  /** `other` does not respond, so it is not known whether its group still works. A restart forgets that group. */
   readonly isSilent?: boolean;
   readonly advice: GroupAdvice;
 }

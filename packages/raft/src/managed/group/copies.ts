@@ -26,7 +26,7 @@ export function serversWithId(state: GroupState, id: ServerId): readonly KnownPe
 
 type Twin = PeerFacts & { readonly view: GroupFacts };
 
-/** The reasons for which `a` goes on and `b` is the copy, the strongest first. */
+/** The reasons for which `a` continues and `b` is the copy, the strongest first. */
 const claims: readonly ((a: Twin, b: Twin) => boolean)[] = [
   // A single voter has acknowledged commands that nobody else has.
   ({ view }, b) => view.voters.length === 1 && view.isMoved !== true && (view.commandIndex ?? 0) > b.view.lastIndex,
@@ -42,14 +42,16 @@ function isAloneInProgram({ options, status }: GroupState): boolean {
   return options.voters === undefined && status !== undefined && allServers(status.configuration).length <= 1;
 }
 
-/** The server with this one's id that goes on instead of it; undefined: there is none. */
+/** The server with this one's id that continues instead of it; undefined: there is none. */
 export function originalOf(state: GroupState, own: () => PeerFacts): PeerFacts | undefined {
   if (state.status === undefined || isAloneInProgram(state)) return undefined;
   const beats = (a: Twin, b: Twin): boolean => claims.find((has) => has(a, b) !== has(b, a))?.(a, b) === true;
   return serversWithId(state, state.status.id).find(({ facts }) => beats(facts as Twin, own() as Twin))?.facts;
 }
 
-/** Whether this answer shows that the cluster from which this server's directory comes still runs under another label. */
+/**
+ * Whether this response shows that the cluster from which this server's directory comes still runs under another label.
+ */
 export function isOriginWithOtherLabel(state: GroupState, from: string, { id, view }: PeerFacts): boolean {
   const { status, options } = state;
   if (!isMoved(state) || !hasSameGroup(state, view) || view.label === options.label) return false;
@@ -81,7 +83,7 @@ export function addressesOfOriginal(state: GroupState): readonly string[] {
   return [...logged, ...reportedTwins(state)].filter((address) => address !== state.options.address);
 }
 
-/** Whether a server of the group has a leader and has answered. Its `twinAt` then says whether the original runs. */
+/** Whether a server of the group has a leader and has responded. Its `twinAt` then says whether the original runs. */
 function hasSeenNoTwin({ verdict, facts }: KnownPeer): boolean {
   return verdict?.hasYou === true && facts.view?.leader !== undefined;
 }

@@ -23,7 +23,7 @@ export interface LeaderList {
   readonly ids: readonly string[];
 }
 
-/** A restored or recovered group goes on instead of a server's own. */
+/** A restored or recovered group continues instead of a server's own. */
 export interface Replacement {
   /** `superseded`: it was recovered from a server of this group. `other-group`: it took over while this one had no quorum. */
   readonly cause: 'superseded' | 'other-group';
@@ -40,7 +40,7 @@ export interface GroupMemory {
   readonly removals?: LeaderList | undefined;
   /** The names of the nodes whose servers stay learners until an operator promotes them. */
   readonly pinned?: LeaderList | undefined;
-  /** This server's directory comes from a preview, to which an operator may take it back. */
+  /** This server's directory comes from a release before 0.1.0, to which an operator may take it back. */
   readonly isFromPreview?: boolean | undefined;
   /** This server never serves again. */
   readonly gaveWay?: Replacement | undefined;
@@ -88,7 +88,7 @@ export interface GroupFacts extends GroupMemory {
   readonly hasSeeds: boolean;
   /** The group must not shrink below this number of voters. */
   readonly votersMin: number;
-  /** The servers of its group that answer, including itself. */
+  /** The servers of its group that respond, including itself. */
   readonly runningCount: number;
   /** The addresses of the voters, for new servers. */
   readonly voters: readonly string[];
@@ -108,7 +108,7 @@ export interface PeerFacts {
   readonly view?: GroupFacts | undefined;
 }
 
-/** What an answer says about the server that has asked. */
+/** What a response says about the server that has asked. */
 export interface Verdict {
   /** It was removed from the group, and is not added again by itself. */
   readonly hasRemovedYou: boolean;
@@ -134,7 +134,7 @@ export interface PeerQuestion {
   readonly isInvited?: boolean | undefined;
 }
 
-/** The answer to a `PeerQuestion`. */
+/** The response to a `PeerQuestion`. */
 export type PeerAnswer = PeerFacts & Verdict;
 
 /** Removed servers that a group remembers. Of more, the oldest is forgotten. */

@@ -195,9 +195,9 @@ const merits: readonly ((a: GroupFacts, b: GroupFacts) => boolean)[] = [
 ];
 
 /**
- * Negative: when two groups meet, `a` goes on and `b` refuses to serve. So one stray server cannot stop a cluster. After
- * `merits`, the group with more running servers wins, then the one with more voters, then the one that was joined, then
- * the older one.
+ * Negative: when two groups meet, `a` continues and `b` refuses to serve. So one stray server cannot stop a cluster.
+ * After `merits`, the group with more running servers wins, then the one with more voters, then the one that was
+ * joined, then the older one.
  */
 export function compareGroups(a: GroupFacts, b: GroupFacts): number {
   const one = a.groupId?.value ?? '';
@@ -224,7 +224,7 @@ function strongest(state: GroupState, peers: readonly KnownPeer[]): KnownPeer | 
   return peers.toSorted((a, b) => compareGroups(viewNow(state, a), viewNow(state, b)))[0];
 }
 
-/** A server of the group to which this one gives way; undefined: this server's group goes on. */
+/** A server of the group that fences this one; undefined: this server's group continues. */
 export function rivalOf(state: GroupState, own: GroupFacts): KnownPeer | undefined {
   const strangers = strangersOf(state);
   const groupOf = ({ facts }: KnownPeer): string | undefined => facts.view?.groupId?.value;
@@ -238,7 +238,7 @@ export function rivalOf(state: GroupState, own: GroupFacts): KnownPeer | undefin
   return strongest(state, stronger);
 }
 
-/** The servers of this cluster that belong to some group and answer. */
+/** The servers of this cluster that belong to some group and respond. */
 export function invitedMembers(state: GroupState): readonly KnownPeer[] {
   return knownPeers(state).filter(
     ({ isInvited, reach, facts }) => isInvited && reach === 'answers' && facts.view?.phase === 'member',
@@ -291,7 +291,7 @@ function agreedId(state: GroupState, own: GroupId): GroupId {
 
 /**
  * Whether this server has the id of a voter whose disk is lost, or has begun as a first voter although the group exists,
- * because no other server answered when it started. It has stored nothing, so it can still become a new server.
+ * because no other server responded when it started. It has stored nothing, so it can still become a new server.
  */
 export function mustStartOver(state: GroupState): boolean {
   const { groupId: own } = state.memory;
@@ -332,8 +332,8 @@ export function listedBeginning(state: GroupState): 'first-voter' | 'new-server'
 }
 
 /**
- * Whether a single voter still waits for the answers of its contacts. It needs nobody to serve, but its directory may be
- * left from a trial, while the other nodes have the real group.
+ * Whether a single voter still waits for the responses of its contacts. It needs nobody to serve, but its directory may
+ * be left from a trial, while the other nodes have the real group.
  */
 export function isChecking(state: GroupState): boolean {
   const { hasChecked, status, surroundings, now, startedAt, memory } = state;

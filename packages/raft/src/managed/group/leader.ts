@@ -14,14 +14,14 @@ import { absenceLimits, isForgotten, voteSteps, type ServerHealth, type VoteSitu
 
 /** A server that lacks more entries cannot take a vote yet. */
 const entriesBehindMax = 256;
-/** A follower that has not answered the leader for this time, and answers no questions, is missing. */
+/** A follower that has not responded to the leader for this time, and does not respond to questions, is missing. */
 const silenceMs: Millis = 1_500;
 /** Most servers in the configuration to which the leader adds more by itself. */
 const serversMax = 256;
 
 function isRunning(state: GroupState, status: RaftStatus, id: ServerId): boolean {
   if (id === status.id || peerOf(state, id)?.reach === 'answers') return true;
-  // A mute server answers no questions.
+  // A mute server does not respond to questions.
   const follower = status.followers[id];
   return follower !== undefined && follower.mode !== 'probe' && (follower.silentMs ?? 0) < silenceMs;
 }
@@ -45,7 +45,9 @@ function wantsToLeave(state: GroupState, id: ServerId): boolean {
   return id === state.status?.id ? state.leavingSince !== undefined : peerOf(state, id)?.facts.view?.isLeaving === true;
 }
 
-/** Whether a server of the group runs a preview. As leader, it would not take back servers or return their votes. */
+/**
+ * Whether a server of the group is older than 0.1.0. As leader, it would not take back servers or return their votes.
+ */
 function hasPreview(state: GroupState, status: RaftStatus): boolean {
   return allServers(status.configuration).some((id) => {
     if (id === status.id || !isRunning(state, status, id)) return false;
@@ -54,7 +56,7 @@ function hasPreview(state: GroupState, status: RaftStatus): boolean {
   });
 }
 
-/** The health of each server. The leader knows the progress of its followers; other servers go by their answers. */
+/** The health of each server. The leader knows the progress of its followers; other servers go by their responses. */
 export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) => ServerHealth {
   const servers = allServers(status.configuration);
   const running = servers.filter((id) => isRunning(state, status, id));
@@ -94,7 +96,7 @@ function voteSituation(state: GroupState, status: RaftStatus): VoteSituation | u
   const minima = allServers(configuration).map((id) => peerOf(state, id)?.facts.view?.votersMin ?? 0);
   const isGone = (id: ServerId): boolean =>
     state.now - (state.goingSince.get(id) ?? state.now) >= absenceLimits.shrinkMs;
-  // In a rolling upgrade or rollback, a server that stops returns soon, and a preview may lead by then.
+  // In a rolling upgrade or rollback, a server that stops returns soon, and one older than 0.1.0 may lead by then.
   const kept = hasPreview(state, status) && !configuration.voters.some(isGone) ? configuration.voters.length : 0;
   const bounds = { min: Math.max(own.min, kept, ...minima), max: own.max };
   return { configuration, isFirst: configurationIndex === 0, healthOf: healthIn(state, status), bounds };
@@ -164,7 +166,7 @@ export function nextSteps(state: GroupState, status: RaftStatus): readonly Membe
   const forgotten = status.configuration.learners.filter((id) => {
     const health = situation.healthOf(id);
     if (health.isReplaced) return true;
-    // It may return with a preview, which cannot ask to be added again.
+    // It may return with a release before 0.1.0, which cannot ask to be added again.
     const mayRollBack = peerOf(state, id)?.facts.view?.isFromPreview === true || hasPreview(state, status);
     return mayForget && !isPinned(state, id) && isForgotten({ ...health, isLeaving: health.isLeaving && !mayRollBack });
   });

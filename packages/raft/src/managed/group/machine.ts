@@ -450,7 +450,7 @@ function save(state: GroupState, memory: GroupMemory): void {
   state.effects.push({ type: 'save', memory });
 }
 
-/** The servers of the configuration that answer, including this one. */
+/** The servers of the configuration that respond, including this one. */
 export function runningServers(state: GroupState): readonly ServerId[] {
   const { status } = state;
   if (status === undefined) return [];
@@ -525,7 +525,7 @@ function hasRemoved(state: GroupState, id: ServerId, question: PeerQuestion): bo
   const isOutdated = index === 0 || status.commitIndex < question.configurationIndex;
   if (isOutdated || allServers(configuration).includes(id)) return false;
   const view = question.from?.view;
-  // A new server may have been added by the time that it gets this answer.
+  // A new server may have been added by the time that it gets this response.
   if (view !== undefined && view.phase !== 'member') return false;
   const theirs = view?.groupId;
   if (theirs === undefined || theirs.state === 'assigned') {

@@ -60,11 +60,11 @@ export interface ManagerPorts {
   /** Undefined: the log is not open. */
   readonly raft: () => Raft | undefined;
   readonly surroundings: () => Surroundings;
-  /** Rejects if there is no valid answer within about a second. */
+  /** Rejects if there is no valid response within about a second. */
   readonly ask: (to: string, question: PeerQuestion) => Promise<PeerAnswer>;
   /** Resolves when the data is synced. */
   readonly save: (memory: GroupMemory) => Promise<void>;
-  /** A server of the group has answered at this address. */
+  /** A server of the group has responded at this address. */
   readonly learn: (id: ServerId, address: string) => void;
   /** Closes the empty log, and opens it again as a new server with another id. */
   readonly startOver: () => void;
@@ -105,7 +105,7 @@ function listsAfter(state: GroupState, status: RaftStatus, steps: readonly Membe
   };
 }
 
-/** Runs a `ManagerMachine` for one server, and answers questions about its findings. */
+/** Runs a `ManagerMachine` for one server, and responds to questions about its findings. */
 export class GroupManager {
   readonly #ports: ManagerPorts;
   readonly #group: string;
@@ -169,12 +169,12 @@ export class GroupManager {
     return strangersOf(this.#state).map(({ facts }) => facts);
   }
 
-  /** The nodes of those `strangers` that answer. */
+  /** The nodes of those `strangers` that respond. */
   runningStrangers(): readonly string[] {
     return strangersOf(this.#state).flatMap(({ reach, facts }) => (reach === 'answers' ? facts.node : []));
   }
 
-  /** A server of the other group to which this one gives way. Then this server must not serve. */
+  /** A server of the other group that fences this one. Then this server must not serve. */
   rival(): PeerFacts | undefined {
     return strangersOf(this.#state).length === 0 ? undefined : rivalOf(this.#state, viewOf(this.#state))?.facts;
   }
@@ -184,12 +184,12 @@ export class GroupManager {
     return conflictOf(this.#state);
   }
 
-  /** The servers of this cluster that belong to a group and answer. */
+  /** The servers of this cluster that belong to a group and respond. */
   invitedMembers(): readonly PeerFacts[] {
     return invitedMembers(this.#state).map(({ facts }) => facts);
   }
 
-  /** Whether a server of this cluster has answered that belongs to a group. Older releases do not say which. */
+  /** Whether a server of this cluster that belongs to a group has responded. Older releases do not say which. */
   hasMetServer(): boolean {
     return knownPeers(this.#state).some(
       ({ isInvited, facts }) =>
@@ -218,7 +218,7 @@ export class GroupManager {
     return status === undefined ? [] : allServers(status.configuration);
   }
 
-  /** The servers of the configuration that answer, including this one. */
+  /** The servers of the configuration that respond, including this one. */
   running(): readonly ServerId[] {
     return runningServers(this.#state);
   }
@@ -255,7 +255,7 @@ export class GroupManager {
     this.#ports.onPoll();
   }
 
-  /** Answers the question of another server. */
+  /** Responds to the question of another server. */
   answer(question: PeerQuestion): PeerAnswer {
     this.#observe();
     this.#push({ type: 'asked', question });
@@ -277,7 +277,7 @@ export class GroupManager {
     this.#push({ type: 'leave', isLeaving: false });
   }
 
-  /** Asks all peers, and resolves when each has answered or has had its time. */
+  /** Asks all peers, and resolves when each has responded or has had its time. */
   survey(): Promise<void> {
     const since = this.#ports.clock.now();
     this.#push({ type: 'survey' });

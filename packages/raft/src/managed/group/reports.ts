@@ -1,4 +1,4 @@
-// What this server and its peers have said about their group, in the form that the judgement takes.
+// What this server and its peers have said about their group, in the form that the health check takes.
 import type { ServerReport } from '@grp/core/judgement';
 import { allServers } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
@@ -51,7 +51,7 @@ function peerReport(state: GroupState, { facts, reach, heardAt }: KnownPeer): Se
     const leader = abilitiesOf(view).tellsQuorum ? view.leader : state.status?.leader;
     return { node, id, ageMs, ...factsIn(view), leader };
   }
-  // A preview tells no more than its id.
+  // A server older than 0.1.0 tells no more than its id.
   return {
     node,
     id,
@@ -70,7 +70,7 @@ function serverReports(state: GroupState): readonly ServerReport[] {
     const { absentMs, isCaughtUp, isFull, isBarred } = healthOf(id);
     const peer = peerOf(state, id);
     if (absentMs !== undefined) return peer === undefined ? [] : [peerReport(state, peer)];
-    // A mute server answers no questions, but follows the leader.
+    // A mute server does not respond to questions, but follows the leader.
     const said: ServerReport =
       peer?.reach === 'answers'
         ? peerReport(state, peer)

@@ -19,7 +19,10 @@ export interface GroupOptions {
   readonly voters: { readonly min: number; readonly max: number } | undefined;
   /** This server stays a learner, and gives up a vote that it has (default false). */
   readonly neverVotes?: boolean | undefined;
-  /** Previews, too, promoted the learners of this group by themselves, so they are not pinned (default false). */
+  /**
+   * Releases before 0.1.0 also promote the learners of this group by themselves, so they are not pinned (default
+   * false).
+   */
   readonly wasAlwaysAutomatic?: boolean | undefined;
 }
 
@@ -59,7 +62,7 @@ export interface ServerIdentity {
 /** What is known about one address. */
 export interface Peer {
   readonly address: string;
-  /** The newest facts from there, also if it no longer answers. */
+  /** The newest facts from there, also if it no longer responds. */
   facts: PeerFacts | undefined;
   /** Its last response to a question of this server. */
   verdict: PeerAnswer | undefined;
@@ -78,7 +81,7 @@ export interface Peer {
   isAsked: boolean;
   /** The facts of this server have changed since then. */
   hasNews: boolean;
-  /** When the last question was sent that has ended, with or without an answer. */
+  /** When the last question was sent that has ended, with or without a response. */
   checkedAt: Millis;
   /** Questions in a row that it refused, as a mute server does: see `hasMutePeer`. */
   refusals: number;
@@ -86,15 +89,15 @@ export interface Peer {
 
 /** An effect that the host carries out. */
 export type GroupEffect =
-  /** Answer with the input `observed`. */
+  /** Respond with the input `observed`. */
   | { readonly type: 'observe' }
-  /** Answer with the input `answered`. */
+  /** Respond with the input `answered`. */
   | { readonly type: 'ask'; readonly to: string; readonly question: PeerQuestion }
-  /** Answer with the input `saved`, when the data is synced. */
+  /** Respond with the input `saved`, when the data is synced. */
   | { readonly type: 'save'; readonly memory: GroupMemory }
-  /** Answer with the input `changed`, whether the change has succeeded or not. */
+  /** Respond with the input `changed`, whether the change has succeeded or not. */
   | { readonly type: 'change'; readonly steps: readonly MembershipStep[] }
-  /** A server of the group has answered at this address. */
+  /** A server of the group has responded at this address. */
   | { readonly type: 'learn'; readonly id: ServerId; readonly address: string }
   /** The group exists without this server, whose log is empty. It must begin again with a new id. */
   | { readonly type: 'start-over' };
@@ -120,7 +123,7 @@ export interface GroupState {
   readonly peers: Map<string, Peer>;
   /** The servers that have left the configuration since this process started, the last ones. */
   dropped: readonly ServerId[];
-  /** Those of them of which `removals` says whether an operator has removed them. Previews keep no such list. */
+  /** Those of them of which `removals` says whether an operator has removed them. Releases before 0.1.0 do not say. */
   forgotten: readonly ServerId[];
   /** On the leader: since when each server of the configuration has been missing or leaving. */
   readonly goingSince: Map<ServerId, Millis>;

@@ -3,18 +3,20 @@ import type { Message } from '../../protocol/messages.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { passage } from './rules.ts';
 
-/** Messages that wait for the answer of one peer. More are dropped, and raft sends them again. */
+/** Messages that wait for the response of one peer. More are dropped, and raft sends them again. */
 export const heldMax = 64;
 const timeoutMinMs: Millis = 1_000;
 const timeoutMaxMs: Millis = 4_000;
 const retryMs: Millis = 100;
-/** A peer that was refused is asked again after this time, because a busy node can look like one of the first preview. */
+/**
+ * A peer that was refused is asked again after this time, because a busy node can look like one of the oldest release.
+ */
 const refusedMs: Millis = 2_000;
 
 interface GatePorts {
   /** The format level of this server. */
   readonly level: () => number;
-  /** Tells a peer the level, and returns the newest one that it reads. Undefined: no answer. Never rejects. */
+  /** Tells a peer the level, and returns the newest one that it reads. Undefined: no response. Never rejects. */
   readonly ask: (peer: ServerId, level: number, timeoutMs: Millis) => Promise<number | undefined>;
   readonly send: (to: ServerId, message: Message) => void;
   /** Called once for each connection to a peer that cannot read the level. */
@@ -87,7 +89,7 @@ export class LevelGate {
       for (const message of held) this.send(peer, message);
       return;
     }
-    // A node that is starting closes its first connections, as the first preview closes all questions.
+    // A node that is starting closes its first connections, as the oldest release closes all questions.
     if (reads !== undefined && ++connection.refusals === 2) onRefused(peer, reads);
     const again = (): void => void this.#ask(peer, connection, Math.min(2 * timeoutMs, timeoutMaxMs));
     connection.cancelRetry = clock.wakeAt(clock.now() + (reads === undefined ? retryMs : refusedMs), again);

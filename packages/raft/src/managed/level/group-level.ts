@@ -151,7 +151,7 @@ export class GroupLevel {
           this.#apply(level);
         }
         const answer = machine.apply(command, index);
-        // The last preview uses features without raising the level.
+        // The last release before 0.1.0 uses features without raising the level.
         if (state !== undefined && state.level() > this.#state.level) this.#noteState(state.level(), index);
         return answer;
       },
@@ -234,14 +234,14 @@ export class GroupLevel {
     return refusalToRise(this.#ports.isEmbedded === true ? undefined : name, level, answers);
   }
 
-  /** Asks a server for the newest level that it reads. Undefined: it does not answer. */
+  /** Asks a server for the newest level that it reads. Undefined: it does not respond. */
   async #levelReadBy(id: ServerId, told: LevelQuestion, timeoutMs: Millis): Promise<number | undefined> {
     const { ask, group } = this.#ports;
     try {
       const facts = await ask(id, { ask: 'server', group: group().wireName, ...told }, timeoutMs);
       return facts?.id === id ? levelReadBy(facts) : undefined;
     } catch (cause) {
-      return wasConnected(cause) ? 1 : undefined; // the first preview answers no questions
+      return wasConnected(cause) ? 1 : undefined; // the oldest release does not respond to questions
     }
   }
 

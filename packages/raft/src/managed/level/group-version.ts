@@ -30,7 +30,7 @@ export interface Versions {
   possible(version: number, options?: WaitOptions): Promise<void>;
   /**
    * Raises the version. From then on, older code cannot run.
-   * @throws GrpError RAFT_VERSION_UNAVAILABLE if a server has older code or does not answer; RAFT_NO_LEADER
+   * @throws GrpError RAFT_VERSION_UNAVAILABLE if a server has older code or does not respond; RAFT_NO_LEADER
    */
   raise(version: number, options?: WaitOptions): Promise<void>;
 }
@@ -42,7 +42,7 @@ interface VersionPorts {
   readonly group: () => string | undefined;
   /** @throws GrpError while the server does not run */
   readonly raft: () => Raft;
-  /** Undefined: no answer. Never rejects. */
+  /** Undefined: no response. Never rejects. */
   readonly ask: (id: ServerId, question: LevelQuestion) => Promise<LevelFacts | undefined>;
   readonly clock: Clock;
 }
@@ -68,7 +68,7 @@ export class GroupVersion implements Versions {
 
   async possible(version: number, options?: WaitOptions): Promise<void> {
     const { clock } = this.#ports;
-    let problem: string | undefined = 'the servers have not answered';
+    let problem: string | undefined = 'the servers have not responded';
     let isOver = false;
     const timedOut = (): GrpError => unavailable(problem ?? '');
     try {

@@ -1,9 +1,9 @@
 // The format level of a raft group says which features its log may contain. These rules decide when it rises, who is kept
 // out of the group, and what the directory must contain. `docs/formats.md` lists the levels.
 
-/** What a server says about levels when it answers a question. */
+/** What a server says about levels when it responds to a question. */
 export interface LevelFacts {
-  /** The last preview sends and reads this instead of `formatLevel`. Older releases send neither. */
+  /** The last release before 0.1.0 sends and reads this instead of `formatLevel`. Older releases send neither. */
   readonly commandVersion?: number;
   /** The newest format level that it reads. */
   readonly formatLevel?: number;
@@ -13,7 +13,7 @@ export interface LevelFacts {
 
 /** What a question between servers says about levels. */
 export interface LevelQuestion {
-  /** The sender's format level. The receiver marks its directory with it before it answers. */
+  /** The sender's format level. The receiver marks its directory with it before it responds. */
   readonly level?: number;
   /** The sender needs this level, and asks its leader to raise it. */
   readonly wantedLevel?: number;
@@ -21,7 +21,7 @@ export interface LevelQuestion {
   readonly wantedVersion?: number;
 }
 
-/** Whether these fields of a question or answer from the network are absent or valid. */
+/** Whether these fields of a question or response from the network are absent or valid. */
 export function hasValidLevels(fields: Record<string, unknown>): boolean {
   const isValid = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
   return ['level', 'wantedLevel', 'wantedVersion', 'formatLevel', 'commandVersion', 'machineVersion'].every(
@@ -29,18 +29,18 @@ export function hasValidLevels(fields: Record<string, unknown>): boolean {
   );
 }
 
-/** The last preview reads this level, but does not say so, and refuses a directory with a mark. */
+/** The last release before 0.1.0 reads this level, but does not say so, and refuses a directory with a mark. */
 const unmarkedLevel = 2;
 
-/** The newest level that a server reads, from its answer. */
+/** The newest level that a server reads, from its response. */
 export function levelReadBy({ formatLevel, commandVersion }: LevelFacts): number {
   return formatLevel ?? (commandVersion === undefined ? 1 : unmarkedLevel);
 }
 
-/** What one server of the group has just answered. */
+/** The latest response of one server of the group. */
 export interface LevelAnswer {
   readonly id: string;
-  /** The newest level that it reads; undefined: it has not answered. */
+  /** The newest level that it reads; undefined: it has not responded. */
   readonly reads: number | undefined;
 }
 
@@ -48,7 +48,7 @@ export interface LevelAnswer {
 export interface LevelRefusal {
   /** For people: names the servers, and says what to do. */
   readonly problem: string;
-  /** A server has an older release. Otherwise, servers are silent, and may answer the next time. */
+  /** A server has an older release. Otherwise, servers are silent, and may respond the next time. */
   readonly isFinal: boolean;
 }
 
@@ -59,8 +59,8 @@ const scales = {
 } as const;
 
 /**
- * A level rises only if all voters and learners have said that they read it. An earlier answer of a silent server does
- * not count, because it may return with an older release. Undefined: the level may rise.
+ * A level rises only if all voters and learners have said that they read it. An earlier response of a silent server
+ * does not count, because it may return with an older release. Undefined: the level may rise.
  * @param group its name for the command `grp`; undefined: a program runs the group
  */
 export function refusalToRise(
@@ -77,15 +77,15 @@ export function refusalToRise(
     group === undefined ? 'raft.change' : `"grp raft remove ${id} --group ${group}"`;
   const parts = [
     ...older.map((id) => `${id} has ${words.older}: upgrade it`),
-    ...silent.map((id) => `${id} does not answer: start it with ${words.start}, or remove it with ${removal(id)}`),
+    ...silent.map((id) => `${id} does not respond: start it with ${words.start}, or remove it with ${removal(id)}`),
   ];
   return { problem: `all servers must ${words.must} ${level}, but ${parts.join('; ')}`, isFinal: older.length > 0 };
 }
 
 /**
- * What a server at `level` does with a raft message for a peer. `hold`: the peer must first answer on this connection,
+ * What a server at `level` does with a raft message for a peer. `hold`: the peer must first respond on this connection,
  * because a new connection may lead to another release.
- * @param peer its answer, and the level that the question told it; undefined: there is no answer yet
+ * @param peer its response, and the level that the question told it; undefined: there is no response yet
  */
 export function passage(
   level: number,

@@ -24,7 +24,7 @@ export interface MachineTest<Command> {
   readonly machine: () => TestedMachine<Command>;
   /** Commands to choose from, or a function that makes one. `random` returns a number from 0 to below 1. */
   readonly commands: readonly Command[] | ((random: () => number) => Command);
-  /** They show what commands do not, such as a field that no answer contains (default: none). */
+  /** They show what commands do not, such as a field that no response contains (default: none). */
   readonly queries?: readonly unknown[];
   /** The code that runs in production now. It must agree with `machine` until the version rises. */
   readonly previous?: () => TestedMachine<never>;

@@ -23,7 +23,7 @@ type Steps = readonly unknown[];
 /** Says what is wrong; undefined: nothing. */
 type Probe = (bench: Bench, steps: Steps) => Promise<string | undefined>;
 
-/** Applies steps, and returns their outcomes and the answers to all queries after them. */
+/** Applies steps, and returns their outcomes and the responses to all queries after them. */
 function play(server: Server, steps: Steps, { queries }: Pick<Bench, 'queries'>): Seen[] {
   return [...steps.map((step) => server.apply(step)), ...queries.map((query) => server.query(query))];
 }
@@ -76,7 +76,7 @@ const queryWrites: Probe = async (bench, steps) => {
   return difference(calm, [...seen, await asked.state()], 'query changes the state');
 };
 
-/** Restores a snapshot of `from` on `to`, and lets both go on. */
+/** Restores a snapshot of `from` on `to`, and lets both continue. */
 async function handOver(from: Server, to: Server, steps: Steps, cut: number, bench: Bench): Promise<[Seen[], Seen[]]> {
   play(from, steps.slice(0, cut), { queries: [] });
   const read = from.snapshot();

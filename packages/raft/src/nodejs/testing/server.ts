@@ -130,7 +130,7 @@ export class Server {
     this.prepare(step);
     if (step === raise) return { what: show(step), digest: 0, shown: () => '', isRefused: false };
     const answer = this.applyEntry(bytesOf(step, this.#codec), ++this.index);
-    // All servers lose this answer alike, but that is no agreement.
+    // All servers lose this response alike, but that is no agreement.
     if (answer[0] === 2) valueOf(answer, this.#codec, 'command');
     return { ...this.outcome(`the outcome of ${show(step)}`, answer), isRefused: answer[0] === 1 };
   }
@@ -146,7 +146,7 @@ export class Server {
   }
 
   query(query: unknown): Seen & { readonly hasFailed: boolean } {
-    const what = `the answer to the query ${show(query)}`;
+    const what = `the response to the query ${show(query)}`;
     try {
       const bytes = this.values.stateMachine.query?.(bytesOf(query, this.#codec));
       const answer = bytes && valueOf(bytes, this.#codec, 'query');
