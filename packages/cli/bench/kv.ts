@@ -1,6 +1,6 @@
 // The key-value store beside etcd and NATS JetStream, in turns on one disk, each with three servers and an fsync before each
-// answer. grp and etcd get the same gRPC clients.
-// `npm run bench -- kv [--seconds 1] [--turns 5] [--dir FOLDER] [--rows 0,2] [--alone] [--json]`.
+// response. grp and etcd get the same gRPC clients.
+// `npm run bench -- kv [--seconds 1] [--turns 5] [--dir DIR] [--rows 0,2] [--alone] [--json]`.
 // Tables or one JSON document; exit code 8 when grp is slower than a peer in a row.
 import { mkdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';

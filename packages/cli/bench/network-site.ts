@@ -126,7 +126,7 @@ async function files({ folder, turns, links, megabits = 0 }: SitePlan) {
       { objectMode: false },
     );
   const timed = (send: () => Promise<unknown>) => async () => {
-    // A put returns when two of three copies are stored, so the link can still be busy.
+    // A put returns when two of three replicas are stored, so the link can still be busy.
     for (let before = -Infinity; sentBytes() - before > 20_000; await pause(200)) before = sentBytes();
     const bytesBefore = sentBytes();
     const from = performance.now();
@@ -209,7 +209,7 @@ async function falseAlarms({ grp, etcd, serf }: Watched, minutes: number) {
   };
 }
 
-/** The sum of the latest terms of all raft groups. Each election raises it. */
+/** The sum of the latest terms of all Raft groups. Each election raises it. */
 function termsOf(said: readonly Said[]): number {
   const roles = said.filter(({ event }) => event === 'raft.role');
   const groups = [...Map.groupBy(roles, ({ group }) => group).values()];

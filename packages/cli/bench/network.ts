@@ -1,7 +1,7 @@
 // Three hosts with a delay between them, beside etcd and Serf, all with their default settings:
 //
 //   npm run bench -- network [--parts writes,files,alarms] [--links 1,20,80,20/1] [--minutes 10] [--turns 5]
-//                            [--megabits 100] [--dir FOLDER] [--keep] [--alone] [--json]
+//                            [--megabits 100] [--dir DIR] [--keep] [--alone] [--json]
 //
 // A link is a round trip in ms, and after a slash the percentage of lost packets. --keep leaves the logs in --dir.
 // False alarms are counted for --minutes; with --table, they are not counted.
@@ -77,7 +77,7 @@ async function measureFiles(links: readonly Link[]): Promise<void> {
     const share = figureOf({ what: `${what}, use of the link`, unit: '%' }, puts, (put) => put.linkPercent);
     record(rate, ...(values.table ? [] : [share]));
     limits.push(...atLeast(`${what}: percent of the link`, 80, round(median(share.grp), 1)));
-    // A client that sends every copy itself also fills the link.
+    // A client that sends every replica itself also fills the link.
     const plain = rate.peers?.['TCP from server to server'];
     limits.push(...atLeast(`${what}: throughput beside plain TCP`, 0.8, plain && ratioOf(rate, plain)));
   }

@@ -190,7 +190,7 @@ async function measureObjects(nodes: readonly ClusterNode[], cluster: ClusterCom
   await manyAtOnce(objectCount, put, hurriedAtOnce);
   const what = `Start: node with ${objectCount.toLocaleString('en-US')} objects`;
   await measureAlone([{ what, unit: 's' }], async () => {
-    // After a start, a server reports its copies, and then all write a snapshot.
+    // After a start, a server reports its replicas, and then all write a snapshot.
     while ((await client.repairStatus().catch(() => undefined))?.idle !== true) await setTimeout(200);
     while (((await watchIdle(nodes.slice(1), 1_000))[1] ?? 0) > idlePercentMax);
     return [await restartSeconds(nodes, cluster)];

@@ -11,7 +11,7 @@ if (!((major === 20 && minor >= 19) || (major === 22 && minor >= 12) || major > 
 const root = new URL('..', import.meta.url);
 const argv = process.argv.slice(2);
 if (argv.length === 1 && argv[0] === '--version') {
-  // The text of oclif, without loading it: scripts ask for it, and expect an answer at once.
+  // The text of oclif, without loading it: scripts ask for it, and expect a response at once.
   const { name, version } = JSON.parse(readFileSync(new URL('package.json', root), 'utf8'));
   console.log(`${name}/${version} ${process.platform}-${process.arch} node-${process.version}`);
   process.exit(0);

@@ -67,7 +67,7 @@ export const Bench = command(GrpCommand, {
 swim: how long a crash, a join and a leave take to reach all lists; traffic, CPU time and memory of an idle cluster. Compares with Serf if it is installed. Half an hour; half a minute with --quick.
 gms: multicasts per second, latency, and the pause after the leader was killed. Compares with corosync if you ask for it with --against. Ten minutes; a minute with --quick.
 ordering, isis: multicasts per second and latency in each order.
-messenger: latency between two people and in a group. Compares with ngircd.
+messenger: latency between two people and in a channel. Compares with ngircd.
 raft, chat: durable writes per second, latency, and the pause after a crash. Compares with etcd.
 wal: writes to the log. dfs: puts and gets. Compares with Ceph if you ask for it.
 
@@ -76,7 +76,7 @@ All but swim need a clone of the repository, where npm run bench -- NAME has mor
     'Everything, for 5, 10 and 30 members': 'grp bench swim',
     'A short test': 'grp bench swim --quick',
     'A hundred crashes with ten members, only grp': 'grp bench swim --sizes 10 --runs 100 --against none --json',
-    'Groups, compared with corosync': 'grp bench gms --against corosync',
+    'Multicast groups, compared with corosync': 'grp bench gms --against corosync',
     'Raft, compared with etcd': 'grp bench raft --against etcd --json',
   },
   args: {

@@ -106,7 +106,7 @@ export abstract class ChatCommand extends GrpCommand {
     if (known !== undefined) return { all: [chatAddress(known)], kept: undefined };
     const nodes = state?.nodes.filter(({ roles }) => roles.includes('chat')) ?? [];
     if (flags.node === undefined && nodes.length === 0 && login?.servers !== undefined) {
-      // With --local, the answer depends on the server.
+      // With --local, the response depends on the server.
       const learnt = 'local' in flags && flags.local === true ? [] : (login.learnt ?? []);
       return { all: [...login.servers, ...learnt], kept: login.servers };
     }

@@ -78,10 +78,10 @@ export const roomCommands = {
   'chat:leave': command(ChatCommand, {
     summary: 'Leave a room of the chat',
     description:
-      'A room for invited people is deleted when it has no member and no invitation any more, so its last member needs --force.',
+      'A private room is deleted when it has no member and no invitation any more, so its last member needs --force.',
     examples: { 'The room plans': 'grp chat leave plans', 'As its last member': 'grp chat leave plans --force --json' },
     args: { room: roomArgument },
-    flags: { ...sessionFlags, force: toggle('also as the last member of a room for invited people') },
+    flags: { ...sessionFlags, force: toggle('also as the last member of a private room') },
     async run({ args: { room }, flags }) {
       await this.withChat(flags, async (client) => {
         const { invitedOnly, members } = await client.describeRoom(room);
@@ -95,7 +95,7 @@ export const roomCommands = {
     },
   }),
   'chat:create-room': roomCommand('create-room', {
-    summary: 'Create a room for invited people',
+    summary: 'Create a private room',
     description: 'You own it, and can add people with "chat add-member". Exit code 6: a room has this name.',
     done: 'is created, and only you are in it',
     change: (client, room) => client.createRoom(room),
@@ -166,18 +166,18 @@ export const roomCommands = {
   'chat:add-member': memberCommand(
     'add-member',
     'addMember',
-    'Add somebody to a room for invited people',
+    'Add somebody to a private room',
     'You must own the room. The new member can read all its messages.',
   ),
   'chat:remove-member': memberCommand(
     'remove-member',
     'removeMember',
-    'Remove somebody from a room for invited people',
+    'Remove somebody from a private room',
     'You must own the room. Its invitation links end, too.',
   ),
   'chat:uninvite': command(ChatCommand, {
     summary: 'Take back an invitation link',
-    description: 'You can take back your own links, and those to a room for invited people that you own.',
+    description: 'You can take back your own links, and those to a private room that you own.',
     examples: {
       'With an id from "chat members"': 'grp chat uninvite ID',
       'In a script': 'grp chat uninvite ID --json',

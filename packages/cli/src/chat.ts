@@ -446,7 +446,7 @@ export const chatCommands = {
   'chat:send': command(ChatCommand, {
     summary: 'Send a message to a room or a person',
     description: `Ends when the message is on the disks of a majority of the servers. With - as text, each line of stdin is a message.
-Exit code 7: no majority within --timeout (10s). Exit code 5: no server answered.`,
+Exit code 7: no majority within --timeout (10s). Exit code 5: no server responded.`,
     examples: {
       'To a room; the first message creates it': "grp chat send general 'hello everybody'",
       'As one of several accounts that are logged in': "grp chat send general 'hello' --as bob",
@@ -481,17 +481,17 @@ Exit code 7: no majority within --timeout (10s). Exit code 5: no server answered
   'chat:history': command(ChatCommand, {
     summary: 'Show the messages of a room',
     description: `Shows everything that was acknowledged before the command started. "grp chat unread" then counts these messages as read.
-With --local, the server in --node answers from its own copy. This works without a majority, but the copy may be outdated.`,
+With --local, the server in --node responds from its own replica. This works without a majority, but the replica may be outdated.`,
     examples: {
       'The last twenty messages': 'grp chat history general --limit 20',
-      "The third server's own copy": 'grp chat history general --node n3 --local --json',
+      "The third server's own replica": 'grp chat history general --node n3 --local --json',
     },
     args: { room: argument('general, or @bob') },
     flags: {
       ...sessionFlags,
       limit: whole('only this many of the latest messages (default: all)', 1, 1_000_000),
       from: whole('from this message of the room on', 1, Number.MAX_SAFE_INTEGER),
-      local: toggle("read this server's own copy"),
+      local: toggle("read this server's own replica"),
     },
     async run({ args, flags }) {
       const { limit = 0, from = 0, local } = flags;

@@ -40,7 +40,7 @@ interface Probing {
 interface Outcome extends Port {
   /** `open`, `timeout`, or the code of an error. */
   readonly tcp: string;
-  /** The datagrams that it answers; undefined: its role has none. */
+  /** The datagrams that it responds to; undefined: its role has none. */
   readonly udp: 'all' | 'short' | 'none' | undefined;
 }
 
@@ -74,13 +74,13 @@ async function checkRoles(base: HostPort, probing: Probing): Promise<readonly Fi
   const outcomes = await Promise.all(ports.map((port) => tryPort(port, probing)));
   const isThere = ({ isListed, tcp, udp = 'none' }: Outcome): boolean => isListed || tcp === 'open' || udp !== 'none';
   const present = outcomes.filter(isThere);
-  // If nothing answers, the base port stands for all.
+  // If nothing responds, the base port stands for all.
   if (present.length === 0) return outcomes.slice(0, 1).flatMap((outcome) => findingsOf(outcome, probing));
   const dropped = outcomes.filter((outcome) => !isThere(outcome) && outcome.tcp !== 'ECONNREFUSED');
   const list = dropped.map(({ role, port }) => `${port} (${role})`).join(', ');
   const fix = 'If the peer has one of these roles, allow its port in the firewall.';
   const unclear =
-    dropped.length === 0 ? [] : [warning('peer-tcp', `TCP to ${base.host} gets no answer at ${list}.`, fix)];
+    dropped.length === 0 ? [] : [warning('peer-tcp', `TCP to ${base.host} gets no response at ${list}.`, fix)];
   return [...present.flatMap((outcome) => findingsOf(outcome, probing)), ...unclear];
 }
 
@@ -148,7 +148,7 @@ async function isAnswered(
   bytes: number,
   { timeoutMs, ...wrapping }: Probing,
 ): Promise<boolean> {
-  // Not connected, because a host with several addresses may answer from another one.
+  // Not connected, because a host with several addresses may respond from another one.
   const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
   try {
     const heard = once(socket, 'message', { signal: AbortSignal.timeout(timeoutMs) });
@@ -182,9 +182,10 @@ function findingsOf(outcome: Outcome, probing: Probing): readonly Finding[] {
 
 function tcpFinding(where: string, { role, tcp, udp = 'none', isListed }: Outcome, { timeoutMs }: Probing): Finding {
   if (tcp === 'open') return ok('peer-tcp', `TCP reaches ${where}.`);
-  const message = `TCP to ${where}: ${tcp === 'timeout' ? `no answer within ${timeoutMs} ms` : tcp}.`;
+  const message = `TCP to ${where}: ${tcp === 'timeout' ? `no response within ${timeoutMs} ms` : tcp}.`;
   const allow = 'Allow TCP to this port on the peer.';
-  if (role === 'gms' && udp === 'all') return warning('peer-tcp', message, `Without it, the group is slower. ${allow}`);
+  if (role === 'gms' && udp === 'all')
+    return warning('peer-tcp', message, `Without it, the multicast group is slower. ${allow}`);
   if (isListed) return problem('peer-tcp', message, `${allow} If it has another address, start it with --advertise.`);
   if (tcp === 'timeout' || udp !== 'none')
     return problem('peer-tcp', message, `Probably a firewall stops it. ${allow}`);
@@ -198,10 +199,10 @@ function udpFinding(where: string, { udp, isListed }: Outcome, { timeoutMs, keyr
   if (udp === 'short')
     return problem(
       'peer-udp',
-      `UDP to ${where}: it answered a short datagram, but not one of ${pathBytes} bytes.`,
+      `UDP to ${where}: it responded to a short datagram, but not to one of ${pathBytes} bytes.`,
       'The network drops long datagrams. Increase the MTU of the tunnel to 1280, or find it with tracepath and lower the setting host.network.datagramBytesMax on all nodes.',
     );
-  const message = `UDP to ${where}: no answer within ${timeoutMs} ms.`;
+  const message = `UDP to ${where}: no response within ${timeoutMs} ms.`;
   const allow = 'Allow UDP to this port on the peer, both ways.';
   // A peer that has sent its list runs, and has the same key and label.
   if (isListed) return problem('peer-udp', message, allow);
@@ -210,7 +211,7 @@ function udpFinding(where: string, { udp, isListed }: Outcome, { timeoutMs, keyr
   return warning(
     'peer-udp',
     message,
-    `${allow} A peer does not answer either if it is frozen, has ${other}, or has ${key}.`,
+    `${allow} A peer does not respond either if it is frozen, has ${other}, or has ${key}.`,
   );
 }
 
@@ -235,7 +236,7 @@ export async function checkSkew(host: string, swimPort: number, timeoutMs: numbe
   );
 }
 
-/** The time in the answer of a node, and when it was asked and heard. */
+/** The time in the response of a node, and when it was asked and heard. */
 function dateOf(url: string, timeoutMs: number) {
   return new Promise<{ theirMs: number; sentAt: number; heardAt: number } | undefined>((resolve) => {
     const sentAt = Date.now();

@@ -235,7 +235,7 @@ export function checkS3({ url, requests, failed }: NonNullable<NodeStatusDocumen
 /** The node waits for silent nodes before it judges. */
 const overviewMs = 5_000;
 
-/** What the node says about its whole cluster, as in `grp top`. Previews, and nodes without the console, say nothing. */
+/** What the node says about its whole cluster, as in `grp top`. Nodes without this route say nothing. */
 async function clusterFindings(
   grp: GrpCommand,
   flags: GlobalFlags,

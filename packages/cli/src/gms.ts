@@ -96,7 +96,7 @@ Exit code 7: this node cannot reach a majority. Exit code 5: not delivered withi
     },
   }),
   'gms:kill': command(GrpCommand, {
-    summary: 'Crash a member of the group, even in the middle of a message',
+    summary: 'Crash a member of the multicast group, even in the middle of a message',
     description:
       'With --after-sends K, the process ends instead of sending its K-th message from now. If it leads, some members then have a message that others lack, and the group must repair this. Works only with nodes of the local cluster.',
     examples: { 'At once': 'grp gms kill n1', 'After seven more sends': 'grp gms kill n1 --after-sends 7 --json' },

@@ -1,4 +1,4 @@
-// After a power cut, a host is often up before its DHCP server, its DNS or its network disk. No person must mend that.
+// After a power cut, a host is often up before its DHCP server, its DNS or its network disk. That needs no manual fix.
 import { GrpError, sleep, systemErrorCode, type Clock, type Logger } from '@grp/core';
 
 const lateCodes: readonly string[] = [

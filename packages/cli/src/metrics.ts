@@ -91,7 +91,7 @@ export function grafanaDashboard(): object {
       {
         id: charts.length + 1,
         type: 'table',
-        title: 'Alarms',
+        title: 'Alerts',
         datasource,
         gridPos: gridPosition(charts.length),
         targets: [{ ...firing, format: 'table' }],

@@ -14,13 +14,13 @@ import { TransferProgress } from './frame/transfer.ts';
 type RetireInput = { readonly name: string | undefined; readonly cancel: boolean };
 
 const pollMs = 500;
-/** The least time for one request. `--timeout` limits the whole command, and one slow answer must not end it earlier. */
+/** The least time for one request. `--timeout` limits the whole command, and a slow response must not end it early. */
 const answerMsMin = 15_000;
 const answerMsOf = ({ timeout }: GlobalFlags): number => Math.max(answerMsMin, timeout ?? 0);
 /** The request for a retirement has its own limit, which would replace that of the client. */
 const askToRetire = (client: NodeClient, input: RetireInput, leftMs: number): Promise<RetireDocument> =>
   client.ask(nodeApi.retire, input, { timeoutMs: Math.max(answerMsMin, Math.ceil(leftMs)) });
-/** Without `--timeout`, a retirement is watched for this long while the answer is unknown. Elections take less. */
+/** Without `--timeout`, a retirement is watched for this long while the result is unknown. Elections take less. */
 const unknownMs = 15_000;
 const nameArgument = Args.string({
   description: 'name of the node (default: the one that is asked)',
@@ -40,7 +40,7 @@ function verdictText({ name, obstacles }: StopCheckDocument): string {
   return `${name} may be stopped, ${disk[stopVerdict(obstacles, 'discard-disk')]}.`;
 }
 
-/** The answer without the obstacles of these groups and roles. */
+/** The response without the obstacles of these groups and roles. */
 function ignoring(answer: StopCheckDocument, names: readonly string[] = []): StopCheckDocument {
   if (names.length === 0) return answer;
   const obstacles = answer.obstacles.filter(({ of }) => !names.includes(of));
@@ -85,7 +85,7 @@ The answer holds for one node at a time. In a rolling upgrade, ask again before 
   flags: {
     disk: toggle('ask whether its disk may be given up, too'),
     wait: toggle('ask again until the answer is yes, or --timeout has passed (default: no limit)'),
-    ignore: list('groups and roles that you are removing, named as in the answer', 'NAME'),
+    ignore: list('groups and roles that you are removing, named as in the output', 'NAME'),
   },
   async run({ args, flags }) {
     const client = await this.client({ ...flags, timeout: undefined }, answerMsOf(flags));
@@ -102,7 +102,7 @@ The answer holds for one node at a time. In a rolling upgrade, ask again before 
   },
 });
 
-/** The client of the node that is to retire, and its first answer. Only that node accepts the request. */
+/** The client of the node that is to retire, and its first response. Only that node accepts the request. */
 async function askRetiring(grp: GrpCommand, flags: GlobalFlags, input: RetireInput) {
   const client = await grp.client({ ...flags, timeout: undefined }, answerMsOf(flags));
   try {
@@ -176,7 +176,7 @@ Exit code 7: --timeout has passed. Without that flag: it has been unknown for 15
 const NodeForget = command(GrpCommand, {
   summary: nodeApi.forget.summary,
   description: `For a host that will not return. No data is deleted, and a node with this name and an empty directory can join later.
-Exit code 6: the node still runs. Exit code 7: a group may still have it; the answer says why.`,
+Exit code 6: the node still runs. Exit code 7: a Raft group may still have it; the output says why.`,
   examples: {
     'A host that is lost': 'grp node forget server3',
     'For a script': 'grp node forget n3 --json',
@@ -198,8 +198,8 @@ Exit code 6: the node still runs. Exit code 7: a group may still have it; the an
 });
 
 const NodeSetAside = command(GrpCommand, {
-  summary: 'Move the data of another group out of a data directory',
-  description: `Use this if a node is not ready because its directory has another group than the cluster. Stop the node first. At its next start with --join, it joins as a new server.
+  summary: 'Move the data of another Raft group out of a data directory',
+  description: `Use this if a node is not ready because its directory has another Raft group than the cluster. Stop the node first. At its next start with --join, it joins as a new server.
 Nothing is deleted. To read the old data, start a node alone with the new directory as --data-dir, and read with --local.`,
   examples: {
     'A node that was first tried alone': 'grp node set-aside --data-dir /var/lib/grp',
@@ -207,7 +207,7 @@ Nothing is deleted. To read the old data, start a node alone with the new direct
   },
   flags: {
     'data-dir': text('data directory of the node, which must not be running', 'DIR'),
-    group: text('raft group: chat, dfs-meta, kv, raft or your role (default: all)', 'NAME'),
+    group: text('Raft group: chat, dfs-meta, kv, raft or your role (default: all)', 'NAME'),
     'keep-files': toggle('after "raft recover" on another node: leave the stored files, which the group uses again'),
   },
   async run({ flags }) {

@@ -23,7 +23,11 @@ export const nodeFlags = {
   ),
   preset: choice('timing of the membership (default: lan)', ['local', 'lan', 'wan']),
   label: text('label of the cluster; nodes with different labels ignore each other', 'LABEL'),
-  expect: whole('how many nodes must be running before they create a new group (default: 1)', 1, 1_000),
+  expect: whole(
+    'how many nodes must be running before they create a new Raft or multicast group (default: 1)',
+    1,
+    1_000,
+  ),
   'keep-blocks': deprecated(toggle('the role dfs always keeps its stored content after a restart')),
   'log-format': choice('format of the log (default: pretty)', ['pretty', 'json']),
   ...inGroup('security', {
@@ -80,7 +84,7 @@ export const NodeStart = command(GrpCommand, {
   summary: 'Run a node until Ctrl-C',
   description: `Logs to stderr or --log-file. stdout gets one line when the node works. On Ctrl-C, the node leaves the cluster.
 On SIGHUP, the node opens its log file again and reads log level, keys, token and certificates again.
-With --join, the node gives up if no seed answers within --timeout (0: never; default: 30s with the roles swim, gms or dfs, otherwise never). It waits as long for an address, a name or a disk that is not there yet.
+With --join, the node gives up if no seed responds within --timeout (0: never; default: 30s with the roles swim, gms or dfs, otherwise never). It waits as long for an address, a name or a disk that is not there yet.
 In the file of --config, each role has a section with its options and settings, such as "dfs: { limits: { filesMax: 2000000 } }". Those of the node itself are under "host:".
 A role of your own is a module whose default export comes from defineRole of @grp/host. To see its flags, add its --role to --help.`,
   usage: 'node start [--role ROLE,...] [FLAGS]',
@@ -109,7 +113,7 @@ A role of your own is a module whose default export comes from defineRole of @gr
       { aliases: ['config-file'] },
     ),
     priority: whole('roles with a replicated log: the server with the highest priority leads', 0, 1_000_000),
-    'never-vote': toggle('roles with a replicated log: keep a copy of the data, but never vote'),
+    'never-vote': toggle('roles with a replicated log: keep a replica of the data, but never vote'),
     'start-command': text(
       'how to start a node, with {name} for its name; shown when one is down (default: that of systemd or Kubernetes)',
       'COMMAND',
@@ -282,7 +286,7 @@ export const nodeCommands = {
   'node:stop': command(GrpCommand, {
     summary: nodeApi.stop.summary,
     description:
-      'The node leaves the cluster first. Returns when the node no longer answers, or after --timeout (15s).',
+      'The node leaves the cluster first. Returns when the node no longer responds, or after --timeout (15s).',
     examples: {
       'The node at the default port': 'grp node stop',
       'Another one': 'grp node stop --node http://127.0.0.1:7961',
@@ -339,7 +343,7 @@ export const nodeCommands = {
   }),
 };
 
-/** Waits until no node answers there, or the node has restarted. */
+/** Waits until no node responds there, or the node has restarted. */
 async function untilSilent(client: NodeClient, id: string, timeoutMs: number): Promise<void> {
   const isSilent = async (): Promise<boolean> =>
     (await client.get<NodeStatusDocument>('/v1/node/status').catch(() => undefined))?.id !== id;

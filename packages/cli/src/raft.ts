@@ -38,7 +38,7 @@ export async function nextStepsText({ group, name, dataDir }: FirstServer): Prom
   const owners = [...new Set([group, ...(await groupsIn(dataDir))])].map((one) => (one === 'dfs-meta' ? 'dfs' : one));
   // The group of somebody's own role has its name, but `--role` takes its file or package.
   const role = owners.map((owner) => (isBuiltInRole(owner) ? owner : 'FILE_OF_THE_ROLE')).join(',');
-  // One file server cannot store the majority of three copies.
+  // One file server cannot store the majority of three replicas.
   const alone = group === 'dfs-meta' ? ' --dfs-replicas 1' : '';
   return [
     'Next:',
@@ -52,7 +52,7 @@ export async function nextStepsText({ group, name, dataDir }: FirstServer): Prom
 }
 
 const RaftBackup = command(RaftCommand, {
-  summary: 'Back up a running raft group (chat, kv, raft)',
+  summary: 'Back up a running Raft group (chat, kv, raft)',
   description: `Contains everything that was acknowledged before the command started, also private messages and password hashes. Only you can read the file. The group continues to work.
 To check the backup: grp raft restore FILE --check
 For all groups and the files: grp backup DIR`,
@@ -80,7 +80,7 @@ For all groups and the files: grp backup DIR`,
 
 const RaftRecover = command(GrpCommand, {
   summary: 'LAST RESORT: continue from one server after the majority is lost for ever',
-  description: `Use this only if so many servers have lost their disks that the others can never be a majority again. If the lost servers can return, start them instead: nothing is lost then. It also lets a server that runs alone go on without the corrupt part of its log.
+  description: `Use this only if so many servers have lost their disks that the others can never be a majority again. If the lost servers can return, start them instead: nothing is lost then. It also lets a server that runs alone continue without the corrupt part of its log.
 
 WHAT MAY BE LOST: commands that other servers acknowledged and this one had not received yet, usually the last moments before the failure.
 
@@ -126,8 +126,8 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
 });
 
 const RaftRefill = command(GrpCommand, {
-  summary: 'Give up the copy of a server that differs from the others',
-  description: `Use this if a node is not ready because its state differs from that of the majority. The majority can be wrong, so first find out which copy is right.
+  summary: 'Give up the replica of a server that differs from the others',
+  description: `Use this if a node is not ready because its state differs from that of the majority. The majority can be wrong, so first find out which replica is right.
 Stop the node. This command says what it gives up, asks, and moves the group's data to a new directory. At its next start with --join, the node gets the state of the others.`,
   examples: {
     'Asks before it changes anything': 'grp raft refill --data-dir /var/lib/grp --group kv',
@@ -135,7 +135,7 @@ Stop the node. This command says what it gives up, asks, and moves the group's d
   },
   flags: {
     'data-dir': text('data directory of the node, which must not be running', 'DIR'),
-    group: text('raft group: chat, dfs-meta, kv, raft or your role', 'NAME'),
+    group: text('Raft group: chat, dfs-meta, kv, raft or your role', 'NAME'),
     'accept-data-loss': toggle('do not ask for confirmation'),
   },
   async run({ flags }) {
@@ -144,9 +144,9 @@ Stop the node. This command says what it gives up, asks, and moves the group's d
     if (group === undefined) throw usageError('Name the group with --group.');
     const { setAside } = await import('@grp/node');
     const files =
-      group === 'dfs-meta' ? ' Its copies of the files go, too: a file without another copy is then lost.' : '';
+      group === 'dfs-meta' ? ' Its replicas of the files go, too: a file without another replica is then lost.' : '';
     this.say(
-      `This gives up the copy of the group ${group} in ${dataDir}: the effect of every command that only this server has applied correctly.${files}\nUntil the node has joined again, the group has one copy less, and the other servers must keep a majority. The old data is moved, not deleted.`,
+      `This gives up the replica of the group ${group} in ${dataDir}: the effect of every command that only this server has applied correctly.${files}\nUntil the node has joined again, the group has one replica fewer, and the other servers must keep a majority. The old data is moved, not deleted.`,
     );
     if (!flags['accept-data-loss'])
       await askForName(this, { group }, 'What only this server has will leave the group.');
@@ -181,8 +181,8 @@ function factsText({ group, id, voters, learners, lastIndex, lastTerm, isCut, lo
     ...(lost === undefined
       ? []
       : [
-          `Damaged: ${lost.files.join(', ')}.`,
-          `WARNING: if you go on, you give up ${lost.entries}, with all writes in them.`,
+          `Corrupt: ${lost.files.join(', ')}.`,
+          `WARNING: if you continue, you give up ${lost.entries}, with all writes in them.`,
         ]),
     ...(lost?.contentKeptIn === undefined
       ? []
@@ -191,7 +191,7 @@ function factsText({ group, id, voters, learners, lastIndex, lastTerm, isCut, lo
     ...(others.length === 0
       ? []
       : [
-          `WARNING: what was acknowledged by ${others.join(', ')} and is not here is LOST if you go on. They can never rejoin.`,
+          `WARNING: what was acknowledged by ${others.join(', ')} and is not here is LOST if you continue. They can never rejoin.`,
         ]),
     ...(silent === undefined
       ? []
@@ -202,7 +202,7 @@ function factsText({ group, id, voters, learners, lastIndex, lastTerm, isCut, lo
 }
 
 const RaftRestore = command(GrpCommand, {
-  summary: 'Start a new raft group from a backup, or check it',
+  summary: 'Start a new Raft group from a backup, or check it',
   description: `Writes the backup into the empty data directory of one server. Start this server afterwards; other servers join with empty directories. Names and addresses can be new. Servers of the old group cannot join.
 Changes after the backup are lost. People stay logged in.`,
   examples: {
@@ -256,7 +256,7 @@ const lackedFilesShownMax = 20;
 function forkText(groups: readonly string[], label: string, lackedFiles: readonly string[] | undefined): string {
   const [forked, flag] = [`Forked ${groups.join(', ')}.`, `--label ${shellWord(label)}`];
   if (lackedFiles === undefined) return `${forked} Do the same on the other copies, and start each with ${flag}.`;
-  // One file server cannot store the majority of three copies.
+  // One file server cannot store the majority of three replicas.
   const alone = groups.includes('dfs-meta') ? ' --dfs-replicas 1' : '';
   return [
     `${forked} This server is the only voter. Start it with ${flag}${alone}, and without the --join of the original.`,

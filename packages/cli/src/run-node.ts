@@ -33,7 +33,7 @@ export interface NodeSpec {
   readonly jobsFile?: string | undefined;
   /** How long running jobs may continue when the node is asked to stop (default 0). */
   readonly shutdownWaitMs?: number | undefined;
-  /** The node ends if no seed answers within this time, or if its address, name or disk does not come. 0: it never ends. */
+  /** The node ends if no seed responds within this time, or if its address, name or disk does not come. 0: never. */
   readonly joinTimeoutMs: number;
   /** True: this time also counts for replicated roles, which otherwise wait for their seeds without a limit. */
   readonly isTimeoutGiven?: boolean | undefined;
@@ -79,7 +79,7 @@ export interface RunHooks {
 /**
  * Runs a node in this process until a SIGINT or SIGTERM, a request over HTTP, or an error ends it. SIGHUP never ends
  * the process. It opens the log file again, and reads log level, keys and certificates again.
- * @throws GrpError the error that has ended the node; CLI_JOIN_TIMEOUT if no seed has answered in time
+ * @throws GrpError the error that has ended the node; CLI_JOIN_TIMEOUT if no seed has responded in time
  */
 export async function runNode(spec: NodeSpec, { onReady, readLogLevel }: RunHooks): Promise<void> {
   const { roles } = spec.options;

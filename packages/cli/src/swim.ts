@@ -54,7 +54,7 @@ Keys are shown as the first 16 digits of: base64 -d KEY_FILE | sha256sum`,
   },
 });
 
-/** The voters that a change of the keys does not reach. Previews, and nodes without the console, name none. */
+/** The voters that a change of the keys does not reach. Nodes without the console's routes name none. */
 async function stoppedVoters(grp: GrpCommand, flags: GlobalFlags): Promise<readonly string[]> {
   const overview = await (await grp.client(flags)).get<ClusterOverview>('/v1/cluster/overview').catch(() => undefined);
   const seats = overview?.services.flatMap((service) => service.seats ?? []) ?? [];
@@ -74,10 +74,10 @@ function keysText(grp: GrpCommand, { answered, members, keys, errors }: KeysDocu
   const failed = Object.entries(errors).map(([name, message]) =>
     grp.colours.red(`${sanitizeText(name)}: ${sanitizeText(message)}`),
   );
-  return [...drawn, `${answered} of ${members} members answered.`, ...failed].join('\n');
+  return [...drawn, `${answered} of ${members} members responded.`, ...failed].join('\n');
 }
 
-/** Older versions answer with the keys themselves instead of fingerprints. This replaces them. */
+/** Older versions respond with the keys themselves instead of fingerprints. This replaces them. */
 async function withoutKeys(answer: KeysDocument): Promise<KeysDocument> {
   const isFingerprint = (key: string): boolean => /^[0-9a-f]{16}$/.test(key);
   if (Object.keys(answer.keys).every(isFingerprint)) return answer;

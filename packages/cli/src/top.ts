@@ -25,7 +25,7 @@ import { duration, toggle } from './frame/flags.ts';
 /** The state of one node. */
 export interface TopNode {
   readonly name: string;
-  /** The same as in `cluster status`, or `unreachable` if the node does not answer. */
+  /** The same as in `cluster status`, or `unreachable` if the node does not respond. */
   readonly state: string;
   readonly ready: boolean;
   /** Its first reason for not being ready. */
@@ -63,7 +63,7 @@ async function sampleCluster(dir: string, ask: () => Promise<TopSample>): Promis
   const state = await requireState(dir);
   const [seen, { through: _through, ...sample }] = await Promise.all([
     Promise.all(state.nodes.map(async (node) => observe(dir, node))),
-    // If no node answers, the processes still have a state.
+    // If no node responds, the processes still have a state.
     ask().catch((): TopSample => document('grp.top.sample/1', { at: new Date().toISOString(), nodes: [] })),
   ]);
   const rows = seen.map(async (node): Promise<TopNode> => {
@@ -122,7 +122,7 @@ function topNodeOf(documents: NodeDocuments, status: NodeStatusDocument, http: s
   };
 }
 
-/** A row for a node that does not answer. */
+/** A row for a node that does not respond. */
 function silent(known: Pick<TopNode, 'name' | 'http' | 'roles' | 'state'>): TopNode {
   return { ...known, ready: false, uptimeMs: null, members: null, group: null, raft: [], traffic: null };
 }
@@ -165,7 +165,7 @@ export function changesBetween(before: TopSample, after: TopSample): readonly st
   const lost = before.through;
   const found = after.through;
   if (lost !== undefined && found !== undefined && lost.http !== found.http)
-    lines.push(`${lost.name} does not answer: ${found.name} tells of the cluster now (${found.http})`);
+    lines.push(`${lost.name} does not respond: ${found.name} tells of the cluster now (${found.http})`);
   for (const node of after.nodes) {
     const old = known.get(node.name);
     known.delete(node.name);
@@ -197,7 +197,7 @@ function nodeChanges(old: TopNode, node: TopNode): readonly string[] {
   return lines;
 }
 
-/** The answer to `/v1/cluster/nodes`: the whole cluster, starting with the asked node. */
+/** The response to `/v1/cluster/nodes`: the whole cluster, starting with the asked node. */
 interface NodesDocument {
   readonly nodes: readonly {
     readonly name: string;
@@ -242,13 +242,13 @@ function documentsAt(client: NodeClient): Promise<NodeDocuments | undefined> {
 }
 
 /**
- * Reads the state of a cluster from one of its nodes. If that node does not answer, the next one is asked, first those
- * from the user, then those from earlier answers. The error is that of the first node, if none answers. @param clients
+ * Reads the state of a cluster from one of its nodes. If that node does not respond, the next one is asked, first those
+ * from the user, then those from earlier responses. If none responds, the error is that of the first. @param clients
  * one for each node that the user named, at least one
  */
 export function clusterSource(clients: readonly [NodeClient, ...NodeClient[]], token: string | undefined) {
   const given = clients.map((client): Endpoint => ({ url: client.url, ask: () => nodesAt(client) }));
-  /** Nodes from earlier answers, by name. They are kept even if they are silent for a while. */
+  /** Nodes from earlier responses, by name. They are kept even if they are silent for a while. */
   const learned = new Map<string, Endpoint>();
   const answers = new Answers();
   let current = given[0] as Endpoint;
@@ -593,7 +593,7 @@ async function watchSamples(grp: GrpCommand, fetch: () => Promise<TopSample>, in
           shown = sample;
         }
         const text = topText(sample, { colours, width: tableWidth(process.stdout), before, log });
-        const hint = isHeld ? 'held: space goes on · q quit' : 'space hold · q quit';
+        const hint = isHeld ? 'held: space continues · q quit' : 'space hold · q quit';
         return hasKeys ? `${text}\n\n${colours.dim(hint)}` : text;
       },
       drawError: (error) => colours.red(sanitizeText((error as Error).message)),

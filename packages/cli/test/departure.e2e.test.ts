@@ -96,7 +96,9 @@ test('a node that was tried alone is refused with a command that lets it join, a
   await expect(stray.kv?.put('whose', 'nobody', { timeoutMs: 300 })).rejects.toThrow('set-aside');
   await untilReady(cluster);
   const strangers = () => cluster.status().warnings?.filter(({ code }) => code === 'other-group');
-  await expect.poll(strangers).toMatchObject([{ reason: expect.stringContaining(`${stray.name} has another group`) }]);
+  await expect
+    .poll(strangers)
+    .toMatchObject([{ reason: expect.stringContaining(`${stray.name} has another Raft group`) }]);
   expect(await grp('node', 'check-stop', '--disk', '--node', stray.http)).toMatchObject({
     code: 7,
     stdout: expect.stringContaining('but keep its disk'),

@@ -68,7 +68,7 @@ test('a put whose bytes are all sent does not claim that nothing was put', async
   await begun.promise;
   put.child.kill('SIGINT');
   expect({ code: await put.ended, stdout: put.stdout() }).toEqual({ code: 130, stdout: '' });
-  expect(put.stderr()).toMatch(/had not answered[^]*dfs stat a\/small/);
+  expect(put.stderr()).toMatch(/had not responded[^]*dfs stat a\/small/);
 });
 
 test.each([

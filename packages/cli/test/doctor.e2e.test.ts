@@ -82,7 +82,7 @@ test('a path that carries short datagrams alone is found', async () => {
   const findings = await checkPeer(`127.0.0.1:${socket.address().port}`, 500);
   expect(findings.find(({ check }) => check === 'peer-udp')).toMatchObject({
     status: 'problem',
-    message: expect.stringContaining('not one of 1200 bytes'),
+    message: expect.stringContaining('not to one of 1200 bytes'),
     fix: expect.stringContaining('MTU'),
   });
 });

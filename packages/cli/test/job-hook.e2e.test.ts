@@ -50,7 +50,7 @@ test('a URL gets its password as basic authentication, and is called again after
   const { calls, host } = await serve([503, 301]);
   const failures = await tell(`http://ann:se%2Fcret@${host}/token`, [1, 1], failing);
   expect(failures).toEqual([
-    `The hook of the job backup has failed: ${host} answered with status 503. Next try in 0.001 s.`,
+    `The hook of the job backup has failed: ${host} responded with status 503. Next try in 0.001 s.`,
   ]);
   const body = { job: 'backup', state: 'failing', error: 'exit code 9', run };
   const authorization = `Basic ${btoa('ann:se/cret')}`;

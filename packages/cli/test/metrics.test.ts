@@ -23,8 +23,8 @@ test('the dashboard has a panel for each chart of the console, next to each othe
   const { panels } = grafanaDashboard() as { panels: { title: string; gridPos: { x: number; y: number } }[] };
   expect(panels.map(({ title }) => title)).toEqual([
     ...charts.map(({ title }) => title),
-    'Alarms',
-    'Disk syncs',
+    'Alerts',
+    'fsync latency',
     'HTTP requests',
   ]);
   expect(new Set(panels.map(({ gridPos: { x, y } }) => `${x} ${y}`)).size).toBe(panels.length);

@@ -141,7 +141,7 @@ describe('a chat whose majority is gone permanently', () => {
       for (const id of ['n2', 'n3']) {
         const { http = '' } = (await readState(dir))?.nodes.find((node) => node.id === id) ?? {};
         const reason = async () => (await fetch(`${http}/readyz?verbose`)).text();
-        await expect.poll(reason).toContain('goes on from another server');
+        await expect.poll(reason).toContain('continues from another server');
       }
       const old = await chatClient(dir, client.token, ['n2', 'n3']);
       await expect(old.send('general', 'to the old group', { timeoutMs: 3_000 })).rejects.toMatchObject({

@@ -52,7 +52,7 @@ test('problems stand above the table, with the time and a command to copy', () =
   const findings = [
     {
       ...({ level: 'trouble', what: 'n3 is down', since: Date.UTC(2026, 0, 1, 3, 4, 7) } as const),
-      effect: 'Writes go on. One more node may fail.',
+      effect: 'Writes continue. The cluster tolerates 1 more failure.',
       todo: 'Start n3:',
       commands: ['grp cluster restart n3'],
     },
@@ -61,12 +61,14 @@ test('problems stand above the table, with the time and a command to copy', () =
   const now = { ...sample(3, node('n1'), unseen), through, findings };
   const text = topText(now, { colours, width: 70 });
   expect(text).toContain(
-    'as n1 sees them\nn3 is down since 03:04:07. Writes go on. One more node may fail.\nStart n3:\n',
+    'as n1 sees them\nn3 is down since 03:04:07. Writes continue. The cluster tolerates 1 more failure.\nStart n3:\n',
   );
   expect(text).toContain('\n  grp cluster restart n3\n');
   expect(text).toMatch(/n2 +unknown/);
   const next = { ...now, through: { name: 'n4', http: 'http://10.0.0.4:7953' } };
-  expect(changesBetween(now, next)).toEqual(['n1 does not answer: n4 tells of the cluster now (http://10.0.0.4:7953)']);
+  expect(changesBetween(now, next)).toEqual([
+    'n1 does not respond: n4 tells of the cluster now (http://10.0.0.4:7953)',
+  ]);
 });
 
 test('a long host name fits in 80 columns, and stays whole', () => {

@@ -41,7 +41,7 @@ export function startAdvice(rows: Rows, away: Rows, needed = away.length): Advic
     const todo = `Start ${choice} with the usual command.`;
     const asked = namesOf(away.filter(({ address }) => address !== '')).slice(0, needed);
     if (asked.length === 0) return { todo };
-    return { ...networkAdvice(rows, asked), todo: `${todo} To see whether the host answers:` };
+    return { ...networkAdvice(rows, asked), todo: `${todo} To see whether the host responds:` };
   }
   if (!template.includes('{name}')) return { todo: `Start ${choice}; there, run:`, commands: [template] };
   const commands = names.slice(0, Math.min(needed, commandsMax)).map((name) => template.replaceAll('{name}', name));

@@ -28,13 +28,13 @@ export const charts: readonly ChartDefinition[] = [
     isRate: true,
     isShared: true,
   },
-  { id: 'cpu', title: 'Processor', metric: 'process_cpu_seconds_total', unit: 'share', isRate: true },
+  { id: 'cpu', title: 'CPU', metric: 'process_cpu_seconds_total', unit: 'share', isRate: true },
   { id: 'memory', title: 'Memory', metric: 'process_resident_memory_bytes', unit: 'bytes' },
   { id: 'disk', title: 'Free disk space', metric: 'grp_node_disk_free_bytes', unit: 'bytes' },
-  { id: 'delay', title: 'Delay by a busy host', metric: 'grp_node_timer_delay_seconds', unit: 'seconds' },
+  { id: 'delay', title: 'Event-loop lag', metric: 'grp_node_timer_delay_seconds', unit: 'seconds' },
   {
     id: 'messages',
-    title: 'Messages to the group',
+    title: 'Multicast messages',
     metric: 'grp_gms_sequence',
     unit: 'per second',
     isRate: true,
@@ -42,7 +42,7 @@ export const charts: readonly ChartDefinition[] = [
   },
   {
     id: 'files',
-    title: 'Files with too few copies',
+    title: 'Files with too few replicas',
     metric: 'grp_dfs_under_replicated_files',
     unit: 'files',
     isShared: true,
@@ -57,11 +57,11 @@ export interface HistogramDefinition extends Pick<ChartDefinition, 'id' | 'title
 
 /** The histograms of a node. */
 export const histograms: readonly HistogramDefinition[] = [
-  { id: 'syncs', title: 'Disk syncs', metric: 'grp_raft_sync_duration_seconds', bounds: bucketBounds },
+  { id: 'syncs', title: 'fsync latency', metric: 'grp_raft_sync_duration_seconds', bounds: bucketBounds },
   { id: 'requests', title: 'HTTP requests', metric: 'grp_node_request_duration_seconds', bounds: bucketBounds },
 ];
 
-/** An alarm for Prometheus. `{{ $labels.instance }}` in a text is the node. */
+/** An alert for Prometheus. `{{ $labels.instance }}` in a text is the node. */
 export interface AlertDefinition {
   readonly name: string;
   readonly expr: string;
@@ -81,7 +81,7 @@ export const alerts: readonly AlertDefinition[] = [
     expr: 'up{job="grp"} == 0',
     for: '1m',
     severity: 'critical',
-    summary: `The node ${node} does not answer.`,
+    summary: `The node ${node} does not respond.`,
     action: 'Open the web page of another node (grp console). It names the command that starts this one.',
   },
   {
@@ -98,7 +98,8 @@ export const alerts: readonly AlertDefinition[] = [
     for: '1m',
     severity: 'critical',
     summary: 'The servers of {{ $labels.group }} have different data.',
-    action: 'grp raft verify names the servers and the entry. Find out which copy is right before you refill a server.',
+    action:
+      'grp raft verify names the servers and the entry. Find out which replica is right before you refill a server.',
   },
   {
     name: 'GrpNodeNotReady',
@@ -121,7 +122,7 @@ export const alerts: readonly AlertDefinition[] = [
     expr: 'grp_gms_sequence < on (job) group_left max by (job) (grp_gms_sequence offset 1m)',
     for: '2m',
     severity: 'warning',
-    summary: `The node ${node} does not deliver the messages of its group.`,
+    summary: `The node ${node} does not deliver the messages of its multicast group.`,
     action: 'Check the network to the leader: grp doctor --peer HOST:7946',
   },
   {
@@ -130,7 +131,7 @@ export const alerts: readonly AlertDefinition[] = [
     for: '1m',
     severity: 'critical',
     summary: '{{ $value }} versions of files cannot be read.',
-    action: 'Start the servers that have copies. grp dfs repair shows the state.',
+    action: 'Start the servers that have replicas. grp dfs repair shows the state.',
   },
   {
     name: 'GrpNodeImpaired',
@@ -153,7 +154,7 @@ export const alerts: readonly AlertDefinition[] = [
     for: '5m',
     severity: 'warning',
     expr: 'sum by (job, instance) (rate(grp_s3_requests_total{status=~"50[03]"}[5m])) > 0.01 * sum by (job, instance) (rate(grp_s3_requests_total[5m]))',
-    summary: `The node ${node} cannot answer more than 1 % of the requests of S3 clients.`,
+    summary: `The node ${node} cannot serve more than 1 % of the requests of S3 clients.`,
     action: 'grp doctor and grp dfs repair --status show the reason.',
   },
   {

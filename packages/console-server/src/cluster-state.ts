@@ -11,12 +11,12 @@ import {
 } from '@grp/core/judgement';
 import { number, record, records, text, texts, type Json } from './read.ts';
 
-/** The status in swim. Without swim, a node that does not answer is down. */
+/** The status in swim. Without swim, a node that does not respond is down. */
 export type MemberState = 'alive' | 'suspect' | 'down' | 'left' | 'unknown';
 
-/** A place in a log, or in the messages of a group. Only places of the same era can be compared. */
+/** A place in a log, or in the messages of a multicast group. Only places of the same era can be compared. */
 export interface Position {
-  /** The term of a log, or the founding of a group. */
+  /** The term of a log, or the founding of a multicast group. */
   readonly era: string;
   readonly index: number;
 }
@@ -31,7 +31,7 @@ export interface Replication {
   readonly unreadable: number;
 }
 
-/** How a node takes part in one raft group. */
+/** How a node takes part in one Raft group. */
 export interface RaftServer {
   readonly group: string;
   readonly node: NodeName;
@@ -46,7 +46,7 @@ export interface RaftServer {
   /** The last entry that it has both stored and applied. */
   readonly position?: Position | undefined;
   readonly voters: readonly ServerId[];
-  /** What the judgement needs of this. */
+  /** What the health check needs of this. */
   readonly facts?: Omit<ServerReport, 'node' | 'ageMs'>;
 }
 
@@ -97,14 +97,14 @@ export interface NodeRow {
   readonly addresses: Readonly<Record<string, string>>;
   readonly rttMs: number | undefined;
   readonly changedAt: number | undefined;
-  /** `ok`, or the reason why the node gives no answer. `late`: it has not answered for a moment only. */
+  /** `ok`, or the reason why the node gives no response. `late`: it has not responded for a moment only. */
   readonly reach: string;
   readonly reason: string;
-  /** It has answered, but its status was not ready in time. */
+  /** It has responded, but its status was not ready in time. */
   readonly isMute?: boolean;
-  /** Its last answer, if it does not answer now and has done so before. */
+  /** Its last response, if it does not respond now and has done so before. */
   readonly silentSince: number | undefined;
-  /** The age of its documents, if they are those of an earlier answer. */
+  /** The age of its documents, if they are those of an earlier response. */
   readonly ageMs?: number | undefined;
   readonly http: string | undefined;
   /** Its server for S3 clients, with counts since its start. */
@@ -133,12 +133,12 @@ export interface NodeRow {
   readonly faults: readonly string[];
   readonly group: GroupPart | undefined;
   readonly raft: readonly RaftServer[];
-  /** Where it was five seconds ago, by raft group, and for `gms`. */
+  /** Where it was five seconds ago, by Raft group, and for `gms`. */
   readonly earlier?: ReadonlyMap<string, Position>;
   readonly replication?: Replication | undefined;
   /** What its roles say about themselves, by role. */
   readonly summaries?: ReadonlyMap<string, string>;
-  /** Its own list of the members; empty if it was not asked or does not answer. */
+  /** Its own list of the members; empty if it was not asked or does not respond. */
   readonly sees: ReadonlyMap<string, MemberState>;
 }
 
@@ -167,27 +167,27 @@ export interface ClusterModel {
   readonly rows: readonly NodeRow[];
   readonly raft: readonly RaftGroup[];
   readonly jobs: readonly ScheduledJob[];
-  /** The copies that dfs still has to make; empty without the role. */
+  /** The replicas that dfs still has to make; empty without the role. */
   readonly repair: Json;
-  /** The groups of messengers that trackers keep. */
+  /** The channels of messengers that trackers keep. */
   readonly trackerGroups: number;
   /** The secret files of the node that was asked. Commands on its host need them, too. */
   readonly files: { readonly key: string | undefined; readonly token: string | undefined };
-  /** How many copies it makes of a new file. Undefined: it does not tell. */
+  /** The replication factor of a new file. Undefined: it does not tell. */
   readonly dfsReplicas: number | undefined;
 }
 
-/** A node that does not answer for a shorter time is only slow. */
+/** A node that does not respond for a shorter time is only slow. */
 const slowMs = 3_000;
 const rememberedMax = 1_000;
 
-/** Remembers the last answer of each node, so that one slow answer changes nothing. */
+/** Remembers the last response of each node, so that one slow response changes nothing. */
 export class Answers {
   readonly #last = new Map<string, { readonly node: Json; readonly at: number }>();
-  /** Nodes that have not answered yet: since when. */
+  /** Nodes that have not responded yet: since when. */
   readonly #awaited = new Map<string, number>();
 
-  /** Reads `grp.cluster.nodes/1`. Call it with every answer. */
+  /** Reads `grp.cluster.nodes/1`. Call it with every response. */
   take(document: unknown, now: number): ClusterModel {
     const nodes = records(record(document)['nodes']).slice(0, rememberedMax);
     const names = new Set(nodes.map((node) => node['name']));
@@ -215,11 +215,11 @@ export class Answers {
   }
 }
 
-/** The raft groups of grp's roles, in the order in which they are shown. */
+/** The Raft groups of grp's roles, in the order in which they are shown. */
 const usualLogs = ['raft', 'chat', 'dfs-meta', 'kv'];
 const logsMax = 64;
 
-/** The raft groups that a node may have. */
+/** The Raft groups that a node may have. */
 function logsOf(node: Json | undefined): readonly string[] {
   const told = Object.keys(record(node?.['documents'])).flatMap((name) => /^raft\.status (.+)$/.exec(name)?.[1] ?? []);
   return [...new Set([...usualLogs, ...told.toSorted()])].slice(0, logsMax);
@@ -249,7 +249,7 @@ export function clusterModel(document: unknown, now: number): ClusterModel {
   };
 }
 
-/** When each server of a raft group has last answered the node that was asked. */
+/** When each server of a Raft group has last responded to the node that was asked. */
 function answersOfServers(self: Json | undefined): ReadonlyMap<string, number> {
   const servers = logsOf(self).flatMap((group) => records(documentOf(self, `raft.status ${group}`)['servers']));
   const times = servers.map(
@@ -352,7 +352,7 @@ function replicationOf(store: Json): Replication | undefined {
   };
 }
 
-/** Without a membership list, a node is down if it has ended, or if it has not answered for some time. */
+/** Without a membership list, a node is down if it has ended, or if it has not responded for some time. */
 function stateWithoutSwim(node: Json): MemberState {
   const reach = text(node['reach']);
   const hasAnswered = Object.keys(record(node['documents'])).length > 0;
@@ -367,7 +367,7 @@ export function isThere(row: NodeRow): boolean {
 
 /**
  * Whether a node lacks what its leader had five seconds ago. The documents of a node that is late are too old to tell.
- * @param of the name of a raft group, or `gms`
+ * @param of the name of a Raft group, or `gms`
  */
 export function isLagging(row: NodeRow, of: string, leader: NodeRow | undefined): boolean {
   const { reach, raft, group } = row;
@@ -379,7 +379,7 @@ export function isLagging(row: NodeRow, of: string, leader: NodeRow | undefined)
   return reach === 'ok' && wanted !== undefined && own?.era === wanted.era && own.index < wanted.index;
 }
 
-/** The node does not answer, because its process has ended, or it is paused or cut off. */
+/** The node does not respond, because its process has ended, or it is paused or cut off. */
 export function isUnheard({ reach, http }: Pick<NodeRow, 'reach' | 'http'>): boolean {
   return reach === 'silent' || (reach === 'refused' && !isUnseen({ reach, http }));
 }
@@ -512,7 +512,7 @@ function raftGroups(rows: readonly NodeRow[]): readonly RaftGroup[] {
     const term = Math.max(...servers.map((server) => server.term));
     const latest = servers.filter((server) => server.term === term);
     const newest = latest.find(({ role }) => role === 'leader') ?? latest.find(({ leader }) => leader !== undefined);
-    // The leader itself may not answer over HTTP.
+    // The leader itself may not respond over HTTP.
     const followed = newest?.role === 'leader' ? newest.node : newest?.leader;
     // Followers notice only later that their leader has stepped down.
     const hasLeft = latest.some((one) => one.node === followed && one.role !== 'leader' && one.leader === undefined);

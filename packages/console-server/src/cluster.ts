@@ -26,7 +26,7 @@ export interface ClusterNode {
   /** The URL of its HTTP API; null if it is unknown, or if `reach` is about the port of a role. */
   readonly http: string | null;
   readonly reach: PeerAnswer['reach'] | 'skipped';
-  /** Why there was no answer. */
+  /** Why there was no response. */
   readonly reason?: string;
   /** Its documents by name, such as `swim.members`. */
   readonly documents: Readonly<Record<string, unknown>>;
@@ -50,18 +50,18 @@ export interface ClusterParts {
 /** Most nodes that are asked. The console is for clusters that fit on a screen. */
 export const askedMax = 64;
 const peerTimeoutMs = 800;
-// Several consoles of one node share an answer for this time.
+// Several consoles of one node share a response for this time.
 const freshMs = 300;
-/** HTTP may answer this much later than the port of a role. It is preferred, because a browser can use it, too. */
+/** HTTP may respond this much later than the port of a role. It is preferred, because a browser can use it, too. */
 const httpLaterMs = 100;
 
-/** The answer of a node, and the URL from which it came; null for the port of a role. */
+/** The response of a node, and the URL from which it came; null for the port of a role. */
 type Reached = PeerAnswer & { readonly http: string | null };
 
 /** Collects the documents of all nodes, for a page that can connect only to this node. */
 export class ClusterView {
   readonly #parts: ClusterParts;
-  /** How each node has last answered. */
+  /** How each node has last responded. */
   readonly #ways = new Map<string, 'http' | 'channel'>();
   #last: { readonly at: number; readonly nodes: Promise<readonly ClusterNode[]> } | undefined;
 
@@ -76,7 +76,7 @@ export class ClusterView {
     return this.#last.nodes;
   }
 
-  /** Asks other nodes for a path that answers as `/v1/cluster/self` does. Undefined: this node is not asked. */
+  /** Asks other nodes for a path that responds as `/v1/cluster/self` does. Undefined: this node is not asked. */
   others(
     pathOf: (name: string) => string | undefined,
     token: string | undefined,
@@ -121,7 +121,7 @@ export class ClusterView {
     return { ...node, http: answer.http, reach: 'ok', documents: documents as ClusterNode['documents'] };
   }
 
-  /** Asks the way that has worked last, otherwise both ways. Older releases answer only over HTTP. */
+  /** Asks the way that has worked last, otherwise both ways. Older releases respond only over HTTP. */
   async #eitherWay(
     { name, host }: PeerAddress,
     overHttp: () => Promise<Reached>,
@@ -149,7 +149,7 @@ export class ClusterView {
   }
 }
 
-/** Some older releases answer `/v1/cluster/self` with an error, although they work. */
+/** Some older releases respond to `/v1/cluster/self` with an error, although they work. */
 async function askAnyRelease(ask: AskPeer, path: string, options: AskOptions): Promise<PeerAnswer> {
   const answer = await ask(path, options);
   const isOld = answer.reach === 'failed' && (answer.status === 404 || answer.status === 500);

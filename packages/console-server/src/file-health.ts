@@ -45,7 +45,7 @@ export function underReplicatedIn(model: ClusterModel): number {
   return replicationIn(model)?.underReplicated ?? number(repair['underReplicated']) - number(repair['lost']);
 }
 
-const repairAdvice = { todo: 'See the state of the copies:', commands: ['grp dfs repair'] };
+const repairAdvice = { todo: 'See the state of the replicas:', commands: ['grp dfs repair'] };
 
 export function fileFindings(model: ClusterModel): readonly Finding[] {
   return [putFinding(model), readFinding(model), singleFinding(model), repairFinding(model)].flatMap(
@@ -101,6 +101,6 @@ function repairFinding(model: ClusterModel): Finding | undefined {
   const short = underReplicatedIn(model);
   if (short <= 0) return undefined;
   const { copying } = model.repair;
-  const why = typeof copying === 'number' && { why: `${plural(copying, 'copy', 'copies')} being made now` };
-  return { level: 'notice', what: `${plural(short, 'file')} with too few copies`, ...why, ...repairAdvice };
+  const why = typeof copying === 'number' && { why: `${plural(copying, 'replica')} being made now` };
+  return { level: 'notice', what: `${plural(short, 'file')} with too few replicas`, ...why, ...repairAdvice };
 }

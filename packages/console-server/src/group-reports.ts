@@ -1,4 +1,4 @@
-// What the documents of all nodes say about each raft group, in the form that the judgement takes.
+// What the documents of all nodes say about each Raft group, in the form that the health check takes.
 import type { GroupReports, ServerReport } from '@grp/core/judgement';
 import type { DiskContents } from '@grp/host/internal';
 import { nodeIn, isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
@@ -33,7 +33,7 @@ const states: Readonly<Record<string, ServerReport['state']>> = {
   recovering: 'starting',
 };
 
-/** The facts of all nodes about one group. A node that does not run has no report. */
+/** The facts of all nodes about one Raft group. A node that does not run has no report. */
 export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, name: string): GroupReports {
   const group = raft.find((one) => one.name === name);
   const role = roleOfGroup(name);
@@ -74,7 +74,7 @@ export function groupReports(model: Pick<ClusterModel, 'rows' | 'raft'>): readon
 
 /**
  * Reads the document `node.disk` of another node, which can contain anything. Release 0.1.0 does not send it, and is judged
- * by its other facts. Undefined: the node has not answered.
+ * by its other facts. Undefined: the node has not responded.
  */
 export function diskOf(nodes: readonly ClusterNode[], name: string): DiskContents | undefined {
   const node = nodes.find((one) => one.name === name);

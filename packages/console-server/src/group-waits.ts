@@ -2,7 +2,7 @@
 import type { Downtime, Outage } from './outages.ts';
 import type { Span } from './timeline.ts';
 
-/** What a member tells about its group. */
+/** What a member tells about its multicast group. */
 export type GroupFact = { readonly at: number; readonly by: string } & (
   | { readonly kind: 'blocked'; readonly isMinority: boolean }
   | { readonly kind: 'unblocked' }
@@ -25,7 +25,7 @@ export interface Wait {
   /** Who led the group when it began. */
   readonly leader: string | undefined;
   readonly from: number;
-  /** Undefined: it is not over. */
+  /** Undefined: it is ongoing. */
   to: number | undefined;
 }
 

@@ -100,7 +100,7 @@ function summaryOf(row: NodeRow): NodeSummary {
 /** The problems of a cluster, the worst first. A healthy cluster has one finding, which says so. */
 export function healthOf(model: ClusterModel): readonly Finding[] {
   const { rows } = model;
-  if (rows.length === 0) return [{ level: 'notice', what: 'Waiting for the first answer' }];
+  if (rows.length === 0) return [{ level: 'notice', what: 'Waiting for the first response' }];
   const strangers = strangersIn(rows);
   const others = rows.filter(({ name }) => !strangers.some((row) => row.name === name));
   const found = [
@@ -137,7 +137,9 @@ export function healthOf(model: ClusterModel): readonly Finding[] {
     {
       level: 'well',
       what: count === 1 ? 'The node works' : `All ${count} nodes work`,
-      ...(spare !== undefined && { effect: spare === 0 ? aloneText(count) : `${atMost(spare)} may fail.` }),
+      ...(spare !== undefined && {
+        effect: spare === 0 ? aloneText(count) : `The cluster tolerates ${plural(spare, 'failure')}.`,
+      }),
     },
   ];
 }
@@ -158,8 +160,8 @@ function servesAllRoles(model: ClusterModel): boolean {
   );
 }
 
-const aloneText = (count: number): string => (count === 1 ? 'No other can replace it.' : 'None of them may fail.');
-const atMost = (count: number): string => (count === 1 ? 'Any one of them' : `Any ${count} of them`);
+const aloneText = (count: number): string =>
+  count === 1 ? 'No other can replace it.' : 'The cluster tolerates 0 failures.';
 
 /** The status of a node: that of the membership, unless the node itself shows that it does not work. */
 export function shownState(row: NodeRow): MemberState | 'silent' | 'unready' {
@@ -187,10 +189,10 @@ function spareText(model: ClusterModel): string | undefined {
   if (spare === undefined || spare < 0 || model.raft.some(({ leader }) => leader === undefined)) return undefined;
   if (putSpare(model) < 0) return 'Files cannot be stored.';
   const isLogSafe = model.raft.every(({ name }) => judgementOf(model, name).tolerance > 0);
-  if (isLogSafe && readSpare(model) === 0) return 'Writes go on, but the next loss can make files unreadable.';
+  if (isLogSafe && readSpare(model) === 0) return 'Writes continue, but the next loss can make files unreadable.';
   return spare === 0
-    ? 'Writes go on, but the next loss stops them.'
-    : `Writes go on. ${spare === 1 ? 'One more node' : `${spare} more nodes`} may fail.`;
+    ? 'Writes continue, but the next loss stops them.'
+    : `Writes continue. The cluster tolerates ${plural(spare, 'more failure')}.`;
 }
 
 /** Logs without a leader, to which nobody can write, and nodes that do not reach the leader of a log. */
@@ -204,7 +206,7 @@ function leaderFindings(model: ClusterModel): readonly Finding[] {
     const { missing, tolerance } = judgementOf(model, name);
     // An election is over in a moment if a majority is there.
     const isBrief = waiting.every((one) => one.isBrief) && (leader !== undefined || tolerance >= 0);
-    // A leader stays while full servers answer it, but commits nothing.
+    // A leader stays while full servers respond to it, but commits nothing.
     const isStuck = tolerance < 0 && missing.some(({ cause }) => cause === 'full');
     if (voters.length === 0 || (leader !== undefined && isBrief && !isStuck)) return [];
     const [log, since] = [logName(name), earliest(waiting.map((one) => one.since))];
@@ -324,8 +326,12 @@ export const reasonRules: Readonly<Record<NotReadyCode, Rule>> = {
   disk: ['trouble', () => 'unable to store data'],
   'no-seed': ['trouble', () => 'outside the cluster', 'The key file and the label must be those of the others.'],
   unreached: ['trouble', () => 'cut off from the others', 'Open its ports in the firewall, or set --advertise.'],
-  group: ['trouble', () => 'unable to send to the group'],
-  lagging: ['trouble', () => 'behind in the group', 'Check the network to the leader, also for long datagrams.'],
+  group: ['trouble', () => 'unable to send to the multicast group'],
+  lagging: [
+    'trouble',
+    () => 'behind in the multicast group',
+    'Check the network to the leader, also for long datagrams.',
+  ],
   unfounded: unready,
   'not-added': unready,
   removed: unready,
@@ -410,8 +416,8 @@ function memberFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
   const verdict = (same: Rows): Partial<Finding> => ({
     effect: `The other nodes decide within seconds whether ${same.length === 1 ? 'it is' : 'they are'} down.`,
   });
-  tell('trouble', silent, '?not answer', (same) => ({ ...verdict(same), ...networkAdvice(rows, namesOf(same)) }));
-  tell('notice', suspect, 'slow to answer', verdict);
+  tell('trouble', silent, '?not respond', (same) => ({ ...verdict(same), ...networkAdvice(rows, namesOf(same)) }));
+  tell('notice', suspect, 'slow to respond', verdict);
   const [asked, unknown] = [namesOf(awaited), namesOf(unseen)];
   if (asked.length > 0)
     found.push({ level: 'notice', what: `${listText(asked)} ${is(asked)} asked for the first time` });
@@ -429,7 +435,7 @@ function memberFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
 }
 
 /**
- * Whether the node has certainly ended, because its host refuses connections. Without such an answer, it may also be
+ * Whether the node has certainly ended, because its host refuses connections. Without such a response, it may also be
  * paused or cut off.
  */
 function hasEnded(row: NodeRow): boolean {
@@ -447,7 +453,7 @@ function awayFinding(rows: Rows, away: Rows, awayCount: number): Finding {
   const advice = networkAdvice(rows, names);
   if (heard.length > 0) {
     const way = away.some(({ reach, http }) => reach === 'ok' && http === undefined) ? 'TCP' : 'HTTP';
-    const why = `${side}, and ${listText(heard)} still ${heard.length === 1 ? 'answers' : 'answer'} over ${way}`;
+    const why = `${side}, and ${listText(heard)} still ${heard.length === 1 ? 'responds' : 'respond'} over ${way}`;
     return { ...common, what: `The network to ${listText(names)} is cut`, why, ...advice };
   }
   const start = startAdvice(rows, away);
@@ -474,7 +480,7 @@ function deliveryFindings(rows: Rows): readonly Finding[] {
     .map(([sequence]) => ({
       level: 'trouble',
       loses: 'service',
-      what: `Members of the group have different messages up to number ${sequence}`,
+      what: `Members of the multicast group have different messages up to number ${sequence}`,
       todo: 'This is a bug in grp. Keep the logs and report it:',
       commands: ['grp gms view --json'],
     }));
@@ -507,7 +513,11 @@ const warningRules: Readonly<
   'disk-slow': [(name) => `The disk of ${name} is slow`, 'find what uses the disk:', 'iostat -x 5 2'],
   damage: [(name) => `${name} has corrupt files`, 'check the disk for errors:', 'sudo dmesg | grep -i "i/o error"'],
   replicas: [(name) => `${name} has found replicas that differ`, 'compare them:', 'grp raft verify'],
-  'other-group': [(name) => `${name} has met another group`, 'follow this advice, and check the result:', 'grp top'],
+  'other-group': [
+    (name) => `${name} has met another Raft group`,
+    'follow this advice, and check the result:',
+    'grp top',
+  ],
   unfounded: [(name) => `A new role of ${name} does not work yet`, 'see which nodes have the role:', 'grp top'],
   'open-clients': [
     (name) => `${name} accepts clients from all networks`,
@@ -554,7 +564,7 @@ function warningFindings(rows: Rows): readonly Finding[] {
   );
 }
 
-/** Smaller differences can come from the time that an answer takes. */
+/** Smaller differences can come from the time that a response takes. */
 const clockMs = 5_000;
 
 function clockFindings(rows: Rows): readonly Finding[] {

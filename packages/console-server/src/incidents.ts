@@ -23,7 +23,7 @@ export interface Incident {
   readonly title: string;
   /** The nodes that failed. If the network was cut: the smaller side. */
   readonly nodes: readonly string[];
-  /** The first sign of the failure: the last answer of the node, or the first suspicion. */
+  /** The first sign of the failure: the last response of the node, or the first suspicion. */
   readonly startedAt: number;
   /** When the last of its nodes was declared down. */
   readonly downAt: number;
@@ -70,13 +70,13 @@ interface LogOutage extends Outage {
 const suspectedMs = 30_000;
 /** A log can have a new leader before the membership suspects the old one. */
 const beforeMs = 5_000;
-/** The last answer of a node is the start of a failure that others notice within this time. */
+/** The last response of a node is the start of a failure that others notice within this time. */
 const lostMs = 30_000;
 /** The servers record a shorter wait too roughly to give a number. It is a normal election. */
 const electionMs = 1_000;
 /** A node notes this often that it runs. */
 const pulseMs = 1_000;
-/** An answer can be older than an event by less than this. */
+/** A response can be older than an event by less than this. */
 const staleMs = 5_000;
 
 /** Finds the failures in the events of all nodes. */
@@ -87,7 +87,7 @@ export class IncidentLog {
   readonly #known = new Map<string, { readonly isDown: boolean; readonly toldAt: number }>();
   /** For each log, the newest fact about its leader. */
   readonly #leaders = new Map<string, RoleFact>();
-  /** Nodes that did not answer at the last look. */
+  /** Nodes that did not respond at the last look. */
   readonly #silent = new Set<string>();
   /** Members whose messages to the group wait, and since when. */
   readonly #waiting = new Map<string, number>();
@@ -184,7 +184,7 @@ export class IncidentLog {
     // What others say about a node counts only as long as the node has not told its own history.
     const unheard = failures.flat().filter(
       ({ node, downAt = 0, backAt }) =>
-        // Without swim, a node counts as down from its last answer on.
+        // Without swim, a node counts as down from its last response on.
         (this.#heardAt.get(node) ?? 0) < downAt || (backAt === undefined && this.#silent.has(node)),
     );
     const downtimes = [
@@ -456,12 +456,12 @@ function sidesOf(failure: Failure): Sides {
 function groupSentence(waits: readonly Wait[], [stop]: readonly Outage[]): readonly string[] {
   if (stop !== undefined)
     return [
-      `The group had no member${stop.to === undefined ? ' from then on' : ` for ${spanText(stop.to - stop.from)}`}.`,
+      `The multicast group had no member${stop.to === undefined ? ' from then on' : ` for ${spanText(stop.to - stop.from)}`}.`,
     ];
   const waiting = waits.flatMap(({ by, to }) => (to === undefined ? by : []));
-  if (waiting.length > 0) return [`Messages to the group still wait at ${listText(waiting.toSorted(byName))}.`];
+  if (waiting.length > 0) return [`Multicast messages still wait at ${listText(waiting.toSorted(byName))}.`];
   const longest = waits.reduce((most, { from, to = from }) => Math.max(most, to - from), 0);
-  return longest < 50 ? [] : [`Messages to the group waited for ${spanText(longest)}.`];
+  return longest < 50 ? [] : [`Multicast messages waited for ${spanText(longest)}.`];
 }
 
 /** What a failure meant for writes, in a sentence for all logs with the same fate. */
@@ -487,7 +487,7 @@ function logSentences(groups: readonly string[], outages: readonly LogOutage[], 
     ...(open.length === 0 ? [] : [`No writes to ${listText(open)}: no leader.`]),
     ...(waited.length === 0 ? [] : [`Writes to ${listText(waited)} waited for ${wait}.`]),
     ...(before.length === 0 ? [] : [`Writes to ${listText(before)} had stopped before.`]),
-    ...(wentOn.length === 0 ? [] : [`Writes to ${listText(wentOn)} went on.`]),
+    ...(wentOn.length === 0 ? [] : [`Writes to ${listText(wentOn)} continued.`]),
   ];
 }
 
@@ -524,8 +524,8 @@ export interface EventLine {
 /** What an event of a member means, after its name. */
 const memberWords: Readonly<Record<string, readonly [words: string, tone: EventLine['tone']]>> = {
   join: ['has joined', 'good'],
-  alive: ['answers again', 'good'],
-  suspect: ['is slow to answer', 'warn'],
+  alive: ['responds again', 'good'],
+  suspect: ['is slow to respond', 'warn'],
   down: ['is down', 'bad'],
   leave: ['has left', 'plain'],
   conflict: ['is the name of two nodes', 'bad'],
@@ -542,7 +542,7 @@ export function eventLines(events: readonly Json[]): readonly EventLine[] {
     if (noun === 'swim' && Object.hasOwn(memberWords, type)) {
       const [words, tone] = memberWords[type] as (typeof memberWords)[string];
       line(`${text(record(event['member'])['name'], text(event['name']))} ${words}`, tone);
-    } else if (noun === 'gms' && type === 'excluded') line('The group has excluded this node', 'bad');
+    } else if (noun === 'gms' && type === 'excluded') line('The multicast group has excluded this node', 'bad');
     else if (noun === 'raft' && type === 'role') {
       const [group, leader] = [text(event['group'], 'raft'), leaderIn(event)];
       if (leader === '' || leaders.get(group) === leader) continue;

@@ -6,7 +6,7 @@ import type { Lane } from './timeline.ts';
 
 /** The runs of a job are read again after this time, or when it begins or ceases to fail. */
 const freshMs = 30_000;
-/** Most jobs that are read for one answer. The others follow with the next answers. */
+/** Most jobs that are read for one response. The others follow with the next responses. */
 const readMax = 4;
 /** Failures that have ended longer ago are not in "the last hours". */
 const keptMs = 43_200_000;

@@ -30,7 +30,7 @@ interface OverviewParts {
   readonly clock: Clock;
   readonly history: History;
   readonly name: () => string;
-  /** Answers a GET of this node's HTTP API. */
+  /** Responds to a GET of this node's HTTP API. */
   readonly get: (path: string) => Promise<{ readonly body: string }>;
   readonly tokenOf: (header: string | undefined) => string | undefined;
   /** Whether a request comes from another node. */
@@ -60,7 +60,7 @@ function createOverview({ cluster, clock, history, get, name: ownName }: Overvie
     const all = told.flatMap(({ name, lines }) => {
       const aheadMs = rows.find((row) => row.name === name)?.clock?.aheadMs ?? 0;
       known.set(name, Math.max(known.get(name) ?? 0, number(lines.at(-1)?.['at'])));
-      // Less than a few seconds can come from the time of the answer.
+      // Less than a few seconds can come from the time of the response.
       const shift = Math.abs(aheadMs) < 5_000 ? 0 : aheadMs;
       return lines.map((event) => ({ name, event, at: number(event['at']) - shift }));
     });

@@ -1,5 +1,5 @@
 // A node reads the status of another one over the TCP port of a role. With a cluster key, the stream is encrypted, and
-// the key is the permission. The question is one line of JSON. The answer is a line with an HTTP status, followed by what
+// the key is the permission. The request is one line of JSON. The response is a line with an HTTP status, then what
 // the route of the HTTP API would send. Only the routes below /v1/cluster/self can be asked, and they change nothing.
 import {
   parseRecord,
@@ -27,7 +27,7 @@ import {
 } from './peers.ts';
 
 interface ChannelParts {
-  /** The ports on which this node answers. It asks others from the first one. */
+  /** The ports on which this node responds. It asks others from the first one. */
   readonly ports: readonly Streams[];
   readonly keyring: Keyring | undefined;
   readonly handshakes?: Pick<SealStreamsOptions, 'oldHandshake' | 'meter'>;
@@ -39,7 +39,7 @@ interface ChannelParts {
   /** The tokens with which others may read. */
   readonly readers: () => readonly string[];
   readonly tokens: Pick<TokenCheck, 'onWithdrawn'>;
-  /** Answers a GET of this node's HTTP API. */
+  /** Responds to a GET of this node's HTTP API. */
   readonly get: (path: string) => Promise<{ readonly statusCode: number; readonly body: string }>;
   readonly hub: EventHub;
 }
@@ -65,7 +65,7 @@ const confidential = /\/recording|kind=log/;
 /** A question is at least as long as the hello of an encrypted stream, so that a node with a key refuses it at once. */
 const questionBytesMin = 64;
 const questionBytesMax = 2_048;
-/** The time for a question and its answer. */
+/** The time for a question and its response. */
 const exchangeMs = 10_000;
 
 function parseAnswer(text: string): PeerAnswer {
@@ -73,7 +73,7 @@ function parseAnswer(text: string): PeerAnswer {
   return status === undefined ? failureOf('reset') : answerOf(Number(status), body);
 }
 
-/** Answers the questions of other nodes until the ports close. Undefined: this node has no port for them. */
+/** Responds to the questions of other nodes until the ports close. Undefined: this node has no port for them. */
 export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
   const { keyring, handshakes, clock, token, label = '' } = parts;
   const encrypt = (streams: Streams) => (keyring ? sealStreams({ streams, keyring, clock, ...handshakes }) : streams);
@@ -99,12 +99,12 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
           resolve(answer);
           stream.abort();
         };
-        // A busy process must first read an answer that has already arrived.
+        // A busy process must first read a response that has already arrived.
         const cancel = clock.wakeAt(clock.now() + timeoutMs, () => setImmediate(giveUp, failureOf('timeout')));
         const stream = dial(peer, path, {
           onData(bytes) {
             size += bytes.length;
-            if (size > answerBytesMax) giveUp({ reach: 'failed', reason: 'too long an answer' });
+            if (size > answerBytesMax) giveUp({ reach: 'failed', reason: 'too long a response' });
             else pieces.push(bytes);
           },
           onEnd() {
@@ -150,7 +150,7 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
 
 function failureOf(end: StreamEnd): PeerAnswer {
   if (end === 'refused') return { reach: 'refused', reason: 'its process has ended' };
-  if (end === 'timeout' || end === 'unreachable') return { reach: 'silent', reason: 'no answer in time' };
+  if (end === 'timeout' || end === 'unreachable') return { reach: 'silent', reason: 'no response in time' };
   return { reach: 'unseen', reason: 'it has an older release, or another cluster key' };
 }
 
@@ -204,7 +204,7 @@ function answerQuestion(stream: ByteStream, parts: ChannelParts): StreamHandlers
 
 /**
  * The status with which a question is refused. Without a cluster key, anybody who reaches the port could also join the
- * cluster. Then a token of the node still protects all answers, and without one only the confidential ones are refused.
+ * cluster. Then a token of the node still protects all responses, and without one only confidential ones are refused.
  */
 function refusalOf(
   path: string,

@@ -30,7 +30,7 @@ export function peerOfMember({ name, address, tags }: Pick<ClusterMember, 'name'
   return { name, host, port: portOfRole(tags['ports'], 'http') ?? port + httpOffset, address };
 }
 
-/** The same for a server of a raft group, for nodes without swim: the port that it has told, otherwise the usual one. */
+/** The same for a server of a Raft group, for nodes without swim: the port that it has told, or else the usual one. */
 export function peerOfServer({
   node,
   peer,
@@ -77,7 +77,7 @@ export interface PeerRequest {
 const scheme = 'grp-peer';
 /**
  * How long a proof is valid. Somebody who reads it on the network can repeat the request for this time, but also sees
- * the answer anyway.
+ * the response anyway.
  */
 const validMs = 300_000;
 
@@ -114,17 +114,17 @@ function digest(token: string, { method, path, node }: PeerRequest, time: string
     .digest();
 }
 
-/** The answer of another node. */
+/** The response of another node. */
 export type PeerAnswer =
   | { readonly reach: 'ok'; readonly document: Readonly<Record<string, unknown>> }
   /**
-   * `silent`: no answer in time. `refused`: the connection was refused. `denied`: the node has another token. `unseen`:
+   * `silent`: no response in time. `refused`: the connection was refused. `denied`: it has another token. `unseen`:
    * its process runs, but tells nothing.
    */
   | {
       readonly reach: 'silent' | 'refused' | 'denied' | 'unseen' | 'failed';
       readonly reason: string;
-      /** The HTTP status of an answer that was no document. */
+      /** The HTTP status of a response that was no document. */
       readonly status?: number;
     };
 
@@ -149,7 +149,7 @@ export const answerBytesMax = 2 * 1_048_576;
 /** A proof is valid if the clocks differ by less than this. */
 const clockMsMax = 60_000;
 
-/** The authority that this node trusts, and its own certificate for nodes that require one. */
+/** The CA that this node trusts, and its own certificate for nodes that require one. */
 export interface PeerTls {
   readonly ca?: Buffer;
   readonly cert?: Buffer;
@@ -191,7 +191,7 @@ function authorization(credentials: Credentials | undefined, path: string, their
   return isTold ? `Bearer ${token}` : provePeer(token, { method: 'GET', path, node }, theirMs);
 }
 
-/** The time of the other node, in whole seconds; undefined if the answer does not contain it. */
+/** The time of the other node, in whole seconds; undefined if the response does not contain it. */
 function clockOf({ headers }: IncomingMessage): number | undefined {
   const date = Date.parse(headers.date ?? '');
   return Number.isNaN(date) ? undefined : date;
@@ -208,7 +208,7 @@ async function ask(
   const shown = authorization(credentials, path, theirMs);
   const headers = { accept: 'application/json', ...defined({ authorization: shown }) };
   const late = new AbortController();
-  // A busy process must first read an answer that has already arrived.
+  // A busy process must first read a response that has already arrived.
   const timer = setTimeout(() => setImmediate(() => late.abort()), timeoutMs);
   try {
     const answer = await new Promise<IncomingMessage>((resolve, reject) => {
@@ -217,7 +217,7 @@ async function ask(
       asked.end();
     });
     const body = await readWhole(answer, answerBytesMax);
-    if (body === undefined) return { reach: 'failed', reason: 'too long an answer' };
+    if (body === undefined) return { reach: 'failed', reason: 'too long a response' };
     return { ...answerOf(answer.statusCode ?? 0, body.toString('utf8')), theirMs: clockOf(answer) };
   } catch (cause) {
     return failure(cause as Error, late.signal.aborted);
@@ -230,12 +230,12 @@ export function answerOf(status: number, text: string): PeerAnswer {
   if (status === 401 || status === 403) return { reach: 'denied', reason: 'it wants another token' };
   const document = status === 200 ? parseRecord(text) : undefined;
   return document === undefined
-    ? { reach: 'failed', reason: `it answered ${status}`, status }
+    ? { reach: 'failed', reason: `it responded with status ${status}`, status }
     : { reach: 'ok', document };
 }
 
 function failure(cause: Error, isLate: boolean): PeerAnswer {
-  if (isLate) return { reach: 'silent', reason: 'no answer in time' };
+  if (isLate) return { reach: 'silent', reason: 'no response in time' };
   const { code } = cause as NodeJS.ErrnoException;
   if (code === 'ECONNREFUSED' || code === 'ECONNRESET' || code === 'EPIPE')
     return { reach: 'refused', reason: 'its port is closed' };

@@ -10,7 +10,7 @@ import { logName, roleOfGroup } from './group-reports.ts';
 
 const behindSeconds = 5;
 
-/** By role: `gms`, or the name of a raft group. */
+/** By role: `gms`, or the name of a Raft group. */
 type Positions = Readonly<Record<string, Position>>;
 
 /** Reads positions once a second. `earlier` gives those from at least five seconds ago. */

@@ -1,6 +1,6 @@
 import { isRecord } from '@grp/core';
 
-// Answers of a node also contain data of its peers, which can be anything. So these functions accept any value.
+// Responses of a node also contain data of its peers, which can be anything. So these functions accept any value.
 
 /** A JSON object. */
 export type Json = Readonly<Record<string, unknown>>;

@@ -8,7 +8,7 @@ interface Stretch {
   readonly to: number;
 }
 
-/** An answer of a node has at most 2 MiB, and each quote in it needs two bytes. */
+/** A response of a node has at most 2 MiB, and each quote in it needs two bytes. */
 const charsMax = 1_200_000;
 const pieceBytes = 65_536;
 const time = /^\{"at":(\d+(?:\.\d+)?),/;

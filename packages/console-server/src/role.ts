@@ -81,7 +81,7 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
   };
 }
 
-/** The other nodes that this one knows from the membership, or else from its roles, and the servers of its raft groups. */
+/** The other nodes known from the membership, or else from its roles, and the servers of its Raft groups. */
 function peersOf({ name: self, membership, options, host }: RoleContext): readonly PeerAddress[] {
   const servers = host.groups().flatMap((group) => peersOfGroup(group));
   const members = membership

@@ -32,7 +32,7 @@ interface LocalOptions {
   readonly members?: boolean;
   /** Include documents that are the same on all nodes (default true). */
   readonly shared?: boolean;
-  /** The raft groups of this node, among them those of other roles than grp's. */
+  /** The Raft groups of this node, among them those of other roles than grp's. */
   readonly groups?: readonly string[];
   /** Reads what its data directory has. */
   readonly disk?: (() => Promise<object>) | undefined;
@@ -67,7 +67,7 @@ interface RouteParts extends Pick<LocalOptions, 'disk'> {
   /** The tokens with which others may read. */
   readonly readers: () => readonly string[];
   readonly name: () => string;
-  /** The names of this node's raft groups. */
+  /** The names of this node's Raft groups. */
   readonly groups?: () => readonly string[];
   /** This node's own events. */
   readonly hub: EventHub;

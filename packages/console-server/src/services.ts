@@ -64,7 +64,7 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     });
   }
   if (trackerGroups > 0) {
-    const note = plural(trackerGroups, 'group');
+    const note = plural(trackerGroups, 'channel');
     services.push({ name: 'the tracker', leader: undefined, servers: 1, running: 1, spare: 0, note });
   }
   return services;
@@ -103,7 +103,7 @@ export function spareOf(model: ClusterModel): number | undefined {
   return spares.length === 0 ? undefined : Math.min(...spares);
 }
 
-/** The judgement of one group. */
+/** The health check of one Raft group. */
 export function judgementOf(model: ClusterModel, group: string): GroupJudgement {
   return judgeGroup(reportsOn(model, group));
 }
@@ -111,5 +111,5 @@ export function judgementOf(model: ClusterModel, group: string): GroupJudgement 
 function repairText(model: ClusterModel): string {
   const files = plural(number(model.repair['files']), 'file');
   const short = underReplicatedIn(model);
-  return short <= 0 ? files : `${files}, ${short} with too few copies`;
+  return short <= 0 ? files : `${files}, ${short} with too few replicas`;
 }

@@ -8,7 +8,7 @@ export interface Span {
    */
   readonly kind: 'outage' | 'election' | 'down' | 'stopped' | 'frozen' | 'cut' | 'away' | 'unready' | 'failing';
   readonly from: number;
-  /** Undefined: it is not over. */
+  /** Undefined: it is ongoing. */
   readonly to: number | undefined;
 }
 
@@ -42,7 +42,7 @@ export function lanesOf(of: Lane['of'], spans: readonly (Span & { readonly name:
   }));
 }
 
-/** Keeps what fits into an answer: the last twelve hours, and the newest spans of each lane. */
+/** Keeps what fits into a response: the last twelve hours, and the newest spans of each lane. */
 export function timelineOf(all: readonly Lane[], now: number): Timeline {
   const lanes = all.flatMap((lane): Lane | [] => {
     const recent = lane.spans.filter(({ to = now }) => now - to < keptMs);

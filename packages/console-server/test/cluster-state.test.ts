@@ -74,7 +74,7 @@ test('a voter that was stopped is a problem, and so is one that the membership n
         nodes: [leading('kv', { 'swim.members': list }), ended, node('n10', {}, { 'swim.members': list })],
       }),
     );
-  const advice = 'Writes go on, but the next loss stops them. Start n2:\n  start n2';
+  const advice = 'Writes continue, but the next loss stops them. Start n2:\n  start n2';
   expect(seen(members({ n2: 'left' }))).toEqual([`n2 is stopped. ${advice}`]);
   expect(seen({ members: members().members.filter(({ name }) => name !== 'n2') })).toEqual([`n2 is down. ${advice}`]);
 });
@@ -94,7 +94,7 @@ test('writes do not "go on" while too few file servers can store a file', () => 
   const first = leading('dfs-meta', { 'node.settings': { keyFile: '/key' }, 'swim.members': members({ n2: 'down' }) });
   const nodes = [first, { name: 'n2', reach: 'silent' }, node('n10', {}, { 'node.status': full })];
   const all = texts(clusterModel({ nodes })).join('\n');
-  expect(all).not.toContain('Writes go on');
+  expect(all).not.toContain('Writes continue');
   expect(all).toContain('Files cannot be stored: they need 2 file servers with free space, and 1 of them runs.');
   expect(all).toContain('grp doctor --peer 127.0.0.1:2 --key-file /key');
 });
@@ -112,7 +112,7 @@ test('a member that nobody could ask is still a row, with the roles that it anno
 test('a node that does not answer is told before the membership has judged, and then as down', () => {
   const silent = clusterModel({ nodes: [node('n1'), { ...node('n2', { reach: 'refused' }), documents: {} }] });
   expect(texts(silent)[0]).toBe(
-    'n2 does not answer. The other nodes decide within seconds whether it is down. Check the network:\n  grp doctor --peer 127.0.0.1:2',
+    'n2 does not respond. The other nodes decide within seconds whether it is down. Check the network:\n  grp doctor --peer 127.0.0.1:2',
   );
   const judged = (startCommand?: string) =>
     clusterModel({
@@ -122,7 +122,7 @@ test('a node that does not answer is told before the membership has judged, and 
       ],
     });
   expect(texts(judged())[0]).toBe(
-    'n2 is down. Start n2 with the usual command. To see whether the host answers:\n  grp doctor --peer 127.0.0.1:2',
+    'n2 is down. Start n2 with the usual command. To see whether the host responds:\n  grp doctor --peer 127.0.0.1:2',
   );
   expect(texts(judged('sudo systemctl restart grp.service'))[0]).toBe(
     'n2 is down. Start n2; there, run:\n  sudo systemctl restart grp.service',
@@ -151,7 +151,7 @@ test.each([
   [
     ['n4', 'n5'],
     'ok',
-    'The network to n4 and n5 is cut: this side sees 3 of 5 nodes, and n4 and n5 still answer over HTTP.',
+    'The network to n4 and n5 is cut: this side sees 3 of 5 nodes, and n4 and n5 still respond over HTTP.',
   ],
   [['n4'], 'silent', 'n4 is down or cut off: this side sees 4 of 5 nodes.'],
 ])('down are %j, and their HTTP is %s: the page says no more than n1 can know', (down, reach, sentence) => {
@@ -283,9 +283,9 @@ test('without swim, a dead server is a problem, with the time of its last answer
   expect(rows[2]).toMatchObject({ name: 'n3', state: 'down', roles: [] });
   const down = (running: readonly string[]) => texts(logServers(running, 'n2'))[0];
   expect(down(['n1', 'n2', 'n4', 'n5'])).toMatch(
-    /^n3 is down since 03:04:07\. Writes go on\. One more node may fail\./,
+    /^n3 is down since 03:04:07\. Writes continue\. The cluster tolerates 1 more failure\./,
   );
-  expect(down(['n1', 'n2', 'n4'])).toContain('Writes go on, but the next loss stops them.');
+  expect(down(['n1', 'n2', 'n4'])).toContain('Writes continue, but the next loss stops them.');
   expect(servicesOf(logServers(['n1', 'n2', 'n4'], 'n2'))).toMatchObject([{ running: 3, servers: 5, spare: 0 }]);
 });
 
@@ -402,7 +402,10 @@ test('two members that have delivered equally much and differ are trouble', () =
   });
   const model = clusterModel({ nodes: [node('n1', {}, view('a')), node('n2', {}, view('b'))] });
   expect(healthOf(model)).toContainEqual(
-    expect.objectContaining({ level: 'trouble', what: 'Members of the group have different messages up to number 5' }),
+    expect.objectContaining({
+      level: 'trouble',
+      what: 'Members of the multicast group have different messages up to number 5',
+    }),
   );
 });
 
@@ -411,7 +414,7 @@ test('files that lack copies are told', () => {
   const model = clusterModel({ nodes: [node('n1', {}, { 'dfs.repair': repair })] });
   expect(healthOf(model).map(({ what }) => what)).toEqual([
     '1 file cannot be read until a server comes back',
-    '1 file with too few copies',
+    '1 file with too few replicas',
   ]);
 });
 

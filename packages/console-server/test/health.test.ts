@@ -70,18 +70,18 @@ const five = 'a b c d e';
 
 // prettier-ignore
 test.each<[what: string, colour: string, cluster: Cluster, ...sentences: RegExp[]]>([
-  ['nothing is wrong', 'green', {}, /^All 3 nodes work. Any one of them may fail.$/],
+  ['nothing is wrong', 'green', {}, /^All 3 nodes work. The cluster tolerates 1 failure.$/],
   ['a follower lacks only the newest entries', 'green', { nodes: { b: { sequence: 10, log: { appliedIndex: 10 } } } }, /^All/],
   ['a replica stores nothing', 'amber', { nodes: { b: { log: { durableIndex: 9 } } } }, /^b stays behind in the file store/],
   ['a replica applies nothing', 'amber', { nodes: { c: stuck } }, /^c stays behind.*the leader a had 5 s ago/],
   ['a log commits nothing', 'red', { nodes: { a: stuck, b: stuck, c: stuck } }, /^a, b and c stay behind/],
   ['two members deliver nothing', 'amber', { nodes: { b: { sequence: 1 }, c: { sequence: 1 } } }, /^b and c stay behind in the group/],
-  ['a member says that it is behind', 'amber', { nodes: { b: { ...deaf, sequence: 1 } } }, /^b is behind in the group since 03:09:59/],
+  ['a member says that it is behind', 'amber', { nodes: { b: { ...deaf, sequence: 1 } } }, /^b is behind in the multicast group since 03:09:59/],
   ['no member works', 'red', { nodes: { a: deaf, b: deaf, c: deaf } }, /^a, b and c are behind/],
   ['a new node is not ready', 'amber', { nodes: { c: starting } }, /^c is starting.$/],
-  ['files have three replicas on five nodes', 'green', { names: five }, /Any 2 of them may fail/],
-  ['a file has two replicas on five nodes', 'green', { names: five, replication: { replicasMin: 2 } }, /Any one of them/],
-  ['a put needs all three servers', 'green', { dfsReplicas: 4 }, /None of them may fail/],
+  ['files have three replicas on five nodes', 'green', { names: five }, /tolerates 2 failures/],
+  ['a file has two replicas on five nodes', 'green', { names: five, replication: { replicasMin: 2 } }, /tolerates 1 failure/],
+  ['a put needs all three servers', 'green', { dfsReplicas: 4 }, /tolerates 0 failures/],
   ['the store has grown from one server', 'amber', { replication: single }, /^3 file versions have only one.*\n {2}grp dfs setrep 3$/],
   ['a node still puts single replicas', 'amber', { dfsReplicas: 1, replication: single }, /without --dfs-replicas 1.*\n.*setrep 3$/],
   ['a single server has single replicas', 'green', { names: 'a', dfsReplicas: 1, replication: single }, /^The node works/],

@@ -40,7 +40,7 @@ test('a crash is one incident: who noticed, how long it took, and what writes ha
     startedAt: start + 900,
     downAt: start + 3_000,
     backAt: undefined,
-    effects: ['Messages to the group waited for 0.2 s.', 'Writes to the chat waited for less than a second.'],
+    effects: ['Multicast messages waited for 0.2 s.', 'Writes to the chat waited for less than a second.'],
   });
 });
 
@@ -119,7 +119,7 @@ test('while a majority is missing, the card says that writes wait', () => {
     [-900, 'n1', role(7, 'n3')],
     [20, 'n1', role(7, null)],
   ).incidents();
-  expect(incident?.effects).toEqual(['Messages to the group still wait at n1.', 'No writes to the chat: no leader.']);
+  expect(incident?.effects).toEqual(['Multicast messages still wait at n1.', 'No writes to the chat: no leader.']);
 });
 
 const absent = (cause: string, forMs: number) => ({ noun: 'node', type: 'absent', cause, forMs });
@@ -139,7 +139,7 @@ test.each([
   ];
   expect(groupSpans(logOf(...events))).toEqual([{ kind: 'outage', from: start + 11_000, to: undefined }]);
   const log = logOf(...events, [32_000, 'b', view('b')]);
-  expect(log.incidents()).toMatchObject([{ title, effects: ['The group had no member for 21 s.'] }]);
+  expect(log.incidents()).toMatchObject([{ title, effects: ['The multicast group had no member for 21 s.'] }]);
   expect(groupSpans(log)).toEqual([{ kind: 'outage', from: start + 11_000, to: start + 32_000 }]);
 });
 
@@ -152,7 +152,7 @@ test('the outage of a group stays in the history when the member that waited is 
     [30_000, 'a', absent('stop', 5_000)],
     [30_000, 'a', view('a')],
   );
-  expect(log.incidents()).toMatchObject([{ nodes: ['b', 'c'], effects: ['Messages to the group waited for 20 s.'] }]);
+  expect(log.incidents()).toMatchObject([{ nodes: ['b', 'c'], effects: ['Multicast messages waited for 20 s.'] }]);
   expect(groupSpans(log)).toEqual([{ kind: 'outage', from: start + 10_000, to: start + 30_000 }]);
 });
 
@@ -170,7 +170,7 @@ test.each([
       ]),
       [20_000, frozen, absent('pause', 10_000)],
     );
-    expect(log.incidents()).toMatchObject([{ effects: [`Messages to the group waited for ${length}.`] }]);
+    expect(log.incidents()).toMatchObject([{ effects: [`Multicast messages waited for ${length}.`] }]);
     expect(groupSpans(log)).toEqual([{ kind, from: start + fromMs, to: start + 11_200 }]);
   },
 );
@@ -262,7 +262,7 @@ test('the crash of a follower stops no writes, whatever happens afterwards', () 
   expect(cardsOf(failures, 'n5', 3)).toEqual([
     ['n4 is down', false, 'No writes to the log raft: no leader.'],
     ['n5 is down', false, took],
-    ['n2 is down', false, 'Writes to the log raft went on.'],
+    ['n2 is down', false, 'Writes to the log raft continued.'],
   ]);
 });
 
@@ -270,12 +270,12 @@ test('when all nodes are back, each card says how long writes waited because of 
   expect(cardsOf(failures + returns, 'n5', 3)).toEqual([
     ['n4 was down', true, 'Writes to the log raft waited for 25 s.'],
     ['n5 was down', true, 'Writes to the log raft waited for less than a second.'],
-    ['n2 was down', true, 'Writes to the log raft went on.'],
+    ['n2 was down', true, 'Writes to the log raft continued.'],
   ]);
 });
 
 test('a partition names its two sides, and the side with the leader goes on', () => {
-  const wentOn = 'Writes to the log raft went on.';
+  const wentOn = 'Writes to the log raft continued.';
   expect(cardsOf(partition, 'n5', 8)).toEqual([['n1 and n2 are cut off from n3, n4 and n5', false, wentOn]]);
   const healed = `${partition}\n${['n1', 'n2'].map((node) => `44:51.24 n5 alive ${node}`).join('\n')}
 ${['n3', 'n4', 'n5'].map((node) => `44:51.35 n1 alive ${node}`).join('\n')}`;
@@ -314,7 +314,7 @@ test('a node that is stopped has a card only if writes stop, and an earlier card
     [14_000, 'n1', absent('pause', 6_000)],
     [30_000, 'n3', swim('leave', 'n1')],
   ];
-  const earlier = ['n1 was down', 'Writes to the chat went on.'];
+  const earlier = ['n1 was down', 'Writes to the chat continued.'];
   expect(cards(...frozen)).toEqual([earlier]);
   expect(cards(...frozen, [40_000, 'n3', swim('leave', 'n2')], [40_400, 'n3', role(1, null)])).toEqual([
     ['n2 is stopped', 'No writes to the chat: no leader.'],
@@ -329,7 +329,7 @@ test('a leader on the smaller side of a partition goes on if it has the majority
   ];
   const blames = (from: string[], to: string[]) => to.flatMap((node) => told(13_000, swim('down', node), from));
   expect(cards([10_000, 'n1', role(1, null)], ...blames(near, far), ...blames(far, near))).toEqual([
-    ['n2 and n3 are cut off from n1, n4 and n5', 'Writes to the chat went on.'],
+    ['n2 and n3 are cut off from n1, n4 and n5', 'Writes to the chat continued.'],
   ]);
 });
 
@@ -406,7 +406,7 @@ test('the list of events has what an operator can use, the newest first', () => 
   expect(eventLines(events.map((event) => ({ at: 1, ...event }))).map(({ words }) => words)).toEqual([
     'This node is not ready: disk: /data has 0 MB left',
     'This node is ready',
-    'n3 is slow to answer',
+    'n3 is slow to respond',
     'n2 leads the chat',
   ]);
 });

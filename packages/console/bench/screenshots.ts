@@ -1,6 +1,6 @@
 // Takes the pictures of docs/images from the real page: a cluster with jobs that has had failures, and lessons of the lab.
 //
-//   npm run bench -- screenshots [FOLDER] [--only console|lab] [--base-port N] [--views]
+//   npm run bench -- screenshots [DIR] [--only console|lab] [--base-port N] [--views]
 //
 // --views: also each view of the console at 390 and 1280 pixels, light and dark.
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';

@@ -47,7 +47,7 @@ export function forgetOrRemember(key: string, value: string | undefined): void {
 
 const timeoutMs = 3_000;
 
-/** Whether a node answers at all. What it says is hidden from pages of other origins, and not needed. */
+/** Whether a node responds at all. What it says is hidden from pages of other origins, and not needed. */
 export async function isThere(url: string): Promise<boolean> {
   try {
     await fetch(`${url}/livez`, { mode: 'no-cors', signal: AbortSignal.timeout(timeoutMs) });
@@ -57,8 +57,10 @@ export async function isThere(url: string): Promise<boolean> {
   }
 }
 
-/** The first of these nodes that answers. */
+/** The first of these nodes that responds. */
 export function firstThere(urls: readonly string[]): Promise<string | undefined> {
-  const asked = urls.map(async (url) => ((await isThere(url)) ? url : Promise.reject(new Error(`no answer: ${url}`))));
+  const asked = urls.map(async (url) =>
+    (await isThere(url)) ? url : Promise.reject(new Error(`no response: ${url}`)),
+  );
   return Promise.any(asked).catch(() => undefined);
 }

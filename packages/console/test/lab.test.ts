@@ -267,7 +267,7 @@ test('compared: one cut more, where the runs part, and what came of both', async
     facts: [{ what: 'messages', value: count }],
   });
   expect(outcomeRows(outcome(result, '7'), outcome(other, '7'))).toMatchObject([
-    { what: 'promises broken', differs: true, values: ['none', expect.stringContaining('virtual synchrony')] },
+    { what: 'guarantees violated', differs: true, values: ['none', expect.stringContaining('virtual synchrony')] },
     { what: 'messages', differs: false },
   ]);
 });

@@ -99,7 +99,7 @@ describe.runIf(noBrowser === undefined && isLong)(`the console of 50 nodes (npm 
     expect(performance.now() - began).toBeLessThan(3_000);
     const filter = `getComputedStyle(document.querySelector('[data-stale=true]')).filter`;
     expect(await page.evaluate(filter)).toContain('grayscale');
-    await page.getByText(`${serverName} has not answered since`).waitFor();
+    await page.getByText(`${serverName} has not responded since`).waitFor();
     expect(server.http).not.toContain(new URL(page.url()).origin);
     await page.locator(`tr[data-node=${serverName}]:not([data-state=alive])`).waitFor();
   });

@@ -63,7 +63,7 @@ describe.skipIf(noBrowser !== undefined)(`the console of a cluster in trouble${w
     await headline()
       .getByText(/n3 is down since /)
       .waitFor();
-    await headline().getByText('Writes go on, but the next loss stops them.').waitFor();
+    await headline().getByText('Writes continue, but the next loss stops them.').waitFor();
     expect(await row('n3').getAttribute('data-state')).toBe('down');
     await page.locator('[data-incident~=n3][data-open=true]').waitFor();
     await grp('cluster', 'kill', 'n2', '--dir', dir);

@@ -52,7 +52,7 @@ describe.skipIf(noBrowser !== undefined)(`the raft playground in a browser${why}
     await page.getByText('changed; the URL holds it').waitFor();
     await page.goto(`${base}/#/lab/quorum?level=w2r2&seed=1&t=1200`);
     await page.getByText('ben reads “old” between 150 and').waitFor();
-    await page.getByLabel('R answer a read').fill('3');
+    await page.getByLabel('R respond to a read').fill('3');
     await page.keyboard.press('Enter');
     await page.getByText('W + R = 5 > N').waitFor();
     await page.getByText('keeps every promise in this run').waitFor();

@@ -339,7 +339,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
         openAs('ann', `${nodes[0]?.url}/#/chat`, width),
         openAs('Bob', `${nodes[1]?.url}/#/chat`, width),
       ]);
-      await makeRoom(ann, room.replace('team-', 'Team '), 'Only invited people');
+      await makeRoom(ann, room.replace('team-', 'Team '), 'Private room');
       await ann.getByLabel(`Message to ${room}`).waitFor();
       await ann.getByRole('button', { name: 'People' }).click();
       // Choosing a name adds nobody: Bob stays outside.
@@ -549,7 +549,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     async () => {
       const ann = await openAs('ann', `${nodes[0]?.url}/#/chat/tset`);
       await ann.getByRole('button', { name: 'Create this room' }).click();
-      await ann.getByLabel(/^Only invited people/).check();
+      await ann.getByLabel(/^Private room/).check();
       await ann.getByRole('button', { name: 'Create room' }).click();
       await ann.getByRole('button', { name: 'People' }).waitFor();
       const file = '/v1/dfs/files/.rooms/tset/a.txt';

@@ -10,7 +10,7 @@ export interface Setback {
   /** A text about the problem, with the name of the server. */
   readonly problem: string;
   /**
-   * `unreached`: the server did not get the request. `refused`: it has answered that it did not carry it out.
+   * `unreached`: the server did not get the request. `refused`: it has responded that it did not carry it out.
    * `unknown`: it may have carried it out.
    */
   readonly outcome: 'unreached' | 'refused' | 'unknown';
@@ -29,15 +29,15 @@ export interface Setback {
   readonly retryAfterMs?: Millis | undefined;
 }
 
-/** The default timings for clients of all groups. */
+/** The default timings for clients of all Raft groups. */
 export const failoverDefaults = {
   /** Timeout for a TCP connection. The kernel also repeats a connection request after 1 s. */
   dialMs: 1_000,
   /** Timeout for a connection including TLS and HTTP/2. */
   connectMs: 2_500,
-  /** If a connection with unanswered requests is silent for this time, it is replaced. */
+  /** If a connection with pending requests is silent for this time, it is replaced. */
   silentMs: 2_000,
-  /** A server answers nearly all requests within this time. */
+  /** A server responds to nearly all requests within this time. */
   hedgeMs: 300,
   /** First pause before the next attempt. It is short, because an election takes a fraction of a second. */
   backoffMinMs: 25,
@@ -47,7 +47,7 @@ export const failoverDefaults = {
 
 /** Timings of the attempts at one request. */
 export interface FailoverTimings {
-  /** If a server has not answered after this time, the next one is asked, too. Only for repeatable requests. */
+  /** If a server has not responded after this time, the next one is asked, too. Only for repeatable requests. */
   readonly hedgeMs: Millis;
   /** The first pause after all servers have failed. Each further one is twice as long. */
   readonly backoffMinMs: Millis;
@@ -93,7 +93,7 @@ export type FailoverEffect =
 export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   readonly #options: FailoverOptions;
   readonly #backoff: FailoverBackoff;
-  /** Servers that have the request and have not answered. */
+  /** Servers that have the request and have not responded. */
   readonly #silent = new Set<string>();
   /** Servers asked since the last pause. */
   readonly #tried = new Set<string>();
@@ -105,7 +105,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   #problem: string | undefined;
   /** The server that has named the cause, until it refuses for another reason or is gone. */
   #causeFrom: string | undefined;
-  /** The leader that a server has named last, and why the last attempt at it has failed, if it has not answered. */
+  /** The leader that a server has named last, and why the last attempt at it has failed, if it has not responded. */
   #named: { readonly leader: string; readonly by: string; problem?: string } | undefined;
   #now: Millis = 0;
   #effects: FailoverEffect[] = [];
@@ -145,7 +145,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     if (isCause) [this.#causeFrom, this.#problem, this.#isMinority] = [server, problem, false];
     else if (this.#causeFrom === server && outcome !== 'unknown') this.#causeFrom = undefined;
     if (this.#causeFrom !== undefined) return;
-    // The answer of a server is a better reason than the silence of others.
+    // The response of a server is a better reason than the silence of others.
     if (noQuorum || !this.#isMinority) this.#problem = problem;
     this.#isMinority ||= noQuorum;
   }
@@ -160,7 +160,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   /** The refusals of followers would hide that only the leader's address fails, as it does behind a NAT. */
   #leaderProblem(): string | undefined {
     if (this.#named === undefined || this.#causeFrom !== undefined || this.#isMinority) return undefined;
-    const { leader, by, problem = this.#silent.has(leader) ? 'it did not answer in time' : undefined } = this.#named;
+    const { leader, by, problem = this.#silent.has(leader) ? 'it did not respond in time' : undefined } = this.#named;
     return problem && `${by} says that the leader is at ${leader}, but ${problem}`;
   }
 
@@ -212,18 +212,18 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
 
   #pause(ms: Millis): void {
     this.#askAt = this.#now + ms;
-    // No server can answer in time any more.
+    // No server can respond in time any more.
     if (this.#silent.size === 0 && this.#askAt >= this.#options.deadline) this.#giveUp();
   }
 
   #giveUp(reason?: GivenUp['reason']): void {
     const silent = [...this.#silent].join(' and ');
     const isUnknown = silent !== '' && !this.#options.isRepeatable;
-    // The answer of a server is a better reason than its silence.
+    // The response of a server is a better reason than its silence.
     const problem =
       this.#leaderProblem() ??
       this.#problem ??
-      (silent === '' ? 'there is no server to ask' : `${silent} did not answer in time`);
+      (silent === '' ? 'there is no server to ask' : `${silent} did not respond in time`);
     const usual = isUnknown ? 'unknown' : this.#isMinority ? 'no-quorum' : 'unreachable';
     this.#isOver = true;
     this.#effects.push({ type: 'give-up', reason: reason ?? usual, problem });
@@ -264,7 +264,7 @@ export class FailoverBackoff {
 }
 
 /**
- * Sends the request to one server. The signal aborts when the answer is no longer needed. If it throws an error, the
+ * Sends the request to one server. The signal aborts when the response is no longer needed. If it throws an error, the
  * call ends with it.
  */
 export type FailoverAttempt<Answer> = (server: string, signal: AbortSignal) => Promise<Answer | Setback>;
@@ -286,7 +286,7 @@ export interface FailoverCallOptions extends Omit<FailoverOptions, 'deadline'> {
 const answered = 'another attempt has ended the call';
 
 /**
- * Sends a request to the servers of a group until one answers, by the rules of `FailoverMachine`. The first answer
+ * Sends a request to a Raft group until a server responds, by the rules of `FailoverMachine`. The first response
  * counts.
  * @throws the error of an attempt, the signal's reason, or the error of `errorOf`
  */
@@ -377,7 +377,7 @@ export class FailoverServers {
     this.#order = [...this.#given.slice(first), ...this.#given.slice(0, first)];
   }
 
-  /** The server that has answered last, or that another one has named as leader. */
+  /** The server that has responded last, or that another one has named as leader. */
   get leader(): string | undefined {
     return this.#leader;
   }
@@ -422,7 +422,7 @@ export class FailoverServers {
     this.#leader = server;
   }
 
-  /** The server could not be reached, or did not answer. */
+  /** The server could not be reached, or did not respond. */
   failed(server: string): void {
     if (this.#leader === server) this.#leader = undefined;
     if (!this.#isNamed(server)) this.#order = this.#order.filter((other) => other !== server);

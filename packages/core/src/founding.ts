@@ -15,7 +15,7 @@ export interface FoundingSituation {
   readonly candidates: readonly FoundingCandidate[];
   /** The number of candidates that the group needs before it can be created. */
   readonly expect: number;
-  /** The number of seeds and stored peers without an answer. They may belong to an existing group. */
+  /** The number of seeds and stored peers without a response. They may belong to an existing group. */
   readonly unanswered: number;
   /** Since when this node looks for the group. */
   readonly searchingSince: Millis;
@@ -34,7 +34,7 @@ export type FoundingDecision =
 /** How long the list of candidates must stay the same before one of them creates the group. */
 export const foundingQuietMs = 1_000;
 
-/** How long a node waits for seeds and stored peers that do not answer. */
+/** How long a node waits for seeds and stored peers that do not respond. */
 export const foundingPatienceMs = 5_000;
 
 /**
@@ -55,7 +55,7 @@ export function decideFounding(situation: FoundingSituation): FoundingDecision {
   const isPatient = unanswered > 0 && expect === 1;
   const until = Math.max(newestAt + foundingQuietMs, isPatient ? searchingSince + foundingPatienceMs : -Infinity);
   if (now < until) {
-    const reason = isPatient ? `${unanswered} known nodes have not answered yet` : 'more nodes may be starting';
+    const reason = isPatient ? `${unanswered} known nodes have not responded yet` : 'more nodes may be starting';
     return { action: 'wait', reason, until };
   }
   const lowest = others.reduce((least, { name }) => (name < least ? name : least), self);

@@ -1,4 +1,4 @@
-// The one judgement of a replicated group: from the facts of its servers to what operators are told. Commands, the console
+// The health check of a Raft group: from the facts of its servers to what operators are told. Commands, the console
 // and the metrics show its result, and the simulator checks it. For other packages of grp: these names can change.
 import { listText } from './errors.ts';
 import { currentNodeOf, type NodeName, type ServerId, type ServerOnNode } from './server-id.ts';
@@ -40,7 +40,7 @@ export interface ServerReport {
   readonly isLeaving?: boolean | undefined;
   /** Its disk takes no more entries. */
   readonly isFull?: boolean | undefined;
-  /** Its state differs from that of the majority, so it answers no reads and does not lead. */
+  /** Its state differs from that of the majority, so it serves no reads and does not lead. */
   readonly isAside?: boolean | undefined;
   /** It is a learner that gets no vote by itself. */
   readonly isBarred?: boolean | undefined;
@@ -52,7 +52,7 @@ export interface ServerReport {
 export interface GroupReports {
   readonly name: string;
   readonly reports: readonly ServerReport[];
-  /** The log only describes files, so these facts do not say whether a node has a needed copy. */
+  /** The log only describes files, so these facts do not say whether a node has a needed replica. */
   readonly hasContentElsewhere?: boolean;
   /** The nodes that do not run, and had the role according to the membership. */
   readonly awayNodes?: readonly NodeName[];
@@ -83,7 +83,7 @@ export interface NodeAdvice {
 
 /** Why a node must not go yet. */
 export interface StopObstacle {
-  /** The raft group or the role that needs the node. */
+  /** The Raft group or the role that needs the node. */
   readonly of: string;
   /** `stop`: it must keep running. `discard-disk`: it may stop, but its disk is still needed. */
   readonly against: 'stop' | 'discard-disk';
@@ -149,7 +149,7 @@ const adviceOn = ({ node, cause }: Weakness): NodeAdvice => ({ action: causes[ca
 /** A server that leaves, differs or is behind still acknowledges entries. */
 const isMissing = ({ cause }: Weakness): boolean => cause !== 'leaving' && cause !== 'differs' && cause !== 'behind';
 
-/** The parts of a judgement from which its verdicts follow. */
+/** The parts of a health check from which its verdicts follow. */
 interface Situation extends Pick<GroupJudgement, 'name' | 'servers' | 'weaknesses' | 'tolerance' | 'doubt'> {
   readonly reports: readonly ServerReport[];
   /** Without those of silent nodes. */
@@ -157,7 +157,7 @@ interface Situation extends Pick<GroupJudgement, 'name' | 'servers' | 'weaknesse
   readonly nodeOf: (id: ServerId) => NodeName;
 }
 
-/** Judges a group. It says yes only for a reason: what it does not know counts against a stop. */
+/** Checks a Raft group. It says yes only for a reason: what it does not know counts against a stop. */
 export function judgeGroup({ name, reports, moved = [] }: GroupReports): GroupJudgement {
   const fresh = reports.filter(({ ageMs }) => ageMs <= reportAgeMaxMs);
   const known = [...fresh, ...reports, ...moved];
@@ -187,7 +187,7 @@ export function judgeGroup({ name, reports, moved = [] }: GroupReports): GroupJu
   };
 }
 
-/** The answer to one question, from the obstacles of all groups and roles. */
+/** The verdict on one question, from the obstacles of all groups and roles. */
 export function stopVerdict(obstacles: readonly StopObstacle[], question: StopObstacle['against']): StopVerdict {
   const found = obstacles.filter(({ against }) => question === 'discard-disk' || against === 'stop');
   if (found.length === 0) return 'yes';
@@ -233,7 +233,7 @@ function doubtOf(
   const wait = [{ action: 'wait', node: null } as const];
   if (informed === undefined)
     return leading === undefined
-      ? { reason: 'no server that knows its voters answers', advice: wait }
+      ? { reason: 'no server that knows its voters responds', advice: wait }
       : ask('its voters are not known here', leading.node);
   const leader = fresh.find(({ id }) => id === informed.leader);
   const isDenied = leader !== undefined && (leader.state !== 'member' || leader.leader !== leader.id);

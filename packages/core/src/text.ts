@@ -270,7 +270,7 @@ export function sanitizeText(text: string, options: SanitizeOptions = {}): strin
   return `${cut}…`;
 }
 
-/** Characters in settings files that come from chats, web pages and word CPUs, and what to do about them. */
+/** Characters in settings files that come from chats, web pages and word processors, and what to do about them. */
 const habits: readonly (readonly [pattern: RegExp, problem: string])[] = [
   [/^\s*```/, 'has the ``` of a chat or web page: remove it'],
   [/^\s*(?:\/\/|\/\*)/, 'is a comment after // or /*: remove it'],

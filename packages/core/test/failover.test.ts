@@ -196,7 +196,7 @@ describe('the failover policy', () => {
 
   test.each([
     [setback('unreached', { problem: 'x:1 refuses' }), 'a:1 says that the leader is at x:1, but x:1 refuses'],
-    [undefined, 'a:1 says that the leader is at x:1, but it did not answer in time'],
+    [undefined, 'a:1 says that the leader is at x:1, but it did not respond in time'],
   ])('a leader that cannot be reached is the reason, not the refusals of its followers: %#', (failure, problem) => {
     const servers = new FailoverServers({ servers: [a], random });
     const machine = new FailoverMachine({ servers, random, ...timings, deadline: 5_000, isRepeatable: true });

@@ -33,7 +33,7 @@ describe('who founds a group', () => {
     const waiting = { ...alone, unanswered: 2 };
     expect(decideFounding(waiting)).toEqual({
       action: 'wait',
-      reason: '2 known nodes have not answered yet',
+      reason: '2 known nodes have not responded yet',
       until: 100 + foundingPatienceMs,
     });
     expect(decideFounding({ ...waiting, now: 100 + foundingPatienceMs })).toEqual({ action: 'found' });

@@ -16,7 +16,7 @@ export const backupTimeoutMs = 120_000;
 const safe = (line: string): string => sanitizeText(line, { lengthMax: 2_000 });
 
 function partText({ group, bytes }: SavedPart): string {
-  return safe(`${group === 'dfs-meta' ? 'the files' : `the group ${group}`} (${bytesText(bytes)})`);
+  return safe(`${group === 'dfs-meta' ? 'the files' : `the Raft group ${group}`} (${bytesText(bytes)})`);
 }
 
 /** Names what a backup lacks. A script learns this from the exit code. */
@@ -26,7 +26,7 @@ function noteMissing({ missing }: Backup): readonly string[] {
 }
 
 export const BackUp = command(GrpCommand, {
-  summary: 'Back up all raft groups and files of a running cluster',
+  summary: 'Back up all Raft groups and files of a running cluster',
   description: `The backup has everything that was acknowledged before the command started, also password hashes and S3 secrets. Only you can read it.
 Each run writes a subdirectory of DIR. When it is complete, the command deletes the earlier backups that it replaces. To keep several, give each its own DIR.
 Exit code 1: the backup lacks something, and the command says what.`,
@@ -77,7 +77,7 @@ function stepsText({ path, roles, parts }: Backup, dataDir: string, name: string
 
 export const Restore = command(GrpCommand, {
   summary: 'Start a new cluster from a backup, or check the backup',
-  description: `Writes all raft groups into the empty data directory of one stopped node, and prints the next steps: start the nodes, then restore the files. Names and addresses can be new. Nodes of the old cluster cannot join with their data.
+  description: `Writes all Raft groups into the empty data directory of one stopped node, and prints the next steps: start the nodes, then restore the files. Names and addresses can be new. Nodes of the old cluster cannot join with their data.
 Exit code 1: the backup is corrupt, or lacks something.`,
   examples: {
     'Restore the newest backup in a directory': 'grp restore /var/backups/grp --data-dir /var/lib/grp --name server1',

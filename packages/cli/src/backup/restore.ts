@@ -45,7 +45,7 @@ export async function checkCluster(grp: GrpCommand, { path, parts }: Backup): Pr
 }
 
 /**
- * Makes the raft groups of a backup new groups of one node. The directory gets all of them at once, or none.
+ * Makes the Raft groups of a backup new groups of one node. The directory gets all of them at once, or none.
  * @throws GrpError RESTORE_DIRECTORY_TAKEN, and as `restoreGroup`
  */
 export async function restoreCluster(

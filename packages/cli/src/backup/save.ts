@@ -1,4 +1,4 @@
-// Saves raft groups and files of a running cluster.
+// Saves Raft groups and files of a running cluster.
 import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GrpError, sanitizeText } from '@grp/core';
@@ -26,7 +26,7 @@ interface GroupBackup {
   readonly timeoutMs: number;
 }
 
-/** Writes the backup of one raft group, and checks it while it arrives. */
+/** Writes the backup of one Raft group, and checks it while it arrives. */
 export async function saveGroup(grp: GrpCommand, { client, group, file, timeoutMs }: GroupBackup) {
   const { result: facts, path } = await transfer(
     grp,
@@ -65,7 +65,7 @@ interface ClusterNodes {
   }[];
 }
 
-/** The nodes that answer, the statuses of all nodes that they know, and the names of those without one. @throws GrpError if none answers */
+/** The nodes that respond, the statuses of all nodes that they know, and the names of those without one. @throws GrpError if none responds */
 async function survey(clients: readonly NodeClient[]) {
   const ask = async (client: NodeClient) => {
     const status = await client.get<NodeStatusDocument>('/v1/node/status');
@@ -140,7 +140,8 @@ export async function saveCluster(grp: GrpCommand, { clients, dir, timeoutMs, on
   const missing = groups
     .filter((group) => holders(group).length === 0)
     .map(
-      (group) => `${group === filesGroup ? 'the files' : `the group ${group}`}: add one of ${namesOf(group)} to --node`,
+      (group) =>
+        `${group === filesGroup ? 'the files' : `the Raft group ${group}`}: add one of ${namesOf(group)} to --node`,
     );
   const leftOut = leftOutOf(known, silent);
   if (missing.length === groups.length) {

@@ -411,7 +411,7 @@ export async function measureSize(options: MeasureOptions): Promise<SizeResult> 
   return result;
 }
 
-/** The promised limits for the first and for the last list. */
+/** The guaranteed limits for the first and for the last list. */
 const limits = { firstMs: 5_000, lastMs: 6_000 } as const;
 
 /** Kills random members except the seed at a random time, waits for all lists, and starts the victims again. */
@@ -512,7 +512,7 @@ async function steadyState({ up, options: { driver, plan, signal } }: Cluster) {
 }
 
 // Node.js has no packet sockets, but Python has. The program counts packets from or to the ports of the members, and
-// answers each line with the sums. On loopback, each packet is seen when it is sent and when it arrives, so only sent
+// responds to each line with the sums. On loopback, each packet is seen when sent and when it arrives, so only sent
 // ones count.
 const captureProgram = `
 import json, select, socket, struct, sys
@@ -597,7 +597,7 @@ const udpBytesMax = 170;
 /** A shorter quiet time says little about bytes per second. */
 const steadySecondsMin = 30;
 
-/** Compares the figures of grp with its promises, of which a broken one is a failure, and with further goals. */
+/** Compares the figures of grp with its guarantees, of which a violated one is a failure, and with further goals. */
 export function judge(sizes: readonly SizeResult[]) {
   const first = ({ firstMs }: Spread) => firstMs;
   const last = ({ lastMs }: Spread) => lastMs;

@@ -136,7 +136,7 @@ const reasons: Readonly<Record<string, string>> = {
   EAI_AGAIN: 'the name cannot be resolved now',
   EHOSTUNREACH: 'no route to the host',
   ENETUNREACH: 'no route to the network',
-  ETIMEDOUT: 'no answer',
+  ETIMEDOUT: 'no response',
   ABORT_ERR: 'interrupted',
 };
 

@@ -32,7 +32,7 @@ interface Server {
   readonly answeredAt?: string | null;
 }
 
-/** After a start, a node may read from its disk for a while before it answers over HTTP. */
+/** After a start, a node may read from its disk for a while before it responds over HTTP. */
 const hedgeMs = 1_000;
 const statusMs = 1_000;
 /** Errors after which nothing was done. Another node, or the same one later, may succeed. */
@@ -57,7 +57,7 @@ export class GroupClient {
   }
 
   /**
-   * The answer of the first node that succeeds. @param question must use the given client once
+   * The response of the first node that succeeds. @param question must use the given client once
    * @throws GrpError the error of a node that refuses, or after `timeoutMs` the last error
    */
   async ask<Document extends object>(
@@ -85,7 +85,7 @@ export class GroupClient {
       clock: this.#clock,
       random: this.#random,
       errorOf: ({ reason }) => {
-        // The answer of a running node says more than the silence of those that are down.
+        // The response of a running node says more than the silence of those that are down.
         const told = (reason === 'no-quorum' && noLeader) || last;
         return told instanceof Error
           ? told
@@ -102,7 +102,7 @@ export class GroupClient {
     return client;
   }
 
-  /** @throws the cause, if other nodes would give the same answer */
+  /** @throws the cause, if other nodes would give the same response */
   async #setback(client: NodeClient, cause: unknown, group: string | undefined): Promise<Setback> {
     if (!(cause instanceof GrpError)) throw cause;
     const { code, message: problem } = cause;

@@ -10,7 +10,7 @@ import { tokenFileOf } from '../frame/input.ts';
 import { explainFailure, unreachable } from './failure.ts';
 import { readTls, secured, tlsTrouble, type TlsFiles, type TlsMaterial } from './tls.ts';
 
-/** The answer to `GET /v1/node/status`. Earlier versions do not send all fields. */
+/** The response to `GET /v1/node/status`. Earlier versions do not send all fields. */
 export type NodeStatusDocument = Omit<NodeStatus, 'notReady' | 'disk'> & Partial<Pick<NodeStatus, 'notReady' | 'disk'>>;
 
 /** An event of a node. `noun` is the part of the node, and `type` says what happened. */
@@ -57,9 +57,9 @@ function readEvent(text: string): NodeEvent | undefined {
   return typeof value?.['noun'] === 'string' && typeof value['type'] === 'string' ? (value as NodeEvent) : undefined;
 }
 
-/** Additional time for the answer after the node's time limit. */
+/** Additional time for the response after the node's time limit. */
 const answerMs = 2_000;
-/** A larger answer is refused: 10,000 members take about 4 MB. */
+/** A larger response is refused: 10,000 members take about 4 MB. */
 const answerBytesMax = 64 * 1_024 * 1_024;
 
 /** The options of `NodeClient.open`. */
@@ -192,7 +192,7 @@ export class NodeClient {
     return (await this.#call(call)) as Document;
   }
 
-  /** Resolves when the head of the answer has arrived. The caller reads the content. @throws GrpError as `get` */
+  /** Resolves when the head of the response has arrived. The caller reads the content. @throws GrpError as `get` */
   async download(
     path: string,
     options: { readonly headers?: Readonly<Record<string, string>>; readonly signal?: AbortSignal } = {},
@@ -221,7 +221,7 @@ export class NodeClient {
     return this.post<Answer>(path, { ...input, timeoutMs: nodeMs }, timeoutMs + answerMs);
   }
 
-  /** Whether the node is ready. Also false if it does not answer. */
+  /** Whether the node is ready. Also false if it does not respond. */
   async ready(): Promise<boolean> {
     return (await this.get('/readyz').catch(() => undefined)) !== undefined;
   }
@@ -292,7 +292,7 @@ export class NodeClient {
     const isSecure = url.startsWith('https:');
     const { Agent, request } = httpModule(url);
     // A node may refuse an upload before all bytes have arrived. With this, it does not close the connection before its
-    // answer is read.
+    // response is read.
     const keepAlive = { keepAlive: true, maxSockets: 1 };
     const agent = source === undefined ? false : new Agent(keepAlive);
     return new Promise((resolve, reject) => {
@@ -323,7 +323,7 @@ export class NodeClient {
     const bytes = await readWhole(answer, answerBytesMax).catch((cause: NodeJS.ErrnoException) => {
       throw cause instanceof GrpError ? cause : unreachable(this.url, cause, true);
     });
-    if (bytes === undefined) throw this.#badAnswer('too long an answer');
+    if (bytes === undefined) throw this.#badAnswer('too long a response');
     try {
       return JSON.parse(bytes.toString('utf8'));
     } catch {
@@ -352,7 +352,7 @@ export function withQuery(path: string, values: Readonly<Record<string, unknown>
   return `${path}?${given.map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`).join('&')}`;
 }
 
-/** If the source fails, the request fails. After an answer, the rest of the source is ignored. */
+/** If the source fails, the request fails. After a response, the rest of the source is ignored. */
 function sendFrom(source: Readable, sent: ClientRequest): void {
   source.once('error', (cause) => sent.destroy(cause));
   sent.once('response', () => {

@@ -280,7 +280,7 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
   }),
   'cluster:pause': changing('grp.cluster.pause/1', pauseNode, {
     summary: 'Pause a node (SIGSTOP)',
-    description: 'The node does not answer, but keeps its memory. "cluster resume" continues it.',
+    description: 'The node does not respond, but keeps its memory. "cluster resume" continues it.',
     examples: { 'Pause the second node': 'grp cluster pause n2', 'In a script': 'grp cluster pause n2 --json' },
   }),
   'cluster:resume': changing('grp.cluster.resume/1', resumeNode, {
@@ -361,7 +361,7 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
     summary: 'Wait until the local cluster is ready',
     description: `ready: every running node works.
 converged: all member lists and group views contain exactly the running nodes, and all servers of a log know the leader.
-leader: all nodes name the same running leader, of the log (roles such as chat, dfs and kv) or of the group (role gms).
+leader: all nodes name the same running leader, of the log (roles such as chat, dfs and kv) or of the multicast group (role gms).
 Exit code 5: not reached within --timeout (30s).`,
     examples: {
       'After a kill or a heal': 'grp cluster wait --for converged',

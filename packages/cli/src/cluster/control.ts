@@ -40,7 +40,7 @@ export interface ObservedNode extends Pick<ClusterNode, 'id' | 'pid' | 'roles' |
   readonly state: NodeState;
   /** The exit code of a process that has ended by itself. Null: unknown, for example after a signal. */
   readonly exitCode?: number | null;
-  /** How many members it lists as alive. Missing if it did not answer. */
+  /** How many members it lists as alive. Missing if it did not respond. */
   readonly alive?: number;
 }
 

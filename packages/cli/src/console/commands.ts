@@ -15,7 +15,7 @@ interface RelayOptions {
   readonly tls: TlsMaterial;
   /** The page, for nodes that do not serve it. */
   readonly page?: RequestListener | undefined;
-  /** Called when another node answers. */
+  /** Called when another node responds. */
   readonly onMoved: (from: string, to: string) => void;
 }
 
@@ -24,7 +24,7 @@ const answerMs = 3_000;
 const bodyBytesMax = 1_048_576;
 
 /**
- * Serves the console on loopback and forwards each request to a node. If that node does not answer, the next one is
+ * Serves the console on loopback and forwards each request to a node. If that node does not respond, the next one is
  * asked. The headers of the page are forwarded, too, so the node checks the permissions. The relay has no token.
  */
 export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Promise<LocalServer> {
@@ -53,14 +53,14 @@ export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Pro
       reply.on('close', () => answer.destroy());
       return;
     }
-    refuse(reply, 502, `None of the nodes answers: ${urls.join(', ')}.`);
+    refuse(reply, 502, `None of the nodes responds: ${urls.join(', ')}.`);
   }
 
   const server = await serveHere((asked, reply) => void relay(asked, reply));
   return server;
 }
 
-/** Undefined: no answer in time, so another node can be asked. */
+/** Undefined: no response in time, so another node can be asked. */
 function ask(
   url: string,
   asked: IncomingMessage,
@@ -97,7 +97,7 @@ function refuse(reply: ServerResponse, status: number, message: string): void {
 export const Console = command(GrpCommand, {
   summary: 'Open the web page of a running cluster',
   description: `The page shows the whole cluster, as the node in --node sees it.
-With several nodes in --node, or a node inside your own program, this command serves the page until Ctrl-C. If one node stops answering, it asks the next one.
+With several nodes in --node, or a node inside your own program, this command serves the page until Ctrl-C. If one node stops responding, it asks the next one.
 If the nodes have a token, name its file in --token-file.`,
   examples: {
     'The local cluster, or the node at the default port': 'grp console',
@@ -114,7 +114,7 @@ If the nodes have a token, name its file in --token-file.`,
     const folder = await builtConsole((text) => this.say(text));
     const { url } = client;
     const onMoved = (from: string, to: string): void =>
-      this.say(`${from} does not answer: ${to} tells of the cluster now.`);
+      this.say(`${from} does not respond: ${to} tells of the cluster now.`);
     const urls = clients.map((one) => one.url);
     const { routes } = await client.get<{ readonly routes: readonly { readonly path: string }[] }>('/v1');
     const serves = (wanted: string): boolean => routes.some(({ path }) => path === wanted);

@@ -132,7 +132,7 @@ const headers = {
   'x-content-type-options': 'nosniff',
 };
 
-/** Answers requests for the files of a built page. */
+/** Responds to requests for the files of a built page. */
 export function pageOf(folder: string): RequestListener {
   const files = new PageFiles(folder);
   return (request, response) => void answer(files, request, response);

@@ -18,7 +18,7 @@ const count = 5;
 export const Demo = command(GrpCommand, {
   summary: 'Show what grp does: nodes crash, and no data is lost (takes a minute)',
   description:
-    'Starts five nodes on this machine and crashes the leader of a group, two chat servers, a file server and a messenger. Prints what it measured and what grp guarantees, and removes everything. Exit code 8: a guarantee was violated.',
+    'Starts five nodes on this machine and crashes the leader of a multicast group, two chat servers, a file server and a messenger. Prints what it measured and what grp guarantees, and removes everything. Exit code 8: a guarantee was violated.',
   examples: {
     Everything: 'grp demo',
     'Only the figures': 'grp demo --json',

@@ -126,7 +126,9 @@ const coloursShown = 24;
 /** Act two: all nodes multicast, and the leader crashes while it sends a message. */
 async function groupAct(stage: Stage): Promise<Act> {
   const { dir, nodes, downs, tell, signal } = stage;
-  tell.chapter('Every node sends messages to the group. Each delivered message changes the colour of the node.');
+  tell.chapter(
+    'Every node sends messages to the multicast group. Each delivered message changes the colour of the node.',
+  );
   const ids = nodes.map(({ id }) => id);
   const leader = await leaderAt(nodes[0] as ObservedNode);
   const record = new GroupRecord();
@@ -306,7 +308,7 @@ export async function multicastAlways(
   return acknowledged;
 }
 
-/** The last delivery of each node, when all of them are equal. If this never happens, returns the last answers. */
+/** The last delivery of each node, when all of them are equal. If this never happens, returns the last responses. */
 export async function settledMarks(nodes: readonly GroupNode[], timeoutMs: number) {
   let marks: Awaited<ReturnType<typeof markOf>>[] = [];
   const markOf = async ({ id, http }: GroupNode) => {
@@ -413,7 +415,7 @@ export async function chatClient(dir: string, token?: string, ids?: readonly str
   return new ChatClient({ servers: servers.map(({ client }) => client), token });
 }
 
-/** Sends one message after the other until `signal`. `gapMs` is the longest time without an answer. */
+/** Sends one message after the other until `signal`. `gapMs` is the longest time without a response. */
 export async function write(client: Pick<ChatClient, 'send'>, room: string, name: string, signal: AbortSignal) {
   const acknowledged: { text: string; sequence: number }[] = [];
   const failed: string[] = [];
@@ -518,7 +520,7 @@ async function localCopy(dir: string, token: string, id: string): Promise<string
   try {
     return JSON.stringify(await client.history(room, { local: true, timeoutMs: 2_000 }));
   } catch (cause) {
-    return `${id}: ${String(cause)}`; // it does not answer yet
+    return `${id}: ${String(cause)}`; // it does not respond yet
   } finally {
     client.close();
   }
@@ -528,7 +530,7 @@ const fileName = 'demo/eight-mebibytes';
 const fileBytes = 8 * 1_048_576;
 const repairTimeoutMs = 180_000;
 
-/** Act five: a file survives the crash of one of its three holders, and gets a third copy again. */
+/** Act five: a file survives the crash of one of its three holders, and gets a third replica again. */
 async function filesAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
   const clients = new Map(nodes.map(({ id, http }) => [id, NodeClient.local(http, 40_000)]));
   const all = [...clients.values()];
@@ -546,14 +548,14 @@ async function filesAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
   const others = [...clients].filter(([id]) => id !== dead).map(([, client]) => client);
   const read = await getBytes(others, fileName);
   const readMs = performance.now() - killedAt;
-  tell.progress('the lost copy exists on another node');
+  tell.progress('the lost replica exists on another node');
   const isUp = ({ servers }: RepairDocument): boolean => servers.some(({ node, up }) => node === dead && up);
   // The replica only counts as missing after the log has declared its server lost.
   await untilRepaired(others, { timeoutMs: repairTimeoutMs, signal, also: (status) => !isUp(status) });
   const repairMs = performance.now() - killedAt;
   const after = await statOf(others, fileName);
   const live = after.replicas.filter(({ state }) => state === 'live').map(({ node }) => node);
-  tell.line(`The file can still be read. ${secondsText(repairMs)} after the crash, it has three copies again:`);
+  tell.line(`The file can still be read. ${secondsText(repairMs)} after the crash, it has three replicas again:`);
   tell.line(`${live.join(', ')}. Then ${dead} starts again.`);
   await restartNode(dir, dead, { empty: false, timeoutMs: repairTimeoutMs });
   await untilRepaired(all, { timeoutMs: repairTimeoutMs, signal, also: isUp });
@@ -561,12 +563,12 @@ async function filesAct({ dir, nodes, tell, signal }: Stage): Promise<Act> {
   return {
     facts: [
       { what: `put of ${bytesText(fileBytes)}, acknowledged`, measured: put },
-      { what: 'read after a node with a copy crashed', measured: secondsText(readMs) },
+      { what: 'read after a node with a replica crashed', measured: secondsText(readMs) },
     ],
     promises: [
       holds('the file is unchanged', read.content.equals(content) && again.content.equals(content)),
-      holds('three copies again', live.length === 3 && !live.includes(dead)),
-      within('time until all copies exist again', repairMs, 20_000),
+      holds('three replicas again', live.length === 3 && !live.includes(dead)),
+      within('time until all replicas exist again', repairMs, 20_000),
     ],
   };
 }

@@ -213,7 +213,7 @@ async function visit(path: string, visitor: Visitor) {
   const first = await parts.next();
   const head = first.done !== true && first.value.type === 'facts' ? (first.value.facts as StoreFacts) : undefined;
   if (head?.kind !== 'dfs') {
-    const context = { file: path, found: 'a raft group', wanted: 'a file store', command: `grp raft restore ${path}` };
+    const context = { file: path, found: 'a Raft group', wanted: 'a file store', command: `grp raft restore ${path}` };
     throw recoveryError('BACKUP_OTHER_KIND', { context });
   }
   visitor.head?.(head);
@@ -452,7 +452,7 @@ const pageFiles = 1_000;
 
 /**
  * The result of an export. `missing` files could not be read, and `renamed` ones have names that cannot be paths, such as `a` if
- * there is also `a/b`. `local`: there was no majority, so the names come from one node's own copy of the metadata.
+ * there is also `a/b`. `local`: there was no majority, so the names come from one node's own replica of the metadata.
  */
 export type ExportReport = Awaited<ReturnType<typeof exportFiles>>;
 
@@ -489,7 +489,7 @@ export async function exportFiles(options: ExportOptions) {
   return { ...done, missing: missing.toSorted((a, b) => (a.name < b.name ? -1 : 1)), renamed: places.renamed, local };
 }
 
-/** The first node that can read from the store. Without a majority, the first one that answers from its own copy. */
+/** The first node that can read from the store. Without a majority, the first that responds from its own replica. */
 async function findSource(clients: readonly NodeClient[], prefix: string) {
   let problem: unknown;
   for (const local of [false, true])
@@ -552,6 +552,8 @@ async function exportFile(
     if (!local && cause instanceof GrpError && cause.code === 'DFS_NOT_FOUND') return undefined;
     // An error of the local disk ends the export, because the next file would fail, too.
     if (!(cause instanceof GrpError) || cause.code === 'DFS_TARGET_UNWRITABLE') throw cause;
-    return cause.code === 'DFS_CUT_SHORT' || cause.kind === 'unreachable' ? 'no server gives a copy' : cause.message;
+    return cause.code === 'DFS_CUT_SHORT' || cause.kind === 'unreachable'
+      ? 'no server provides a replica'
+      : cause.message;
   }
 }

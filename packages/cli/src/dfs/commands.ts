@@ -46,9 +46,9 @@ const checkPollMs = 100;
 const patientCount = 20;
 
 interface CopyWait {
-  /** The master first has a reported copy read again, and is idle meanwhile. */
+  /** The master first has a reported replica read again, and is idle meanwhile. */
   readonly isDamaged?: boolean;
-  /** The wait ends after so many equal answers. */
+  /** The wait ends after so many equal responses. */
   readonly stillMax?: number;
   readonly onStatus?: (status: RepairDocument) => void;
 }
@@ -68,7 +68,7 @@ abstract class DfsCommand extends GrpCommand {
     return [head, ...rest];
   }
 
-  /** Sends a read request to the nodes until one answers. Names are replaced as in `storedName`. */
+  /** Sends a read request to the nodes until one responds. Names are replaced as in `storedName`. */
   override async request<Args extends Fields, Flags extends Fields, Answer extends object>(
     route: Route<never, Args, Flags, Answer>,
     input: Given<Args, Flags>,
@@ -83,13 +83,13 @@ abstract class DfsCommand extends GrpCommand {
     return answer;
   }
 
-  /** Lets all file servers read their copies. The result says which of them do, given the state of the store. */
+  /** Lets all file servers read their replicas. The result says which of them do, given the state of the store. */
   async check(flags: GlobalFlags, waits: boolean) {
     const input = { everywhere: true, ...(waits && { check: randomUUID() }) };
     const ask = () => this.ask(flags, (client) => client.ask(dfsApi.checkAll, input));
     let begun = await ask();
     for (let count = 0; (begun.checked?.length ?? Infinity) < (begun.checking?.length ?? 0); count++) {
-      if (count === patientCount) this.say('The nodes read their copies. After Ctrl-C, they go on.');
+      if (count === patientCount) this.say('The nodes read their replicas. After Ctrl-C, they continue.');
       await pause(count < patientCount ? checkPollMs : 10 * checkPollMs);
       begun = await ask();
     }
@@ -110,7 +110,7 @@ abstract class DfsCommand extends GrpCommand {
     });
   }
 
-  /** Waits while copies are replaced. Some can never be, so it also ends when nothing has happened for a while. */
+  /** Waits while replicas are replaced. Some can never be, so it also ends when nothing has happened for a while. */
   async untilCopied(flags: GlobalFlags, { isDamaged = false, stillMax = patientCount, onStatus }: CopyWait) {
     for (let [before, stillCount] = ['', 0]; ; await pause(checkPollMs)) {
       const status = await this.request(dfsApi.repair, {}, flags);
@@ -123,12 +123,12 @@ abstract class DfsCommand extends GrpCommand {
     }
   }
 
-  /** Tells people that an answer comes from a single node. With --json, it has `local`. */
+  /** Tells people that a response comes from a single node. With --json, it has `local`. */
   sayIfLocal(isLocal: boolean | undefined): void {
-    if (isLocal) this.say("Read from one node's own copy: the last changes may be missing.");
+    if (isLocal) this.say("Read from one node's own replica: the last changes may be missing.");
   }
 
-  /** Asks the nodes until one answers. @param isRepeatable false for a request that changes something */
+  /** Asks the nodes until one responds. @param isRepeatable false for a request that changes something */
   async ask<Document extends object>(
     flags: GlobalFlags,
     question: (client: NodeClient) => Promise<Document>,
@@ -272,7 +272,7 @@ To save all files of a directory: grp dfs export DIR --prefix logs/`,
   },
 });
 
-/** One answer of a node lists no more. */
+/** One response of a node lists no more. */
 const versionsMax = 1_000;
 
 const DfsGetVersions = command(DfsCommand, {
@@ -336,7 +336,7 @@ If the store keeps fewer than N versions, the command saves all of them. It keep
 const DfsPut = command(DfsCommand, {
   summary: 'Store a file on several nodes',
   description:
-    'Creates a new version. Returns when a majority of the copies is on disk. If the command is interrupted, nothing is stored.',
+    'Creates a new version. Returns when a majority of the replicas is on disk. If the command is interrupted, nothing is stored.',
   examples: {
     'A file': 'grp dfs put report.pdf reports/2026/report.pdf',
     'Into a directory, under its own name': 'grp dfs put report.pdf reports/2026/',
@@ -356,7 +356,7 @@ const DfsPut = command(DfsCommand, {
     const leftover = () =>
       isSent
         ? ([
-            'all bytes were sent, and the store had not answered',
+            'all bytes were sent, and the store had not responded',
             `See whether it is there: ${invocation()} dfs stat ${shellWord(name)}`,
           ] as const)
         : (['nothing was put', 'Nothing of it is visible. Put it again.'] as const);
@@ -589,9 +589,9 @@ export const dfsCommands = {
   'dfs:delete': removeCommand('delete', 'The same as "dfs rm"'),
   'dfs:repair': command(DfsCommand, {
     summary: 'Check all stored files, or show the state of the repair',
-    description: `The nodes read every copy and replace corrupt and missing ones. They also do this by themselves, when a node fails and in regular checks.
+    description: `The nodes read every replica and replace corrupt and missing ones. They also do this by themselves, when a node fails and in regular checks.
 The command waits for the end. It shows what each node has found, and names those that it could not ask. If the content of a file is gone, the exit code is 1.
-With --status, the command only shows the state. Idle means that no copy is missing.`,
+With --status, the command only shows the state. Idle means that no replica is missing.`,
     examples: {
       'Show the state': 'grp dfs repair --status',
       'Watch the state': 'grp dfs repair --status --watch --json',

@@ -165,12 +165,12 @@ interface SendOptions {
 }
 
 /**
- * Stores a source as a file, and compares the answer of the store with the sent content.
+ * Stores a source as a file, and compares the response of the store with the sent content.
  * @throws GrpError DFS_SOURCE_CHANGED, DFS_ALTERED, and errors of the node
  */
 export async function sendFile(options: SendOptions): Promise<PutDocument> {
   const { clients, name, source, signal, ifVersion, ifAbsent, replicas, keep } = options;
-  // The same id for every attempt. If an earlier one has succeeded, the answer is its version.
+  // The same id for every attempt. If an earlier one has succeeded, the response is its version.
   const conditions = { 'if-version': ifVersion, 'if-absent': ifAbsent, 'request-id': randomUUID() };
   const path = filePath(name, { ...conditions, replicas, keep });
   const headers = {
@@ -200,7 +200,7 @@ export interface FetchOptions {
   readonly clients: readonly NodeClient[];
   readonly name: string;
   readonly version?: number | undefined;
-  /** Uses the node's own copy of the metadata, which works without a majority. */
+  /** Uses the node's own replica of the metadata, which works without a majority. */
   readonly local?: boolean | undefined;
   /** In the format of HTTP: `bytes=0-99`. */
   readonly range?: string | undefined;
@@ -284,7 +284,7 @@ export async function fetchFile(options: FetchOptions): Promise<Found> {
 
 class WriteFailed extends Error {}
 
-/** Whether other nodes would give the same answer. This is not so if the node could not reach the store. */
+/** Whether other nodes would give the same response. This is not so if the node could not reach the store. */
 function isFinal(cause: unknown): boolean {
   return cause instanceof GrpError && cause.kind !== 'unreachable' && cause.kind !== 'no-quorum';
 }
@@ -341,7 +341,7 @@ export async function getBytes(
   return { ...found, content: Buffer.concat(parts) };
 }
 
-/** A file and its replicas, from the first node that answers. */
+/** A file and its replicas, from the first node that responds. */
 export async function statOf(clients: readonly NodeClient[], name: string): Promise<StatDocument> {
   return anyAnswer(clients, (client) => client.ask(dfsApi.stat, { name }));
 }
@@ -364,7 +364,7 @@ export async function untilRepaired(
     return status?.idle === true && also(status);
   };
   if (await waitFor(isDone, { everyMs: 50, ...options })) return;
-  const reason = status === undefined ? 'no node answers' : `blocks still lack copies (${status.underReplicated})`;
+  const reason = status === undefined ? 'no node responds' : `blocks still lack replicas (${status.underReplicated})`;
   throw cliError('CLUSTER_WAIT_TIMEOUT', { context: { goal: 'repaired', timeoutMs: options.timeoutMs, reason } });
 }
 

@@ -192,7 +192,7 @@ export abstract class GrpCommand extends Command {
     return this.#asked as [NodeClient, ...NodeClient[]];
   }
 
-  /** The first of these nodes that answers, or the first one if none does. */
+  /** The first of these nodes that responds, or the first one if none does. */
   async client(flags: GlobalFlags, timeoutMsDefault?: number): Promise<NodeClient> {
     const clients = await this.namedClients(flags, timeoutMsDefault);
     if (clients.length > 1)
@@ -201,7 +201,7 @@ export abstract class GrpCommand extends Command {
     return clients[0];
   }
 
-  /** The user may have meant the stopped cluster in the directory, so this says which node answers instead. */
+  /** The user may have meant the stopped cluster in the directory, so this says which node responds instead. */
   async #sayWhoAnswers(client: NodeClient, dir: string): Promise<void> {
     if (this.#hasSaid) return;
     this.#hasSaid = true;
@@ -222,13 +222,13 @@ export abstract class GrpCommand extends Command {
     return client.ask(route, input, { timeoutMs: flags.timeout });
   }
 
-  /** The settings with which answers are printed. */
+  /** The settings with which responses are printed. */
   get terminal(): Terminal & TableOptions {
     return terminalOf({ colours: this.colours, width: tableWidth(process.stdout) });
   }
 
   /**
-   * Shows an answer. With `--watch`, shows it again after each change, until Ctrl-C. Without a terminal, each change is
+   * Shows a response. With `--watch`, shows it again after each change, until Ctrl-C. Without a terminal, each change is
    * one line of JSON.
    */
   async showLive<Value extends object>(

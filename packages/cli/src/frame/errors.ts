@@ -62,22 +62,22 @@ export const cliError = defineErrors({
   },
   CLI_NODE_UNREACHABLE: {
     kind: 'unreachable',
-    message: 'No node answers at $url ($reason).',
+    message: 'No node responds at $url ($reason).',
     hint: `Start one with "${grp} node start" or "${grp} cluster up", or name one with --node HOST. A node on another host needs --http 0.0.0.0 and a token.`,
   },
   CLI_NODE_TIMEOUT: {
     kind: 'unreachable',
-    message: 'The node at $url did not answer within $timeoutMs ms.',
+    message: 'The node at $url did not respond within $timeoutMs ms.',
     hint: 'It may be paused or busy. To wait longer, add --timeout 30s.',
   },
   CLI_NODE_NO_QUORUM: {
     kind: 'no-quorum',
     message: 'The role $role of the node at $url has no quorum: $reason.',
-    hint: `Start the missing nodes; "${grp} top" names them. An unanswered write may still take effect.`,
+    hint: `Start the missing nodes; "${grp} top" names them. A write without a response may still take effect.`,
   },
   CLI_JOIN_TIMEOUT: {
     kind: 'unreachable',
-    message: 'None of the seeds answered within $timeoutMs ms: $seeds.',
+    message: 'None of the seeds responded within $timeoutMs ms: $seeds.',
     hint: `Check their addresses, and that they run with the same --key-file and --label: ${grp} doctor --peer HOST:PORT. With --timeout 0, the node waits without a limit.`,
   },
   CLI_NODE_ANSWER: {
@@ -129,7 +129,7 @@ export const cliError = defineErrors({
   },
   GMS_NO_GROUP: {
     kind: 'unreachable',
-    message: 'The seeds have answered, but no member of the group $group has within $timeoutMs ms: $seeds.',
+    message: 'The seeds have responded, but no member of the multicast group $group has within $timeoutMs ms: $seeds.',
     hint: 'Check --group. In a new cluster, start all nodes with --expect and their number.',
   },
   GMS_NO_MEMBERS: {
@@ -352,7 +352,7 @@ export const cliError = defineErrors({
   },
   BACKUP_NOTHING: {
     kind: 'not-found',
-    message: 'The node at $url has no raft group and no files to back up.',
+    message: 'The node at $url has no Raft group and no files to back up.',
     hint: 'Give --node a node with one of the roles kv, chat or dfs.',
   },
   BACKUP_NONE: {
@@ -367,7 +367,7 @@ export const cliError = defineErrors({
   },
   RESTORE_DIRECTORY_TAKEN: {
     kind: 'conflict',
-    message: '$dataDir already has raft groups: $groups.',
+    message: '$dataDir already has Raft groups: $groups.',
     hint: `Use an empty --data-dir, or stop the node and run "${grp} node set-aside --data-dir $dataDir". Nothing was changed.`,
   },
   RECOVERY_DATA_DIR_NEEDED: {
@@ -377,13 +377,13 @@ export const cliError = defineErrors({
   },
   RECOVERY_FIRST_SERVER_NEEDED: {
     kind: 'usage',
-    message: 'The first server of the new group is missing.',
+    message: 'The first server of the new Raft group is missing.',
     hint: 'Set --data-dir to its empty data directory, and --name to its name.',
   },
   RECOVERY_NOT_CONFIRMED: {
     kind: 'usage',
     message: 'Nothing was changed, because you did not confirm that data may be lost.',
-    hint: 'Type the name of the group ($group) when asked, or add --accept-data-loss.',
+    hint: 'Type the name of the Raft group ($group) when asked, or add --accept-data-loss.',
   },
 });
 
@@ -408,7 +408,7 @@ const kindOfStatus: Readonly<Record<number, ErrorKind>> = {
 const tokenHint =
   'Give --token-file FILE. If you did, the node does not have the first token of this file, or no longer.';
 
-/** Creates an error from the answer of a node. */
+/** Creates an error from the response of a node. */
 export function errorFromAnswer(status: number, body: unknown, url: string): GrpError {
   const error = isRecord(body) && isRecord(body['error']) ? body['error'] : undefined;
   if (typeof error?.['code'] !== 'string' || typeof error['message'] !== 'string')

@@ -246,7 +246,7 @@ export interface LiveOptions<Value> {
 
 /**
  * Watches a value until `signal`. On a terminal, changed lines are drawn again in place. Otherwise, each change is
- * written once. If a node does not answer, it is asked again, so the watch continues after a restart.
+ * written once. If a node does not respond, it is asked again, so the watch continues after a restart.
  */
 export async function watchLive<Value>(options: LiveOptions<Value>): Promise<void> {
   const { signal, intervalMs, terminal } = options;
@@ -262,7 +262,7 @@ export async function watchLive<Value>(options: LiveOptions<Value>): Promise<voi
         written = key;
       } catch (error) {
         if (signal.aborted) break;
-        // The first request must be answered. Otherwise, a wrong URL would cause endless waiting.
+        // The first request must get a response. Otherwise, a wrong URL would cause endless waiting.
         if (written === undefined) throw error;
         screen?.draw(options.drawError(error));
       }

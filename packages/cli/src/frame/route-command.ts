@@ -12,7 +12,7 @@ const changeTimeoutMs = 10_000;
 
 /** The flag for the group, for nodes with several groups. */
 export const groupFlag = {
-  group: text('raft group: chat, dfs-meta, kv, raft or your role (default: the first one of the node)', 'NAME'),
+  group: text('Raft group: chat, dfs-meta, kv, raft or your role (default: the first one of the node)', 'NAME'),
 };
 
 export interface RaftFlagValues extends GlobalFlags {
@@ -55,7 +55,7 @@ export abstract class RaftCommand extends GrpCommand {
     try {
       return await servers.ask(question, { isRepeatable: false, timeoutMs: timeout, group });
     } catch (cause) {
-      // The node's time ends with ours. Only its answer says whether a majority is missing, or the change was made.
+      // The node's time ends with ours. Only its response says whether a majority is missing, or the change was made.
       if (underWay === undefined) throw cause;
       return underWay;
     }
@@ -82,7 +82,7 @@ export abstract class RaftCommand extends GrpCommand {
   }
 }
 
-/** The raft groups of a node, the default one first. Nodes of 0.2.0 only tell their roles. */
+/** The Raft groups of a node, the default one first. Nodes of 0.2.0 only tell their roles. */
 export function raftGroupsOf({ raftGroups, roles }: NodeStatusDocument): readonly string[] {
   return raftGroups ?? roles.flatMap((role) => (hasRaft({ roles: [role] }) ? groupOfRole(role) : []));
 }
@@ -96,7 +96,9 @@ export function sayLeftOut(grp: GrpCommand, groups: readonly string[], taken: st
   const leftOut = groups.filter((group) => group !== taken);
   if (leftOut.length === 0) return {};
   grp.say(
-    sanitizeText(`This is only the group ${taken}. Left out: ${leftOut.join(', ')}. Choose one with --group.${hint}`),
+    sanitizeText(
+      `This is only the Raft group ${taken}. Left out: ${leftOut.join(', ')}. Choose one with --group.${hint}`,
+    ),
   );
   return { leftOut };
 }
@@ -120,7 +122,7 @@ type AnyRoute = Route<never, any, any, any>;
 
 /**
  * The commands of a part of the API, by id: one for each route that has a text for people.
- * @param Base sends the requests, except those that only a leader answers
+ * @param Base sends the requests, except those that only a leader handles
  */
 export function routeCommands(
   api: Readonly<Record<string, AnyRoute>>,
@@ -133,7 +135,7 @@ export function routeCommands(
 }
 
 /**
- * `/v1/raft/promote` as `grp raft promote`: sends the request and prints the answer.
+ * `/v1/raft/promote` as `grp raft promote`: sends the request and prints the response.
  * @param exitCodeOf undefined: success
  */
 export function commandOf(

@@ -3,7 +3,7 @@ import { foreignNotation, isRecord } from '@grp/core';
 import type { YAMLError } from 'yaml';
 
 const plainNull = /^(?:null|Null|NULL|~|)$/;
-/** Quotes with which word CPUs and chats replace plain ones. */
+/** Quotes with which word processors and chats replace plain ones. */
 const curlyQuotes = /^[“”„‟«»‘’‚‛].*[“”„‟«»‘’‚‛]$/su;
 
 /** Where the first problem of a file is, and whether quotes around the value of this line may end it. */

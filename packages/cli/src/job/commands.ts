@@ -114,7 +114,7 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
         }
       };
       const run = await this.withKv(flags, async (kv) => {
-        await listJobs(kv, { signal }); // if no server answers, this says so at once
+        await listJobs(kv, { signal }); // if no server responds, this says so at once
         const jobs = openJobs(kv, {
           ttlMs: flags.ttl,
           blockLimitMs: 0, // the command runs in a process of its own
@@ -217,7 +217,7 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
   'job:pause': changing(
     'pause',
     'Begin no scheduled runs of a job until "job resume"',
-    'A run that works already goes on.',
+    'A run that works already continues.',
     'is paused',
   ),
   'job:resume': changing(

@@ -110,11 +110,11 @@ async function callUrl(hook: string, news: JobNews): Promise<string | undefined>
       if (status >= 200 && status < 300) return undefined;
       const isMoved = [301, 302, 307, 308].includes(status) && location !== undefined && redirects < redirectsMax;
       // 303 means that the request was carried out, and its result is elsewhere.
-      if (!isMoved) return status === 303 ? undefined : `${url.host} answered with status ${status}`;
+      if (!isMoved) return status === 303 ? undefined : `${url.host} responded with status ${status}`;
       url = new URL(location, url);
     }
   } catch (cause) {
-    if (signal.aborted) return `${url.host} did not answer within ${callMs / 1_000} s`;
+    if (signal.aborted) return `${url.host} did not respond within ${callMs / 1_000} s`;
     return `${url.host} cannot be reached (${systemErrorCode(cause) ?? causeText(cause)})`;
   }
 }

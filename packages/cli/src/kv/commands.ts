@@ -88,7 +88,7 @@ interface KvFlagValues extends GlobalFlags {
 }
 
 const timeoutMsDefault = 10_000;
-/** A running server answers a question for its status within a few milliseconds. */
+/** A running server responds to a status request within a few milliseconds. */
 const answerMs = 2_000;
 
 /** The base of the kv commands. It finds the servers. */
@@ -118,7 +118,7 @@ export abstract class KvCommand extends GrpCommand {
     }
   }
 
-  /** Asks the servers one after another until one answers. */
+  /** Asks the servers one after another until one responds. */
   async askNode<Document extends object>(flags: KvFlagValues, path: string): Promise<Document> {
     const [first, ...others] = await this.#clients(flags);
     let answer = first.get<Document>(path);
@@ -134,7 +134,7 @@ export abstract class KvCommand extends GrpCommand {
     return this.namedClients({ ...flags, node: named ?? serving.map(({ http }) => http).join(',') });
   }
 
-  /** Whether the server at this address answers now; undefined: its address is not known. */
+  /** Whether the server at this address responds now; undefined: its address is not known. */
   async answers(flags: KvFlagValues, http: string | null): Promise<boolean | undefined> {
     if (http === null) return undefined;
     const client = await this.client({ ...flags, node: http, timeout: answerMs });
@@ -161,7 +161,7 @@ async function failureOf(urls: readonly string[], flags: KvFlagValues): Promise<
     failures.find(({ context }) => context['isTls'] === true || context['reason'] === undefined) ?? failures[0];
   if (failure?.kind !== 'unreachable' || failure.context['isTls'] === true) return failure;
   // A node that is down now may have received the request before.
-  const hint = `${failure.hint} An unanswered write may still take effect.`;
+  const hint = `${failure.hint} A write without a response may still take effect.`;
   if (failure.code !== 'CLI_NODE_TIMEOUT') return reworded(failure, { hint });
   return cliError('CLI_NODE_TIMEOUT', { context: { ...failure.context, timeoutMs }, hint });
 }
@@ -311,7 +311,7 @@ function lastRunText(name: string, at: Millis, everyMs: Millis): string {
 interface StatusDocument {
   readonly revision: number;
   readonly keys: number;
-  /** Why the server that answers cannot serve. Older versions do not send it. */
+  /** Why the server that responds cannot serve. Older versions do not send it. */
   readonly notReady?: string | null;
   readonly servers: readonly {
     readonly id: string;
@@ -350,7 +350,7 @@ function removeCommand(verb: 'rm' | 'del') {
 export const kvCommands = {
   'kv:get': command(KvCommand, {
     summary: 'Print the value of a key, or all keys with a prefix',
-    description: `The read is linearizable: it sees every write that was acknowledged before the request, on any server. --local reads that server's own copy, which also works without a majority. A key that does not exist is an error (exit code 3).`,
+    description: `The read is linearizable: it sees every write that was acknowledged before the request, on any server. --local reads that server's own replica, which also works without a majority. A key that does not exist is an error (exit code 3).`,
     examples: { 'One value': 'grp kv get colour', 'All keys with a prefix, one per line': 'grp kv get host/ --prefix' },
     args: { key: argument('the key') },
     flags: {
@@ -590,7 +590,7 @@ export const kvCommands = {
       const answers = await Promise.all(servers.map(({ http }) => this.answers(flags, http)));
       const lines = servers.map(({ id, voter, leader, http, alive }, index) => {
         const role = leader ? 'leader' : voter ? 'follower' : 'learner';
-        const state = (answers[index] ?? alive) === false ? 'no answer' : role;
+        const state = (answers[index] ?? alive) === false ? 'no response' : role;
         return [id, state, http ?? '(HTTP on that host only)'].join('  ');
       });
       const shown = servers.map((server, index) => ({ ...server, answers: answers[index] ?? null }));

@@ -64,7 +64,7 @@ function replayOf(grp: GrpCommand): Replay {
 export const labCommands = {
   'lab:run': command(LessonCommand, {
     summary: 'Run a lesson or study and show it as a diagram',
-    description: `A lesson shows how a group works when something fails, with different versions (levels) of the protocol: gms1 to gms4, and full. A study compares rules. Everything is simulated, and the same seed gives the same run.
+    description: `A lesson shows how a multicast group works when something fails, with different versions (levels) of the protocol: gms1 to gms4, and full. A study compares rules. Everything is simulated, and the same seed gives the same run.
 Exit code 8: a check failed that this level should pass.`,
     examples: {
       'The leader crashes while it sends a message': 'grp lab run gms2-crash',

@@ -92,7 +92,7 @@ export interface Replay {
 
 type Recorded = Readonly<Record<string, unknown>>;
 
-/** Only one release promises the same hash. Files of early releases do not name theirs. */
+/** Only one release guarantees the same hash. Files of early releases do not name theirs. */
 function requireHash({ traceHash: hash }: { readonly traceHash: string }, file: Recorded, replay: Replay): void {
   const { traceHash: recorded, release } = file;
   if (typeof recorded !== 'string' || recorded === hash) return;
@@ -117,7 +117,7 @@ async function run(recording: Recording): Promise<LessonRun> {
     lesson === undefined
       ? await runGroupPlan(scenario, level, seed, plan as Plan)
       : await lesson.run(level, seed, plan);
-  // With a changed plan, the simple levels may fail. The real protocol must keep its promises with any plan.
+  // With a changed plan, the simple levels may fail. The real protocol must keep its guarantees with any plan.
   const mayFail = lesson === undefined ? level !== 'full' : lesson.expect[level]?.length !== 0;
   const isBroken = report.violations.length > 0;
   const verdict = isBroken ? (mayFail ? 'expected' : 'violated') : mayFail && isOwn ? 'unshown' : 'kept';

@@ -21,7 +21,7 @@ export const trackerCommands = {
       'As it is': 'grp tracker policy tea',
       'Only invited members, and only those with a voice speak': 'grp tracker policy tea --access invite --moderated',
     },
-    args: { group: argument('name of the group') },
+    args: { group: argument('name of the channel') },
     flags: {
       access: choice('who may join: everybody, people with the key, invited people, people on the list', [
         'open',
@@ -29,12 +29,12 @@ export const trackerCommands = {
         'invite',
         'allow',
       ]),
-      'group-key-file': text('file with the key of the group (mode 600)', 'FILE'),
+      'group-key-file': text('file with the key of the channel (mode 600)', 'FILE'),
       allow: list('who may join with --access allow; replaces the list', 'PATTERN'),
       deny: list('who may never join; replaces the list', 'PATTERN'),
       limit: whole('maximum number of members', 1, 1_000_000),
       moderated: Flags.boolean({ description: 'only members with a voice can send', allowNo: true }),
-      secret: Flags.boolean({ description: 'hide the group from the list', allowNo: true }),
+      secret: Flags.boolean({ description: 'hide the channel from the list', allowNo: true }),
     },
     async run({ args, flags }) {
       const client = await this.client(flags);
@@ -53,14 +53,14 @@ export const trackerCommands = {
 };
 
 export const Messenger = command(GrpCommand, {
-  summary: 'Chat in groups without a server that forwards messages',
-  description: `Lines go to everybody in the group. !h lists the commands: !g groups, !lm members, !j join, !w write to, !e exit, !q quit, !p peers, !o order, !s statistics, !t topic, !a away, !i ignore. / works like !.
+  summary: 'Chat in channels without a server that forwards messages',
+  description: `Lines go to everybody in the channel (group). !h lists the commands: !g groups, !lm members, !j join, !w write to, !e exit, !q quit, !p peers, !o order, !s statistics, !t topic, !a away, !i ignore. / works like !.
 With --order total, everybody reads the same messages in the same order, which the oldest member decides. With isis, all members agree on this order. With fifo, the messages of each person keep their order.
 
-Without a terminal, or with --plain or --json, the command reads lines from stdin and ends with them. Messages go to stdout, notices and the final metrics to stderr; with --json everything goes to stdout. Only lines that start with ! are commands, or none with --commands none. If a line is too long, nothing is sent. Exit code 1: a message did not reach the group.`,
+Without a terminal, or with --plain or --json, the command reads lines from stdin and ends with them. Messages go to stdout, notices and the final metrics to stderr; with --json everything goes to stdout. Only lines that start with ! are commands, or none with --commands none. If a line is too long, nothing is sent. Exit code 1: a message did not reach the channel.`,
   examples: {
-    'Give a name, and see the groups': 'grp messenger',
-    'Chat in a group with total order': 'grp messenger --tracker 127.0.0.1:7949 --nick ann --order total --group tea',
+    'Give a name, and see the channels': 'grp messenger',
+    'Chat in a channel with total order': 'grp messenger --tracker 127.0.0.1:7949 --nick ann --order total --group tea',
     'Send the lines of a file': 'grp messenger --tracker 127.0.0.1:7949 --nick ci --group tea --json < report.txt',
   },
   flags: {
@@ -68,14 +68,14 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       'address of the tracker (default: that of --node, of the local cluster, or 127.0.0.1:7949)',
       'HOST:PORT',
     ),
-    nick: text('your name in the group (default: the command asks for it)', 'NAME'),
+    nick: text('your name in the channel (default: the command asks for it)', 'NAME'),
     order: Flags.string({
-      description: 'order of messages in groups that you create (default: fifo)',
+      description: 'order of messages in channels that you create (default: fifo)',
       options: ['fifo', 'total', 'isis'],
       helpValue: 'fifo|total|isis',
     }),
-    group: list('groups to join; lines go to the first', 'NAME'),
-    'group-key-file': text('file with the key of the groups (mode 600)', 'FILE'),
+    group: list('channels (groups) to join; lines go to the first', 'NAME'),
+    'group-key-file': text('file with the key of the channels (mode 600)', 'FILE'),
     'data-dir': text(
       'directory that keeps the key of each nick, to which its roles belong (default: ~/.local/state/grp/messenger)',
       'DIR',
@@ -133,7 +133,7 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       await opened.close(stop);
       const metrics = messenger.metrics();
       if (flags['metrics-out'] !== undefined) await run.writeMetrics(flags['metrics-out'], metrics);
-      // In a pipe, stdout has only messages and the answers to commands.
+      // In a pipe, stdout has only messages and the responses to commands.
       if (isTerminal || this.jsonEnabled()) screen.show({ type: 'metrics', ...metrics });
       else process.stderr.write(`${run.outputText({ type: 'metrics', ...metrics }, options)}\n`);
       if (unsaidCount > 0) throw cliError('MESSENGER_UNSAID', { context: { count: unsaidCount } });

@@ -320,7 +320,7 @@ export class Conversation {
     return { group: this.#group(), nick: need(word, name), ...(reason.length > 0 && { reason: reason.join(' ') }) };
   }
 
-  /** Asks the tracker. If it does not answer, takes what this member knows, and says so. */
+  /** Asks the tracker. If it does not respond, takes what this member knows, and says so. */
   async #orKnown<Answer>(
     ask: (wait: WaitOptions) => Promise<Answer>,
     known: Answer | undefined,
@@ -332,7 +332,7 @@ export class Conversation {
     } catch (cause) {
       if (!isUnreachable(cause)) throw cause;
     }
-    this.#note('own-list', `the tracker does not answer; ${what}`);
+    this.#note('own-list', `the tracker does not respond; ${what}`);
     return known;
   }
 
@@ -397,7 +397,7 @@ const reasons: Readonly<Record<string, string>> = {
   kick: 'was removed',
   ban: 'was banned',
   reclaimed: 'was replaced by its owner',
-  agreed: 'does not answer; the others continue without it',
+  agreed: 'does not respond; the others continue without it',
 };
 
 const outputs: {
@@ -417,7 +417,7 @@ const outputs: {
   removed: ({ group, reason, text }) =>
     notice('removed', group, `you are no longer in the group: ${gone(reason, text)}`),
   status({ group, status }) {
-    const text = 'blocked: the tracker does not answer, and only a minority of the group does';
+    const text = 'blocked: the tracker does not respond, and only a minority of the group does';
     return status === 'blocked' ? notice('blocked', group, text) : undefined;
   },
   // The prompt shows members without a path. Members that do not return are removed from the view.
@@ -427,7 +427,7 @@ const outputs: {
   tracker({ state, reason }) {
     const why = reason === '' ? '' : ` (${reason})`;
     const isLost = state === 'lost';
-    const text = isLost ? `does not answer${why}; you can still send messages` : `is back${why}`;
+    const text = isLost ? `does not respond${why}; you can still send messages` : `is back${why}`;
     return notice(`tracker-${state}`, '', `the tracker ${text}`);
   },
   trouble: ({ code, group, text }) => notice(code, group, text),

@@ -154,10 +154,10 @@ export function jsonScreen(write: (text: string) => void): Screen {
   return { show: (output) => write(`${jsonText({ schema: `grp.messenger.${output.type}/1`, ...output })}\n`) };
 }
 
-// All others are data: messages and answers.
+// All others are data: messages and responses.
 const notices: readonly Output['type'][] = ['view', 'notice', 'error'];
 
-/** Lines of text: messages and answers on `out`, notices on `talk`. */
+/** Lines of text: messages and responses on `out`, notices on `talk`. */
 export function plainScreen(out: (text: string) => void, talk: (text: string) => void, options: Printer): Screen {
   return {
     show(output) {

@@ -64,7 +64,7 @@ function findPackage(name: string): string | undefined {
 export async function importRole(url: string, given: string): Promise<AnyRoleFactory> {
   const file = fileURLToPath(url);
   if (!existsSync(file)) throw notFound(given, `there is no file ${file}`);
-  if (statSync(file).isDirectory()) throw notFound(given, `${file} is a folder`);
+  if (statSync(file).isDirectory()) throw notFound(given, `${file} is a directory`);
   installHooks();
   const { isRoleFactory } = await import('@grp/host');
   const exported = (await import(url).catch((cause: unknown) => {

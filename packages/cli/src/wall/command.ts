@@ -48,7 +48,7 @@ type Level = keyof typeof weaknesses;
 export const GmsWorkers = command(GrpCommand, {
   summary: 'Watch whether all members deliver the same messages, by colours',
   description: `Each member shows a colour that every message changes. Members that have delivered the same messages in the same order show the same colour.
-Shows the local cluster, or else the whole group of the node in --node. "gone": the process has ended. "unknown": it cannot be seen from here.
+Shows the local cluster, or else the whole multicast group of the node in --node. "gone": the process has ended. "unknown": it cannot be seen from here.
 With --level, the command starts its own workers, which run a textbook protocol: gms1 has a leader, gms2 replaces it, gms3 repeats its last message, gms4 repeats lost messages.
 On a terminal, keys crash, pause and restart local workers. Without a terminal or with --json, each change is one line of JSON. Exit code 8: colours differed, or a worker is stuck.`,
   examples: {
@@ -131,7 +131,7 @@ async function sourceOf(grp: GrpCommand, wall: Wall, flags: SourceFlags): Promis
   return askingEach(wall, await Promise.all(members.map(({ id, http }) => open(id, http))), dir);
 }
 
-/** After `ending`, waits until no running worker is behind, or one is known to be stuck. Messages go on meanwhile. */
+/** After `ending`, waits until no running worker is behind, or one is known to be stuck. Sending continues. */
 async function awaitLast(wall: Wall, ending: AbortSignal, signal: AbortSignal): Promise<void> {
   if (!ending.aborted) await once(ending, 'abort');
   wall.noteEnd();
@@ -166,7 +166,7 @@ class WallScreen {
     this.#source = source;
   }
 
-  /** Does not wait for the answer, so that a paused node does not delay the changes of the others. */
+  /** Does not wait for the response, so that a paused node does not delay the changes of the others. */
   paint(): void {
     this.#source.paint().catch((cause: unknown) => {
       // The wall shows all other reasons as the status of the worker.

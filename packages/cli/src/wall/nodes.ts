@@ -46,7 +46,7 @@ export function askingEach(wall: Wall, nodes: readonly WallNode[], dir: string |
 
 /**
  * Keeps a wall up to date from one node: its messages as they are delivered, its status twice a second. A node that
- * does not answer is asked again until `signal`. Returns the last error if it has never answered.
+ * does not respond is asked again until `signal`. Returns the last error if it has never responded.
  */
 async function feedFromNode(wall: Wall, { id, client }: WallNode, signal: AbortSignal): Promise<Error | undefined> {
   let hasAnswered = false;
@@ -74,7 +74,7 @@ async function feedFromNode(wall: Wall, { id, client }: WallNode, signal: AbortS
 /**
  * Asks one node for all members of its group. Nodes give each other their status, so the others need neither an open
  * HTTP port nor a token. All changes of colour come from this node.
- * @throws GrpError if the node does not answer, or does not have the role gms
+ * @throws GrpError if the node does not respond, or does not have the role gms
  */
 export async function askingOne(wall: Wall, client: NodeClient): Promise<WorkerSource> {
   const { group } = await client.ask(gmsApi.view, {});

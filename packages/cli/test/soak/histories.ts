@@ -128,7 +128,7 @@ async function judgeTop(withinMs: number, stopped: readonly number[] = []): Prom
   const report = await operate({ task: 'watch', withinMs });
   problems.push(...report.problems);
   claims[report.wasWell === true ? 'wellClaims' : 'troubleClaims']++;
-  if (report.wasWell !== true || report.said?.includes('Any one of them may fail') !== true) return report;
+  if (report.wasWell !== true || report.said?.includes('The cluster tolerates 1 failure') !== true) return report;
   const [node, ...later] = stopped;
   if (node === undefined) return report;
   await stopNode(node, 'SIGKILL');

@@ -145,7 +145,7 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
     await step('up: two of three nodes', ['c', 'a', 'b']);
     if (newer.name === 'today' && isOlderOut) await data.expectRefusal(/has an older release/);
     await cluster.stop('c');
-    if (newer.name === 'today') await data.expectRefusal(/c does not answer.*grp raft remove c --group/);
+    if (newer.name === 'today') await data.expectRefusal(/c does not respond.*grp raft remove c --group/);
     await data.write('while one node was down');
     await cluster.roll(['c'], older);
     await step('late: the third node returned with the older release');

@@ -299,7 +299,7 @@ function Steps({ store, plan }: { readonly store: LabStore; readonly plan: Plan 
   );
 }
 
-/** The number of copies, and how many must answer. */
+/** The replication factor, and how many must respond. */
 function QuorumSizes({ store, plan }: { readonly store: LabStore; readonly plan: Plan }): JSX.Element {
   const [, w = '2', r = '2'] = /^w(\d)r(\d)$/.exec(store.request.value.level) ?? [];
   const quorum = plan.quorum ?? { w: Number(w), r: Number(r) };
@@ -328,9 +328,9 @@ function QuorumSizes({ store, plan }: { readonly store: LabStore; readonly plan:
   return (
     <fieldset class="faults sizes">
       <legend>Sizes</legend>
-      {field('N copies', n, 7, (value) => set({ n: value }))}
+      {field('N replicas', n, 7, (value) => set({ n: value }))}
       {field('W confirm a write', writes, n, (value) => set({ w: value }))}
-      {field('R answer a read', reads, n, (value) => set({ r: value }))}
+      {field('R respond to a read', reads, n, (value) => set({ r: value }))}
       <span>
         W + R = {writes + reads} {writes + reads > n ? '> N' : '≤ N: a read can miss the last write'}
       </span>

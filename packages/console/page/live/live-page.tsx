@@ -40,7 +40,7 @@ export function LivePage({ store, theme, job }: LiveProps & { readonly job: stri
       <ArrivalNote store={store} />
       <CutOffNote store={store} />
       {state === undefined ? (
-        <p class="empty">Waiting for the first answer.</p>
+        <p class="empty">Waiting for the first response.</p>
       ) : (
         <div class="told" data-stale={store.cutOffSince.value !== undefined}>
           {job === undefined ? (
@@ -115,7 +115,7 @@ function Gate({ store }: { readonly store: LiveStore }): JSX.Element {
 
 const linksMax = 5;
 
-/** Says that the node behind the page does not answer, since when, and where the reader can go on. */
+/** Says that the node behind the page does not respond, since when, and where the reader can continue. */
 function CutOffNote({ store }: { readonly store: LiveStore }): JSX.Element | null {
   const since = store.cutOffSince.value;
   if (since === undefined) return null;
@@ -132,7 +132,7 @@ function CutOffNote({ store }: { readonly store: LiveStore }): JSX.Element | nul
         </p>
         {others.length > 0 && (
           <p>
-            This page goes on at another node as soon as one answers:
+            This page continues at another node as soon as one responds:
             {others.map(({ name, url }) => (
               <a key={name} href={store.addressAt(url)}>
                 {name}
@@ -152,7 +152,7 @@ function ArrivalNote({ store }: { readonly store: LiveStore }): JSX.Element | nu
   return (
     <section class="cut-off arrival" role="status">
       <p>
-        {arrival.from} has not answered since {clockText(arrival.since)}. This page now shows what{' '}
+        {arrival.from} has not responded since {clockText(arrival.since)}. This page now shows what{' '}
         {store.self ?? 'this node'} sees.
       </p>
       <button onClick={() => (store.arrival.value = undefined)}>Close</button>

@@ -11,11 +11,11 @@ import type { LiveStore, LogLine } from './store.ts';
 
 const stateWords: Readonly<Record<NodeSummary['state'], string>> = {
   alive: 'ready',
-  suspect: 'slow to answer',
+  suspect: 'slow to respond',
   down: 'down',
   left: 'has left',
   unknown: 'unknown',
-  silent: 'no answer',
+  silent: 'no response',
   unready: 'not ready',
 };
 
@@ -107,7 +107,7 @@ function Details({ node, store }: { readonly node: NodeSummary; readonly store: 
     store.logOf(node.name).then(
       (found) => (lines.value = found),
       () =>
-        (lines.value = 'It does not answer. On its host, the log is in its log file, or in the journal of systemd:'),
+        (lines.value = 'It does not respond. On its host, the log is in its log file, or in the journal of systemd:'),
     );
   }, [node.name, node.state]);
   const { roles, leads, address, http, s3, version, startedAt, rttMs, disk } = node;

@@ -42,7 +42,7 @@ const keyWords = {
   well: 'writes possible',
   outage: 'outage or failure',
   election: 'new leader within 1 s',
-  cut: 'no answer',
+  cut: 'no response',
   stopped: 'stopped',
   unknown: 'not recorded',
 };
@@ -135,7 +135,7 @@ function Incidents({ state: { incidents, nodes } }: { readonly state: ClusterOve
               <StateSign state={backAt === undefined ? 'down' : 'left'} />
               <b>{title}</b> <time>{whenText(startedAt)}</time>{' '}
               <span class={backAt === undefined ? 'lasted tone-bad' : 'lasted'}>
-                {backAt === undefined ? 'not over' : lengthText(backAt - startedAt)}
+                {backAt === undefined ? 'ongoing' : lengthText(backAt - startedAt)}
               </span>{' '}
               <p>
                 {effects.join(' ')}{' '}

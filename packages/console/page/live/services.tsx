@@ -25,8 +25,8 @@ export function Services({ services }: Pick<ClusterOverview, 'services'>): JSX.E
 function spareOf({ spare, servers, leader, seats = [] }: Service): readonly [level: string, words: string] {
   if (spare < 0) return ['trouble', 'no majority'];
   if (leader === undefined && seats.length > 0) return ['trouble', 'no leader'];
-  if (spare === 0) return servers === 1 ? ['plain', 'one server'] : ['notice', 'none may fail'];
-  return ['well', `${spare} may fail`];
+  if (spare === 0) return servers === 1 ? ['plain', 'one server'] : ['notice', 'tolerates 0 failures'];
+  return ['well', `tolerates ${spare} ${spare === 1 ? 'failure' : 'failures'}`];
 }
 
 function ServiceCard({ service }: { readonly service: Service }): JSX.Element {
@@ -90,7 +90,7 @@ const troubles: Readonly<Record<Seat['state'], readonly [sign: string, words?: s
   works: ['alive'],
   waits: ['unready', 'waits'],
   cut: ['silent', 'cut off'],
-  away: ['down', 'no answer'],
+  away: ['down', 'no response'],
   down: ['down', 'down'],
   unknown: ['unknown', 'unknown'],
 };

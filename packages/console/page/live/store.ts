@@ -42,7 +42,7 @@ const pollMs = 750;
 const figuresMs = 10_000;
 /** Nodes store their figures at slightly different times. */
 const overlapMs = 60_000;
-/** An answer that takes longer may never come: the page then asks whether the node is there at all. */
+/** A response that takes longer may never come: the page then asks whether the node is there at all. */
 const slowMs = 2_000;
 /** A node that restarts is back sooner. */
 const patienceMs = 4_000;
@@ -57,9 +57,9 @@ export class LiveStore {
   /** How much time the timeline and the charts show. */
   readonly minutes = signal(60);
   readonly connection = signal<Connection>('connecting');
-  /** Since when the node does not answer, in wall-clock ms; undefined while it does. */
+  /** Since when the node does not respond, in wall-clock ms; undefined while it does. */
   readonly cutOffSince = signal<number | undefined>(undefined);
-  /** Set if the reader was brought here because another node stopped answering. */
+  /** Set if the reader was brought here because another node stopped responding. */
   readonly arrival: Signal<Arrival | undefined>;
   readonly hasToken: Signal<boolean>;
   readonly #figures = new Figures();
@@ -100,13 +100,13 @@ export class LiveStore {
     void this.#poll();
   }
 
-  /** The last lines of a node's log. @throws Error if the node does not answer */
+  /** The last lines of a node's log. @throws Error if the node does not respond */
   async logOf(node: string): Promise<readonly LogLine[]> {
     const { nodes } = await this.#get<{ readonly nodes: readonly { readonly lines: readonly LogLine[] }[] }>(
       `/v1/cluster/history?kind=log&node=${encodeURIComponent(node)}`,
     );
     const [found] = nodes;
-    if (found === undefined) throw new Error('The node does not answer.');
+    if (found === undefined) throw new Error('The node does not respond.');
     return found.lines;
   }
 
@@ -134,7 +134,7 @@ export class LiveStore {
       const answer = await this.#fetch(`/v1/jobs/${job}/${action}`, { method: 'POST', signal });
       return answer.ok ? undefined : ((await answer.json()) as { readonly error: Error }).error.message;
     } catch {
-      return 'The node has not answered, so the change may or may not be stored.';
+      return 'The node has not responded, so the change may or may not be stored.';
     }
   }
 
@@ -165,7 +165,7 @@ export class LiveStore {
     const answer = await this.#fetch(path, signal && { signal });
     if (answer.status === 401 || answer.status === 403) this.connection.value = 'denied';
     else if (answer.status === 404) this.connection.value = 'none';
-    if (!answer.ok) throw new Refused(`The node answered ${answer.status}.`);
+    if (!answer.ok) throw new Refused(`The node responded with status ${answer.status}.`);
     return (await answer.json()) as Document;
   }
 
@@ -216,7 +216,7 @@ export class LiveStore {
     }
   }
 
-  /** Says that the node does not answer. If that lasts, the page goes on at a node that does. */
+  /** Says that the node does not respond. If that lasts, the page continues at a node that does. */
   async #lose(): Promise<void> {
     batch(() => {
       this.connection.value = 'lost';
@@ -240,5 +240,5 @@ function tokenOfTab(token: string | undefined): string | undefined {
   }
 }
 
-/** The node has answered, but not with a document. */
+/** The node has responded, but not with a document. */
 class Refused extends Error {}

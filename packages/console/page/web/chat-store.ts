@@ -59,7 +59,7 @@ export class ChatStore {
   #visit = new AbortController();
   /** The open room is joined as soon as the list of rooms has it. To join any other would create it. */
   #wantsToJoin = false;
-  /** Numbers of the questions for the list of rooms, whose answers can overtake each other. */
+  /** Numbers of the questions for the list of rooms, whose responses can overtake each other. */
   readonly #looks = { asked: 0, taken: 0 };
   #isDelivering = false;
   #isLoading = false;
@@ -165,7 +165,7 @@ export class ChatStore {
     if (room === this.#room) this.details.value = details;
   }
 
-  /** Changes the people in the open room. Resolves with the answer. Undefined: it was refused, and the page says why. */
+  /** Changes the people in the open room. Resolves with the response. Undefined: refused, and the page says why. */
   async change<Answer extends object>(path: string, body: object): Promise<Answer | undefined> {
     let answer: Answer | undefined;
     await this.#attempt(async () => {

@@ -271,7 +271,7 @@ export class FileStore {
       const answer = await this.#ask<{ readonly files: readonly StoredFile[]; readonly next?: string }>(
         `/v1/dfs/files?${query}`,
       );
-      if (turn !== this.#lists || prefix !== this.folder.value) return; // a later answer is on its way
+      if (turn !== this.#lists || prefix !== this.folder.value) return; // a later response is on its way
       found.push(...answer.files);
       ({ next } = answer);
       // The node leaves out files of rooms and buckets, so a page can be short. Further pages that are shown are read again.
@@ -316,7 +316,7 @@ function put(
         .slice(0, 1)
         .arrayBuffer()
         .then(
-          () => reject(new ApiError(away, 'the node stopped answering', true)),
+          () => reject(new ApiError(away, 'the node stopped responding', true)),
           () => reject(new ApiError('UNREADABLE', 'the browser cannot read it.', false)),
         );
     });

@@ -67,7 +67,7 @@ function WebApp(): JSX.Element {
       <div role="status">
         {stalled !== undefined && (
           <p class="away">
-            The chat has not answered since {new Date(stalled).toLocaleTimeString()}: it needs a majority of its
+            The chat has not responded since {new Date(stalled).toLocaleTimeString()}: it needs a majority of its
             servers. You stay logged in, and your messages are sent when it is back.
           </p>
         )}
@@ -79,7 +79,7 @@ function WebApp(): JSX.Element {
             ) : (
               <>
                 Your uploads wait for this server.{' '}
-                <button onClick={() => void sessions.moveOn()}>Give them up, go on elsewhere</button>
+                <button onClick={() => void sessions.moveOn()}>Give them up, continue elsewhere</button>
               </>
             )}
           </p>

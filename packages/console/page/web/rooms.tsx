@@ -113,7 +113,7 @@ function SearchField({ room, searched = '' }: Pick<RoomsProps, 'room' | 'searche
 
 const audiences = [
   { path: '/api/rooms/join', title: 'Everybody', about: 'All people with an account can read it and write in it.' },
-  { path: '/api/rooms/create', title: 'Only invited people', about: 'Others do not see it. You choose who comes in.' },
+  { path: '/api/rooms/create', title: 'Private room', about: 'Others do not see it. You choose who comes in.' },
 ] as const;
 
 function Audience({ path, choose }: { readonly path: string; readonly choose: (path: string) => void }): JSX.Element {

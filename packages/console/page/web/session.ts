@@ -24,7 +24,7 @@ export const logoutKey = 'grp-logout';
 
 /** What a session needs from its page. */
 interface SessionPage {
-  /** Goes on at the node with this URL. */
+  /** Continues at the node with this URL. */
   readonly move: (url: string) => void;
   /** Whether something would be lost by going to another node now. */
   readonly isBound: () => boolean;
@@ -32,16 +32,16 @@ interface SessionPage {
   readonly restart: () => void;
 }
 
-/** Who is logged in, and whether the node is there. When it has gone permanently, the page goes on at another node. */
+/** Who is logged in, and whether the node is there. If it is gone permanently, the page continues at another node. */
 export function createSession(page: SessionPage) {
   /** `undefined` until the node has said who is logged in, and after the end of the session; `null`: nobody. */
   const session = signal<Session | null | undefined>(undefined);
   const { awaySince, others, moveOn } = watchNode(page, look);
-  /** Since when the node answers, but the chat does not. */
+  /** Since when the node responds, but the chat does not. */
   const stalledSince = signal<number | undefined>(undefined);
   let hasEnded = false;
 
-  /** Asks, and notes whether the node answers and whether the session still holds. @throws ApiError */
+  /** Asks, and notes whether the node responds and whether the session still holds. @throws ApiError */
   async function watched<Answer>(path: string, question: Question = {}): Promise<Answer> {
     const asking = session.peek();
     try {
@@ -119,14 +119,14 @@ export function createSession(page: SessionPage) {
   };
 }
 
-/** While the node is away, looks for it again and again, and goes on at another one if that lasts. */
+/** While the node is away, looks for it again and again, and continues at another one if that lasts. */
 function watchNode({ move, isBound }: SessionPage, look: () => Promise<void>) {
-  /** Since when the node behind the page does not answer. */
+  /** Since when the node behind the page does not respond. */
   const awaySince = signal<number | undefined>(undefined);
   /** Where other nodes serve the page. */
   const others = signal<readonly string[]>([]);
 
-  /** Goes on at another node at once, if one answers. */
+  /** Continues at another node at once, if one responds. */
   async function moveOn(): Promise<void> {
     const found = await firstThere(others.value);
     if (found !== undefined) move(found);
@@ -148,7 +148,7 @@ function watchNode({ move, isBound }: SessionPage, look: () => Promise<void>) {
   return { awaySince, others, moveOn };
 }
 
-/** Ends the session at the node. @throws ApiError the node does not answer, so the cookie is still there */
+/** Ends the session at the node. @throws ApiError the node does not respond, so the cookie is still there */
 async function deleteSession(send: (path: string, question: Question) => Promise<unknown>): Promise<void> {
   await send('/api/session', { method: 'DELETE' }).catch((cause: ApiError) => {
     if (cause.code === away || cause.code === 'HTTP') throw cause;
@@ -156,7 +156,7 @@ async function deleteSession(send: (path: string, question: Question) => Promise
   forgetOrRemember(logoutKey, undefined);
 }
 
-/** Why a request failed, as the node says it, or `AWAY`: the node did not answer. */
+/** Why a request failed, as the node says it, or `AWAY`: the node did not respond. */
 export class ApiError extends Error {
   override readonly name = 'ApiError';
   readonly code: string;
@@ -193,7 +193,7 @@ async function ask<Answer>(path: string, { method = 'GET', body }: Question, pro
   try {
     response = await fetch(path, { method, headers, signal: AbortSignal.timeout(timeoutMs), ...content });
   } catch {
-    throw new ApiError(away, 'The node behind this page does not answer.', true);
+    throw new ApiError(away, 'The node behind this page does not respond.', true);
   }
   const text = await response.text().catch(() => '');
   if (response.ok) return JSON.parse(text) as Answer;
@@ -207,7 +207,7 @@ export function errorIn(status: number, text: string): ApiError {
     const { error } = JSON.parse(text) as { readonly error: { code: string; message: string; hint?: string } };
     return new ApiError(error.code, error.message, isPassing, error.hint);
   } catch {
-    return new ApiError('HTTP', `The node answered with status ${status}.`, isPassing);
+    return new ApiError('HTTP', `The node responded with status ${status}.`, isPassing);
   }
 }
 

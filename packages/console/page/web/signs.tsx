@@ -32,7 +32,7 @@ export function RoomName({ room, isClosed }: { readonly room: string; readonly i
       <span class="room-name" dir="auto">
         {name}
       </span>
-      {isClosed && name === room && <span class="sr"> for invited people</span>}
+      {isClosed && name === room && <span class="sr"> (private)</span>}
     </>
   );
 }

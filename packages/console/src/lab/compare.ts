@@ -36,7 +36,7 @@ export function outcomeRows(
   other: Outcome,
 ): readonly { readonly what: string; readonly values: readonly [string, string]; readonly differs: boolean }[] {
   const rows = new Map<string, [string, string]>();
-  rows.set('promises broken', [one.broken.join(', ') || 'none', other.broken.join(', ') || 'none']);
+  rows.set('guarantees violated', [one.broken.join(', ') || 'none', other.broken.join(', ') || 'none']);
   for (const { what, value } of one.facts) rows.set(what, [value, '–']);
   for (const { what, value } of other.facts) rows.set(what, [rows.get(what)?.[0] ?? '–', value]);
   return [...rows].map(([what, values]) => ({ what, values, differs: values[0] !== values[1] }));

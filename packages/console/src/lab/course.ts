@@ -118,7 +118,7 @@ export const course: readonly CourseStep[] = [
     plan: run(120, [partition(400, ['n1', 'n3'], ['n2'], ['n4'], ['n5']), write(410, 'n3'), { type: 'heal', at: 500 }]),
     askAt: 450,
     question: 'The leader n3 can reach only n1. Both have w1 in their logs. Is w1 committed?',
-    options: ['yes, because the leader has it', 'yes, because there are two copies', 'no'],
+    options: ['yes, because the leader has it', 'yes, because there are two replicas', 'no'],
     answer: 2,
     explanation:
       'An entry is committed when a majority has it on disk, and two of five are no majority. The client gets no confirmation yet. After the network is repaired, the others get w1, and n3 commits it (§5.3).',
@@ -191,7 +191,7 @@ export const course: readonly CourseStep[] = [
     options: ['yes', 'no, because a majority has it', 'no, because n2 was stopped'],
     answer: 0,
     explanation:
-      'The last entry of n2 is of term 2, which is later than term 1. So n3 and n4 may vote for n2, and n2 replaces w1. That is why a leader counts copies only for entries of its own term: n5 had not committed w1 (§5.4.2, figure 8). The rule "old-terms" of the playground breaks this on purpose.',
+      'The last entry of n2 is of term 2, which is later than term 1. So n3 and n4 may vote for n2, and n2 replaces w1. That is why a leader counts replicas only for entries of its own term: n5 had not committed w1 (§5.4.2, figure 8). The rule "old-terms" of the playground breaks this on purpose.',
   },
   {
     title: 'One more server',

@@ -20,7 +20,7 @@ interface Sample {
   readonly counts?: Readonly<Record<string, readonly number[]>>;
 }
 
-/** The answer to `/v1/cluster/history?kind=figures`. */
+/** The response to `/v1/cluster/history?kind=figures`. */
 export interface FiguresDocument {
   readonly charts: readonly ChartDefinition[];
   readonly histograms?: readonly HistogramDefinition[];
@@ -43,7 +43,7 @@ export class Figures {
   #definitions: readonly ChartDefinition[] = [];
   #histograms: readonly HistogramDefinition[] = [];
 
-  /** Adds an answer. It may repeat earlier samples. */
+  /** Adds a response. It may repeat earlier samples. */
   take({ charts, histograms = [], nodes }: FiguresDocument, now: number): void {
     this.#definitions = charts;
     this.#histograms = histograms;

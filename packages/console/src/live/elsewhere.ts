@@ -1,13 +1,13 @@
 import type { NodeSummary } from '@grp/node/api';
 
-/** The node from which the reader came, because it stopped answering. */
+/** The node from which the reader came, because it stopped responding. */
 export interface Arrival {
   readonly from: string;
-  /** Since when it does not answer, in wall-clock ms. */
+  /** Since when it does not respond, in wall-clock ms. */
   readonly since: number;
 }
 
-/** Other nodes with a console: those that have answered the last request. */
+/** Other nodes with a console: those that have responded to the last request. */
 export function otherConsoles(
   nodes: readonly Pick<NodeSummary, 'isSelf' | 'http' | 'reach' | 'name'>[],
 ): readonly { readonly name: string; readonly url: string }[] {

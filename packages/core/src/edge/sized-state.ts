@@ -33,7 +33,7 @@ export interface Allowance extends BudgetStatus {
 export interface Shortfall {
   /** Goes to the log instead. Every release must know this command. Absent: nothing is stored. */
   readonly rest?: Uint8Array;
-  /** Makes the answer from that of `rest`, which is empty without one. Absent: the proposal fails with RAFT_FULL. */
+  /** Makes the response from that of `rest`, which is empty without one. Absent: the proposal fails with RAFT_FULL. */
   readonly answer?: (ofRest: Uint8Array) => Uint8Array;
 }
 
@@ -44,7 +44,7 @@ export interface SizedState {
   heapBytes?(): number;
   /** Asks for the memory that a command needs. Undefined: it fits. */
   admit(command: Uint8Array, allowance: Allowance): Shortfall | undefined;
-  /** Whether the state knows this request, so that it would only repeat its answer. */
+  /** Whether the state knows this request, so that it would only repeat its response. */
   isRepeated?(command: Uint8Array): boolean;
   /**
    * A command that drops history, so that it fits together with the state. Undefined: this is not necessary.

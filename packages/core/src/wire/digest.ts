@@ -68,7 +68,7 @@ function jsonForm(value: unknown): unknown {
   return typeof toJSON === 'function' ? toJSON.call(value, '') : value;
 }
 
-/** The digest of an answer or a record in bytes. */
+/** The digest of a response or a record in bytes. */
 export function digestOfBytes(bytes: Uint8Array): number {
   return crc32(bytes) | 0;
 }

@@ -19,7 +19,7 @@ interface EncodedState {
 /**
  * Uses the oldest format that can hold the state.
  * @param level the level of the last snapshot, which this one must keep
- * @param groupLevel the level of the raft group. If the state raises it, a warning names the value.
+ * @param groupLevel the level of the Raft group. If the state raises it, a warning names the value.
  * @throws GrpError VALUE_NOT_JSON
  */
 export function encodeState(state: unknown, level = 1, groupLevel = extendedLevel): EncodedState {
