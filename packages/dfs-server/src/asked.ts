@@ -75,7 +75,7 @@ export function hasLeader(group: HostedGroup): boolean {
 export async function readCurrent<Value>(group: HostedGroup, clock: Clock, query: () => Value): Promise<Value> {
   for (const begun = clock.now(); ; await sleep(clock, askPauseMs)) {
     try {
-      return await group.raft.read(query);
+      return await group.server.read(query);
     } catch (cause) {
       if (!(cause instanceof GrpError) || (cause.kind !== 'conflict' && cause.kind !== 'no-quorum')) throw cause;
       if (clock.now() - begun <= askTimeoutMs) continue;

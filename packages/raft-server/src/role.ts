@@ -56,7 +56,7 @@ function mapRoutes(app: Router, group: HostedGroup, map: MapStateMachine, record
 async function answer(body: MapBody, group: HostedGroup, map: MapStateMachine) {
   const { type, key } = body;
   if (type === 'get') {
-    const value = await group.raft.read(() => map.get(key));
+    const value = await group.server.read(() => map.get(key));
     return asDocument('raft.map', { key, holds: true, value: value ?? null });
   }
   const { holds, value } = decodeMapAnswer(await group.raft.propose(encodeMapCommand(commandOf(body))));

@@ -166,7 +166,7 @@ export function replicate<State, Command, Answer>(
       },
       async read(read, options) {
         checkValue('read', 'the function', read, is.function);
-        return group.raft.read(() => copyOfResult(read(kept.state())), options);
+        return group.server.read(() => copyOfResult(read(kept.state())), options);
       },
     },
     runWith: (own) =>

@@ -39,7 +39,7 @@ export function replicatedLog<Leader extends string>(
         group.raft.propose(command, { timeoutMs: Math.max(0, Math.min(timeoutMs, answerMsMax)) }),
       ),
     readBarrier: ({ signal }: Asking): Promise<void> =>
-      patiently(clock, signal, () => group.raft.read(() => undefined)),
+      patiently(clock, signal, () => group.server.read(() => undefined)),
     /** Whether this server's replica contains everything that is committed now: true on a leader with a lease. */
     isCurrent: (): boolean => reads === 'lease' && group.isLeased,
     leader,

@@ -22,7 +22,7 @@ import { allVoters } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { ServerId } from '../protocol/types.ts';
 import { refuseLoss } from '../server/lone-server.ts';
-import { createRaft, type Raft, type RaftEvent, type RaftOptions } from '../server/node.ts';
+import { createRaft, type Raft, type RaftEvent, type RaftOptions, type ReadOptions } from '../server/node.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import { newcomer, type Identity, type ServerFolder } from './server-folder.ts';
 
@@ -146,6 +146,18 @@ export class ManagedServer {
   /** @throws GrpError RAFT_STARTING before it runs, and while it must not serve */
   get raft(): Raft {
     return this.#started(this.#refusal === undefined).raft;
+  }
+
+  /**
+   * A linearizable read. A server with an empty log can begin again meanwhile, and the read then goes to its successor.
+   * @throws GrpError as `Raft.read`; RAFT_STARTING
+   */
+  read<Value>(query: () => Value, options?: ReadOptions): Promise<Value> {
+    const { raft } = this;
+    return raft.read(query, options).catch((cause: unknown) => {
+      if (this.current === raft) throw cause;
+      return this.read(query, options);
+    });
   }
 
   /** Why this server must not serve although its log is open, as of the last poll. */

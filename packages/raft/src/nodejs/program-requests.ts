@@ -95,7 +95,7 @@ export function requestsOf<Command, Answer, Query, Result>(
       const wait = (ms: Millis): WaitOptions => ({ timeoutMs: ms, ...(signal && { signal }) });
       if (lacksState(server, waitedMs)) return client.read(codec.decode(bytes) as Query, wait(leftMs));
       try {
-        const answer = await server.raft.read(() => answerTo(bytes, options, parts), wait(Math.min(leftMs, behindMs)));
+        const answer = await server.read(() => answerTo(bytes, options, parts), wait(Math.min(leftMs, behindMs)));
         return valueOf(answer, codec, 'query') as Result;
       } catch (cause) {
         if (!(cause instanceof GrpError) || !passingCodes.has(cause.code)) throw cause;
