@@ -4,6 +4,7 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { cert, key } from '@grp/testkit/certificate';
 import { isLong } from '@grp/testkit/long';
@@ -75,7 +76,8 @@ async function listening(onSocket: (socket: Socket) => void): Promise<string> {
 }
 
 async function running(name: string, options: NodeOptions): Promise<Node> {
-  const node = await createNode({ name, bind: '127.0.0.1:0', http: '127.0.0.1:0', dataDir: file(name), ...options });
+  const dataDir = mkdtempSync(file(`${name}-`)); // a second try of a test finds the first node still running
+  const node = await createNode({ name, bind: '127.0.0.1:0', http: '127.0.0.1:0', dataDir, ...options });
   nodes.push(node);
   await node.start();
   return node;
@@ -117,7 +119,7 @@ const failures: Readonly<Record<string, Failure>> = {
   },
   'no such role': {
     open: async () => hostOf(await running('bare', { roles: ['tracker'] })),
-    cause: /does not run the role|has no chat server|has no raft group/,
+    cause: /does not run the role|has no chat server|has no Raft group/,
     code: 3,
     except: /^(?:node:.*|top|console|messenger|tracker:.*|swim:leave)$/,
   },
@@ -145,7 +147,7 @@ const failures: Readonly<Record<string, Failure>> = {
   // These two wait 15 s at least.
   'too slow': {
     open: () => listening(() => {}),
-    cause: /did not answer within \d+ ms/,
+    cause: /did not respond within \d+ ms/,
     code: 5,
     released: unavailable,
     isSlow: true,
@@ -186,7 +188,8 @@ describe('every command that needs a node', () => {
       if (!isRight || !failure.cause.test(text)) wrong.push(`${id}: ${code} ${name} ${text}`);
     };
     for (const id of tried) if (!waits(id)) await run(id);
-    await Promise.all(tried.filter(waits).map(run));
+    // The node shares this process. If all commands asked it at the same moment, a busy machine would make it too slow.
+    await Promise.all(tried.filter(waits).map((id, at) => sleep(at * 150).then(() => run(id))));
     expect(wrong).toEqual([]);
   });
 });
