@@ -3,6 +3,12 @@ import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 
+/** The pages of the manual whose programs compile, and end by themselves. Releases up to 0.2.0 have them in `docs/packages`. */
+export const guides: readonly string[] = [
+  'docs/{systems,packages}/*.md',
+  'docs/{configuration,kv,parts,raft,simulator}.md',
+];
+
 /** A program of a README. */
 interface ReadmeProgram {
   /** The line on which its first block begins, from 1. */

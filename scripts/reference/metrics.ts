@@ -76,7 +76,7 @@ export async function metricsPage({ metrics: text }: ObservedNode): Promise<read
   return [
     '# Metrics',
     `A node serves these metrics for Prometheus at \`GET /metrics\` on its HTTP port. It has the metrics of its own roles.
-[Operations](../operations.md) shows how to scrape them and how to monitor a cluster. \`grp metrics dashboard\` prints a
+[Monitoring](../monitoring.md) shows how to scrape them and how to monitor a cluster. \`grp metrics dashboard\` prints a
 dashboard for Grafana.`,
     ...[...new Set([...Object.keys(groups), ...byGroup.keys()])].flatMap((group) => [
       `## ${groups[group] ?? group}`,

@@ -126,7 +126,7 @@ value outside its range gives \`CONFIG_INVALID\`.`,
       ['Setting', 'Default', 'Change it if'],
       Object.entries(usual).map(([path, occasion]) => usualRow(path, occasion, places)),
     ),
-    `A name such as \`dfs.limits.filesMax\` is a place in the [config file](../packages/cli.md#sections-of-roles). In a program,
+    `A name such as \`dfs.limits.filesMax\` is a place in the [config file](../configuration.md#environment-variables-and-the-config-file). In a program,
 it is \`dfs({ limits: { filesMax } })\`. A setting directly below its role belongs to the option \`config\`, and \`host\` stands
 for the options of \`createHost\`.`,
     '## All other settings',

@@ -13,7 +13,7 @@ import {
 } from 'typedoc';
 import { tiers } from './tiers.ts';
 
-/** As `docs/stability.md` has them. */
+/** As `docs/compatibility.md` has them. */
 const lowLevel = /\/(?:protocol|wire|edge|compat|checkers|conformance|levels|runs|trace)$/;
 const internal = /\/(?:api|internal|host\/raft|host\/recovery|core\/cluster-file|core\/judgement|core\/metrics)$/;
 

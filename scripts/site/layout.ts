@@ -1,4 +1,5 @@
-import { escaped, relativeUrl, startSource, urlOf, type Page } from './pages.ts';
+import { forwarding } from './moved.ts';
+import { escaped, isInSidebar, relativeUrl, startSource, urlOf, type Page } from './pages.ts';
 
 /** What the frame around a page shows. */
 export interface Frame {
@@ -22,6 +23,7 @@ function icon(name: keyof typeof icons): string {
 export function layout({ source, title, content }: Frame, pages: readonly Page[], version: string): string {
   const to = (url: string): string => relativeUrl(urlOf(source), url);
   const group = pages.find((page) => page.source === source)?.group;
+  const shown = pages.filter(isInSidebar);
   return `<!doctype html>
 <html lang="en">
 <head>
@@ -33,6 +35,7 @@ export function layout({ source, title, content }: Frame, pages: readonly Page[]
 <link rel="stylesheet" href="${to('assets/site.css')}">
 ${source === startSource ? '<link rel="stylesheet" href="assets/start.css">' : ''}
 <script src="${to('assets/site.js')}"></script>
+${forwarding(source)}
 </head>
 <body>
 <a class="skip" href="#content">Skip to the content</a>
@@ -47,11 +50,11 @@ ${source === startSource ? '<link rel="stylesheet" href="assets/start.css">' : '
 <button id="theme" aria-label="Switch between the light and the dark theme">${icon('theme')}</button>
 </header>
 <div class="columns">
-<nav id="pages" aria-label="Pages">${navigation(source, pages)}</nav>
+<nav id="pages" aria-label="Pages">${navigation(source, shown)}</nav>
 <main id="content">
 ${group === undefined ? '' : `<p class="group">${escaped(group)}</p>`}
 <article>${content}</article>
-${neighbours(source, pages)}
+${neighbours(source, shown)}
 </main>
 ${outline(content)}
 </div>

@@ -8,26 +8,28 @@ export const root = join(import.meta.dirname, '../..');
 /** Stands for the start page, which is no file of the repository. */
 export const startSource = 'index.md';
 
-/** The groups of the navigation. A page is in the first group that has a pattern for it. */
-const navigation: Readonly<Record<string, readonly string[]>> = {
-  Start: ['README.md', 'docs/{README,questions,comparison}.md', 'CHANGELOG.md'],
-  Tutorials: ['docs/tutorials/{operator,developer,cron,student,*}.md'],
-  'The five systems': ['docs/systems/{groups,messenger,chat,membership,files,*}.md'],
-  Guides: ['docs/{service,conventions,service-discovery,s3,web-page,roles}.md'],
-  'Guides to the packages': [`docs/packages/{${tiers.flatMap(({ folders }) => folders).join(',')},*}.md`],
-  Operate: ['docs/{operations,cluster,monitoring,backup,security,upgrading,troubleshooting}.md'],
-  Concepts: ['docs/concepts/{guarantees,high-availability,swim,raft,total-order,file-store,*}.md'],
-  Lab: ['docs/lab/{gms,studies,*}.md'],
-  Reference: [
-    'docs/reference/{settings,commands,routes,metrics,errors}.md',
-    'docs/{s3-compatibility,speed,compatibility,stability,formats,previews,GLOSSARY}.md',
+/** The parts of the manual, as the sidebar shows them. A page is in the first one that has a pattern for it. */
+const sidebar: Readonly<Record<string, readonly string[]>> = {
+  Start: ['README.md', 'docs/tutorials/{operator,developer}.md', 'docs/{comparison,GLOSSARY}.md'],
+  Build: [
+    'docs/systems/{groups,messenger,chat,membership,files}.md',
+    'docs/{kv,service,jobs,s3,raft,roles,simulator,parts}.md',
   ],
+  Operate: ['docs/{operations,configuration,cluster,backup,monitoring,security,upgrading,troubleshooting}.md'],
+  Reference: [
+    'docs/{guarantees,limits,conventions,speed,compatibility}.md',
+    'docs/reference/{commands,settings,routes,metrics,errors}.md',
+    'CHANGELOG.md',
+  ],
+  Learn: ['docs/tutorials/student.md', 'docs/concepts.md', 'docs/lab/{gms,studies}.md'],
+};
+
+/** Links and the search lead to these pages. */
+const others: Readonly<Record<string, readonly string[]>> = {
+  Manual: ['docs/README.md'],
   ...Object.fromEntries(tiers.map(({ title, folders }) => [title, [`packages/{${folders.join(',')}}/README.md`]])),
   Examples: ['examples/*/README.md'],
-  Protocols: ['packages/*/PROTOCOL.md'],
-  Project: ['docs/ARCHITECTURE.md', '{CONTRIBUTING,SECURITY}.md', 'packages/*/README.md', 'docs/*.md'],
-  'Design decisions': ['docs/adr/{README,*}.md'],
-  More: ['docs/**/*.md'],
+  'For contributors': ['{CONTRIBUTING,SECURITY}.md', 'packages/*/*.md', 'docs/**/*.md'],
 };
 
 /** A Markdown file of the manual. */
@@ -42,7 +44,7 @@ export interface Page {
 /** All pages, in the order of the navigation. */
 export function readPages(): readonly Page[] {
   const pages = new Map<string, Page>();
-  for (const [group, patterns] of Object.entries(navigation))
+  for (const [group, patterns] of Object.entries({ ...sidebar, ...others }))
     for (const source of patterns.flatMap(inOrder).flatMap((pattern) => globSync(pattern, { cwd: root }).toSorted())) {
       if (pages.has(source)) continue;
       const markdown = readFileSync(join(root, source), 'utf8');
@@ -50,6 +52,10 @@ export function readPages(): readonly Page[] {
       pages.set(source, { source, title, group, markdown });
     }
   return [...pages.values()];
+}
+
+export function isInSidebar({ group }: Page): boolean {
+  return Object.hasOwn(sidebar, group);
 }
 
 /** `a/{b,c}` as `a/b`, then `a/c`. */

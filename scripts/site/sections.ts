@@ -5,9 +5,9 @@ import { urlOf, type Page } from './pages.ts';
 /** How much a match counts, by the first pattern that fits. Guides answer a question better than lists and histories do. */
 const weights: readonly (readonly [pattern: string, weight: number])[] = [
   ['docs/third-party.md', 0.3],
-  ['{docs/adr/*,packages/*/PROTOCOL,CHANGELOG,CONTRIBUTING,docs/{ARCHITECTURE,formats,previews}}.md', 0.55],
+  ['{docs/adr/*,packages/*/PROTOCOL,CHANGELOG,CONTRIBUTING,docs/{ARCHITECTURE,formats}}.md', 0.55],
   ['docs/reference/*.md', 0.65],
-  ['docs/packages/{core,lab,link,memberlist-wire,storage,tracker,transport-udp}.md', 0.85],
+  ['docs/parts.md', 0.85],
   ['{docs/README,docs/lab/gms,examples/*/README,packages/*/README}.md', 0.8],
 ];
 

@@ -22,10 +22,11 @@ async function outputOf(code: string): Promise<string> {
 }
 
 test.each([
-  ['service-discovery.md', ["[ '10.0.0.1:8080' ]\n", "[ 'http://10.0.0.1:8080' ]\n"]],
-  ['roles.md', ['blue\n', '', '']],
-])('the programs of %s print their result, and end', { timeout: 300_000 }, async (page, expected) => {
+  ['service.md', /services\/api|openSwim/, ["[ '10.0.0.1:8080' ]\n", "[ 'http://10.0.0.1:8080' ]\n"]],
+  ['roles.md', /./, ['blue\n', '', '']],
+])('the programs of %s with %s print their result, and end', { timeout: 300_000 }, async (page, wanted, expected) => {
   const outputs: string[] = [];
-  for (const { code } of programsOf(join(root, 'docs', page))) outputs.push(await outputOf(code));
+  for (const { code } of programsOf(join(root, 'docs', page)))
+    if (wanted.test(code)) outputs.push(await outputOf(code));
   expect(outputs).toEqual(expected);
 });

@@ -2,7 +2,9 @@
 import { globSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
-import { publicPackages } from '../packages.ts';
+import { publicPackages, readManifest } from '../packages.ts';
+import { movedTo } from '../site/moved.ts';
+import { fragmentOf, readPages } from '../site/pages.ts';
 import { tiers, withPlaceInGrp } from '../site/tiers.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -35,8 +37,8 @@ test('only the page of formats names the commits of releases', () => {
   expect(pages.filter((page) => commits.some((commit) => read(page).includes(commit)))).toEqual(['docs/formats.md']);
 });
 
-test('the page of stability names every entry of every package', () => {
-  const named = codeSpansOf('docs/stability.md');
+test('the page of compatibility names every entry of every package', () => {
+  const named = codeSpansOf('docs/compatibility.md');
   const entries = publicPackages(root).flatMap(({ manifest: { name, exports = {} } }) => {
     const paths = Object.keys(exports).filter((path) => !['.', './package.json'].includes(path));
     return paths.map((path) => ({ name, path: path.slice(1) }));
@@ -58,16 +60,27 @@ test('the guide to roles shows the example as it is', () => {
   expect(read('docs/roles.md')).toContain(read('examples/own-role/seats.js'));
 });
 
-test('no guide but their own page speaks of the previews', () => {
-  const guides = [
-    'README.md',
-    ...find('docs/{,concepts/,packages/,systems/,tutorials/}*.md'),
-    ...find('packages/*/README.md'),
-  ];
-  expect(guides.filter((page) => /\bpreview(?:s(?!\.md)| \d)/i.test(read(page)))).toEqual([
+test('only the pages for upgrades and formats speak of earlier releases', () => {
+  const { version } = readManifest(root);
+  const pages = readPages().filter(({ source }) => !/^CHANGELOG|PROTOCOL|\/adr\/|third-party|reference\//.test(source));
+  const history = /\bpreview|(?<![\d.]|[a-z] )0\.\d\.0\b(?!\.\d)|\b(?:release|of|to|before) 0\.\d\.0\b/i;
+  const prose = (markdown: string): string => markdown.replaceAll(/\]\(.*?\)/g, '').replaceAll(version, '');
+  expect(pages.filter(({ markdown }) => history.test(prose(markdown))).map(({ source }) => source)).toEqual([
+    'docs/upgrading.md',
     'docs/formats.md',
-    'docs/previews.md',
   ]);
+});
+
+test('each link of a released README leads to a section of the site', () => {
+  const dead = read('scripts/test/support/released-links.txt')
+    .trim()
+    .split('\n')
+    .filter((link) => {
+      const [page = '', fragment] = movedTo(link).split('#');
+      const headings = Array.from(read(page).matchAll(/^#+ (.*)$/gm), ([, heading = '']) => fragmentOf(heading));
+      return fragment !== undefined && !headings.includes(fragment);
+    });
+  expect(dead).toEqual([]);
 });
 
 test('each published package is one of the seven, built on them, or a part', () => {

@@ -6,12 +6,12 @@ import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } 
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { importsOf, installedBy, programsOf, projectForPrograms, withFreePorts } from '../readme-programs.ts';
+import { guides, importsOf, installedBy, programsOf, projectForPrograms, withFreePorts } from '../readme-programs.ts';
 
 const root = resolve(import.meta.dirname, '..', '..');
 const runMs = 150_000;
 
-const readmes = globSync(['packages/*/README.md', 'docs/packages/*.md'], { cwd: root })
+const readmes = globSync(['packages/*/README.md', ...guides], { cwd: root })
   .map((page) => {
     const kind = page.startsWith('docs') ? 'guide' : 'README';
     const name = kind === 'guide' ? basename(page, '.md') : basename(dirname(page));
@@ -72,21 +72,6 @@ describe.each(readmes)('the $kind of $name', ({ name, kind, file, programs }) =>
       expect(ended.code).toBe(0);
     },
   );
-});
-
-test('the program of the README runs as it is', { timeout: 480_000 }, async () => {
-  const [program] = programsOf(join(root, 'README.md'));
-  const folder = join(folderOf('swim'), 'first');
-  mkdirSync(folder, { recursive: true });
-  writeFileSync(join(folder, 'first.ts'), await withFreePorts(program?.code ?? ''));
-  const child = spawn(process.execPath, [...flags, 'first.ts'], {
-    cwd: folder,
-    stdio: ['ignore', 'pipe', 'ignore'],
-    timeout: runMs,
-  });
-  const [line] = (await once(child.stdout, 'data')) as [Buffer];
-  child.kill('SIGKILL');
-  expect(line.toString()).toMatch(/^127\.0\.0\.1:\d+ is alive\n/);
 });
 
 /**

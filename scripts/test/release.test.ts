@@ -51,7 +51,7 @@ describe('a packed package', () => {
     const to = packPages('packages/swim');
     const settings = readFileSync(join(to, 'manual/docs/reference/settings.md'), 'utf8');
     expect(settings.match(/^## .*/gm)).toEqual(['## @grp/swim']);
-    expect(globSync('manual/docs/packages/*', { cwd: to })).toContain('manual/docs/packages/swim.md');
+    expect(globSync('manual/docs/systems/*', { cwd: to })).toContain('manual/docs/systems/membership.md');
   });
 
   test('of the whole repository, which npm makes from a git URL, has the files that its README links to', () => {

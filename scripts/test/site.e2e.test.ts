@@ -121,6 +121,17 @@ describe.skipIf(noBrowser !== undefined)(`the site in a browser${why}`, () => {
       .toBe(sources.length);
   });
 
+  test.each([
+    ['docs/packages/kv.html#fencing-tokens', 'docs/kv.html#fencing-tokens'],
+    ['docs/packages/gms.html#join-and-leave', 'docs/systems/groups.html#open-a-member'],
+    ['docs/monitoring.html#memory', 'docs/limits.html#memory'],
+  ])('the link %s of a released README leads to %s', async (from, to) => {
+    await page.goto(base + from, { waitUntil: 'commit' });
+    await page.waitForURL(base + to);
+    expect(await page.locator(':target').count()).toBe(1);
+    problems.length = 0; // the old page was left before its styles had loaded
+  });
+
   test('a lesson plays inside its page', async () => {
     await page.goto(`${base}docs/lab/gms.html`);
     await page.getByText('Play the lesson: The leader stops').first().click();
@@ -129,17 +140,17 @@ describe.skipIf(noBrowser !== undefined)(`the site in a browser${why}`, () => {
     expect(await lesson.locator('main').textContent()).toContain('The leader stops');
   });
 
-  test.each([1280, 390])('at %i pixels, the start page shows its whole program and eight cards', async (width) => {
+  test.each([1280, 390])('at %i pixels, the start page shows its whole program and eleven cards', async (width) => {
     await page.setViewportSize({ width, height: 800 });
     await page.goto(`${base}index.html`);
     const program = /^```js\n(.*?)\n```$/ms.exec(readFileSync(join(root, 'README.md'), 'utf8'))?.[1];
-    expect((await page.locator('pre').textContent())?.trim()).toBe(program);
+    expect((await page.locator('pre').first().textContent())?.trim()).toBe(program);
     expect(
       await page.evaluate(
         `(({ scrollWidth, clientWidth }) => scrollWidth - clientWidth)(document.querySelector('pre'))`,
       ),
     ).toBe(0);
-    expect(await page.locator('.cards a').count()).toBe(8);
+    expect(await page.locator('.cards a').count()).toBe(11);
   });
 
   test('on a phone, the menu leads to a page, and no page is wider than the screen', async () => {

@@ -10,7 +10,7 @@ import { changedTypes, typesOf, unpackTypes } from '../surface/types.ts';
 const root = resolve(import.meta.dirname, '..', '..');
 const released = join(root, 'scripts/surface/released');
 const record = readFileSync(resolve(root, 'scripts/surface/record.txt'), 'utf8').trimEnd().split('\n');
-/** Later releases promise only the recorded names of their low-level and internal entries: see docs/stability.md. */
+/** Later releases promise only the recorded names of their low-level and internal entries: see docs/compatibility.md. */
 const checkedWhole = ['ea23c49', 'b3ef1ef', '508310f'];
 
 test('nothing that a program or script may use has vanished or changed since a release', () => {

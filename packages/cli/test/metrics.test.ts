@@ -68,7 +68,7 @@ test.skipIf(!hasPromtool)('promtool accepts all rules and queries, and a full di
 test.skipIf(!hasPromtool)('the alerts for jobs, that of the tutorial, and that for a wrong key fire', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'grp-rules-'));
   onTestFinished(() => rm(dir, { recursive: true, force: true }));
-  const tutorial = await readFile(new URL('../../../docs/tutorials/cron.md', import.meta.url), 'utf8');
+  const tutorial = await readFile(new URL('../../../docs/jobs.md', import.meta.url), 'utf8');
   const rules = parse(/```yaml\n(- alert:[^`]+)```/.exec(tutorial)?.[1] ?? '') as unknown;
   const { groups } = prometheusRules() as { groups: object[] };
   const file = join(dir, 'rules.yml');

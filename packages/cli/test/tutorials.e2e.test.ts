@@ -1,4 +1,4 @@
-// Every command of the tutorials is run, in order, as the page says; every program on them is that of an example.
+// Every command of the tutorials is run, in order, as the page says. `scripts/test/first-steps.e2e.test.ts` has the developer's.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { foreignOutput, installed, type Installed } from './support/installed.ts
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
 function page(name: string): string {
-  return readFileSync(join(root, 'docs/tutorials', `${name}.md`), 'utf8');
+  return readFileSync(join(root, 'docs', `${name}.md`), 'utf8');
 }
 
 /** The lines of all `sh` blocks. */
@@ -20,9 +20,9 @@ function commandsOf(name: string): readonly string[] {
 }
 
 // Three clusters and forty commands take a minute: a student's page now, all of them by the long run.
-const pages = isLong ? ['cron', 'developer', 'operator', 'student'] : ['student'];
+const pages = isLong ? ['jobs', 'tutorials/operator', 'tutorials/student'] : ['tutorials/student'];
 
-describe.each(pages)('the tutorial of the %s (all: npm run soak -- long-tests)', (name) => {
+describe.each(pages)('docs/%s.md (all: npm run soak -- long-tests)', (name) => {
   const folder = mkdtempSync(join(tmpdir(), 'grp-tutorial-'));
   let grp: Installed;
 
@@ -41,10 +41,4 @@ describe.each(pages)('the tutorial of the %s (all: npm run soak -- long-tests)',
     expect(stderr).not.toMatch(foreignOutput);
     expect(grp.warnings()).toBe('');
   });
-});
-
-test('the programs on the page of the developer are those of the examples', () => {
-  const programs = [...page('developer').matchAll(/<!-- example: (\S+) -->\n\n```ts\n([\s\S]*?)```/g)];
-  expect(programs.length).toBe(4);
-  for (const [, file = '', code] of programs) expect(code).toBe(readFileSync(join(root, file), 'utf8'));
 });

@@ -26,7 +26,7 @@ export class NodeGate implements ClusterGate {
     if (this.#logged.has(cluster) || this.#logged.size === loggedMax) return;
     this.#logged.add(cluster);
     const hint =
-      'A connection of the file store was refused. This is normal for some seconds after a fork has started.';
+      'A connection of the file store was refused. In a fork, this is normal for some seconds after its start. In the original cluster, it means that the fork can reach its ports.';
     this.#logger.log('warn', 'dfs.other-cluster', { address, cluster, hint });
   }
 }

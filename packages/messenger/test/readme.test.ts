@@ -8,7 +8,7 @@ const readme = await readFile(new URL('README.md', folder), 'utf8');
 test('the conversation in the guide happened like that', async () => {
   const screens = await conversation();
   expect(await conversation()).toBe(screens);
-  const guide = await readFile(new URL('../../docs/packages/messenger.md', folder), 'utf8');
+  const guide = await readFile(new URL('../../docs/systems/messenger.md', folder), 'utf8');
   expect(guide).toContain(`\`\`\`text\n${screens}\`\`\``);
 });
 

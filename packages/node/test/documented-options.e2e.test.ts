@@ -19,8 +19,9 @@ async function open(options: Options) {
   return node;
 }
 
-const manual = await readFile(new URL('../../../docs/packages/node.md', import.meta.url), 'utf8');
-const rows = manual.slice(manual.indexOf('## Options of'), manual.indexOf('## Log events')).match(/^\| `[^|]+/gm) ?? [];
+const manual = await readFile(new URL('../../../docs/roles.md', import.meta.url), 'utf8');
+const rows =
+  manual.slice(manual.indexOf('## Options of'), manual.indexOf('## Write a custom role')).match(/^\| `[^|]+/gm) ?? [];
 const documented = rows.flatMap((row) => row.match(/\w+/g) ?? []);
 
 test('each option in the manual is known, and refuses a value of another type', async () => {

@@ -7,7 +7,7 @@ test('in the example without links, FIFO order differs from member to member, to
   const example = fileURLToPath(new URL('../examples/by-hand.ts', import.meta.url));
   const args = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', example];
   const output = execFileSync(process.execPath, args, { encoding: 'utf8' }).trim();
-  expect(readFileSync(new URL('../../../docs/packages/ordering.md', import.meta.url), 'utf8')).toContain(output);
+  expect(readFileSync(new URL('../../../docs/systems/messenger.md', import.meta.url), 'utf8')).toContain(output);
   const lines = output.split('\n');
   const screens = (order: string): Set<string> =>
     new Set(lines.filter((line) => line.startsWith(order)).map((line) => line.slice(line.indexOf(':'))));

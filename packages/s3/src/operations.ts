@@ -29,7 +29,7 @@ export interface Operation {
   readonly run: (s3: S3, call: Call) => Promise<Answer>;
 }
 
-/** Accepted in every request. docs/s3-compatibility.md lists them. */
+/** Accepted in every request. docs/s3.md lists them. */
 export const withoutEffect = {
   headers: [
     'x-amz-storage-class',

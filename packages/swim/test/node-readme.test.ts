@@ -4,7 +4,7 @@ import { swimConfig, swimPresets, type SwimConfig, type SwimEvent } from '../src
 
 const folder = new URL('../', import.meta.url);
 const readme = await readFile(new URL('README.md', folder), 'utf8');
-const guide = await readFile(new URL('../../docs/packages/swim.md', folder), 'utf8');
+const guide = await readFile(new URL('../../docs/systems/membership.md', folder), 'utf8');
 const protocol = await readFile(new URL('PROTOCOL.md', folder), 'utf8');
 /** Lines of tables, without the padding. */
 const rows = guide.split('\n').flatMap((line) => (line.startsWith('|') ? [line.replaceAll(/ +/g, ' ')] : []));

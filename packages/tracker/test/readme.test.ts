@@ -5,7 +5,9 @@ import { commandShapes, noticeShapes } from '../src/wire/messages.ts';
 
 const folder = new URL('../', import.meta.url);
 const [readme, guide, protocol] = await Promise.all(
-  ['README.md', '../../docs/packages/tracker.md', 'PROTOCOL.md'].map((file) => readFile(new URL(file, folder), 'utf8')),
+  ['README.md', '../../docs/systems/messenger.md', 'PROTOCOL.md'].map((file) =>
+    readFile(new URL(file, folder), 'utf8'),
+  ),
 );
 const rowsOf = (text = ''): readonly string[] =>
   text.split('\n').flatMap((line) => (line.startsWith('|') ? [line.replaceAll(/ +/g, ' ')] : []));

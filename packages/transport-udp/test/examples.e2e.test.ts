@@ -17,7 +17,7 @@ test.each([
 
 test.each([
   ['README.md', 'examples/ping.ts'],
-  ['../../docs/packages/transport-udp.md', 'examples/hello.ts'],
+  ['../../docs/parts.md', 'examples/hello.ts'],
 ])('%s shows %s as it is', (page, file) => {
   expect(readFileSync(pathOf(page), 'utf8')).toContain(readFileSync(pathOf(file), 'utf8'));
 });

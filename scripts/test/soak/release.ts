@@ -27,7 +27,7 @@ import { tmpdir } from 'node:os';
 import { basename, delimiter, dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { publicPackages, readManifest } from '../../packages.ts';
-import { importsOf, installedBy, programsOf, withFreePorts } from '../../readme-programs.ts';
+import { guides, importsOf, installedBy, programsOf, withFreePorts } from '../../readme-programs.ts';
 import { deadLinks } from '../support/markdown-links.ts';
 import { checkSettings, checkTests, exportCommit, lastRelease } from './support/last-release.ts';
 import { runCommand } from './support/run-command.ts';
@@ -231,16 +231,16 @@ async function publishTrial({ work, home, run }: Machine, root: string): Promise
 async function runReadmes(machine: Machine, root: string, source: string): Promise<string> {
   writeFileSync(join(machine.work, 'package.json'), '{ "name": "app", "private": true, "type": "module" }\n');
   const files = globSync(join(source, 'packages/*/README.md'));
-  const guides = globSync(join(source, 'docs/packages/*.md'));
+  const pages = globSync(guides.map((pattern) => join(source, pattern)));
   const others = [
     ...files.flatMap((file) => installedBy(readFileSync(file, 'utf8'))),
-    ...guides.flatMap(programsOf).flatMap(({ code }) => importsOf(code)),
+    ...pages.flatMap(programsOf).flatMap(({ code }) => importsOf(code)),
   ].filter((name) => /^[a-z]/.test(name));
   await machine.run('npm', ['install', ...librariesIn(root), ...new Set(others)]);
   const problems: string[] = [];
   let count = 0;
-  for (const file of [...files, ...guides])
-    for (const { line, code } of /\/cli[/.]/.test(file) ? [] : programsOf(file)) {
+  for (const file of [...files, ...pages])
+    for (const { line, code } of /\/(?:cli|configuration)[/.]/.test(file) ? [] : programsOf(file)) {
       const name = `${basename(dirname(file))}-${basename(file, '.md')}-${line}`;
       const folder = join(machine.work, name); // programs may write files
       mkdirSync(folder);

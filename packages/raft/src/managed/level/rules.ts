@@ -1,5 +1,5 @@
 // The format level of a raft group says which features its log may contain. These rules decide when it rises, who is kept
-// out of the group, and what the directory must contain. `docs/formats.md` lists the levels.
+// out of the group, and what the directory must contain. `docs/upgrading.md` lists the levels.
 
 /** What a server says about levels when it responds to a question. */
 export interface LevelFacts {

@@ -1,0 +1,68 @@
+// The program of the start page and the developer's tutorial run as they are written: with their own ports, in a network
+// namespace, and on the oldest Node.js.
+import { spawnSync } from 'node:child_process';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { foreignOutput, installed } from '../../packages/cli/test/support/installed.ts';
+import { stepsOf, type Step } from '../../packages/cli/test/support/page-steps.ts';
+import { programsOf, projectForPrograms } from '../readme-programs.ts';
+import { root } from '../site/pages.ts';
+import { startPage } from '../site/start.ts';
+
+/** All processes end with the shell. */
+const namespace = 'unshare --map-root-user --net --pid --fork --kill-child --mount-proc';
+const hasNamespaces = spawnSync('sh', ['-c', `${namespace} ip link set lo up && curl -V`]).status === 0;
+
+const step = (line: string, prints = ''): Step => ({ line, prints, hosts: [], isBackground: false, exitCode: 0 });
+
+/** A reader waits for a program to print its line, and repeats a command until it does. */
+function scriptOf({ line, prints, isBackground }: Step, at: number): string {
+  const hasPrinted = `grep -qF '${prints}' ${at}.log`;
+  if (isBackground) return `${line} > ${at}.log 2>&1 &\n${prints && `until ${hasPrinted}; do sleep 0.2; done`}`;
+  if (prints === '') return `${line} > ${at}.log 2>&1`;
+  return `until ${line} > ${at}.log 2>&1 && ${hasPrinted}; do sleep 0.5; done`;
+}
+
+/** Saves the program of a page under the name that the page gives, and runs the steps in one shell. Returns what went wrong. */
+async function follow(
+  page: string,
+  steps: readonly Step[],
+): Promise<string> {
+  const [grp, cwd, file] = [await installed(), projectForPrograms(), join(root, page)];
+  onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
+  const [, name = ''] = /[Ss]ave (?:it|this) as `(.*?)`/.exec(readFileSync(file, 'utf8')) ?? [];
+  writeFileSync(join(cwd, name), programsOf(file)[0]?.code ?? '');
+  writeFileSync(
+    join(cwd, 'steps'),
+    ['set -e', 'unset GRP_BASE_PORT GRP_FREE_PORTS', 'ip link set lo up', ...steps.map(scriptOf)].join('\n'),
+  );
+  const line = `timeout -s KILL 200 ${namespace} bash steps; code=$?; tail -n 99 *.log; exit $code`;
+  const { code, stdout } = await grp.start(line, { cwd }).ended;
+  expect(stdout).not.toMatch(foreignOutput);
+  return code === 0 ? '' : `exit code ${code}\n${stdout}`;
+}
+
+describe.skipIf(!hasNamespaces)('the first steps (need unshare, ip and curl)', { timeout: 600_000 }, () => {
+  test("the start page's program reports the other one's join and crash", async () => {
+    const terminals = stepsOf(startPage().markdown).map((one) => ({ ...one, isBackground: true }));
+    const [first, second] = terminals as [Step, Step];
+    const problem = await follow('README.md', [
+      first,
+      step('ss -lnt', ':7946'),
+      { ...second, prints: '127.0.0.1:7946 is alive' },
+      step('cat 0.log', '127.0.0.1:7956 is alive'),
+      step('kill -9 %2'),
+      step('cat 0.log', '127.0.0.1:7956 is down'),
+    ]);
+    expect(problem).toBe('');
+  });
+
+  test("every command of the developer's tutorial does what the page says", async () => {
+    const page = 'docs/tutorials/developer.md';
+    const steps = stepsOf(readFileSync(join(root, page), 'utf8'));
+    const afterwards = [step('wait %2 %3'), step('cat *.log', 'the report is made')];
+    const problem = await follow(page, [...steps, ...afterwards]);
+    expect(problem).toBe('');
+  });
+});
