@@ -53,7 +53,7 @@ const statuses = { DFS_NOT_FOUND: 404, DFS_NAME_INVALID: 400, DFS_NO_SERVERS: 50
 
 const http = createServer((request, response) => {
   serve(request, response).catch((error) => {
-    request.resume(); // drops the rest of an upload, so that its sender reads the answer
+    request.resume(); // drops the rest of an upload, so that its sender reads the response
     if (!response.headersSent) response.writeHead(statuses[error.code] ?? 500).end(`${error.message}\n`);
   });
 });

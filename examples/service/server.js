@@ -16,7 +16,7 @@ let kv;
 let jobs;
 let isStopping = false;
 
-// The probes must get answers while the store still waits for the other processes.
+// The probes must get responses while the store still waits for the other processes.
 const server = createServer((request, response) => {
   answer(request).then(
     ([status, body]) => response.writeHead(status).end(`${JSON.stringify(body)}\n`),

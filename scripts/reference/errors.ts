@@ -65,7 +65,7 @@ export async function errorsPage(): Promise<readonly string[]> {
   return [
     '# Error codes',
     `A function of grp that fails throws a \`GrpError\` with a \`code\`, a \`kind\`, a \`message\` and often a \`hint\`. Commands with
-\`--json\` and the HTTP API answer \`{"error":{"code","message","hint"}}\`. Compare the code in your programs, because it
+\`--json\` and the HTTP API return \`{"error":{"code","message","hint"}}\`. Compare the code in your programs, because it
 never changes its meaning. Words in _italics_ stand for values, and a single error may have a more exact hint.`,
     packages.map((name) => linkTo(name)).join(' · '),
     '## Kinds of errors',

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { importPackage } from './sources.ts';
 
-/** An entry of the answer to `GET /v1`. */
+/** An entry of the response to `GET /v1`. */
 export interface ListedRoute {
   readonly method: string;
   readonly path: string;
@@ -17,7 +17,7 @@ export interface ListedRoute {
 /** What a node with all roles says about itself. */
 export interface ObservedNode {
   readonly routes: readonly ListedRoute[];
-  /** The answer to `GET /metrics`. */
+  /** The response to `GET /metrics`. */
   readonly metrics: string;
 }
 

@@ -5,7 +5,7 @@ A node has the routes of its own roles, and \`GET /v1\` lists them. [Security](.
 
 - A \`GET\` takes its parameters in the query. A \`POST\` takes them as a JSON object, at least \`{}\`, and needs the header
   \`content-type: application/json\`. The node refuses unknown parameters. In the tables, \`?\` marks an optional one.
-- Answers are JSON documents. Their field \`schema\` names the format, such as \`grp.swim.members/1\`. Later releases add
+- Responses are JSON documents. Their field \`schema\` names the format, such as \`grp.swim.members/1\`. Later releases add
   fields, but change none.
 - An error is \`{"error":{"code","message","hint"}}\`, and its [kind](errors.md#kinds-of-errors) decides the status. 401,
   405, 413, 415 and 429 have their usual meaning.`;
@@ -13,12 +13,12 @@ A node has the routes of its own roles, and \`GET /v1\` lists them. [Security](.
 /** The sections of the page, by the word after `/v1/`. */
 export const groups: Readonly<Record<string, { readonly heading: string; readonly text?: string }>> = {
   node: { heading: 'Node and health checks' },
-  cluster: { heading: 'Cluster', text: 'The console uses these routes. Any node answers for the whole cluster.' },
+  cluster: { heading: 'Cluster', text: 'The console uses these routes. Any node responds for the whole cluster.' },
   swim: { heading: 'Membership' },
   gms: { heading: 'Groups' },
   raft: {
     heading: 'Raft',
-    text: '`group` is `raft`, `kv`, `chat` or `dfs-meta`. Only the leader changes a group; other servers answer 409.',
+    text: '`group` is `raft`, `kv`, `chat` or `dfs-meta`. Only the leader changes a group; other servers respond with 409.',
   },
   kv: {
     heading: 'Key-value store',
@@ -48,13 +48,13 @@ interface RouteNote {
   readonly summary?: string;
   /** Those that the route has no schema for. */
   readonly parameters?: readonly string[];
-  /** The document of the answer, if its name does not follow from the path. */
+  /** The document of the response, if its name does not follow from the path. */
   readonly document?: string;
 }
 
 export const routeNotes: Readonly<Record<string, RouteNote>> = {
   'GET /v1': { summary: 'List the routes of this node.', document: 'node.routes' },
-  'GET /livez': { summary: 'Liveness probe: 200 while the process answers. Needs no token.', document: 'node.livez' },
+  'GET /livez': { summary: 'Liveness probe: 200 while the process responds. Needs no token.', document: 'node.livez' },
   'GET /readyz': {
     summary: 'Readiness probe: 200 or 503. Needs no token. With the token, `verbose` adds the reasons.',
     parameters: ['verbose?'],
@@ -77,7 +77,7 @@ export const routeNotes: Readonly<Record<string, RouteNote>> = {
   'GET /v1/cluster/self/recording': { summary: 'For other nodes: a part of the recording of this node.' },
   'GET /v1/gms/tail': { summary: 'Follow the delivered messages, one line of JSON for each.', document: '' },
   'GET /v1/raft/backup': {
-    summary: 'Download a backup of a group. The answer is the content of the file.',
+    summary: 'Download a backup of a group. The response is the content of the file.',
     document: '',
   },
   'POST /v1/raft/map': { summary: 'Role `raft`: change the map at the leader, or read it at any server.' },

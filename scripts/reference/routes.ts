@@ -20,7 +20,7 @@ export function routesPage({ routes }: ObservedNode): readonly string[] {
       `## ${groups[group]?.heading ?? `/v1/${group}`}`,
       groups[group]?.text ?? '',
       table(
-        ['Request', 'What it does', 'Parameters', 'Answer'],
+        ['Request', 'What it does', 'Parameters', 'Response'],
         (byGroup.get(group) ?? []).map((route) => rowOf(route, record)),
       ),
     ]),

@@ -69,14 +69,14 @@ async function tableOf(source: Source, variable: string, call: ts.CallExpression
 
 /** The settings that people change first, each by its place in a config file, with the occasion. */
 const usual: Readonly<Record<string, string>> = {
-  'kv.limits.stateBytesMax': 'The store answers `KV_FULL`.',
+  'kv.limits.stateBytesMax': 'The store responds with `KV_FULL`.',
   'kv.limits.historyChangesMax': 'Watches that were disconnected end with `KV_COMPACTED`.',
-  'dfs.limits.filesMax': 'The file store answers `DFS_FULL`.',
+  'dfs.limits.filesMax': 'The file store responds with `DFS_FULL`.',
   'dfs.limits.objectsMax': 'The same, in a store that S3 clients have used.',
   'dfs.limits.keepVersions': 'Earlier versions of files take too much space.',
   'dfs.master.graceMs': 'A restart of a node should not start a repair.',
   'dfs.master.repairBytesPerSecond': 'A repair leaves clients too little of the network.',
-  'chat.limits.stateBytesMax': 'The chat answers `CHAT_FULL`.',
+  'chat.limits.stateBytesMax': 'The chat responds with `CHAT_FULL`.',
   'swim.probeIntervalMs': 'No `--preset` finds failures as fast or as slowly as you need.',
   'host.raft.snapshotEntries': 'A restart takes too long to replay the log.',
   'host.leaveTimeoutMs': 'A node that stops needs longer to hand over its votes.',

@@ -25,10 +25,7 @@ function scriptOf({ line, prints, isBackground }: Step, at: number): string {
 }
 
 /** Saves the program of a page under the name that the page gives, and runs the steps in one shell. Returns what went wrong. */
-async function follow(
-  page: string,
-  steps: readonly Step[],
-): Promise<string> {
+async function follow(page: string, steps: readonly Step[]): Promise<string> {
   const [grp, cwd, file] = [await installed(), projectForPrograms(), join(root, page)];
   onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
   const [, name = ''] = /[Ss]ave (?:it|this) as `(.*?)`/.exec(readFileSync(file, 'utf8')) ?? [];

@@ -1,4 +1,4 @@
-// What remains of an account when it is deleted: by a server of today, and by one of commit ea23c49.
+// What remains of an account when it is deleted: by a server of today, and by one of the first release.
 import { afterEach, expect, test } from 'vitest';
 import { decodeShape } from '@grp/core/wire';
 import { ChatMachine } from '../src/chat-machine.ts';
@@ -28,7 +28,7 @@ async function arrive(name: string): Promise<ChatClient> {
   return client;
 }
 
-/** As a server of commit ea23c49 does it: the account is removed, and its name is free. */
+/** As a server of the first release does it: the account is removed, and its name is free. */
 async function removeAsBefore({ token = '' }: ChatClient, number: number): Promise<void> {
   const change = { case: 'deleteAccount', value: { tokenHash: hashOf(token) } } as const;
   await server.log.propose(encode(requestId(number), 1, change));
@@ -56,7 +56,7 @@ test('the other side keeps the conversation, and nobody can write into it any mo
   await expect(arrive('BOB')).rejects.toMatchObject({ code: 'CHAT_NAME_TAKEN' });
 });
 
-test('servers of commit ea23c49 carry out a deletion in the same way: it consists of changes that they know', async () => {
+test('servers of the first release carry out a deletion in the same way: it consists of changes that they know', async () => {
   const [ann] = (await open('ann')) as [ChatClient];
   const commands: string[] = [];
   const propose = server.log.propose.bind(server.log);
@@ -79,7 +79,7 @@ test('a deletion whose answer was lost is confirmed when it is asked for again',
   );
 });
 
-test('an account that a server of commit ea23c49 has removed: its conversation and its name stay its own', async () => {
+test('an account that a server of the first release has removed: its conversation and its name stay its own', async () => {
   const [ann, bob] = (await open('ann', 'bob')) as [ChatClient, ChatClient];
   await ann.send('@bob', 'a letter');
   await bob.send('@ann', 'an answer');
@@ -97,7 +97,7 @@ test('where somebody else has taken the name already, old messages are not shown
   await bob.send('general', 'I promise');
   await removeAsBefore(bob, 900);
   const change = { case: 'register', value: { name: 'bob', passwordHash: 'x' } } as const;
-  await server.log.propose(encode(requestId(901), 1, change)); // through a server of commit ea23c49
+  await server.log.propose(encode(requestId(901), 1, change)); // through a server of the first release
   const inGeneral = ['bob (deleted): I promise'];
   expect(await said(ann, 'general')).toEqual(inGeneral);
   expect(await said(ann, '@bob (deleted)')).toEqual(['ann: a letter', 'bob (deleted): an answer']);

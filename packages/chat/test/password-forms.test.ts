@@ -12,7 +12,7 @@ const decomposed = 'pass\u00E9 compos\u00E9'.normalize('NFD');
 test('accents log in as the keyboard, the terminal or a file writes them', async () => {
   for (const typed of [composed, decomposed]) {
     expect(await isRightPassword(plain, typed, normalised(decomposed))).toBe(true);
-    // Accounts of commit ea23c49 have the hash of what was typed.
+    // Accounts of the first release have the hash of what was typed.
     for (const hashed of [composed, decomposed]) expect(await isRightPassword(plain, typed, hashed)).toBe(true);
   }
   expect(await isRightPassword(plain, 'passe compose', composed)).toBe(false);

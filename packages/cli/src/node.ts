@@ -38,7 +38,7 @@ export const nodeFlags = {
     ]),
     'raft-plaintext': deprecated(
       choice(
-        'with a key: accept unencrypted raft messages from servers of preview 1 (auto: until each server is upgraded)',
+        'with a key: accept unencrypted raft messages from servers that cannot encrypt them (auto: until each server is upgraded)',
         ['auto', 'accept', 'refuse'],
       ),
     ),

@@ -61,7 +61,7 @@ test('problems stand above the table, with the time and a command to copy', () =
   const now = { ...sample(3, node('n1'), unseen), through, findings };
   const text = topText(now, { colours, width: 70 });
   expect(text).toContain(
-    'as n1 sees them\nn3 is down since 03:04:07. Writes continue. The cluster tolerates 1 more failure.\nStart n3:\n',
+    'as n1 sees them\nn3 is down since 03:04:07. Writes continue. The cluster tolerates 1\nmore failure. Start n3:\n',
   );
   expect(text).toContain('\n  grp cluster restart n3\n');
   expect(text).toMatch(/n2 +unknown/);

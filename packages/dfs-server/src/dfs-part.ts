@@ -483,7 +483,7 @@ export class DfsPart {
   }
 }
 
-/** A leader of commit 508310f0 would store a quota that it ignores, so this node checks the level before it asks the leader. */
+/** A leader of the last release before 0.1.0 would store a quota that it ignores, so this node checks the level before it asks the leader. */
 function guardingQuotas(store: ObjectStore, levels: GroupLevel): ObjectStore {
   const requireLevel = async (): Promise<void> => {
     // An error says that this node does not lead. Then all servers can read the level, and the leader raises it.

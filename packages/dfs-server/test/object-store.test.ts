@@ -15,7 +15,7 @@ async function counted(refusal: () => Error | undefined): Promise<{ result: unkn
     const error = refusal();
     return error === undefined ? query() : Promise.reject(error);
   };
-  const group = { raft: { read } } as unknown as HostedGroup;
+  const group = { server: { read } } as unknown as HostedGroup;
   const meta = { state: { bytesIn: () => 600 } } as unknown as DfsMeta;
   const store = objectStore({ client: undefined as never, clock, meta, group });
   const ended = Promise.resolve(store.bytesIn?.('photos/'))

@@ -1,4 +1,4 @@
-// A service with one method, which answers each request with the same bytes.
+// A service with one method, which responds to each request with the same bytes.
 import { systemClock, type Address } from '@grp/core';
 import { GrpcServer, Health, serveUnary, status } from '@grp/grpc';
 

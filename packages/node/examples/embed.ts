@@ -9,7 +9,7 @@ await ann.start();
 const seed = `127.0.0.1:${ann.status().ports.swim}`;
 const bob = await createNode({ roles: ['swim'], name: 'bob', bind: '127.0.0.1:0', join: [seed], tags: { dc: 'a' } });
 await bob.start();
-await bob.ready(); // a seed has answered
+await bob.ready(); // a seed has responded
 
 const answer = await fetch(`${bob.http}/v1/swim/members`);
 const { members } = (await answer.json()) as { members: { name: string; status: string }[] };

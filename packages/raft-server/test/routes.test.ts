@@ -12,8 +12,8 @@ function open() {
   const groupOf = (_name: string, map: MapStateMachine) => ({
     raft: {
       propose: async (command: Uint8Array) => (log.entries++, map.apply(command)),
-      read: async (read: () => unknown) => (log.reads++, read()),
     },
+    server: { read: async (read: () => unknown) => (log.reads++, read()) },
   });
   const { app } = createServer({ config: hostConfig.resolve({}), clock: new ManualClock(), logger: recordingLogger() });
   openMapRole({ raft: () => ({ open: groupOf }) } as unknown as RoleContext).routes?.(app);

@@ -1,4 +1,4 @@
-// One node sends a datagram until the other one answers.
+// One node sends a datagram until the other one responds.
 import { openNetwork } from '@grp/transport-udp';
 
 const server = await openNetwork({ bind: '127.0.0.1:0', allow: ['127.0.0.0/8'] });

@@ -5,7 +5,7 @@
 //   npm run soak -- hosts [PART…] [--role ROLE,…] [--step PATTERN] [--rounds N]
 //
 // PART: forms (the page's ways to start a node), page (the steps below, or those whose name has PATTERN, N times), upgrade (from
-// commit ea23c49). All of them unless given.
+// the first release). All of them unless given.
 import { execFile, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
@@ -205,7 +205,7 @@ async function releasedCheckout(): Promise<string> {
   return folder;
 }
 
-/** The file that names the servers of commit ea23c49, which could not found a raft group without one. */
+/** The file that names the servers of the first release, which could not found a raft group without one. */
 const releasedClusterFile = JSON.stringify({
   servers: Object.fromEntries(
     hosts.map((host) => [`server${host}`, { client: `server${host}:7951`, peer: `server${host}:7950` }]),

@@ -157,7 +157,7 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
     await cluster.roll(nodes, newer);
 
     if (newer.level >= 2) await data.useFeatures();
-    // Directories that only commit 508310f0 has written do not keep an older release out.
+    // Directories that only the last release before 0.1.0 has written do not keep an older release out.
     const guard = isOlderOut && newer.name !== 'today' ? today() : newer;
     if (guard !== newer) await cluster.roll(nodes, guard);
     await step(`up again${newer.level >= 2 ? `; private room and object in use, on ${guard.name}` : ''}`);
@@ -188,7 +188,7 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
           0,
           `the older release has ${group}`,
         );
-      // Commit ea23c49 calls itself ready without a leader.
+      // The first release calls itself ready without a leader.
       if (older.name !== 'ea23c49') await assert.rejects(http('c', '/readyz'));
       await data.expectNothingFrom('c');
       await step('emptied: the older release was kept out', ['a', 'b']);

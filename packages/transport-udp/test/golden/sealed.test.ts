@@ -1,4 +1,4 @@
-// Bytes that commit ea23c49 wrote: sealed streams of both versions must understand each other.
+// Bytes that the first release wrote: sealed streams of both versions must understand each other.
 import { expect, test } from 'vitest';
 import { helloOf, keysOf, proves, OpeningRecords } from '../../src/sealed/old-handshake.ts';
 

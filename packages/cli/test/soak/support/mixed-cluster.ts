@@ -59,7 +59,7 @@ export class Cluster {
   readonly folder = mkdtempSync(join(tmpdir(), 'grp-upgrades-'));
   readonly #children = new Map<Name, ChildProcess>();
   readonly #levels = new Map<Name, number>();
-  /** Commit ea23c49 needs a cluster file to create a group. */
+  /** The first release needs a cluster file to create a group. */
   readonly #founding: readonly string[] = ['--expect', '3'];
 
   readonly #roles: string;

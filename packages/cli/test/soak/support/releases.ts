@@ -25,7 +25,7 @@ export const releaseLevels: Readonly<Record<string, number>> = {
 };
 
 /**
- * Packs a release and unpacks its command. Released commits are built once, and stay in `cache`. Commit ea23c49 has no
+ * Packs a release and unpacks its command. Released commits are built once, and stay in `cache`. The first release has no
  * packed command, so it runs from its clone.
  */
 export function packRelease(name: string, cache: string): Release {
