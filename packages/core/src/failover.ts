@@ -1,7 +1,7 @@
 import { tryParseAddress } from './address.ts';
 import { drive, type Machine, type Wake } from './driver.ts';
 import { checkValue, is } from './edge/checks.ts';
-import type { Clock, Millis, Random } from './ports.ts';
+import type { Cancel, Clock, Millis, Random } from './ports.ts';
 import { below, fraction } from './random.ts';
 
 /** The result of a failed attempt at one server. Another server, or a later attempt, may succeed. */
@@ -296,12 +296,13 @@ export function callServers<Answer>(attempt: FailoverAttempt<Answer>, options: F
     const over = new AbortController();
     let isOver = false;
     let runningCount = 0;
+    let stopListening: Cancel | undefined;
     const machine = new FailoverMachine({ ...options, deadline: clock.now() + timeoutMs });
     const end = (settle: () => void): void => {
       if (isOver) return;
       isOver = true;
       driver.stop();
-      signal?.removeEventListener('abort', onAbort);
+      stopListening?.();
       settle();
       // Usually there is no other attempt, and its event would take long.
       if (runningCount > 0) over.abort(answered);
@@ -332,9 +333,23 @@ export function callServers<Answer>(attempt: FailoverAttempt<Answer>, options: F
       onFatal: (cause) => end(() => reject(cause)),
     });
     if (signal?.aborted === true) return onAbort();
-    signal?.addEventListener('abort', onAbort, { once: true });
+    stopListening = signal && listenForAbort(signal, onAbort);
     driver.push({ type: 'start' });
   });
+}
+
+/**
+ * In Node.js, a removed listener still points to the next one. Once one of them is in the old heap, all later ones survive each
+ * collection of the young heap. So this listener drops its callback, which holds the call and its response.
+ */
+function listenForAbort(signal: AbortSignal, onAbort: () => void): Cancel {
+  let callback: (() => void) | undefined = onAbort;
+  const listener = (): void => callback?.();
+  signal.addEventListener('abort', listener, { once: true });
+  return () => {
+    callback = undefined;
+    signal.removeEventListener('abort', listener);
+  };
 }
 
 /** Whether an attempt ended without success. */

@@ -23,6 +23,7 @@ export {
 export { Ending, openChecks, opening, stoppable, waitChecks, within } from './handle.ts';
 export { bypassesProxy, httpModule } from './http.ts';
 export { keyBytes, keyCheck } from './keys.ts';
+export { PendingMap } from './pending-map.ts';
 export type { Allowance, BudgetStatus, MemorySize, Shortfall, SizedState } from './sized-state.ts';
 export { Stalls, warnThrough, type Stall } from './stalls.ts';
 export { checkJson, jsonText } from '../values.ts';

@@ -3,6 +3,7 @@ import { defineErrors, type GrpError } from '../errors.ts';
 import type { AnyLogger } from '../logger.ts';
 import type { Cancel, Clock, Millis } from '../ports.ts';
 import { guardedLogger, warn } from './guard.ts';
+import { PendingMap } from './pending-map.ts';
 
 /** A wait without progress gives a warning after this time. */
 const stallMs: Millis = 5_000;
@@ -46,7 +47,7 @@ export class Stalls {
   readonly #clock: Clock;
   readonly #logger: AnyLogger | undefined;
   readonly #event: string;
-  readonly #waits = new Set<DescribeStall>();
+  readonly #waits = new PendingMap<DescribeStall, true>();
   #since: Millis = 0;
   #hasWarned = false;
   #cancelTimer: Cancel | undefined;
@@ -68,7 +69,7 @@ export class Stalls {
       return;
     }
     if (this.#waits.size === 0) this.#since = this.#clock.now();
-    this.#waits.add(describe);
+    this.#waits.set(describe, true);
     this.#arm(this.#since + stallMs);
   }
 
@@ -108,7 +109,7 @@ export class Stalls {
     this.#cancelTimer = undefined;
     const now = this.#clock.now();
     if (now < this.#since + stallMs) return this.#arm(this.#since + stallMs);
-    for (const describe of this.#waits) {
+    for (const describe of this.#waits.keys()) {
       const stall = describe();
       if (stall === undefined) continue;
       const { what, waitsFor, hint } = stall;

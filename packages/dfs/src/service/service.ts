@@ -16,6 +16,7 @@ import {
   guardedLogger,
   is,
   openChecks,
+  PendingMap,
   reporterOf,
   required,
   type Check,
@@ -249,7 +250,7 @@ export class MetaMachines {
   readonly #machine: MasterMachine;
   readonly #requests: Driver<RequestInput>;
   readonly #master: Driver<MasterInput>;
-  readonly #waiting = new Map<number, (reply: MetaReply) => void>();
+  readonly #waiting = new PendingMap<number, (reply: MetaReply) => void>();
   readonly #ignoreMeta: () => void;
   #ticket = 0;
 
@@ -318,7 +319,7 @@ export class MetaMachines {
     this.#ignoreMeta();
     this.#requests.stop();
     this.#master.stop();
-    for (const ticket of Array.from(this.#waiting.keys())) this.#reply(ticket, stopped);
+    for (const ticket of this.#waiting.keys()) this.#reply(ticket, stopped);
   }
 
   #reply(ticket: number, reply: MetaReply): void {

@@ -1,5 +1,5 @@
 import { GrpError, systemClock, type Address, type Cancel, type Clock, type Millis, type Streams } from '@grp/core';
-import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, checkValue, is, PendingMap, required, type OptionChecks } from '@grp/core/edge';
 import type { CopyFinding, CopyOrder, CopyProblem, DeletionOrder, VerifyOrder } from '../../master/context.ts';
 import type { Ack } from '../../model.ts';
 import { isClock, isSettings, isStreams } from '../../port-checks.ts';
@@ -39,7 +39,7 @@ const requestMax = 0xffff_ffff;
 /** One connection to a file server, and the requests on it. */
 export class Connection {
   readonly session: Session;
-  readonly #heard = new Map<number, Heard>();
+  readonly #heard = new PendingMap<number, Heard>();
   readonly #onFree: () => void;
   /** The number of the last request. */
   #last: number;
@@ -100,7 +100,7 @@ export class Connection {
 
   #gone(problem: string): void {
     this.#problem ??= problem;
-    const all = [...this.#heard.values()];
+    const all = this.#heard.values();
     this.#heard.clear();
     for (const heard of all) heard.onGone(problem);
   }
