@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { defined, formatAddress, parseAddress, sleep, type Address, type Streams } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
 import {
+  clientConfig,
   createMetaService,
   dfsError,
   DfsMeta,
@@ -53,6 +54,7 @@ import { forgetReplaced } from './departure.ts';
 import { NewDisk } from './new-disk.ts';
 import { objectStore } from './object-store.ts';
 import type { DfsRoleOptions } from './options.ts';
+import { OwnReplicas } from './own-replicas.ts';
 import { DfsPeers } from './peers.ts';
 import { tapOrders } from './record.ts';
 import { Registration } from './registration.ts';
@@ -330,7 +332,10 @@ export class DfsPart {
 
   #openObjectStore(): ReturnType<typeof objectStore> {
     const differs = (): boolean => this.group.consistency.check.isAside;
-    return objectStore({ ...this.objects, meta: this.meta, differs, clock: this.#context.clock });
+    const { name: node, clock, own } = this.#context;
+    const { stallMs } = clientConfig.resolve(own.client);
+    const replicas = new OwnReplicas({ node, store: this.store, clock, stallMs });
+    return objectStore({ ...this.objects, meta: this.meta, differs, replicas, clock });
   }
 
   #openLocalClient(): DfsClient {

@@ -5,6 +5,7 @@ import type { DfsClient, GetFileOptions } from '@grp/dfs/node';
 import { answerLocally, inlineBytesMax, keepsAll, type FoundReply } from '@grp/dfs/protocol';
 import type { ByteRange, ObjectStore, StoredVersion } from '@grp/s3';
 import { asked, orUndefined, readCurrent, type DfsSource } from './asked.ts';
+import type { OwnReplicas } from './own-replicas.ts';
 
 /** Versions in one request. */
 const pageVersions = 1_000;
@@ -16,6 +17,8 @@ interface StoreOptions extends DfsSource {
   readonly meta: DfsMeta;
   /** Whether that replica differs from the majority's. Then the leader is asked instead. */
   readonly differs?: () => boolean;
+  /** Without them, the client reads all content. */
+  readonly replicas?: OwnReplicas;
   readonly clock: Clock;
 }
 
@@ -64,7 +67,11 @@ export function objectStore(options: StoreOptions): ObjectStore {
       const reply = own?.kind === 'browsed' ? own : await asked(options, { request: browse, kind: 'browsed', clock });
       return { ...reply, versions: reply.versions.map(storedVersion) };
     },
-    read: (found, range, signal) => read(client, found, { known: answers.get(found), range, signal }),
+    async read(found, range, signal) {
+      const known = answers.get(found);
+      const own = known !== undefined && range === undefined ? await options.replicas?.read(known) : undefined;
+      return own ?? read(client, found, { known, range, signal });
+    },
     put: (name, content, { keepsAll: isAll, length, ...put }) =>
       client.put(name, content, { ...put, keep: isAll === true ? keepsAll : 1, bytesHint: length, freesPieces: true }),
     bytesIn: (folder) => readCurrent(options.group, clock, () => options.meta.state.bytesIn(folder)),
