@@ -186,7 +186,8 @@ export class SwimNode implements OpenedSwim {
       if (keepTrying) return this.#joins.join(own, wait);
       const { signal, timeoutMs = this.#config.streamTimeoutMs } = wait;
       const joined = this.#requests.contact(own, { timeoutMs, signal }).then(checkJoined);
-      return this.#stalls.during(joined, () => joinStall(this, own));
+      // A simulation may never let promises settle. Its members must not build their whole lists again and again.
+      return this.#stalls.during(joined, () => (this.#requests.isIdle ? undefined : joinStall(this, own)));
     });
   }
 

@@ -25,6 +25,10 @@ export class Requests {
     this.#resolve = resolve;
   }
 
+  get isIdle(): boolean {
+    return this.#waiting.size === 0;
+  }
+
   /** Contacts seeds that are addresses during this call, and names after a lookup. `timeoutMs` includes both. */
   async contact(
     seeds: readonly string[],
