@@ -14,8 +14,9 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { gitNames } from '../../../changes.ts';
 import { publicPackages } from '../../../packages.ts';
-import { meantDifferences } from './meant-differences.ts';
+import { meantDifferences, rewordings } from './meant-differences.ts';
 import { runCommand } from './run-command.ts';
 
 /** The newest commit whose types are recorded as released. */
@@ -110,14 +111,17 @@ function refusal(settings: Settings | undefined, given: object): string | undefi
 }
 
 /**
- * Replaces each source file of a release by today's file at the same place, and each entry by today's entry. A file that
- * has no successor stays, and imports today's files.
+ * Replaces each source file of a release by today's file, also if that has moved, and each entry by today's entry. A file
+ * that has no successor stays, and imports today's files.
  */
-function replaceSources(root: string, release: string): void {
+function replaceSources(root: string, release: string, commit: string): void {
+  const renames = gitNames(root, 'diff', '-z', '--name-status', '--diff-filter=R', commit, '--', 'packages/*/src/*');
+  const movedTo = (file: string): string =>
+    (renames.includes(file) ? renames[renames.indexOf(file) + 1] : file) ?? file;
   const today = new Map(entriesOf(root).map(({ name, source }) => [name, source]));
   const successors = new Map([
     ...globSync('packages/*/src/**/*.ts', { cwd: release }).map(
-      (file) => [join(release, file), join(root, file)] as const,
+      (file) => [join(release, file), join(root, movedTo(file))] as const,
     ),
     ...entriesOf(release).map(({ name, source }) => [source, today.get(name) ?? ''] as const),
   ]);
@@ -125,6 +129,24 @@ function replaceSources(root: string, release: string): void {
     if (!existsSync(successor)) continue;
     rmSync(source);
     symlinkSync(successor, source);
+  }
+}
+
+/** Gives the tests of a release the changes that this commit has made to the same lines of today's tests. */
+function reword(root: string, release: string, commit: string): void {
+  const args = ['show', '--unified=0', '--format=', commit, '--', 'packages/*/test/*.ts'];
+  for (const diff of execFileSync('git', args, { cwd: root, encoding: 'utf8', maxBuffer: 2 ** 26 }).split(/^diff /m)) {
+    const [head = '', ...hunks] = diff.split(/^@@.*\n/m);
+    const file = join(release, /^--- a\/(.*)/m.exec(head)?.[1] ?? 'none');
+    if (!existsSync(file)) continue;
+    let text = readFileSync(file, 'utf8');
+    for (const hunk of hunks) {
+      const [before, after] = [/^-(.*\n)/gm, /^\+(.*\n)/gm].map((side) =>
+        Array.from(hunk.matchAll(side), ([, line]) => line).join(''),
+      );
+      if (before) text = text.replace(before, () => after ?? '');
+    }
+    writeFileSync(file, text);
   }
 }
 
@@ -158,7 +180,8 @@ export async function checkTests(
     .filter((file) => new RegExp(only).test(file))
     .filter((file) => !meant.some((one) => one.title === undefined && file.endsWith(one.file)))
     .map((file) => relative(release, file));
-  replaceSources(root, release);
+  for (const one of rewordings[commit.slice(0, 7)] ?? []) reword(root, release, one);
+  replaceSources(root, release, commit);
   // With these, a package would find itself by its name, and not today's.
   for (const { folder, manifest } of publicPackages(release))
     writeFileSync(join(folder, 'package.json'), JSON.stringify({ ...manifest, exports: undefined }));

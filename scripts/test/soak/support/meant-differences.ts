@@ -8,6 +8,14 @@ interface MeantDifference {
   readonly why: string;
 }
 
+/**
+ * By release, the later commits that have changed only texts for people. Its tests get the new words where they quote such a
+ * text, and so they still run.
+ */
+export const rewordings: Readonly<Record<string, readonly string[]>> = {
+  cd3d4ef: ['4f3743b7', 'edd0f751', '436c7920', 'ad27f6a1', '66a0b51a'],
+};
+
 /** By release, the tests that `soak -- release` leaves out. */
 export const meantDifferences: Readonly<Record<string, readonly MeantDifference[]>> = {
   '508310f': [
