@@ -77,7 +77,8 @@ export class SwimRun extends Run<Swim> {
   leave(name: string, isHeard = true): void {
     const { world } = this;
     this.accuracy.down(name);
-    if (isHeard) this.leaves.left(name);
+    // A member whose join is still under way knows nobody whom it could tell.
+    if (isHeard && world.node(name).members().length > 1) this.leaves.left(name);
     this.completeness.left(name, world.now);
     this.#hasLeaves = true;
     this.count('leave');
