@@ -138,6 +138,11 @@ test('no run that failed, and no restore that failed, looks complete', async () 
   expect([(await restore()).code, (await restore()).code]).toEqual([0, 6]);
 });
 
+test('the backup of a cluster that has lost its data does not replace an older one', () => {
+  const of = (bytes: number) => ({ at: '', roles: [], missing: [], parts: [{ group: 'dfs-meta', file: '', bytes }] });
+  expect([118, 499_999, 500_000].map((bytes) => replaces(of(bytes), of(1_000_000)))).toEqual([false, false, true]);
+});
+
 test('a backup that lacks a group of an older one does not replace it', () => {
   const of = (...groups: string[]) => ({
     at: '',

@@ -65,9 +65,14 @@ export async function finishRun(dir: string, draft: string, manifest: Manifest):
   return { ...manifest, path };
 }
 
-/** Whether a new backup makes an older one unnecessary: it has all its groups, and is complete if that one is. */
+/**
+ * Whether a new backup makes an older one unnecessary: it has all its groups, and is complete if that one is. A group that has
+ * shrunk to less than half may have lost its data, or may be in the middle of a restore.
+ */
 export function replaces(newer: Manifest, older: Manifest): boolean {
-  const hasAll = older.parts.every(({ group }) => newer.parts.some((part) => part.group === group));
+  const hasAll = older.parts.every(({ group, bytes }) =>
+    newer.parts.some((part) => part.group === group && part.bytes * 2 >= bytes),
+  );
   return hasAll && (newer.missing.length === 0 || older.missing.length > 0);
 }
 
