@@ -31,6 +31,18 @@ export function checkName(name: string): void {
 const storeCheck = is.objectWith('txn');
 const timedChecks = { ...waitChecks, now: is.number() };
 
+type Keys = string | { readonly prefix: string };
+
+/** Reads with `list` if the store has it, because a token that may only read cannot send transactions. */
+async function entriesOf(
+  store: Pick<JobStore, 'txn'> & { list?(keys: Keys, options: JobStoreOptions): Promise<readonly JobStoreEntry[]> },
+  keys: Keys,
+  options: JobStoreOptions,
+): Promise<readonly JobStoreEntry[]> {
+  if (typeof store.list === 'function') return store.list(keys, options);
+  return (await store.txn({ do: [{ get: keys }] }, options)).results[0]?.entries ?? [];
+}
+
 /** A change of a key below `statePrefix`. */
 export type StateChange =
   | { readonly type: 'view'; readonly view: JobView }
@@ -140,8 +152,7 @@ export async function listJobs(
 ): Promise<readonly JobStatus[]> {
   checkValue('listJobs', 'store', store, storeCheck);
   const { now = Date.now(), ...options } = checkOptions('listJobs', given, timedChecks);
-  const { results } = await store.txn({ do: [{ get: { prefix: statePrefix } }] }, options);
-  const entries = results[0]?.entries ?? [];
+  const entries = await entriesOf(store, { prefix: statePrefix }, options);
   const held = new Set(
     entries.flatMap(({ key }) => (key.startsWith(heldPrefix) ? [key.slice(heldPrefix.length)] : [])),
   );
@@ -174,12 +185,10 @@ export async function listRuns(
   checkValue('listRuns', 'store', store, storeCheck);
   checkName(name);
   const options = checkOptions('listRuns', given, waitChecks);
-  const runs = { get: { prefix: `${root}runs/${name}/` } };
-  const { results } = await store.txn({ do: [runs, { get: stateKey(name) }] }, options);
-  if (results[1]?.entries.length === 0) throw jobError('JOB_NOT_FOUND', { context: { name } });
-  return (results[0]?.entries ?? [])
-    .map(({ value }) => JSON.parse(value) as JobRun)
-    .toSorted((a, b) => b.number - a.number);
+  const runs = await entriesOf(store, { prefix: `${root}runs/${name}/` }, options);
+  if (runs.length === 0 && (await entriesOf(store, stateKey(name), options)).length === 0)
+    throw jobError('JOB_NOT_FOUND', { context: { name } });
+  return runs.map(({ value }) => JSON.parse(value) as JobRun).toSorted((a, b) => b.number - a.number);
 }
 
 /**
