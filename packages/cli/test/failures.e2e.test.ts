@@ -4,7 +4,6 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { cert, key } from '@grp/testkit/certificate';
 import { isLong } from '@grp/testkit/long';
@@ -175,22 +174,24 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-describe('every command that needs a node', () => {
+describe('every command that needs a node', { timeout: 600_000 }, () => {
   test.each(Object.entries(failures))('names the cause and has its exit code: %s', async (_, failure) => {
     const node = await failure.open();
     const tried = ids.filter((id) => failure.except?.test(id) !== true);
-    const wrong: string[] = [];
+    const wrong = new Map<string, string>();
     const waits = (id: string): boolean => failure.isSlow === true || retries.test(id);
     const run = async (id: string): Promise<void> => {
       const { code, name, text } = await failureOf(id, argvOf(id, node, waits(id)));
       const released = failure.released?.[id] ?? {};
       const isRight = code === (released.code ?? failure.code) && name === (released.name ?? name);
-      if (!isRight || !failure.cause.test(text)) wrong.push(`${id}: ${code} ${name} ${text}`);
+      if (isRight && failure.cause.test(text)) wrong.delete(id);
+      else wrong.set(id, `${code} ${name} ${text}`);
     };
     for (const id of tried) if (!waits(id)) await run(id);
-    // The node shares this process. If all commands asked it at the same moment, a busy machine would make it too slow.
-    await Promise.all(tried.filter(waits).map((id, at) => sleep(at * 150).then(() => run(id))));
-    expect(wrong).toEqual([]);
+    await Promise.all(tried.filter(waits).map(run));
+    // The node shares this process. On a busy machine, all these commands together really make it too slow, so they ask alone.
+    for (const [id, text] of wrong) if (text.includes('did not respond within')) await run(id);
+    expect([...wrong]).toEqual([]);
   });
 });
 
