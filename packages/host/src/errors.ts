@@ -48,12 +48,12 @@ export const nodeError = defineErrors({
   NODE_KEY_INVALID: {
     kind: 'usage',
     message: 'Line $line of $file is not a key: it needs 16, 24 or 32 bytes in base64 or hex.',
-    hint: 'Each line is TOKEN [name=NAME] [right=all|read|metrics]. To create a file: (umask 077; head -c 32 /dev/urandom | base64 > $file)',
+    hint: 'Correct that line. This prints a new key: head -c 32 /dev/urandom | base64',
   },
   NODE_TOKEN_INVALID: {
     kind: 'usage',
     message: 'The token file $file is invalid: $problem.',
-    hint: 'To create one: (umask 077; head -c 32 /dev/urandom | base64 > $file)',
+    hint: 'Each line is TOKEN [name=NAME] [right=all|read|metrics]. This prints a new token: head -c 32 /dev/urandom | base64',
   },
   NODE_TLS_INVALID: {
     kind: 'usage',

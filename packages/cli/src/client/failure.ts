@@ -107,7 +107,7 @@ export function reworded(cause: GrpError, better: Partial<Pick<GrpError, 'kind' 
 /** The node's response is the same for a missing token and for a wrong one. Other errors stay as they are. */
 export function withTokenFile(cause: GrpError, file: string | undefined): GrpError {
   if (cause.code !== 'NODE_TOKEN_REFUSED' || file === undefined) return cause;
-  const hint = "Give --token-file a copy of the node's token file.";
+  const hint = "Give --token-file a file with one of the node's tokens.";
   return reworded(cause, { message: `The node refuses the token in ${file}.`, hint });
 }
 
