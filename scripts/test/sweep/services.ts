@@ -189,6 +189,8 @@ export const serviceSubjects: readonly Subject[] = [
       await messenger.join('tea');
     },
     async works(messenger) {
+      // A `leave` with a mistake that only gives a warning takes effect.
+      if (messenger.groups().every(({ group }) => group !== 'tea')) await messenger.join('tea');
       const heard = next(messenger, 'message');
       messenger.send('tea', 'milk?');
       await heard;
