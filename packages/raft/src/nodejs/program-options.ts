@@ -104,7 +104,7 @@ export function checkedOptions<Command, Answer, Query, Result>(
   checkValue(call, 'id', id, nameCheck);
   checkValue(call, 'dataDir', dataDir, is.string);
   if (isOlder && options.dataDir !== undefined) {
-    const reason = 'its older name directory is given, too';
+    const reason = 'its older name folder is given, too';
     warn(edgeError('OPTION_IGNORED', { context: { call, name: 'dataDir', reason } }));
   }
   checkMachine(call, 'stateMachine', stateMachine);
