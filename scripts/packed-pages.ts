@@ -1,7 +1,7 @@
 // A packed README is read where the repository is not. So the pages that it links to are packed with it, in `manual/`.
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
-import { fragmentOf, isFolder, root, targetOf } from './site/pages.ts';
+import { fragmentsIn, isFolder, root, targetOf } from './site/pages.ts';
 import { withPlaceInGrp } from './site/tiers.ts';
 
 /** A block of code, or a relative link with its text, path and fragment. */
@@ -51,10 +51,6 @@ export function writePages(folder: string, to: string): void {
 
 function read(file: string): string {
   return readFileSync(join(root, file), 'utf8');
-}
-
-function fragmentsIn(markdown: string): readonly string[] {
-  return [...markdown.matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => fragmentOf(heading));
 }
 
 /** The introduction of a long page, and the sections with these fragments. Undefined stands for the whole page. */

@@ -1,7 +1,7 @@
 // The READMEs of earlier releases link to pages and sections that now have another place. The site forwards these links.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fragmentOf, relativeUrl, root, urlOf } from './pages.ts';
+import { fragmentsIn, relativeUrl, root, urlOf } from './pages.ts';
 
 /** Old page or section → its place. A section without an entry keeps its heading, or else goes with its page. */
 const moved: Readonly<Record<string, string>> = {
@@ -86,6 +86,5 @@ export function forwarding(page: string): string {
 }
 
 function fragmentsOf(page: string): readonly string[] {
-  const markdown = readFileSync(join(root, page), 'utf8');
-  return Array.from(markdown.matchAll(/^#+ (.*)$/gm), ([, heading = '']) => fragmentOf(heading));
+  return fragmentsIn(readFileSync(join(root, page), 'utf8'));
 }

@@ -100,6 +100,11 @@ export function fragmentOf(heading: string): string {
     .replaceAll(' ', '-');
 }
 
+/** The fragments of all headings of a page. */
+export function fragmentsIn(markdown: string): readonly string[] {
+  return Array.from(markdown.matchAll(/^#+ (.*)$/gm), ([, heading = '']) => fragmentOf(heading));
+}
+
 export function escaped(text: string): string {
   return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('"', '&quot;');
 }

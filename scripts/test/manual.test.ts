@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { publicPackages, readManifest } from '../packages.ts';
 import { movedTo } from '../site/moved.ts';
-import { fragmentOf, readPages } from '../site/pages.ts';
+import { fragmentsIn, readPages } from '../site/pages.ts';
 import { tiers, withPlaceInGrp } from '../site/tiers.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -77,8 +77,8 @@ test('each link of a released README leads to a section of the site', () => {
     .split('\n')
     .filter((link) => {
       const [page = '', fragment] = movedTo(link).split('#');
-      const headings = Array.from(read(page).matchAll(/^#+ (.*)$/gm), ([, heading = '']) => fragmentOf(heading));
-      return fragment !== undefined && !headings.includes(fragment);
+      const fragments = fragmentsIn(read(page));
+      return fragment !== undefined && !fragments.includes(fragment);
     });
   expect(dead).toEqual([]);
 });
