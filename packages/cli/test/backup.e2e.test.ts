@@ -6,7 +6,7 @@ import { connectKv } from '@grp/kv';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
-import { replaces } from '../src/backup/directory.ts';
+import { beginRun, findBackup, finishRun, replaces, runsWithMore } from '../src/backup/directory.ts';
 import { NodeClient } from '../src/client/http-client.ts';
 import { filePath } from '../src/dfs/files.ts';
 import { grp } from './support/run.ts';
@@ -141,6 +141,20 @@ test('no run that failed, and no restore that failed, looks complete', async () 
 test('the backup of a cluster that has lost its data does not replace an older one', () => {
   const of = (bytes: number) => ({ at: '', roles: [], missing: [], parts: [{ group: 'dfs-meta', file: '', bytes }] });
   expect([118, 499_999, 500_000].map((bytes) => replaces(of(bytes), of(1_000_000)))).toEqual([false, false, true]);
+});
+
+test('a restore learns of the earlier backup that the newest one has not replaced', async () => {
+  const dir = await temporaryFolder();
+  const save = async (at: string, bytes: number) => {
+    const draft = await beginRun(dir, at);
+    writeFileSync(join(draft, 'files.backup'), Buffer.alloc(bytes));
+    const parts = [{ group: 'dfs-meta', file: 'files.backup', bytes }];
+    return (await finishRun(dir, draft, { at, roles: [], missing: [], parts })).path;
+  };
+  const full = await save('2026-12-20T02:00:00.000Z', 1_000);
+  await save('2026-12-21T02:00:00.000Z', 118);
+  expect(await runsWithMore(dir, await findBackup(dir))).toEqual([full]);
+  expect(await runsWithMore(full, await findBackup(full))).toEqual([]);
 });
 
 test('a backup that lacks a group of an older one does not replace it', () => {

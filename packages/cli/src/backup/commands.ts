@@ -90,15 +90,18 @@ Exit code 1: the backup is corrupt, or lacks something.`,
     name: text('name of this node', 'NAME'),
   },
   async run({ args, flags }) {
-    const [{ findBackup }, { checkCluster, restoreCluster }] = await Promise.all([
+    const [{ findBackup, runsWithMore }, { checkCluster, restoreCluster }] = await Promise.all([
       import('./directory.ts'),
       import('./restore.ts'),
     ]);
     const backup = await findBackup(args.dir);
+    const others = (await runsWithMore(args.dir, backup)).map(
+      (path) => `The earlier backup ${path} may have data that this one lacks. To use it, give that path.`,
+    );
     const content = `${backup.parts.map(partText).join(', ')}, as of ${safe(backup.at)}`;
     if (flags.check) {
       await checkCluster(this, backup);
-      const lines = [`${backup.path} is intact: ${content}.`, ...noteMissing(backup)];
+      const lines = [`${backup.path} is intact: ${content}.`, ...noteMissing(backup), ...others];
       return this.show(document('grp.backup.check/1', backup), () => lines.join('\n'));
     }
     const { 'data-dir': dataDir, name } = flags;
@@ -108,6 +111,7 @@ Exit code 1: the backup is corrupt, or lacks something.`,
     const lines = [
       ...groups.map((part) => `Restored ${partText(part)}, as of ${safe(backup.at)}.`),
       ...noteMissing(backup),
+      ...others,
       stepsText(backup, dataDir, name),
     ];
     return this.show(document('grp.backup.restore/1', { ...backup, dataDir, name }), () => lines.join('\n'));

@@ -97,6 +97,14 @@ export async function prune(dir: string, newest: Backup): Promise<readonly strin
   return kept;
 }
 
+/** The paths of the runs in a directory that may have data that this backup lacks. */
+export async function runsWithMore(dir: string, backup: Backup): Promise<readonly string[]> {
+  const paths = (await readdir(dir)).filter((name) => runName.test(name)).map((name) => join(dir, name));
+  // An unreadable run is no alternative.
+  const runs = await Promise.all(paths.map((path) => readManifest(path).catch(() => undefined)));
+  return paths.filter((_, at) => runs[at] !== undefined && !replaces(backup, runs[at]));
+}
+
 /**
  * The newest finished run in a directory, or the run that the directory is itself. Checks that its files are there.
  * @throws GrpError BACKUP_NONE, BACKUP_INVALID
