@@ -193,7 +193,8 @@ export async function checkTests(
   const test = {
     include: tests,
     ...(titles.length > 0 && { testNamePattern: `^(?!.*(?:${titles.join('|')}))` }),
-    env: { TEST_BUILT: '1', TEST_GRP: JSON.stringify([join(root, 'packages/cli/bin/run.js')]) },
+    globalSetup: join(root, 'scripts/test-run.ts'), // installs today's command
+    setupFiles: join(root, 'scripts/test-file.ts'),
     experimental: { viteModuleRunner: false, nodeLoader: false },
     execArgv: ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'],
     disableConsoleIntercept: true,
@@ -207,7 +208,8 @@ export async function checkTests(
   writeFileSync(join(release, 'vitest.config.ts'), `export default ${JSON.stringify({ test })};\n`);
   const reportFile = join(release, 'report.json');
   const args = ['run', '--reporter', 'json', '--outputFile', reportFile];
-  const { output } = await runCommand('vitest', args, { cwd: release, timeoutMs: 3_600_000 });
+  const env = { ...process.env, TEST_BUILT: '1' };
+  const { output } = await runCommand('vitest', args, { cwd: release, env, timeoutMs: 3_600_000 });
   if (tests.length === 0 || !existsSync(reportFile)) throw new Error(`No test has run: ${output.slice(-1_500)}`);
   const { testResults } = JSON.parse(readFileSync(reportFile, 'utf8')) as TestReport;
   const results = testResults.flatMap(({ name, message, assertionResults }) => {
