@@ -2,7 +2,7 @@
 interface MeantDifference {
   /** Below `packages/`. */
   readonly file: string;
-  /** A part of its title. Undefined: the whole file. */
+  /** A part of its own title, without that of its suite. Undefined: the whole file. */
   readonly title?: string;
   /** For example, a wrong result was corrected, or the test compares texts or seeded runs. */
   readonly why: string;
@@ -167,21 +167,17 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       ],
       [
         'transport-udp/test/addresses.test.ts',
-        'what peers are told is the bound address',
-        'what peers are told must be said',
+        'is the bound address, or the first real one',
+        'must be said when no interface has one',
       ],
     ),
     ...because(
       'It expects the refusal of a harmless value, such as the text of a number. The value is accepted now.',
-      ['cli/test/values.test.ts', 'command line host names no node'],
+      ['cli/test/values.test.ts', 'host names no node'],
       ['cli/test/tls-settings.e2e.test.ts', 'an authority that is UTF-16'],
-      [
-        'core/test/edge.test.ts',
-        'false, the name of a signal and an event stand for',
-        'a check of options refuses authToken',
-      ],
+      ['core/test/edge.test.ts', 'false, the name of a signal and an event stand for', 'refuses authToken'],
       ['gms/test/embedding.test.ts', 'wrong arguments fail at the call, and the group goes on'],
-      ['host/test/edge.test.ts', 'the function of a role refuses {"capacity":"3"}'],
+      ['host/test/edge.test.ts', 'refuses {"capacity":"3"}'],
       ['kv/test/convention.test.ts', 'a wrong value is refused at the call, and nothing is stored'],
       ['messenger/test/edge.test.ts', 'wrong values fail at the call, errors of listeners'],
       ['node/test/options.test.ts', 'utf16 has no certificate'],
@@ -203,6 +199,9 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
         'help for what is no command',
       ],
       ['cli/test/messenger.test.ts', 'the page of the messenger lists every command'],
+      ['cli/test/own-roles.e2e.test.ts', 'groups the flags by role'],
+      ['cli/test/system-pages.e2e.test.ts', 'every command of README.md does what the page says'],
+      ['node/test/planted-faults.e2e.test.ts', 'a log without a leader, and a lost majority'],
       ['cli/test/top.test.ts', 'problems stand above the table'],
       ['node/test/options.test.ts', 'has no certificate in PEM', 'has no private key in PEM'],
     ),
@@ -215,6 +214,11 @@ export const meantDifferences: Readonly<Record<string, readonly MeantDifference[
       file: 'console-server/test/incidents.test.ts',
       title: 'the outage of a group stays in the history when the member that waited',
       why: 'Its last member never joins again, and the time without members is now an outage, too.',
+    },
+    {
+      file: 'cli/test/every-command.e2e.test.ts',
+      title: 'the script has every command',
+      why: 'There are further commands.',
     },
     {
       file: 'cli/test/lab.test.ts',
